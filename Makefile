@@ -19,7 +19,7 @@ CFLAGS_ALL := -std=gnu11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),
 LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
 MODULES := needle net volume master bench conf
-SRC := $(foreach m,$(MODULES),$(wildcard $(m)/*.c $(m)/*/*.c))
+SRC := $(foreach m,$(MODULES),$(wildcard $(m)/*.c $(m)/*/*.c $(m)/*/*/*.c))
 PROTO := $(wildcard net/pb/*.proto)
 PBC := $(PROTO:%.proto=$(B)/gen/%.pb-c.c)
 OBJ := $(SRC:%.c=$(B)/%.o) $(PBC:.c=.o)

@@ -129,7 +129,8 @@ class Tree:
         self.build = build
         self.text = {}
         self.items = {}
-        for pattern in [m + depth for m in MODULES for depth in ('/*.[ch]', '/*/*.[ch]')] + ['tests/*/*.[ch]', 'tests/unit/*/*.[ch]']:
+        for pattern in [m + depth for m in MODULES for depth in ('/*.[ch]', '/*/*.[ch]', '/*/*/*.[ch]')] + \
+                ['tests/*/*.[ch]', 'tests/unit/*/*.[ch]']:
             for path in sorted(glob.glob(os.path.join(ROOT, pattern))):
                 rel = os.path.relpath(path, ROOT)
                 with open(path, encoding='utf-8', errors='replace') as f:
