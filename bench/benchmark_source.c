@@ -6,8 +6,8 @@
 #include "bench/load/interrupt.h"
 #include "bench/load/payload.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 struct benchmark_delete {
     struct benchmark_delete *next;

@@ -14,8 +14,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/sync_client.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 #define MIB 1048576.0
 #define SEED_BITS 53

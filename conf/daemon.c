@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 
 #define OPEN_FILES_WANTED 1048576u
 #define SAME_WISH_MS 1000u

@@ -3,7 +3,7 @@
 #define DFS_CONF_DAEMON_H
 
 #include "conf/config.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct daemon;
 

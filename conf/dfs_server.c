@@ -14,7 +14,7 @@
 #include "conf/version.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 struct process {
     const struct config *config;

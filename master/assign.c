@@ -12,8 +12,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/needle.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...)

@@ -8,8 +8,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
-#include "net/log.h"
 #include "net/pb/volume.pb-c.h"
+#include "net/sys/log.h"
 
 #define DELETE_TIMEOUT_MS 60000u
 

@@ -14,8 +14,8 @@
 #include "needle/err.h"
 #include "needle/superblock.h"
 #include "net/grpc/grpc.h"
-#include "net/log.h"
 #include "net/pb/master.pb-c.h"
+#include "net/sys/log.h"
 
 #define MISSED_BEATS_MAX 3u
 

@@ -21,7 +21,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct job;
 struct topo_volume;

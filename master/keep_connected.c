@@ -7,10 +7,10 @@
 
 #include "master/master.h"
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/grpc/grpc.h"
-#include "net/log.h"
 #include "net/pb/master.pb-c.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 #define SUBSCRIBERS_MAX 10000u
 #define SUBSCRIBER_PENDING_MAX (8u * 1024u * 1024u)

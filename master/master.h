@@ -17,9 +17,9 @@
 #include "net/http/http_util.h"
 #include "net/jsonw.h"
 #include "net/metrics.h"
+#include "net/sys/work.h"
 #include "net/version.h"
 #include "net/whitelist.h"
-#include "net/work.h"
 
 struct subscriber;
 

@@ -7,8 +7,8 @@
 #include "master/master_grpc.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 static void free_request(void *req)
 {

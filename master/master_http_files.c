@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/http/http_util.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 static void put_locations(struct jsonw *w, const struct topo_volume *v)
 {

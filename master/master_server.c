@@ -11,9 +11,9 @@
 #include "master/node_reach.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/listener.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 #define SUBMIT_POOL_SPARE (4u << 20)
 #define VACUUM_LATER_S 60u

@@ -7,7 +7,7 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 uint64_t master_resident_bytes(void)
 {

@@ -6,7 +6,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 /* ---- its first beat ---- */
 

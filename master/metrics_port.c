@@ -4,7 +4,7 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/work.h"
+#include "net/sys/work.h"
 
 /* In the request's memory; the request is held while the worker writes. */
 struct metrics_page {

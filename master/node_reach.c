@@ -8,7 +8,7 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 struct name_lookup {
     struct work work;

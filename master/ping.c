@@ -9,7 +9,7 @@
 
 #include "master/master_grpc.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define PING_TIMEOUT_MS 5000u
 

@@ -12,8 +12,8 @@
 #include "master/state_file.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 struct state {
     char cluster_id[SEQUENCER_ID_BYTES + 1];

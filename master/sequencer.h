@@ -15,8 +15,8 @@
 #include <stdint.h>
 
 #include "net/http/cluster_key.h"
+#include "net/sys/work.h"
 #include "net/uuid.h"
-#include "net/work.h"
 
 /* Keys in one step of the ceiling. */
 #define SEQUENCER_BLOCK 100000u

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 static int sync_folder(const char *dir)
 {

@@ -8,7 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_util.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 #define FIRST_BUCKETS 1024u
 

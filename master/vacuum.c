@@ -11,11 +11,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
-#include "net/clock.h"
 #include "net/grpc/grpc.h"
-#include "net/log.h"
 #include "net/pb/volume.pb-c.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 
 #define CHECK_TIMEOUT_MS 30000u
 #define COMMIT_TIMEOUT_MS 600000u

@@ -11,8 +11,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
-#include "net/log.h"
 #include "net/pb/volume.pb-c.h"
+#include "net/sys/log.h"
 
 struct allocation;
 

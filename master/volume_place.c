@@ -6,7 +6,7 @@
 #include "master/volume_growth.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 /* Racks whose servers are tried as the main one: a bound on the work for a placement that no rack can meet. */
 #define RACKS_TRIED_MAX 1024u

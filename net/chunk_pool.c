@@ -17,7 +17,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define CHUNKS_MIN 8u
 #define TRIM_PERIOD_MS 10000u

@@ -12,7 +12,7 @@
 #include <sys/uio.h>
 
 #include "needle/bytes.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define CHUNK_BYTES (256u * 1024u)
 

@@ -12,7 +12,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "net/sys/sock.h"
 
 #define LISTEN_BACKLOG 4096

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct listener;
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "net/ascii.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 void uuid_new(char out[UUID_BYTES + 1])
 {

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define WHEEL_TICK_MS 8u
 #define WHEEL_SLOTS 512u /* a turn is 4 s; what is due later stays in its list for more turns */

@@ -11,8 +11,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/flush_mark.h"
 #include "volume/gen_read.h"
 #include "volume/preallocate.h"

@@ -12,8 +12,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/thread.h"
+#include "net/sys/clock.h"
+#include "net/sys/thread.h"
 #include "volume/store.h"
 #include "volume/volume_append.h"
 

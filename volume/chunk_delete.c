@@ -8,7 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "volume/replica_question.h"
 
 /* ---- chunks ---- */

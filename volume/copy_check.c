@@ -8,9 +8,9 @@
 
 #include "needle/err.h"
 #include "needle/idx.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
 #include "volume/dat_scan.h"
-#include "volume/disk.h"
 #include "volume/needle_map.h"
 
 /* Bytes at either end of a .dat whose records are verified: a start waits for it. */

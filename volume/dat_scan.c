@@ -6,7 +6,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 int dat_scan_init(struct dat_scan *s, int fd, uint8_t version, uint64_t file_bytes)
 {

@@ -10,8 +10,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/uuid.h"
 #include "volume/gen_read.h"
 #include "volume/needle_io.h"

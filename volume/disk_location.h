@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "net/work.h"
+#include "net/sys/work.h"
 #include "volume/append_queue.h"
 #include "volume/cluster_mark.h"
 #include "volume/epoch.h"

@@ -17,7 +17,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 #define SEEN_OFFLINE 0u
 #define SEEN_ARRIVING 1u

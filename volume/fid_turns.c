@@ -5,7 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define BUCKETS 256u
 

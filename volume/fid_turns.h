@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct fid_turns;
 int fid_turns_new(struct fid_turns **out); /* DFS_ENOMEM */

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/volume.h"
 

@@ -8,7 +8,7 @@
 
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "volume/replica_body.h"
 
 #define ERROR_TEXT_MAX 1024u

@@ -6,9 +6,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/http/http_form.h"
 #include "net/jsonw.h"
+#include "net/sys/clock.h"
 #include "volume/chunk_delete.h"
 #include "volume/late_write.h"
 #include "volume/manifest_load.h"

@@ -8,8 +8,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
 #include "net/pb/master.pb-c.h"
+#include "net/sys/log.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat_message.h"
 

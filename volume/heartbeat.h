@@ -8,7 +8,7 @@
 #include <stdbool.h>
 
 #include "net/grpc/grpc.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define HEARTBEAT_MASTERS_MAX 64u
 #define HEARTBEAT_BACKOFF_MIN_MS 200u

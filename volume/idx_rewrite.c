@@ -6,7 +6,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/volume_load.h"
 

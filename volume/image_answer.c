@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/answer_share.h"
 #include "volume/image_scale.h"
 #include "volume/relay.h"

@@ -16,7 +16,7 @@
 #include <sys/queue.h>
 
 #include "net/http/http_server.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define IN_FLIGHT_LINE_MAX 4096u
 

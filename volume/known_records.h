@@ -16,7 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 #define KNOWN_BLOCK_BYTES (256u * 1024u)
 

@@ -19,7 +19,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/flush_mark.h"
 #include "volume/volume_load.h"

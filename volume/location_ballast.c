@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 
 /* Not more than this part of what is free. */

@@ -8,7 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/dat_scan.h"
 #include "volume/disk_location.h"
 #include "volume/location_names.h"

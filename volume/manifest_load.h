@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_MANIFEST_LOAD_H
 #define DFS_VOLUME_MANIFEST_LOAD_H
 
-#include "net/work.h"
+#include "net/sys/work.h"
 #include "volume/handlers.h"
 #include "volume/manifest.h"
 

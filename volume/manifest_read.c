@@ -15,7 +15,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "volume/answer_share.h"
 #include "volume/manifest_load.h"
 #include "volume/relay.h"

@@ -5,8 +5,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/store_internal.h"
 

@@ -11,7 +11,7 @@
 #include "needle/fid.h"
 #include "needle/needle.h"
 #include "net/http/http_server.h"
-#include "net/work.h"
+#include "net/sys/work.h"
 #include "volume/append_queue.h"
 #include "volume/stage.h"
 #include "volume/store.h"

@@ -20,8 +20,8 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/log.h"
-#include "volume/disk.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
 #include "volume/needle_map_backend.h"
 
 #define KEY_BYTES 8u

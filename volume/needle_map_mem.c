@@ -25,7 +25,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "volume/needle_map_backend.h"
 
 #define TABLES 64u

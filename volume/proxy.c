@@ -10,8 +10,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "volume/answer_share.h"
 #include "volume/relay.h"
 

@@ -8,7 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define PART_ENCODING_MAX 48u
 

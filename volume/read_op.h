@@ -6,7 +6,7 @@
 #ifndef DFS_VOLUME_READ_OP_H
 #define DFS_VOLUME_READ_OP_H
 
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "volume/handlers.h"
 
 #define READ_SPARES_MAX 64u

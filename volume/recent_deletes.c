@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 static size_t set_of(uint64_t key)
 {

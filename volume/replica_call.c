@@ -10,8 +10,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 
 /* ---- texts ---- */
 size_t replica_target(const struct fid *fid, const struct needle *meta, bool is_delete, enum durability durability,

@@ -11,8 +11,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/replica_call.h"
 
 static void judge(struct replicated_write *w);

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "volume/handlers.h"
 
 /* The last slot takes every code that is not named. */

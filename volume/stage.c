@@ -25,8 +25,8 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/log.h"
-#include "net/work.h"
+#include "net/sys/log.h"
+#include "net/sys/work.h"
 #include "volume/disk_location.h"
 #include "volume/store.h"
 

@@ -6,7 +6,7 @@
 #ifndef DFS_VOLUME_STAGE_SEND_H
 #define DFS_VOLUME_STAGE_SEND_H
 
-#include "net/work.h"
+#include "net/sys/work.h"
 #include "volume/stage.h"
 
 #define STAGE_SEND_BYTES (256u * 1024u)

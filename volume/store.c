@@ -7,8 +7,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/needle_io.h"
 #include "volume/store_internal.h"
 #include "volume/vacuum.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/gen_read.h"
 #include "volume/store_internal.h"
 #include "volume/volume_vif.h"

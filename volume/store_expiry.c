@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "volume/disk_location.h"
 #include "volume/gen_read.h"
 

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 #include "volume/disk_location.h"
 #include "volume/epoch.h"
 #include "volume/store.h"

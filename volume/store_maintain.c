@@ -5,8 +5,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/preallocate.h"
 #include "volume/store_expiry.h"
 #include "volume/store_internal.h"

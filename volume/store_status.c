@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "volume/store_expiry.h"
 #include "volume/store_internal.h"
 

@@ -7,7 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/location_names.h"
 #include "volume/store_internal.h"
 #include "volume/volume_vif.h"

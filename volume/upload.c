@@ -11,7 +11,7 @@
 #include "net/ascii.h"
 #include "net/gzip.h"
 #include "net/jsonw.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/manifest.h"
 #include "volume/replica_body.h"
 #include "volume/replica_call.h"

@@ -14,8 +14,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/preallocate.h"
 #include "volume/store.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/copy_check.h"
 #include "volume/disk_location.h"
 #include "volume/vacuum.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/flush_mark.h"
 #include "volume/preallocate.h"

@@ -20,7 +20,7 @@
 #include <stdio.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/volume_load.h"
 

@@ -8,10 +8,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/grpc/grpc.h"
-#include "net/log.h"
 #include "net/pb/volume.pb-c.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/chunk_delete.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"

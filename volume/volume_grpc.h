@@ -5,7 +5,7 @@
 #ifndef DFS_VOLUME_VOLUME_GRPC_H
 #define DFS_VOLUME_VOLUME_GRPC_H
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct volume_grpc;
 struct volume_server;

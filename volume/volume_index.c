@@ -22,7 +22,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/flush_mark.h"
 #include "volume/store_internal.h"
 

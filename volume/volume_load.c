@@ -11,7 +11,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/flush_mark.h"
 #include "volume/preallocate.h"

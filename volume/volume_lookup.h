@@ -15,8 +15,8 @@
 
 #include "net/addr.h"
 #include "net/grpc/grpc.h"
-#include "net/loop.h"
-#include "net/work.h"
+#include "net/sys/loop.h"
+#include "net/sys/work.h"
 
 #define VOLUME_LOOKUP_TTL_MS 60000u
 #define VOLUME_LOOKUP_MISS_TTL_MS 1000u /* of "nobody has it" */

@@ -16,7 +16,7 @@
 
 #include "needle/err.h"
 #include "needle/fid.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/disk_location.h"
 #include "volume/repair_rows.h"
 #include "volume/volume_load.h"

@@ -9,9 +9,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/listener.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 #include "volume/image_answer.h"

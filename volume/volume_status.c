@@ -10,8 +10,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/jsonw.h"
+#include "net/sys/clock.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 

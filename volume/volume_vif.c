@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 void volume_vif_init(struct volume_vif *vif)
 {

@@ -7,7 +7,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "volume/gen_read.h"
 #include "volume/store.h"
 #include "volume/volume_append.h"

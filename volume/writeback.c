@@ -23,10 +23,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
-#include "net/thread.h"
-#include "volume/disk.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/sys/thread.h"
 
 #define STEP_MIN (1u << 20)
 #define STEP_MAX (2u << 20)

@@ -15,8 +15,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/loop.h"
 #include "net/metrics.h"
+#include "net/sys/loop.h"
 
 struct writeback;
 struct writeback_use;

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "needle/idx.h"
-#include "net/log.h"
-#include "volume/disk.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
 #include "volume/preallocate.h"
 #include "volume/volume.h"
 

@@ -11,7 +11,7 @@
 
 #include "needle/bytes.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 uint64_t dice_u64(struct dice *d)
 {

@@ -1,4 +1,4 @@
-/* Choices of a run: the same for the same seed, whatever the machine.  Not for secrets (that is net/rand.h).  One thread at a
+/* Choices of a run: the same for the same seed, whatever the machine.  Not for secrets (that is net/sys/rand.h).  One thread at a
  * time for each struct. */
 #ifndef DFS_BENCH_LOAD_DICE_H
 #define DFS_BENCH_LOAD_DICE_H

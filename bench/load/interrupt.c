@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "needle/check.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define AGAIN_MS 1000u /* before that it is the same one */
 

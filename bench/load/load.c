@@ -14,8 +14,8 @@
 #include "bench/load/client_size.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 _Static_assert(CLIENT_LOOPS_MAX == LOAD_LOOPS_MAX, "one bound");
 

@@ -10,8 +10,8 @@
 #include "bench/load/payload.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 /* The key of an object's content for payload_fill() and payload_matches(). */
 static uint64_t content_key(uint64_t seed, const struct fid *fid, uint64_t version)

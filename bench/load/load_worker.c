@@ -11,7 +11,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define CONNECT_TIMEOUT_MS 10000u /* a crowd of connections may have to knock twice */
 

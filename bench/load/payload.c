@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define GROUP_BYTES 32u
 #define GROUP_WORDS 8u

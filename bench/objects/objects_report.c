@@ -6,7 +6,7 @@
 
 #include "bench/report/run_stats.h"
 #include "bench/report/spread.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define MIB 1048576.0
 

@@ -14,7 +14,7 @@
 #include "net/addr.h"
 #include "net/http/http_server.h"
 #include "net/http/http_util.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define MODE_NAME "agent"
 #define EXIT_USAGE 2

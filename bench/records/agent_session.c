@@ -10,7 +10,7 @@
 #include "bench/records/record_outcome.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 /* idle -> ready -> running -> ready ..; ready or running -> ending -> idle. */
 enum state { IDLE, READY, RUNNING, ENDING };

@@ -12,8 +12,8 @@
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/client/sync_client.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 #define END_WAIT_MS 3600000u
 

@@ -2,7 +2,7 @@
  * because a permutation leads back inside, after fewer than four rounds on average. */
 #include "bench/records/record_order.h"
 
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define ROUNDS 4u
 

@@ -9,7 +9,7 @@
 #include "bench/load/interrupt.h"
 #include "bench/objects/objects_source.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define WAIT_STEP_MS 20u /* between looks at whether to stop, while waiting for the start */
 

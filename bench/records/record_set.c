@@ -6,8 +6,8 @@
 #include "bench/records/record_order.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 #define VERSION_UNKNOWN 0x80000000u /* in record_needle.version: an overwrite failed */
 #define VERSION_MAX 0x7fffffffu

@@ -8,7 +8,7 @@
 #include "bench/records/record_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define EXIT_USAGE 2
 #define OPS_STEPS 7u

@@ -2,7 +2,7 @@
 #include "bench/report/live.h"
 
 #include "bench/load/interrupt.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 void live_begin(struct live *l, const char *what, double seconds, uint64_t count)
 {

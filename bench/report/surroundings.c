@@ -13,7 +13,7 @@
 
 #include "needle/bytes.h"
 #include "net/client/sync_client.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define ASK_TIMEOUT_MS 2000u
 #define PROC_TEXT_MAX (1u << 20)

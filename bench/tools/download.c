@@ -13,7 +13,7 @@
 #include "needle/err.h"
 #include "net/ascii.h"
 #include "net/http/http_util.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define NAME_BYTES_MAX 255u
 #define HEADER_MAX 1024u

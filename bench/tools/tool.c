@@ -6,7 +6,7 @@
 
 #include "bench/tools/tool_run.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 void tool_options_init(struct tool_options *o)
 {

@@ -16,7 +16,7 @@
 #include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/jsonw.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define TOOL "upload"
 #define DEPTH_MAX 64

@@ -8,7 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_retry.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define PLACE_BUCKETS 1024u
 #define ADDRESS_BUCKETS 256u

@@ -14,7 +14,7 @@
 #include "net/addr.h"
 #include "net/client/assign_reply.h"
 #include "net/http/http_client.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define MASTERS_MAX 16u
 #define MASTER_RETRIES 8u          /* waits for a master that says "later" */

@@ -42,7 +42,7 @@
 #include "net/client/call_reason.h"
 #include "net/client/master_client.h"
 #include "net/http/http_client.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define OBJECT_ERROR_MAX 640u
 #define OBJECT_QUERY_MAX 96u

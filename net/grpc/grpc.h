@@ -17,7 +17,7 @@
 
 #include "needle/bytes.h"
 #include "net/addr.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 enum grpc_status {
     GRPC_OK = 0, GRPC_CANCELLED = 1, GRPC_UNKNOWN = 2, GRPC_INVALID_ARGUMENT = 3, GRPC_DEADLINE_EXCEEDED = 4,

@@ -8,9 +8,9 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_internal.h"
 #include "net/listener.h"
-#include "net/log.h"
 #include "net/number_text.h"
-#include "net/rand.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "net/sys/sock.h"
 
 struct grpc_server {

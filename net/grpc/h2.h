@@ -16,7 +16,7 @@
 
 #include "needle/bytes.h"
 #include "net/addr.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #define H2_WINDOW_BYTES (16 * 1024 * 1024)
 #define H2_HEADER_LIST_MAX (16u * 1024u)

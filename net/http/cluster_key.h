@@ -11,7 +11,7 @@
 #include <stdbool.h>
 
 #include "net/http/http_parse.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define CLUSTER_KEY_BYTES RAND_TEXT_BYTES /* letters and digits */
 #define CLUSTER_KEY_HEADER "X-Dfs-Cluster-Key"

@@ -11,7 +11,7 @@
 #include "needle/bytes.h"
 #include "net/addr.h"
 #include "net/http/http_parse.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct http_client;
 struct http_call;

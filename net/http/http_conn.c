@@ -7,7 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 _Static_assert(sizeof(struct http_conn) <= 512, "an idle connection must stay small");
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
-#include "net/clock.h"
 #include "net/http/http_conn.h"
+#include "net/sys/clock.h"
 
 static void init_exchange(struct http_conn *c, struct http_exchange *x)
 {

@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "net/http/http_conn.h"
 #include "net/http/http_util.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define SWEEP_MIN_MS 5u
 #define SWEEP_MAX_MS 1000u

@@ -12,7 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define METHOD_MAX 32u
 #define LEADING_CRLF_MAX 4u

@@ -7,7 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_conn.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 
 void http_server_options_init(struct http_server_options *o)
 {

@@ -27,7 +27,7 @@
 
 #include "needle/bytes.h"
 #include "net/http/http_parse.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct http_server;
 struct http_conn;

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/http/http_client.h"
+#include "net/sys/clock.h"
 #include "tests/support/bad_link.h"
 #include "tests/support/http_rig.h"
 

@@ -24,9 +24,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "tests/support/engine.h"
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"

@@ -14,7 +14,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "tests/support/bad_link.h"
 #include "tests/support/port.h"
 #include "tests/support/tmpdir.h"

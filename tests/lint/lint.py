@@ -88,12 +88,12 @@ BANNED_EVENT = re.compile(r'\b(evhttp_\w+|bufferevent_\w+|evthread_use_pthreads|
 
 # The doors to the world: file -> calls it may make, and why.
 DOORS = {
-    'volume/disk_posix.c': (FILE_CALLS, 'the table of file calls itself'),
-    'net/clock.c': (CLOCK_CALLS, 'the clock'),
-    'net/rand.c': (RANDOM_CALLS, 'the source of randomness'),
+    'net/sys/disk_posix.c': (FILE_CALLS, 'the table of file calls itself'),
+    'net/sys/clock.c': (CLOCK_CALLS, 'the clock'),
+    'net/sys/rand.c': (RANDOM_CALLS, 'the source of randomness'),
     'net/sys/sock.c': ([*SOCKET_CALLS, 'close', 'pread'], 'sockets, and files that sendfile() cannot take'),
-    'net/log.c': (['open', 'write', 'writev', 'close'], 'log lines'),
-    'net/loop.c': (['read', 'write', 'close', 'mmap', 'munmap'], 'the eventfd of a mailbox; scratch memory'),
+    'net/sys/log.c': (['open', 'write', 'writev', 'close'], 'log lines'),
+    'net/sys/loop.c': (['read', 'write', 'close', 'mmap', 'munmap'], 'the eventfd of a mailbox; scratch memory'),
     'net/chunk_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/needle_map_mem.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "needle/check.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "net/sys/sock.h"
 
 #define FDS_MAX 65536

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "needle/fid.h"
-#include "net/loop.h"
+#include "net/sys/loop.h"
 #include "volume/needle_io.h"
 #include "volume/stage.h"
 #include "volume/store.h"

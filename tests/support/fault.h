@@ -16,7 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 enum fault_call {
     FAULT_OPEN,

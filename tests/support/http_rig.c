@@ -18,7 +18,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 uint64_t rig_opened, rig_ended, rig_closed, rig_died;
 uint64_t rig_given_back, rig_unread;

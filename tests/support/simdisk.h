@@ -43,7 +43,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 struct simdisk;
 

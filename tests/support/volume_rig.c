@@ -15,8 +15,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/needle.h"
-#include "net/rand.h"
-#include "volume/disk.h"
+#include "net/sys/disk.h"
+#include "net/sys/rand.h"
 
 #define RIG_TIME_NS 1700000000000000000u
 

@@ -7,8 +7,8 @@
 #include "bench/load/interrupt.h"
 #include "bench/load/payload.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "tests/support/tmpdir.h"
 
 #define SECOND_NS 1000000000u

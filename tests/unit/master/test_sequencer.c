@@ -14,8 +14,8 @@
 #include "master/sequencer.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "tests/support/tmpdir.h"
 
 struct rig {

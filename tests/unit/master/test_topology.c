@@ -12,7 +12,7 @@
 #include "master/volume_growth.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #define LIMIT (100ull << 20)
 

@@ -12,7 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/chunkq.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 static struct chunk_pool *pool;
 static struct loop *loop;

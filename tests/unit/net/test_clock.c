@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 static uint64_t fake_wall(void *arg)
 {

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "net/http/cluster_key.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 static bool allows(struct cluster_key *k, const char *value)
 {

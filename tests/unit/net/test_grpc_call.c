@@ -1,9 +1,9 @@
 /* gRPC end to end on one loop: the four kinds of calls, their ends, back-pressure, deadlines, connections that go. */
 #include "tests/unit/net/grpc_pair.h"
 
-#include "net/clock.h"
 #include "net/grpc/grpc_internal.h"
 #include "net/pb/master.pb-c.h"
+#include "net/sys/clock.h"
 
 #define BIG (8u * 1024u * 1024u)
 

@@ -3,8 +3,8 @@
 #include "tests/unit/net/unit.h"
 
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/http/http_client.h"
+#include "net/sys/clock.h"
 
 static struct script_server server;
 static struct loop *loop;

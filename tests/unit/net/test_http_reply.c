@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "tests/support/http_rig.h"
 
 #define H " HTTP/1.1\r\nHost: h\r\n"

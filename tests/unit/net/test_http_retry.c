@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include "tests/unit/net/unit.h"
 
-#include "net/clock.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
+#include "net/sys/clock.h"
 
 static uint64_t asked(int status, const char *after)
 {

@@ -16,8 +16,8 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
 #include "net/listener.h"
+#include "net/sys/clock.h"
 
 #define WAIT_MS 10000
 

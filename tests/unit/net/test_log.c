@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 static char dir[] = "/tmp/dfs-test-log-XXXXXX";
 static char path[64], moved[64];

@@ -11,8 +11,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/loop.h"
+#include "net/sys/clock.h"
+#include "net/sys/loop.h"
 
 #define SENDERS 3
 #define PER_SENDER 5000

@@ -3,7 +3,7 @@
 
 #include "needle/err.h"
 #include "net/client/master_client.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/unit/net/canned_server.h"
 
 #define GOOD "{\"fid\":\"5,011ab639e2\",\"url\":\"127.0.0.1:8080\",\"publicUrl\":\"127.0.0.2:8080\",\"count\":1}"

@@ -5,8 +5,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/client/object_client.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "tests/unit/net/canned_server.h"
 
 #define ID(volume) "{\"fid\":\"" volume ",011ab639e2\",\"url\":\"127.0.0.1:@\",\"publicUrl\":\"\",\"count\":1}"

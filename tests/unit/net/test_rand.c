@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "net/uuid.h"
 
 static void test_every_size_is_filled(void **state)

@@ -8,7 +8,7 @@
 
 #include "tests/unit/net/unit.h"
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 #include "net/sys/sock.h"
 
 #define WAIT_MS 10000

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "tests/unit/net/unit.h"
 
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "net/wheel.h"
 
 static uint64_t now_ms = 1000000;

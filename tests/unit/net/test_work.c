@@ -1,5 +1,5 @@
 /* The pool: order, the privileged share, results posted to the asking loop, and an end that loses nothing. */
-#include "net/work.h"
+#include "net/sys/work.h"
 
 #include <pthread.h>
 #include <setjmp.h>
@@ -16,7 +16,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 /* Items that run until they are let go. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "tests/support/tmpdir.h"
 
 static char *dir;

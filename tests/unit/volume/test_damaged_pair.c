@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 

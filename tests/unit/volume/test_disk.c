@@ -1,5 +1,5 @@
 /* The disk door: whole reads and writes over calls that do less than asked, codes, and small files that are old or new. */
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 #include <errno.h>
 #include <fcntl.h>

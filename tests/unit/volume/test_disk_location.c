@@ -13,8 +13,8 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "volume/fid_turns.h"
 
 #define LOOPS 3u

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "needle/check.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/support/fault.h"
 #include "tests/support/http_rig.h"
 #include "tests/support/port.h"

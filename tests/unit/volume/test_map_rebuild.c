@@ -18,7 +18,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "tests/support/engine.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"

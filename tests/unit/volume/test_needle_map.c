@@ -19,11 +19,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
-#include "volume/disk.h"
 
 /* ---- a model ---- */
 

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <sys/vfs.h>
 
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/preallocate.h"
 #include "volume/volume.h"

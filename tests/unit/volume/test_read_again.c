@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "needle/check.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/disk_location.h"
 #include "volume/gen_read.h"

@@ -2,7 +2,7 @@
 #include <errno.h>
 
 #include "needle/check.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/gen_read.h"

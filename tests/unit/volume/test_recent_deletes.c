@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "volume/recent_deletes.h"
 
 static struct recent_deletes d;

@@ -11,7 +11,7 @@
 #include "needle/err.h"
 #include "net/http/http_util.h"
 #include "net/http/multipart.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "volume/replica_body.h"
 
 #define REQUEST_MAX 16384u

@@ -7,8 +7,8 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/body_check.h"
 #include "volume/disk_location.h"

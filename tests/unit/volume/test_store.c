@@ -17,9 +17,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"

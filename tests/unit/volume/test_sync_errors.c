@@ -4,7 +4,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "net/clock.h"
+#include "net/sys/clock.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/volume.h"
 

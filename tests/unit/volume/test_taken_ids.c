@@ -12,7 +12,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "needle/check.h"
-#include "net/clock.h"
-#include "net/rand.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/disk_location.h"

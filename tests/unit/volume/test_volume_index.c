@@ -10,7 +10,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"

@@ -13,7 +13,7 @@
 
 #include "needle/err.h"
 #include "needle/needle.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 

@@ -16,7 +16,7 @@
 #include "needle/err.h"
 #include "needle/fid.h"
 #include "needle/needle.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 

@@ -5,7 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/disk_location.h"
 #include "volume/volume.h"

@@ -13,7 +13,7 @@
 #include "needle/err.h"
 #include "net/ascii.h"
 #include "net/gzip.h"
-#include "net/rand.h"
+#include "net/sys/rand.h"
 #include "tests/support/http_rig.h"
 #include "tests/support/port.h"
 #include "tests/support/tmpdir.h"

@@ -16,11 +16,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/log.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
-#include "volume/disk.h"
 
 #define MB (1024u * 1024u)
 #define WINDOW (8u * MB)

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"

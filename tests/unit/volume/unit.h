@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "net/log.h"
+#include "net/sys/log.h"
 #include "tests/support/engine.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"

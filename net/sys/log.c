@@ -1,5 +1,5 @@
 /* Formats a line on the stack and hands it to the kernel in one write(2), so that lines of threads never mix. */
-#include "net/log.h"
+#include "net/sys/log.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #define LINE_MAX_BYTES 4096u
 

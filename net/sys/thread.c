@@ -1,4 +1,4 @@
-#include "net/thread.h"
+#include "net/sys/thread.h"
 
 #include <signal.h>
 

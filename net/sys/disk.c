@@ -1,5 +1,5 @@
 /* What the engine asks of files, said in terms of the table of system calls: whole reads and writes, codes instead of -1. */
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
  * The mailbox is a stack that senders push onto and the loop takes as a whole and turns round, so order per sender holds.
  * Invariant: whoever finds it empty wakes the loop.  The eventfd is registered edge-triggered: each write is one wake-up
  * and nobody has to read it.  A message that a loop posts to itself needs no wake-up: the step looks before it waits. */
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 #include <errno.h>
 #include <event2/event.h>
@@ -19,8 +19,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/clock.h"
-#include "net/thread.h"
+#include "net/sys/clock.h"
+#include "net/sys/thread.h"
 
 #define LOOP_HOOKS_MAX 8u
 #define LOOP_NAME_BYTES 16u

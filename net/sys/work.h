@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/loop.h"
+#include "net/sys/loop.h"
 
 struct work_pool;
 

@@ -1,5 +1,5 @@
 /* The system calls: the one file of the storage engine that makes them. */
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 #include <dirent.h>
 #include <errno.h>

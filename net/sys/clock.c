@@ -1,5 +1,5 @@
 /* The one place that asks the kernel for the time; tests put their own table here. */
-#include "net/clock.h"
+#include "net/sys/clock.h"
 
 #include <errno.h>
 #include <stddef.h>

@@ -2,7 +2,7 @@
  *
  * A thread without work stands in a list with a condition of its own, and whoever brings work takes one thread out of the list
  * for it: no wake-up is lost or given twice, and the thread that slept least (warm caches) goes first. */
-#include "net/work.h"
+#include "net/sys/work.h"
 
 #include <pthread.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/thread.h"
+#include "net/sys/thread.h"
 
 struct work_queue {
     struct work *head, **tail;

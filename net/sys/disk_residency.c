@@ -12,7 +12,7 @@
  * (mm/mincore.c, can_do_mincore()).  Owners and modes change while a file is open, so each good answer is held against a page that
  * cannot be there: one behind the end of the longest volume.  Where the kernel says that even this page is there, everything counts
  * as absent. */
-#include "volume/disk.h"
+#include "net/sys/disk.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* libsodium's generator behind a small buffer per thread, so that a cookie does not cost a system call. */
-#include "net/rand.h"
+#include "net/sys/rand.h"
 
 #include <inttypes.h>
 #include <sodium.h>
