@@ -12,7 +12,7 @@
 
 #include "net/gzip.h"
 #include "net/md5.h"
-#include "volume/stage.h"
+#include "volume/engine/stage.h"
 
 /* What one step reads and inflates at most: a few milliseconds. */
 #define BODY_CHECK_STEP_BYTES (1u << 20)

@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 #include "net/grpc/grpc.h"
+#include "volume/engine/store.h"
 #include "volume/heartbeat_room.h"
-#include "volume/store.h"
 
 struct volume_server;
 

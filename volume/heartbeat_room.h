@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-#include "volume/store.h"
+#include "volume/engine/store.h"
 
 /* More collections are not told: the server may then have any. */
 #define HEARTBEAT_UNNAMED_MAX 1000u

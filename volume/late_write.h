@@ -7,7 +7,7 @@
 #ifndef DFS_VOLUME_LATE_WRITE_H
 #define DFS_VOLUME_LATE_WRITE_H
 
-#include "volume/needle_io.h"
+#include "volume/engine/needle_io.h"
 
 struct late_write {
     struct needle_write w; /* in and out as for needle_write; but its done is ours: */

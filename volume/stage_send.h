@@ -7,7 +7,7 @@
 #define DFS_VOLUME_STAGE_SEND_H
 
 #include "net/sys/work.h"
-#include "volume/stage.h"
+#include "volume/engine/stage.h"
 
 #define STAGE_SEND_BYTES (256u * 1024u)
 

@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 #include "net/sys/loop.h"
-#include "volume/needle_io.h"
-#include "volume/store.h"
+#include "volume/engine/needle_io.h"
+#include "volume/engine/store.h"
 
 /* Defaults, for conf's help texts. */
 #define VOLUME_PORT_DEFAULT 8080

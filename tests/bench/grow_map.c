@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "needle/idx.h"
-#include "volume/epoch.h"
-#include "volume/needle_map.h"
+#include "volume/engine/epoch.h"
+#include "volume/engine/map/needle_map.h"
 
 #define OFFSET_WIDTH 5u
 #define PUTS_PER_RECLAIM 1024u /* 64 rounds of a writer with 16 records each */

@@ -1,5 +1,5 @@
 /* A vacuum that a crash interrupted, and whatever may have become of its copy since: no file is lost, none comes back. */
-#include "volume/copy_check.h"
+#include "volume/engine/vacuum/copy_check.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* One contract for both backends, checked against a plain array; then what each of them promises alone: readers beside a writer
  * in memory, no trust after anything but a clean close in leveldb. */
-#include "volume/needle_map.h"
+#include "volume/engine/map/needle_map.h"
 
 #include <dirent.h>
 #include <errno.h>

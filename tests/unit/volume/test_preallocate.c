@@ -4,8 +4,8 @@
 
 #include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
-#include "volume/preallocate.h"
-#include "volume/volume.h"
+#include "volume/engine/preallocate.h"
+#include "volume/engine/volume.h"
 
 #define LARGE_BYTES 300000u
 #define SMALL_BYTES 1000u

@@ -8,9 +8,9 @@
 #include "needle/check.h"
 #include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
-#include "volume/disk_location.h"
-#include "volume/gen_read.h"
-#include "volume/volume.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/gen_read.h"
+#include "volume/engine/volume.h"
 
 #define DATA_MAX (20u << 20)
 #define PAGE 4096u

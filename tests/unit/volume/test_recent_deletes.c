@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "net/sys/rand.h"
-#include "volume/recent_deletes.h"
+#include "volume/engine/append/recent_deletes.h"
 
 static struct recent_deletes d;
 

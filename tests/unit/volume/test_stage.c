@@ -1,5 +1,5 @@
 /* Uploads in memory and in files: what comes out is what went in, whatever the bounds, and nobody waits for ever. */
-#include "volume/stage.h"
+#include "volume/engine/stage.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,8 +11,8 @@
 #include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
 #include "volume/body_check.h"
-#include "volume/disk_location.h"
-#include "volume/volume.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/volume.h"
 
 #define BODY_MAX (6u << 20)
 

@@ -1,5 +1,5 @@
 /* The store as servers use it: volumes that come and go, marks, limits, what is told of it all. */
-#include "volume/store.h"
+#include "volume/engine/store.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -23,9 +23,9 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/needle_io.h"
-#include "volume/store_internal.h"
-#include "volume/volume_vif.h"
+#include "volume/engine/needle_io.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/volume_vif.h"
 
 static char *dir;
 

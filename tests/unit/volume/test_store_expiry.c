@@ -1,6 +1,6 @@
 /* A volume with a ttl goes when the times in its records say so, and not before: whatever the time of the file, whoever writes or
  * deletes meanwhile, however often it is opened. */
-#include "volume/store_expiry.h"
+#include "volume/engine/store_expiry.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* Whatever is named like a volume keeps its id, and stays as it is. */
-#include "volume/taken_ids.h"
+#include "volume/engine/taken_ids.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Vacuum: what is live stays, what is dead goes, and whatever fails in the middle leaves the volume as it was. */
-#include "volume/vacuum.h"
+#include "volume/engine/vacuum/vacuum.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,9 +14,9 @@
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/volume/unit.h"
-#include "volume/disk_location.h"
-#include "volume/store_internal.h"
-#include "volume/volume.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/volume.h"
 
 #define KEYS 200u
 #define DATA_MAX 2000000u

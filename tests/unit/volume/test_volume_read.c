@@ -7,8 +7,8 @@
 #include "needle/crc.h"
 #include "net/sys/rand.h"
 #include "tests/unit/volume/unit.h"
-#include "volume/disk_location.h"
-#include "volume/volume.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/volume.h"
 
 #define DATA_MAX (20u << 20)
 

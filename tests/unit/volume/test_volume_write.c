@@ -7,8 +7,8 @@
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/volume/unit.h"
-#include "volume/disk_location.h"
-#include "volume/volume.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/volume.h"
 
 static int setup(void **state)
 {

@@ -1,0 +1,114 @@
+/* One data folder: its volumes, its writer thread with the append queue, its reader pool, its pacing, its space.
+ * Internal to the engine. */
+#ifndef DFS_VOLUME_DISK_LOCATION_H
+#define DFS_VOLUME_DISK_LOCATION_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "net/sys/work.h"
+#include "volume/engine/append/append_queue.h"
+#include "volume/engine/append/writeback.h"
+#include "volume/engine/cluster_mark.h"
+#include "volume/engine/epoch.h"
+#include "volume/engine/volume.h"
+
+#define LOCATION_READERS 4
+#define LOCATION_SYNCERS 4
+/* Readers of all locations together. */
+#define LOCATION_READERS_ALL 32
+
+#define LOCATION_LOCK_NAME "dfs.lock"
+#define LOCATION_UUID_NAME "vol_dir.uuid"
+#define LOCATION_CLUSTER_NAME "dfs.cluster"
+/* Blocks held back so that deletes and a small vacuum still go through on a full disk: 262,144 tombstones at most. */
+#define LOCATION_BALLAST_NAME "dfs.ballast"
+#define LOCATION_BALLAST_BYTES (8u << 20)
+/* How old figures of the file system may be. */
+#define LOCATION_SPACE_AGE_MS 1000u
+/* A location whose -max is 0 has as many slots as whole volumes fit.  For collections to come, most of which stay small, it always
+ * has so many in all, and so many free ones while it has no more volumes than its disk has free GiB. */
+#define LOCATION_SLOTS_MIN 8u
+#define LOCATION_SLOT_BYTES (1ull << 30)
+
+struct disk_location {
+    struct store *store;
+    uint32_t index;
+    char dir[VOLUME_PATH_MAX];      /* as opened, absolute */
+    char dir_as_given[VOLUME_PATH_MAX];
+    char uuid[40];                  /* vol_dir.uuid */
+    struct cluster_mark cluster;    /* under lock */
+    int dir_fd;                     /* O_PATH; identity: device and inode at opening */
+    dev_t dev;
+    ino_t ino;
+    int lock_fd;                    /* one process per folder */
+    bool read_only;                 /* nothing can be written here; as found at opening */
+    uint32_t max_volumes;           /* as given; what it comes to: disk_location_max_volumes() */
+    bool max_volumes_auto;
+    atomic_uint volume_count;
+    atomic_bool low_space, offline;
+    _Atomic uint64_t full_below_bytes; /* free space at which a write has found no room, and a little more; 0 = none did */
+
+    struct work_pool *readers;      /* cold reads, staging files, gzip */
+    struct work_pool *syncers;      /* fdatasync of a batch's files side by side */
+    struct work_pool *maintenance;  /* closes generations, builds maps anew: one thread */
+    struct append_queue *appends;   /* the writer thread */
+    struct writeback *writeback;
+    pthread_t loader;
+    bool loader_started;
+    pthread_mutex_t lock;           /* space and its age */
+    struct disk_space space;        /* as last asked for */
+    uint64_t space_at_ms;           /* 0 = never */
+    _Atomic uint64_t ballast_bytes; /* held back; 0 = there is no reserve */
+    atomic_bool no_room_told;       /* "no room to preallocate" is said once */
+    uint32_t identity_cursor;       /* next volume whose file is looked at */
+    _Atomic uint64_t loaded, to_load;
+    pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
+};
+
+/* ---- the folder (disk_location.c) ---- */
+/* Creates the folder if need be, locks it, reads or makes vol_dir.uuid, checks identity. */
+int disk_location_open(struct store *store, uint32_t index, const char *dir, uint32_t max_volumes,
+                       struct disk_location **out);
+/* Adds a VOLUME_LOADING volume to the store for each .dat found (and cleans what a crash left of vacuums: see vacuum.h). */
+int disk_location_list(struct disk_location *loc);
+/* Adds the volume with that id, if there is a .dat of it here.  *out with a reference; DFS_ENOTFOUND, DFS_EEXIST. */
+int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **out);
+/* Renames B<suffix> to B<suffix>.incomplete, or with a number behind it where that is taken.  0 when there is none. */
+int location_set_aside(const char *base, const char *suffix);
+int disk_location_load_start(struct disk_location *loc);
+/* Identity and free space; sets low_space / offline and the volumes' bits, with hysteresis.  Maintenance, every few seconds. */
+void disk_location_check(struct disk_location *loc);
+/* Slots left for new volumes; 0 when low or offline. */
+uint32_t disk_location_free_slots(struct disk_location *loc);
+uint32_t disk_location_max_volumes(struct disk_location *loc);
+/* Free and total bytes, at most LOCATION_SPACE_AGE_MS old; on a loop as old as they are (it never asks the file system). */
+void disk_location_space(struct disk_location *loc, struct disk_space *out);
+/* The file system had no room for a write.  Asks it at once, so that the refusal tells how much there was; and whatever
+ * -minFreeSpace says, a disk that has so little left counts as low until it has more.  Never on a loop. */
+void disk_location_found_full(struct disk_location *loc);
+/* Whether the folder still is the one that was opened: nothing is created when it is not (an unmounted disk leaves an empty
+ * folder).  DFS_EUNAVAILABLE. */
+int disk_location_verify(struct disk_location *loc);
+/* "<folder>/<name>"; DFS_ETOOBIG.  Any thread. */
+int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX]);
+/* At opening: what dfs.cluster says. */
+void location_cluster_read(struct disk_location *loc);
+/* Gives the reserve back to the file system, for tombstones on a full disk.  True: there was one, try again.  It is set up again
+ * by disk_location_check() once there is room.  Writer or maintenance thread. */
+bool location_ballast_release(struct disk_location *loc);
+/* At opening: a reserve that is there already is ours, however little is free. */
+void location_ballast_adopt(struct disk_location *loc);
+/* Makes one of LOCATION_BALLAST_BYTES, less where less is free, none where there is one.  Maintenance, and at opening. */
+void location_ballast_setup(struct disk_location *loc, uint64_t free_bytes);
+/* What location_ballast_release() would give.  Any thread. */
+uint64_t location_ballast_bytes(const struct disk_location *loc);
+/* 4 when the location holds volumes and all have 4-byte offsets, else as the store's options say. */
+unsigned disk_location_offset_width(struct disk_location *loc);
+void disk_location_stop(struct disk_location *loc);
+void disk_location_free(struct disk_location *loc);
+
+#endif

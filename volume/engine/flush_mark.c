@@ -1,0 +1,81 @@
+#include "volume/engine/flush_mark.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/volume.h"
+
+#define MARK_MAX 4096u
+
+static void path_of(const struct volume *v, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
+{
+    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s" VOLUME_UNFLUSHED_SUFFIX, v->base);
+}
+
+/* Each step helps even if the next one fails: a file by its name alone survives the end of the process, its sync a power cut. */
+static void write_mark(const struct volume *v, const char *reason)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], text[sizeof v->reason + 32];
+    int fd = -1, rc;
+
+    path_of(v, path);
+    (void)snprintf(text, sizeof text, "%" PRIu64 " %s\n", atomic_load(&v->ckp_dat_bytes), reason);
+    rc = disk_open(path, O_WRONLY | O_CREAT | O_TRUNC, &fd);
+    if (rc == 0)
+        rc = disk_write(fd, text, strlen(text), 0);
+    if (rc == 0)
+        rc = disk_sync(fd);
+    if (disk_sync_folder(v->location->dir) != 0 || rc != 0)
+        log_warning("cannot write '%s' durably: %s", path, strerror(errno));
+    disk_close(&fd);
+}
+
+void volume_flush_failed(struct volume *v, const char *reason_fmt, ...)
+{
+    /* Memory has what the disk lacks; only an opening can tell whether the disk takes it now. */
+    static const char todo[] = "; look at the disk, then restart this server, not the machine";
+    unsigned bits = atomic_load(&v->no_write);
+    bool known = (bits & VOLUME_FLUSH_FAILED) != 0;
+    char reason[sizeof v->reason];
+    va_list ap;
+
+    va_start(ap, reason_fmt);
+    (void)vsnprintf(reason, sizeof reason, reason_fmt, ap);
+    va_end(ap);
+    if ((bits & VOLUME_LOADING) == 0 && strlen(reason) + sizeof todo <= sizeof reason)
+        memcpy(reason + strlen(reason), todo, sizeof todo);
+    volume_set_no_write(v, VOLUME_FLUSH_FAILED, "%s", reason);
+    if (!known)
+        write_mark(v, reason);
+}
+
+bool flush_mark_is_there(const struct volume *v, uint64_t *from)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], *text = NULL;
+    size_t n;
+    int rc;
+
+    path_of(v, path);
+    rc = disk_read_file(path, MARK_MAX, &text, &n);
+    *from = rc == 0 ? strtoull(text, NULL, 10) : 0; /* 0, too, where it could not be written whole */
+    free(text);
+    return rc != DFS_ENOTFOUND;
+}
+
+int flush_mark_remove(const struct volume *v)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    int rc;
+
+    path_of(v, path);
+    rc = disk_unlink(path);
+    return rc == 0 ? disk_sync_folder(v->location->dir) : rc;
+}

@@ -1,0 +1,122 @@
+/* See gen_read.h. */
+#include "volume/engine/gen_read.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "needle/err.h"
+
+#define PAGE_BYTES 4096u
+/* In volume->read_errors, beside their number: the last one came from a read that does not wait for the disk. */
+#define ERROR_OF_MEMORY 0x80000000u
+
+/* ---- errors in a row ---- */
+
+static void count_error(struct volume *v, int err, bool cached)
+{
+    unsigned before = atomic_load_explicit(&v->read_errors, memory_order_relaxed), number;
+
+    do {
+        number = before & ~ERROR_OF_MEMORY;
+        number += number < VOLUME_READ_ERRORS_MAX;
+    } while (!atomic_compare_exchange_weak_explicit(&v->read_errors, &before, number | (cached ? ERROR_OF_MEMORY : 0),
+                                                    memory_order_relaxed, memory_order_relaxed));
+    if (number == VOLUME_READ_ERRORS_MAX)
+        volume_set_no_write(v, VOLUME_READ_FAILED, "'%s.dat' gave %u read errors in a row (%s): look at the disk, then mark the "
+                            "volume writable", v->base, number, strerror(err));
+}
+
+/* Counts read errors of the disk (DFS_EIO) alone: a fault of the file itself, such as a short one, is reported elsewhere. */
+static int judged(const struct volume_gen *g, int rc, bool cached)
+{
+    int err = errno;
+
+    if (rc == DFS_EIO)
+        count_error(g->volume, err, cached);
+    errno = err;
+    return rc;
+}
+
+void volume_gen_read_error(const struct volume_gen *g, int err)
+{
+    count_error(g->volume, err, true);
+}
+
+void volume_gen_read_good(const struct volume_gen *g, bool cached)
+{
+    unsigned errors = atomic_load_explicit(&g->volume->read_errors, memory_order_relaxed);
+
+    if (errors != 0 && (!cached || (errors & ERROR_OF_MEMORY) != 0))
+        atomic_store_explicit(&g->volume->read_errors, 0, memory_order_relaxed);
+}
+
+/* ---- marks ---- */
+
+/* How far the kernel may read ahead behind a request of n bytes: two windows, each as long as the request when that is longer. */
+static uint64_t read_ahead(const struct volume_gen *g, uint64_t n)
+{
+    return 2 * (n > g->read_ahead_bytes ? n : g->read_ahead_bytes);
+}
+
+/* Where what may come in with n bytes at pos ends. */
+static uint64_t end_with_ahead(const struct volume_gen *g, uint64_t pos, uint64_t n)
+{
+    uint64_t data_end = atomic_load_explicit(&g->end, memory_order_acquire), end = pos + n + read_ahead(g, n);
+
+    return end < data_end ? end : data_end;
+}
+
+/* Asked block by block, so that a hot record beside a cold one stays known. */
+static void doubt_absent(const struct volume_gen *g, uint64_t pos, uint64_t n, const struct known_check *own)
+{
+    uint64_t end = end_with_ahead(g, pos, n);
+
+    if (pos >= end || !known_records_any(&g->known, pos, end - pos))
+        return;
+    while (pos < end) {
+        uint64_t stop = pos - pos % KNOWN_BLOCK_BYTES + KNOWN_BLOCK_BYTES;
+
+        if (stop > end)
+            stop = end;
+        if (!disk_resident(g->residency, pos, stop - pos))
+            known_records_doubt_others(&g->known, pos, stop - pos, own);
+        pos = stop;
+    }
+}
+
+void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos)
+{
+    uint64_t in = pos % PAGE_BYTES;
+
+    if (in != 0 && known_records_any(&g->known, pos - in, PAGE_BYTES) && !disk_resident(g->residency, pos - in, in))
+        known_records_doubt(&g->known, pos - in, PAGE_BYTES);
+}
+
+int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
+{
+    doubt_absent(g, pos, n, NULL);
+    return judged(g, disk_read(g->fd, buf, n, pos, NULL), false);
+}
+
+/* Pages that come in from here on will be read by this check, too; but the front of the first page has been read before. */
+int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
+                            uint64_t pos)
+{
+    if (!begins)
+        volume_gen_part_of_page(g, pos);
+    doubt_absent(g, pos, n, check);
+    return judged(g, disk_read(g->fd, buf, n, pos, NULL), false);
+}
+
+/* The kernel does not wait, but it begins to read what is absent, and a fast disk may be done before the kernel looks again: bytes
+ * that it returns as cached may have come from the disk just now.  (It may also read ahead of what was there.  That is left to the
+ * sweep: asking about all of it would make a small read cost three times as much.) */
+int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
+{
+    uint64_t end = end_with_ahead(g, pos, n);
+
+    if (pos < end && known_records_any(&g->known, pos, end - pos) && !disk_said_resident(g->residency, pos, n))
+        doubt_absent(g, pos, n, NULL);
+    return judged(g, disk_read_cached(g->fd, buf, n, pos), true);
+}

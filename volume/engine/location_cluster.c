@@ -1,0 +1,94 @@
+/* Which cluster a data folder belongs to.
+ *
+ * A small file in the folder says it, so that the folder is not taken for a part of another cluster whose volumes have the same
+ * numbers, and so that a master that has lost its state learns whose it is and how far it had come.  Folders of SeaweedFS and those
+ * that no master has seen yet have none. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/store_internal.h"
+
+#define CLUSTER_FILE_MAX 4096u
+
+static bool parse(const char *text, struct cluster_mark *out)
+{
+    struct cluster_mark m = {.volume_id = 0};
+
+    if (sscanf(text, "%36s %" SCNu32, m.id, &m.volume_id) < 1 || !uuid_is_text(bytes_str(m.id)))
+        return false;
+    *out = m;
+    return true;
+}
+
+void location_cluster_read(struct disk_location *loc)
+{
+    char path[VOLUME_PATH_MAX];
+    char *text = NULL;
+    size_t n = 0;
+    int rc = disk_location_path(loc, LOCATION_CLUSTER_NAME, path);
+
+    if (rc == 0)
+        rc = disk_read_file(path, CLUSTER_FILE_MAX, &text, &n);
+    if (rc == 0 && !parse(text, &loc->cluster))
+        log_warning("'%s' does not hold the id of a cluster: the folder is taken for one that belongs to none", path);
+    else if (rc != 0 && rc != DFS_ENOTFOUND)
+        log_warning("cannot read '%s', the folder is taken for one that belongs to no cluster: %s", path, dfs_err_text(rc));
+    free(text);
+}
+
+void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out)
+{
+    struct disk_location *loc = s->locations[index];
+
+    pthread_mutex_lock(&loc->lock);
+    *out = loc->cluster;
+    pthread_mutex_unlock(&loc->lock);
+}
+
+static int keep(struct disk_location *loc, const struct cluster_mark *m)
+{
+    char path[VOLUME_PATH_MAX], text[UUID_BYTES + 16];
+    int n = snprintf(text, sizeof text, "%s %" PRIu32 "\n", m->id, m->volume_id);
+    int rc = disk_location_path(loc, LOCATION_CLUSTER_NAME, path);
+
+    if (rc == 0)
+        rc = disk_location_verify(loc); /* not into what an unmounted disk leaves */
+    if (rc == 0)
+        rc = disk_replace_file(path, text, (size_t)n);
+    if (rc != 0) {
+        log_warning("cannot write '%s', which says whose the folder is: %s", path, dfs_err_text(rc));
+        return rc;
+    }
+    pthread_mutex_lock(&loc->lock);
+    loc->cluster = *m;
+    pthread_mutex_unlock(&loc->lock);
+    return 0;
+}
+
+int store_join_cluster(struct store *s, const struct cluster_mark *m)
+{
+    int rc = 0;
+
+    CHECK(m != NULL);
+    if (!uuid_is_text(bytes_str(m->id)))
+        return DFS_EINVAL;
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct cluster_mark had;
+        int one;
+
+        store_cluster(s, i, &had);
+        if (s->locations[i]->read_only || (had.id[0] != '\0' && strcmp(had.id, m->id) != 0) ||
+            (had.id[0] != '\0' && had.volume_id == m->volume_id))
+            continue;
+        one = keep(s->locations[i], m);
+        rc = rc != 0 ? rc : one;
+    }
+    return rc;
+}

@@ -1,0 +1,404 @@
+/* What is in a data folder: finishing or clearing what a crash left, then one volume for each .dat. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/location_names.h"
+#include "volume/engine/open/dat_scan.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/vacuum/vacuum.h"
+
+#define SIDE_SUFFIX_NOTE ".note"
+#define ASIDE_SUFFIX ".incomplete"
+#define ASIDE_MAX 100
+
+/* ---- unfinished copies ---- */
+
+int location_set_aside(const char *base, const char *suffix)
+{
+    char from[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], to[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+    int rc;
+
+    (void)snprintf(from, sizeof from, "%s%s", base, suffix);
+    rc = disk_stat(from, &st);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    for (int i = 0; i < ASIDE_MAX; i++) {
+        (void)snprintf(to, sizeof to, i == 0 ? "%s" ASIDE_SUFFIX : "%s" ASIDE_SUFFIX ".%d", from, i);
+        rc = disk_stat(to, &st);
+        if (rc == DFS_ENOTFOUND)
+            return disk_rename(from, to);
+        if (rc != 0)
+            return rc;
+    }
+    return DFS_EEXIST;
+}
+
+/* B.note: a copy from another server was under way.  What there is of it is no replica, and may still be all that is left: it
+ * is set aside, the note last, so that a crash in between finds the note again. */
+static int set_aside(struct disk_location *loc, const char *base)
+{
+    static const char *const suffixes[] = {".dat", ".idx", ".vif"};
+    char note[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+    int rc = 0;
+
+    (void)snprintf(note, sizeof note, "%s" SIDE_SUFFIX_NOTE, base);
+    if (disk_stat(note, &st) == 0 && !S_ISREG(st.st_mode)) {
+        log_warning("'%s' is no file: set aside", note);
+        return location_set_aside(base, SIDE_SUFFIX_NOTE);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(suffixes) && rc == 0; i++)
+        rc = location_set_aside(base, suffixes[i]);
+    if (rc == 0)
+        rc = disk_sync_folder(loc->dir);
+    if (rc == 0)
+        rc = disk_unlink(note);
+    if (rc == 0)
+        log_warning("'%s' is an unfinished copy of a volume: its files are set aside as '*%s'", base, ASIDE_SUFFIX);
+    else
+        log_error("cannot set aside the unfinished copy '%s': %s", base, strerror(errno));
+    return rc;
+}
+
+/* ---- one name ---- */
+
+struct listing {
+    struct disk_location *loc;
+};
+
+/* Our path for a base name, or false when the name is none of a volume. */
+static bool base_path(const struct disk_location *loc, struct bytes base, char out[VOLUME_PATH_MAX])
+{
+    struct bytes collection;
+    uint32_t id;
+    int n;
+
+    if (volume_base_parse(base, &collection, &id) != 0)
+        return false;
+    n = snprintf(out, VOLUME_PATH_MAX, "%s/%.*s", loc->dir, (int)base.n, base.p);
+    return n > 0 && n + VOLUME_SUFFIX_MAX < VOLUME_PATH_MAX;
+}
+
+/* The leveldb map was made of files that are no longer these.  The checkpoint stays: its revision tells that it is from before the
+ * vacuum, and that a power cut since then can have torn no more than a tail. */
+static void drop_map(const char *base)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+
+    (void)snprintf(path, sizeof path, "%s" VOLUME_LDB_SUFFIX, base);
+    (void)volume_remove_folder(path);
+}
+
+/* Whether there is a .dat, or a marker that makes the copy one.  Otherwise the copy was not left over by a vacuum, and may be all
+ * that there is of the volume. */
+static bool has_volume(const char *base)
+{
+    static const char *const suffixes[] = {".dat", VACUUM_COMMIT_SUFFIX};
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+
+    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
+        (void)snprintf(path, sizeof path, "%s%s", base, suffixes[i]);
+        if (disk_stat(path, &st) != DFS_ENOTFOUND)
+            return true;
+    }
+    return false;
+}
+
+static int recover_vacuum(struct disk_location *loc, struct bytes base)
+{
+    char path[VOLUME_PATH_MAX];
+    bool swapped = false;
+    int rc;
+
+    if (!base_path(loc, base, path) || !has_volume(path))
+        return 0;
+    rc = vacuum_recover(path, &swapped);
+    if (rc != 0)
+        log_error("cannot finish or clear the vacuum of '%s': %s", path, strerror(errno));
+    else if (swapped)
+        drop_map(path);
+    return 0; /* B.cpc still there keeps the volume from being opened */
+}
+
+static int on_side_file(const char *name, void *arg)
+{
+    struct listing *l = arg;
+    struct bytes base, text = bytes_str(name);
+    char path[VOLUME_PATH_MAX];
+
+    if (l->loc->read_only)
+        return 0; /* what is unfinished keeps its volume from being opened */
+    if (name_strip_suffix(text, SIDE_SUFFIX_NOTE, &base) && base_path(l->loc, base, path))
+        (void)set_aside(l->loc, path);
+    if (name_strip_suffix(text, VACUUM_COMMIT_SUFFIX, &base) || name_strip_suffix(text, VACUUM_DAT_SUFFIX, &base) ||
+        name_strip_suffix(text, VACUUM_IDX_SUFFIX, &base) || name_strip_suffix(text, VACUUM_LDB_SUFFIX, &base))
+        return recover_vacuum(l->loc, base);
+    return 0;
+}
+
+/* A marker that could not be dealt with: opening could take half of two volumes for one. */
+static void refuse_if_unfinished(struct volume *v)
+{
+    static const char *const suffixes[] = {VACUUM_COMMIT_SUFFIX, SIDE_SUFFIX_NOTE};
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+
+    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
+        (void)snprintf(path, sizeof path, "%s%s", v->base, suffixes[i]);
+        if (disk_stat(path, &st) != DFS_ENOTFOUND)
+            volume_set_no_write(v, VOLUME_BROKEN, "'%s' tells of unfinished work that could not be finished", path);
+    }
+}
+
+static int add_volume(struct disk_location *loc, uint32_t id, struct bytes collection)
+{
+    struct volume *v;
+    int rc = volume_new(loc, id, collection, &v);
+
+    if (rc != 0)
+        return rc;
+    refuse_if_unfinished(v);
+    rc = store_table_add(loc->store, v);
+    if (rc != 0)
+        volume_unref(v);
+    return rc;
+}
+
+/* ---- a volume that is there twice ---- */
+
+/* How far a copy of a volume has come. */
+struct progress {
+    bool unread; /* the disk does not say */
+    bool served; /* by us: it has a checkpoint */
+    struct needle_header first;
+    uint16_t revision;           /* vacuums */
+    uint64_t last_ns, dat_bytes; /* last_ns 0: that cannot be told */
+};
+
+/* When the record of the last row was written; 0 = that cannot be told. */
+static uint64_t last_row_ns(struct dat_scan *scan, int idx_fd, unsigned width)
+{
+    uint8_t raw[IDX_ROW_BYTES_MAX];
+    size_t n = idx_row_bytes(width);
+    struct needle_header h;
+    struct idx_row row;
+    uint64_t bytes;
+
+    if (disk_size(idx_fd, &bytes) != 0 || bytes < n || disk_read(idx_fd, raw, n, bytes / n * n - n, NULL) != 0)
+        return 0;
+    idx_row_decode(width, raw, &row);
+    if (row.offset.units8 == 0 || dat_scan_header(scan, needle_offset_bytes(row.offset), &h) != 0 || !idx_row_agrees(&row, &h))
+        return 0;
+    return dat_scan_time(scan, needle_offset_bytes(row.offset), h.size);
+}
+
+static uint64_t last_ns_of_rows(const char *base, struct dat_scan *scan)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    uint64_t last = 0;
+    int fd = -1;
+
+    (void)snprintf(path, sizeof path, "%s.idx", base);
+    for (unsigned width = 4; width <= 5 && disk_open(path, O_RDONLY, &fd) == 0; width++) {
+        uint64_t ns = last_row_ns(scan, fd, width);
+        last = ns > last ? ns : last;
+        disk_close(&fd);
+    }
+    return last;
+}
+
+static struct progress progress_of(const struct volume *v)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    uint8_t head[SUPERBLOCK_BYTES];
+    struct volume_checkpoint ckp;
+    struct progress p = {0};
+    struct superblock sb;
+    struct dat_scan scan;
+    int rc, fd = -1;
+
+    (void)snprintf(path, sizeof path, "%s.dat", v->base);
+    rc = disk_open(path, O_RDONLY, &fd);
+    if (rc == 0)
+        rc = disk_size(fd, &p.dat_bytes);
+    if (rc == 0)
+        rc = disk_read(fd, head, sizeof head, 0, NULL);
+    if (rc == 0 && superblock_decode(bytes_of(head, sizeof head), &sb) != 0)
+        rc = DFS_ESHORT; /* no volume, as if it were cut */
+    if (rc == 0)
+        rc = dat_scan_init(&scan, fd, sb.version, p.dat_bytes);
+    p.unread = rc != 0 && rc != DFS_ESHORT;
+    if (rc == 0) {
+        p.revision = sb.compact_revision;
+        rc = volume_checkpoint_read(v->base, &ckp);
+        p.served = rc != DFS_ENOTFOUND;
+        if (dat_scan_header(&scan, superblock_end(&sb), &p.first) != 0)
+            p.first = (struct needle_header){0};
+        p.last_ns = last_ns_of_rows(v->base, &scan);
+        if (rc == 0 && ckp.revision == p.revision && ckp.last_append_ns > p.last_ns)
+            p.last_ns = ckp.last_append_ns;
+        dat_scan_release(&scan);
+    }
+    disk_close(&fd);
+    return p;
+}
+
+/* A folder from elsewhere may have another volume under that number.  Copies begin with the same record, unless a vacuum has taken
+ * it away from one of them; an empty one is no loss. */
+static bool may_be_copies(const struct progress *a, const struct progress *b)
+{
+    return a->first.key == 0 || b->first.key == 0 ||
+           (a->first.key == b->first.key && a->first.cookie == b->first.cookie);
+}
+
+static bool is_newer(const struct volume *v, const struct volume *than)
+{
+    struct progress a = progress_of(v), b = progress_of(than);
+
+    if (a.unread || b.unread)
+        return false; /* an older one would take the writes */
+    if (a.served != b.served && !may_be_copies(&a, &b))
+        return a.served;
+    if (a.revision != b.revision)
+        return (int16_t)(uint16_t)(a.revision - b.revision) > 0;
+    if (a.last_ns != b.last_ns && a.last_ns != 0 && b.last_ns != 0)
+        return a.last_ns > b.last_ns;
+    return a.dat_bytes > b.dat_bytes;
+}
+
+/* A volume that was copied to another disk may have been used there: the older copy would answer with what was overwritten and
+ * deleted since.  So the newer one takes its place, before any volume is opened. */
+static int add_if_newer(struct disk_location *loc, uint32_t id, struct bytes collection)
+{
+    struct volume *other = store_get(loc->store, id), *v = NULL;
+    int rc = other == NULL ? DFS_EEXIST : volume_new(loc, id, collection, &v);
+
+    if (rc == 0 && (strcmp(v->collection, other->collection) != 0 || !is_newer(v, other)))
+        rc = DFS_EEXIST;
+    if (rc == 0) {
+        log_warning("volume %" PRIu32 " is there twice: '%s.dat' is served, and '%s.dat' is not", id, v->base, other->base);
+        refuse_if_unfinished(v);
+        (void)store_table_remove(loc->store, other);
+        rc = store_table_add(loc->store, v);
+    }
+    if (rc != 0 && v != NULL)
+        volume_unref(v);
+    if (other != NULL)
+        volume_unref(other);
+    return rc;
+}
+
+static int on_dat(const char *name, void *arg)
+{
+    struct listing *l = arg;
+    struct bytes base, collection;
+    uint32_t id;
+    int rc;
+
+    if (!name_strip_suffix(bytes_str(name), ".dat", &base))
+        return 0;
+    if (volume_base_parse(base, &collection, &id) != 0) {
+        log_warning("'%s/%s' does not have the name of a volume: left alone", l->loc->dir, name);
+        return 0;
+    }
+    rc = add_volume(l->loc, id, collection);
+    if (rc == DFS_EEXIST)
+        rc = add_if_newer(l->loc, id, collection);
+    /* Another one of that id is served, or the name is too long to be told: left alone, and its id is taken. */
+    return rc == DFS_EEXIST || rc == DFS_ETOOBIG ? 0 : rc;
+}
+
+struct finding {
+    struct disk_location *loc;
+    uint32_t id;
+    bool found;
+};
+
+static int on_wanted(const char *name, void *arg)
+{
+    struct finding *f = arg;
+    struct bytes base, collection;
+    uint32_t id;
+
+    if (f->found || !name_strip_suffix(bytes_str(name), ".dat", &base) || volume_base_parse(base, &collection, &id) != 0 ||
+        id != f->id)
+        return 0;
+    f->found = true;
+    int rc = add_volume(f->loc, id, collection);
+    return rc == DFS_EEXIST ? add_if_newer(f->loc, id, collection) : rc;
+}
+
+/* Names may be in memory alone, of a process that was killed or a copy just made; what is written under them must not vanish with
+ * them. */
+static int sync_names(const struct disk_location *loc)
+{
+    int rc = loc->read_only ? 0 : disk_sync_folder(loc->dir);
+
+    if (rc != 0)
+        log_error("cannot sync data folder '%s': %s", loc->dir_as_given, strerror(errno));
+    return rc;
+}
+
+int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **out)
+{
+    struct finding f = {.loc = loc, .id = id};
+    int rc = disk_location_verify(loc);
+
+    if (rc == 0)
+        rc = sync_names(loc);
+    if (rc == 0)
+        rc = disk_list(loc->dir, on_wanted, &f);
+    if (rc != 0)
+        return rc;
+    *out = f.found ? store_get(loc->store, id) : NULL;
+    return *out == NULL ? DFS_ENOTFOUND : 0;
+}
+
+/* Bytes that earlier openings cut off and kept: they count against the bound. */
+static int on_cut(const char *name, void *arg)
+{
+    struct listing *l = arg;
+    const char *cut = strstr(name, VOLUME_CUT_INFIX);
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct bytes collection;
+    struct volume *v;
+    struct stat st;
+    uint32_t id;
+
+    if (cut == NULL || volume_base_parse(bytes_of(name, (size_t)(cut - name)), &collection, &id) != 0)
+        return 0;
+    v = store_get(l->loc->store, id);
+    if (v == NULL)
+        return 0;
+    (void)snprintf(path, sizeof path, "%s/%s", l->loc->dir, name);
+    if (v->location == l->loc && disk_stat(path, &st) == 0)
+        atomic_fetch_add(&v->cut_bytes, (uint64_t)st.st_size);
+    volume_unref(v);
+    return 0;
+}
+
+int disk_location_list(struct disk_location *loc)
+{
+    struct listing l = {.loc = loc};
+    int rc;
+
+    loc->read_only |= sync_names(loc) != 0; /* what is there can be read all the same */
+    rc = disk_list(loc->dir, on_side_file, &l);
+    if (rc == 0)
+        rc = disk_list(loc->dir, on_dat, &l);
+    if (rc == 0)
+        rc = disk_list(loc->dir, on_cut, &l);
+    if (rc != 0)
+        log_error("cannot list data folder '%s': %s", loc->dir_as_given, dfs_err_text(rc));
+    return rc;
+}

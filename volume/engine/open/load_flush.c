@@ -1,0 +1,209 @@
+/* What opening a volume finds is made sure to be on the disk before anything relies on it.
+ *
+ * What reads well may be in memory alone: a process was killed before its flush, or a flush had failed and the kernel kept the
+ * pages as if nothing were wrong.  Once served, or pointed at by a row, a checkpoint or a filler that is durable itself, it must
+ * not vanish with the power.  So opening begins with a flush of the files, and where a checkpoint does not vouch for them, with a
+ * look at what the disk has, past the memory (O_DIRECT).  What differs is written anew from memory, sector by sector, flushed, and
+ * compared again: a flush that says 0 proves nothing here.  If it still differs, the pages are dropped from memory, and the volume
+ * is what the disk has.
+ *
+ * That costs reading what was written since the last checkpoint: some seconds of writing at most.  A volume that was closed is left
+ * alone.  One of another system has no checkpoint; it is flushed and believed, unless B.unflushed says that a flush failed here.
+ *
+ * Where a file system knows no direct reads nothing can be compared: with the mark, all is written anew. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/flush_mark.h"
+#include "volume/engine/open/volume_load.h"
+
+#define PIECE_BYTES ((size_t)1 << 20)
+/* Of places, lengths and memory of direct reads: as much as any disk asks for. */
+#define DIRECT_ALIGN ((size_t)4096)
+/* The least that a disk writes: what is right on it is not written over, since a power cut might tear it. */
+#define SECTOR_BYTES ((size_t)512)
+
+struct comparison {
+    int fd;            /* through memory */
+    int direct_fd;     /* past it; -1: all differs */
+    uint8_t *memory, *disk;
+    bool mend;
+    uint64_t differing_bytes;
+};
+
+static size_t sector_end(size_t at, size_t n)
+{
+    return at + SECTOR_BYTES < n ? at + SECTOR_BYTES : n;
+}
+
+/* From *at on: the next run of sectors that differ; false when there is none. */
+static bool next_difference(const struct comparison *c, size_t n, size_t *at, size_t *end)
+{
+    while (*at < n && memcmp(c->memory + *at, c->disk + *at, sector_end(*at, n) - *at) == 0)
+        *at = sector_end(*at, n);
+    *end = *at;
+    while (*end < n && memcmp(c->memory + *end, c->disk + *end, sector_end(*end, n) - *end) != 0)
+        *end = sector_end(*end, n);
+    return *at < n;
+}
+
+/* n bytes of the file at pos as the disk has them; what it cannot read, or does not have, differs from anything. */
+static void read_disk(const struct comparison *c, uint64_t pos, size_t n)
+{
+    size_t got = 0;
+
+    if (c->direct_fd == -1 || disk_read_direct(c->direct_fd, c->disk, (n + DIRECT_ALIGN - 1) & ~(DIRECT_ALIGN - 1), pos, &got) != 0)
+        got = 0;
+    for (size_t i = got; i < n; i++)
+        c->disk[i] = (uint8_t)~c->memory[i];
+}
+
+static int compare_piece(struct comparison *c, uint64_t pos, size_t n)
+{
+    int rc = disk_read(c->fd, c->memory, n, pos, NULL);
+    size_t end;
+
+    if (rc != 0)
+        return rc == DFS_EIO || rc == DFS_ESHORT ? 0 : rc; /* not in memory, then, and for others to deal with */
+    read_disk(c, pos, n);
+    for (size_t at = 0; rc == 0 && next_difference(c, n, &at, &end); at = end) {
+        c->differing_bytes += end - at;
+        if (c->mend)
+            rc = disk_write(c->fd, c->memory + at, end - at, pos + at);
+    }
+    return rc;
+}
+
+static int compare(struct comparison *c, uint64_t from, uint64_t to)
+{
+    int rc = 0;
+
+    c->differing_bytes = 0;
+    from -= from % DIRECT_ALIGN;
+    for (uint64_t pos = from; pos < to && rc == 0; pos += PIECE_BYTES)
+        rc = compare_piece(c, pos, to - pos < PIECE_BYTES ? (size_t)(to - pos) : PIECE_BYTES);
+    return rc;
+}
+
+/* [from, to) of a file is on the disk, or DFS_EIO.  *mended: bytes that were not. */
+static int settle_range(struct comparison *c, uint64_t from, uint64_t to, uint64_t *mended)
+{
+    /* An error is one that nobody was told of yet.  What it cost shows in the comparison. */
+    bool told = disk_datasync(c->fd) != 0;
+    int rc;
+
+    c->mend = true;
+    rc = compare(c, from, to);
+    *mended = c->differing_bytes;
+    if (rc != 0 || (!told && *mended == 0))
+        return rc;
+    c->mend = false;
+    rc = disk_datasync(c->fd);
+    if (rc == 0 && c->direct_fd != -1)
+        rc = compare(c, from, to);
+    return rc == 0 && c->direct_fd != -1 && c->differing_bytes != 0 ? DFS_EIO : rc;
+}
+
+/* Some file systems say only when they are asked to read that they do not do it that way. */
+static void open_direct(struct comparison *c, const char *path)
+{
+    size_t got;
+    int rc = disk_open(path, O_RDONLY | O_DIRECT, &c->direct_fd);
+
+    if (rc == 0)
+        rc = disk_read_direct(c->direct_fd, c->disk, DIRECT_ALIGN, 0, &got);
+    if (rc == DFS_EINVAL || rc == DFS_EUNSUPPORTED)
+        disk_close(&c->direct_fd);
+}
+
+/* marked: worth writing anew where it cannot be compared. */
+static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from, uint64_t to, bool marked)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct comparison c = {.fd = fd, .direct_fd = -1};
+    uint64_t mended = 0;
+    int rc = DFS_ENOMEM;
+
+    (void)snprintf(path, sizeof path, "%s%s", l->v->base, suffix);
+    if (from >= to) {
+        if (disk_datasync(fd) == 0)
+            return 0;
+        from = 0; /* nobody says which bytes that cost */
+        marked = true;
+    }
+    c.memory = aligned_alloc(DIRECT_ALIGN, PIECE_BYTES);
+    c.disk = aligned_alloc(DIRECT_ALIGN, PIECE_BYTES);
+    if (c.memory != NULL && c.disk != NULL) {
+        open_direct(&c, path);
+        rc = c.direct_fd == -1 && !marked ? disk_datasync(fd) : settle_range(&c, from, to, &mended);
+    }
+    free(c.memory);
+    free(c.disk);
+    disk_close(&c.direct_fd);
+    if (mended != 0)
+        log_warning("%" PRIu64 " bytes of '%s' were in memory alone: %s", mended, path,
+                    rc == 0 ? "written anew, and on the disk" : "the disk does not take them");
+    if (rc != 0)
+        disk_drop_cache(fd, from, to - from);
+    return rc;
+}
+
+/* From where on the files are compared with the disk; false: a checkpoint vouches for all of them. */
+static bool where_to_look(const struct load *l, bool *marked, uint64_t *dat_from, uint64_t *idx_from)
+{
+    struct volume_checkpoint c;
+    bool ours = volume_checkpoint_read(l->v->base, &c) == 0 && c.version == l->sb.version && c.revision == l->sb.compact_revision;
+    uint64_t marked_from;
+
+    *marked = flush_mark_is_there(l->v, &marked_from);
+    *dat_from = ours ? c.dat_bytes : *marked ? 0 : l->dat_bytes;
+    *idx_from = *marked ? 0 : ours ? c.idx_bytes : l->idx_bytes;
+    if (*marked && marked_from < *dat_from)
+        *dat_from = marked_from;
+    return *marked || !ours || c.dat_bytes != l->dat_bytes || c.idx_bytes != l->idx_bytes;
+}
+
+int load_flush_found(struct load *l)
+{
+    uint64_t dat_from, idx_from;
+    bool marked;
+    int rc;
+
+    if (!l->can_write)
+        return 0;
+    if (l->v->location->read_only) { /* its names could not be flushed */
+        l->can_write = false;
+        load_remark(l, true, "'%s' may only be read: its folder takes no writes", l->v->base);
+        return 0;
+    }
+    if (!where_to_look(l, &marked, &dat_from, &idx_from))
+        return 0; /* it was closed, or has been quiet since */
+    rc = settle_file(l, ".dat", l->fd, dat_from, l->dat_bytes, marked);
+    if (rc == 0 && marked && dat_from >= DIRECT_ALIGN && l->dat_bytes >= DIRECT_ALIGN) /* the superblock is written over */
+        rc = settle_file(l, ".dat", l->fd, 0, DIRECT_ALIGN, marked);
+    if (rc == 0 && l->idx_fd != -1)
+        rc = settle_file(l, ".idx", l->idx_fd, idx_from, l->idx_bytes, marked);
+    if (rc == 0)
+        rc = disk_sync_folder(l->v->location->dir);
+    if (rc == DFS_ENOMEM)
+        return load_broken(l, rc, "cannot load '%s': %s", l->v->base, dfs_err_text(rc));
+    l->map_doubtful = marked;
+    if (rc != 0) { /* nothing is repaired, and nothing appended */
+        l->unflushed = true;
+        l->can_write = false;
+        load_remark(l, true, "'%s' cannot be flushed, it is read as the disk has it: %s", l->v->base, dfs_err_text(rc));
+    }
+    if (rc != 0 || !marked)
+        return 0;
+    load_remark(l, false, "a flush of '%s' had failed; all of it is on the disk", l->v->base);
+    if (flush_mark_remove(l->v) != 0) /* the next opening looks once more */
+        log_warning("cannot remove '%s" VOLUME_UNFLUSHED_SUFFIX "': %s", l->v->base, strerror(errno));
+    return 0;
+}

@@ -1,0 +1,195 @@
+/* All disk locations and volumes of one volume server.
+ *
+ * The server's loops register with store_loop_attach() so that look-ups may follow pointers without locks for one step.  Calls
+ * marked "blocks" are for worker threads (store_pool()), never for a loop. */
+#ifndef DFS_VOLUME_STORE_H
+#define DFS_VOLUME_STORE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+#include "needle/replica_placement.h"
+#include "needle/ttl.h"
+#include "net/chunkq.h"
+#include "net/metrics.h"
+#include "net/sys/loop.h"
+#include "net/sys/work.h"
+#include "volume/engine/cluster_mark.h"
+#include "volume/engine/map/needle_map.h"
+#include "volume/engine/volume_info.h"
+
+#define STORE_LOCATIONS_MAX 64
+
+/* What a folder's disk keeps free of puts: the larger of the two. */
+struct min_free {
+    uint64_t bytes;
+    double percent;
+};
+
+/* At its limit a volume gets no new ids.  The ids that were given out before may be written later, and are taken up to so much
+ * behind the limit: enough for 16 writers with a file of 256 MB each, the largest by default, or for 3 s of a network of 10 Gbit/s,
+ * by when the master has long been told.  There is an end because an id can also be kept, or overwritten, for ever, and a vacuum
+ * must find room to copy the volume. */
+#define STORE_SLACK_BYTES (4ull << 30)
+
+struct store_options {
+    const char *dirs[STORE_LOCATIONS_MAX]; /* borrowed for store_open() */
+    uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* 0 = by free space: disk_location_max_volumes() */
+    uint32_t dir_count;
+    enum needle_map_kind index_kind;
+    uint32_t leveldb_cache_bytes; /* each volume */
+    int durability;               /* enum durability */
+    unsigned offset_width;        /* of new volumes: 4 or 5 */
+    uint64_t dirty_bytes;         /* -dirtyMB */
+    uint64_t zero_ahead_bytes;    /* -zeroAheadMB */
+    uint64_t stage_bytes;         /* -stageMB: larger bodies wait in a file */
+    uint64_t pool_bytes;          /* -poolMB: all chunks together */
+    uint64_t cut_keep_bytes;
+    uint64_t size_limit_bytes;    /* until the master says otherwise */
+    uint64_t slack_bytes;         /* what a volume takes behind its limit: STORE_SLACK_BYTES but in tests */
+    struct min_free min_free[STORE_LOCATIONS_MAX];
+    bool read_check_always;
+    uint64_t vacuum_bytes_per_s;  /* 0 = unbounded */
+};
+void store_options_init(struct store_options *o);
+/* The same for all folders. */
+void store_options_min_free(struct store_options *o, struct min_free keep);
+
+struct store;
+
+/* Opens the folders and lists the volumes by file name; nothing is loaded yet.  Blocks.  On failure one log line names the
+ * folder and the cause. */
+int store_open(const struct store_options *o, struct store **out);
+/* Loads all volumes, one thread per location, in the background; volumes appear as they are ready. */
+int store_load_start(struct store *s);
+bool store_loading(const struct store *s);
+/* Waits for all loads, and for maps that are being rebuilt (tools and tests). */
+void store_load_wait(struct store *s);
+/* Finishes queued writes, syncs, checkpoints, closes every volume cleanly.  Blocks.  No request may come afterwards. */
+void store_stop(struct store *s);
+void store_free(struct store *s);
+
+/* On each loop that will read or write, before its first request, on its own thread. */
+int store_loop_attach(struct store *s, struct loop *loop);
+
+/* What the store shares with its server; valid as long as the store. */
+struct chunk_pool *store_chunks(struct store *s);
+struct epoch *store_epoch(struct store *s);
+struct work_pool *store_pool(struct store *s); /* admin work: allocate, delete, mark, vacuum steps */
+const struct store_options *store_options_get(const struct store *s);
+
+/* ---- one volume.  False: it is not on this server, not even loading or broken ---- */
+/* On an attached loop.  out may be NULL. */
+bool store_volume_facts(struct store *s, uint32_t volume_id, struct volume_facts *out);
+/* Any thread. */
+bool store_volume_info(struct store *s, uint32_t volume_id, struct volume_info *out);
+/* Its files as the file system has them; zeros for one that is gone.  Blocks. */
+struct volume_files {
+    uint64_t dat_modified_s;
+    uint64_t idx_bytes, idx_modified_s;
+};
+bool store_volume_files(struct store *s, uint32_t volume_id, struct volume_files *out);
+
+/* From the master: the size from which on a volume gets no new ids, and what -max 0 means. */
+void store_set_size_limit(struct store *s, uint64_t bytes);
+uint64_t store_size_limit(const struct store *s);
+/* Whether new volumes, and those that a vacuum has made writable again, get their whole size at once: the master says so. */
+void store_set_preallocates(struct store *s, bool yes);
+bool store_preallocates(const struct store *s);
+
+/* Told on `loop` when a volume appeared, went, or changed its writability: look at store_snapshot() again.  Coalesced. */
+void store_on_change(struct store *s, struct loop *loop, void (*fn)(void *arg), void *arg);
+
+/* How full a volume of that size is, in the steps in which the master is told at once: sixteenths of the limit in its last quarter;
+ * below that always 0. */
+static inline unsigned store_fill_step(uint64_t limit_bytes, uint64_t size_bytes)
+{
+    uint64_t step = limit_bytes / 16 != 0 ? size_bytes / (limit_bytes / 16) : 16;
+
+    return step < 12 ? 0 : step > 16 ? 16 : (unsigned)step;
+}
+
+/* All volumes; *out is malloc'd.  Any thread. */
+int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count);
+uint64_t store_max_key(struct store *s);
+
+/* An id that stands in the names of files though no volume is served by them: taken_ids.h. */
+struct taken_id {
+    uint32_t id;
+    uint32_t location_index;
+    char name[256];   /* of one of the files, the one that tells most */
+    const char *what; /* is there; a constant */
+};
+/* One entry for each id and folder, in no order; *out is malloc'd.  DFS_ENOMEM.  Any thread. */
+int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count);
+/* Whether shards of that volume are here: it was erasure-coded, so its files come from no server of this kind.  Any thread. */
+bool store_has_shards(struct store *s, uint32_t id);
+/* The greatest id in any folder, served or not; 0 = none.  Any thread. */
+uint32_t store_max_volume_id(struct store *s);
+
+struct location_info {
+    const char *dir;          /* absolute; lives as long as the store */
+    const char *dir_as_given;
+    const char *uuid;
+    uint32_t volumes, max_volumes, free_slots;
+    uint64_t total_bytes, free_bytes;
+    bool low_space, offline, loading;
+    uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors;
+    const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
+};
+uint32_t store_location_count(const struct store *s);
+/* May look at the file system (statvfs, cached for a second).  Any thread but loops only with the cached values. */
+void store_location_info(struct store *s, uint32_t index, struct location_info *out);
+void store_metrics(struct store *s, struct metric_text *out);
+
+/* ---- which cluster it belongs to (location_cluster.c) ---- */
+/* Of one folder.  Any thread. */
+void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out);
+/* Writes it durably into each folder that belongs to none or to that one.  Blocks.  DFS_EINVAL: no id; or why one could not be
+ * written, which has been logged. */
+int store_join_cluster(struct store *s, const struct cluster_mark *m);
+
+/* ---- blocks ---- */
+/* DFS_EEXIST, DFS_ENOSPC (no slot or no room; *reason says which), DFS_EINVAL (names). */
+int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
+                   uint8_t version, uint64_t preallocate_bytes, char reason[256]);
+/* Removes the files.  only_empty: DFS_EBUSY when there are live needles. */
+int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty);
+int store_delete_collection(struct store *s, struct bytes collection, uint32_t *deleted);
+enum volume_mark { VOLUME_MARK_NONE, VOLUME_MARK_READONLY, VOLUME_MARK_DELETES_ONLY };
+/* What an operator wants it to take.  persist: written to .vif, else until it is opened again. */
+int store_mark(struct store *s, uint32_t volume_id, enum volume_mark mark, bool persist);
+/* Stop serving a volume and close it cleanly, files kept / serve it again. */
+int store_unmount(struct store *s, uint32_t volume_id);
+int store_mount(struct store *s, uint32_t volume_id);
+/* Other replica placement, into superblock and .vif. */
+int store_configure(struct store *s, uint32_t volume_id, struct replica_placement rp);
+
+/* ---- vacuum (vacuum.c); blocks ---- */
+int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_ratio);
+/* What the end of a run told. */
+struct vacuum_outcome {
+    uint64_t dat_bytes;
+    bool read_only;
+    char why[192]; /* it was refused: that it is another run's, or nobody's, or that there is no room; "" otherwise */
+};
+
+/* A run is told from others by its token, which whoever starts it chooses and names again in commit and cleanup.  0 = the caller
+ * knows of no tokens (SeaweedFS's masters): a commit or cleanup then means whatever run there is.
+ *
+ * Copies the live needles beside the volume; progress(arg, bytes) may be NULL and its non-zero return cancels.  Checks room first
+ * (DFS_ENOSPC, with the figures in *out, which may be NULL); where only the location's reserve makes enough, it is given up for
+ * this.  A run that is under way: DFS_EBUSY; so is a finished copy to a caller without a token.  With one, the copy is
+ * taken for that of a master that is gone: it is dropped, and a late commit of it refused. */
+int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
+                         void *arg, struct vacuum_outcome *out);
+/* Catches up and swaps.  Without a finished copy of this run: DFS_ESTALE.  out may be NULL. */
+int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
+/* Gives the run up and removes what it left.  DFS_ESTALE when there is another one; DFS_EBUSY while it commits. */
+int store_vacuum_cleanup(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
+
+/* Removes expired ttl volumes, checks locations, checkpoints indexes: called by a timer every few seconds on the admin pool. */
+void store_maintain(struct store *s);
+
+#endif

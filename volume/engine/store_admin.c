@@ -1,0 +1,602 @@
+/* What the master and operators ask of the store: new volumes, volumes that go, marks.  Blocks: admin threads only. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/gen_read.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/volume_vif.h"
+
+/* How long readers of a closed volume may take to let go of it. */
+#define GENERATIONS_WAIT_MS 10000u
+#define GENERATIONS_STEP_MS 5u
+
+/* ---- allocate ---- */
+
+struct allocation {
+    uint32_t id;
+    struct bytes collection;
+    struct superblock sb;
+    uint64_t preallocate_bytes;
+};
+
+/* The location with the most free slots of those not tried yet. */
+static struct disk_location *pick_location(struct store *s, const bool *tried)
+{
+    struct disk_location *best = NULL;
+    uint32_t best_slots = 0;
+
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        uint32_t slots = tried[i] ? 0 : disk_location_free_slots(s->locations[i]);
+
+        if (slots > best_slots) {
+            best = s->locations[i];
+            best_slots = slots;
+        }
+    }
+    return best;
+}
+
+static int allocate_in(struct disk_location *loc, const struct allocation *a)
+{
+    struct volume *v;
+    int rc = volume_new(loc, a->id, a->collection, &v);
+
+    if (rc != 0)
+        return rc;
+    v->offset_width = disk_location_offset_width(loc);
+    v->sb = a->sb; /* before a heartbeat may tell of it */
+    /* The name first: two requests for one id must not both make files. */
+    rc = store_table_add(loc->store, v);
+    if (rc != 0) {
+        volume_unref(v);
+        return rc;
+    }
+    volume_ref(v);
+    rc = volume_create(v, &a->sb, a->preallocate_bytes);
+    if (rc != 0)
+        store_table_remove(loc->store, v);
+    volume_unref(v);
+    return rc;
+}
+
+static void explain_no_slot(struct store *s, char reason[256])
+{
+    uint32_t low = 0, offline = 0, full = 0;
+
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
+
+        if (atomic_load(&loc->offline))
+            offline++;
+        else if (atomic_load(&loc->low_space))
+            low++;
+        else
+            full++;
+    }
+    (void)snprintf(reason, 256, "no slot for a volume: of %" PRIu32 " data folders %" PRIu32 " have all slots taken, %" PRIu32
+                   " are low on space, %" PRIu32 " are gone", s->location_count, full, low, offline);
+}
+
+/* Nothing is written beside files of that id, in whatever folder: they are somebody's. */
+static int check_untaken(struct store *s, uint32_t id, char reason[256])
+{
+    struct taken_id *taken;
+    uint32_t count;
+    int rc;
+
+    taken_ids_look(s, id);
+    rc = store_taken_ids(s, &taken, &count);
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < count && rc == 0; i++) {
+        if (taken[i].id != id)
+            continue;
+        (void)snprintf(reason, 256, "volume id %" PRIu32 " is taken by '%.100s': %s", id, taken[i].name, taken[i].what);
+        rc = DFS_EEXIST;
+    }
+    free(taken);
+    return rc;
+}
+
+int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
+                   uint8_t version, uint64_t preallocate_bytes, char reason[256])
+{
+    struct allocation a = {
+        .id = volume_id,
+        .collection = collection,
+        .sb = {.version = version == 0 ? NEEDLE_V3 : version, .placement = rp, .ttl = ttl},
+        .preallocate_bytes = preallocate_bytes,
+    };
+    bool tried[STORE_LOCATIONS_MAX] = {false};
+    char text[COLLECTION_NAME_MAX + 1];
+    struct disk_location *loc;
+    int rc;
+
+    reason[0] = '\0';
+    /* Which names new collections may have is the master's to say. */
+    if (volume_id == 0 || collection_name_text(collection, text) != 0 || a.sb.version > NEEDLE_V3) {
+        (void)snprintf(reason, 256, "not a volume id, collection name or version");
+        return DFS_EINVAL;
+    }
+    a.collection = collection = bytes_str(text);
+    if (atomic_load(&s->stopping))
+        return DFS_EUNAVAILABLE;
+    rc = check_untaken(s, volume_id, reason);
+    if (rc != 0)
+        return rc;
+    rc = DFS_ENOSPC;
+    explain_no_slot(s, reason);
+    while ((loc = pick_location(s, tried)) != NULL) {
+        rc = allocate_in(loc, &a);
+        if (rc == 0) {
+            reason[0] = '\0';
+            log_info("volume %" PRIu32 " of collection '%.*s' created in '%s'", volume_id, (int)collection.n, collection.p,
+                     loc->dir_as_given);
+            store_changed(s);
+            return 0;
+        }
+        (void)snprintf(reason, 256, "cannot create volume %" PRIu32 " in '%.120s': %s", volume_id, loc->dir_as_given,
+                       dfs_err_text(rc));
+        if (rc == DFS_EEXIST || rc == DFS_EINVAL)
+            return rc;
+        log_error("%s (%s)", reason, strerror(errno));
+        tried[loc->index] = true;
+    }
+    return rc;
+}
+
+/* ---- closing one ---- */
+
+/* From here on nobody else closes or deletes it.  DFS_ELOADING, DFS_EBUSY. */
+static int begin_closing(struct volume *v)
+{
+    unsigned before = atomic_load(&v->no_write);
+
+    do {
+        if ((before & VOLUME_LOADING) != 0 && (before & VOLUME_BROKEN) == 0)
+            return DFS_ELOADING;
+        if ((before & VOLUME_CLOSING) != 0)
+            return DFS_EBUSY;
+    } while (!atomic_compare_exchange_weak(&v->no_write, &before, before | VOLUME_CLOSING));
+    return 0;
+}
+
+/* What has to hold when it is closed for good; NULL: nothing. */
+struct closing {
+    bool (*may)(struct volume *v, void *arg);
+    void *arg;
+    bool remove; /* its files are to go */
+};
+
+static bool is_empty(struct volume *v, void *arg)
+{
+    struct needle_map_stats stats;
+
+    (void)arg;
+    needle_map_stats(volume_gen_peek(v)->map, &stats);
+    return stats.live_count == 0;
+}
+
+/* Whoever moved another file to the volume's name, or took its write permission away, did not want that one to be removed. */
+static int check_removable(struct volume *v, const struct volume_gen *g)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof path, "%s.dat", v->base);
+    if (disk_stat(path, &st) != 0)
+        return 0; /* there is none to be kept */
+    if (g != NULL && (st.st_dev != g->dev || st.st_ino != g->ino)) {
+        volume_set_no_write(v, VOLUME_OFFLINE, "'%s' is not the file that was opened: it is not removed", path);
+        return DFS_EUNAVAILABLE;
+    }
+    if (!disk_mode_writable(&st)) {
+        volume_set_no_write(v, VOLUME_PROTECTED, "'%s' has no write permission: it is not removed", path);
+        return DFS_EREADONLY;
+    }
+    return 0;
+}
+
+static int close_if(struct volume *v, void *arg)
+{
+    const struct closing *c = arg;
+    struct volume_gen *g = volume_gen_peek(v);
+    int rc = c->remove ? check_removable(v, g) : 0;
+
+    if (rc != 0)
+        return rc;
+    /* What cannot be opened is not known to be empty, or old. */
+    if (c->may != NULL && (g == NULL || !c->may(v, c->arg)))
+        return DFS_EBUSY;
+    (void)volume_close(v); /* it goes, or says itself what it could not do */
+    return 0;
+}
+
+/* The files may only be opened again when nobody has them open. */
+static int wait_for_generations(struct volume *v)
+{
+    uint64_t until_ms = clock_mono_ms() + GENERATIONS_WAIT_MS;
+
+    while (atomic_load_explicit(&v->generations, memory_order_acquire) > 0) {
+        if (clock_mono_ms() >= until_ms)
+            return DFS_EBUSY;
+        store_nudge_loops(v->store);
+        (void)epoch_reclaim(store_epoch(v->store));
+        if (atomic_load_explicit(&v->generations, memory_order_acquire) == 0)
+            break;
+        clock_sleep_ms(GENERATIONS_STEP_MS);
+    }
+    return 0;
+}
+
+/* ---- delete ---- */
+
+/* An older copy in another folder would be served at the next start, with all that was deleted. */
+static int set_copies_aside(const struct volume *v)
+{
+    const char *name = v->base + strlen(v->location->dir) + 1;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < v->store->location_count && rc == 0; i++) {
+        const struct disk_location *loc = v->store->locations[i];
+        char base[VOLUME_PATH_MAX], path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+        struct stat st;
+
+        if (loc == v->location || disk_location_path(loc, name, base) != 0)
+            continue;
+        (void)snprintf(path, sizeof path, "%s.dat", base);
+        if (disk_stat(path, &st) != 0)
+            continue;
+        rc = location_set_aside(base, ".dat");
+        if (rc == 0)
+            rc = disk_sync_folder(loc->dir);
+        if (rc == 0)
+            log_warning("'%s' is set aside: volume %" PRIu32 ", of which another was served, is deleted", path, v->id);
+        else
+            log_error("'%s' cannot be set aside, so volume %" PRIu32 " is not deleted: %s", path, v->id, strerror(errno));
+    }
+    return rc;
+}
+
+static int delete_closed(struct volume *v)
+{
+    int rc = set_copies_aside(v);
+
+    if (rc == 0)
+        rc = volume_remove_files(v);
+    if (rc != 0) {
+        /* Its .dat is there still: serve it rather than hide it. */
+        if (wait_for_generations(v) == 0 && volume_load(v) == 0)
+            volume_clear_no_write(v, VOLUME_CLOSING);
+        return rc;
+    }
+    store_table_remove(v->store, v);
+    log_info("volume %" PRIu32 " of collection '%s' deleted", v->id, v->collection);
+    store_changed(v->store);
+    return 0;
+}
+
+int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volume *v, void *arg), void *arg)
+{
+    struct closing closing = {.may = may, .arg = arg, .remove = true};
+    struct volume *v = store_get(s, volume_id);
+    int rc;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    rc = begin_closing(v);
+    if (rc == 0) {
+        rc = store_on_writer(v, close_if, &closing);
+        if (rc == 0)
+            rc = delete_closed(v);
+        else
+            volume_clear_no_write(v, VOLUME_CLOSING);
+    }
+    volume_unref(v);
+    return rc;
+}
+
+int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)
+{
+    return store_delete_if(s, volume_id, only_empty ? is_empty : NULL, NULL);
+}
+
+int store_delete_collection(struct store *s, struct bytes collection, uint32_t *deleted)
+{
+    char text[COLLECTION_NAME_MAX + 1];
+    struct volume **list;
+    uint32_t count, done = 0;
+    int rc;
+
+    if (collection.n == 0 || collection_name_text(collection, text) != 0)
+        return DFS_EINVAL;
+    rc = store_volumes(s, &list, &count);
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < count; i++) {
+        int one;
+
+        if (strcmp(list[i]->collection, text) != 0)
+            continue;
+        one = store_delete_volume(s, list[i]->id, false);
+        if (one == 0)
+            done++;
+        else if (one != DFS_ENOVOLUME && rc == 0)
+            rc = one;
+    }
+    store_volumes_free(list, count);
+    *deleted = done;
+    return rc;
+}
+
+/* ---- unmount, mount ---- */
+
+int store_unmount(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct closing closing = {.remove = false};
+    int rc;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    store_keep_read_failed(v);
+    rc = begin_closing(v);
+    if (rc == 0)
+        rc = store_on_writer(v, close_if, &closing);
+    if (rc == 0) {
+        volume_set_no_write(v, VOLUME_UNMOUNTED, NULL);
+        rc = wait_for_generations(v);
+        store_table_remove(s, v);
+        taken_ids_look(s, volume_id);
+        log_info("volume %" PRIu32 " unmounted", volume_id);
+        store_changed(s);
+    }
+    volume_unref(v);
+    return rc;
+}
+
+/* One that could not be opened may have been mended. */
+static int mount_again(struct volume *v)
+{
+    unsigned before = atomic_load(&v->no_write);
+    int rc;
+
+    if ((before & VOLUME_BROKEN) == 0)
+        return (before & VOLUME_LOADING) != 0 ? DFS_ELOADING : 0;
+    rc = begin_closing(v);
+    if (rc != 0)
+        return rc;
+    volume_clear_no_write(v, VOLUME_BROKEN);
+    rc = volume_load(v);
+    volume_clear_no_write(v, VOLUME_CLOSING);
+    return rc;
+}
+
+/* In whatever folder it is; the newer one, where it is in two. */
+static int find_unmounted(struct store *s, uint32_t volume_id, struct volume **out)
+{
+    struct volume *v = NULL;
+
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct volume *found;
+        int rc = disk_location_add(s->locations[i], volume_id, &found);
+
+        if (rc != 0 && rc != DFS_ENOTFOUND && v == NULL)
+            return rc;
+        if (rc != 0)
+            continue;
+        if (v != NULL)
+            volume_unref(v);
+        v = found;
+    }
+    *out = v;
+    return v == NULL ? DFS_ENOTFOUND : 0;
+}
+
+int store_mount(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    int rc;
+
+    if (v != NULL) {
+        rc = mount_again(v);
+        volume_unref(v);
+        return rc;
+    }
+    rc = find_unmounted(s, volume_id, &v);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? DFS_ENOVOLUME : rc;
+    taken_ids_look(s, volume_id);
+    rc = (atomic_load(&v->no_write) & VOLUME_BROKEN) != 0 ? DFS_ECORRUPT : volume_load(v);
+    volume_unref(v);
+    store_changed(s);
+    return rc;
+}
+
+/* ---- marks ---- */
+
+#define VIF_LOG_INTERVAL_MS 60000u
+
+static void vif_path(const struct volume *v, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
+{
+    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s.vif", v->base);
+}
+
+/* Reads the file, or what it would say. */
+static int read_vif(const struct volume *v, struct volume_vif *vif)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    int rc;
+
+    vif_path(v, path);
+    rc = volume_vif_read(path, vif);
+    if (rc != 0 && rc != DFS_ECORRUPT)
+        return rc;
+    if (rc == DFS_ECORRUPT)
+        volume_vif_init(vif);
+    vif->version = v->sb.version;
+    if (vif->offset_width == 0)
+        vif->offset_width = v->offset_width;
+    return 0;
+}
+
+static int write_vif(const struct volume *v, const struct volume_vif *vif)
+{
+    static struct log_gate gate;
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    uint64_t suppressed;
+    int rc;
+
+    vif_path(v, path);
+    rc = volume_vif_write(path, vif);
+    if (rc != 0 && log_every(&gate, VIF_LOG_INTERVAL_MS, &suppressed))
+        log_error("cannot write '%s': %s (%" PRIu64 " more not shown)", path, strerror(errno), suppressed);
+    return rc;
+}
+
+static void run_cut(struct writer_cmd *cmd)
+{
+    zero_ahead_cut(cmd->volume);
+}
+
+static void set_mark(struct volume *v, enum volume_mark mark)
+{
+    if (mark == VOLUME_MARK_READONLY)
+        volume_set_no_write(v, VOLUME_MARKED, NULL);
+    if (mark == VOLUME_MARK_DELETES_ONLY)
+        volume_set_no_write(v, VOLUME_MARKED_PUTS, NULL);
+    if (mark == VOLUME_MARK_NONE) {
+        atomic_store(&v->read_errors, 0);
+        v->read_failed_kept = false;
+    }
+    volume_clear_no_write(v, mark == VOLUME_MARK_NONE ? VOLUME_MARKED | VOLUME_MARKED_PUTS | VOLUME_READ_FAILED
+                             : mark == VOLUME_MARK_READONLY ? VOLUME_MARKED_PUTS : VOLUME_MARKED);
+}
+
+static int persist_mark(struct volume *v, enum volume_mark mark)
+{
+    bool read_only = mark != VOLUME_MARK_NONE, can_delete = mark == VOLUME_MARK_DELETES_ONLY;
+    struct volume_vif vif;
+    int rc = read_vif(v, &vif);
+
+    if (rc != 0 || (vif.read_only == read_only && vif.read_only_can_delete == can_delete))
+        return rc;
+    vif.read_only = read_only;
+    vif.read_only_can_delete = can_delete;
+    return write_vif(v, &vif);
+}
+
+/* Nothing is written behind a mark that was persisted, and a volume takes writes again only when its file says so. */
+static int mark_volume(struct volume *v, enum volume_mark mark, bool persist)
+{
+    int rc = 0;
+
+    if ((atomic_load(&v->no_write) & (VOLUME_LOADING | VOLUME_BROKEN)) != 0)
+        return DFS_ELOADING;
+    if (mark != VOLUME_MARK_NONE) {
+        set_mark(v, mark);
+        append_queue_cmd_wait(v->location->appends, &(struct writer_cmd){.run = run_cut, .volume = v});
+    }
+    if (persist)
+        rc = persist_mark(v, mark);
+    if (mark == VOLUME_MARK_NONE && rc == 0)
+        set_mark(v, mark);
+    return rc;
+}
+
+int store_mark(struct store *s, uint32_t volume_id, enum volume_mark mark, bool persist)
+{
+    struct volume *v = store_get(s, volume_id);
+    int rc;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    pthread_mutex_lock(&v->location->vif_lock);
+    rc = mark_volume(v, mark, persist);
+    pthread_mutex_unlock(&v->location->vif_lock);
+    volume_unref(v);
+    return rc;
+}
+
+void store_keep_read_failed(struct volume *v)
+{
+    const unsigned gone = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_CLOSING | VOLUME_UNMOUNTED;
+    unsigned bits;
+
+    /* An operator's mark may wait for a slow disk: maintenance does not wait with it. */
+    if ((atomic_load(&v->no_write) & VOLUME_READ_FAILED) == 0 || pthread_mutex_trylock(&v->location->vif_lock) != 0)
+        return;
+    bits = atomic_load(&v->no_write);
+    if ((bits & VOLUME_READ_FAILED) != 0 && (bits & gone) == 0 && !v->read_failed_kept)
+        v->read_failed_kept = persist_mark(v, VOLUME_MARK_READONLY) == 0;
+    pthread_mutex_unlock(&v->location->vif_lock);
+}
+
+static int configure_on_writer(struct volume *v, void *arg)
+{
+    const struct replica_placement *rp = arg;
+    struct volume_gen *g = volume_gen_peek(v);
+    uint8_t byte = replica_placement_to_byte(*rp);
+    int rc;
+
+    if (g == NULL)
+        return DFS_ESTALE;
+    if ((atomic_load(&v->no_write) & VOLUME_PROTECTED) != 0)
+        return DFS_EREADONLY;
+    if (v->vacuum != NULL)
+        return DFS_EBUSY; /* its copy has the old superblock */
+    volume_gen_part_of_page(g, 1);
+    rc = disk_write(g->fd, &byte, 1, 1);
+    if (rc == 0)
+        rc = volume_gen_sync_or_mark(g);
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&v->lock);
+    v->sb.placement = *rp;
+    pthread_mutex_unlock(&v->lock);
+    return 0;
+}
+
+static int write_replication(const struct volume *v, struct replica_placement rp)
+{
+    struct volume_vif vif;
+    char text[4];
+    int rc = read_vif(v, &vif);
+
+    if (rc != 0)
+        return rc;
+    replica_placement_format(rp, text);
+    (void)snprintf(vif.replication, sizeof vif.replication, "%s", text);
+    return write_vif(v, &vif);
+}
+
+static int configure(struct volume *v, struct replica_placement rp)
+{
+    int rc = store_on_writer(v, configure_on_writer, &rp);
+
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&v->location->vif_lock);
+    rc = write_replication(v, rp);
+    pthread_mutex_unlock(&v->location->vif_lock);
+    store_changed(v->store);
+    return rc;
+}
+
+int store_configure(struct store *s, uint32_t volume_id, struct replica_placement rp)
+{
+    struct volume *v = store_get(s, volume_id);
+    int rc;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    rc = configure(v, rp);
+    volume_unref(v);
+    return rc;
+}

@@ -1,0 +1,174 @@
+/* The age of a volume's files. */
+#include "volume/engine/store_expiry.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/disk_location.h"
+#include "volume/engine/gen_read.h"
+
+#define GRACE_MAX_MINUTES 10u
+#define MINUTE_S 60u
+#define NS_PER_S 1000000000u
+/* Rows between two looks at the clock. */
+#define LOOK_ROWS 64u
+
+/* ---- has it? ---- */
+
+static bool outlived(const struct volume_info *v, uint64_t size_limit_bytes, uint64_t now_s, uint64_t grace_minutes)
+{
+    if (ttl_is_none(v->ttl) || size_limit_bytes == 0 || v->file_count == 0 || v->alive_until_s == 0 ||
+        (v->no_write & (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_PROTECTED)) != 0)
+        return false;
+    return now_s >= v->alive_until_s && now_s - v->alive_until_s >= (grace_minutes + 1) * MINUTE_S;
+}
+
+bool volume_expired(const struct volume_info *v, uint64_t size_limit_bytes, uint64_t now_s)
+{
+    return outlived(v, size_limit_bytes, now_s, 0);
+}
+
+bool volume_outlived(const struct volume_info *v, uint64_t size_limit_bytes, uint64_t now_s)
+{
+    uint64_t grace = ttl_minutes(v->ttl) / 10;
+
+    return outlived(v, size_limit_bytes, now_s, grace < GRACE_MAX_MINUTES ? grace : GRACE_MAX_MINUTES);
+}
+
+/* ---- what is known ---- */
+
+/* When the file's own ttl and that of the volume are over; 0 = it has no time, and lives as long as its neighbours. */
+static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl of_volume)
+{
+    uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / NS_PER_S : 0, minutes = ttl_minutes(of_volume);
+
+    if (born_s == 0 && (n->flags & NEEDLE_HAS_LAST_MODIFIED) != 0)
+        born_s = n->last_modified_s;
+    if ((n->flags & NEEDLE_HAS_TTL) != 0 && ttl_minutes(n->ttl) > minutes)
+        minutes = ttl_minutes(n->ttl);
+    return born_s == 0 ? 0 : born_s + minutes * MINUTE_S;
+}
+
+static void lives_until(struct volume *v, uint64_t end_s)
+{
+    uint64_t known = atomic_load(&v->alive_until_s);
+
+    while (end_s > known && !atomic_compare_exchange_weak(&v->alive_until_s, &known, end_s))
+        ;
+}
+
+void expiry_note_put(struct volume *v, uint8_t version, const struct needle *n)
+{
+    if (!ttl_is_none(v->sb.ttl))
+        lives_until(v, end_of_life(version, n, v->sb.ttl));
+}
+
+void expiry_begin(struct volume *v, uint64_t idx_bytes)
+{
+    atomic_store(&v->ages_unknown, idx_bytes);
+}
+
+void expiry_moved(struct volume *v, uint64_t idx_bytes)
+{
+    if (atomic_load(&v->ages_unknown) != 0)
+        atomic_store(&v->ages_unknown, idx_bytes);
+}
+
+/* ---- looking ---- */
+
+struct look {
+    struct volume *v;
+    struct volume_gen *gen;
+    int idx_fd;
+    unsigned width;
+    uint8_t trail[NEEDLE_TRAILER_MAX];
+};
+
+/* The needle that the row names, without its data.  DFS_ECORRUPT when it is not there. */
+static int read_needle(struct look *l, const struct idx_row *row, struct needle *n)
+{
+    uint64_t pos = needle_offset_bytes(row->offset), bytes = needle_record_bytes(l->gen->version, row->size), trail_at;
+    uint8_t head[NEEDLE_HEADER_BYTES + 4];
+    struct bytes in = bytes_of((const char *)head, sizeof head);
+    uint32_t data_bytes;
+    int rc = volume_gen_read(l->gen, head, sizeof head, pos);
+
+    if (rc == 0)
+        rc = needle_data_bytes(l->gen->version, in, &data_bytes);
+    if (rc != 0)
+        return rc;
+    trail_at = needle_trail_offset(l->gen->version, row->size, data_bytes);
+    if (be32_get(head + 12) != row->size || be64_get(head + 4) != row->key || trail_at >= bytes ||
+        bytes - trail_at > sizeof l->trail)
+        return DFS_ECORRUPT;
+    rc = volume_gen_read(l->gen, l->trail, (size_t)(bytes - trail_at), pos + trail_at);
+    if (rc != 0)
+        return rc;
+    return needle_decode_split(l->gen->version, in, bytes_of((const char *)l->trail, (size_t)(bytes - trail_at)), n);
+}
+
+/* The rows in front of *left, newest first, LOOK_ROWS at most.  What no GET can read has no say; a disk that fails keeps the
+ * volume where it is. */
+static int look_at_rows(struct look *l, uint64_t *left)
+{
+    uint8_t raw[LOOK_ROWS * IDX_ROW_BYTES_MAX];
+    size_t width = idx_row_bytes(l->width), n = *left < LOOK_ROWS * width ? (size_t)(*left - *left % width) : LOOK_ROWS * width;
+    int rc = n == 0 ? 0 : disk_read(l->idx_fd, raw, n, *left - *left % width - n, NULL);
+
+    for (size_t at = 0; at < n && rc == 0; at += width) {
+        struct idx_row row;
+        struct needle needle;
+
+        idx_row_decode(l->width, raw + at, &row);
+        if (idx_row_deletes(&row))
+            continue;
+        rc = read_needle(l, &row, &needle);
+        if (rc == 0)
+            lives_until(l->v, end_of_life(l->gen->version, &needle, l->v->sb.ttl));
+        if (rc == DFS_ECORRUPT || rc == DFS_ESHORT)
+            rc = 0;
+    }
+    if (rc == 0)
+        *left = n == 0 ? 0 : *left - *left % width - n;
+    return rc;
+}
+
+/* A vacuum exchanges .idx and generation one after the other. */
+static bool belong_together(const struct look *l)
+{
+    return !atomic_load(&l->v->swapping) && volume_gen_peek(l->v) == l->gen;
+}
+
+static void look_on(struct look *l, uint64_t now_s, uint64_t until_ms)
+{
+    uint64_t left = atomic_load(&l->v->ages_unknown), before = left;
+
+    while (left != 0 && atomic_load(&l->v->alive_until_s) <= now_s && clock_mono_ms() < until_ms && look_at_rows(l, &left) == 0)
+        ;
+    if (belong_together(l))
+        (void)atomic_compare_exchange_strong(&l->v->ages_unknown, &before, left);
+}
+
+void expiry_look(struct volume *v, uint64_t now_s, uint64_t until_ms)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct look *l;
+
+    /* As long as one file is known to live there is nothing to find out. */
+    if (atomic_load(&v->ages_unknown) == 0 || ttl_is_none(v->sb.ttl) || atomic_load(&v->alive_until_s) > now_s ||
+        (atomic_load(&v->no_write) & (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_CLOSING)) != 0)
+        return;
+    l = malloc(sizeof *l);
+    if (l == NULL)
+        return;
+    *l = (struct look){.v = v, .gen = volume_gen_ref(v), .idx_fd = -1, .width = v->offset_width};
+    (void)snprintf(path, sizeof path, "%s.idx", v->base);
+    if (l->gen != NULL && disk_open(path, O_RDONLY, &l->idx_fd) == 0 && belong_together(l))
+        look_on(l, now_s, until_ms);
+    disk_close(&l->idx_fd);
+    volume_gen_unref(l->gen);
+    free(l);
+}

@@ -1,0 +1,218 @@
+/* What the store does every few seconds: looks at its folders, checkpoints, lets expired volumes go; and limits from the master. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/preallocate.h"
+#include "volume/engine/store_expiry.h"
+#include "volume/engine/store_internal.h"
+
+/* An index checkpoint is made after so many new bytes, or so long after the first of them. */
+#define CHECKPOINT_BYTES ((uint64_t)64 << 20)
+#define CHECKPOINT_AGE_MS 60000u
+/* Checkpoints of one round: each is an fsync that appends wait for.  None is begun when those before took so long: free space and
+ * ttls are to be looked at again. */
+#define CHECKPOINTS_MAX 8u
+#define CHECKPOINTS_MS 2000u
+/* Time for looking at the ages of files, in one round. */
+#define EXPIRY_LOOK_MS 500u
+
+/* ---- ttl volumes ---- */
+
+/* Asked twice: here, and by the writer when all that was on its way to the volume has been stored or refused. */
+static bool has_outlived(struct volume *v, void *arg)
+{
+    const uint64_t *now_s = arg;
+    struct volume_info info;
+
+    volume_info_get(v, &info);
+    info.no_write &= ~(unsigned)VOLUME_CLOSING;
+    return volume_outlived(&info, store_size_limit(v->store), *now_s);
+}
+
+static void expire(struct store *s, struct volume *v, uint64_t now_s, uint64_t until_ms)
+{
+    int rc;
+
+    if ((atomic_load(&v->no_write) & VOLUME_LOADING) != 0 || ttl_is_none(v->sb.ttl))
+        return; /* until it is opened, its ttl is the loader's */
+    expiry_look(v, now_s, until_ms);
+    if (!has_outlived(v, &now_s))
+        return;
+    rc = store_delete_if(s, v->id, has_outlived, &now_s);
+    if (rc == 0)
+        log_info("volume %" PRIu32 " has outlived its ttl", v->id);
+    else if (rc != DFS_EBUSY)
+        log_warning("cannot remove volume %" PRIu32 ", which has outlived its ttl: %s", v->id, dfs_err_text(rc));
+}
+
+/* ---- checkpoints ---- */
+
+static int checkpoint_on_writer(struct volume *v, void *arg)
+{
+    (void)arg;
+    volume_index_flush(v); /* rows that could not be written before */
+    return volume_index_checkpoint(v);
+}
+
+static bool checkpoint_wanted(struct volume *v, uint64_t now_ms)
+{
+    uint64_t now_bytes = atomic_load_explicit(&v->dat_bytes, memory_order_relaxed);
+    uint64_t covered = atomic_load_explicit(&v->ckp_dat_bytes, memory_order_relaxed);
+    uint64_t tried_ms = atomic_load_explicit(&v->ckp_at_ms, memory_order_relaxed);
+    const unsigned hopeless = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_FLUSH_FAILED | VOLUME_OFFLINE |
+                              VOLUME_DAMAGED | VOLUME_PROTECTED;
+
+    if (now_bytes == covered || (atomic_load(&v->no_write) & hopeless) != 0)
+        return false;
+    if (tried_ms == 0) { /* its time runs from when it was first seen behind; one that has none is made at once */
+        atomic_store_explicit(&v->ckp_at_ms, now_ms | 1, memory_order_relaxed);
+        return covered == 0 || now_bytes - covered >= CHECKPOINT_BYTES;
+    }
+    return now_ms - tried_ms >= CHECKPOINT_AGE_MS ||
+           (now_bytes > covered + CHECKPOINT_BYTES && now_ms - tried_ms >= CHECKPOINT_AGE_MS / 10);
+}
+
+/* Most of the waiting is done here, so that little is left for the writer, whom appends wait for. */
+static int sync_ahead(struct volume *v)
+{
+    struct volume_gen *g = volume_gen_ref(v);
+    int rc = g == NULL ? 0 : volume_gen_sync_or_mark(g);
+
+    volume_gen_unref(g);
+    return rc;
+}
+
+static void checkpoint(struct volume *v, uint64_t now_ms)
+{
+    atomic_store_explicit(&v->ckp_at_ms, now_ms | 1, memory_order_relaxed);
+    if (sync_ahead(v) == 0 && store_on_writer(v, checkpoint_on_writer, NULL) == 0)
+        atomic_store_explicit(&v->ckp_at_ms, 0, memory_order_relaxed);
+}
+
+/* Begins behind the last one of the round before, so that each volume has its turn however many are written to. */
+static void make_checkpoints(struct store *s, struct volume **list, uint32_t count)
+{
+    uint64_t began_ms = clock_mono_ms(), now_ms = began_ms;
+    uint32_t first = s->checkpoint_next, made = 0;
+
+    for (uint32_t i = 0; i < count && made < CHECKPOINTS_MAX && now_ms - began_ms < CHECKPOINTS_MS; i++) {
+        struct volume *v = list[(first + i) % count];
+
+        if (!checkpoint_wanted(v, now_ms))
+            continue;
+        checkpoint(v, now_ms);
+        made++;
+        now_ms = clock_mono_ms();
+        s->checkpoint_next = (first + i + 1) % count;
+    }
+}
+
+/* ---- large records that were checked ---- */
+
+/* Everything of a page cache of 24 GB is looked at in half a minute, for a few milliseconds a time. */
+#define SWEEP_BLOCKS ((uint64_t)16384)
+
+static uint64_t sweep_one(struct volume *v, uint64_t budget)
+{
+    struct volume_gen *g = volume_gen_ref(v);
+    uint64_t bytes, asked = 0;
+
+    if (g != NULL && disk_size(g->fd, &bytes) == 0)
+        asked = known_records_sweep(&g->known, g->residency, bytes, &v->sweep_block, budget);
+    volume_gen_unref(g);
+    return asked;
+}
+
+/* Begins where the last round stopped. */
+static void sweep(struct store *s, struct volume **list, uint32_t count)
+{
+    uint64_t left = SWEEP_BLOCKS;
+
+    for (uint32_t i = 0; i < count && left > 0; i++) {
+        struct volume *v = list[(s->sweep_next + i) % count];
+        uint64_t asked = sweep_one(v, left);
+
+        left -= asked < left ? asked : left;
+        if (left == 0)
+            s->sweep_next = (s->sweep_next + i + (v->sweep_block == 0)) % count;
+    }
+}
+
+void store_maintain(struct store *s)
+{
+    uint64_t now_s = clock_wall_s(), look_until_ms = clock_mono_ms() + EXPIRY_LOOK_MS;
+    struct volume **list;
+    uint32_t count;
+
+    if (atomic_load(&s->stopping))
+        return;
+    for (uint32_t i = 0; i < s->location_count; i++)
+        disk_location_check(s->locations[i]);
+    if (store_volumes(s, &list, &count) == 0) {
+        for (uint32_t i = 0; i < count; i++) {
+            volume_map_retry(list[i]);
+            store_keep_read_failed(list[i]);
+            expire(s, list[i], now_s, look_until_ms);
+        }
+        make_checkpoints(s, list, count);
+        sweep(s, list, count);
+        store_volumes_free(list, count);
+    }
+    if (epoch_reclaim(s->epoch) > 0)
+        store_nudge_loops(s);
+}
+
+/* ---- limits ---- */
+
+struct limit_cmd {
+    struct writer_cmd cmd;
+    struct disk_location *loc;
+};
+
+static void set_limit(struct volume *v, uint64_t bytes)
+{
+    v->size_limit_bytes = bytes;
+    if (v->append_pos >= volume_stop_bytes(v))
+        volume_set_no_write(v, VOLUME_SEALED, NULL);
+    else
+        volume_clear_no_write(v, VOLUME_SEALED);
+}
+
+static void run_limit(struct writer_cmd *cmd)
+{
+    struct limit_cmd *c = CONTAINER_OF(cmd, struct limit_cmd, cmd);
+    struct volume **list;
+    uint32_t count;
+
+    if (store_volumes(c->loc->store, &list, &count) == 0) {
+        for (uint32_t i = 0; i < count; i++)
+            if (list[i]->location == c->loc && (atomic_load(&list[i]->no_write) & VOLUME_LOADING) == 0)
+                set_limit(list[i], store_size_limit(c->loc->store));
+        store_volumes_free(list, count);
+    }
+    free(c);
+}
+
+void store_post_size_limit(struct disk_location *loc)
+{
+    struct limit_cmd *c = calloc(1, sizeof *c);
+
+    if (c == NULL)
+        return; /* volumes keep the limit they had */
+    c->cmd.run = run_limit;
+    c->loc = loc;
+    append_queue_cmd(loc->appends, &c->cmd);
+}
+
+void store_set_size_limit(struct store *s, uint64_t bytes)
+{
+    if (atomic_exchange(&s->size_limit_bytes, bytes) == bytes || atomic_load(&s->stopping))
+        return;
+    for (uint32_t i = 0; i < s->location_count; i++)
+        store_post_size_limit(s->locations[i]);
+}

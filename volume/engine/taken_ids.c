@@ -1,0 +1,205 @@
+/* Finding and remembering ids that are taken. */
+#include "volume/engine/taken_ids.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/location_names.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/volume_vif.h"
+
+/* Lines in the log for one folder. */
+#define TOLD_MAX 10u
+
+/* What tells least comes first. */
+enum kind { LEFTOVER, REMOTE, NOT_OPEN, SECOND, SHARDS };
+
+static const char *const texts[] = {
+    [LEFTOVER] = "files of a volume whose .dat is not here",
+    [REMOTE] = "a volume whose data are on a remote tier",
+    [NOT_OPEN] = "a volume that is not mounted, or whose name is not spelled as a volume's",
+    [SECOND] = "a second volume of this id: the other one is served",
+    [SHARDS] = "shards of an erasure-coded volume",
+};
+
+struct look {
+    struct disk_location *loc;
+    uint32_t id; /* 0 = any */
+    struct taken_id *found;
+    uint32_t count, cap;
+    enum kind last; /* what the last one found is */
+};
+
+/* A file of a volume that is served from here. */
+static bool is_served(const struct disk_location *loc, const struct volume *v, const char *name)
+{
+    const char *base = v->base + strlen(loc->dir) + 1;
+    size_t n = strlen(base);
+
+    return v->location == loc && strncmp(name, base, n) == 0 && name[n] == '.';
+}
+
+static enum kind kind_of(const struct disk_location *loc, const char *name, struct bytes suffix, const struct volume *v)
+{
+    char path[VOLUME_PATH_MAX];
+    struct volume_vif vif;
+
+    if (suffix.n >= 3 && memcmp(suffix.p, ".ec", 3) == 0)
+        return SHARDS;
+    if (bytes_eq(suffix, BYTES_LIT(".dat")))
+        return v != NULL ? SECOND : NOT_OPEN;
+    if (bytes_eq(suffix, BYTES_LIT(".vif")) && disk_location_path(loc, name, path) == 0 && volume_vif_read(path, &vif) == 0 &&
+        vif.remote)
+        return REMOTE;
+    return LEFTOVER;
+}
+
+static int add(struct look *l, uint32_t id)
+{
+    if (l->count == l->cap) {
+        uint32_t cap = l->cap == 0 ? 16 : 2 * l->cap;
+        struct taken_id *more = realloc(l->found, cap * sizeof *more);
+
+        if (more == NULL)
+            return DFS_ENOMEM;
+        l->found = more;
+        l->cap = cap;
+    }
+    l->found[l->count++] = (struct taken_id){.id = id, .location_index = l->loc->index};
+    return 0;
+}
+
+/* Names come in order, so those of one volume follow one another; the one that tells most is kept. */
+static int note(struct look *l, uint32_t id, const char *name, enum kind kind)
+{
+    bool another = l->count == 0 || l->found[l->count - 1].id != id;
+    struct taken_id *t;
+
+    if (another && add(l, id) != 0)
+        return DFS_ENOMEM;
+    if (!another && kind <= l->last)
+        return 0;
+    t = &l->found[l->count - 1];
+    t->what = texts[kind];
+    (void)snprintf(t->name, sizeof t->name, "%s", name);
+    l->last = kind;
+    return 0;
+}
+
+static int on_name(const char *name, void *arg)
+{
+    struct look *l = arg;
+    struct bytes suffix;
+    uint32_t id = volume_name_id(bytes_str(name), &suffix);
+    struct volume *v;
+    int rc = 0;
+
+    if (id == 0 || (l->id != 0 && id != l->id))
+        return 0;
+    v = store_get(l->loc->store, id);
+    if (v == NULL || !is_served(l->loc, v, name))
+        rc = note(l, id, name, kind_of(l->loc, name, suffix, v));
+    volume_unref(v);
+    return rc;
+}
+
+static bool is_about(const struct look *l, const struct taken_id *t)
+{
+    return t->location_index == l->loc->index && (l->id == 0 || t->id == l->id);
+}
+
+static bool was_known_locked(const struct store *s, const struct taken_id *t)
+{
+    for (uint32_t i = 0; i < s->taken_count; i++)
+        if (s->taken[i].id == t->id && s->taken[i].location_index == t->location_index && s->taken[i].what == t->what)
+            return true;
+    return false;
+}
+
+/* What was found takes the place of what was known. */
+static void remember(struct store *s, struct look *l)
+{
+    struct taken_id *all = malloc(((size_t)s->taken_count + l->count + 1) * sizeof *all);
+    uint32_t n = 0, told = 0;
+
+    for (uint32_t i = 0; all != NULL && i < s->taken_count; i++)
+        if (!is_about(l, &s->taken[i]))
+            all[n++] = s->taken[i];
+    for (uint32_t i = 0; all != NULL && i < l->count; i++) {
+        if (!was_known_locked(s, &l->found[i]) && told++ < TOLD_MAX)
+            log_warning("volume id %" PRIu32 " is taken by '%s/%s': %s; left alone", l->found[i].id, l->loc->dir, l->found[i].name,
+                        l->found[i].what);
+        all[n++] = l->found[i];
+    }
+    if (told > TOLD_MAX)
+        log_warning("%" PRIu32 " more ids are taken by files in '%s': /status names them", told - TOLD_MAX, l->loc->dir);
+    if (all == NULL)
+        return;
+    free(s->taken);
+    s->taken = all;
+    s->taken_count = n;
+}
+
+void taken_ids_look(struct store *s, uint32_t id)
+{
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct look l = {.loc = s->locations[i], .id = id};
+        int rc = disk_location_verify(l.loc);
+
+        if (rc == 0)
+            rc = disk_list(l.loc->dir, on_name, &l);
+        pthread_mutex_lock(&s->lock);
+        if (rc == 0)
+            remember(s, &l);
+        pthread_mutex_unlock(&s->lock);
+        free(l.found);
+    }
+}
+
+int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count)
+{
+    struct taken_id *copy;
+
+    pthread_mutex_lock(&s->lock);
+    copy = malloc(((size_t)s->taken_count + 1) * sizeof *copy);
+    *count = s->taken_count;
+    if (copy != NULL && s->taken_count > 0)
+        memcpy(copy, s->taken, s->taken_count * sizeof *copy);
+    pthread_mutex_unlock(&s->lock);
+    if (copy == NULL)
+        return DFS_ENOMEM;
+    *out = copy;
+    return 0;
+}
+
+bool store_has_shards(struct store *s, uint32_t id)
+{
+    bool has = false;
+
+    pthread_mutex_lock(&s->lock);
+    for (uint32_t i = 0; i < s->taken_count; i++)
+        has |= s->taken[i].id == id && s->taken[i].what == texts[SHARDS];
+    pthread_mutex_unlock(&s->lock);
+    return has;
+}
+
+uint32_t store_max_volume_id(struct store *s)
+{
+    struct volume **list;
+    uint32_t count, max = 0;
+
+    if (store_volumes(s, &list, &count) == 0) {
+        for (uint32_t i = 0; i < count; i++)
+            max = list[i]->id > max ? list[i]->id : max;
+        store_volumes_free(list, count);
+    }
+    pthread_mutex_lock(&s->lock);
+    for (uint32_t i = 0; i < s->taken_count; i++)
+        max = s->taken[i].id > max ? s->taken[i].id : max;
+    pthread_mutex_unlock(&s->lock);
+    return max;
+}
