@@ -12,7 +12,7 @@
 #include "conf/option.h"
 #include "conf/version.h"
 #include "needle/check.h"
-#include "volume/image_worker.h"
+#include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
 

@@ -9,7 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
-#include "volume/replica_question.h"
+#include "volume/replica/replica_question.h"
 
 /* ---- chunks ---- */
 struct chunk_slot {

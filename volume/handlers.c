@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/ascii.h"
 #include "net/sys/clock.h"
-#include "volume/replica_body.h"
+#include "volume/replica/replica_body.h"
 
 #define ERROR_TEXT_MAX 1024u
 

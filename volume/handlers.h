@@ -21,7 +21,7 @@
 #include "net/whitelist.h"
 #include "volume/engine/needle_io.h"
 #include "volume/in_flight.h"
-#include "volume/replica_suspects.h"
+#include "volume/replica/replica_suspects.h"
 #include "volume/server_metrics.h"
 #include "volume/volume_lookup.h"
 #include "volume/volume_server.h"

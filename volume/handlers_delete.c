@@ -10,10 +10,10 @@
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "volume/chunk_delete.h"
-#include "volume/late_write.h"
 #include "volume/manifest_load.h"
-#include "volume/replica_call.h"
-#include "volume/replicate.h"
+#include "volume/replica/late_write.h"
+#include "volume/replica/replica_call.h"
+#include "volume/replica/replicate.h"
 
 struct delete_op {
     struct vs_request q;

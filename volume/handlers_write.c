@@ -13,9 +13,9 @@
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "volume/body_check.h"
-#include "volume/late_write.h"
 #include "volume/manifest.h"
-#include "volume/replicate.h"
+#include "volume/replica/late_write.h"
+#include "volume/replica/replicate.h"
 #include "volume/upload.h"
 
 struct write_op {

@@ -13,8 +13,8 @@
 #include "net/jsonw.h"
 #include "net/sys/log.h"
 #include "volume/manifest.h"
-#include "volume/replica_body.h"
-#include "volume/replica_call.h"
+#include "volume/replica/replica_body.h"
+#include "volume/replica/replica_call.h"
 
 /* What stands behind the last dot of a name and is longer is no extension. */
 #define NAME_EXT_MAX 32u

@@ -14,9 +14,9 @@
 #include "net/sys/log.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
-#include "volume/image_answer.h"
-#include "volume/relay.h"
-#include "volume/replicate.h"
+#include "volume/read/image_answer.h"
+#include "volume/read/relay.h"
+#include "volume/replica/replicate.h"
 #include "volume/volume_grpc.h"
 
 #define WORK_THREADS_MIN 2u

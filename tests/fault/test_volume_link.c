@@ -19,7 +19,7 @@
 #include "tests/support/port.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/replica_call.h"
+#include "volume/replica/replica_call.h"
 
 #define PATIENCE_MS 60000
 #define DEADLINE_MS 30000

@@ -1,6 +1,6 @@
 /* The head of a picture: first 4 numbers of what is wished for, the rest the file. */
 #include "needle/check.h"
-#include "volume/image_size.h"
+#include "volume/read/image_size.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -10,7 +10,7 @@
 
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
-#include "volume/fid_turns.h"
+#include "volume/replica/fid_turns.h"
 
 #define LOOPS 3u
 #define NEEDLES 5u

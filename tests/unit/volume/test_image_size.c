@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "volume/image_size.h"
+#include "volume/read/image_size.h"
 
 static const struct {
     uint32_t width, height;    /* of the picture */

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "volume/number_scan.h"
+#include "volume/replica/number_scan.h"
 
 static struct number_scan scan(const char *key, uint64_t wanted, struct bytes text, size_t cut)
 {

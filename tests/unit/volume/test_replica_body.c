@@ -12,7 +12,7 @@
 #include "net/http/http_util.h"
 #include "net/http/multipart.h"
 #include "net/sys/rand.h"
-#include "volume/replica_body.h"
+#include "volume/replica/replica_body.h"
 
 #define REQUEST_MAX 16384u
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "volume/replica_call.h"
+#include "volume/replica/replica_call.h"
 
 static struct needle sample(void)
 {

@@ -1,5 +1,5 @@
 /* What came is copied out of the client's one buffer, because our socket may take it later or in part. */
-#include "volume/relay.h"
+#include "volume/read/relay.h"
 
 #include <stdlib.h>
 #include <string.h>

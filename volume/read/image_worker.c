@@ -1,4 +1,4 @@
-#include "volume/image_worker.h"
+#include "volume/read/image_worker.h"
 
 #include <dlfcn.h>
 #include <errno.h>
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "needle/check.h"
-#include "volume/image_size.h"
+#include "volume/read/image_size.h"
 
 #define JPEG_QUALITY 85
 #define WEBP_QUALITY 80

@@ -8,7 +8,7 @@
  * more to be sent.  What the data says about its own length is not believed; beyond the limit for uploads it is refused.  Each loop
  * remembers some lengths, and a request for a text that is being counted waits for the result, so that a popular text is counted
  * once. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/gzip.h"
-#include "volume/answer_share.h"
+#include "volume/read/answer_share.h"
 
 #define GUNZIP_IN_BYTES (64u * 1024u)
 #define GUNZIP_OUT_BYTES (64u * 1024u)

@@ -1,5 +1,5 @@
 /* Bodies that do not go out in one piece: large needles, several ranges, inflated data. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* See late_write.h. */
-#include "volume/late_write.h"
+#include "volume/replica/late_write.h"
 
 #include <stddef.h>
 #include <string.h>

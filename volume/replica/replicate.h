@@ -14,10 +14,10 @@
 #ifndef DFS_VOLUME_REPLICATE_H
 #define DFS_VOLUME_REPLICATE_H
 
-#include "volume/fid_turns.h"
 #include "volume/handlers.h"
-#include "volume/late_write.h"
-#include "volume/replica_body.h"
+#include "volume/replica/fid_turns.h"
+#include "volume/replica/late_write.h"
+#include "volume/replica/replica_body.h"
 
 #define REPLICA_CONNECT_MS 1000u
 #define REPLICA_DEADLINE_MS 2500u

@@ -1,4 +1,4 @@
-#include "volume/image_answer.h"
+#include "volume/read/image_answer.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,9 +7,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/answer_share.h"
-#include "volume/image_scale.h"
-#include "volume/relay.h"
+#include "volume/read/answer_share.h"
+#include "volume/read/image_scale.h"
+#include "volume/read/relay.h"
 
 struct image_read {
     struct read_op *op;

@@ -1,5 +1,5 @@
 /* The answer to a GET or HEAD whose file is at hand: status, headers, and which bytes follow. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -10,7 +10,7 @@
 #include "needle/err.h"
 #include "net/ascii.h"
 #include "net/gzip.h"
-#include "volume/image_answer.h"
+#include "volume/read/image_answer.h"
 
 /* ---- what is said, and by whom ---- */
 

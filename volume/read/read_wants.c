@@ -4,7 +4,7 @@
  * A file that is stored as gzip has two forms with an entity tag each, or a download that is resumed could put them together:
  *   "0123abcd"        the content itself; what an upload was answered with
  *   "0123abcd-gzip"   the same as gzip, with Content-Encoding */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Calls to replicas: see replica_call.h. */
-#include "volume/replica_call.h"
+#include "volume/replica/replica_call.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "volume/image_scale.h"
+#include "volume/read/image_scale.h"
 
 #include <errno.h>
 #include <poll.h>

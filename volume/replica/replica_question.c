@@ -1,4 +1,4 @@
-#include "volume/replica_question.h"
+#include "volume/replica/replica_question.h"
 
 #include <stdio.h>
 

@@ -5,10 +5,10 @@
 #ifndef DFS_VOLUME_REPLICA_CALL_H
 #define DFS_VOLUME_REPLICA_CALL_H
 
-#include "volume/replica_body.h"
-#include "volume/replica_question.h"
-#include "volume/replicate.h"
-#include "volume/stage_send.h"
+#include "volume/replica/replica_body.h"
+#include "volume/replica/replica_question.h"
+#include "volume/replica/replicate.h"
+#include "volume/replica/stage_send.h"
 
 #define REPLICA_TARGET_MAX 384u
 #define REPLICA_ERROR_MAX 256u

@@ -1,4 +1,4 @@
-#include "volume/stage_send.h"
+#include "volume/replica/stage_send.h"
 
 #include <stdlib.h>
 

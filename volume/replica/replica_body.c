@@ -1,5 +1,5 @@
 /* The texts around a replica: see replica_body.h. */
-#include "volume/replica_body.h"
+#include "volume/replica/replica_body.h"
 
 #include <jansson.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* The steps of a replicated write: find the replicas, keep the version before, write everywhere at once, compare the answers, and
  * go back when one failed. */
-#include "volume/replicate.h"
+#include "volume/replica/replicate.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/replica_call.h"
+#include "volume/replica/replica_call.h"
 
 static void judge(struct replicated_write *w);
 static void go_back(struct replicated_write *w);

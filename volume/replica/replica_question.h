@@ -9,7 +9,7 @@
 
 #include "needle/fid.h"
 #include "net/http/http_client.h"
-#include "volume/number_scan.h"
+#include "volume/replica/number_scan.h"
 
 struct replica_question {
     void (*done)(struct replica_question *q, int rc); /* once, if started; never inside */

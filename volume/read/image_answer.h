@@ -6,7 +6,7 @@
 #ifndef DFS_VOLUME_IMAGE_ANSWER_H
 #define DFS_VOLUME_IMAGE_ANSWER_H
 
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #define IMAGE_THREADS_MAX 4u
 /* For each thread one picture is worked on and one is fetched; all others wait in line, which needs no memory for them. */

@@ -1,4 +1,4 @@
-#include "volume/number_scan.h"
+#include "volume/replica/number_scan.h"
 
 #include "net/ascii.h"
 

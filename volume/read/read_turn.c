@@ -1,6 +1,6 @@
 /* A download beyond -concurrentDownloadLimitMB: another server that has the file answers it, or it waits for its turn.  It keeps
  * nothing meanwhile and begins anew then. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 

@@ -6,7 +6,7 @@
  * A chunk is its stored bytes, whatever they are (cm=false).  Programs that write chunked files store the chunks as plain files; a
  * manifest among them, perhaps of the very file that names it, is not read as one: each level would wait for the next, without an
  * end. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,9 +16,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
-#include "volume/answer_share.h"
 #include "volume/manifest_load.h"
-#include "volume/relay.h"
+#include "volume/read/answer_share.h"
+#include "volume/read/relay.h"
 
 #define CHUNK_TRIES 3u
 

@@ -1,6 +1,6 @@
 /* A read whose volume is on another server, or whose record here is broken: fetched from a server that the master names, or the
  * client is sent there.  It is sent there as well when slow readers hold all the memory that fetching takes. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,8 +12,8 @@
 #include "net/ascii.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
-#include "volume/answer_share.h"
-#include "volume/relay.h"
+#include "volume/read/answer_share.h"
+#include "volume/read/relay.h"
 
 #define PROXY_HEADERS_MAX 4096u
 

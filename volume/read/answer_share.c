@@ -1,5 +1,5 @@
 /* One sum for the server, and for each loop a list of the answers whose clients have a piece to take. */
-#include "volume/answer_share.h"
+#include "volume/read/answer_share.h"
 
 #include "needle/err.h"
 

@@ -1,4 +1,4 @@
-#include "volume/image_size.h"
+#include "volume/read/image_size.h"
 
 #include <string.h>
 

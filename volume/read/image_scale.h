@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
-#include "volume/image_size.h"
-#include "volume/image_worker.h"
+#include "volume/read/image_size.h"
+#include "volume/read/image_worker.h"
 
 /* A file in memory, of which the process gets a copy of the descriptor. */
 int image_file_new(int *fd);

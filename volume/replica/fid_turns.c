@@ -1,4 +1,4 @@
-#include "volume/fid_turns.h"
+#include "volume/replica/fid_turns.h"
 
 #include <pthread.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* GET and HEAD of a needle.  The common case, a small needle in the page cache, is answered within one call and without
  * allocation. */
-#include "volume/read_op.h"
+#include "volume/read/read_op.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -9,8 +9,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
-#include "volume/image_answer.h"
 #include "volume/manifest_load.h"
+#include "volume/read/image_answer.h"
 
 static void on_read(struct needle_read *nr, int rc);
 static void finish(struct read_op *op, int rc);
