@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "master/topology.h"
-#include "master/volume_layout.h"
+#include "master/topology/topology.h"
+#include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

@@ -2,7 +2,7 @@
 #ifndef DFS_MASTER_LOOKUP_H
 #define DFS_MASTER_LOOKUP_H
 
-#include "master/topology.h"
+#include "master/topology/topology.h"
 
 struct master_server;
 

@@ -9,7 +9,7 @@
 #include "master/job.h"
 #include "master/master_server.h"
 #include "master/sequencer.h"
-#include "master/topology.h"
+#include "master/topology/topology.h"
 #include "master/volume_growth.h"
 #include "net/chunkq.h"
 #include "net/http/http_client.h"

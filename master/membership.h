@@ -20,7 +20,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/data_node.h"
+#include "master/topology/data_node.h"
 #include "net/pb/master.pb-c.h"
 
 struct master_server;

@@ -6,7 +6,7 @@
 #ifndef DFS_MASTER_NODE_REACH_H
 #define DFS_MASTER_NODE_REACH_H
 
-#include "master/data_node.h"
+#include "master/topology/data_node.h"
 
 struct master_server;
 

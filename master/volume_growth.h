@@ -16,8 +16,8 @@
 
 #include "master/job.h"
 #include "master/sequencer.h"
-#include "master/topology.h"
-#include "master/volume_layout.h"
+#include "master/topology/topology.h"
+#include "master/topology/volume_layout.h"
 
 #define GROWTH_COPIES_MAX 28 /* 1 + 9 + 9 + 9 */
 #define GROWTH_ALLOCATE_TIMEOUT_MS 30000u

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "master/job.h"
-#include "master/volume_layout.h"
+#include "master/topology/volume_layout.h"
 #include "net/pb/volume.pb-c.h"
 
 #define LIMIT (100ull << 20)

@@ -1,10 +1,10 @@
 /* The tree of servers and the table of volumes. */
-#include "master/topology.h"
+#include "master/topology/topology.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/volume_layout.h"
+#include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_util.h"

@@ -8,9 +8,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/data_node.h"
-#include "master/vacuum_backoff.h"
-#include "master/volume_room.h"
+#include "master/topology/data_node.h"
+#include "master/topology/vacuum_backoff.h"
+#include "master/topology/volume_room.h"
 #include "needle/bytes.h"
 #include "needle/collection.h"
 #include "needle/replica_placement.h"

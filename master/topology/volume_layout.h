@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/topology.h"
+#include "master/topology/topology.h"
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u

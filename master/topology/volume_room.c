@@ -1,5 +1,5 @@
 /* What is on its way to a volume. */
-#include "master/volume_room.h"
+#include "master/topology/volume_room.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Which volumes take writes, and which one an assign gets. */
-#include "master/volume_layout.h"
+#include "master/topology/volume_layout.h"
 
 #include <stdlib.h>
 #include <string.h>

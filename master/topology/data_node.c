@@ -1,5 +1,5 @@
 /* Volume servers. */
-#include "master/data_node.h"
+#include "master/topology/data_node.h"
 
 #include <stdio.h>
 #include <stdlib.h>

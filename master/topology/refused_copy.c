@@ -1,5 +1,5 @@
 /* The list of a server's volumes that are not ours. */
-#include "master/refused_copy.h"
+#include "master/topology/refused_copy.h"
 
 #include <stdio.h>
 #include <stdlib.h>

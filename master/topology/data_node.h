@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/refused_copy.h"
+#include "master/topology/refused_copy.h"
 #include "net/addr.h"
 #include "net/grpc/grpc.h"
 

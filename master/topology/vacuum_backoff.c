@@ -1,4 +1,4 @@
-#include "master/vacuum_backoff.h"
+#include "master/topology/vacuum_backoff.h"
 
 #include <stdio.h>
 #include <string.h>
