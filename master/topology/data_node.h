@@ -1,7 +1,7 @@
 /* One volume server as the master sees it: where it is, what it holds, how it is reached.
  * Belongs to the master's loop. */
-#ifndef DFS_MASTER_DATA_NODE_H
-#define DFS_MASTER_DATA_NODE_H
+#ifndef DFS_MASTER_TOPOLOGY_DATA_NODE_H
+#define DFS_MASTER_TOPOLOGY_DATA_NODE_H
 
 #include <stdbool.h>
 #include <stdint.h>

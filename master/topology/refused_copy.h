@@ -2,8 +2,8 @@
  * replication differs, or there are copies enough and the server does not belong to the cluster.  Kept for each server, for the log
  * and the status.
  * Belongs to the master's loop. */
-#ifndef DFS_MASTER_REFUSED_COPY_H
-#define DFS_MASTER_REFUSED_COPY_H
+#ifndef DFS_MASTER_TOPOLOGY_REFUSED_COPY_H
+#define DFS_MASTER_TOPOLOGY_REFUSED_COPY_H
 
 #include <stdbool.h>
 #include <stdint.h>

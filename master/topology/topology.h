@@ -2,8 +2,8 @@
  *
  * Built from heartbeats alone, kept in memory, owned by the master's loop: no lock.  Counters are derived from the sets, never kept
  * beside them, so they cannot drift. */
-#ifndef DFS_MASTER_TOPOLOGY_H
-#define DFS_MASTER_TOPOLOGY_H
+#ifndef DFS_MASTER_TOPOLOGY_TOPOLOGY_H
+#define DFS_MASTER_TOPOLOGY_TOPOLOGY_H
 
 #include <stdbool.h>
 #include <stdint.h>

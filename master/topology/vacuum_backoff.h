@@ -3,8 +3,8 @@
  * A vacuum that fails for want of room or because of a sick disk fails the next time too, and each try reads and writes for
  * nothing.  So each failure in a row doubles the pause, up to a day.  Only tries by the clock are held back: an operator who asks
  * for a vacuum gets one.  Kept with the volume in the topology; forgotten with it.  Master thread. */
-#ifndef DFS_MASTER_VACUUM_BACKOFF_H
-#define DFS_MASTER_VACUUM_BACKOFF_H
+#ifndef DFS_MASTER_TOPOLOGY_VACUUM_BACKOFF_H
+#define DFS_MASTER_TOPOLOGY_VACUUM_BACKOFF_H
 
 #include <stdbool.h>
 #include <stdint.h>

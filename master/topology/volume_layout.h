@@ -6,8 +6,8 @@
  * A volume server refuses what comes after the limit, so ids that would come too late are held back: a volume is roomy while what
  * it holds and what is on its way to it (volume_room.h) stay below 15/16 of the limit.
  * Belongs to the master's loop. */
-#ifndef DFS_MASTER_VOLUME_LAYOUT_H
-#define DFS_MASTER_VOLUME_LAYOUT_H
+#ifndef DFS_MASTER_TOPOLOGY_VOLUME_LAYOUT_H
+#define DFS_MASTER_TOPOLOGY_VOLUME_LAYOUT_H
 
 #include <stdbool.h>
 #include <stdint.h>

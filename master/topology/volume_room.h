@@ -5,8 +5,8 @@
  * itself with the first report.  Where a size was told, the id counts with that.  Ids that are never used lose half of their weight
  * with each pulse, from the second one on.
  * Belongs to the master's loop. */
-#ifndef DFS_MASTER_VOLUME_ROOM_H
-#define DFS_MASTER_VOLUME_ROOM_H
+#ifndef DFS_MASTER_TOPOLOGY_VOLUME_ROOM_H
+#define DFS_MASTER_TOPOLOGY_VOLUME_ROOM_H
 
 #include <stdbool.h>
 #include <stdint.h>

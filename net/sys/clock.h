@@ -1,7 +1,7 @@
 /* Every look at a clock, replaceable in tests.  Nothing else in the project calls clock_gettime, time or gettimeofday.
  * Any thread. */
-#ifndef DFS_NET_CLOCK_H
-#define DFS_NET_CLOCK_H
+#ifndef DFS_NET_SYS_CLOCK_H
+#define DFS_NET_SYS_CLOCK_H
 
 #include <stdint.h>
 

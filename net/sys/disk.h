@@ -5,8 +5,8 @@
  * DFS_E* code; errno then still holds the cause, for the caller's one log line.  No fsync is ever retried.  Any thread, except
  * where a loop thread is excluded: only disk_read_cached(), disk_resident() and sendfile on an open file never wait for the
  * device. */
-#ifndef DFS_VOLUME_DISK_H
-#define DFS_VOLUME_DISK_H
+#ifndef DFS_NET_SYS_DISK_H
+#define DFS_NET_SYS_DISK_H
 
 #include <stdbool.h>
 #include <stddef.h>

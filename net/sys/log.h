@@ -1,7 +1,7 @@
 /* Logging to standard error, one line a message: "I1130 20:01:02.123456 volume.c:42 text".
  * State changes are logged, repeats are rate-limited by the caller with log_every().  Any thread; one write(2) a line. */
-#ifndef DFS_NET_LOG_H
-#define DFS_NET_LOG_H
+#ifndef DFS_NET_SYS_LOG_H
+#define DFS_NET_SYS_LOG_H
 
 #include <stdbool.h>
 #include <stdint.h>

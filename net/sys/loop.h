@@ -5,8 +5,8 @@
  *
  * Loops never wait for a disk, and no step on a loop takes longer than about 200 us: what may block or compute for longer
  * is done elsewhere, and its result is posted back. */
-#ifndef DFS_NET_LOOP_H
-#define DFS_NET_LOOP_H
+#ifndef DFS_NET_SYS_LOOP_H
+#define DFS_NET_SYS_LOOP_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* Randomness: libsodium behind one door, seedable in tests.  Any thread. */
-#ifndef DFS_NET_RAND_H
-#define DFS_NET_RAND_H
+#ifndef DFS_NET_SYS_RAND_H
+#define DFS_NET_SYS_RAND_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* Threads that leave signals to the main loop's signalfd. */
-#ifndef DFS_NET_THREAD_H
-#define DFS_NET_THREAD_H
+#ifndef DFS_NET_SYS_THREAD_H
+#define DFS_NET_SYS_THREAD_H
 
 #include <pthread.h>
 

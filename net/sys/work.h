@@ -3,8 +3,8 @@
  * A work item is embedded in its owner's struct.  run() is called on a pool thread, then done() on the loop that asked (or not
  * at all when done is NULL; run() must then give the memory back itself).  FIFO; a share of the threads is kept for privileged
  * items, so that work that someone else waits for never queues behind work that starts a wait. */
-#ifndef DFS_NET_WORK_H
-#define DFS_NET_WORK_H
+#ifndef DFS_NET_SYS_WORK_H
+#define DFS_NET_SYS_WORK_H
 
 #include <stdbool.h>
 #include <stdint.h>

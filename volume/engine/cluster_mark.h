@@ -1,6 +1,6 @@
 /* What a data folder knows of the cluster that it belongs to. */
-#ifndef DFS_VOLUME_CLUSTER_MARK_H
-#define DFS_VOLUME_CLUSTER_MARK_H
+#ifndef DFS_VOLUME_ENGINE_CLUSTER_MARK_H
+#define DFS_VOLUME_ENGINE_CLUSTER_MARK_H
 
 #include <stdint.h>
 

@@ -3,8 +3,8 @@
  * Each reading thread registers a slot and says epoch_quiescent() between its steps (loops do it after every step).  A writer
  * retires an object; it is freed once all registered threads have been quiescent after that.  A reader that keeps a pointer
  * beyond its step must take a reference of the object's own instead.  Threads that sleep go offline meanwhile. */
-#ifndef DFS_VOLUME_EPOCH_H
-#define DFS_VOLUME_EPOCH_H
+#ifndef DFS_VOLUME_ENGINE_EPOCH_H
+#define DFS_VOLUME_ENGINE_EPOCH_H
 
 #include <stdint.h>
 

@@ -4,8 +4,8 @@
  * power cut, or a lack of memory, brings back what the disk has.  The kernel reports the error once, to a process that may be gone
  * the next moment.  So it is written down, with the place from which on it matters.  Where the disk does not take even that, the
  * missing checkpoint has the same effect (load_flush.c). */
-#ifndef DFS_VOLUME_FLUSH_MARK_H
-#define DFS_VOLUME_FLUSH_MARK_H
+#ifndef DFS_VOLUME_ENGINE_FLUSH_MARK_H
+#define DFS_VOLUME_ENGINE_FLUSH_MARK_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  *
  * Nothing here blocks.  What needs the disk goes to the location's reader pool or writer thread, and `done` is posted to the
  * request's loop.  The structs are embedded in the request's state and zeroed by the caller before use. */
-#ifndef DFS_VOLUME_NEEDLE_IO_H
-#define DFS_VOLUME_NEEDLE_IO_H
+#ifndef DFS_VOLUME_ENGINE_NEEDLE_IO_H
+#define DFS_VOLUME_ENGINE_NEEDLE_IO_H
 
 #include <stdbool.h>
 #include <stdint.h>

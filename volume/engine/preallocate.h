@@ -1,6 +1,6 @@
 /* Blocks for a volume to grow into, when the disk has them to spare, and what a cut does to them. */
-#ifndef DFS_VOLUME_PREALLOCATE_H
-#define DFS_VOLUME_PREALLOCATE_H
+#ifndef DFS_VOLUME_ENGINE_PREALLOCATE_H
+#define DFS_VOLUME_ENGINE_PREALLOCATE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -7,8 +7,8 @@
  * Uploads cannot wait for each other in a circle: one that holds memory and cannot get more moves what it holds to its file and
  * goes on with the chunk that becomes free, and one that waits for its first chunk holds no admission.  Loop thread of the request,
  * but for reading what is complete. */
-#ifndef DFS_VOLUME_STAGE_H
-#define DFS_VOLUME_STAGE_H
+#ifndef DFS_VOLUME_ENGINE_STAGE_H
+#define DFS_VOLUME_ENGINE_STAGE_H
 
 #include <stdbool.h>
 #include <stdint.h>

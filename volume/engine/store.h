@@ -2,8 +2,8 @@
  *
  * The server's loops register with store_loop_attach() so that look-ups may follow pointers without locks for one step.  Calls
  * marked "blocks" are for worker threads (store_pool()), never for a loop. */
-#ifndef DFS_VOLUME_STORE_H
-#define DFS_VOLUME_STORE_H
+#ifndef DFS_VOLUME_ENGINE_STORE_H
+#define DFS_VOLUME_ENGINE_STORE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
  * The writer notes the life of each file that it stores (expiry_note_put).  Of those that were there when the volume was opened
  * nothing is known at first; the maintenance looks their times up, newest rows first, and only as long as the volume seems to have
  * expired.  Until all are known it stays. */
-#ifndef DFS_VOLUME_STORE_EXPIRY_H
-#define DFS_VOLUME_STORE_EXPIRY_H
+#ifndef DFS_VOLUME_ENGINE_STORE_EXPIRY_H
+#define DFS_VOLUME_ENGINE_STORE_EXPIRY_H
 
 #include <stdbool.h>
 #include <stdint.h>

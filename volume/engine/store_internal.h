@@ -1,6 +1,6 @@
 /* What the parts of the store tell each other.  Internal to the engine. */
-#ifndef DFS_VOLUME_STORE_INTERNAL_H
-#define DFS_VOLUME_STORE_INTERNAL_H
+#ifndef DFS_VOLUME_ENGINE_STORE_INTERNAL_H
+#define DFS_VOLUME_ENGINE_STORE_INTERNAL_H
 
 #include <pthread.h>
 #include <stdatomic.h>

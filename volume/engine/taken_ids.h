@@ -2,8 +2,8 @@
  * description of one whose data are on a remote tier, an .idx without its .dat, a second .dat of an id, a volume that was
  * unmounted.  Such files are somebody's data, or say where those are.  Their id stays taken: nothing is written beside them, the
  * master hears of the id, and /status tells what is there: store_taken_ids(). */
-#ifndef DFS_VOLUME_TAKEN_IDS_H
-#define DFS_VOLUME_TAKEN_IDS_H
+#ifndef DFS_VOLUME_ENGINE_TAKEN_IDS_H
+#define DFS_VOLUME_ENGINE_TAKEN_IDS_H
 
 #include <stdint.h>
 

@@ -20,8 +20,8 @@
  *   3. Rows in the .idx stand in the order of append.
  *   4. Opening never shortens a file but for a torn tail proven by header or CRC, and cut bytes are kept aside.
  */
-#ifndef DFS_VOLUME_VOLUME_H
-#define DFS_VOLUME_VOLUME_H
+#ifndef DFS_VOLUME_ENGINE_VOLUME_H
+#define DFS_VOLUME_ENGINE_VOLUME_H
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,6 +1,6 @@
 /* What the volume server may know of a volume: facts and figures that the storage engine copies out of it. */
-#ifndef DFS_VOLUME_VOLUME_INFO_H
-#define DFS_VOLUME_VOLUME_INFO_H
+#ifndef DFS_VOLUME_ENGINE_VOLUME_INFO_H
+#define DFS_VOLUME_ENGINE_VOLUME_INFO_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,8 +3,8 @@
  * It says how wide the offsets of the .idx are, whether an operator marked the volume read-only, and may name another replica
  * placement than the superblock.  64-bit numbers are texts in it.  A missing or empty file is as good as one of defaults; keys
  * that we do not know are ignored when reading and kept when writing.  Loader and maintenance threads. */
-#ifndef DFS_VOLUME_VOLUME_VIF_H
-#define DFS_VOLUME_VOLUME_VIF_H
+#ifndef DFS_VOLUME_ENGINE_VOLUME_VIF_H
+#define DFS_VOLUME_ENGINE_VOLUME_VIF_H
 
 #include <stdbool.h>
 #include <stdint.h>

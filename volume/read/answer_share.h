@@ -6,8 +6,8 @@
  * request is refused at once (503, ask again).  So slow readers never keep others from being served for longer than that.
  *
  * Answers from memory or from a file's pages hold nothing and take no share.  Loop thread; the sum is the server's. */
-#ifndef DFS_VOLUME_ANSWER_SHARE_H
-#define DFS_VOLUME_ANSWER_SHARE_H
+#ifndef DFS_VOLUME_READ_ANSWER_SHARE_H
+#define DFS_VOLUME_READ_ANSWER_SHARE_H
 
 #include "volume/handlers.h"
 

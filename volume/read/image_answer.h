@@ -3,8 +3,8 @@
  * The whole picture is fetched over our own address like any file, so it does not matter whether it is large, compressed, in chunks
  * or damaged here and sound elsewhere.  What it takes in memory is a share of what answers may (answer_share.h).  Loop thread; the
  * waiting is done by a pool (volume_server.images), whose threads bound how many pictures are worked on at once. */
-#ifndef DFS_VOLUME_IMAGE_ANSWER_H
-#define DFS_VOLUME_IMAGE_ANSWER_H
+#ifndef DFS_VOLUME_READ_IMAGE_ANSWER_H
+#define DFS_VOLUME_READ_IMAGE_ANSWER_H
 
 #include "volume/read/read_op.h"
 

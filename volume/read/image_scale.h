@@ -1,6 +1,6 @@
 /* Scales a picture: starts the process that does it, and waits.  For a thread that may wait. */
-#ifndef DFS_VOLUME_IMAGE_SCALE_H
-#define DFS_VOLUME_IMAGE_SCALE_H
+#ifndef DFS_VOLUME_READ_IMAGE_SCALE_H
+#define DFS_VOLUME_READ_IMAGE_SCALE_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,8 +1,8 @@
 /* How large a picture is, and how large it should become: pure functions over memory.
  *
  * The rules are those of SeaweedFS's ?width=, ?height= and ?mode=, so that a page made for it looks the same. */
-#ifndef DFS_VOLUME_IMAGE_SIZE_H
-#define DFS_VOLUME_IMAGE_SIZE_H
+#ifndef DFS_VOLUME_READ_IMAGE_SIZE_H
+#define DFS_VOLUME_READ_IMAGE_SIZE_H
 
 #include <stdbool.h>
 #include <stdint.h>

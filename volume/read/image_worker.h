@@ -3,8 +3,8 @@
  * Decoders of pictures are where bytes from strangers have broken out of their memory before; here they can open no file and no
  * connection, and take no more memory and time than the limits below.  libgd and what it needs (some fifty libraries) are loaded by
  * this process alone, so a server that scales no pictures pays nothing for them. */
-#ifndef DFS_VOLUME_IMAGE_WORKER_H
-#define DFS_VOLUME_IMAGE_WORKER_H
+#ifndef DFS_VOLUME_READ_IMAGE_WORKER_H
+#define DFS_VOLUME_READ_IMAGE_WORKER_H
 
 #include <stdint.h>
 

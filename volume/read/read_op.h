@@ -3,8 +3,8 @@
  * A read that is answered from memory at once lives for one call and goes back to its loop's spare list.  Otherwise it belongs
  * to the request (held) until the answer's head is out, then to the answer's source.  An engine call or work item in flight
  * keeps it alive as an orphan when the client goes away.  Loop thread. */
-#ifndef DFS_VOLUME_READ_OP_H
-#define DFS_VOLUME_READ_OP_H
+#ifndef DFS_VOLUME_READ_READ_OP_H
+#define DFS_VOLUME_READ_READ_OP_H
 
 #include "net/sys/rand.h"
 #include "volume/handlers.h"

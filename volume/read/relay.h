@@ -3,8 +3,8 @@
  * So a relay holds at most what one recv() brought, however slow our client is, and the other server waits with us.  Embedded in
  * its owner; one fetch at a time.  Loop thread.  The owner is told once that the head is there (or that there will be none) and,
  * after relay_take() said DFS_EAGAIN, once that there is something to take. */
-#ifndef DFS_VOLUME_RELAY_H
-#define DFS_VOLUME_RELAY_H
+#ifndef DFS_VOLUME_READ_RELAY_H
+#define DFS_VOLUME_READ_RELAY_H
 
 #include <stdbool.h>
 #include <stdint.h>

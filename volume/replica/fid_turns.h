@@ -4,8 +4,8 @@
  * other one, too, which was acknowledged.  So whoever writes a needle everywhere takes its turn first, and gives it back when the
  * write has been answered or taken back.  Turns come in the order in which they were asked for.  Any loop; nothing waits under the
  * locks. */
-#ifndef DFS_VOLUME_FID_TURNS_H
-#define DFS_VOLUME_FID_TURNS_H
+#ifndef DFS_VOLUME_REPLICA_FID_TURNS_H
+#define DFS_VOLUME_REPLICA_FID_TURNS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
  * has come too late and is refused.
  *
  * Wraps needle_write_start(): same contract, and done() brings DFS_ESTALE only when the needle itself is newer.  Loop thread. */
-#ifndef DFS_VOLUME_LATE_WRITE_H
-#define DFS_VOLUME_LATE_WRITE_H
+#ifndef DFS_VOLUME_REPLICA_LATE_WRITE_H
+#define DFS_VOLUME_REPLICA_LATE_WRITE_H
 
 #include "volume/engine/needle_io.h"
 

@@ -1,7 +1,7 @@
 /* Finds "key":123 in JSON that comes in pieces and may be megabytes long, without keeping any of it.  Quotes inside a text are
  * escaped, so no content can pose as the key.  Pure; any thread. */
-#ifndef DFS_VOLUME_NUMBER_SCAN_H
-#define DFS_VOLUME_NUMBER_SCAN_H
+#ifndef DFS_VOLUME_REPLICA_NUMBER_SCAN_H
+#define DFS_VOLUME_REPLICA_NUMBER_SCAN_H
 
 #include <stdbool.h>
 #include <stdint.h>

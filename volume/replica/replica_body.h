@@ -4,8 +4,8 @@
  * server, SeaweedFS too, gets a form whose boundary is drawn at random for each body, without a look at the content.
  * A server says that it takes bare bytes by REPLICA_HEADER: "bytes", in its answer to a replica write that had this header.
  * Pure, but for the random boundary; any thread. */
-#ifndef DFS_VOLUME_REPLICA_BODY_H
-#define DFS_VOLUME_REPLICA_BODY_H
+#ifndef DFS_VOLUME_REPLICA_REPLICA_BODY_H
+#define DFS_VOLUME_REPLICA_REPLICA_BODY_H
 
 #include <stdbool.h>
 #include <stdint.h>

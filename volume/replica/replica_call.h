@@ -2,8 +2,8 @@
  *
  * A write counts as done when the replica's size and checksum equal ours, a delete when the replica has the volume and the needle
  * is not there any more.  Internal to replicate.c.  Loop thread. */
-#ifndef DFS_VOLUME_REPLICA_CALL_H
-#define DFS_VOLUME_REPLICA_CALL_H
+#ifndef DFS_VOLUME_REPLICA_REPLICA_CALL_H
+#define DFS_VOLUME_REPLICA_REPLICA_CALL_H
 
 #include "volume/replica/replica_body.h"
 #include "volume/replica/replica_question.h"

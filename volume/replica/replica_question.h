@@ -4,8 +4,8 @@
  * apart.  Many of its versions compress a text that came as it is, and name size and checksum of their own: then the file is read
  * back.  dfs servers say both in their first answer.  Embedded in its owner, zeroed before use; one question at a time.  Loop
  * thread. */
-#ifndef DFS_VOLUME_REPLICA_QUESTION_H
-#define DFS_VOLUME_REPLICA_QUESTION_H
+#ifndef DFS_VOLUME_REPLICA_REPLICA_QUESTION_H
+#define DFS_VOLUME_REPLICA_REPLICA_QUESTION_H
 
 #include "needle/fid.h"
 #include "net/http/http_client.h"

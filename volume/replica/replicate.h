@@ -11,8 +11,8 @@
  * another version by then keeps it; and where a write of another first server came between, nothing is taken back.
  *
  * Embedded in its owner, zeroed before use.  Loop thread. */
-#ifndef DFS_VOLUME_REPLICATE_H
-#define DFS_VOLUME_REPLICATE_H
+#ifndef DFS_VOLUME_REPLICA_REPLICATE_H
+#define DFS_VOLUME_REPLICA_REPLICATE_H
 
 #include "volume/handlers.h"
 #include "volume/replica/fid_turns.h"

@@ -3,8 +3,8 @@
  *
  * Like every reader of a stage it is told with the last piece whether all of it is what came; the call ends then before that piece
  * is sent.  Embedded in its owner, zeroed before use.  Loop thread; the file is read on the work pool. */
-#ifndef DFS_VOLUME_STAGE_SEND_H
-#define DFS_VOLUME_STAGE_SEND_H
+#ifndef DFS_VOLUME_REPLICA_STAGE_SEND_H
+#define DFS_VOLUME_REPLICA_STAGE_SEND_H
 
 #include "net/sys/work.h"
 #include "volume/engine/stage.h"

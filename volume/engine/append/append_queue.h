@@ -9,8 +9,8 @@
  * dirty (writeback.h); those of other volumes go on as long as there is room for them.  A command waits until nothing is under
  * way in the whole location, or in its volume if it names one, and runs in order with the writes queued before it.  Internal to
  * the engine. */
-#ifndef DFS_VOLUME_APPEND_QUEUE_H
-#define DFS_VOLUME_APPEND_QUEUE_H
+#ifndef DFS_VOLUME_ENGINE_APPEND_APPEND_QUEUE_H
+#define DFS_VOLUME_ENGINE_APPEND_APPEND_QUEUE_H
 
 #include <stdbool.h>
 #include <stdint.h>

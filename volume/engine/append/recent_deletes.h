@@ -4,8 +4,8 @@
  * older time that comes in behind it would bring the needle back, on this replica alone.  Remembered are deletes whose time was
  * given, a bounded number of them; of those that were forgotten, the newest time of their set: a write from before that is refused
  * as stale, which costs its sender another round with a newer time and nothing else.  Writer thread. */
-#ifndef DFS_VOLUME_RECENT_DELETES_H
-#define DFS_VOLUME_RECENT_DELETES_H
+#ifndef DFS_VOLUME_ENGINE_APPEND_RECENT_DELETES_H
+#define DFS_VOLUME_ENGINE_APPEND_RECENT_DELETES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,7 +1,7 @@
 /* What the loop's half of a write (volume_write.c) and the writer's half (append_queue.c, append_batch.c) tell each other.
  * Internal to the engine. */
-#ifndef DFS_VOLUME_VOLUME_APPEND_H
-#define DFS_VOLUME_VOLUME_APPEND_H
+#ifndef DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
+#define DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
 
 #include "volume/engine/disk_location.h"
 #include "volume/engine/needle_io.h"

@@ -9,8 +9,8 @@
  *
  * In `paced` mode each window is closed with an fdatasync, at the latest after a second, so that at most one window of
  * acknowledged bytes can be lost.  An error of sync_file_range or fdatasync is a failed flush: the volume is told. */
-#ifndef DFS_VOLUME_WRITEBACK_H
-#define DFS_VOLUME_WRITEBACK_H
+#ifndef DFS_VOLUME_ENGINE_APPEND_WRITEBACK_H
+#define DFS_VOLUME_ENGINE_APPEND_WRITEBACK_H
 
 #include <stdbool.h>
 #include <stdint.h>

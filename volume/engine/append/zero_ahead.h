@@ -7,8 +7,8 @@
  *
  * The zeros are ours alone.  Whoever asks for the length of a volume is told where its data ends; a close, a seal, a mark as
  * read-only and a vacuum leave none; opening after a crash cuts what is left of them.  Writer thread. */
-#ifndef DFS_VOLUME_ZERO_AHEAD_H
-#define DFS_VOLUME_ZERO_AHEAD_H
+#ifndef DFS_VOLUME_ENGINE_APPEND_ZERO_AHEAD_H
+#define DFS_VOLUME_ENGINE_APPEND_ZERO_AHEAD_H
 
 #include <stdint.h>
 

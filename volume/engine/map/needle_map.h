@@ -6,8 +6,8 @@
  *
  * Deleted keys are remembered with the offset of what they deleted until the map is dropped, so that readDeleted and loading
  * in log order work; they do not count as live. */
-#ifndef DFS_VOLUME_NEEDLE_MAP_H
-#define DFS_VOLUME_NEEDLE_MAP_H
+#ifndef DFS_VOLUME_ENGINE_MAP_NEEDLE_MAP_H
+#define DFS_VOLUME_ENGINE_MAP_NEEDLE_MAP_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* What a backend of the needle map provides; included by needle_map.c and the backends only. */
-#ifndef DFS_VOLUME_NEEDLE_MAP_BACKEND_H
-#define DFS_VOLUME_NEEDLE_MAP_BACKEND_H
+#ifndef DFS_VOLUME_ENGINE_MAP_NEEDLE_MAP_BACKEND_H
+#define DFS_VOLUME_ENGINE_MAP_NEEDLE_MAP_BACKEND_H
 
 #include <stdatomic.h>
 

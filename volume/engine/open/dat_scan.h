@@ -2,8 +2,8 @@
  *
  * Memory is bounded whatever a header claims: records longer than the window are verified in pieces.  Nothing is written.  One
  * thread: a loader, or one of the tools that read whole volumes. */
-#ifndef DFS_VOLUME_DAT_SCAN_H
-#define DFS_VOLUME_DAT_SCAN_H
+#ifndef DFS_VOLUME_ENGINE_OPEN_DAT_SCAN_H
+#define DFS_VOLUME_ENGINE_OPEN_DAT_SCAN_H
 
 #include <stdbool.h>
 #include <stdint.h>

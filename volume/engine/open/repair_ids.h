@@ -1,6 +1,6 @@
 /* Whose record is it, when its index row and its header tell different ids?  Part of volume_repair.c's work; loader thread. */
-#ifndef DFS_VOLUME_REPAIR_IDS_H
-#define DFS_VOLUME_REPAIR_IDS_H
+#ifndef DFS_VOLUME_ENGINE_OPEN_REPAIR_IDS_H
+#define DFS_VOLUME_ENGINE_OPEN_REPAIR_IDS_H
 
 #include <stdbool.h>
 

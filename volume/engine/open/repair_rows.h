@@ -1,7 +1,7 @@
 /* Rows of an .idx that does not cover its .dat: which of them hold, and how they lie beside each other.
  * Part of volume_repair.c's work; loader thread. */
-#ifndef DFS_VOLUME_REPAIR_ROWS_H
-#define DFS_VOLUME_REPAIR_ROWS_H
+#ifndef DFS_VOLUME_ENGINE_OPEN_REPAIR_ROWS_H
+#define DFS_VOLUME_ENGINE_OPEN_REPAIR_ROWS_H
 
 #include <stdbool.h>
 #include <stdint.h>

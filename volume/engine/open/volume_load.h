@@ -1,8 +1,8 @@
 /* What the parts of opening a volume share: volume_load.c (files and state), volume_straight.c (rows that cover the data),
  * volume_repair.c (rows that do not), volume_gap.c (bytes that no row covers), idx_rewrite.c, load_flush.c.  Internal to the
  * engine; loader thread. */
-#ifndef DFS_VOLUME_VOLUME_LOAD_H
-#define DFS_VOLUME_VOLUME_LOAD_H
+#ifndef DFS_VOLUME_ENGINE_OPEN_VOLUME_LOAD_H
+#define DFS_VOLUME_ENGINE_OPEN_VOLUME_LOAD_H
 
 #include <stdbool.h>
 #include <stdint.h>

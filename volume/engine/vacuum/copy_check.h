@@ -1,7 +1,7 @@
 /* Whether a copy of a volume may take its place: asked before a vacuum that a crash interrupted is finished.  The marker beside the
  * copy says that it was whole when it was made, and nothing of what was done to the folder since.  Loader's side; blocks. */
-#ifndef DFS_VOLUME_COPY_CHECK_H
-#define DFS_VOLUME_COPY_CHECK_H
+#ifndef DFS_VOLUME_ENGINE_VACUUM_COPY_CHECK_H
+#define DFS_VOLUME_ENGINE_VACUUM_COPY_CHECK_H
 
 #include <stdbool.h>
 

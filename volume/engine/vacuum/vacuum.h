@@ -18,8 +18,8 @@
  * A run belongs to its volume (volume->vacuum) from compact to commit or cleanup, so there is one at a time.  A commit or cleanup
  * names the run that it means by the token that compact was given: one that comes late, for a copy that is gone or that another
  * master has made since, is refused. */
-#ifndef DFS_VOLUME_VACUUM_H
-#define DFS_VOLUME_VACUUM_H
+#ifndef DFS_VOLUME_ENGINE_VACUUM_VACUUM_H
+#define DFS_VOLUME_ENGINE_VACUUM_VACUUM_H
 
 #include <stdbool.h>
 #include <stdint.h>

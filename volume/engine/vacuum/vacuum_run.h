@@ -2,8 +2,8 @@
  *
  * The thread that called compact or commit works on the run; what concerns the volume is done by commands on its writer thread.
  * The old generation is held and read by descriptors of the run's own, so a volume that closes meanwhile takes nothing away. */
-#ifndef DFS_VOLUME_VACUUM_RUN_H
-#define DFS_VOLUME_VACUUM_RUN_H
+#ifndef DFS_VOLUME_ENGINE_VACUUM_VACUUM_RUN_H
+#define DFS_VOLUME_ENGINE_VACUUM_VACUUM_RUN_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
