@@ -1,0 +1,131 @@
+/* What the masters agree on, and the entries of their log that change it.
+ *
+ * Applying an entry is a pure function of the state and the entry, so all masters that have applied the same entries hold the same
+ * bytes.  The log's thread has one copy, for snapshots; the master's loop has another (group_agreed()).  A copy belongs to one
+ * thread.
+ *
+ *   OFFSET  SIZE  AN ENTRY (big endian)
+ *   0       2     op
+ *   2       2     version of that op's body: 1
+ *   4       4     length of the body
+ *   8             the fields of its struct below, in their order (codec.h) */
+#ifndef DFS_MASTER_GROUP_AGREED_H
+#define DFS_MASTER_GROUP_AGREED_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "master/group/codec.h"
+#include "net/addr.h"
+#include "net/http/cluster_key.h"
+#include "net/uuid.h"
+
+/* What a master must understand to take part.  The level only rises, and only when every member understands the next one. */
+enum agreed_level {
+    LEVEL_STATE_FILE, /* one voter, which also keeps the file `state` for programs that have no log */
+    LEVEL_GROUP,      /* several voters */
+    LEVEL_UNDERSTOOD = LEVEL_GROUP,
+};
+
+/* An entry that would pass one of these changes nothing. */
+#define AGREED_PLACES_MAX 131072u
+#define AGREED_PLANS_MAX 16384u
+#define AGREED_LOCKS_MAX 64u
+#define AGREED_COPIES_MAX 28u
+
+/* What must never be handed out twice, and whose it is.  An entry never lowers one of the first three. */
+struct agreed_ids {
+    uint64_t key_ceiling; /* keys below it may be in use */
+    uint32_t max_volume_id;
+    uint64_t term_base; /* added to the log's term for volume servers, which may remember the terms of a log that was lost */
+    uint32_t servers;   /* volume servers that were up at last */
+    bool unsure;        /* a state before was damaged or lost: ids beyond these may have been given out */
+    bool open;          /* the cluster's id may change still: no server keeps it, and no volume was made */
+    char cluster_id[UUID_BYTES + 1]; /* "" until a master has joined */
+    char cluster_key[CLUSTER_KEY_BYTES + 1];
+};
+
+enum place_use { PLACE_IN_USE, PLACE_DRAINING, PLACE_REPLACED };
+
+/* A data folder. */
+struct agreed_place {
+    uint32_t number; /* from 1, without gaps */
+    uint8_t use;     /* enum place_use */
+    char uuid[UUID_BYTES + 1];
+    char server[ADDR_TEXT_MAX]; /* "host:port" */
+};
+
+/* A volume that is being made. */
+struct agreed_plan {
+    uint32_t volume_id;
+    uint32_t count;
+    uint32_t places[AGREED_COPIES_MAX];
+};
+
+/* An administrator's lock.  When its lease ends is the leader's own matter. */
+struct agreed_lock {
+    char name[64];
+    char client[128];
+    char message[128];
+    uint64_t token;
+    uint64_t time_ns;
+};
+
+/* Zeroed, it is the state before the first entry. */
+struct agreed {
+    uint32_t level;
+    struct agreed_ids ids;
+    struct agreed_place *places; /* [number - 1] */
+    struct agreed_plan *plans;   /* those that are neither made nor given up, by rising volume id */
+    struct agreed_lock *locks;
+    uint32_t place_count, plan_count, lock_count;
+    uint32_t place_cap, plan_cap, lock_cap;
+};
+
+enum entry_op {
+    ENTRY_IMPORT = 1, /* ids: what a master brings along when it founds or recovers a group */
+    ENTRY_KEYS,       /* ids */
+    ENTRY_PLACE,      /* place: a number that there is, or the next one */
+    ENTRY_PLAN,       /* plan */
+    ENTRY_MADE,       /* volume_id: its plan is done */
+    ENTRY_VOID,       /* volume_id: its plan is given up, and nothing is left of it */
+    ENTRY_LOCK,       /* lock: in place of one of that name */
+    ENTRY_UNLOCK,     /* lock: the one of that name goes, if it has that token */
+    ENTRY_LEVEL,      /* level */
+};
+
+struct entry {
+    enum entry_op op;
+    union {
+        struct agreed_ids ids;
+        struct agreed_place place;
+        struct agreed_plan plan;
+        uint32_t volume_id;
+        struct agreed_lock lock;
+        uint32_t level;
+    };
+};
+
+/* Appends its bytes; out->rc tells of failure. */
+void entry_encode(const struct entry *e, struct codec *out);
+/* DFS_EVERSION: a newer program wrote it; DFS_ECORRUPT. */
+int entry_decode(struct bytes in, struct entry *out);
+
+/* DFS_EVERSION: a level that this program does not understand; DFS_ENOMEM.  The state is as before then. */
+int agreed_apply(struct agreed *a, const struct entry *e);
+/* What IMPORT and KEYS do. */
+void agreed_ids_merge(struct agreed_ids *ids, const struct agreed_ids *newer);
+
+/* NULL when there is none; valid until the next entry is applied. */
+const struct agreed_plan *agreed_plan(const struct agreed *a, uint32_t volume_id);
+const struct agreed_lock *agreed_lock(const struct agreed *a, const char *name);
+
+/* Appends a snapshot; out->rc tells of failure. */
+void agreed_encode(const struct agreed *a, struct codec *out);
+/* Replaces the state by a snapshot.  DFS_EVERSION, DFS_ECORRUPT, DFS_ENOMEM: it is as before. */
+int agreed_decode(struct bytes in, struct agreed *a);
+/* A checksum of the snapshot, for comparing masters; 0 without memory.  Takes time by the size of the state. */
+uint32_t agreed_digest(const struct agreed *a);
+void agreed_release(struct agreed *a);
+
+#endif

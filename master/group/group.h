@@ -1,0 +1,121 @@
+/* The group of masters, as the rest of the master sees it: who leads, what is agreed on, and a way to have more agreed on.
+ *
+ * Behind it a thread of its own finds the other masters, founds or joins a group, and keeps the log (DESIGN.md in this folder).  A
+ * master without peers is a group of one that opens no port and leads from group_open() on.
+ *
+ * Everything here belongs to the master's loop; nothing but group_open() and group_free() blocks. */
+#ifndef DFS_MASTER_GROUP_GROUP_H
+#define DFS_MASTER_GROUP_GROUP_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "master/group/agreed.h"
+#include "net/addr.h"
+
+#define GROUP_MASTERS_MAX 9u
+/* A master that has lost its folder is a member twice until it has caught up. */
+#define GROUP_MEMBERS_MAX 16u
+#define GROUP_NOTICES_MAX 8u
+#define GROUP_TEXT_MAX 512u
+/* The masters talk at the HTTP port plus this when nothing else is said. */
+#define GROUP_PORT_STEP 20000u
+
+struct group;
+struct loop;
+
+/* Strings are borrowed for the group's life. */
+struct group_options {
+    const char *dir;
+    struct addr self;
+    const char *ip_bind;
+    uint32_t raft_port; /* 0 = port + GROUP_PORT_STEP; those of the others lie as far from their HTTP ports */
+    const char *peers;  /* comma list */
+    const char *key;    /* "" = one that everybody knows */
+    uint32_t election_timeout_ms;
+    uint32_t found; /* so many masters may found a group; 0 = all of the list */
+    bool recover;
+};
+
+enum group_role {
+    GROUP_SEEKING,  /* belongs to no group yet */
+    GROUP_FOLLOWER, /* with a leader or without */
+    GROUP_LEADER,   /* and has applied all that any leader before it has committed */
+    GROUP_REMOVED,  /* by an operator; it still learns who leads */
+    GROUP_HALTED,   /* takes no part: `trouble` says why */
+};
+
+/* Every master hears from every other one, so followers know this as well as the leader. */
+struct group_member {
+    char address[ADDR_TEXT_MAX]; /* "host:port.grpcPort" */
+    uint64_t id;
+    bool voter;            /* else a standby */
+    bool self, up;         /* up: it was heard within the last two election timeouts, one second at least */
+    bool cannot_write;     /* its disk is full or broken */
+    uint64_t down_since_s; /* wall clock; 0 while it is up */
+    uint64_t last_index;   /* of its log, when it was last heard */
+    uint32_t level;        /* that it understands */
+};
+
+struct group_view {
+    enum group_role role;
+    uint64_t term;              /* of the log; volume servers are told sequencer_term() */
+    char leader[ADDR_TEXT_MAX]; /* "host:port.grpcPort" of a leader that serves; "" = none */
+    struct addr leader_at;      /* of another master: the same with the host in numbers, to connect to */
+    uint64_t since_s;           /* wall clock: since when it leads, or nobody does */
+    uint64_t last_index, applied_index;
+    struct group_member members[GROUP_MEMBERS_MAX];
+    uint32_t member_count;
+    /* Sentences for an operator, with cause and way out; each was logged. */
+    char trouble[GROUP_TEXT_MAX]; /* why there is no leader, or nothing can be agreed on; "" = all is well */
+    char notices[GROUP_NOTICES_MAX][GROUP_TEXT_MAX]; /* a wrong key, another list of peers, another cluster */
+    uint32_t notice_count;
+    uint64_t leader_changes;
+    uint64_t refused_connections; /* at the Raft port */
+};
+
+/* Called once, on the loop, never inside the call that it ends; `why` is a sentence when rc is not 0.  DFS_ESTALE: this master
+ * does not lead, or no longer; DFS_ECANCELLED after group_stop(); DFS_ENOSPC, DFS_EIO: too few disks take the log.  What has failed
+ * may take effect all the same. */
+typedef void group_done_fn(void *arg, int rc, const char *why);
+
+/* Whether the options make sense together; may look names up.  DFS_EINVAL with a sentence. */
+int group_options_check(const struct group_options *o, char why[GROUP_TEXT_MAX]);
+
+/* Locks and reads the folder (DFS_EBUSY: another master runs there), binds the port if there are other masters, starts the thread.
+ * One log line says why it failed; a disk that is full is no failure.  on_change is called whenever the view or the agreed state
+ * has changed, never inside a call of this header. */
+int group_open(const struct group_options *o, struct loop *loop, void (*on_change)(void *arg), void *arg, struct group **out);
+/* The loop has ended: so does the thread, and whoever waits is called. */
+void group_stop(struct group *g);
+/* After group_stop() and loop_run_posted(). */
+void group_free(struct group *g);
+
+/* The pointers are good for the group's life; what they point to changes between steps of the loop. */
+const struct group_view *group_view(const struct group *g);
+const struct agreed *group_agreed(const struct group *g);
+
+/* The calls below return 0 and call `done` (which may be NULL) later, or DFS_ENOMEM or DFS_ECANCELLED and call nothing. */
+
+/* Has the entry appended, in the order of these calls and only in the term that the view shows now.  With rc 0 it is on the disks
+ * of a majority, and in group_agreed(). */
+int group_propose(struct group *g, const struct entry *e, group_done_fn *done, void *arg);
+
+/* The leader's.  address: "host:port", with a gRPC port or without; it is never connected to.  DFS_ENOTFOUND: no such master;
+ * DFS_EDENIED: it would leave the group without a majority or a leader; DFS_EBUSY; DFS_ETIMEOUT.
+ * Hands over to that voter, or with "" to the best one; done when another master serves. */
+int group_transfer(struct group *g, const char *address, group_done_fn *done, void *arg);
+/* A leader that is to remove itself hands over, and ends with DFS_ESTALE: ask the new one. */
+int group_remove(struct group *g, const char *address, group_done_fn *done, void *arg);
+/* Lets a master that runs and was removed join again.  New ones need no call. */
+int group_add(struct group *g, const char *address, group_done_fn *done, void *arg);
+
+/* This master is about to stop: no other one hands over to it. */
+void group_leaving(struct group *g);
+/* A volume server belongs to a cluster that was recovered from ours (uuid_succeeds()): this master halts until it finds that
+ * group, and then joins it. */
+void group_superseded(struct group *g);
+/* How many volumes this master knows of: for the notice when two clusters meet. */
+void group_set_volume_count(struct group *g, uint64_t volumes);
+
+#endif
