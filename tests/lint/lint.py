@@ -102,7 +102,7 @@ DOORS = {
     'volume/engine/disk_location.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'master/sequencer.c': (['close'], 'the lock that state_file.c took'),
     'master/state_file.c': (FILE_CALLS, 'the state of the master'),
-    'master/master_status.c': (['fopen'], '/proc/self/statm'),
+    'master/api/master_status.c': (['fopen'], '/proc/self/statm'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given'),
     'conf/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
     'conf/dfs.c': (['open'], '/dev/null in place of standard files that are closed'),

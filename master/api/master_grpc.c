@@ -1,5 +1,5 @@
 /* The gRPC service: what volume servers and clients call all the time.  Administration is in master_grpc_admin.c. */
-#include "master/master_grpc.h"
+#include "master/api/master_grpc.h"
 
 #include <stdio.h>
 #include <stdlib.h>

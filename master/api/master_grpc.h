@@ -1,6 +1,6 @@
 /* What the two files of the gRPC service share.  Belongs to the master's loop. */
-#ifndef DFS_MASTER_MASTER_GRPC_H
-#define DFS_MASTER_MASTER_GRPC_H
+#ifndef DFS_MASTER_API_MASTER_GRPC_H
+#define DFS_MASTER_API_MASTER_GRPC_H
 
 #include "master/master.h"
 #include "net/grpc/grpc.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/master_grpc.h"
+#include "master/api/master_grpc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/master_grpc.h"
 #include "master/lookup.h"
-#include "master/master_grpc.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
