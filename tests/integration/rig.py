@@ -27,9 +27,10 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 FIXTURES = os.path.join(ROOT, 'tests', 'fixtures')
+sys.path.append(os.path.join(ROOT, 'tests'))  # whoever has imported this file can import from cluster/
 WEED_VERSION = '4.48'
 # A bound for what must come, on a machine however busy: only a failure lasts so long.
-PATIENCE_S = 120
+PATIENCE_S = int(os.environ.get('PATIENCE', '120'))
 
 
 class Checks:

@@ -1,0 +1,243 @@
+"""A group of masters, each `dfs master` or `dfs server`, to start, end, freeze and wipe.
+
+    with Cluster(dfs, 3, 'server').start() as g:
+        g.settled().kill()
+        g.leader().assign()
+
+An election may come at any time: ask for the leader when it is needed."""
+import contextlib
+import json
+import os
+import shutil
+import signal
+import time
+
+from kit import ask, nodes_of, run
+from rig import PATIENCE_S, Process, free_port, temp_folder
+
+POLL_S = 0.05
+STATUS_TIMEOUT_S = 3
+
+
+def json_of(body):
+    """The object, or {} for anything else."""
+    with contextlib.suppress(ValueError):
+        doc = json.loads(body)
+        if isinstance(doc, dict):
+            return doc
+    return {}
+
+
+class Node:
+    """A folder and an address, and the process that runs there now.  What start() reads may be changed between starts: dfs, peers,
+    options, env, wrap (a command to run it under)."""
+
+    def __init__(self, dfs, name, kind='master', options=(), env=None, host='127.0.0.1'):
+        self.dfs, self.name, self.kind, self.options, self.env, self.host = dfs, name, kind, list(options), env, host
+        self.peers, self.wrap, self.process, self.frozen = [], [], None, False
+        self.folder = temp_folder()
+        self.mdir, self.data = os.path.join(self.folder, 'm'), os.path.join(self.folder, 'data')
+        self.port, self.grpc = free_port(), free_port()
+        self.raft = self.port + 1  # free_port() gives that one to nobody
+        self.master, self.full = f'{host}:{self.port}', f'{host}:{self.port}.{self.grpc}'
+        if kind == 'server':
+            self.vport = free_port()
+            self.vgrpc = self.vport + 1
+            self.volume = f'{host}:{self.vport}'
+
+    def __repr__(self):
+        return self.name
+
+    def argv(self, *master_options):
+        """The options of the master are given as `dfs master` takes them.  Without peers it is a command of the last release, too."""
+        own = [f'-port={self.port}', f'-port.grpc={self.grpc}']
+        if self.peers:
+            own += ['-peers=' + ','.join(self.peers), f'-raftPort={self.raft}']
+        own += master_options
+        if self.kind == 'server':
+            own = [f'-dir={self.data}', f'-master.dir={self.mdir}', f'-volume.port={self.vport}', f'-volume.port.grpc={self.vgrpc}',
+                   *('-master.' + x[1:] for x in own)]
+        else:
+            own.insert(0, f'-mdir={self.mdir}')
+        return [*self.wrap, self.dfs, self.kind, f'-ip={self.host}', f'-ip.bind={self.host}', *self.options, *own]
+
+    def start(self, *master_options):
+        """Does not wait; the options are for this start only."""
+        assert not self.process, f'{self} runs already'
+        self.process = Process(self.argv(*master_options), self.folder, self.name, self.env)
+        return self
+
+    def kill(self):
+        """SIGKILL; an error if it had ended by itself."""
+        self.must_live()
+        process, self.process, self.frozen = self.process, None, False
+        if process:
+            process.kill()
+        return self
+
+    def end(self):
+        """SIGTERM; the exit status."""
+        self.thaw()
+        process, self.process = self.process, None
+        return process.end()
+
+    def restart(self, *master_options):
+        return self.kill().start(*master_options)
+
+    def freeze(self):
+        self.frozen = True
+        self.process.p.send_signal(signal.SIGSTOP)
+        return self
+
+    def thaw(self):
+        self.process.p.send_signal(signal.SIGCONT)
+        self.frozen = False
+        return self
+
+    def wipe(self):
+        """Kills it and empties the master's folder, which may be a mount; volumes stay."""
+        self.kill()
+        for entry in os.scandir(self.mdir):
+            (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
+        return self
+
+    def must_live(self):
+        process = self.process
+        if process and process.p.poll() is not None and process is self.process:
+            raise RuntimeError(f'{self} ended by itself with {process.p.returncode}: {process.log_text()[-3000:]}')
+
+    def log_text(self):
+        """Of all its starts; process.log_text() has the last one."""
+        with contextlib.suppress(FileNotFoundError), open(os.path.join(self.folder, self.name + '.log'), errors='replace') as f:
+            return f.read()
+        return ''
+
+    def get(self, path, timeout=PATIENCE_S):
+        """The master's answer, {} when there is none."""
+        return json_of(ask(self.master, path, timeout=timeout)[2])
+
+    def status(self, timeout=STATUS_TIMEOUT_S):
+        return self.get('/cluster/status', timeout)
+
+    def group(self):
+        return self.status().get('Group', {})
+
+    def assign(self, query='', timeout=PATIENCE_S):
+        return self.get('/dir/assign?' + query, timeout)
+
+
+class Cluster:
+    """Nodes that have one another as peers; one alone has none.  Leaving a `with` kills what still runs."""
+
+    def __init__(self, dfs, count=3, kind='master', options=(), env=None):
+        self.dfs, self.kind, self.options, self.env = dfs, kind, options, env
+        self.nodes, self.made = [], 0
+        for _ in range(count):
+            self.add()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for n in self.nodes:
+            if n.process:
+                n.process.kill()
+
+    def __getitem__(self, i):
+        return self.nodes[i]
+
+    def add(self, host='127.0.0.1', kind=None):
+        """One more node, not started; all get the longer list at their next start."""
+        self.made += 1
+        self.nodes.append(Node(self.dfs, f'n{self.made}', kind or self.kind, self.options, self.env, host))
+        self.write_lists()
+        return self.nodes[-1]
+
+    def drop(self, node):
+        """Kills it and takes it off the lists; the group is not told."""
+        self.nodes.remove(node.kill())
+        self.write_lists()
+
+    def write_lists(self):
+        for n in self.nodes:
+            n.peers = [x.full for x in self.nodes] if len(self.nodes) > 1 else []
+
+    @property
+    def masters(self):
+        """As -master takes them."""
+        return ','.join(n.full for n in self.nodes)
+
+    def start(self):
+        """All that do not run; does not wait."""
+        for n in self.nodes:
+            if not n.process:
+                n.start()
+        return self
+
+    def end(self):
+        """SIGTERM to all at once; {name: exit status} of those that ended badly."""
+        running = [n for n in self.nodes if n.process]
+        for n in running:
+            n.thaw().process.p.terminate()
+        for n in running:
+            n.process.p.wait(PATIENCE_S)
+        return {n.name: status for n in running if (status := n.end()) != 0}
+
+    def awake(self):
+        return [n for n in self.nodes if n.process and not n.frozen]
+
+    def others(self, node):
+        return [n for n in self.awake() if n is not node]
+
+    def describe(self):
+        """For the reader of a failure."""
+        return '\n'.join(f'{n} {n.full} {n.status() if n in self.awake() else "is down or frozen"}\n    ' +
+                         '\n    '.join(n.log_text().splitlines()[-8:]) for n in self.nodes)
+
+    def wait(self, what, test, seconds=PATIENCE_S):
+        """The first true value of test(); an error at once when a node ends by itself."""
+        end = time.monotonic() + seconds
+        while not (value := test()):
+            for n in self.nodes:
+                n.must_live()
+            if time.monotonic() > end:
+                raise RuntimeError(f'{what} did not come within {seconds} s\n{self.describe()}')
+            time.sleep(POLL_S)
+        return value
+
+    def leader_now(self, among=None):
+        """The one of them that leads and that all of them name, or None."""
+        said = {n: n.status() for n in among or self.awake()}
+        leaders = [n for n, s in said.items() if s.get('IsLeader')]
+        agreed = len(leaders) == 1 and all(s.get('Leader') == said[leaders[0]].get('Leader') for s in said.values())
+        return leaders[0] if agreed else None
+
+    def leader(self, among=None):
+        return self.wait('a leader', lambda: self.leader_now(among))
+
+    def followers(self):
+        return self.others(self.leader())
+
+    def settled(self, voters=None):
+        """Waits until the members are the nodes, so many vote (the greatest odd number), and every node that is awake has applied
+        this and knows the volume servers; the leader."""
+        voters = voters or (len(self.nodes) - 1) | 1
+
+        def test():
+            leader = self.leader_now()
+            first = leader.group() if leader else {}
+            want = sorted((m['Address'], m['Id'], m['Voter']) for m in first.get('Members', []))
+            if [m[0] for m in want] != sorted(n.full for n in self.nodes) or sum(m[2] for m in want) != voters:
+                return None
+            servers = {n.volume for n in self.awake() if n.kind == 'server'}
+            for n in self.awake():
+                g = n.group()
+                if (sorted((m['Address'], m['Id'], m['Voter']) for m in g.get('Members', [])) != want or
+                        g['AppliedIndex'] < first['LastIndex'] or (servers and not servers <= set(nodes_of(n.master)))):
+                    return None
+            return leader
+        return self.wait(f'a group of {len(self.nodes)} with {voters} voters', test)
+
+    def command(self, *words):
+        """(exit status, output) of `dfs cluster`."""
+        return run([self.dfs, 'cluster', words[0], '-master=' + self.masters, *words[1:]])
