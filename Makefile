@@ -219,7 +219,7 @@ lint: $(B)/dfs tidy ## clang-tidy, ruff, shellcheck; who may include what, heade
 	@python3 tests/lint/lint.py --build $(B)
 
 format: ## clang-format on every C file
-	clang-format -i $(SRC) $(wildcard $(addsuffix /*.h,$(MODULES)) $(addsuffix /*/*.h,$(MODULES)) tests/*/*.[ch] tests/unit/*/*.[ch])
+	clang-format -i $(C_SRC) $(wildcard $(addsuffix *.h,$(sort $(dir $(C_SRC)))))
 
 # Where each man page goes, and what else is installed beside the program.
 MAN1 := conf/dfs.1 bench/dfs-benchmark.1

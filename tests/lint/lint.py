@@ -36,13 +36,25 @@ MAY_INCLUDE = {
     'bench': {'bench', 'net', 'needle'},
     'conf': set(MODULES),
 }
+# The two halves of volume/, and the headers through which the first uses the second.
+SERVER = {'volume', 'volume/read', 'volume/replica'}
+ENGINE = {'volume/engine', 'volume/engine/append', 'volume/engine/map', 'volume/engine/open', 'volume/engine/vacuum'}
+ENGINE_FACE = {'volume/engine/store.h', 'volume/engine/needle_io.h', 'volume/engine/stage.h'}
 # The same for the folders inside a module, and single headers; a folder always may include from itself.
 FOLDER_MAY_INCLUDE = {
+    'needle': set(),
+    'conf': set(),
     'net': {'net/sys'},
-    'net/sys': set(),
+    'net/sys': {'net/ascii.h'},
     'net/http': {'net', 'net/sys'},
     'net/grpc': {'net', 'net/sys', 'net/http'},
-    'net/client': {'net', 'net/http'},
+    'net/client': {'net', 'net/sys', 'net/http'},
+    **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
+    **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
+    'volume/engine/map': {'volume/engine/epoch.h'},
+    'master': {'master/group', 'master/topology'},
+    'master/group': set(),
+    'master/topology': {'master/job.h', 'master/volume_growth.h'},
     'bench': {'bench/load', 'bench/report', 'bench/objects'},
     'bench/load': {'bench/benchmark.h', 'bench/list_file.h', 'bench/report.h'},
     'bench/report': {'bench/load'},
@@ -62,11 +74,9 @@ FILE_LINES_MAX = 1200
 FUNCTION_LINES_MAX = 200
 FUNCTION_LINES_TOLD = 100
 FOLDER_FILES_MAX = 45
-# The storage engine and its server stand in one folder, which is still to be parted, and so are its tests.
-FOLDER_FILES_MORE = {'volume': 160, 'tests/unit/volume': 50, 'master': 50}
 # Files that call one another can only be understood together.
 KNOT_FILES_MAX = 5
-KNOT_FILES_MORE = {'volume': 34, 'net/http': 7}  # to be made smaller, never larger
+KNOT_FILES_MORE = {'volume/engine': 34, 'volume': 17, 'net/http': 7}  # to be made smaller, never larger
 
 FILE_CALLS = r'''open openat openat2 open64 creat fopen fopen64 fdopen freopen opendir fdopendir readdir scandir nftw ftw glob
     read readv pread pread64 preadv preadv2 preadv64v2 write writev pwrite pwrite64 pwritev pwritev2 pwritev64
@@ -179,6 +189,9 @@ def check_include_direction(t):
     """conf > master, volume, bench > net > needle; from the root; own header first, system's, then ours in order"""
     for path in t.c_files():
         folder = path.split('/')[0]
+        if folder != 'tests' and os.path.dirname(path) not in FOLDER_MAY_INCLUDE:
+            yield f'{os.path.dirname(path)}: a new folder: say in FOLDER_MAY_INCLUDE of tests/lint/lint.py what it may include'
+            continue
         own = {path[:-2] + '.h', path[:-2] + '_internal.h'} & set(t.text) if path.endswith('.c') else set()
         incs = includes(t.text[path])
         if folder != 'tests' and own and (not incs or incs[0][2] not in own):
@@ -341,7 +354,7 @@ def check_headers_speak(t):
 def check_sizes(t):
     """no folder over FOLDER_FILES_MAX C files, no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
     for folder, n in collections.Counter(os.path.dirname(path) for path in t.c_files()).items():
-        if n > FOLDER_FILES_MORE.get(folder, FOLDER_FILES_MAX):
+        if n > FOLDER_FILES_MAX:
             yield f'{folder}: {n} files'
     for path in t.c_files():
         n = t.text[path].count('\n')
@@ -451,28 +464,25 @@ def reachable(uses, path):
 
 
 def knots(t):
-    """{folder: the most files of it of which each uses, by way of the others, all of them}"""
+    """[(the folder that holds them all, files of which each uses all the others, directly or not)], the largest first.  Calls are
+    followed through the whole program, so that folders hide nothing."""
     defined, used = symbols(t)
-    uses = {path: {defined[name][1] for name in names if name in defined and
-                   os.path.dirname(defined[name][1]) == os.path.dirname(path)} for path, names in used.items()}
+    uses = {path: {defined[name][1] for name in names if name in defined} for path, names in used.items()}
     reach = {path: reachable(uses, path) for path in uses}
-    largest = {}
-    for path in uses:
-        knot = sorted(other for other in reach[path] if path in reach[other])
-        folder = os.path.dirname(path)
-        largest[folder] = max(largest.get(folder, []), knot, key=len)
-    return largest
+    found = {tuple(sorted(other for other in reach[path] if path in reach[other])) for path in uses} - {()}
+    return [(os.path.commonpath(knot), knot) for knot in sorted(found, key=lambda k: (-len(k), k))]
 
 
 def check_knots(t):
-    """no more than KNOT_FILES_MAX files of a folder call one another in a ring"""
-    for folder, knot in knots(t).items():
+    """no more than KNOT_FILES_MAX files call one another in a ring"""
+    for folder, knot in knots(t):
         if len(knot) > KNOT_FILES_MORE.get(folder, KNOT_FILES_MAX):
-            yield f'{folder}: {len(knot)} files: ' + ' '.join(os.path.basename(path) for path in knot)
+            yield f'{folder}: {len(knot)} files in a ring: ' + ' '.join(map(os.path.basename, knot))
 
 
 def told_knots(t):
-    print('  ' + ', '.join(f'{folder} {len(knot)}' for folder, knot in sorted(knots(t).items()) if knot))
+    for folder, knot in knots(t):
+        print(f'  {folder}: ' + ' '.join(map(os.path.basename, knot)))
 
 
 def check_unused(t):
@@ -511,7 +521,7 @@ def main():
     if not words:
         print('sizes:')
         told_sizes(t)
-        print('files of one folder that call one another, at most:')
+        print('files that call one another:')
         told_knots(t)
         print('called from other files by tests alone:')
         told_for_tests(t)

@@ -3,7 +3,7 @@
 #include <sys/vfs.h>
 
 #include "net/sys/rand.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/volume.h"
 

@@ -4,7 +4,7 @@
 #include "needle/check.h"
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/engine/gen_read.h"
 
 #define SMALL 1000u

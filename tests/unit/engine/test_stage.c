@@ -9,7 +9,7 @@
 #include "needle/crc.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/body_check.h"
 #include "volume/engine/disk_location.h"
 #include "volume/engine/volume.h"

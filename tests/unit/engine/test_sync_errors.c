@@ -5,7 +5,7 @@
 #include <stdatomic.h>
 
 #include "net/sys/clock.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/engine/volume.h"
 
 #define LARGE_BYTES (1u << 20)

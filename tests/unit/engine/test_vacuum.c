@@ -13,7 +13,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/engine/disk_location.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume.h"

@@ -6,7 +6,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "net/sys/rand.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/engine/disk_location.h"
 #include "volume/engine/volume.h"
 

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 
 #include "net/sys/rand.h"
-#include "tests/unit/volume/unit.h"
+#include "tests/unit/engine/unit.h"
 #include "volume/engine/volume.h"
 
 #define WINDOW ((uint64_t)1 << 20)

@@ -1,7 +1,7 @@
 /* What the unit tests of the storage engine share: cmocka with the headers that it wants, and a folder with an engine on it, one volume,
  * bytes to write, and a disk that fails on demand. */
-#ifndef DFS_TESTS_UNIT_VOLUME_UNIT_H
-#define DFS_TESTS_UNIT_VOLUME_UNIT_H
+#ifndef DFS_TESTS_UNIT_ENGINE_UNIT_H
+#define DFS_TESTS_UNIT_ENGINE_UNIT_H
 
 #include <setjmp.h>
 #include <stdarg.h>
