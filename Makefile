@@ -34,7 +34,8 @@ FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c)
 FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 SUPPORT_OBJ := $(SUPPORT_SRC:%.c=$(B)/%.o)
-TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN)
+MODEL_BIN := $(B)/tests/model/founding $(B)/tests/model/alone
+TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
 C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c)
 
 ASAN_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DDFS_DEBUG
@@ -49,7 +50,8 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 # What a bare Debian 12 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev
-DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils
+DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
+	iproute2 nftables
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
@@ -111,6 +113,10 @@ $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(SUPPORT_OBJ) $(LIBDFS)
 $(FUZZ_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/fuzz/standalone_main.o $(LIBDFS)
 	@echo "  FUZZ  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
+
+$(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
+	@echo "  TEST  $@"
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^
 
 tests-build: $(TEST_BIN) $(B)/dfs
 asan-build: $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs

@@ -33,6 +33,7 @@ for lane in range(LANES):
 LIMIT_S = 1200  # of a step; only one that hangs takes so long, on any machine
 END_LINES = 30  # of a failed step, and as many of its checks that failed
 LINE_CHARS = 600
+SLOWEST = 10
 
 
 def counts(text, status):
@@ -90,13 +91,14 @@ class Report:
     """Adds up what the steps said, and says it."""
 
     def __init__(self, logs):
-        self.logs, self.total, self.failures = logs, [0, 0, 0], []
+        self.logs, self.total, self.failures, self.times = logs, [0, 0, 0], [], []
 
     def log_of(self, step):
         return os.path.join(self.logs, step.name.replace('/', '.') + '.log')
 
     def add(self, step, outcome):
         status, text, seconds = outcome
+        self.times.append((seconds, step.name))
         n = counts(text, status)
         self.total = [x + y for x, y in zip(self.total, n)]
         good = status == 0 and n[1] == 0
@@ -105,6 +107,12 @@ class Report:
             self.failures.append(step.name)
             print('\n'.join('    ' + line for line in shown(text)), flush=True)
             print(f'    (exit status {status}; whole output: {os.path.relpath(self.log_of(step), ROOT)})', flush=True)
+
+    def tell_slowest(self):
+        if len(self.times) > SLOWEST:
+            print(f'the slowest steps, of {sum(t for t, _ in self.times):.0f} s in all lanes together:')
+            for seconds, name in sorted(self.times, reverse=True)[:SLOWEST]:
+                print(f'{seconds:8.1f} s  {name}')
 
     def run_all(self, todo):
         """Begun and told in order."""
@@ -145,6 +153,7 @@ def main():
     os.makedirs(logs, exist_ok=True)
     report = Report(logs)
     report.run_all(todo)
+    report.tell_slowest()
     if report.failures:
         print('failed: ' + ' '.join(report.failures))
     if not todo:
