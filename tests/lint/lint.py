@@ -38,7 +38,7 @@ MAY_INCLUDE = {
 }
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = {'volume', 'volume/read', 'volume/replica'}
-ENGINE = {'volume/engine', 'volume/engine/append', 'volume/engine/map', 'volume/engine/open', 'volume/engine/vacuum'}
+ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'location', 'map', 'open', 'read', 'vacuum'))}
 ENGINE_FACE = {'volume/engine/store.h', 'volume/engine/needle_io.h', 'volume/engine/stage.h'}
 # The same for the folders inside a module, and single headers; a folder always may include from itself.
 FOLDER_MAY_INCLUDE = {
@@ -109,7 +109,7 @@ DOORS = {
     'volume/engine/append/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
     'volume/read/image_scale.c': (['read', 'write', 'pread', 'fstat', 'close'], 'files in memory, for the process that scales a picture'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
-    'volume/engine/disk_location.c': (['realpath'], 'the name of a data folder, once, at opening'),
+    'volume/engine/location/disk_location.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'master/sequencer.c': (['close'], 'the lock that state_file.c took'),
     'master/state_file.c': (FILE_CALLS, 'the state of the master'),
     'master/api/master_status.c': (['fopen'], '/proc/self/statm'),

@@ -10,7 +10,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/volume.h"
 
 #define MARK_MAX 4096u

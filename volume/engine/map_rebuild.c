@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 
 /* So often a volume's leveldb is built anew; then its map is kept in memory until the next start: a disk that spoils it again and

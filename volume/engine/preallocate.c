@@ -2,7 +2,7 @@
 
 #include "needle/err.h"
 #include "needle/idx.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume.h"
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 
 /* Reserves the first `bytes` bytes of fd, a file in loc's folder (borrowed), without changing its length, if the disk keeps
  * -minFreeSpace and room for one upload then.  0; DFS_EFULL: there is not that much room, and nothing was tried; any other error

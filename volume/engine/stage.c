@@ -27,7 +27,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store.h"
 
 /* Full chunks that may wait for the pool before reading stops. */

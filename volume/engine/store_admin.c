@@ -8,7 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_vif.h"
 

@@ -7,8 +7,8 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/disk_location.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/gen_read.h"
 
 #define GRACE_MAX_MINUTES 10u
 #define MINUTE_S 60u

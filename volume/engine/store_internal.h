@@ -9,8 +9,8 @@
 
 #include "needle/bytes.h"
 #include "net/sys/loop.h"
-#include "volume/engine/disk_location.h"
 #include "volume/engine/epoch.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store.h"
 #include "volume/engine/taken_ids.h"
 #include "volume/engine/volume.h"

@@ -8,7 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/location_names.h"
+#include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_vif.h"
 

@@ -9,8 +9,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_internal.h"
 

@@ -36,8 +36,8 @@
 #include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/recent_deletes.h"
 #include "volume/engine/append/writeback.h"
-#include "volume/engine/known_records.h"
 #include "volume/engine/map/needle_map.h"
+#include "volume/engine/read/known_records.h"
 #include "volume/engine/volume_info.h"
 
 struct disk_location;

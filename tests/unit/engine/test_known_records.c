@@ -11,7 +11,7 @@
 
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/known_records.h"
+#include "volume/engine/read/known_records.h"
 
 #define BLOCK ((uint64_t)KNOWN_BLOCK_BYTES)
 #define FILE_BLOCKS 40u

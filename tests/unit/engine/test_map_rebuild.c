@@ -22,7 +22,7 @@
 #include "tests/support/engine.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 
 #define VOLUME 3u
@@ -105,7 +105,6 @@ static void reopen(struct fixture *f)
 /* ---- damage ---- */
 
 enum damage { FLIP_MIDDLE, FLIP_EVERY_64, CUT_HALF, EMPTY, GARBAGE };
-
 
 static void damage_file(const char *path, enum damage how)
 {

@@ -8,8 +8,8 @@
 #include "needle/check.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/disk_location.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/volume.h"
 
 #define DATA_MAX (20u << 20)

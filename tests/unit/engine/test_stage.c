@@ -11,7 +11,7 @@
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/body_check.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/volume.h"
 
 #define BODY_MAX (6u << 20)

@@ -14,7 +14,7 @@
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume.h"
 

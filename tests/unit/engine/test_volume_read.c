@@ -7,7 +7,7 @@
 #include "needle/crc.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/volume.h"
 
 #define DATA_MAX (20u << 20)

@@ -16,12 +16,12 @@
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
 #include "volume/engine/flush_mark.h"
-#include "volume/engine/gen_read.h"
 #include "volume/engine/preallocate.h"
+#include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/volume_read.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
-#include "volume/engine/volume_read.h"
 
 /* Heads, trails and small records of one batch. */
 #define BUF_BYTES ((1u << 20) + APPEND_COPY_MAX + NEEDLE_TRAILER_MAX)

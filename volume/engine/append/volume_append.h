@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
 #define DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
 
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"
 
 /* ---- volume_write.c ---- */

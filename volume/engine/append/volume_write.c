@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
 
 /* ---- may it be written? ---- */

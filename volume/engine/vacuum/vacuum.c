@@ -16,7 +16,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"

@@ -14,7 +14,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"

@@ -11,10 +11,10 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "volume/engine/disk_location.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/volume_read.h"
 #include "volume/engine/store.h"
-#include "volume/engine/volume_read.h"
 
 #define PIECE_BYTES CHUNK_BYTES
 /* What one work item reads: others have their turn in between. */

@@ -7,7 +7,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 
 /* Not more than this part of what is free. */
 #define FREE_PARTS 8u

@@ -1,5 +1,5 @@
 /* Names of files in a data folder. */
-#include "volume/engine/location_names.h"
+#include "volume/engine/location/location_names.h"
 
 #include <inttypes.h>
 #include <stdio.h>

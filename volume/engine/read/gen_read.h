@@ -8,8 +8,8 @@
  * becomes VOLUME_READ_FAILED, until an operator marks it writable.  One error, or several with a good read in between, do nothing;
  * a good read afterwards does not end that state.  What is in memory says nothing about the disk, so a good read from there ends
  * the row only when reads from there had failed, too. */
-#ifndef DFS_VOLUME_ENGINE_GEN_READ_H
-#define DFS_VOLUME_ENGINE_GEN_READ_H
+#ifndef DFS_VOLUME_ENGINE_READ_GEN_READ_H
+#define DFS_VOLUME_ENGINE_READ_GEN_READ_H
 
 #include <stdbool.h>
 

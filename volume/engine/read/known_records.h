@@ -9,8 +9,8 @@
  * (a backup of the folder, the kernel ahead of a hot read) a sweep looks at the pages of known records again and again, and forgets
  * those of which a page is absent.  So a bad byte can be taken for a good one only if its page leaves memory and comes back in such
  * a way between two sweeps. */
-#ifndef DFS_VOLUME_ENGINE_KNOWN_RECORDS_H
-#define DFS_VOLUME_ENGINE_KNOWN_RECORDS_H
+#ifndef DFS_VOLUME_ENGINE_READ_KNOWN_RECORDS_H
+#define DFS_VOLUME_ENGINE_READ_KNOWN_RECORDS_H
 
 #include <stdatomic.h>
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* Reading one needle: from the page cache on the loop when all of it is there, else by the location's reader pool.
  *
  * A small record is read with one call and always checked against its CRC.  What a larger one takes is in volume_read_large.c. */
-#include "volume/engine/volume_read.h"
+#include "volume/engine/read/volume_read.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,8 +13,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
-#include "volume/engine/gen_read.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
 
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */

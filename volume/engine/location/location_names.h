@@ -1,6 +1,6 @@
 /* Names of files in a data folder: "7.dat", "photos_7.dat".  Pure; any thread. */
-#ifndef DFS_VOLUME_ENGINE_LOCATION_NAMES_H
-#define DFS_VOLUME_ENGINE_LOCATION_NAMES_H
+#ifndef DFS_VOLUME_ENGINE_LOCATION_LOCATION_NAMES_H
+#define DFS_VOLUME_ENGINE_LOCATION_LOCATION_NAMES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* One data folder: opening it, seeing that it is still the same, its threads, its space. */
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +13,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/uuid.h"
-#include "volume/engine/gen_read.h"
 #include "volume/engine/needle_io.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/store_internal.h"
 
 #define UUID_FILE_MAX 4096u

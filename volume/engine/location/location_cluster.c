@@ -12,7 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/disk_location.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 
 #define CLUSTER_FILE_MAX 4096u

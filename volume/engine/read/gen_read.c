@@ -1,5 +1,5 @@
 /* See gen_read.h. */
-#include "volume/engine/gen_read.h"
+#include "volume/engine/read/gen_read.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-#include "volume/engine/known_records.h"
+#include "volume/engine/read/known_records.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* One data folder: its volumes, its writer thread with the append queue, its reader pool, its pacing, its space.
  * Internal to the engine. */
-#ifndef DFS_VOLUME_ENGINE_DISK_LOCATION_H
-#define DFS_VOLUME_ENGINE_DISK_LOCATION_H
+#ifndef DFS_VOLUME_ENGINE_LOCATION_DISK_LOCATION_H
+#define DFS_VOLUME_ENGINE_LOCATION_DISK_LOCATION_H
 
 #include <pthread.h>
 #include <stdatomic.h>

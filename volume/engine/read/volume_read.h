@@ -1,6 +1,6 @@
 /* How records are read, between the files that do it.  Internal to the engine. */
-#ifndef DFS_VOLUME_ENGINE_VOLUME_READ_H
-#define DFS_VOLUME_ENGINE_VOLUME_READ_H
+#ifndef DFS_VOLUME_ENGINE_READ_VOLUME_READ_H
+#define DFS_VOLUME_ENGINE_READ_VOLUME_READ_H
 
 #include "volume/engine/needle_io.h"
 #include "volume/engine/volume.h"
