@@ -236,23 +236,41 @@ static int finish_master(struct config *c, int cmd)
     return (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m) == 0 ? 0 : -1;
 }
 
-/* The volume server of `dfs server` talks to the master beside it over the advertised address, as if apart. */
+static int list_peer(struct bytes entry, void *arg)
+{
+    if (!bytes_eq(entry, BYTES_LIT("none")))
+        fprintf(arg, ",%.*s", (int)entry.n, entry.p);
+    return 0;
+}
+
+/* The volume server of `dfs server` talks to the master beside it over the advertised address, as if apart, and to its peers. */
+static int list_masters(struct config *c)
+{
+    const struct master_options *m = &c->master;
+    char *text = NULL;
+    size_t n = 0;
+    FILE *list = open_memstream(&text, &n);
+
+    if (list == NULL)
+        return refuse("out of memory");
+    if (c->common.run_master)
+        fprintf(list, ",%s:%u.%u", c->common.ip, m->port, m->port_grpc != 0 ? m->port_grpc : m->port + ADDR_GRPC_PORT_STEP);
+    addr_list_each(bytes_str(m->peers), list_peer, list);
+    if (fclose(list) != 0)
+        c->volume.masters = NULL;
+    else if (n > 0)
+        c->volume.masters = config_keep(c, text + 1, n - 1);
+    free(text);
+    return c->volume.masters != NULL ? 0 : refuse("out of memory");
+}
+
 static int finish_server(struct config *c)
 {
-    char text[ADDR_TEXT_MAX + 32];
-    uint32_t grpc = c->master.port_grpc;
-
     if (!c->common.run_master && !c->common.run_volume)
         return refuse("-master=false and -volume=false leave nothing to run");
     if (c->master.dir[0] == '\0')
         c->master.dir = c->volume.dirs[0];
-    if (!c->common.run_master || config_given(c, "master", IN_VOLUME))
-        return 0;
-    if (grpc == 0)
-        grpc = c->master.port + ADDR_GRPC_PORT_STEP;
-    snprintf(text, sizeof text, "%s:%u.%u", c->common.ip, c->master.port, grpc);
-    c->volume.masters = config_keep(c, text, strlen(text));
-    return c->volume.masters != NULL ? 0 : refuse("out of memory");
+    return config_given(c, "master", IN_VOLUME) ? 0 : list_masters(c);
 }
 
 int config_finish(struct config *c, int cmd)

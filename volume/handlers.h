@@ -29,6 +29,7 @@
 #define VS_SERVER_HEADER "dfs Volume " DFS_VERSION
 #define VS_PATH_MAX 4096u
 
+struct fence;
 struct heartbeat;
 struct volume_grpc;
 struct read_op;
@@ -78,6 +79,7 @@ struct volume_server {
 
     struct store *store;
     struct vs_door main_door, public_door, metrics_door;
+    struct fence *fence;
     struct heartbeat *heartbeat;
     struct volume_lookup_asker *asker;
     struct volume_lookup *control_lookup; /* of the control loop */

@@ -1,49 +1,106 @@
-/* Dialling, beating, following: see heartbeat.h. */
+/* Which masters get a stream, what they are sent, and which of them is followed: see heartbeat.h. */
 #include "volume/heartbeat.h"
 
-#include <arpa/inet.h>
+#include <inttypes.h>
+#include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/pb/master.pb-c.h"
-#include "net/sys/log.h"
+#include "volume/fence.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat_message.h"
+#include "volume/master_link.h"
+
+/* An address of a master. */
+struct master {
+    struct master_link link;
+    struct heartbeat *h;
+    bool given, named;        /* by the option; by another master */
+    char name[ADDR_TEXT_MAX]; /* that it calls itself, as far as known */
+    uint32_t backoff_ms;
+    struct master_stream {
+        bool needs_full;
+        bool taken;           /* it has accepted this server */
+        bool member;          /* of a cluster: its answers to look-ups mean something */
+        bool names_other;     /* as the leader */
+        bool leads;           /* so it says, with this mandate: */
+        struct mandate mandate;
+    } stream;
+    struct {
+        char address[ADDR_TEXT_MAX]; /* "" = left out */
+        bool connected, leader;
+    } shown; /* under h->lock */
+};
 
 struct heartbeat {
     struct volume_server *s;
     struct loop *control;
-    struct addr masters[HEARTBEAT_MASTERS_MAX];
-    uint32_t master_count, next_master;
+    pthread_mutex_t lock; /* for heartbeat_status(): of `shown`, and of changes to `count` */
+    struct master *masters[HEARTBEAT_MASTERS_MAX + HEARTBEAT_NAMED_MAX]; /* those of the option first */
+    uint32_t count, given_count;
 
-    struct addr target;       /* being dialled or talked to, as text */
-    bool to_leader;           /* it was named by a master */
-    struct grpc_channel *channel;
-    struct grpc_call *call;
-    bool answered, stopped, resolving;
+    bool to_all;         /* else there is one stream, and these say where it goes next: */
+    uint32_t next_turn, untried, backoff_ms;
+    struct master *leader;
+    struct heartbeat_allegiance allegiance; /* as the masters were told */
+    bool stopped;
     atomic_bool connected;
-    uint32_t backoff_ms;
-    struct loop_timer dial_timer, pulse_timer, answer_timer;
-    struct heartbeat_report *last; /* what the master was told */
 
-    struct work work;         /* resolving the target's name */
-    struct addr resolved;
-    int resolve_rc;
-    struct log_gate down_gate, uuid_gate;
-    char refusal[HEARTBEAT_REFUSAL_MAX]; /* why the master does not take us; said once */
-
-    struct work joining;      /* writing the cluster's id into the folders */
-    bool join_busy;
-    struct cluster_mark told, join;
+    struct loop_timer pulse_timer;
+    struct heartbeat_report *last; /* what the masters were told */
+    struct log_gate uuid_gate;
+    struct work keeping; /* writing cluster and term into the folders */
+    bool keep_busy;
 };
 
-static void dial(void *arg);
-static void give_up_channel(struct heartbeat *h);
+static const struct master_link_ops link_ops;
 
-static int add_master(struct bytes entry, void *arg)
+/* ---- the list of masters ---- */
+static bool same_addr(const struct addr *a, const struct addr *b)
+{
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+static bool is_listed(const struct master *m)
+{
+    return m->given || m->named;
+}
+
+static struct master *find_master(const struct heartbeat *h, const struct addr *a)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (same_addr(a, &h->masters[i]->link.addr) && a->grpc_port == h->masters[i]->link.addr.grpc_port)
+            return h->masters[i];
+    return NULL;
+}
+
+/* In the place of one that has gone, if there is one; NULL without room. */
+static struct master *add_master(struct heartbeat *h, const struct addr *a)
+{
+    struct master *m = NULL;
+    for (uint32_t i = 0; m == NULL && i < h->count; i++)
+        if (!is_listed(h->masters[i]) && h->masters[i]->link.state == LINK_IDLE)
+            m = h->masters[i];
+    if (m == NULL) {
+        m = h->count < h->given_count + HEARTBEAT_NAMED_MAX ? calloc(1, sizeof *m) : NULL;
+        if (m == NULL)
+            return NULL;
+        m->h = h;
+        master_link_init(&m->link, h->control, h->s->pool, &link_ops);
+        pthread_mutex_lock(&h->lock);
+        h->masters[h->count++] = m;
+        pthread_mutex_unlock(&h->lock);
+    }
+    m->link.addr = *a;
+    m->backoff_ms = 0;
+    return m;
+}
+
+static int add_given(struct bytes entry, void *arg)
 {
     struct heartbeat *h = arg;
     struct addr a;
@@ -51,146 +108,251 @@ static int add_master(struct bytes entry, void *arg)
         log_error("-master: '%.*s' is not host:port or host:port.grpcPort", (int)entry.n, entry.p);
         return DFS_EINVAL;
     }
-    if (h->master_count == HEARTBEAT_MASTERS_MAX) {
+    if (h->count == HEARTBEAT_MASTERS_MAX) {
         log_error("-master: more than %u masters", HEARTBEAT_MASTERS_MAX);
         return DFS_EINVAL;
     }
-    h->masters[h->master_count++] = a;
+    if (find_master(h, &a) != NULL)
+        return 0;
+    struct master *m = add_master(h, &a);
+    if (m == NULL)
+        return DFS_ENOMEM;
+    m->given = true;
+    h->given_count++;
     return 0;
 }
 
-static void beat(struct heartbeat *h, bool full);
-
-static void on_pulse(void *arg)
-{
-    struct heartbeat *h = arg;
-    if (h->call == NULL)
-        return;
-    beat(h, true);
-    loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
-}
-
-static void on_silence(void *arg)
-{
-    struct heartbeat *h = arg;
-    if (h->answered || h->call == NULL)
-        return;
-    grpc_call_cancel(h->call); /* on_closed goes on to the next master */
-}
-
-int heartbeat_new(struct volume_server *s, struct loop *control, struct heartbeat **out)
-{
-    struct heartbeat *h = calloc(1, sizeof *h);
-    if (h == NULL)
-        return DFS_ENOMEM;
-    h->s = s;
-    h->control = control;
-    h->backoff_ms = HEARTBEAT_BACKOFF_MIN_MS;
-    loop_timer_init(&h->dial_timer, control, dial, h);
-    loop_timer_init(&h->pulse_timer, control, on_pulse, h);
-    loop_timer_init(&h->answer_timer, control, on_silence, h);
-    int rc = addr_list_each(bytes_str(s->o.masters), add_master, h);
-    if (rc == 0 && h->master_count == 0) {
-        log_error("-master: no master given");
-        rc = DFS_EINVAL;
-    }
-    if (rc != 0) {
-        heartbeat_free(h);
-        return rc;
-    }
-    *out = h;
-    return 0;
-}
-
-bool heartbeat_connected(const struct heartbeat *h)
-{
-    return h != NULL && atomic_load(&h->connected);
-}
-
-struct grpc_channel *heartbeat_channel(struct heartbeat *h)
-{
-    return h->channel;
-}
-
-struct ping {
-    void (*done)(void *arg, int rc, int64_t remote_ns);
-    void *arg;
-};
-
-static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
-{
-    const MasterPb__PingResponse *r = (const MasterPb__PingResponse *)response;
-    struct ping p = *(struct ping *)arg;
-    (void)message;
-    free(arg);
-    p.done(p.arg, grpc_err_from_status(status), r != NULL ? r->start_time_ns : 0);
-}
-
-int heartbeat_ping(struct heartbeat *h, void (*done)(void *arg, int rc, int64_t remote_ns), void *arg)
-{
-    MasterPb__PingRequest req = MASTER_PB__PING_REQUEST__INIT;
-    struct ping *p;
-    if (!heartbeat_connected(h) || h->channel == NULL)
-        return DFS_EUNAVAILABLE;
-    p = malloc(sizeof *p);
-    if (p == NULL)
-        return DFS_ENOMEM;
-    *p = (struct ping){done, arg};
-    int rc = grpc_unary(h->channel, "/master_pb.Seaweed/Ping", &req.base, &master_pb__ping_response__descriptor,
-                        HEARTBEAT_ANSWER_MS, on_pinged, p);
-    if (rc != 0)
-        free(p);
-    return rc;
-}
-
-static bool same_addr(const struct addr *a, const struct addr *b)
-{
-    return a->port == b->port && strcmp(a->host, b->host) == 0;
-}
-
-bool heartbeat_knows(const struct heartbeat *h, const char *address)
+/* NULL when it is no address, or there is no room. */
+static struct master *add_named(struct heartbeat *h, const char *name)
 {
     struct addr a;
-    if (addr_parse(bytes_str(address), &a) != 0)
-        return false;
-    for (uint32_t i = 0; i < h->master_count; i++)
-        if (same_addr(&a, &h->masters[i]))
-            return true;
-    return same_addr(&a, &h->target);
+    if (addr_parse(bytes_str(name), &a) != 0 || a.grpc_port == 0)
+        return NULL;
+    struct master *m = find_master(h, &a);
+    if (m == NULL && (m = add_master(h, &a)) == NULL)
+        return NULL;
+    m->named = true;
+    snprintf(m->name, sizeof m->name, "%s", name);
+    return m;
 }
 
-/* ---- the stream ---- */
+static void forget_named(struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        h->masters[i]->named = false;
+}
+
+/* The same master under another address, if that one has the stream: a master ends a server's first stream when a second comes. */
+static struct master *twin_of(const struct master *m)
+{
+    const struct addr *at = &m->link.resolved;
+    for (uint32_t i = 0; i < m->h->count; i++) {
+        struct master *o = m->h->masters[i];
+        if (o == m || o->link.call == NULL)
+            continue;
+        bool same_name = (m->name[0] != '\0' && strcmp(m->name, o->name) == 0) || same_addr(&m->link.addr, &o->link.addr);
+        if ((same_name && o->link.state == LINK_UP) ||
+            (at->grpc_port == o->link.resolved.grpc_port && addr_same_host(at->host, o->link.resolved.host)))
+            return o;
+    }
+    return NULL;
+}
+
+/* ---- beats ---- */
 static void beat(struct heartbeat *h, bool full)
 {
-    if (h->call == NULL || h->stopped)
-        return;
-    struct heartbeat_report *now;
-    if (heartbeat_report_new(h->s, &now) != 0)
-        return; /* next pulse */
-    if (full || !heartbeat_send_changes(h->call, h->last, now))
-        heartbeat_send_full(h->call, now);
+    struct heartbeat_report *now = NULL;
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        if (m->link.state != LINK_UP)
+            continue;
+        if (now == NULL && heartbeat_report_new(h->s, &now) != 0)
+            return; /* next pulse */
+        now->allegiance = &h->allegiance;
+        if (full || m->stream.needs_full || !heartbeat_send_changes(m->link.call, h->last, now))
+            heartbeat_send_full(m->link.call, now);
+        m->stream.needs_full = false;
+    }
     heartbeat_report_free(h->last);
     h->last = now;
 }
 
+static void beat_in_full(struct master *m)
+{
+    m->stream.needs_full = true;
+    beat(m->h, false);
+}
+
 static void on_store_change(void *arg)
 {
-    struct heartbeat *h = arg;
-    beat(h, false);
+    beat(arg, false);
 }
 
-static void follow(struct heartbeat *h, const char *leader)
+/* ---- whom we follow ---- */
+static void keep_news(struct heartbeat *h)
+{
+    if (h->keep_busy || h->stopped || !fence_has_news(h->s->fence))
+        return;
+    h->keep_busy = true;
+    work_submit(h->s->pool, &h->keeping);
+}
+
+static void run_keep(struct work *w)
+{
+    fence_keep(CONTAINER_OF(w, struct heartbeat, keeping)->s->fence);
+}
+
+static void done_keep(struct work *w)
+{
+    struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, keeping);
+    h->keep_busy = false;
+    keep_news(h);
+}
+
+static bool may_lead(const struct master *m)
+{
+    return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->s->fence, &m->stream.mandate)));
+}
+
+/* The one that we follow stays while its mandate holds. */
+static void choose_leader(struct heartbeat *h)
+{
+    if (h->leader != NULL && may_lead(h->leader))
+        return;
+    h->leader = NULL;
+    for (uint32_t i = 0; h->leader == NULL && i < h->count; i++)
+        if (may_lead(h->masters[i]))
+            h->leader = h->masters[i];
+    if (h->leader == NULL)
+        return;
+    volume_lookup_master_is_new(h->s->asker);
+    if (h->to_all && h->count > 1)
+        log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.mandate.term);
+}
+
+static void tell_allegiance(struct heartbeat *h)
+{
+    struct heartbeat_allegiance *a = &h->allegiance;
+    struct mandate known = fence_known(h->s->fence);
+    const char *leader = h->to_all && h->leader != NULL ? h->leader->name : "";
+    if (known.term == a->known.term && strcmp(known.cluster_id, a->known.cluster_id) == 0 && strcmp(leader, a->leader) == 0)
+        return;
+    a->known = known;
+    snprintf(a->leader, sizeof a->leader, "%s", leader);
+    for (uint32_t i = 0; h->to_all && i < h->count; i++)
+        if (h->masters[i]->link.state == LINK_UP)
+            heartbeat_send_allegiance(h->masters[i]->link.call, a);
+}
+
+/* A server becomes ready with the leader, if there is one, and stays so with any master of the cluster. */
+static void show(struct heartbeat *h)
+{
+    bool was_connected = atomic_load(&h->connected), connected = false;
+    pthread_mutex_lock(&h->lock);
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        connected |= m->stream.taken && m->stream.member && (was_connected || !m->stream.names_other);
+        m->shown.connected = m->stream.taken;
+        m->shown.leader = m == h->leader;
+        m->shown.address[0] = '\0';
+        if (m->stream.taken || (is_listed(m) && twin_of(m) == NULL))
+            addr_format(&m->link.addr, m->shown.address);
+    }
+    pthread_mutex_unlock(&h->lock);
+    atomic_store(&h->connected, connected);
+}
+
+/* After anything that may have changed who leads, or what we know. */
+static void take_stock(struct heartbeat *h)
+{
+    choose_leader(h);
+    tell_allegiance(h);
+    keep_news(h);
+    show(h);
+}
+
+static void on_pulse(void *arg)
+{
+    struct heartbeat *h = arg;
+    take_stock(h); /* a call may have brought a new term */
+    beat(h, true);
+    loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
+}
+
+/* ---- who is dialled ---- */
+static uint32_t back_off(uint32_t *ms, uint32_t max_ms)
+{
+    *ms = *ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * *ms;
+    if (*ms > max_ms)
+        *ms = max_ms;
+    return *ms;
+}
+
+static void hang_up(struct master *m)
+{
+    master_link_hang_up(&m->link);
+    m->stream = (struct master_stream){.taken = false};
+}
+
+static void dial_next_in_turn(struct heartbeat *h)
+{
+    struct master *m = h->masters[h->next_turn];
+    h->next_turn = (h->next_turn + 1) % h->given_count;
+    forget_named(h);
+    if (h->untried == 0)
+        master_link_dial(&m->link, back_off(&h->backoff_ms, HEARTBEAT_BACKOFF_MAX_MS), HEARTBEAT_ANSWER_MS);
+    else
+        master_link_dial(&m->link, 0, --h->untried > 0 ? HEARTBEAT_FIRST_ANSWER_MS : HEARTBEAT_ANSWER_MS);
+}
+
+/* Only the leader takes a master off the list.  Others may be behind: they add to it, and only while we follow nobody. */
+static void dial_group(struct master *from, const MasterPb__MasterGroup *group)
+{
+    struct heartbeat *h = from->h;
+    if (from == h->leader)
+        forget_named(h);
+    for (size_t i = 0; (from == h->leader || h->leader == NULL) && i < group->n_masters && i < HEARTBEAT_NAMED_MAX; i++)
+        add_named(h, group->masters[i]);
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        if (!is_listed(m) && m != from)
+            hang_up(m);
+        else if (m->link.state == LINK_IDLE)
+            master_link_dial(&m->link, 0, HEARTBEAT_ANSWER_MS);
+    }
+}
+
+static void follow(struct master *from, const char *leader)
 {
     struct addr a;
-    if (leader[0] == '\0' || addr_parse(bytes_str(leader), &a) != 0 || a.grpc_port == 0 || same_addr(&a, &h->target))
+    if (addr_parse(bytes_str(leader), &a) != 0 || same_addr(&a, &from->link.addr))
+        return;
+    forget_named(from->h);
+    struct master *m = add_named(from->h, leader);
+    if (m == NULL)
         return;
     log_info("the leader is %s", leader);
-    h->target = a;
-    h->to_leader = true;
-    h->backoff_ms = 0; /* at once */
-    grpc_call_cancel(h->call);
+    hang_up(from);
+    master_link_dial(&m->link, 0, HEARTBEAT_ANSWER_MS);
 }
 
+/* A master that knows of no groups has answered.  False: we have a leader, and leave that master alone. */
+static bool keep_one_stream(struct master *m)
+{
+    struct heartbeat *h = m->h;
+    if (h->leader != NULL) {
+        hang_up(m);
+        master_link_dial(&m->link, HEARTBEAT_ANSWER_MS, HEARTBEAT_ANSWER_MS);
+        return false;
+    }
+    h->to_all = false;
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->masters[i] != m)
+            hang_up(h->masters[i]);
+    return true;
+}
+
+/* ---- answers ---- */
 static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatResponse *m)
 {
     uint64_t more;
@@ -208,227 +370,259 @@ static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatRespons
     }
 }
 
-/* ---- which cluster we belong to ---- */
-static void join_cluster(struct heartbeat *h);
-
-static void run_join(struct work *w)
+static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
 {
-    struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, joining);
-    store_join_cluster(h->s->store, &h->join);
-}
-
-static void done_join(struct work *w)
-{
-    struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, joining);
-    h->join_busy = false;
-    join_cluster(h);
-}
-
-/* What the master told last goes into the folders; it may tell more while that is written. */
-static void join_cluster(struct heartbeat *h)
-{
-    if (h->join_busy || h->stopped || (strcmp(h->join.id, h->told.id) == 0 && h->join.volume_id == h->told.volume_id))
+    const MasterPb__MasterGroup *g = r->group;
+    struct master_stream *st = &m->stream;
+    if (!st->taken)
+        log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
+                 r->volume_size_limit >> 20);
+    st->taken = true;
+    st->member = g == NULL || g->member;
+    m->backoff_ms = 0;
+    if (g == NULL)
         return;
-    h->join = h->told;
-    h->join_busy = true;
-    h->joining = (struct work){.loop = h->control, .run = run_join, .done = done_join};
-    work_submit(h->s->pool, &h->joining);
+    m->h->to_all = true;
+    snprintf(m->name, sizeof m->name, "%s", g->self);
+    st->leads = mandate_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->s->fence, &st->mandate);
+    st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
 }
 
-static void on_message(struct grpc_call *call, struct bytes message)
+static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse *r)
 {
-    struct heartbeat *h = grpc_call_user(call);
-    MasterPb__HeartbeatResponse *m =
-        (MasterPb__HeartbeatResponse *)grpc_unpack(&master_pb__heartbeat_response__descriptor, message);
-    if (m == NULL || h->call != call)
-        goto out;
-    if (!h->answered) {
-        h->answered = true;
-        h->backoff_ms = HEARTBEAT_BACKOFF_MIN_MS;
-        loop_timer_cancel(&h->answer_timer);
+    bool other_limit = store_size_limit(h->s->store) != r->volume_size_limit;
+    store_set_size_limit(h->s->store, r->volume_size_limit);
+    store_set_preallocates(h->s->store, r->preallocate);
+    cluster_key_set(&h->s->cluster_key, r->cluster_key);
+    if (other_limit) /* the slots that were told were reckoned by another one */
+        beat(h, true);
+}
+
+/* The master has taken this server, and says what it is itself. */
+static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r)
+{
+    struct heartbeat *h = m->h;
+    take_role(m, r);
+    choose_leader(h);
+    if (may_lead(m))
+        fence_join(h->s->fence, r->cluster_id, r->known_volume_id);
+    choose_leader(h); /* of two clusters, the first that says so is ours */
+    tell_allegiance(h); /* also to masters that are about to leave the list */
+    if (m == h->leader || !atomic_load(&h->connected))
+        take_settings(h, r);
+    if (r->group != NULL)
+        dial_group(m, r->group);
+}
+
+static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *r)
+{
+    struct master *m = CONTAINER_OF(l, struct master, link);
+    struct heartbeat *h = m->h;
+    bool greets = r->volume_size_limit != 0;
+    h->untried = h->backoff_ms = 0;
+    if (h->to_all && !m->stream.taken && r->group == NULL && (greets || r->leader[0] != '\0') && !keep_one_stream(m))
+        return;
+    if (greets)
+        take_greeting(m, r);
+    told_duplicate(h, r);
+    if (r->resend_full_volume_list)
+        beat_in_full(m);
+    if (!h->to_all)
+        follow(m, r->leader);
+    take_stock(h);
+}
+
+static bool may_dial(struct master_link *l)
+{
+    return twin_of(CONTAINER_OF(l, struct master, link)) == NULL;
+}
+
+static void on_up(struct master_link *l)
+{
+    beat_in_full(CONTAINER_OF(l, struct master, link));
+}
+
+static void on_down(struct master_link *l, bool refused)
+{
+    struct master *m = CONTAINER_OF(l, struct master, link);
+    struct heartbeat *h = m->h;
+    uint32_t max_ms = refused || twin_of(m) != NULL ? HEARTBEAT_BACKOFF_MAX_MS : HEARTBEAT_BACKOFF_GROUP_MS;
+    if (m->stream.taken)
+        metric_add(&h->s->metrics.master_disconnections, 1);
+    hang_up(m);
+    if (!h->to_all)
+        dial_next_in_turn(h);
+    else if (is_listed(m))
+        master_link_dial(l, back_off(&m->backoff_ms, max_ms), HEARTBEAT_ANSWER_MS);
+    take_stock(h);
+}
+
+static const struct master_link_ops link_ops = {.may_dial = may_dial, .on_up = on_up, .on_answer = on_answer, .on_down = on_down};
+
+/* ---- for others ---- */
+bool heartbeat_connected(const struct heartbeat *h)
+{
+    return h != NULL && atomic_load(&h->connected);
+}
+
+void heartbeat_status(struct heartbeat *h, struct jsonw *w)
+{
+    struct mandate known = fence_known(h->s->fence);
+    jsonw_put_str(w, "ClusterId", known.cluster_id);
+    jsonw_put_u64(w, "Term", known.term);
+    jsonw_put_array(w, "Masters");
+    pthread_mutex_lock(&h->lock);
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct master *m = h->masters[i];
+        if (m->shown.address[0] == '\0')
+            continue;
+        jsonw_object(w);
+        jsonw_put_str(w, "Address", m->shown.address);
+        jsonw_put_bool(w, "Connected", m->shown.connected);
+        jsonw_put_bool(w, "Leader", m->shown.leader);
+        jsonw_object_end(w);
     }
-    if (m->volume_size_limit != 0) {
-        bool other_limit = store_size_limit(h->s->store) != m->volume_size_limit;
-        store_set_size_limit(h->s->store, m->volume_size_limit);
-        store_set_preallocates(h->s->store, m->preallocate);
-        if (other_limit) /* the slots that were told were reckoned by another one */
-            beat(h, true);
-        h->refusal[0] = '\0';
-        if (!atomic_exchange(&h->connected, true)) {
-            volume_lookup_master_is_new(h->s->asker);
-            log_info("connected to master %s:%u, volume size limit %lu MB", h->target.host, h->target.port,
-                     (unsigned long)(m->volume_size_limit >> 20));
+    pthread_mutex_unlock(&h->lock);
+    jsonw_array_end(w);
+}
+
+/* Who is asked first; 0 = not at all.  A master that has not taken us may be another cluster's. */
+static unsigned rank(const struct master *m)
+{
+    if (m->link.channel == NULL)
+        return 0;
+    if (m == m->h->leader)
+        return 2;
+    return m->stream.member || (!m->h->to_all && m->link.call != NULL);
+}
+
+struct grpc_channel *heartbeat_channel(struct heartbeat *h, uint64_t *tried)
+{
+    uint32_t best = 0;
+    unsigned best_rank = 0;
+    for (uint32_t i = 0; i < h->count; i++) {
+        if ((*tried >> i % 64 & 1) == 0 && rank(h->masters[i]) > best_rank) {
+            best = i;
+            best_rank = rank(h->masters[i]);
         }
     }
-    if (m->cluster_key != NULL)
-        cluster_key_set(&h->s->cluster_key, m->cluster_key);
-    if (m->n_duplicated_uuids > 0)
-        told_duplicate(h, m);
-    if (strlen(m->cluster_id) == UUID_BYTES) {
-        memset(&h->told, 0, sizeof h->told);
-        memcpy(h->told.id, m->cluster_id, UUID_BYTES);
-        h->told.volume_id = m->known_volume_id;
-        join_cluster(h);
-    }
-    if (m->resend_full_volume_list)
-        beat(h, true);
-    if (m->leader != NULL)
-        follow(h, m->leader);
-out:
-    if (m != NULL)
-        protobuf_c_message_free_unpacked(&m->base, NULL);
+    if (best_rank == 0)
+        return NULL;
+    *tried |= 1ull << best % 64;
+    return h->masters[best]->link.channel;
 }
 
-/* The master is asked again all the time, in case the cause is gone: the same refusal is logged once. */
-static void told_refusal(struct heartbeat *h, struct bytes why)
-{
-    size_t n = why.n < sizeof h->refusal - 1 ? why.n : sizeof h->refusal - 1;
-    if (strlen(h->refusal) == n && memcmp(h->refusal, why.p, n) == 0)
-        return;
-    memcpy(h->refusal, why.p, n);
-    h->refusal[n] = '\0';
-    log_error("master %s:%u does not take this server: %s", h->target.host, h->target.port, h->refusal);
-}
-
-static void dial_later(struct heartbeat *h)
-{
-    if (h->stopped)
-        return;
-    loop_timer_set(&h->dial_timer, h->backoff_ms);
-    h->backoff_ms = h->backoff_ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * h->backoff_ms;
-    if (h->backoff_ms > HEARTBEAT_BACKOFF_MAX_MS)
-        h->backoff_ms = HEARTBEAT_BACKOFF_MAX_MS;
-}
-
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
-{
-    struct heartbeat *h = grpc_call_user(call);
-    uint64_t more;
-    if (h->call != call)
-        return;
-    h->call = NULL;
-    bool was = atomic_exchange(&h->connected, false);
-    loop_timer_cancel(&h->pulse_timer);
-    loop_timer_cancel(&h->answer_timer);
-    if (h->stopped)
-        return;
-    if (was)
-        metric_add(&h->s->metrics.master_disconnections, 1);
-    bool following = h->to_leader && h->backoff_ms == 0;
-    if (status == GRPC_FAILED_PRECONDITION && message.n > 0) {
-        told_refusal(h, message);
-        following = true; /* no more to say */
-        h->to_leader = false;
-    }
-    if (!following && log_every(&h->down_gate, 5000, &more))
-        log_warning("no stream to master %s:%u: %s %.*s", h->target.host, h->target.port, grpc_status_name(status),
-                    (int)message.n, message.p);
-    if (!following)
-        h->to_leader = false;
-    dial_later(h);
-}
-
-static const struct grpc_call_ops stream_ops = {
-    .on_message = on_message,
-    .on_closed = on_closed,
+struct ping {
+    void (*done)(void *arg, int rc, int64_t remote_ns);
+    void *arg;
 };
 
-/* ---- dialling ---- */
-static void give_up_channel(struct heartbeat *h)
+static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
-    struct grpc_channel *ch = h->channel;
-    h->channel = NULL;
-    grpc_channel_free(ch);
+    const MasterPb__PingResponse *r = (const MasterPb__PingResponse *)response;
+    struct ping p = *(struct ping *)arg;
+    (void)message;
+    free(arg);
+    p.done(p.arg, grpc_err_from_status(status), r != NULL ? r->start_time_ns : 0);
 }
 
-static void open_stream(struct heartbeat *h)
+static int ping_target(const struct heartbeat *h, const char *address, struct grpc_channel **out)
 {
-    int rc = h->resolve_rc;
-    if (rc == 0)
-        rc = grpc_channel_new(h->control, &h->resolved, NULL, h, &h->channel);
-    if (rc == 0)
-        rc = grpc_call_start(h->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, h, 0, &h->call);
+    struct addr a;
+    int rc = DFS_ENOTFOUND;
+    if (addr_parse(bytes_str(address), &a) != 0)
+        return rc;
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct master *m = h->masters[i];
+        if (!is_listed(m) || !same_addr(&a, &m->link.addr))
+            continue;
+        if (!m->stream.taken)
+            m = h->to_all ? twin_of(m) : h->leader;
+        if (m != NULL && m->link.state == LINK_UP) {
+            *out = m->link.channel;
+            return 0;
+        }
+        rc = DFS_EUNAVAILABLE;
+    }
+    return rc;
+}
+
+int heartbeat_ping(struct heartbeat *h, const char *address, void (*done)(void *arg, int rc, int64_t remote_ns), void *arg)
+{
+    MasterPb__PingRequest req = MASTER_PB__PING_REQUEST__INIT;
+    struct grpc_channel *ch;
+    int rc = ping_target(h, address, &ch);
+    if (rc != 0)
+        return rc;
+    struct ping *p = malloc(sizeof *p);
+    if (p == NULL)
+        return DFS_ENOMEM;
+    *p = (struct ping){done, arg};
+    rc = grpc_unary(ch, "/master_pb.Seaweed/Ping", &req.base, &master_pb__ping_response__descriptor, HEARTBEAT_ANSWER_MS, on_pinged,
+                    p);
+    if (rc != 0)
+        free(p);
+    return rc;
+}
+
+/* ---- life ---- */
+int heartbeat_new(struct volume_server *s, struct loop *control, struct heartbeat **out)
+{
+    struct heartbeat *h = calloc(1, sizeof *h);
+    if (h == NULL)
+        return DFS_ENOMEM;
+    h->s = s;
+    h->control = control;
+    h->keeping = (struct work){.loop = control, .run = run_keep, .done = done_keep};
+    pthread_mutex_init(&h->lock, NULL);
+    loop_timer_init(&h->pulse_timer, control, on_pulse, h);
+    int rc = addr_list_each(bytes_str(s->o.masters), add_given, h);
+    if (rc == 0 && h->count == 0) {
+        log_error("-master: no master given");
+        rc = DFS_EINVAL;
+    }
     if (rc != 0) {
-        uint64_t more;
-        if (log_every(&h->down_gate, 5000, &more))
-            log_warning("cannot reach master %s:%u: %s", h->target.host, h->target.port, dfs_err_text(rc));
-        h->to_leader = false;
-        dial_later(h);
-        return;
+        heartbeat_free(h);
+        return rc;
     }
-    h->answered = false;
-    heartbeat_report_free(h->last);
-    h->last = NULL;
-    beat(h, true);
-    loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
-    loop_timer_set(&h->answer_timer, HEARTBEAT_ANSWER_MS);
-}
-
-static void run_resolve(struct work *w)
-{
-    struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, work);
-    h->resolve_rc = addr_look_up(&h->resolved);
-}
-
-static void done_resolve(struct work *w)
-{
-    struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, work);
-    h->resolving = false;
-    if (!h->stopped)
-        open_stream(h);
-}
-
-static void dial(void *arg)
-{
-    struct heartbeat *h = arg;
-    struct in_addr v4;
-    struct in6_addr v6;
-    if (h->stopped || h->resolving)
-        return;
-    give_up_channel(h);
-    if (!h->to_leader) {
-        h->target = h->masters[h->next_master];
-        h->next_master = (h->next_master + 1) % h->master_count;
-    }
-    h->resolved = h->target;
-    h->resolve_rc = 0;
-    if (inet_pton(AF_INET, h->target.host, &v4) == 1 || inet_pton(AF_INET6, h->target.host, &v6) == 1) {
-        open_stream(h);
-        return;
-    }
-    h->resolving = true; /* a name server may take its time: not on this loop */
-    h->work = (struct work){.loop = h->control, .run = run_resolve, .done = done_resolve};
-    work_submit(h->s->pool, &h->work);
+    h->untried = h->count;
+    *out = h;
+    return 0;
 }
 
 void heartbeat_start(struct heartbeat *h)
 {
-    store_on_change(h->s->store, h->control, on_store_change, h);
-    dial(h);
-}
-
-void heartbeat_stop(struct heartbeat *h)
-{
     if (h->stopped)
         return;
+    store_on_change(h->s->store, h->control, on_store_change, h);
+    on_pulse(h);
+    dial_next_in_turn(h);
+}
+
+/* What the masters were to us stays: requests that are still served look volumes up. */
+void heartbeat_stop(struct heartbeat *h)
+{
     h->stopped = true;
-    atomic_store(&h->connected, false);
-    loop_timer_cancel(&h->dial_timer);
     loop_timer_cancel(&h->pulse_timer);
-    loop_timer_cancel(&h->answer_timer);
-    if (h->call != NULL)
-        grpc_call_half_close(h->call);
+    for (uint32_t i = 0; i < h->count; i++) {
+        master_link_hang_up(&h->masters[i]->link);
+        h->masters[i]->stream.taken = false;
+    }
+    show(h);
 }
 
 void heartbeat_free(struct heartbeat *h)
 {
     if (h == NULL)
         return;
-    h->stopped = true;
-    give_up_channel(h);
-    loop_timer_release(&h->dial_timer);
+    uint32_t count = h->count;
+    h->count = 0; /* a look-up that is cancelled asks for the next channel */
+    for (uint32_t i = 0; i < count; i++) {
+        master_link_release(&h->masters[i]->link);
+        free(h->masters[i]);
+    }
     loop_timer_release(&h->pulse_timer);
-    loop_timer_release(&h->answer_timer);
     heartbeat_report_free(h->last);
+    pthread_mutex_destroy(&h->lock);
     free(h);
 }

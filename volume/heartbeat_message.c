@@ -116,6 +116,23 @@ static void fill_node(MasterPb__Heartbeat *m, const struct volume_server *s)
     m->id = text(s->o.id);
 }
 
+static MasterPb__Allegiance allegiance_message(const struct heartbeat_allegiance *a)
+{
+    MasterPb__Allegiance m = MASTER_PB__ALLEGIANCE__INIT;
+    m.cluster_id = text(a->known.cluster_id);
+    m.term = a->known.term;
+    m.leader = text(a->leader);
+    return m;
+}
+
+void heartbeat_send_allegiance(struct grpc_call *call, const struct heartbeat_allegiance *a)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    MasterPb__Allegiance allegiance = allegiance_message(a);
+    m.allegiance = &allegiance;
+    grpc_call_send(call, &m.base);
+}
+
 /* One array for all repeated fields of a message: rows of structs and the pointers to them. */
 struct rows {
     void *structs;
@@ -158,6 +175,7 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
     MasterPb__MaxVolumeCount *slots_p = &slots;
     MasterPb__DiskBytes *total_p = &total, *free_p = &free_bytes;
     VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
+    MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
     struct rows rows;
@@ -189,6 +207,7 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
     }
     m.location_uuids = uuids;
     m.cluster_ids = clusters;
+    m.allegiance = &allegiance;
     fill_room(&m, now, &slots_p);
     m.disk_total_bytes = &total_p;
     m.n_disk_total_bytes = 1;

@@ -6,13 +6,21 @@
 #include <stdint.h>
 
 #include "net/grpc/grpc.h"
+#include "net/mandate.h"
 #include "volume/engine/store.h"
 #include "volume/heartbeat_room.h"
 
 struct volume_server;
 
+/* Whom the server follows. */
+struct heartbeat_allegiance {
+    struct mandate known;
+    char leader[ADDR_TEXT_MAX]; /* "" = nobody now */
+};
+
 struct heartbeat_report {
     struct volume_server *s;
+    const struct heartbeat_allegiance *allegiance; /* set by the caller */
     struct volume_info *v; /* by id */
     uint32_t n;
     uint32_t unknown; /* loading or broken: not in v */
@@ -30,5 +38,7 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
 /* Volumes that came and went since `before`; nothing when nothing changed.  False when more than that changed (writability),
  * which only a full beat can say. */
 bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now);
+/* That alone. */
+void heartbeat_send_allegiance(struct grpc_call *call, const struct heartbeat_allegiance *a);
 
 #endif

@@ -147,6 +147,9 @@ int server_metrics_init(struct server_metrics *m, struct volume_server *s)
         rc = metrics_counter(m->set, "SeaweedFS_volumeServer_master_disconnections", "", "Lost streams to the master.",
                              &m->master_disconnections);
     if (rc == 0)
+        rc = metrics_counter(m->set, "dfs_volume_fenced_calls_total", "", "Refused calls of an older term or of another cluster.",
+                             &m->fenced_calls);
+    if (rc == 0)
         rc = metrics_counter(m->set, "SeaweedFS_volumeServer_bytes_in_total", "", "Body bytes received.", &m->bytes_in);
     if (rc == 0)
         rc = metrics_counter(m->set, "SeaweedFS_volumeServer_bytes_out_total", "", "Bytes sent.", &m->bytes_out);

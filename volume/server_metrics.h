@@ -31,7 +31,7 @@ struct server_metrics {
     struct metric_histogram local_write_seconds, replica_write_seconds;
     struct metric_counter events[EVENT_COUNT];
     struct metric_counter replication_ok[2], replication_failed[2][REPLICATION_FAILURES]; /* 0 write, 1 delete */
-    struct metric_counter master_disconnections;
+    struct metric_counter master_disconnections, fenced_calls;
     struct metric_counter bytes_in, bytes_out;
 };
 

@@ -13,6 +13,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/chunk_delete.h"
+#include "volume/fence.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 #include "volume/volume_status.h"
@@ -36,6 +37,8 @@ struct job {
     ProtobufCMessage *req;
     struct work work;
     bool running; /* a worker or the engine has it */
+    bool fenced;  /* it changes something, and its caller shows this: */
+    struct mandate mandate;
     int rc;
     char error[256];
 
@@ -59,6 +62,7 @@ struct job {
 
 struct method {
     const char *path;
+    enum { LOOKS, CHANGES } effect;
     const ProtobufCMessageDescriptor *request;
     void (*run)(struct job *j);   /* worker: may block */
     void (*begin)(struct job *j); /* control loop, instead of run: answers now, or later after setting running */
@@ -107,10 +111,41 @@ static void job_done(struct work *w)
     job_end(j);
 }
 
+static bool job_passes_fence(struct job *j)
+{
+    if (j->fenced)
+        j->rc = fence_admit(j->s->fence, &j->mandate, j->method->path + strlen(SERVICE), j->error, sizeof j->error);
+    if (j->rc != 0)
+        metric_add(&j->s->metrics.fenced_calls, 1);
+    return j->rc == 0;
+}
+
+/* A new term is on the disk before anything is done in it.  The call is judged last: it may have waited for long. */
 static void job_run(struct work *w)
 {
     struct job *j = CONTAINER_OF(w, struct job, work);
-    j->method->run(j);
+    if (j->fenced && fence_hear(j->s->fence, &j->mandate))
+        fence_keep_term(j->s->fence);
+    if (job_passes_fence(j))
+        j->method->run(j);
+}
+
+static void job_start(struct job *j)
+{
+    struct bytes mandate = grpc_call_mandate(j->call);
+    j->fenced = j->method->effect == CHANGES && mandate.n > 0;
+    if (j->fenced && mandate_parse(mandate, &j->mandate) != 0) {
+        snprintf(j->error, sizeof j->error, "dfs-mandate is not the id of a cluster and a term");
+        job_fail(j, DFS_EINVAL);
+    } else if (j->method->begin == NULL) {
+        j->running = true;
+        j->work = (struct work){.loop = j->g->control, .privileged = true, .run = job_run, .done = job_done};
+        work_submit(store_pool(j->s->store), &j->work);
+    } else if (job_passes_fence(j)) {
+        j->method->begin(j);
+    } else {
+        job_fail(j, j->rc);
+    }
 }
 
 static void on_message(struct grpc_call *call, struct bytes message)
@@ -136,13 +171,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     j->s = g->s;
     j->method = m;
     grpc_call_set_user(call, j);
-    if (m->begin != NULL) {
-        m->begin(j);
-        return;
-    }
-    j->running = true;
-    j->work = (struct work){.loop = g->control, .privileged = true, .run = job_run, .done = job_done};
-    work_submit(store_pool(j->s->store), &j->work);
+    job_start(j);
 }
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -559,13 +588,13 @@ static void on_master_pinged(void *arg, int rc, int64_t remote_ns)
 static void begin_ping(struct job *j)
 {
     const VolumeServerPb__PingRequest *q = (void *)j->req;
-    bool master = strcmp(q->target_type, "master") == 0 && heartbeat_knows(j->s->heartbeat, q->target);
+    bool master = strcmp(q->target_type, "master") == 0;
     j->began_ns = (int64_t)clock_wall_ns();
     if (q->target[0] == '\0' || strcmp(q->target, j->s->self_url) == 0) {
         reply_ping(j, j->began_ns);
         return;
     }
-    j->running = master && heartbeat_ping(j->s->heartbeat, on_master_pinged, j) == 0;
+    j->running = master && heartbeat_ping(j->s->heartbeat, q->target, on_master_pinged, j) == 0;
     if (j->running)
         return;
     snprintf(j->error, sizeof j->error, "unknown ping target %.100s of type %.20s", q->target, q->target_type);
@@ -706,29 +735,29 @@ static void begin_needle_status(struct job *j)
 #define REQUEST(name) &volume_server_pb__##name##_request__descriptor
 
 static const struct method methods[] = {
-    {SERVICE "AllocateVolume", REQUEST(allocate_volume), run_allocate, NULL, reply_allocate, 0},
-    {SERVICE "DeleteCollection", REQUEST(delete_collection), run_delete_collection, NULL, reply_delete_collection, 0},
-    {SERVICE "VolumeMount", REQUEST(volume_mount), run_mount, NULL, reply_mount, 0},
-    {SERVICE "VolumeUnmount", REQUEST(volume_unmount), run_unmount, NULL, reply_unmount, 0},
-    {SERVICE "VolumeDelete", REQUEST(volume_delete), run_delete_volume, NULL, reply_delete_volume, 0},
-    {SERVICE "VolumeMarkReadonly", REQUEST(volume_mark_readonly), run_mark_readonly, NULL, reply_mark_readonly, 0},
-    {SERVICE "VolumeMarkWritable", REQUEST(volume_mark_writable), run_mark_writable, NULL, reply_mark_writable, 0},
-    {SERVICE "VolumeConfigure", REQUEST(volume_configure), run_configure, NULL, reply_configure, 0},
-    {SERVICE "VacuumVolumeCheck", REQUEST(vacuum_volume_check), run_vacuum_check, NULL, reply_vacuum_check, 0},
-    {SERVICE "VacuumVolumeCompact", REQUEST(vacuum_volume_compact), run_vacuum_compact, NULL, reply_vacuum_compact, 0},
-    {SERVICE "VacuumVolumeCommit", REQUEST(vacuum_volume_commit), run_vacuum_commit, NULL, reply_vacuum_commit, 0},
-    {SERVICE "VacuumVolumeCleanup", REQUEST(vacuum_volume_cleanup), run_vacuum_cleanup, NULL, reply_vacuum_cleanup, 0},
-    {SERVICE "VolumeStatus", REQUEST(volume_status), run_volume_status, NULL, reply_volume_status, 0},
-    {SERVICE "VolumeSyncStatus", REQUEST(volume_sync_status), run_sync_status, NULL, reply_sync_status, 0},
-    {SERVICE "ReadVolumeFileStatus", REQUEST(read_volume_file_status), run_file_status, NULL, reply_file_status, 0},
-    {SERVICE "VolumeServerStatus", REQUEST(volume_server_status), run_server_status, NULL, reply_server_status, 0},
-    {SERVICE "VolumeServerLeave", REQUEST(volume_server_leave), NULL, begin_leave, NULL, 0},
-    {SERVICE "GetState", REQUEST(get_state), NULL, begin_get_state, NULL, 0},
-    {SERVICE "SetState", REQUEST(set_state), NULL, begin_set_state, NULL, 0},
-    {SERVICE "Ping", REQUEST(ping), NULL, begin_ping, NULL, 0},
-    {SERVICE "BatchDelete", REQUEST(batch_delete), NULL, begin_batch_delete, NULL, BATCH_MESSAGE_MAX},
-    {SERVICE "ReadNeedleMeta", REQUEST(read_needle_meta), NULL, begin_needle_meta, reply_needle_meta, 0},
-    {SERVICE "VolumeNeedleStatus", REQUEST(volume_needle_status), NULL, begin_needle_status, reply_needle_status, 0},
+    {SERVICE "AllocateVolume", CHANGES, REQUEST(allocate_volume), run_allocate, NULL, reply_allocate, 0},
+    {SERVICE "DeleteCollection", CHANGES, REQUEST(delete_collection), run_delete_collection, NULL, reply_delete_collection, 0},
+    {SERVICE "VolumeMount", CHANGES, REQUEST(volume_mount), run_mount, NULL, reply_mount, 0},
+    {SERVICE "VolumeUnmount", CHANGES, REQUEST(volume_unmount), run_unmount, NULL, reply_unmount, 0},
+    {SERVICE "VolumeDelete", CHANGES, REQUEST(volume_delete), run_delete_volume, NULL, reply_delete_volume, 0},
+    {SERVICE "VolumeMarkReadonly", CHANGES, REQUEST(volume_mark_readonly), run_mark_readonly, NULL, reply_mark_readonly, 0},
+    {SERVICE "VolumeMarkWritable", CHANGES, REQUEST(volume_mark_writable), run_mark_writable, NULL, reply_mark_writable, 0},
+    {SERVICE "VolumeConfigure", CHANGES, REQUEST(volume_configure), run_configure, NULL, reply_configure, 0},
+    {SERVICE "VacuumVolumeCheck", LOOKS, REQUEST(vacuum_volume_check), run_vacuum_check, NULL, reply_vacuum_check, 0},
+    {SERVICE "VacuumVolumeCompact", CHANGES, REQUEST(vacuum_volume_compact), run_vacuum_compact, NULL, reply_vacuum_compact, 0},
+    {SERVICE "VacuumVolumeCommit", CHANGES, REQUEST(vacuum_volume_commit), run_vacuum_commit, NULL, reply_vacuum_commit, 0},
+    {SERVICE "VacuumVolumeCleanup", CHANGES, REQUEST(vacuum_volume_cleanup), run_vacuum_cleanup, NULL, reply_vacuum_cleanup, 0},
+    {SERVICE "VolumeStatus", LOOKS, REQUEST(volume_status), run_volume_status, NULL, reply_volume_status, 0},
+    {SERVICE "VolumeSyncStatus", LOOKS, REQUEST(volume_sync_status), run_sync_status, NULL, reply_sync_status, 0},
+    {SERVICE "ReadVolumeFileStatus", LOOKS, REQUEST(read_volume_file_status), run_file_status, NULL, reply_file_status, 0},
+    {SERVICE "VolumeServerStatus", LOOKS, REQUEST(volume_server_status), run_server_status, NULL, reply_server_status, 0},
+    {SERVICE "VolumeServerLeave", CHANGES, REQUEST(volume_server_leave), NULL, begin_leave, NULL, 0},
+    {SERVICE "GetState", LOOKS, REQUEST(get_state), NULL, begin_get_state, NULL, 0},
+    {SERVICE "SetState", CHANGES, REQUEST(set_state), NULL, begin_set_state, NULL, 0},
+    {SERVICE "Ping", LOOKS, REQUEST(ping), NULL, begin_ping, NULL, 0},
+    {SERVICE "BatchDelete", CHANGES, REQUEST(batch_delete), NULL, begin_batch_delete, NULL, BATCH_MESSAGE_MAX},
+    {SERVICE "ReadNeedleMeta", LOOKS, REQUEST(read_needle_meta), NULL, begin_needle_meta, reply_needle_meta, 0},
+    {SERVICE "VolumeNeedleStatus", LOOKS, REQUEST(volume_needle_status), NULL, begin_needle_status, reply_needle_status, 0},
 };
 #define METHODS (ARRAY_LEN(methods))
 

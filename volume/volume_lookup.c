@@ -23,6 +23,14 @@ struct ask {
     struct volume_locations *found;
 };
 
+/* The calls for one ask, to one master after the other.  The first answer counts. */
+struct round {
+    struct ask *ask; /* NULL once it is answered */
+    uint64_t tried;
+    uint32_t calls; /* under way */
+    struct loop_timer next;
+};
+
 /* The last answer for a volume. */
 struct known {
     uint32_t volume_id;
@@ -49,7 +57,7 @@ struct volume_lookup {
 struct volume_lookup_asker {
     struct loop *control;
     struct work_pool *pool;
-    struct grpc_channel *(*channel)(void *arg);
+    volume_lookup_channel_fn *channel;
     void *arg;
     uint64_t silent_until_ms; /* the master did not answer */
     uint64_t new_until_ms;    /* it may not have heard of all servers yet */
@@ -57,7 +65,7 @@ struct volume_lookup_asker {
 };
 
 /* ---- the asker ---- */
-int volume_lookup_asker_new(struct loop *control, struct work_pool *pool, struct grpc_channel *(*channel)(void *arg), void *arg,
+int volume_lookup_asker_new(struct loop *control, struct work_pool *pool, volume_lookup_channel_fn *channel, void *arg,
                             struct volume_lookup_asker **out)
 {
     struct volume_lookup_asker *a = calloc(1, sizeof *a);
@@ -197,16 +205,8 @@ static bool add_location(struct volume_locations *to, const MasterPb__Location *
     return numeric;
 }
 
-static void on_reply(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void take_reply(struct ask *q, const MasterPb__LookupVolumeResponse__VolumeIdLocation *at)
 {
-    struct ask *q = arg;
-    const MasterPb__LookupVolumeResponse *m = (const MasterPb__LookupVolumeResponse *)response;
-    (void)message;
-    if (status != GRPC_OK || m == NULL || m->n_volume_id_locations == 0) {
-        no_answer(q);
-        return;
-    }
-    const MasterPb__LookupVolumeResponse__VolumeIdLocation *at = m->volume_id_locations[0];
     size_t n = at->n_locations < VOLUME_LOOKUP_LOCATIONS_MAX ? at->n_locations : VOLUME_LOOKUP_LOCATIONS_MAX;
     q->found = malloc(sizeof *q->found + n * sizeof q->found->v[0]);
     if (q->found == NULL) {
@@ -226,28 +226,67 @@ static void on_reply(void *arg, enum grpc_status status, struct bytes message, c
     work_submit(q->asker->pool, &q->work);
 }
 
+static grpc_unary_cb on_reply;
+
+static bool ask_next_master(struct round *r)
+{
+    struct volume_lookup_asker *a = r->ask->asker;
+    MasterPb__LookupVolumeRequest req = MASTER_PB__LOOKUP_VOLUME_REQUEST__INIT;
+    char text[16];
+    char *ids[1] = {text};
+    snprintf(text, sizeof text, "%u", r->ask->volume_id);
+    req.n_volume_or_file_ids = 1;
+    req.volume_or_file_ids = ids;
+    for (struct grpc_channel *ch; (ch = a->channel(a->arg, &r->tried)) != NULL;)
+        if (grpc_unary(ch, "/master_pb.Seaweed/LookupVolume", &req.base, &master_pb__lookup_volume_response__descriptor,
+                       VOLUME_LOOKUP_DEADLINE_MS, on_reply, r) == 0)
+            return true;
+    return false;
+}
+
+static void round_step(void *arg)
+{
+    struct round *r = arg;
+    if (r->ask != NULL && ask_next_master(r)) {
+        r->calls++;
+        loop_timer_set(&r->next, VOLUME_LOOKUP_NEXT_MS);
+    }
+    if (r->calls > 0)
+        return;
+    if (r->ask != NULL)
+        no_answer(r->ask);
+    loop_timer_release(&r->next);
+    free(r);
+}
+
+static void on_reply(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct round *r = arg;
+    const MasterPb__LookupVolumeResponse *m = (const MasterPb__LookupVolumeResponse *)response;
+    (void)message;
+    r->calls--;
+    if (r->ask != NULL && status == GRPC_OK && m->n_volume_id_locations > 0) {
+        take_reply(r->ask, m->volume_id_locations[0]);
+        r->ask = NULL;
+    }
+    round_step(r);
+}
+
 static void on_ask(struct loop_msg *msg)
 {
     struct ask *q = CONTAINER_OF(msg, struct ask, msg);
-    struct grpc_channel *ch = q->asker->channel(q->asker->arg);
-    char text[16];
-    char *ids[1] = {text};
     if (loop_now_ms(q->asker->control) < q->asker->silent_until_ms && recall(q)) {
         send_back(q, 0);
         return;
     }
-    if (ch == NULL) {
-        no_answer(q);
+    struct round *r = calloc(1, sizeof *r);
+    if (r == NULL) {
+        send_back(q, DFS_ENOMEM);
         return;
     }
-    MasterPb__LookupVolumeRequest req = MASTER_PB__LOOKUP_VOLUME_REQUEST__INIT;
-    snprintf(text, sizeof text, "%u", q->volume_id);
-    req.n_volume_or_file_ids = 1;
-    req.volume_or_file_ids = ids;
-    int rc = grpc_unary(ch, "/master_pb.Seaweed/LookupVolume", &req.base, &master_pb__lookup_volume_response__descriptor,
-                        VOLUME_LOOKUP_DEADLINE_MS, on_reply, q);
-    if (rc != 0)
-        no_answer(q);
+    r->ask = q;
+    loop_timer_init(&r->next, q->asker->control, round_step, r);
+    round_step(r);
 }
 
 /* ---- the cache ---- */

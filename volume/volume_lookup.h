@@ -1,6 +1,6 @@
 /* Where else a volume is: a cache of the master's answers.
  *
- * One cache for each HTTP loop (no lock), one asker on the control loop that has the channel to the leader.  An entry lives
+ * One cache for each HTTP loop (no lock), one asker on the control loop that asks the masters, the leader first.  An entry lives
  * VOLUME_LOOKUP_TTL_MS and is forgotten at once when a server it named refuses or cannot be reached.  Addresses in it are
  * numeric: names are resolved on a worker thread before an answer is handed out.  Addresses come from the master only, never
  * from a request.
@@ -23,6 +23,7 @@
 #define VOLUME_LOOKUP_ENTRIES_MAX 8192u
 #define VOLUME_LOOKUP_LOCATIONS_MAX 32u
 #define VOLUME_LOOKUP_DEADLINE_MS 2000u
+#define VOLUME_LOOKUP_NEXT_MS 150u      /* without an answer for so long, the next master is asked as well */
 #define VOLUME_LOOKUP_OLD_TTL_MS 1000u  /* of an answer from before the master fell silent */
 #define VOLUME_LOOKUP_NEW_MS 15000u     /* as long as a master waits for the servers that it had */
 #define VOLUME_LOOKUP_SILENCE_MS 3000u  /* a master that did not answer is not waited for again so long, where an answer is known */
@@ -40,8 +41,10 @@ struct volume_locations {
 
 /* ---- the asker: control loop ---- */
 struct volume_lookup_asker;
-/* channel(arg) is the channel to the leader or NULL; called on `control`. */
-int volume_lookup_asker_new(struct loop *control, struct work_pool *pool, struct grpc_channel *(*channel)(void *arg), void *arg,
+/* The channel to the best master that *tried (0 at first) does not name yet, or NULL.  Called on `control`. */
+typedef struct grpc_channel *volume_lookup_channel_fn(void *arg, uint64_t *tried);
+/* DFS_ENOMEM. */
+int volume_lookup_asker_new(struct loop *control, struct work_pool *pool, volume_lookup_channel_fn *channel, void *arg,
                             struct volume_lookup_asker **out);
 /* A master has begun to listen to this server: others may come to it later.  For VOLUME_LOOKUP_NEW_MS an answer with fewer servers
  * than the one before does not count.  Control loop. */

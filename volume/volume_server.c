@@ -12,6 +12,7 @@
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/fence.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 #include "volume/read/image_answer.h"
@@ -171,9 +172,9 @@ static int new_loops(struct volume_server *s)
     return rc;
 }
 
-static struct grpc_channel *leader_channel(void *arg)
+static struct grpc_channel *master_channel(void *arg, uint64_t *tried)
 {
-    return heartbeat_channel(arg);
+    return heartbeat_channel(arg, tried);
 }
 
 static void maintain(void *arg);
@@ -209,9 +210,11 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = work_pool_new("vs-images", image_threads, &s->images);
     if (rc == 0)
+        rc = fence_new(s->store, &s->fence);
+    if (rc == 0)
         rc = heartbeat_new(s, s->control, &s->heartbeat);
     if (rc == 0)
-        rc = volume_lookup_asker_new(s->control, s->pool, leader_channel, s->heartbeat, &s->asker);
+        rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
     if (rc == 0)
         rc = volume_lookup_new(s->control, s->asker, &s->control_lookup);
     if (rc == 0)
@@ -551,5 +554,6 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->uploads);
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
+    fence_free(s->fence);
     free(s);
 }

@@ -182,6 +182,7 @@ static int render_status(struct volume_server *s, struct page *p)
     put_disks(&w, s, false);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
     jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
+    heartbeat_status(s->heartbeat, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)
         put_volume(&w, &v[i]);

@@ -17,6 +17,7 @@
 
 #include "needle/bytes.h"
 #include "net/addr.h"
+#include "net/mandate.h"
 #include "net/sys/loop.h"
 
 enum grpc_status {
@@ -98,6 +99,8 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
 void grpc_channel_free(struct grpc_channel *ch);
 /* Largest message that calls started from now on take. */
 void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes);
+/* Calls started from now on show it; it is copied. */
+void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m);
 
 /* Starts a call.  deadline_ms 0 = none; sent as grpc-timeout and kept here.  Never calls back before it returns.
  * DFS_EBUSY: GRPC_CHANNEL_CALLS_MAX; DFS_EINVAL: path too long; DFS_ENOMEM; DFS_ECLOSED: the channel is being freed. */
@@ -118,6 +121,8 @@ const char *grpc_call_path(const struct grpc_call *call);
 /* "host:port" of the other side; valid as long as the call. */
 const char *grpc_call_peer(const struct grpc_call *call);
 size_t grpc_call_pending_bytes(const struct grpc_call *call);
+/* Server: what the caller shows, for mandate_parse(); empty when it shows none.  Valid as long as the call. */
+struct bytes grpc_call_mandate(const struct grpc_call *call);
 
 /* Queue one message.  DFS_ETOOBIG beyond GRPC_SEND_BUFFER_MAX or GRPC_SEND_BUFFERS_MAX (the call is then reset), DFS_ECLOSED,
  * DFS_ENOMEM. */

@@ -22,6 +22,7 @@ struct grpc_channel {
     uint64_t dial_ms; /* of the last attempt; 0 = none */
     bool freed;
     char authority[ADDR_TEXT_MAX];
+    char mandate[MANDATE_TEXT_MAX]; /* "" = none */
 };
 
 /* ---- channels ---- */
@@ -57,6 +58,11 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
 void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes)
 {
     ch->message_bytes_max = bytes;
+}
+
+void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m)
+{
+    mandate_format(m, ch->mandate);
 }
 
 static void forget_conn(struct grpc_channel *ch, struct grpc_conn *conn)
@@ -150,7 +156,7 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t dead
 {
     static const nghttp2_data_provider provider = {.read_callback = call_fill};
     char timeout[GRPC_TIMEOUT_TEXT_MAX];
-    nghttp2_nv nv[8] = {
+    nghttp2_nv nv[10] = {
         GRPC_NV(":method", "POST"),
         GRPC_NV(":scheme", "http"),
         GRPC_NV_COPY(":path", call->path, strlen(call->path)),
@@ -162,6 +168,8 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t dead
     size_t n = 7;
     if (deadline_ms != 0)
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("grpc-timeout", timeout, grpc_timeout_format(deadline_ms, timeout));
+    if (ch->mandate[0] != '\0')
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->mandate, strlen(ch->mandate));
     int32_t id = nghttp2_submit_request(h2_session(call->conn->h2), NULL, nv, n, &provider, call);
     if (id < 0)
         return id == NGHTTP2_ERR_NOMEM ? DFS_ENOMEM : DFS_ECLOSED;

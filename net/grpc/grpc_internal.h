@@ -76,6 +76,8 @@ struct grpc_call {
     char path[GRPC_PATH_MAX + 1];
     uint8_t request_id_n; /* server: what the client calls its request */
     char request_id[HTTP_REQUEST_ID_MAX];
+    uint8_t mandate_n; /* server */
+    char mandate[MANDATE_TEXT_MAX];
 
     /* client, unary */
     grpc_unary_cb *unary_done;

@@ -58,6 +58,12 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         if (bytes_eq(name, BYTES_LIT(":method")))
             call->bad_method = !bytes_eq(value, BYTES_LIT("POST"));
         return;
+    case 11:
+        if (bytes_eq(name, BYTES_LIT("dfs-mandate"))) { /* one that is cut is still too long to be parsed */
+            call->mandate_n = (uint8_t)(value.n < sizeof call->mandate ? value.n : sizeof call->mandate);
+            memcpy(call->mandate, value.p, call->mandate_n);
+        }
+        return;
     case 12:
         if (bytes_eq(name, BYTES_LIT("content-type")))
             call->content_type_seen = grpc_is_content_type(value);
@@ -73,6 +79,11 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
     default:
         return;
     }
+}
+
+struct bytes grpc_call_mandate(const struct grpc_call *call)
+{
+    return bytes_of(call->mandate, call->mandate_n);
 }
 
 /* Not gRPC at all: an answer that HTTP clients understand, too. */

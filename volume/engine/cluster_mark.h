@@ -9,6 +9,7 @@
 struct cluster_mark {
     char id[UUID_BYTES + 1]; /* "": none yet */
     uint32_t volume_id;      /* the greatest that the master had handed out */
+    uint64_t term;           /* the greatest that a leader has named; 0 = none */
 };
 
 #endif

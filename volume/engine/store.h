@@ -146,9 +146,9 @@ void store_metrics(struct store *s, struct metric_text *out);
 /* ---- which cluster it belongs to (location_cluster.c) ---- */
 /* Of one folder.  Any thread. */
 void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out);
-/* Writes it durably into each folder that belongs to none or to that one.  Blocks.  DFS_EINVAL: no id; or why one could not be
- * written, which has been logged. */
-int store_join_cluster(struct store *s, const struct cluster_mark *m);
+/* Writes it durably into each folder that belongs to that cluster or to one that it succeeds; with `strangers` also into those that
+ * belong to none.  Blocks.  DFS_EINVAL: no id; or why one could not be written, which has been logged. */
+int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers);
 
 /* ---- blocks ---- */
 /* DFS_EEXIST, DFS_ENOSPC (no slot or no room; *reason says which), DFS_EINVAL (names). */

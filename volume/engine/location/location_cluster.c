@@ -11,6 +11,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/mandate.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
@@ -21,8 +22,10 @@ static bool parse(const char *text, struct cluster_mark *out)
 {
     struct cluster_mark m = {.volume_id = 0};
 
-    if (sscanf(text, "%36s %" SCNu32, m.id, &m.volume_id) < 1 || !uuid_is_text(bytes_str(m.id)))
+    if (sscanf(text, "%36s %" SCNu32 " %" SCNu64, m.id, &m.volume_id, &m.term) < 1 || !uuid_is_text(bytes_str(m.id)))
         return false;
+    if (m.term > MANDATE_TERM_MAX) /* damaged: no leader could pass it */
+        m.term = 0;
     *out = m;
     return true;
 }
@@ -54,8 +57,8 @@ void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out)
 
 static int keep(struct disk_location *loc, const struct cluster_mark *m)
 {
-    char path[VOLUME_PATH_MAX], text[UUID_BYTES + 16];
-    int n = snprintf(text, sizeof text, "%s %" PRIu32 "\n", m->id, m->volume_id);
+    char path[VOLUME_PATH_MAX], text[UUID_BYTES + 40];
+    int n = snprintf(text, sizeof text, "%s %" PRIu32 " %" PRIu64 "\n", m->id, m->volume_id, m->term);
     int rc = disk_location_path(loc, LOCATION_CLUSTER_NAME, path);
 
     if (rc == 0)
@@ -72,7 +75,14 @@ static int keep(struct disk_location *loc, const struct cluster_mark *m)
     return 0;
 }
 
-int store_join_cluster(struct store *s, const struct cluster_mark *m)
+static bool is_news(const struct cluster_mark *m, const struct cluster_mark *had)
+{
+    if (strcmp(had->id, m->id) != 0)
+        return uuid_succeeds(m->id, had->id);
+    return had->volume_id != m->volume_id || had->term != m->term;
+}
+
+int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers)
 {
     int rc = 0;
 
@@ -84,8 +94,7 @@ int store_join_cluster(struct store *s, const struct cluster_mark *m)
         int one;
 
         store_cluster(s, i, &had);
-        if (s->locations[i]->read_only || (had.id[0] != '\0' && strcmp(had.id, m->id) != 0) ||
-            (had.id[0] != '\0' && had.volume_id == m->volume_id))
+        if (s->locations[i]->read_only || !(had.id[0] == '\0' ? strangers : is_news(m, &had)))
             continue;
         one = keep(s->locations[i], m);
         rc = rc != 0 ? rc : one;
