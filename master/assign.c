@@ -187,7 +187,7 @@ static bool volumes_may_come(const struct master_server *m, const struct volume_
 {
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    for (const struct data_node *n = m->topology.nodes; n != NULL && m->topology.nodes_loading > 0; n = n->next)
         if (n->up && now_ms < n->up_ms + MASTER_LOADING_MS && data_node_may_name(n, l->collection))
             return true;
     return lookup_starting(m);
@@ -345,7 +345,7 @@ int assign_start(struct assign *a)
     a->keyed = false;
     a->rounds = a->held_rounds = 0;
     a->begin_ms = loop_now_ms(m->loop) + a->rest_ms;
-    if (rc == 0 && !place_filter_empty(&a->filter))
+    if (rc == 0 && !place_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
         rc = check_places(a);
     if (rc == 0 && m->waiting_count >= ASSIGN_WAITING_MAX)
         rc = refuse(a, DFS_EBUSY, 503, "%u assigns wait already", m->waiting_count);

@@ -47,14 +47,6 @@ static void copy_public_url(struct data_node *n, const char *text)
     n->public_url[length] = '\0';
 }
 
-static void take_uuids(struct data_node *n, const MasterPb__Heartbeat *hb)
-{
-    n->uuid_count = 0;
-    for (size_t i = 0; i < hb->n_location_uuids && n->uuid_count < DATA_NODE_UUIDS_MAX; i++)
-        if (strlen(hb->location_uuids[i]) == DATA_NODE_UUID_BYTES)
-            memcpy(n->uuids[n->uuid_count++], hb->location_uuids[i], DATA_NODE_UUID_BYTES + 1);
-}
-
 /* One folder served by two servers would be written by both. */
 static bool refuse_duplicates(struct master_server *m, struct grpc_call *call, const struct data_node *n,
                               const MasterPb__Heartbeat *hb)
@@ -95,15 +87,13 @@ static int node_address(const MasterPb__Heartbeat *hb, struct addr *out)
 
 static void count_servers(struct master_server *m)
 {
-    struct topology_sums sums;
     uint32_t before = sequencer_servers(m->sequencer);
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    topology_sums(&m->topology, &sums);
-    if (sums.nodes_up >= before || m->draining) {
+    if (m->topology.nodes_up >= before || m->draining) {
         m->fewer_since_ms = 0;
         if (!m->draining)
-            sequencer_set_servers(m->sequencer, sums.nodes_up);
+            sequencer_set_servers(m->sequencer, m->topology.nodes_up);
         return;
     }
     /* A smaller number is written down only after a good while: servers that restart, or leave because all is being stopped, will
@@ -113,7 +103,7 @@ static void count_servers(struct master_server *m)
     if (now_ms - m->fewer_since_ms < MASTER_FORGET_SERVERS_MS)
         return;
     m->fewer_since_ms = 0;
-    sequencer_set_servers(m->sequencer, sums.nodes_up);
+    sequencer_set_servers(m->sequencer, m->topology.nodes_up);
 }
 
 void heartbeat_greet(struct master_server *m, struct grpc_call *call, bool with_cluster)
@@ -157,17 +147,16 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
         grpc_call_cancel(n->stream);
         topology_node_down(&m->topology, n);
     }
-    CHECK(!n->up && n->volume_count == 0);
     node_reach(m, n, &addr);
     n->stream = call;
-    n->up = true;
+    topology_node_up(&m->topology, n);
     n->up_ms = loop_now_ms(m->loop);
     data_node_allocation_worked(n);
     copy_public_url(n, hb->public_url);
     copy_name(n->id, sizeof n->id, hb->id, n->url);
     copy_name(n->data_center, sizeof n->data_center, hb->data_center, DEFAULT_DATA_CENTER);
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
-    take_uuids(n, hb);
+    topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
     heartbeat_greet(m, call, false);
@@ -238,7 +227,7 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
     report(m, n, &r);
 }
 
-static void take_capacity(struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_capacity(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     uint64_t max = 0;
 
@@ -246,7 +235,7 @@ static void take_capacity(struct data_node *n, const MasterPb__Heartbeat *hb)
         for (size_t i = 0; i < hb->n_max_volume_counts; i++)
             max += hb->max_volume_counts[i]->count;
         n->max_volumes = max;
-        n->loading = hb->loading;
+        topology_set_loading(&m->topology, n, hb->loading);
         data_node_set_unnamed(n, hb->loading_collections, hb->loading ? hb->n_loading_collections : 0);
         snprintf(n->no_room, sizeof n->no_room, "%s", hb->no_room);
     }
@@ -277,21 +266,21 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
 
     n->last_beat_ms = loop_now_ms(m->loop);
-    take_capacity(n, hb);
+    take_capacity(m, n, hb);
     take_state(m, n, hb);
     if (hb->max_file_key != 0)
         sequencer_saw_key(m->sequencer, hb->max_file_key);
     if (full) {
         m->counts[COUNT_BEAT_FULL]++;
         n->beat_seq++;
-        n->decay = n->last_beat_ms - n->decayed_ms >= (uint64_t)m->options.pulse_s * 500;
-        if (n->decay)
-            n->decayed_ms = n->last_beat_ms;
         membership_note(m, n, hb);
         for (size_t i = 0; i < hb->n_volumes; i++)
             report_full(m, n, hb->volumes[i]);
         topology_full_beat_done(&m->topology, n);
-        n->decay = false;
+        if (n->last_beat_ms - n->decayed_ms >= (uint64_t)m->options.pulse_s * 500) {
+            n->decayed_ms = n->last_beat_ms;
+            topology_decay(n);
+        }
     }
     if (hb->n_new_volumes + hb->n_deleted_volumes + hb->n_changed_volumes > 0)
         m->counts[COUNT_BEAT_DELTA]++;

@@ -154,7 +154,7 @@ int job_take(struct job *j, struct topo_volume *v)
     CHECK(j->state == JOB_RUNNING && j->volume_id == 0);
     if (job_on_volume(j->jobs, v) != NULL)
         return DFS_EBUSY;
-    v->job = j;
+    v->taken_as = j->kind->volume_is;
     j->volume_id = v->id;
     topology_refresh(j->jobs->topology, v);
     return 0;
@@ -165,9 +165,9 @@ void job_leave(struct job *j)
     struct topo_volume *v = j->volume_id != 0 ? topology_find(j->jobs->topology, j->volume_id) : NULL;
 
     j->volume_id = 0;
-    if (v == NULL || v->job != j) /* it went, and may have come back */
+    if (v == NULL)
         return;
-    v->job = NULL;
+    v->taken_as = NULL;
     topology_refresh(j->jobs->topology, v);
 }
 

@@ -20,20 +20,13 @@ struct bytes lookup_volume_part(struct bytes text)
 bool lookup_starting(const struct master_server *m)
 {
     uint64_t up_ms = loop_now_ms(m->loop) - m->start_ms;
-    struct topology_sums sums;
 
-    topology_sums(&m->topology, &sums);
-    return up_ms < MASTER_WARM_UP_MS && (sums.nodes_up == 0 || sums.nodes_up < m->servers_before);
+    return up_ms < MASTER_WARM_UP_MS && (m->topology.nodes_up == 0 || m->topology.nodes_up < m->servers_before);
 }
 
 bool lookup_may_miss(const struct master_server *m)
 {
-    if (lookup_starting(m))
-        return true;
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
-        if (n->up && n->loading)
-            return true;
-    return false;
+    return lookup_starting(m) || m->topology.nodes_loading > 0;
 }
 
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,

@@ -17,10 +17,8 @@ static void doubt_state(struct master_server *m, uint32_t known_volume_id)
 {
     bool early = !sequencer_settled(m->sequencer) || loop_now_ms(m->loop) - m->start_ms < MASTER_WARM_UP_MS;
     bool is_news = sequencer_doubt(m->sequencer, known_volume_id);
-    struct topology_sums sums;
 
-    topology_sums(&m->topology, &sums);
-    if (!early || (!is_news && sums.nodes_up > 0))
+    if (!early || (!is_news && m->topology.nodes_up > 0))
         return;
     m->servers_before = sequencer_servers(m->sequencer);
     m->start_ms = loop_now_ms(m->loop);
@@ -108,14 +106,9 @@ void membership_note(struct master_server *m, struct data_node *n, const MasterP
 
 static bool is_somebody_away(const struct master_server *m)
 {
-    uint32_t up = 0, before = sequencer_servers(m->sequencer);
+    uint32_t up = m->topology.nodes_up, before = sequencer_servers(m->sequencer);
 
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
-        if (!n->up && n->up_ms != 0)
-            return true;
-        up += n->up;
-    }
-    return lookup_starting(m) || (before != SEQUENCER_SERVERS_UNKNOWN && up < before);
+    return m->topology.nodes_away > 0 || lookup_starting(m) || (before != SEQUENCER_SERVERS_UNKNOWN && up < before);
 }
 
 /* Whether the volumes of folders that name no cluster are ours.  While servers are away that have other volumes of these numbers
@@ -149,11 +142,8 @@ void membership_tell_all(struct master_server *m)
 
 void membership_settle(struct master_server *m, uint64_t now_ms)
 {
-    struct topology_sums sums;
-
     if (sequencer_settled(m->sequencer) || now_ms - m->start_ms < MASTER_WARM_UP_MS)
         return;
-    topology_sums(&m->topology, &sums);
-    if (sums.nodes_up > 0)
+    if (m->topology.nodes_up > 0)
         sequencer_settle(m->sequencer);
 }

@@ -79,15 +79,14 @@ static void fail(struct vacuum_run *r, const char *node, const char *what, struc
 /* Decides when the clock looks at the volume again.  Of failures in a row with the same reason one is logged. */
 static void remember(struct vacuum_run *r, struct topo_volume *v)
 {
-    struct vacuum_backoff *b = &v->vacuum_backoff;
     struct master_server *m = r->master;
 
     if (!r->failed) {
-        if (vacuum_backoff_clear(b))
+        if (vacuum_backoff_clear(&v->vacuum_backoff))
             log_info("volume %u: nothing is in the way of its vacuum any more", v->id);
         return;
     }
-    if (vacuum_backoff_failed(b, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, r->why))
+    if (vacuum_backoff_failed(&v->vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, r->why))
         log_warning("no vacuum of volume %u: %s; it is tried again less and less often", v->id, r->why);
 }
 
@@ -171,11 +170,14 @@ static void on_committed(void *arg, enum grpc_status status, struct bytes messag
         note(r, rep->garbage, size_before(known, rep->garbage, resp->volume_size), resp->volume_size, "vacuumed");
         r->master->vacuums.vacuumed++;
         if (known != NULL) {
-            known->size_bytes = resp->volume_size;
-            known->compact_revision = (uint16_t)(known->compact_revision + 1); /* or it would look older than before */
-            known->deleted_bytes = 0;
-            known->delete_count = 0;
-            known->read_only = resp->is_read_only;
+            struct replica now = *known;
+
+            now.size_bytes = resp->volume_size;
+            now.compact_revision = (uint16_t)(now.compact_revision + 1); /* or it would look older than before */
+            now.deleted_bytes = 0;
+            now.delete_count = 0;
+            now.read_only = resp->is_read_only;
+            topology_amend(&r->master->topology, v, &now);
         }
     }
     commit_next(r);
@@ -324,7 +326,7 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     /* Sizes here are a heartbeat old: good enough for the clock, not for someone who has just deleted. */
     if (r->scope.asked_for)
         return true;
-    if (vacuum_backoff_waits(&v->vacuum_backoff, loop_now_ms(r->master->loop)))
+    if (vacuum_backoff_waits(v->vacuum_backoff, loop_now_ms(r->master->loop)))
         return false;
     for (uint32_t i = 0; i < v->replica_count; i++)
         if (v->replicas[i].size_bytes > SUPERBLOCK_BYTES)
@@ -487,10 +489,10 @@ struct failing_list {
 
 static int put_failing(struct topo_volume *v, void *arg)
 {
-    const struct vacuum_backoff *b = &v->vacuum_backoff;
+    const struct vacuum_backoff *b = v->vacuum_backoff;
     struct failing_list *l = arg;
 
-    if (b->failures == 0)
+    if (b == NULL)
         return 0;
     if (l->count++ < FAILING_SHOWN) {
         jsonw_object(l->w);

@@ -252,9 +252,7 @@ static void count_loads(const struct volume_growth *g)
 {
     for (struct data_node *n = g->grower->topology->nodes; n != NULL; n = n->next)
         n->load = 0;
-    for (uint32_t i = 0; i < g->layout->writable_count; i++)
-        for (uint32_t k = 0; k < g->layout->writable[i]->replica_count; k++)
-            g->layout->writable[i]->replicas[k].node->load++;
+    volume_layout_add_loads(g->layout);
     for (const struct allocation *a = g->awaited; a != NULL; a = a->next)
         for (uint32_t i = 0; i < a->count; i++)
             a->nodes[i]->load++;

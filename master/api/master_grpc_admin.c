@@ -27,27 +27,6 @@ static void on_list_cluster_nodes(struct grpc_call *call, struct bytes message)
     free_request(req);
 }
 
-struct statistics {
-    const struct topology *topology;
-    struct bytes collection;
-    bool all;
-    uint64_t volumes, deleted_files, deleted_bytes;
-    struct topo_usage usage;
-};
-
-static int add_statistics(struct topo_volume *v, void *arg)
-{
-    struct statistics *s = arg;
-
-    if (!s->all && !bytes_eq(bytes_str(v->layout->collection), s->collection))
-        return 0;
-    s->volumes++;
-    s->deleted_files += v->replicas[0].delete_count;
-    s->deleted_bytes += v->replicas[0].deleted_bytes;
-    topo_volume_add_usage(s->topology, v, &s->usage);
-    return 0;
-}
-
 static unsigned copies_of(const struct master_server *m, const char *replication)
 {
     struct replica_placement rp = m->default_placement;
@@ -64,23 +43,20 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
     MasterPb__StatisticsRequest *req = grpc_request(call, &master_pb__statistics_request__descriptor, message);
     MasterPb__StatisticsResponse resp = MASTER_PB__STATISTICS_RESPONSE__INIT;
     struct master_server *m = master_of_call(call);
-    struct statistics s = {.topology = &m->topology}, cluster = {.topology = &m->topology, .all = true};
+    struct topo_usage usage, cluster = topology_usage(&m->topology, NULL);
     struct topology_sums sums;
     uint64_t free_bytes;
 
     if (req == NULL)
         return;
-    s.collection = bytes_str(req->collection);
-    s.all = s.collection.n == 0;
-    topology_each_volume(&m->topology, add_statistics, &s);
-    topology_each_volume(&m->topology, add_statistics, &cluster);
+    usage = req->collection[0] != '\0' ? topology_usage(&m->topology, req->collection) : cluster;
     topology_sums(&m->topology, &sums);
     resp.total_size = sums.max_volumes * m->topology.size_limit_bytes;
-    resp.used_size = s.usage.all_bytes;
-    resp.file_count = s.usage.files;
-    free_bytes = resp.total_size > cluster.usage.all_bytes ? resp.total_size - cluster.usage.all_bytes : 0;
-    resp.logical_used_size = s.usage.bytes;
-    resp.logical_total_size = s.usage.bytes + free_bytes / copies_of(m, req->replication);
+    resp.used_size = usage.all_bytes;
+    resp.file_count = usage.files;
+    free_bytes = resp.total_size > cluster.all_bytes ? resp.total_size - cluster.all_bytes : 0;
+    resp.logical_used_size = usage.bytes;
+    resp.logical_total_size = usage.bytes + free_bytes / copies_of(m, req->replication);
     grpc_call_reply(call, &resp.base);
     free_request(req);
 }
@@ -249,17 +225,16 @@ static void on_collection_statistics(struct grpc_call *call, struct bytes messag
         goto out;
     }
     for (size_t i = 0; i < c.n; i++) {
-        struct statistics s = {.topology = &m->topology, .collection = bytes_str(c.storage[i].name)};
+        struct topo_usage usage = topology_usage(&m->topology, c.storage[i].name);
 
-        topology_each_volume(&m->topology, add_statistics, &s);
         master_pb__collection_statistics__init(&storage[i]);
         storage[i].collection = c.storage[i].name;
-        storage[i].file_count = s.usage.files + s.deleted_files;
-        storage[i].delete_count = s.deleted_files;
-        storage[i].deleted_byte_count = s.deleted_bytes;
-        storage[i].size = s.usage.bytes + s.deleted_bytes;
-        storage[i].physical_size = s.usage.disk_bytes;
-        storage[i].volume_count = s.volumes;
+        storage[i].file_count = usage.files + usage.deleted_files;
+        storage[i].delete_count = usage.deleted_files;
+        storage[i].deleted_byte_count = usage.deleted_bytes;
+        storage[i].size = usage.bytes + usage.deleted_bytes;
+        storage[i].physical_size = usage.disk_bytes;
+        storage[i].volume_count = usage.volumes;
         list[i] = &storage[i];
     }
     resp.collections = list;
@@ -411,7 +386,7 @@ static MasterPb__DataCenterInfo *describe_data_center(struct arena *a, const str
     for (struct data_node *n = first; !a->failed && n != NULL; n = n->next) {
         if (!n->up || strcmp(n->data_center, first->data_center) != 0)
             continue;
-        if (topology_first_of_rack(t, n))
+        if (topology_first_of_rack(n))
             d->rack_infos[d->n_rack_infos++] = describe_rack(a, t, n);
         max += n->max_volumes;
         used += n->volume_count;
@@ -434,7 +409,7 @@ static void on_volume_list(struct grpc_call *call, struct bytes message)
     t.id = (char *)(uintptr_t)sequencer_cluster_id(m->sequencer);
     t.data_center_infos = arena_new(&a, m->topology.node_count * sizeof *t.data_center_infos);
     for (struct data_node *n = m->topology.nodes; !a.failed && n != NULL; n = n->next)
-        if (n->up && topology_first_of_data_center(&m->topology, n))
+        if (n->up && topology_first_of_data_center(n))
             t.data_center_infos[t.n_data_center_infos++] = describe_data_center(&a, &m->topology, n);
     t.disk_infos = describe_disk(&a, sums.max_volumes, sums.volumes, NULL);
     t.n_disk_infos = t.disk_infos != NULL;
@@ -653,9 +628,11 @@ static void on_mark_readonly(struct grpc_call *call, struct bytes message)
     v = topology_find(&m->topology, req->volume_id);
     r = n != NULL && v != NULL ? topo_volume_replica(v, n) : NULL;
     if (r != NULL) {
-        r->read_only = req->is_readonly;
-        r->can_delete = false;
-        topology_refresh(&m->topology, v);
+        struct replica now = *r;
+
+        now.read_only = req->is_readonly;
+        now.can_delete = false;
+        topology_amend(&m->topology, v, &now);
     }
     grpc_call_reply(call, &resp.base);
     free_request(req);

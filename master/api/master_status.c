@@ -73,7 +73,7 @@ static void put_racks(const struct topology *t, struct jsonw *w, const char *dat
 {
     jsonw_put_array(w, "Racks");
     for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
-        if (!n->up || strcmp(n->data_center, data_center) != 0 || !topology_first_of_rack(t, n))
+        if (!n->up || strcmp(n->data_center, data_center) != 0 || !topology_first_of_rack(n))
             continue;
         jsonw_object(w);
         jsonw_put_str(w, "Id", n->rack);
@@ -157,7 +157,7 @@ void status_dir(struct master_server *m, struct jsonw *w)
     jsonw_put_u64(w, "Free", sums.free_slots);
     jsonw_put_array(w, "DataCenters");
     for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
-        if (!n->up || !topology_first_of_data_center(t, n))
+        if (!n->up || !topology_first_of_data_center(n))
             continue;
         jsonw_object(w);
         jsonw_put_str(w, "Id", n->data_center);
@@ -185,6 +185,7 @@ static void put_volume(struct master_server *m, struct jsonw *w, const struct to
 {
     const struct replica_placement *rp = &v->layout->placement;
     const char *why = volume_layout_why_not(&m->topology, v);
+    const struct job *job = job_on_volume(&m->jobs, v);
 
     jsonw_object(w);
     jsonw_put_u64(w, "Id", v->id);
@@ -215,9 +216,9 @@ static void put_volume(struct master_server *m, struct jsonw *w, const struct to
     jsonw_put_bool(w, "ReadOnlyCanDelete", r->can_delete);
     if (why != NULL)
         jsonw_put_str(w, "NotWritable", why);
-    if (v->job != NULL) {
-        jsonw_put_str(w, "Job", v->job->kind->name);
-        jsonw_put_u64(w, "JobSinceSecond", v->job->since_s);
+    if (job != NULL && job->volume_id == v->id) {
+        jsonw_put_str(w, "Job", job->kind->name);
+        jsonw_put_u64(w, "JobSinceSecond", job->since_s);
     }
     jsonw_object_end(w);
 }
@@ -264,11 +265,11 @@ void status_volumes(struct master_server *m, struct jsonw *w)
     jsonw_put_object(w, "Volumes");
     jsonw_put_object(w, "DataCenters");
     for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
-        if (!n->up || !topology_first_of_data_center(t, n))
+        if (!n->up || !topology_first_of_data_center(n))
             continue;
         jsonw_put_object(w, n->data_center);
         for (const struct data_node *o = n; o != NULL; o = o->next)
-            if (o->up && strcmp(o->data_center, n->data_center) == 0 && topology_first_of_rack(t, o))
+            if (o->up && strcmp(o->data_center, n->data_center) == 0 && topology_first_of_rack(o))
                 put_rack_volumes(m, w, o);
         jsonw_object_end(w);
     }
@@ -296,29 +297,15 @@ void status_cluster(struct master_server *m, struct jsonw *w)
 /* ---- /collection/info ---- */
 
 struct collection_sums {
-    struct master_server *master;
     const char *name;
     const struct volume_layout *layout; /* of this alone, or NULL */
-    uint64_t volumes, copies;
     struct topo_usage usage;
     struct jsonw *w;
 };
 
-static int add_volume(struct topo_volume *v, void *arg)
-{
-    struct collection_sums *c = arg;
-
-    if (c->layout != NULL ? v->layout != c->layout : strcmp(v->layout->collection, c->name) != 0)
-        return 0;
-    c->volumes++;
-    c->copies += v->replica_count;
-    topo_volume_add_usage(&c->master->topology, v, &c->usage);
-    return 0;
-}
-
 static void put_sums(const struct collection_sums *c)
 {
-    uint64_t fronts = c->copies * SUPERBLOCK_BYTES; /* a new volume is empty */
+    uint64_t fronts = c->usage.copies * SUPERBLOCK_BYTES; /* a new volume is empty */
 
     jsonw_object(c->w);
     jsonw_put_str(c->w, "Collection", c->name);
@@ -327,7 +314,7 @@ static void put_sums(const struct collection_sums *c)
     jsonw_put_u64(c->w, "UsedSize", c->usage.all_bytes > fronts ? c->usage.all_bytes - fronts : 0);
     jsonw_put_str(c->w, "Version", DFS_NAME_AND_VERSION);
     if (c->layout == NULL)
-        jsonw_put_u64(c->w, "VolumeCount", c->volumes);
+        jsonw_put_u64(c->w, "VolumeCount", c->usage.volumes);
     jsonw_object_end(c->w);
 }
 
@@ -338,15 +325,15 @@ static int put_layout_sums(struct volume_layout *l, void *arg)
     if (strcmp(l->collection, c.name) != 0)
         return 0;
     c.layout = l;
-    topology_each_volume(&c.master->topology, add_volume, &c);
-    if (c.volumes != 0)
+    c.usage = l->usage;
+    if (c.usage.volumes != 0)
         put_sums(&c);
     return 0;
 }
 
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w)
 {
-    struct collection_sums c = {.master = m, .name = name, .w = w};
+    struct collection_sums c = {.name = name, .w = w};
 
     if (detail) {
         jsonw_array(w);
@@ -354,7 +341,7 @@ void status_collection(struct master_server *m, const char *name, bool detail, s
         jsonw_array_end(w);
         return;
     }
-    topology_each_volume(&m->topology, add_volume, &c);
+    c.usage = topology_usage(&m->topology, name);
     put_sums(&c);
 }
 
@@ -422,16 +409,13 @@ static int put_crowded_gauge(struct volume_layout *l, void *arg)
 {
     struct metric_text *t = arg;
     char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1];
-    uint32_t crowded = 0;
 
     if (l->volume_count == 0)
         return 0;
-    for (uint32_t i = 0; i < l->writable_count; i++)
-        crowded += topo_volume_size(l->writable[i]) > l->topology->size_limit_bytes / 10 * 9;
     replica_placement_format(l->placement, rp);
     ttl_format(l->ttl, ttl);
     metric_text_printf(t, "SeaweedFS_master_volume_layout_crowded{collection=\"%s\",disk=\"hdd\",rp=\"%s\",ttl=\"%s\"} %u\n",
-                       metric_label_escape(bytes_str(l->collection), name, sizeof name), rp, ttl, crowded);
+                       metric_label_escape(bytes_str(l->collection), name, sizeof name), rp, ttl, l->nearly_full_count);
     return 0;
 }
 

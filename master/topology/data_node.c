@@ -41,6 +41,7 @@ void data_node_free(struct data_node *n)
     data_node_close(n);
     free(n->unnamed);
     refused_copies_clear(&n->refused);
+    free(n->uuids);
     free(n->volumes);
     free(n);
 }

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "master/topology/refused_copy.h"
 #include "net/addr.h"
@@ -39,6 +40,11 @@ enum node_standing {
     STANDING_MEMBER,   /* all of them name ours */
 };
 
+struct node_uuid {
+    char text[DATA_NODE_UUID_BYTES + 1];
+    struct data_node *node;
+};
+
 struct data_node {
     struct addr addr;              /* as it names itself; grpc_port filled in */
     char url[ADDR_TEXT_MAX];       /* "host:port" */
@@ -46,16 +52,19 @@ struct data_node {
     char id[ADDR_TEXT_MAX];        /* its own name, or url */
     char data_center[PLACE_NAME_MAX + 1];
     char rack[PLACE_NAME_MAX + 1];
-    char uuids[DATA_NODE_UUIDS_MAX][DATA_NODE_UUID_BYTES + 1];
+    struct node_uuid *uuids;       /* of its folders: topology_set_uuids() */
     uint32_t uuid_count;
 
-    bool up;
+    bool up;                       /* topology_node_up(), topology_node_down() */
+    bool away;                     /* it was up, and is down */
     uint64_t last_beat_ms;
-    bool decay;                    /* this beat halves what ids handed out are expected to bring: once a pulse */
-    uint64_t decayed_ms;
-    uint64_t beat_seq;             /* full beats so far: marks what the last one named */
+    LIST_HEAD(, volume_due) dues;  /* of the volumes whose first copy it has */
+    uint64_t decayed_ms;           /* when those were last halved */
+    uint32_t beat_seq;             /* full beats so far: marks what the last one named */
+    uint32_t digest;               /* the sum of its replicas' */
+    bool wants_list;               /* its volumes are to be judged again, though none may have changed */
     uint64_t up_ms;                /* since when */
-    bool loading;                  /* not all of its volumes are named yet */
+    bool loading;                  /* not all of its volumes are named yet: topology_set_loading() */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */
     uint32_t unnamed_count;
     char no_room[400];             /* why folders take no new volumes though they have slots; "" = they do */
@@ -71,6 +80,8 @@ struct data_node {
     bool told_cluster;             /* it was told to keep the cluster's id, and this beside it: */
     uint32_t told_volume_id;
     struct refused_copies refused;
+    bool was_refused;              /* a copy of it, ever: it is in the topology's list of such */
+    struct data_node *next_refused;
     char refusal[DATA_NODE_REFUSAL_MAX]; /* why the whole server was refused when it last asked; "" = it was not */
     uint64_t refused_ms;
 
@@ -88,7 +99,7 @@ struct data_node {
     uint32_t load;                 /* volumes here of the layout that grows */
     bool barred;                   /* as the main server: its rack cannot have the other copies */
     struct grpc_call *stream;      /* its heartbeats, NULL when down */
-    struct data_node *next;
+    struct data_node *next, *prev;
 };
 
 /* A node that is down and holds nothing; addr is copied.  DFS_ENOMEM. */

@@ -1,6 +1,7 @@
 /* The tree of servers and the table of volumes. */
 #include "master/topology/topology.h"
 
+#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #include "net/sys/log.h"
 
 #define FIRST_BUCKETS 1024u
+#define INLINE_REPLICAS_MAX 3u
 
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
 {
@@ -31,10 +33,27 @@ int topology_init(struct topology *t, uint64_t size_limit_bytes)
     return 0;
 }
 
+static void drop_due(struct topo_volume *v)
+{
+    if (v->due != NULL)
+        LIST_REMOVE(v->due, entry);
+    free(v->due);
+    v->due = NULL;
+}
+
 static void free_volume(struct topo_volume *v)
 {
-    free(v->replicas);
+    drop_due(v);
+    if (v->replicas != v->inline_replicas)
+        free(v->replicas);
+    free(v->vacuum_backoff);
     free(v);
+}
+
+/* The keys of the trees are parts of the nodes. */
+static void keep_key(void *key)
+{
+    (void)key;
 }
 
 void topology_release(struct topology *t)
@@ -55,6 +74,8 @@ void topology_release(struct topology *t)
             volume_layout_free(l);
         }
     }
+    tdestroy(t->urls, keep_key);
+    tdestroy(t->uuids, keep_key);
     while (t->nodes != NULL) {
         struct data_node *n = t->nodes;
 
@@ -68,12 +89,38 @@ void topology_release(struct topology *t)
 
 /* ---- nodes ---- */
 
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+static char *find_text(void *const *tree, struct bytes text)
+{
+    char key[ADDR_TEXT_MAX], **found;
+
+    if (text.n == 0 || text.n >= sizeof key)
+        return NULL;
+    memcpy(key, text.p, text.n);
+    key[text.n] = '\0';
+    found = tfind(key, tree, compare_texts);
+    return found != NULL ? *found : NULL;
+}
+
+static struct data_node *node_at(struct topology *t, struct bytes url)
+{
+    char *found = find_text(&t->urls, url);
+
+    return found != NULL ? CONTAINER_OF(found, struct data_node, url) : NULL;
+}
+
 struct data_node *topology_find_node(struct topology *t, struct bytes url)
 {
-    for (struct data_node *n = t->nodes; n != NULL; n = n->next)
-        if (bytes_eq(bytes_str(n->url), url) || bytes_eq(bytes_str(n->id), url))
-            return n;
-    return NULL;
+    struct data_node *found = node_at(t, url);
+
+    for (struct data_node *n = t->nodes; found == NULL && n != NULL; n = n->next)
+        if (bytes_eq(bytes_str(n->id), url))
+            found = n;
+    return found;
 }
 
 int topology_node(struct topology *t, const struct addr *addr, struct data_node **out)
@@ -83,14 +130,20 @@ int topology_node(struct topology *t, const struct addr *addr, struct data_node 
     int rc;
 
     addr_format(addr, url);
-    n = topology_find_node(t, bytes_str(url));
+    n = node_at(t, bytes_str(url));
     if (n == NULL) {
         if (t->node_count >= TOPOLOGY_NODES_MAX)
             return DFS_ENOSPC;
         rc = data_node_new(addr, &n);
         if (rc != 0)
             return rc;
+        if (tsearch(n->url, &t->urls, compare_texts) == NULL) {
+            data_node_free(n);
+            return DFS_ENOMEM;
+        }
         n->next = t->nodes;
+        if (n->next != NULL)
+            n->next->prev = n;
         t->nodes = n;
         t->node_count++;
     }
@@ -100,14 +153,46 @@ int topology_node(struct topology *t, const struct addr *addr, struct data_node 
 
 struct data_node *topology_uuid_owner(struct topology *t, const struct data_node *but, struct bytes uuid)
 {
-    for (struct data_node *n = t->nodes; n != NULL; n = n->next) {
-        if (n == but || !n->up)
+    char *found = find_text(&t->uuids, uuid);
+    struct data_node *n = found != NULL ? CONTAINER_OF(found, struct node_uuid, text)->node : NULL;
+
+    return n != but ? n : NULL;
+}
+
+void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uuids, size_t count)
+{
+    size_t cap = count < DATA_NODE_UUIDS_MAX ? count : DATA_NODE_UUIDS_MAX;
+
+    while (n->uuid_count > 0)
+        tdelete(n->uuids[--n->uuid_count].text, &t->uuids, compare_texts);
+    free(n->uuids);
+    n->uuids = cap > 0 ? calloc(cap, sizeof *n->uuids) : NULL;
+    for (size_t i = 0; n->uuids != NULL && i < count && n->uuid_count < cap; i++) {
+        struct node_uuid *u = &n->uuids[n->uuid_count];
+        char **kept;
+
+        if (strlen(uuids[i]) != DATA_NODE_UUID_BYTES)
             continue;
-        for (uint32_t i = 0; i < n->uuid_count; i++)
-            if (bytes_eq(bytes_str(n->uuids[i]), uuid))
-                return n;
+        memcpy(u->text, uuids[i], sizeof u->text);
+        u->node = n;
+        kept = tsearch(u->text, &t->uuids, compare_texts);
+        n->uuid_count += kept != NULL && *kept == u->text;
     }
-    return NULL;
+}
+
+void topology_set_loading(struct topology *t, struct data_node *n, bool loading)
+{
+    t->nodes_loading = t->nodes_loading - n->loading + loading;
+    n->loading = loading;
+}
+
+void topology_node_up(struct topology *t, struct data_node *n)
+{
+    CHECK(!n->up && n->volume_count == 0);
+    t->nodes_up++;
+    t->nodes_away -= n->away;
+    n->up = true;
+    n->away = false;
 }
 
 static void drop_replica(struct topology *t, struct data_node *n, struct topo_volume *v);
@@ -115,30 +200,33 @@ static void note_behind(struct topo_volume *v, const struct data_node *n);
 
 void topology_node_down(struct topology *t, struct data_node *n)
 {
+    t->nodes_up -= n->up;
+    t->nodes_away += n->up;
+    n->away |= n->up;
     n->up = false;
     while (n->volume_count > 0) {
         note_behind(n->volumes[n->volume_count - 1], n);
         drop_replica(t, n, n->volumes[n->volume_count - 1]);
     }
     n->ec_slots = 0;
-    n->uuid_count = 0;
-    n->loading = false;
+    topology_set_uuids(t, n, NULL, 0);
+    topology_set_loading(t, n, false);
     n->maintenance = false;
     n->standing = STANDING_UNKNOWN;
     n->told_cluster = false; /* what was refused stays so: who has the right one may be away when n comes back */
 }
 
-bool topology_first_of_data_center(const struct topology *t, const struct data_node *n)
+bool topology_first_of_data_center(const struct data_node *n)
 {
-    for (const struct data_node *o = t->nodes; o != n; o = o->next)
+    for (const struct data_node *o = n->prev; o != NULL; o = o->prev)
         if (o->up && strcmp(o->data_center, n->data_center) == 0)
             return false;
     return true;
 }
 
-bool topology_first_of_rack(const struct topology *t, const struct data_node *n)
+bool topology_first_of_rack(const struct data_node *n)
 {
-    for (const struct data_node *o = t->nodes; o != n; o = o->next)
+    for (const struct data_node *o = n->prev; o != NULL; o = o->prev)
         if (o->up && strcmp(o->data_center, n->data_center) == 0 && strcmp(o->rack, n->rack) == 0)
             return false;
     return true;
@@ -196,11 +284,12 @@ static void grow_table(struct topology *t)
 static int add_volume(struct topology *t, const struct volume_report *r, struct volume_layout *l, struct topo_volume **out)
 {
     struct topo_volume *v;
-    uint32_t b;
+    uint32_t b, copies = replica_placement_copies(l->placement);
+    uint8_t inline_count = (uint8_t)(copies < INLINE_REPLICAS_MAX ? copies : INLINE_REPLICAS_MAX);
 
     if (t->volume_count >= TOPOLOGY_VOLUMES_MAX)
         return DFS_ENOSPC;
-    v = calloc(1, sizeof *v);
+    v = calloc(1, sizeof *v + inline_count * sizeof *v->replicas);
     if (v == NULL)
         return DFS_ENOMEM;
     if (t->volume_count >= t->bucket_count)
@@ -208,6 +297,8 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
     v->id = r->id;
     v->layout = l;
     v->writable_index = -1;
+    v->inline_count = inline_count;
+    v->replicas = v->inline_replicas;
     b = bucket_of(t, v->id);
     v->next = t->buckets[b];
     t->buckets[b] = v;
@@ -266,23 +357,76 @@ uint64_t topo_volume_size(const struct topo_volume *v)
     return size;
 }
 
-void topo_volume_add_usage(const struct topology *t, const struct topo_volume *v, struct topo_usage *sums)
+static struct topo_usage usage_of(const struct topology *t, const struct topo_volume *v)
 {
-    uint64_t most = 0, files = 0;
+    struct topo_usage u = {.volumes = 1, .copies = v->replica_count, .deleted_files = v->replicas[0].delete_count,
+                           .deleted_bytes = v->replicas[0].deleted_bytes};
 
     for (uint32_t i = 0; i < v->replica_count; i++) {
         const struct replica *r = &v->replicas[i];
         uint64_t live = r->size_bytes > r->deleted_bytes ? r->size_bytes - r->deleted_bytes : 0;
         uint64_t live_files = r->file_count > r->delete_count ? r->file_count - r->delete_count : 0;
 
-        most = live > most ? live : most;
-        files = live_files > files ? live_files : files;
-        sums->all_bytes += live;
-        sums->disk_bytes += r->size_bytes;
-        sums->limit_bytes += r->read_only ? live : t->size_limit_bytes;
+        u.bytes = live > u.bytes ? live : u.bytes;
+        u.files = live_files > u.files ? live_files : u.files;
+        u.all_bytes += live;
+        u.disk_bytes += r->size_bytes;
+        u.limit_bytes += r->read_only ? live : t->size_limit_bytes;
     }
-    sums->bytes += most;
-    sums->files += files;
+    return u;
+}
+
+/* sign: 1 or -1.  Sums may wrap: what was added can always be taken off again. */
+static void add_usage(struct topo_usage *sums, struct topo_usage u, int64_t sign)
+{
+    uint64_t times = (uint64_t)sign;
+
+    sums->bytes += times * u.bytes;
+    sums->all_bytes += times * u.all_bytes;
+    sums->disk_bytes += times * u.disk_bytes;
+    sums->limit_bytes += times * u.limit_bytes;
+    sums->files += times * u.files;
+    sums->deleted_files += times * u.deleted_files;
+    sums->deleted_bytes += times * u.deleted_bytes;
+    sums->volumes += times * u.volumes;
+    sums->copies += times * u.copies;
+}
+
+struct topo_usage topology_usage(struct topology *t, const char *collection)
+{
+    struct topo_usage sums = {0};
+
+    for (uint32_t i = 0; i < TOPOLOGY_LAYOUT_BUCKETS; i++)
+        for (const struct volume_layout *l = t->layouts[i]; l != NULL; l = l->next)
+            if (collection == NULL || strcmp(l->collection, collection) == 0)
+                add_usage(&sums, l->usage, 1);
+    return sums;
+}
+
+/* Every change of a volume's replicas stands between these two.  The first takes the volume out of all sums ... */
+static void begin_change(struct topology *t, struct topo_volume *v)
+{
+    if (v->replica_count > 0)
+        add_usage(&v->layout->usage, usage_of(t, v), -1);
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        v->replicas[i].node->digest -= v->replicas[i].digest;
+}
+
+/* ... and the second puts it back, or frees it when no replica is left. */
+static void end_change(struct topology *t, struct topo_volume *v)
+{
+    if (v->replica_count == 0) {
+        remove_volume(t, v);
+        return;
+    }
+    add_usage(&v->layout->usage, usage_of(t, v), 1);
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        v->replicas[i].node->digest += v->replicas[i].digest;
+    if (v->due != NULL) {
+        LIST_REMOVE(v->due, entry);
+        LIST_INSERT_HEAD(&v->replicas[0].node->dues, v->due, entry);
+    }
+    volume_layout_update(t, v);
 }
 
 static uint64_t most_files(const struct topo_volume *v)
@@ -299,14 +443,15 @@ static int add_replica(struct topo_volume *v, struct data_node *n, struct replic
 {
     int rc;
 
-    if (v->replica_count == v->replica_cap) {
-        uint32_t cap = v->replica_cap == 0 ? 1 : v->replica_cap * 2;
-        struct replica *grown = realloc(v->replicas, cap * sizeof *grown);
+    if (v->replica_count >= v->inline_count) {
+        struct replica *grown = malloc((v->replica_count + 1) * sizeof *grown);
 
         if (grown == NULL)
             return DFS_ENOMEM;
+        memcpy(grown, v->replicas, v->replica_count * sizeof *grown);
+        if (v->replicas != v->inline_replicas)
+            free(v->replicas);
         v->replicas = grown;
-        v->replica_cap = cap;
     }
     rc = data_node_add_volume(n, v);
     if (rc != 0)
@@ -392,9 +537,10 @@ static void move_layout(struct topology *t, struct topo_volume *v, struct volume
 static void count_arrivals(struct topo_volume *v, uint64_t size_before, uint64_t files_before)
 {
     uint64_t size = topo_volume_size(v), files = most_files(v);
+    struct volume_room none = {0};
 
     if (size > size_before && files > files_before)
-        volume_room_arrived(&v->room, &v->layout->sizes, files - files_before, size - size_before);
+        volume_room_arrived(v->due != NULL ? &v->due->room : &none, &v->layout->sizes, files - files_before, size - size_before);
 }
 
 /* ---- whether it is a copy ---- */
@@ -404,15 +550,42 @@ static bool same_files(const struct volume_layout *a, const struct volume_layout
     return strcmp(a->collection, b->collection) == 0 && ttl_to_u32(a->ttl) == ttl_to_u32(b->ttl);
 }
 
-static int refuse_copy(struct data_node *n, const struct volume_report *r)
+static int refuse_copy(struct topology *t, struct data_node *n, const struct volume_report *r)
 {
     char text[REFUSED_COPY_TEXT_MAX];
 
+    if (!n->was_refused) {
+        n->was_refused = true;
+        n->next_refused = t->refused;
+        t->refused = n;
+    }
     if (refused_copies_add(&n->refused, r->id, r->collection, r->placement, r->ttl, n->beat_seq)) {
         refused_copy_text(refused_copies_find(&n->refused, r->id), text);
         log_error("volume server %s: %s", n->url, text);
     }
     return DFS_EEXIST;
+}
+
+/* Copies are configured anew one after the other: the volume follows when all say the same. */
+static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
+{
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        if (replica_placement_to_byte(v->replicas[i].placement) != replica_placement_to_byte(rp))
+            return false;
+    return true;
+}
+
+/* Which copies are named, and which replication holds, is decided when a copy is reported.  After a change of one copy that may
+ * come out otherwise for another, whose server has no news to tell. */
+static void ask_again(struct topo_volume *v)
+{
+    bool moves = v->replica_count > 0 && !all_agree(v, v->layout->placement) && all_agree(v, v->replicas[0].placement);
+
+    if (moves)
+        v->replicas[0].node->wants_list = true;
+    for (uint32_t i = topo_volume_named(v); i < v->replica_count; i++)
+        for (uint32_t k = 0; k < topo_volume_named(v); k++)
+            v->replicas[i].node->wants_list |= is_ahead(&v->replicas[i], &v->replicas[k]);
 }
 
 static void drop_replica(struct topology *t, struct data_node *n, struct topo_volume *v)
@@ -421,16 +594,16 @@ static void drop_replica(struct topology *t, struct data_node *n, struct topo_vo
     uint32_t at = (uint32_t)(rep - v->replicas), named = topo_volume_named(v);
 
     CHECK(rep != NULL);
+    begin_change(t, v);
+    volume_layout_leave_lane(rep);
     if (at < named)
         tell(t, v, at, false);
     *rep = v->replicas[--v->replica_count];
     data_node_remove_volume(n, v);
     if (at < named && v->replica_count >= named)
         tell(t, v, at, true); /* a copy that was one too many takes its place */
-    if (v->replica_count == 0)
-        remove_volume(t, v);
-    else
-        volume_layout_update(t, v);
+    ask_again(v);
+    end_change(t, v);
 }
 
 static bool member_has_it(const struct topo_volume *v)
@@ -454,7 +627,7 @@ static bool send_away_outsiders(struct topology *t, uint32_t id, bool strangers_
 
         if (n->standing == STANDING_MEMBER || (strangers_only && n->standing != STANDING_STRANGER))
             continue;
-        refuse_copy(n, &r);
+        refuse_copy(t, n, &r);
         drop_replica(t, n, v);
         if (last)
             return true;
@@ -469,7 +642,7 @@ static int judge_copy(struct topology *t, struct data_node *n, const struct volu
     const struct replica *own = v != NULL ? topo_volume_replica(v, n) : NULL;
 
     if (v == NULL) /* who has the other one may be away */
-        return refused_copies_find(&n->refused, r->id) != NULL ? refuse_copy(n, r) : 0;
+        return refused_copies_find(&n->refused, r->id) != NULL ? refuse_copy(t, n, r) : 0;
     if (own != NULL && v->replica_count == 1)
         return 0; /* it alone says what the volume is */
     if (own != NULL && same_files(v->layout, l))
@@ -480,23 +653,14 @@ static int judge_copy(struct topology *t, struct data_node *n, const struct volu
         /* One more than there should be: a volume on its way to another server, or another cluster's of the same number. */
         if (n->standing == STANDING_MEMBER)
             send_away_outsiders(t, r->id, true);
-        return n->standing == STANDING_STRANGER ? refuse_copy(n, r) : 0;
+        return n->standing == STANDING_STRANGER ? refuse_copy(t, n, r) : 0;
     }
     if (own != NULL)
         drop_replica(t, n, v);
     /* Members of the cluster are believed before others, also when the others came first. */
     if (n->standing == STANDING_MEMBER && !member_has_it(v) && send_away_outsiders(t, r->id, false))
         return 0;
-    return refuse_copy(n, r);
-}
-
-/* Copies are configured anew one after the other: the volume follows when all say the same. */
-static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
-{
-    for (uint32_t i = 0; i < v->replica_count; i++)
-        if (replica_placement_to_byte(v->replicas[i].placement) != replica_placement_to_byte(rp))
-            return false;
-    return true;
+    return refuse_copy(t, n, r);
 }
 
 static void note_report(const struct data_node *n, struct replica *rep, const struct volume_report *r)
@@ -511,6 +675,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->compact_revision = r->compact_revision;
     rep->modified_s = r->modified_s;
     rep->disk_id = r->disk_id;
+    rep->digest = r->digest;
     rep->seen_beat = r->fresh ? n->beat_seq + 1 : n->beat_seq;
 }
 
@@ -543,6 +708,9 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         return rc;
     rep = topo_volume_replica(v, n);
     new = rep == NULL;
+    if (!new && r->fresh)
+        return 0; /* its server was faster, and knows better */
+    begin_change(t, v);
     if (new)
         rc = add_replica(v, n, &rep);
     if (rc == 0) {
@@ -554,13 +722,9 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
             move_layout(t, v, l);
         v->version = r->version;
         count_arrivals(v, size, files);
-        if (n->decay && v->replicas[0].node == n)
-            volume_room_decay(&v->room);
     }
-    if (v->replica_count == 0)
-        remove_volume(t, v);
-    else
-        volume_layout_update(t, v);
+    ask_again(v);
+    end_change(t, v);
     return rc;
 }
 
@@ -575,7 +739,7 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
         v->behind = NULL;
     drop_replica(t, n, v);
     /* It was removed and is not just away: servers that were refused because of it may have its number now. */
-    for (struct data_node *o = t->nodes; topology_find(t, volume_id) == NULL && o != NULL; o = o->next)
+    for (struct data_node *o = t->refused; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_refused)
         refused_copies_remove(&o->refused, volume_id);
 }
 
@@ -589,6 +753,26 @@ void topology_full_beat_done(struct topology *t, struct data_node *n)
             topology_forget(t, n, v->id);
     }
     refused_copies_forget_before(&n->refused, n->beat_seq);
+}
+
+void topology_decay(struct data_node *n)
+{
+    for (struct volume_due *d = LIST_FIRST(&n->dues), *next; d != NULL; d = next) {
+        next = LIST_NEXT(d, entry);
+        if (!volume_room_decay(&d->room))
+            drop_due(d->volume);
+    }
+}
+
+void topology_amend(struct topology *t, struct topo_volume *v, const struct replica *to)
+{
+    struct replica *rep = topo_volume_replica(v, to->node);
+
+    CHECK(rep != NULL && rep != to && rep->lane == to->lane);
+    begin_change(t, v);
+    *rep = *to;
+    rep->digest = 0;
+    end_change(t, v);
 }
 
 void topology_refresh(struct topology *t, struct topo_volume *v)

@@ -1,7 +1,8 @@
 /* Who has which bytes: volume servers in racks in data centers, and every volume with its replicas.
  *
- * Built from heartbeats alone, kept in memory, owned by the master's loop: no lock.  Counters are derived from the sets, never kept
- * beside them, so they cannot drift. */
+ * Built from heartbeats alone, kept in memory, owned by the master's loop: no lock.  A report, a look-up and an assign cost
+ * about the same however many servers and volumes there are (master/SCALE.md).  So some sums are kept beside the sets; they stay
+ * right because servers and replicas are changed only by the calls here. */
 #ifndef DFS_MASTER_TOPOLOGY_TOPOLOGY_H
 #define DFS_MASTER_TOPOLOGY_TOPOLOGY_H
 
@@ -16,7 +17,7 @@
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
 
-struct job;
+struct lane;
 struct volume_layout;
 
 #define DEFAULT_DATA_CENTER "DefaultDataCenter"
@@ -34,39 +35,54 @@ struct volume_report {
     uint32_t compact_revision;
     int64_t modified_s;
     uint32_t disk_id;
+    uint32_t digest; /* of the message that said all this; 0: it came in another way */
     bool fresh; /* just made: a full beat that does not name it yet may still be on its way */
 };
 
 struct replica {
     struct data_node *node;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
-    bool read_only, can_delete; /* can_delete: though read-only */
-    struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
-    uint32_t compact_revision;
     int64_t modified_s;
+    struct lane *lane; /* that it stands in while the volume is writable; or NULL */
+    uint32_t lane_index;
+    uint32_t compact_revision;
     uint32_t disk_id;
-    uint64_t seen_beat; /* node->beat_seq of the last full beat that named it, or that may miss it */
+    uint32_t digest;    /* of its last report; 0 when we have changed it since */
+    uint32_t seen_beat; /* node->beat_seq of the last full beat that named it, or that may miss it */
+    struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
+    bool read_only : 1, can_delete : 1; /* can_delete: though read-only */
 };
 
+/* Ids handed out for a volume that no report has shown used. */
+struct volume_due {
+    struct volume_room room;
+    struct topo_volume *volume;
+    LIST_ENTRY(volume_due) entry;
+};
+
+/* There may be millions, so what few of them need is allocated apart. */
 struct topo_volume {
     uint32_t id;
+    uint32_t replica_count;
+    int32_t writable_index;         /* in layout->writable, or -1 */
     uint8_t version;
+    uint8_t inline_count;           /* of inline_replicas */
+    bool nearly_full;               /* counted in layout->nearly_full_count */
     struct volume_layout *layout;
-    struct replica *replicas;
-    uint32_t replica_count, replica_cap;
-    const struct job *job;        /* that has taken it (job.h), or NULL */
+    struct replica *replicas;       /* inline_replicas, until there are more */
+    struct volume_due *due;         /* or NULL */
+    const char *taken_as;           /* why a job keeps writes from it, a static text; or NULL */
     const struct data_node *behind; /* whose copy, once one too many, stands in for a newer one that is away; or NULL */
-    struct vacuum_backoff vacuum_backoff;
-    int32_t writable_index;       /* in layout->writable, or -1 */
-    const struct data_node *lane_node; /* the disk location that it is handed out under while it is writable */
-    uint32_t lane_disk_id;
-    struct volume_room room;      /* ids handed out since the last report */
-    struct topo_volume *next;     /* hash chain */
+    struct vacuum_backoff *vacuum_backoff; /* while its vacuum fails, else NULL; freed with the volume */
+    struct topo_volume *next;       /* hash chain */
+    struct replica inline_replicas[];
 };
 
 struct topology {
     struct data_node *nodes;      /* known since start, up or down */
-    uint32_t node_count;
+    uint32_t node_count, nodes_up, nodes_away, nodes_loading;
+    void *urls, *uuids;           /* tsearch() trees of data_node.url and node_uuid.text */
+    struct data_node *refused;    /* those of which a copy was ever refused */
     struct topo_volume **buckets;
     uint32_t bucket_count, volume_count;
     struct volume_layout **layouts; /* hash table of chains */
@@ -95,6 +111,12 @@ struct data_node *topology_find_node(struct topology *t, struct bytes url);
 int topology_node(struct topology *t, const struct addr *addr, struct data_node **out);
 /* Another node that is up and has one of these folders; NULL. */
 struct data_node *topology_uuid_owner(struct topology *t, const struct data_node *but, struct bytes uuid);
+/* The node, which is down, has come.  Its names may be changed until it reports a volume. */
+void topology_node_up(struct topology *t, struct data_node *n);
+/* Its folders, copied; texts that are no uuids or have an owner are left out.  Without memory it has none. */
+void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uuids, size_t count);
+/* Whether the node, which is up, has volumes that it has not named yet. */
+void topology_set_loading(struct topology *t, struct data_node *n, bool loading);
 /* The node is gone: its replicas too. */
 void topology_node_down(struct topology *t, struct data_node *n);
 
@@ -107,7 +129,11 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
 void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id);
 /* After a full beat: what it did not name is gone. */
 void topology_full_beat_done(struct topology *t, struct data_node *n);
+/* Once a pulse: halves what the unused ids of its volumes are expected to bring. */
+void topology_decay(struct data_node *n);
 
+/* Takes what was learnt of a replica in another way than by a report.  `to` is a copy of it with other numbers or flags. */
+void topology_amend(struct topology *t, struct topo_volume *v, const struct replica *to);
 /* Call it after changing what decides whether the volume takes writes. */
 void topology_refresh(struct topology *t, struct topo_volume *v);
 
@@ -120,18 +146,20 @@ bool topo_volume_names(const struct topo_volume *v, const struct data_node *n);
 /* Greatest size that a replica reports. */
 uint64_t topo_volume_size(const struct topo_volume *v);
 
-/* What is stored in a volume, without deleted records.  SeaweedFS counts the bytes of every copy, but each file once. */
+/* What is stored in volumes, without deleted records.  SeaweedFS counts the bytes of every copy, but each file once. */
 struct topo_usage {
     uint64_t bytes;       /* in the copy that has most */
     uint64_t all_bytes;   /* in all copies */
     uint64_t disk_bytes;  /* of the copies' files, with what is deleted */
     uint64_t limit_bytes; /* what all copies may take */
     uint64_t files;
+    uint64_t deleted_files, deleted_bytes; /* in the first copy */
+    uint64_t volumes, copies;
 };
-/* Adds the volume's to the sums. */
-void topo_volume_add_usage(const struct topology *t, const struct topo_volume *v, struct topo_usage *sums);
+/* Of one collection, or of all (NULL).  Walks the layouts, not the volumes. */
+struct topo_usage topology_usage(struct topology *t, const char *collection);
 
-/* Sums over nodes that are up. */
+/* Sums over nodes that are up.  Walks all nodes. */
 struct topology_sums {
     uint32_t nodes_up, nodes_down;
     uint64_t max_volumes, free_slots, volumes;
@@ -139,10 +167,10 @@ struct topology_sums {
 };
 void topology_sums(const struct topology *t, struct topology_sums *out);
 
-/* Whether n is the first server that is up, in the order of t->nodes, in its data center or in its rack.  So each place can be
+/* Whether n is the first server that is up, in the list of nodes, in its data center or in its rack.  So each place can be
  * visited once without a list of places. */
-bool topology_first_of_data_center(const struct topology *t, const struct data_node *n);
-bool topology_first_of_rack(const struct topology *t, const struct data_node *n);
+bool topology_first_of_data_center(const struct data_node *n);
+bool topology_first_of_rack(const struct data_node *n);
 
 /* Calls fn for every volume; its non-zero return ends the walk and is returned.  fn must not add or remove volumes. */
 int topology_each_volume(struct topology *t, int (*fn)(struct topo_volume *v, void *arg), void *arg);

@@ -1,17 +1,22 @@
 #include "master/topology/vacuum_backoff.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Taken for shorter intervals, and for 0, with which the clock never vacuums. */
 #define INTERVAL_MIN_MS 1000u
 
-bool vacuum_backoff_failed(struct vacuum_backoff *b, uint64_t now_ms, uint64_t interval_ms, const char *why)
+bool vacuum_backoff_failed(struct vacuum_backoff **at, uint64_t now_ms, uint64_t interval_ms, const char *why)
 {
     uint64_t pause_ms = interval_ms < INTERVAL_MIN_MS ? INTERVAL_MIN_MS : interval_ms;
     char kept[VACUUM_WHY_BYTES];
+    struct vacuum_backoff *b = *at != NULL ? *at : calloc(1, sizeof *b);
     bool news;
 
+    if (b == NULL)
+        return true;
+    *at = b;
     (void)snprintf(kept, sizeof kept, "%s", why);
     news = b->failures == 0 || strcmp(kept, b->why) != 0;
     if (b->failures < UINT32_MAX)
@@ -25,13 +30,14 @@ bool vacuum_backoff_failed(struct vacuum_backoff *b, uint64_t now_ms, uint64_t i
 
 bool vacuum_backoff_waits(const struct vacuum_backoff *b, uint64_t now_ms)
 {
-    return b->failures != 0 && now_ms < b->until_ms;
+    return b != NULL && now_ms < b->until_ms;
 }
 
-bool vacuum_backoff_clear(struct vacuum_backoff *b)
+bool vacuum_backoff_clear(struct vacuum_backoff **at)
 {
-    bool news = b->failures != 0;
+    bool news = *at != NULL;
 
-    *b = (struct vacuum_backoff){0};
+    free(*at);
+    *at = NULL;
     return news;
 }

@@ -19,11 +19,12 @@ struct vacuum_backoff {
 };
 
 /* One more failure.  interval_ms: between two tries by the clock; the pause is twice that, then doubled.  Returns whether it is
- * news that belongs in the log: the first of a row, or another reason than the last. */
-bool vacuum_backoff_failed(struct vacuum_backoff *b, uint64_t now_ms, uint64_t interval_ms, const char *why);
-/* Whether a try by the clock has to wait. */
+ * news that belongs in the log: the first of a row, or another reason than the last.  *at is NULL before the first,
+ * and stays so without memory. */
+bool vacuum_backoff_failed(struct vacuum_backoff **at, uint64_t now_ms, uint64_t interval_ms, const char *why);
+/* Whether a try by the clock has to wait.  b may be NULL. */
 bool vacuum_backoff_waits(const struct vacuum_backoff *b, uint64_t now_ms);
-/* It was looked at and nothing failed.  Returns whether that is news. */
-bool vacuum_backoff_clear(struct vacuum_backoff *b);
+/* It was looked at and nothing failed: frees *at.  Returns whether that is news. */
+bool vacuum_backoff_clear(struct vacuum_backoff **at);
 
 #endif

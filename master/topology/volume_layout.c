@@ -4,8 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/job.h"
-#include "master/volume_growth.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -67,7 +65,7 @@ void volume_layout_drop_idle(struct topology *t)
         for (struct volume_layout **at = &t->layouts[i]; *at != NULL;) {
             struct volume_layout *l = *at;
 
-            if (l->volume_count > 0 || l->users > 0 || volume_growth_active(l)) {
+            if (l->volume_count > 0 || l->users > 0) {
                 at = &l->next;
                 continue;
             }
@@ -82,9 +80,9 @@ void volume_layout_free(struct volume_layout *l)
 {
     if (l == NULL)
         return;
-    CHECK(!volume_growth_active(l));
     free(l->writable);
-    free(l->lanes);
+    lanes_release(&l->open);
+    lanes_release(&l->brimming);
     free(l->growth);
     free(l);
 }
@@ -95,8 +93,8 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
 {
     uint64_t size = topo_volume_size(v);
 
-    if (v->job != NULL && v->job->kind->volume_is != NULL)
-        return v->job->kind->volume_is;
+    if (v->taken_as != NULL)
+        return v->taken_as;
     if (v->replica_count < replica_placement_copies(v->layout->placement))
         return "missing copies";
     if (v->behind != NULL && topo_volume_names(v, v->behind))
@@ -110,109 +108,106 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
     return size >= t->size_limit_bytes ? "full" : NULL;
 }
 
-/* The first replica decides the lane.  It may go, or turn out to lie on another disk than was thought. */
-static void stand_in_lane(struct volume_layout *l, struct topo_volume *v)
+static uint64_t brim_bytes(const struct volume_layout *l)
 {
-    const struct replica *first = &v->replicas[0];
-
-    if (v->lane_node == first->node && v->lane_disk_id == first->disk_id)
-        return;
-    v->lane_node = first->node;
-    v->lane_disk_id = first->disk_id;
-    l->lanes_stale = true;
+    return l->topology->size_limit_bytes - l->topology->size_limit_bytes / 16;
 }
 
-static void take_out(struct volume_layout *l, struct topo_volume *v)
+void volume_layout_leave_lane(struct replica *r)
 {
-    uint32_t i = (uint32_t)v->writable_index;
+    struct topo_volume *moved = r->lane != NULL ? lane_remove(r->lane, r->lane_index) : NULL;
 
-    CHECK(i < l->writable_count && l->writable[i] == v);
-    l->writable[i] = l->writable[--l->writable_count];
-    l->writable[i]->writable_index = (int32_t)i;
-    v->writable_index = -1;
-    l->lanes_stale = true;
+    if (moved != NULL)
+        topo_volume_replica(moved, r->node)->lane_index = r->lane_index;
+    r->lane = NULL;
 }
 
-static void put_in(struct volume_layout *l, struct topo_volume *v)
+/* A copy may turn out to lie on another disk than was thought.  False without memory. */
+static bool stand_in_lane(struct lanes *set, struct topo_volume *v, struct replica *r)
+{
+    if (r->lane != NULL && r->lane->set == set && r->lane->disk_id == r->disk_id)
+        return true;
+    volume_layout_leave_lane(r);
+    r->lane = lanes_add(set, r->node, r->disk_id, v);
+    if (r->lane != NULL)
+        r->lane_index = r->lane->count - 1;
+    return r->lane != NULL;
+}
+
+static void set_nearly_full(struct volume_layout *l, struct topo_volume *v, bool nearly_full)
+{
+    l->nearly_full_count = l->nearly_full_count - v->nearly_full + nearly_full;
+    v->nearly_full = nearly_full;
+}
+
+static bool stand_in_lanes(struct volume_layout *l, struct topo_volume *v)
+{
+    uint64_t size = topo_volume_size(v);
+    uint32_t named = topo_volume_named(v);
+
+    set_nearly_full(l, v, size > l->topology->size_limit_bytes / 10 * 9);
+    for (uint32_t i = named; i < v->replica_count; i++)
+        volume_layout_leave_lane(&v->replicas[i]);
+    for (uint32_t i = 0; i < named; i++)
+        if (!stand_in_lane(size < brim_bytes(l) ? &l->open : &l->brimming, v, &v->replicas[i]))
+            return false;
+    return true;
+}
+
+static bool put_in(struct volume_layout *l, struct topo_volume *v)
 {
     if (l->writable_count == l->writable_cap) {
         uint32_t cap = l->writable_cap == 0 ? 8 : l->writable_cap * 2;
         struct topo_volume **grown = realloc(l->writable, cap * sizeof *grown);
 
         if (grown == NULL)
-            return; /* the next report tries again */
+            return false;
         l->writable = grown;
         l->writable_cap = cap;
     }
     v->writable_index = (int32_t)l->writable_count;
     l->writable[l->writable_count++] = v;
-    v->lane_node = NULL;
-    stand_in_lane(l, v);
-}
-
-void volume_layout_update(struct topology *t, struct topo_volume *v)
-{
-    bool writable = volume_layout_why_not(t, v) == NULL;
-
-    if (writable && v->writable_index < 0)
-        put_in(v->layout, v);
-    else if (!writable && v->writable_index >= 0)
-        take_out(v->layout, v);
-    else if (writable)
-        stand_in_lane(v->layout, v);
+    if (topo_volume_size(v) < brim_bytes(l))
+        l->newest = v;
+    return true;
 }
 
 void volume_layout_remove(struct volume_layout *l, struct topo_volume *v)
 {
-    if (v->writable_index >= 0)
-        take_out(l, v);
+    uint32_t at = (uint32_t)v->writable_index;
+
+    if (v->writable_index < 0)
+        return;
+    CHECK(at < l->writable_count && l->writable[at] == v);
+    l->writable[at] = l->writable[--l->writable_count];
+    l->writable[at]->writable_index = (int32_t)at;
+    v->writable_index = -1;
+    set_nearly_full(l, v, false);
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        volume_layout_leave_lane(&v->replicas[i]);
+    if (l->newest == v)
+        l->newest = NULL;
+    if (l->uncrowded == v)
+        l->uncrowded = NULL;
+}
+
+void volume_layout_update(struct topology *t, struct topo_volume *v)
+{
+    struct volume_layout *l = v->layout;
+
+    if (volume_layout_why_not(t, v) != NULL) {
+        volume_layout_remove(l, v);
+    } else if ((v->writable_index < 0 && !put_in(l, v)) || !stand_in_lanes(l, v)) {
+        volume_layout_remove(l, v);
+        v->replicas[0].node->wants_list = true; /* no memory: its next report tries again */
+    }
 }
 
 /* ---- picking ---- */
 
-bool place_filter_empty(const struct place_filter *f)
+static uint32_t at_most(uint32_t n, uint32_t max)
 {
-    return f->data_center.n == 0 && f->rack.n == 0 && f->data_node.n == 0;
-}
-
-bool place_filter_match(const struct place_filter *f, const struct data_node *n)
-{
-    return (f->data_center.n == 0 || bytes_eq(f->data_center, bytes_str(n->data_center))) &&
-           (f->rack.n == 0 || bytes_eq(f->rack, bytes_str(n->rack))) &&
-           (f->data_node.n == 0 || bytes_eq(f->data_node, bytes_str(n->url)) || bytes_eq(f->data_node, bytes_str(n->id)));
-}
-
-static struct layout_lane *lane_for(struct volume_layout *l, const struct topo_volume *v)
-{
-    for (uint32_t i = 0; i < l->lane_count; i++)
-        if (l->lanes[i].node == v->lane_node && l->lanes[i].disk_id == v->lane_disk_id)
-            return &l->lanes[i];
-    return NULL;
-}
-
-/* One lane for each disk location that has a writable volume.  Runs in progress end here, which costs no more than a shorter
- * run: this happens only when the set of writable volumes changes. */
-static void rebuild_lanes(struct volume_layout *l)
-{
-    l->lane_count = 0;
-    l->lanes_stale = false;
-    for (uint32_t i = 0; i < l->writable_count; i++) {
-        const struct topo_volume *v = l->writable[i];
-
-        if (lane_for(l, v) != NULL)
-            continue;
-        if (l->lane_count == l->lane_cap) {
-            uint32_t cap = l->lane_cap == 0 ? 4 : l->lane_cap * 2;
-            struct layout_lane *grown = cap <= LAYOUT_LANES_MAX ? realloc(l->lanes, cap * sizeof *grown) : NULL;
-
-            if (grown == NULL)
-                return; /* the volumes of the lanes that exist still serve */
-            l->lanes = grown;
-            l->lane_cap = cap;
-        }
-        l->lanes[l->lane_count++] =
-            (struct layout_lane){.node = v->lane_node, .disk_id = v->lane_disk_id};
-    }
+    return n < max ? n : max;
 }
 
 enum room_class { ROOMY, GUESSED_FULL, FULL };
@@ -222,32 +217,28 @@ struct rank {
     uint64_t expected_bytes, size_bytes;
 };
 
-/* The most that the volume will hold, by what is known. */
-static uint64_t will_hold(const struct topo_volume *v)
+static uint64_t expected_of(const struct topo_volume *v)
 {
-    const struct volume_layout *l = v->layout;
+    return v->due != NULL ? volume_room_expected(&v->due->room, &v->layout->sizes) : 0;
+}
 
-    return topo_volume_size(v) + volume_room_expected(&v->room, &l->sizes) +
-           volume_room_doubt(&v->room, &l->sizes, l->topology->size_limit_bytes);
+static uint64_t doubt_of(const struct topo_volume *v)
+{
+    return v->due != NULL ? volume_room_doubt(&v->due->room, &v->layout->sizes, v->layout->topology->size_limit_bytes) : 0;
 }
 
 /* more_bytes: what the ids that are asked for bring, without the last one, which may itself pass the limit. */
 static struct rank rank_of(const struct topo_volume *v, uint64_t more_bytes)
 {
     uint64_t limit = v->layout->topology->size_limit_bytes, size = topo_volume_size(v);
-    struct rank r = {.expected_bytes = volume_room_expected(&v->room, &v->layout->sizes), .size_bytes = size};
+    struct rank r = {.expected_bytes = expected_of(v), .size_bytes = size};
 
-    if (will_hold(v) + more_bytes < limit - limit / 16)
+    if (size + r.expected_bytes + doubt_of(v) + more_bytes < brim_bytes(v->layout))
         return r;
     /* A server tells at once when a volume enters its last quarter: one that has not is full only by estimate. */
     r.class = size < limit - limit / 4 ? GUESSED_FULL : FULL;
     r.expected_bytes += size;
     return r;
-}
-
-static bool roomy(const struct topo_volume *v, uint64_t more_bytes)
-{
-    return rank_of(v, more_bytes).class == ROOMY;
 }
 
 /* Whether a is the better choice for the next run of ids. */
@@ -260,48 +251,6 @@ static bool before(const struct rank *a, const struct rank *b)
     return a->size_bytes < b->size_bytes;
 }
 
-/* Of those that a walk has come to. */
-struct best {
-    struct topo_volume *volume;
-    struct rank rank;
-};
-
-static void consider(struct best *best, struct topo_volume *v, uint64_t more_bytes)
-{
-    struct rank r = rank_of(v, more_bytes);
-
-    if (best->volume == NULL || before(&r, &best->rank))
-        *best = (struct best){v, r};
-}
-
-static struct best best_of_lane(struct volume_layout *l, const struct layout_lane *lane, uint64_t more_bytes)
-{
-    struct best best = {0};
-
-    for (uint32_t i = 0; i < l->writable_count; i++) {
-        struct topo_volume *v = l->writable[i];
-
-        if (v->lane_node == lane->node && v->lane_disk_id == lane->disk_id)
-            consider(&best, v, more_bytes);
-    }
-    return best;
-}
-
-/* The lane's volume for the next ids; a run ends early when its volume is no longer roomy, unless it began so. */
-static struct topo_volume *lane_volume(struct volume_layout *l, struct layout_lane *lane, uint64_t more_bytes, uint64_t now_ms)
-{
-    if (lane->current == NULL || lane->left == 0 || now_ms >= lane->until_ms ||
-        (!lane->held && !roomy(lane->current, more_bytes))) {
-        struct best best = best_of_lane(l, lane, more_bytes);
-
-        lane->current = best.volume;
-        lane->held = best.rank.class != ROOMY;
-        lane->left = LAYOUT_RUN_IDS;
-        lane->until_ms = now_ms + LAYOUT_RUN_MS;
-    }
-    return lane->current;
-}
-
 /* What is wanted of a volume. */
 struct wish {
     const struct place_filter *filter;
@@ -309,46 +258,110 @@ struct wish {
     bool roomy_only;
 };
 
-static struct topo_volume *pick_anywhere(struct volume_layout *l, const struct wish *w)
+/* Of those that a walk has come to. */
+struct best {
+    struct topo_volume *volume; /* NULL: none yet */
+    struct lane *lane;          /* whose run it is, or NULL */
+    struct rank rank;
+};
+
+static void consider(struct best *best, struct topo_volume *v, struct lane *lane, struct rank r)
 {
-    struct layout_lane *chosen = NULL;
-    struct rank least = {0};
-
-    if (l->lanes_stale)
-        rebuild_lanes(l);
-    for (uint32_t i = 0; i < l->lane_count; i++) {
-        struct layout_lane *lane = &l->lanes[l->turn++ % l->lane_count];
-        struct rank r = rank_of(lane_volume(l, lane, w->more_bytes, w->now_ms), w->more_bytes);
-
-        if (chosen == NULL || before(&r, &least)) {
-            chosen = lane;
-            least = r;
-        }
-        if (r.class == ROOMY)
-            break;
-    }
-    if (chosen == NULL || (w->roomy_only && least.class != ROOMY))
-        return NULL;
-    chosen->left -= w->count < chosen->left ? (uint32_t)w->count : chosen->left;
-    return chosen->current;
+    if (best->volume == NULL || before(&r, &best->rank))
+        *best = (struct best){v, lane, r};
 }
 
-static bool volume_matches(const struct topo_volume *v, const struct place_filter *f)
+static bool found_room(const struct best *best)
+{
+    return best->volume != NULL && best->rank.class == ROOMY;
+}
+
+/* The volume of the last run competes, too: it may be the only one with room among very many. */
+static struct rank begin_run(struct lane *lane, const struct wish *w)
+{
+    uint32_t at = lane->count > LAYOUT_VOLUMES_SEEN ? lane->look_at : 0;
+    struct best best = {0};
+
+    for (uint32_t i = at_most(lane->count, LAYOUT_VOLUMES_SEEN); i > 0; i--, at++) {
+        at = at < lane->count ? at : 0;
+        consider(&best, lane->volumes[at], lane, rank_of(lane->volumes[at], w->more_bytes));
+    }
+    if (lane->current != NULL)
+        consider(&best, lane->current, lane, rank_of(lane->current, w->more_bytes));
+    lane->look_at = at;
+    lane->current = best.volume;
+    lane->held = best.rank.class != ROOMY;
+    lane->left = LAYOUT_RUN_IDS;
+    lane->until_ms = w->now_ms + LAYOUT_RUN_MS;
+    return best.rank;
+}
+
+/* Settles lane->current for the next ids.  A run ends early when its volume is no longer roomy, unless it began so. */
+static struct rank run_of(struct lane *lane, const struct wish *w)
+{
+    struct rank r;
+
+    if (lane->current == NULL || lane->left == 0 || w->now_ms >= lane->until_ms)
+        return begin_run(lane, w);
+    r = rank_of(lane->current, w->more_bytes);
+    return lane->held || r.class == ROOMY ? r : begin_run(lane, w);
+}
+
+static void consider_lanes(struct best *best, struct lanes *set, const struct wish *w)
+{
+    struct lane_range range = lanes_in(set, w->filter);
+
+    for (uint32_t i = at_most(range.count, LAYOUT_LANES_SEEN); i > 0 && !found_room(best); i--) {
+        struct lane *lane = lane_of_turn(&range, (*range.turn)++);
+
+        if (place_filter_match(w->filter, lane->node)) {
+            struct rank r = run_of(lane, w);
+
+            consider(best, lane->current, lane, r);
+        }
+    }
+}
+
+/* The server of its first copy that matches, or NULL. */
+static const struct data_node *first_match(const struct topo_volume *v, const struct place_filter *f)
 {
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (place_filter_match(f, v->replicas[i].node))
-            return true;
-    return false;
+            return v->replicas[i].node;
+    return NULL;
 }
 
-static struct topo_volume *pick_matching(struct volume_layout *l, const struct wish *w)
+static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
 {
     struct best best = {0};
 
-    for (uint32_t i = 0; i < l->writable_count; i++)
-        if (volume_matches(l->writable[i], w->filter))
-            consider(&best, l->writable[i], w->more_bytes);
-    return w->roomy_only && best.rank.class != ROOMY ? NULL : best.volume;
+    consider_lanes(&best, &l->open, w);
+    if (!found_room(&best) && l->newest != NULL && first_match(l->newest, w->filter) != NULL) {
+        struct rank r = rank_of(l->newest, w->more_bytes);
+
+        if (r.class == ROOMY)
+            consider(&best, l->newest, NULL, r);
+    }
+    if (w->roomy_only && !found_room(&best))
+        return NULL;
+    if (best.volume == NULL || best.rank.class == FULL)
+        consider_lanes(&best, &l->brimming, w);
+    if (best.lane != NULL)
+        best.lane->left -= w->count < best.lane->left ? (uint32_t)w->count : best.lane->left;
+    return best.volume;
+}
+
+/* Without memory the ids are not counted: the volume may end a little larger. */
+static void hand_out(struct topo_volume *v, uint64_t count, uint64_t each_bytes)
+{
+    if (v->due == NULL) {
+        v->due = calloc(1, sizeof *v->due);
+        if (v->due == NULL)
+            return;
+        v->due->volume = v;
+        LIST_INSERT_HEAD(&v->replicas[0].node->dues, v->due, entry);
+    }
+    volume_room_hand_out(&v->due->room, &v->layout->sizes, count, each_bytes);
 }
 
 static void note_demand(struct layout_demand *d, uint64_t count, uint64_t each_bytes, uint64_t now_ms)
@@ -377,10 +390,10 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
     /* More than a volume holds goes to one that is half empty at least. */
     if (w->count > 1 && (__builtin_mul_overflow(each, w->count - 1, &w->more_bytes) || w->more_bytes > half))
         w->more_bytes = half;
-    v = place_filter_empty(w->filter) ? pick_anywhere(l, w) : pick_matching(l, w);
+    v = choose(l, w);
     if (v != NULL) {
         CHECK(v->layout == l && v->writable_index >= 0); /* a lane may not outlive what it hands out */
-        volume_room_hand_out(&v->room, &l->sizes, w->count, expected_bytes);
+        hand_out(v, w->count, expected_bytes);
         note_demand(&l->demand, w->count, each, w->now_ms);
     }
     return v;
@@ -404,40 +417,88 @@ struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const stru
 
 /* ---- growing ---- */
 
-static bool crowded(const struct topo_volume *v)
+static bool uncrowded(const struct topo_volume *v)
 {
     uint64_t limit = v->layout->topology->size_limit_bytes;
     uint64_t ahead = LAYOUT_AHEAD_BYTES < limit / 4 ? LAYOUT_AHEAD_BYTES : limit / 4;
 
-    return will_hold(v) >= limit - (ahead > limit / 10 ? ahead : limit / 10);
+    return topo_volume_size(v) + expected_of(v) + doubt_of(v) < limit - (ahead > limit / 10 ? ahead : limit / 10);
+}
+
+/* Counts the volumes that match and pass the test, up to `enough`, among a bounded number; *last is the last that did. */
+static uint32_t count_some(struct lanes *set, const struct place_filter *f, bool (*test)(const struct topo_volume *v),
+                           uint32_t enough, struct topo_volume **last)
+{
+    struct lane_range range = lanes_in(set, f);
+    uint32_t lanes = at_most(range.count, LAYOUT_LANES_SEEN), found = 0;
+
+    for (uint32_t i = 0; i < lanes && found < enough; i++) {
+        const struct lane *lane = lane_of_turn(&range, *range.turn + i);
+        uint32_t share = at_most(lane->count, LAYOUT_LANES_SEEN * LAYOUT_VOLUMES_SEEN / lanes);
+
+        /* From the end, where the young ones are.  Where all lanes are seen, a volume is met once for each copy. */
+        for (uint32_t k = 1; k <= share && found < enough; k++) {
+            struct topo_volume *v = lane->volumes[lane->count - k];
+            const struct data_node *first = test(v) ? first_match(v, f) : NULL;
+
+            if (first == NULL || (lanes == range.count && first != lane->node))
+                continue;
+            *last = v;
+            found++;
+        }
+    }
+    return found;
+}
+
+static bool still_has_room(const struct topo_volume *v, const struct place_filter *f)
+{
+    return v != NULL && uncrowded(v) && first_match(v, f) != NULL;
 }
 
 bool volume_layout_crowded(struct volume_layout *l, const struct place_filter *f)
 {
-    uint32_t n = l->writable_count;
-
-    for (uint32_t i = 0; i < n; i++) {
-        uint32_t at = (l->uncrowded + i) % n;
-
-        if (crowded(l->writable[at]) || !volume_matches(l->writable[at], f))
-            continue;
-        l->uncrowded = at;
-        return false;
-    }
-    return true;
+    return !still_has_room(l->newest, f) && !still_has_room(l->uncrowded, f) &&
+           count_some(&l->open, f, uncrowded, 1, &l->uncrowded) == 0;
 }
 
-enum layout_need volume_layout_need(const struct volume_layout *l, const struct place_filter *f)
+static bool any_lane_in(struct lanes *set, const struct place_filter *f)
 {
-    uint32_t matching = 0, guessed = 0;
+    struct lane_range range = lanes_in(set, f);
 
-    for (uint32_t i = 0; i < l->writable_count; i++) {
-        if (!volume_matches(l->writable[i], f))
-            continue;
-        matching++;
-        guessed += rank_of(l->writable[i], 0).class == GUESSED_FULL;
-    }
-    if (matching == 0)
+    for (uint32_t i = 0; i < range.count; i++)
+        if (place_filter_match(f, range.lanes[i]->node))
+            return true;
+    return false;
+}
+
+bool volume_layout_reaches(struct volume_layout *l, const struct place_filter *f)
+{
+    return any_lane_in(&l->open, f) || any_lane_in(&l->brimming, f);
+}
+
+static void add_loads(const struct lanes *set)
+{
+    for (uint32_t i = 0; i < set->count; i++)
+        set->sorted[LANES_BY_URL][i]->node->load += set->sorted[LANES_BY_URL][i]->count;
+}
+
+void volume_layout_add_loads(const struct volume_layout *l)
+{
+    add_loads(&l->open);
+    add_loads(&l->brimming);
+}
+
+static bool guessed_full(const struct topo_volume *v)
+{
+    return rank_of(v, 0).class == GUESSED_FULL;
+}
+
+enum layout_need volume_layout_need(struct volume_layout *l, const struct place_filter *f)
+{
+    struct topo_volume *last;
+    uint32_t guessed = count_some(&l->open, f, guessed_full, LAYOUT_GUESSED_MAX + 1, &last);
+
+    if (!volume_layout_reaches(l, f))
         return LAYOUT_NEEDS_NONE;
     if (guessed == 0 || room_sizes_trusted(&l->sizes))
         return LAYOUT_NEEDS_SOON;

@@ -12,11 +12,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "master/topology/lanes.h"
+#include "master/topology/place_filter.h"
 #include "master/topology/topology.h"
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u
-#define LAYOUT_LANES_MAX 4096u
+/* One question looks at so many lanes at most, and at so many volumes of each; the next one goes on from there.  So in a large
+ * layout "none has room" means: none of these, nor the newest volume. */
+#define LAYOUT_LANES_SEEN 32u
+#define LAYOUT_VOLUMES_SEEN 16u
 /* Growing begins when each volume has less left than 1/10 of the limit, or less than this.  Small volumes are soon full: for them
  * 1/4 of the limit takes the place of this. */
 #define LAYOUT_AHEAD_BYTES (64ull << 20)
@@ -37,16 +42,6 @@ struct layout_demand {
     uint64_t ids, bytes; /* handed out since then */
 };
 
-/* A disk location that has writable volumes of this layout. */
-struct layout_lane {
-    const struct data_node *node;
-    uint32_t disk_id;
-    struct topo_volume *current;
-    uint32_t left;
-    uint64_t until_ms;
-    bool held; /* current was not roomy when it was chosen, nor was any other */
-};
-
 struct volume_layout {
     char collection[COLLECTION_NAME_MAX + 1]; /* as text: needle/collection.h */
     struct replica_placement placement;
@@ -55,15 +50,16 @@ struct volume_layout {
     uint32_t volume_count; /* all of this layout */
     struct topo_volume **writable;
     uint32_t writable_count, writable_cap;
-    struct layout_lane *lanes;
-    uint32_t lane_count, lane_cap, turn;
-    bool lanes_stale;
+    uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
+    struct lanes open, brimming;  /* writable ones that report less than 15/16 of it, and the others, which pile up in time */
+    struct topo_volume *newest;   /* the last one that became writable and open; or NULL */
+    struct topo_volume *uncrowded; /* the writable one that was last found to have room; or NULL */
+    struct topo_usage usage;
     struct volume_growth *growth; /* the last one, ended or not; NULL: there was none */
     uint32_t users;               /* assigns that wait for a volume, and volumes that are being made */
     uint64_t growth_tried_ms;     /* when growing ahead was last tried */
     struct room_sizes sizes;      /* of what arrived in its volumes */
     struct layout_demand demand;
-    uint32_t uncrowded;           /* where in writable one with room was last found */
     struct volume_layout *next;
 };
 
@@ -73,12 +69,10 @@ int volume_layout_get(struct topology *t, struct bytes collection, struct replic
 struct volume_layout *volume_layout_find(struct topology *t, struct bytes collection, struct replica_placement rp,
                                          struct ttl ttl);
 
-/* Where the caller wants it; empty fields mean anywhere. */
-struct place_filter {
-    struct bytes data_center, rack, data_node;
-};
-bool place_filter_empty(const struct place_filter *f);
-bool place_filter_match(const struct place_filter *f, const struct data_node *n);
+/* Whether a writable volume has a replica that matches. */
+bool volume_layout_reaches(struct volume_layout *l, const struct place_filter *f);
+/* Adds to each server's `load` how many of the writable volumes it has. */
+void volume_layout_add_loads(const struct volume_layout *l);
 
 /* A writable volume with a replica that matches, or NULL.  expected_bytes of each id (0 = by what arrived lately).  Roomy ones go
  * first, then those that are full by estimate alone. */
@@ -94,7 +88,7 @@ bool volume_layout_crowded(struct volume_layout *l, const struct place_filter *f
 
 /* Why to grow though there are volumes that match: no reason; an estimate of how full they get; what servers report. */
 enum layout_need { LAYOUT_NEEDS_NONE, LAYOUT_NEEDS_PERHAPS, LAYOUT_NEEDS_SOON };
-enum layout_need volume_layout_need(const struct volume_layout *l, const struct place_filter *f);
+enum layout_need volume_layout_need(struct volume_layout *l, const struct place_filter *f);
 
 /* Whether the layout is busy: see LAYOUT_BUSY_MS. */
 bool volume_layout_busy(const struct volume_layout *l, uint64_t now_ms);
@@ -102,6 +96,8 @@ bool volume_layout_busy(const struct volume_layout *l, uint64_t now_ms);
 /* Puts the volume into the writable set or takes it out, by its state. */
 void volume_layout_update(struct topology *t, struct topo_volume *v);
 void volume_layout_remove(struct volume_layout *l, struct topo_volume *v);
+/* Before a replica goes. */
+void volume_layout_leave_lane(struct replica *r);
 
 /* Why a volume does not take writes, for refusals: a short static text; NULL when it does. */
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v);

@@ -81,7 +81,7 @@ void volume_room_arrived(struct volume_room *r, struct room_sizes *s, uint64_t f
     learn(s, files, bytes);
 }
 
-void volume_room_decay(struct volume_room *r)
+bool volume_room_decay(struct volume_room *r)
 {
     struct room_ids *o = &r->old, *y = &r->young;
 
@@ -90,6 +90,7 @@ void volume_room_decay(struct volume_room *r)
     o->told_bytes = plus(o->told_bytes / 2, y->told_bytes);
     o->first_ids = less(o->first_ids / 2 + y->first_ids, o->ids);
     memset(y, 0, sizeof *y);
+    return o->ids != 0 || o->told_ids != 0 || o->told_bytes != 0;
 }
 
 uint64_t room_each_bytes(const struct room_sizes *s)

@@ -46,8 +46,8 @@ struct volume_room {
 void volume_room_hand_out(struct volume_room *r, struct room_sizes *s, uint64_t count, uint64_t each_bytes);
 /* A report shows so many more files and bytes in the volume than before. */
 void volume_room_arrived(struct volume_room *r, struct room_sizes *s, uint64_t files, uint64_t bytes);
-/* Once a pulse: ids that are never used must not count for ever. */
-void volume_room_decay(struct volume_room *r);
+/* Once a pulse: ids that are never used must not count for ever.  Returns whether any still count. */
+bool volume_room_decay(struct volume_room *r);
 
 /* The bytes that one more id will bring, and whether recent reports bear that out. */
 uint64_t room_each_bytes(const struct room_sizes *s);

@@ -54,7 +54,7 @@ FOLDER_MAY_INCLUDE = {
     'volume/engine/map': {'volume/engine/epoch.h'},
     'master': {'master/group', 'master/topology'},
     'master/group': set(),
-    'master/topology': {'master/job.h', 'master/volume_growth.h'},
+    'master/topology': set(),
     'bench': {'bench/load', 'bench/report', 'bench/objects'},
     'bench/load': {'bench/benchmark.h', 'bench/list_file.h', 'bench/report.h'},
     'bench/report': {'bench/load'},

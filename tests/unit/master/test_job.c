@@ -56,7 +56,8 @@ static struct data_node *add_node(void)
     struct data_node *n;
 
     assert_int_equal(topology_node(&topology, &pair.addr, &n), 0);
-    n->up = n->reachable = true;
+    topology_node_up(&topology, n);
+    n->reachable = true;
     n->reach = pair.addr;
     n->last_beat_ms = loop_now_ms(pair.loop);
     return n;
@@ -151,12 +152,12 @@ static void a_volume_that_comes_back_is_still_taken(void **state)
     assert_int_equal(job_take(&a, v), 0);
     topology_node_down(&topology, n);
     assert_null(topology_find(&topology, 7));
-    n->up = true;
+    topology_node_up(&topology, n);
     v = add_volume(n, 7, "c");
     assert_int_equal(job_take(&b, v), DFS_EBUSY);
     topology_node_down(&topology, n);
     job_leave(&a); /* nothing is there to leave */
-    n->up = true;
+    topology_node_up(&topology, n);
     assert_int_equal(job_take(&b, add_volume(n, 7, "c")), 0);
     job_end(&a, 0, "");
     job_end(&b, 0, "");

@@ -39,7 +39,7 @@ static struct data_node *add_node(const char *host, unsigned port, const char *d
 
     snprintf(a.host, sizeof a.host, "%s", host);
     assert_int_equal(topology_node(&topology, &a, &n), 0);
-    n->up = true;
+    topology_node_up(&topology, n);
     n->reachable = true;
     n->max_volumes = max;
     snprintf(n->data_center, sizeof n->data_center, "%s", dc);
@@ -138,10 +138,10 @@ static void who_came_first_keeps_the_number(void **state)
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), DFS_EEXIST);
     assert_null(topology_find(&topology, 7));
     topology_node_down(&topology, b); /* and who was refused may come back first */
-    b->up = true;
+    topology_node_up(&topology, b);
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), DFS_EEXIST);
     assert_null(topology_find(&topology, 7));
-    a->up = true;
+    topology_node_up(&topology, a);
     assert_int_equal(report(a, 7, "ours", "000", 8, false), 0);
     topology_forget(&topology, a, 7); /* this is */
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), 0);
@@ -222,7 +222,7 @@ static void an_older_copy_that_stands_in_takes_no_writes(void **state)
     assert_true(topo_volume_names(v, b));
     assert_non_null(volume_layout_why_not(&topology, v));
     assert_int_equal(v->writable_index, -1);
-    a->up = true;
+    topology_node_up(&topology, a);
     assert_int_equal(report(a, 7, "", "000", 8, false), 0); /* just opened: its numbers come with the next beat */
     assert_non_null(volume_layout_why_not(&topology, v));
     assert_int_equal(report(a, 7, "", "000", 480, false), 0); /* a crash may have cut it */
@@ -230,7 +230,7 @@ static void an_older_copy_that_stands_in_takes_no_writes(void **state)
     assert_null(volume_layout_why_not(&topology, v));
     topology_node_down(&topology, b); /* nobody misses that one */
     assert_null(volume_layout_why_not(&topology, v));
-    b->up = true;
+    topology_node_up(&topology, b);
     assert_int_equal(report(b, 7, "", "000", 400, false), 0);
     topology_forget(&topology, a, 7); /* moved to the other server */
     assert_null(volume_layout_why_not(&topology, v));
@@ -340,7 +340,7 @@ static void what_was_handed_out_counts(void **state)
     /* No sum of wishes wraps. */
     assert_non_null(volume_layout_pick(l, &f, UINT64_MAX, UINT64_MAX, 1));
     v = topology_find(&topology, 1);
-    assert_true(volume_room_expected(&v->room, &l->sizes) >= LIMIT);
+    assert_true(volume_room_expected(&v->due->room, &l->sizes) >= LIMIT);
 }
 
 static void a_filter_is_kept_to(void **state)

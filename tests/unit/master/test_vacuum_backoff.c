@@ -13,21 +13,22 @@
 
 static void a_pause_doubles_up_to_a_day(void **state)
 {
-    struct vacuum_backoff b = {0};
+    struct vacuum_backoff *b = NULL;
     uint64_t now_ms = 5, pause_ms = INTERVAL_MS;
 
     (void)state;
-    assert_false(vacuum_backoff_waits(&b, now_ms));
+    assert_false(vacuum_backoff_waits(b, now_ms));
     for (int i = 0; i < 100; i++) {
         pause_ms = 2 * pause_ms < VACUUM_BACKOFF_MAX_MS ? 2 * pause_ms : VACUUM_BACKOFF_MAX_MS;
         assert_int_equal(vacuum_backoff_failed(&b, now_ms, INTERVAL_MS, "no room"), i == 0);
-        assert_int_equal(b.failures, i + 1);
-        assert_int_equal(b.until_ms, now_ms + pause_ms);
-        assert_true(vacuum_backoff_waits(&b, now_ms + pause_ms - 1));
+        assert_int_equal(b->failures, i + 1);
+        assert_int_equal(b->until_ms, now_ms + pause_ms);
+        assert_true(vacuum_backoff_waits(b, now_ms + pause_ms - 1));
         now_ms += pause_ms;
-        assert_false(vacuum_backoff_waits(&b, now_ms));
+        assert_false(vacuum_backoff_waits(b, now_ms));
     }
     assert_int_equal(pause_ms, VACUUM_BACKOFF_MAX_MS);
+    assert_true(vacuum_backoff_clear(&b));
 }
 
 static void intervals_of_any_length_have_a_pause(void **state)
@@ -36,17 +37,17 @@ static void intervals_of_any_length_have_a_pause(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof intervals_ms / sizeof intervals_ms[0]; i++) {
-        struct vacuum_backoff b = {.failures = i % 2 == 0 ? 0 : UINT32_MAX};
+        struct vacuum_backoff row = {.failures = i % 2 == 0 ? 0 : UINT32_MAX}, *b = &row;
 
         vacuum_backoff_failed(&b, 100, intervals_ms[i], "x");
-        assert_true(b.until_ms >= 100 + 2000 && b.until_ms <= 100 + VACUUM_BACKOFF_MAX_MS);
-        assert_true(b.failures != 0);
+        assert_true(b->until_ms >= 100 + 2000 && b->until_ms <= 100 + VACUUM_BACKOFF_MAX_MS);
+        assert_true(b->failures != 0);
     }
 }
 
 static void another_reason_is_news_and_so_is_the_end(void **state)
 {
-    struct vacuum_backoff b = {0};
+    struct vacuum_backoff *b = NULL;
     char longer[2 * VACUUM_WHY_BYTES];
 
     (void)state;
@@ -57,10 +58,10 @@ static void another_reason_is_news_and_so_is_the_end(void **state)
     assert_false(vacuum_backoff_failed(&b, 0, INTERVAL_MS, "a"));
     assert_true(vacuum_backoff_failed(&b, 0, INTERVAL_MS, longer));
     assert_false(vacuum_backoff_failed(&b, 0, INTERVAL_MS, longer));
-    assert_int_equal(strlen(b.why), VACUUM_WHY_BYTES - 1);
+    assert_int_equal(strlen(b->why), VACUUM_WHY_BYTES - 1);
     assert_true(vacuum_backoff_clear(&b));
-    assert_int_equal(b.failures, 0);
-    assert_false(vacuum_backoff_waits(&b, 0));
+    assert_null(b);
+    assert_false(vacuum_backoff_waits(b, 0));
     assert_false(vacuum_backoff_clear(&b));
 }
 

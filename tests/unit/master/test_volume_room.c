@@ -39,7 +39,8 @@ static struct data_node *add_node(unsigned port, const char *rack)
     struct data_node *n;
 
     assert_int_equal(topology_node(&topology, &a, &n), 0);
-    n->up = n->reachable = true;
+    topology_node_up(&topology, n);
+    n->reachable = true;
     n->max_volumes = 10;
     snprintf(n->data_center, sizeof n->data_center, "d");
     snprintf(n->rack, sizeof n->rack, "%s", rack);
@@ -59,7 +60,7 @@ static uint64_t expected(uint32_t id)
 {
     struct topo_volume *v = topology_find(&topology, id);
 
-    return volume_room_expected(&v->room, &v->layout->sizes);
+    return v->due != NULL ? volume_room_expected(&v->due->room, &v->layout->sizes) : 0;
 }
 
 /* Ids until none is roomy, at most max. */
@@ -253,9 +254,8 @@ static void copies_report_the_same_ids(void **state)
     assert_int_equal(expected(1), 4 * 1000);
     /* Nor do two copies make the decay twice as fast. */
     for (int pulse = 0; pulse < 2; pulse++) {
-        a->decay = b->decay = true;
-        report(a, 1, 2, 36 * 1000 + 8, 36, 0);
-        report(b, 1, 2, 36 * 1000 + 8, 36, 0);
+        topology_decay(a);
+        topology_decay(b);
     }
     assert_int_equal(expected(1), 2 * 1000);
 }

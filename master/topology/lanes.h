@@ -1,0 +1,63 @@
+/* Writable volumes of one layout by the disks that they lie on, so that an assign finds some without looking at all.
+ *
+ * A lane is one disk location of one server; a volume stands in the lane of each of its copies.  The lanes are kept in four sorted
+ * arrays, in which those of a data center, a rack or a server stand together.  A server's names must not change while it has lanes.
+ * Belongs to the master's loop. */
+#ifndef DFS_MASTER_TOPOLOGY_LANES_H
+#define DFS_MASTER_TOPOLOGY_LANES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "master/topology/place_filter.h"
+
+struct topo_volume;
+
+enum lane_order { LANES_BY_URL, LANES_BY_ID, LANES_BY_RACK, LANES_BY_CENTER_AND_RACK, LANE_ORDERS };
+
+struct lane {
+    struct lanes *set;
+    struct data_node *node;
+    uint32_t disk_id;
+    uint32_t count, cap;
+    uint32_t look_at; /* where in volumes the search for the next run begins */
+    struct topo_volume **volumes;
+    uint32_t turns[LANE_ORDERS + 1]; /* of the ranges that begin with this lane: one for each order, and the data center's */
+    /* the run of ids under way */
+    uint32_t left;
+    struct topo_volume *current; /* or NULL */
+    uint64_t until_ms;
+    bool held; /* current was not roomy when it was chosen, nor was any other */
+};
+
+/* Zeroed memory is an empty set.  No lane in it is empty. */
+struct lanes {
+    struct lane **sorted[LANE_ORDERS];
+    uint32_t count, cap;
+    uint32_t turn;
+};
+
+/* Lanes that take turns; valid until a lane comes or goes. */
+struct lane_range {
+    struct lane *const *lanes;
+    uint32_t count;
+    uint32_t *turn;
+};
+
+/* Puts the volume at the end of that disk's lane, which is made if need be, and ends its run.  NULL without memory. */
+struct lane *lanes_add(struct lanes *s, struct data_node *n, uint32_t disk_id, struct topo_volume *v);
+/* Takes a volume out, and frees the lane with its last one.  Returns the volume that has moved to that index, or NULL. */
+struct topo_volume *lane_remove(struct lane *lane, uint32_t index);
+void lanes_release(struct lanes *s);
+
+/* The lanes in that place, by binary search.  When the filter names a server, its other fields are the caller's to check. */
+struct lane_range lanes_in(struct lanes *s, const struct place_filter *f);
+
+/* Whose turn it is in a range that is not empty: r->count turns in a row come to each lane once.  The step is a prime and not 1,
+ * or a burst of writes would go to the disks of one rack. */
+static inline struct lane *lane_of_turn(const struct lane_range *r, uint32_t turn)
+{
+    return r->lanes[r->count > 1 ? (uint64_t)turn * 2654435761u % r->count : 0];
+}
+
+#endif
