@@ -188,6 +188,7 @@ static void start(struct load_slot *s)
     int rc;
 
     s->object.req.done = on_done;
+    s->object.req.is_stopped = interrupt_came;
     rc = object_start(&s->worker->client, &s->object);
     if (rc != 0)
         on_done(&s->object, rc);

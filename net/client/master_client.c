@@ -39,6 +39,8 @@ struct master_client {
     const struct addr *masters[MASTERS_MAX];
     uint32_t master_count;
     uint32_t current;
+    uint64_t awaited_until_ms;  /* masters that all fail are asked again until then */
+    uint64_t hopeless_until_ms; /* an outage is not waited out until then */
     uint32_t address_count;
     const struct address *last_address;
     struct address *addresses[ADDRESS_BUCKETS];
@@ -172,19 +174,48 @@ static void on_again(void *arg)
         question_end(q, rc, 0);
 }
 
+static uint32_t try_ms(const struct master_question *q)
+{
+    const struct master_client *m = q->client;
+    uint32_t rounds = q->silent / m->master_count;
+    uint64_t ms = (uint64_t)MASTER_SILENT_MS << (rounds < 32 ? rounds : 32);
+
+    return master_client_has_group(m) && ms < m->o.timeout_ms ? (uint32_t)ms : m->o.timeout_ms;
+}
+
+/* 0: the question goes on; else what it ends with. */
+static int ask_another(struct master_question *q, int rc)
+{
+    struct master_client *m = q->client;
+    uint64_t now_ms = loop_now_ms(m->o.loop);
+
+    next_master(q);
+    if (now_ms >= q->give_up_ms)
+        return rc;
+    if (rc == DFS_ETIMEOUT && try_ms(q) < m->o.timeout_ms) {
+        q->silent++;
+        q->unanswered = 0;
+        return question_send(q);
+    }
+    if (++q->unanswered < m->master_count)
+        return question_send(q);
+    q->unanswered = 0;
+    return master_client_has_group(m) && now_ms < m->awaited_until_ms && wait_and_ask_again(q) ? 0 : rc;
+}
+
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct master_question *q = arg;
     struct master_client *m = q->client;
     (void)call;
     q->call = NULL;
+    if (rc == 0)
+        m->awaited_until_ms = loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS;
     if (rc == DFS_ECANCELLED || rc == DFS_ETOOBIG) {
         question_end(q, rc, status);
     } else if (rc != 0) {
-        next_master(q);
-        if (++q->unanswered >= m->master_count || loop_now_ms(m->o.loop) >= q->give_up_ms)
-            question_end(q, rc, 0);
-        else if ((rc = question_send(q)) != 0)
+        rc = ask_another(q, rc);
+        if (rc != 0)
             question_end(q, rc, 0);
     } else if (is_later(status)) {
         q->unanswered = 0;
@@ -206,7 +237,7 @@ static int question_send(struct master_question *q)
         .addr = m->masters[q->master],
         .method = HTTP_GET,
         .target = bytes_str(q->target),
-        .deadline_ms = m->o.timeout_ms,
+        .deadline_ms = try_ms(q),
         .ops = &question_ops,
         .arg = q,
     };
@@ -218,7 +249,7 @@ static int question_start(struct master_client *m, struct master_question *q)
 {
     q->client = m;
     q->master = m->current;
-    q->unanswered = q->waits = 0;
+    q->unanswered = q->silent = q->waits = 0;
     q->retry_after_ms = 0;
     q->give_up_ms = loop_now_ms(m->o.loop) + 3ull * m->o.timeout_ms;
     loop_timer_init(&q->again, m->o.loop, on_again, q);
@@ -404,6 +435,21 @@ int master_lookup_start(struct master_client *m, struct master_lookup *l)
 }
 
 /* ---- the client ---- */
+
+bool master_client_has_group(const struct master_client *m)
+{
+    return m->master_count > 1;
+}
+
+bool master_client_outage_may_end(struct master_client *m, uint64_t for_ms)
+{
+    uint64_t now_ms = loop_now_ms(m->o.loop);
+
+    if (for_ms < MASTER_OUTAGE_MS && for_ms < m->o.timeout_ms && now_ms >= m->hopeless_until_ms)
+        return true;
+    m->hopeless_until_ms = now_ms + MASTER_OUTAGE_MS;
+    return false;
+}
 
 struct master_parse {
     struct master_client *client;

@@ -2,7 +2,10 @@
  *
  * One per loop, on that loop's thread, over the loop's HTTP client.  A master that does not answer costs one try, then the
  * next of the list is asked; 503 and 429 (a leader that warms up, volumes that grow) are waited out, a bounded number of
- * times.  A refusal is final and its text is kept.  Names of hosts are resolved once, when first seen, and that blocks. */
+ * times.  A refusal is final and its text is kept.  Names of hosts are resolved once, when first seen, and that blocks.
+ *
+ * Several masters are taken for a store that is meant to outlive a machine.  One that is silent is left after a moment, and
+ * when all fail that have just answered, they are waited for. */
 #ifndef DFS_NET_CLIENT_MASTER_CLIENT_H
 #define DFS_NET_CLIENT_MASTER_CLIENT_H
 
@@ -20,6 +23,8 @@
 #define MASTER_RETRIES 8u          /* waits for a master that says "later" */
 #define MASTER_WAIT_FIRST_MS 100u  /* doubled each time */
 #define MASTER_WAIT_MAX_MS 2000u
+#define MASTER_SILENT_MS 1000u     /* then the next of several is asked; doubled with each round, for an answer may take long */
+#define MASTER_OUTAGE_MS 20000u    /* masters give up a silent volume server after 15 s */
 #define MASTER_ANSWER_MAX 2048u    /* of an assign */
 #define MASTER_LOOKUP_MAX 65536u   /* of a lookup */
 #define MASTER_PLACES_MAX 16u      /* of one volume; more are not remembered */
@@ -41,6 +46,13 @@ int master_client_new(const struct master_client_options *o, struct master_clien
 /* Nothing may be under way. */
 void master_client_free(struct master_client *m);
 
+/* Whether there are several masters. */
+bool master_client_has_group(const struct master_client *m);
+/* Whether an operation that has failed for so long, for want of a volume server, should go on waiting.  Once one has waited for
+ * MASTER_OUTAGE_MS (or timeout_ms) in vain none does, until none has asked for MASTER_OUTAGE_MS: a server that stays away must not
+ * hold up each of them. */
+bool master_client_outage_may_end(struct master_client *m, uint64_t for_ms);
+
 /* A question with its tries; embedded in what asks. */
 struct master_question {
     /* private */
@@ -50,6 +62,7 @@ struct master_question {
     char target[512];
     uint32_t master;      /* which one is asked */
     uint32_t unanswered;  /* masters that failed since one answered */
+    uint32_t silent;      /* tries that were cut short */
     uint32_t waits;
     uint64_t give_up_ms;
     uint64_t retry_after_ms;

@@ -147,6 +147,15 @@ static bool may_go_elsewhere(const struct object_op *op, int call_rc)
     return op->is_answer || status == 404 || (status >= 300 && status <= 399) || http_write_elsewhere(status, BYTES_NONE);
 }
 
+/* Whether a try that may go elsewhere has failed as it does when a server is lost: that one, or one with a replica. */
+static bool looks_like_outage(const struct object_op *op, int call_rc)
+{
+    if (call_rc != 0)
+        return call_rc != DFS_ECORRUPT && call_rc != DFS_EPROTO;
+    return op->status >= (op->req.kind == OBJECT_READ ? 502 : 500);
+}
+
+static bool ride_out(struct object_op *op);
 static void failed(struct object_op *op, bool again);
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
@@ -157,7 +166,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     op->call = NULL;
     op->status = status;
-    if (rc == 0 && op->is_answer && (op->req.kind != OBJECT_READ || is_whole(op))) {
+    bool deleted_before = op->req.kind == OBJECT_DELETE && status == 404 && op->outage_ms != 0; /* by a try that seemed to fail */
+    if (rc == 0 && (deleted_before || (op->is_answer && (op->req.kind != OBJECT_READ || is_whole(op))))) {
         op->rc = 0;
         over(op);
         return;
@@ -167,7 +177,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     again = may_go_elsewhere(op, rc);
     if (op->req.kind == OBJECT_WRITE && rc == 0 && again)
         op->elsewhere_ms = http_elsewhere_after_ms(op->retry_after_ms);
-    failed(op, again);
+    if (!again || !looks_like_outage(op, rc) || !ride_out(op))
+        failed(op, again);
 }
 
 static const struct http_call_ops call_ops = {on_head, on_body, on_done};
@@ -192,7 +203,7 @@ static int send_request(struct object_op *op)
         .body = r->body,
         .body_count = r->body_count,
         .deadline_ms = op->client->timeout_ms,
-        .patient = r->kind != OBJECT_WRITE && op->place_count == 0,
+        .patient = r->kind != OBJECT_WRITE && (op->place_count == 0 || op->client->retries == 0),
         .ops = &call_ops,
         .arg = op,
     };
@@ -219,7 +230,8 @@ static void on_assigned(struct master_assign *a, int rc)
 
     if (rc != 0) {
         note(op, rc, "cannot assign a file id: %s", a->reply.error);
-        failed(op, rc == DFS_ENOSPC);
+        if (op->outage_ms == 0 || rc != DFS_ENOSPC || !ride_out(op))
+            failed(op, rc == DFS_ENOSPC);
         return;
     }
     op->fid = a->reply.fid;
@@ -245,8 +257,6 @@ static int assign(struct object_op *op)
 static int ask_next_place(struct object_op *op)
 {
     op->addr = op->places[--op->place_count];
-    if (op->client->retries == 0)
-        op->place_count = 0;
     return send_request(op);
 }
 
@@ -257,7 +267,8 @@ static void on_looked_up(struct master_lookup *l, int rc)
     if (rc != 0) {
         /* Its server may be down: that says nothing of the object. */
         note(op, rc == DFS_ENOTFOUND ? DFS_ENOVOLUME : rc, "cannot look up a volume: %s", l->error);
-        failed(op, rc == DFS_ENOTFOUND);
+        if (op->outage_ms == 0 || rc != DFS_ENOTFOUND || !ride_out(op))
+            failed(op, rc == DFS_ENOTFOUND);
         return;
     }
     op->is_looked_up = true;
@@ -289,7 +300,7 @@ static int begin(struct object_op *op)
         note(op, DFS_ETOOBIG, "cannot send a query of %zu bytes", op->req.query.n);
         return op->rc;
     }
-    if (op->retries == 0 && op->addr != NULL)
+    if (op->retries == 0 && op->outage_ms == 0 && op->addr != NULL)
         return send_request(op);
     if (op->req.kind == OBJECT_WRITE)
         return assign(op);
@@ -304,6 +315,33 @@ static void on_again(void *arg)
         over(op);
 }
 
+static void begin_after(struct object_op *op, uint64_t ms)
+{
+    loop_timer_init(&op->again, op->client->loop, on_again, op);
+    loop_timer_set(&op->again, ms);
+}
+
+/* Whether the operation goes on through an outage, at the next place or in another round. */
+static bool ride_out(struct object_op *op)
+{
+    struct master_client *masters = op->client->masters;
+    uint64_t now_ms = loop_now_ms(op->client->loop);
+    bool is_first = op->outage_ms == 0;
+
+    if (!master_client_has_group(masters) || (op->req.is_stopped != NULL && op->req.is_stopped()))
+        return false;
+    if (is_first)
+        op->outage_ms = now_ms;
+    if (op->req.kind != OBJECT_WRITE)
+        master_client_forget(masters, op->fid.volume_id);
+    if (op->place_count > 0)
+        return ask_next_place(op) == 0;
+    if (!master_client_outage_may_end(masters, now_ms - op->outage_ms))
+        return false;
+    begin_after(op, is_first ? OBJECT_PAUSE_FIRST_MS : OBJECT_OUTAGE_PAUSE_MS);
+    return true;
+}
+
 /* Another round, unless they are used up or it would be a longer wait than for an answer. */
 static bool begin_later(struct object_op *op, uint64_t ms)
 {
@@ -316,8 +354,7 @@ static bool begin_later(struct object_op *op, uint64_t ms)
     if (ms >= op->client->timeout_ms)
         return false;
     op->retries++;
-    loop_timer_init(&op->again, op->client->loop, on_again, op);
-    loop_timer_set(&op->again, ms);
+    begin_after(op, ms);
     return true;
 }
 
@@ -390,6 +427,6 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->addr = op->req.addr;
     op->place_count = op->retries = 0;
     op->is_looked_up = false;
-    op->id_count = 0;
+    op->id_count = op->outage_ms = 0;
     return begin(op);
 }

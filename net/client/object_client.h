@@ -28,6 +28,8 @@
  *   refers to it.
  * - The others ask each place of the volume, in an order by chance; the last one again when it says so (Retry-After).  When none
  *   of them did it, the masters are asked where the volume is, unless they were just now, and all is tried again.
+ * - With several masters, what looks like the loss of a server (no answer, a replica is missing) is tried at the other places and
+ *   then again for up to MASTER_OUTAGE_MS, whatever `retries` says.
  * - What is wrong with the request itself is final: other 4xx, and a checksum that did not match what was sent. */
 #ifndef DFS_NET_CLIENT_OBJECT_CLIENT_H
 #define DFS_NET_CLIENT_OBJECT_CLIENT_H
@@ -48,6 +50,7 @@
 #define OBJECT_QUERY_MAX 96u
 #define OBJECT_PAUSE_FIRST_MS 100u /* before a retry; doubled each time */
 #define OBJECT_PAUSE_MAX_MS 2000u
+#define OBJECT_OUTAGE_PAUSE_MS 200u
 
 /* Nothing in it changes.  It outlives its operations. */
 struct object_client {
@@ -86,6 +89,8 @@ struct object_request {
     const char *verb;         /* for error lines, "store": "cannot store 3,01..."; NULL: by its kind */
     /* Once, last, never inside object_start(): op->rc is 0, or why not.  May start *op again, or free it. */
     void (*done)(struct object_op *op, int rc);
+    /* Whether nobody wants to wait for the end of an outage any more.  May be NULL. */
+    bool (*is_stopped)(void);
 
     /* Of a write. */
     struct bytes assign_query; /* what the masters are to know: "collection=x&ttl=3d" */
@@ -132,6 +137,7 @@ struct object_op {
     const struct addr *places[MASTER_PLACES_MAX]; /* that this round has not asked yet */
     uint32_t place_count;
     uint32_t retries;         /* rounds after the first */
+    uint64_t outage_ms;       /* when it first met one; 0 = it has not */
     bool is_looked_up;        /* the masters were asked for the places */
     bool is_answer;           /* what comes is what was asked for, and no refusal */
     bool is_given_up;         /* by take() */

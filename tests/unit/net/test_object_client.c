@@ -22,15 +22,19 @@ static struct object_client client;
 static struct object_op op;
 static char got[64];
 static int take_says;
+static bool has_group; /* for the next start(): the server is two masters */
 static const struct fid fid = {5, 0x1ab639e2, 1};
 
 static void start(const struct canned_answer *answers, uint32_t count, uint32_t retries, uint32_t timeout_ms)
 {
-    static char masters[32];
+    static char masters[64];
     char error[OBJECT_ERROR_MAX];
 
     canned_start(&server, answers, count);
     snprintf(masters, sizeof masters, "127.0.0.1:%u", server.port);
+    if (has_group)
+        snprintf(masters, sizeof masters, "127.0.0.1:%u,127.0.0.1:%u", server.port, server.port);
+    has_group = false;
     assert_int_equal(rand_init(), 0);
     assert_int_equal(loop_new("test", &loop), 0);
     client = (struct object_client){.loop = loop, .timeout_ms = timeout_ms, .retries = retries};
@@ -349,9 +353,44 @@ static void test_single_tries(void **state)
     END(LOOKUP, GET, GET, GET, ASSIGN, PUT("5"), ASSIGN, PUT("5"));
 }
 
+/* ---- several masters ---- */
+
+static void test_outage_is_waited_out(void **state)
+{
+    (void)state;
+    has_group = true;
+    START(0, 60000, {200, "", ID("5")}, {0, "", ""}, {406, "", "{\"error\":\"one server\"}"}, {200, "", ID("6")}, {500, "", "replica"},
+          {200, "", ID("7")}, {201, "", "{}"});
+    assert_int_equal(run_write(), 0);
+    END(ASSIGN, PUT("5"), ASSIGN, ASSIGN, PUT("6"), ASSIGN, PUT("7"));
+    has_group = true;
+    START(0, 60000, {200, "", TWO_PLACES}, {502, "", ""}, {200, "", "hello"});
+    assert_int_equal(run_read(0, 0), 0);
+    END(LOOKUP, GET, GET);
+    has_group = true;
+    START(0, 60000, {200, "", TWO_PLACES}, {500, "", "replica"}, {404, "", ""});
+    assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), 0);
+    END(LOOKUP, DELETE, DELETE);
+}
+
+/* A measurement must not hide a copy that lacks the object, nor wait again and again for a server that stays away. */
+static void test_what_is_no_outage(void **state)
+{
+    (void)state;
+    has_group = true;
+    START(0, 60000, {200, "", TWO_PLACES}, {404, "", ""}, {200, "", ID("5")}, {500, "", "replica"});
+    assert_int_equal(run_read(0, 0), DFS_ENOTFOUND);
+    assert_true(master_client_outage_may_end(client.masters, 0));
+    assert_false(master_client_outage_may_end(client.masters, MASTER_OUTAGE_MS));
+    assert_int_equal(run_write(), DFS_EPROTO);
+    END(LOOKUP, GET, ASSIGN, PUT("5"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_outage_is_waited_out),
+        cmocka_unit_test(test_what_is_no_outage),
         cmocka_unit_test(test_write),
         cmocka_unit_test(test_write_goes_elsewhere),
         cmocka_unit_test(test_write_comes_again_when_told),
