@@ -138,8 +138,10 @@ struct vs_request {
     void (*on_close)(struct http_req *r);
 };
 
-extern const struct http_handler vs_http_handler;
+extern const struct http_handler vs_http_handler; /* routes.c */
 
+/* Path without escapes, in the request's memory.  On failure the request has been answered. */
+int vs_path(struct http_req *r, struct bytes *path);
 /* Query parameters (NULL when there is no query), in the request's memory.  On failure the request has been answered. */
 int vs_params(struct http_req *r, struct http_params **params);
 /* Copies into the request's memory, with a closing zero; BYTES_NONE when that is used up. */
@@ -168,8 +170,6 @@ void vs_write_failed_text(struct volume_server *s, uint32_t volume_id, int rc, c
 
 /* ---- one entry for each kind of request ---- */
 void vs_read_request(struct http_req *r, struct bytes path);                 /* handlers_read.c */
-/* The same for a request that was put off: from the start. */
-void vs_read_again(struct http_req *r);                                      /* handlers.c */
 void vs_read_loop_release(struct vs_loop *l);
 void vs_write_request(struct http_req *r, struct bytes path);                /* handlers_write.c */
 void vs_delete_request(struct http_req *r, struct bytes path);               /* handlers_delete.c */

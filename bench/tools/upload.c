@@ -264,7 +264,7 @@ static void put_result(struct jsonw *w, const char *path, int status, uint64_t s
         jsonw_put_str(w, "url", url);
         jsonw_put_str(w, "fid", fid);
         jsonw_put_u64(w, "size", size);
-        jsonw_put_str(w, "fileUrl", url); /* what release 0.76 of the peer called it */
+        jsonw_put_str(w, "fileUrl", url); /* what release 0.76 of SeaweedFS called it */
     } else {
         jsonw_put_str(w, "error", tool_last_complaint());
     }

@@ -1,4 +1,4 @@
-/* What the engine asks of files, said in terms of the table of system calls: whole reads and writes, codes instead of -1. */
+/* File calls in terms of the table of system calls: whole reads and writes, codes instead of -1. */
 #include "net/sys/disk.h"
 
 #include <errno.h>
@@ -15,7 +15,7 @@
 #define ZEROS_BYTES ((size_t)64 << 10)
 #define ZEROS_VECTORS 16u
 
-/* Set before the engine has threads; NULL = the system calls. */
+/* Set before any thread makes file calls; NULL = the system calls. */
 static const struct disk_ops *replaced;
 
 static const struct disk_ops *ops(void)

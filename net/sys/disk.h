@@ -1,5 +1,5 @@
-/* Every file call of the storage engine, behind one table of operations: the seam where tests let the n-th call fail, a write
- * tear, a call take half a second, or un-synced bytes be lost.
+/* Every file call on a server's data, be it volumes or a master's state, behind one table of operations: the seam where tests let
+ * the n-th call fail, a write tear, a call take half a second, or un-synced bytes be lost.
  *
  * The functions below finish what they begin (no short reads or writes but at the end of a file, EINTR retried) and return 0 or a
  * DFS_E* code; errno then still holds the cause, for the caller's one log line.  No fsync is ever retried.  Any thread, except
@@ -44,7 +44,7 @@ struct disk_ops {
     int (*list)(const char *folder, char **names, size_t *bytes);
 };
 
-/* Replace the table (tests; before any thread of the engine starts); NULL puts the system calls back.  The table must outlive
+/* Replace the table (tests; before any thread makes file calls); NULL puts the system calls back.  The table must outlive
  * its use. */
 void disk_set_ops(const struct disk_ops *ops);
 const struct disk_ops *disk_system_ops(void);

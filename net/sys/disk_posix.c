@@ -1,4 +1,4 @@
-/* The system calls: the one file of the storage engine that makes them. */
+/* The system calls: the only file that makes them on a server's data. */
 #include "net/sys/disk.h"
 
 #include <dirent.h>

@@ -15,18 +15,13 @@
 
 #define MARK_MAX 4096u
 
-static void path_of(const struct volume *v, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
-{
-    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s" VOLUME_UNFLUSHED_SUFFIX, v->base);
-}
-
 /* Each step helps even if the next one fails: a file by its name alone survives the end of the process, its sync a power cut. */
 static void write_mark(const struct volume *v, const char *reason)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], text[sizeof v->reason + 32];
     int fd = -1, rc;
 
-    path_of(v, path);
+    volume_path(v, VOLUME_UNFLUSHED_SUFFIX, path);
     (void)snprintf(text, sizeof text, "%" PRIu64 " %s\n", atomic_load(&v->ckp_dat_bytes), reason);
     rc = disk_open(path, O_WRONLY | O_CREAT | O_TRUNC, &fd);
     if (rc == 0)
@@ -63,7 +58,7 @@ bool flush_mark_is_there(const struct volume *v, uint64_t *from)
     size_t n;
     int rc;
 
-    path_of(v, path);
+    volume_path(v, VOLUME_UNFLUSHED_SUFFIX, path);
     rc = disk_read_file(path, MARK_MAX, &text, &n);
     *from = rc == 0 ? strtoull(text, NULL, 10) : 0; /* 0, too, where it could not be written whole */
     free(text);
@@ -75,7 +70,7 @@ int flush_mark_remove(const struct volume *v)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc;
 
-    path_of(v, path);
+    volume_path(v, VOLUME_UNFLUSHED_SUFFIX, path);
     rc = disk_unlink(path);
     return rc == 0 ? disk_sync_folder(v->location->dir) : rc;
 }

@@ -14,6 +14,27 @@
  * again should not take the volume away again and again. */
 #define LEVELDB_REBUILDS_MAX 3u
 
+/* A stop waits for every rebuild that has begun.  False: the store is stopping. */
+static bool rebuild_begin(struct store *s)
+{
+    bool may;
+
+    pthread_mutex_lock(&s->lock);
+    may = !atomic_load(&s->shared.stopping);
+    s->rebuilds += may;
+    pthread_mutex_unlock(&s->lock);
+    return may;
+}
+
+static void rebuild_end(struct store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    CHECK(s->rebuilds > 0);
+    s->rebuilds--;
+    pthread_cond_broadcast(&s->loaded);
+    pthread_mutex_unlock(&s->lock);
+}
+
 /* ---- the rebuild; maintenance thread ---- */
 
 struct closing {
@@ -38,13 +59,13 @@ static int rebuild(struct volume *v, char why[256])
     struct closing c = {NULL};
     unsigned times = atomic_load_explicit(&v->map_rebuilds, memory_order_relaxed);
 
-    if (atomic_load(&v->store->stopping))
+    if (atomic_load(&v->shared->stopping))
         return DFS_ECANCELLED;
     if (disk_location_verify(v->location) != 0) {
         (void)snprintf(why, 256, "its data folder is gone");
         return DFS_EUNAVAILABLE; /* an open volume is not closed while it could not be opened again */
     }
-    (void)store_on_writer(v, close_for_rebuild, &c);
+    (void)volume_on_writer(v, close_for_rebuild, &c);
     if (c.gen != NULL) {
         /* Slow readers may keep the generation for long; they have no need of its map any more. */
         needle_map_abandon(c.gen->map);
@@ -62,7 +83,7 @@ static bool is_final(int rc)
 static void run_rebuild(struct work *w)
 {
     struct volume *v = CONTAINER_OF(w, struct volume, rebuild);
-    struct store *s = v->store;
+    struct store *s = v->location->store;
     uint64_t start_ms = clock_mono_ms();
     char why[256] = "";
     int rc = rebuild(v, why);
@@ -78,12 +99,12 @@ static void run_rebuild(struct work *w)
         atomic_store(&v->rebuild_again, true);
     }
     volume_unref(v);
-    store_rebuild_end(s);
+    rebuild_end(s);
 }
 
 static void submit(struct volume *v)
 {
-    if (!store_rebuild_begin(v->store))
+    if (!rebuild_begin(v->location->store))
         return; /* nothing is sealed that failed: the next start builds it anew */
     volume_ref(v);
     v->rebuild = (struct work){.run = run_rebuild};
@@ -126,9 +147,9 @@ void volume_map_suspect(const struct volume_gen *g)
         return;
     }
     atomic_fetch_add_explicit(&v->map_rebuilds, 1, memory_order_relaxed);
-    atomic_fetch_add_explicit(&v->store->map_rebuilds, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&v->location->store->map_rebuilds, 1, memory_order_relaxed);
     log_error("volume %" PRIu32 ": its leveldb index is damaged and is built anew; until then the volume is loading", v->id);
-    store_changed(v->store);
+    shared_changed(v->shared);
     submit(v);
 }
 

@@ -12,9 +12,10 @@
 #include "needle/needle.h"
 #include "net/http/http_server.h"
 #include "net/sys/work.h"
-#include "volume/engine/append/append_queue.h"
+#include "volume/engine/needle_value.h"
 #include "volume/engine/stage.h"
 #include "volume/engine/store.h"
+#include "volume/engine/writer_cmd.h"
 
 /* Records up to this are read whole with one call and always verified. */
 #define NEEDLE_READ_SMALL_MAX (256u * 1024u)

@@ -1,9 +1,10 @@
 #include "volume/engine/preallocate.h"
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/idx.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/volume.h"
 
 /* A batch shorter than this takes what it gets. */
@@ -15,7 +16,7 @@
 
 static uint64_t reserve_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
-    const struct store_options *o = store_options_get(loc->store);
+    const struct store_options *o = &loc->shared->options;
     const struct min_free *keep = &o->min_free[loc->index];
     uint64_t bytes = keep->bytes > o->stage_bytes ? keep->bytes : o->stage_bytes;
 
@@ -24,10 +25,11 @@ static uint64_t reserve_bytes(const struct disk_location *loc, const struct disk
 
 int volume_preallocate(struct disk_location *loc, int fd, uint64_t bytes)
 {
-    struct store *s = loc->store;
+    struct store_shared *s = loc->shared;
     struct disk_space space;
     int rc;
 
+    CHECK(loop_current() == NULL);
     /* Asked and taken by one at a time: of several volumes that grow at once each would find the same room, and together they
      * would fill the disk, with nothing left for the records of others until all had given theirs back.  One lock for the store,
      * because its folders may share a disk. */
@@ -63,6 +65,7 @@ int volume_cut(struct volume *v, int fd, uint64_t pos)
 {
     const struct volume_gen *g = volume_gen_peek(v);
 
+    CHECK(writer_is_current(v->location->inbox));
     v->appends.zero_end = v->appends.room_end = 0;
     if (g != NULL && g->fd == fd)
         volume_gen_part_of_page(g, pos);
@@ -73,7 +76,7 @@ uint64_t volume_stop_bytes(const struct volume *v)
 {
     uint64_t stop;
 
-    if (v->size_limit_bytes == 0 || __builtin_add_overflow(v->size_limit_bytes, store_options_get(v->store)->slack_bytes, &stop))
+    if (v->size_limit_bytes == 0 || __builtin_add_overflow(v->size_limit_bytes, v->shared->options.slack_bytes, &stop))
         return UINT64_MAX;
     return stop;
 }

@@ -17,7 +17,7 @@ int volume_preallocate(struct disk_location *loc, int fd, uint64_t bytes);
  * error.  Never on a loop. */
 int volume_cut_dat(int fd, uint64_t pos, uint64_t reserved_bytes);
 /* The same for fd, the .dat of a volume that is open: nothing stands ahead of its data any more but what is reserved for all of it.
- * Writer thread, or nothing of the volume is under way. */
+ * Writer thread. */
 int volume_cut(struct volume *v, int fd, uint64_t pos);
 /* Where v takes no more puts: behind its limit comes what was promised before (STORE_SLACK_BYTES).  UINT64_MAX without a limit;
  * what its offsets can say ends apart from that.  Writer thread, as all that looks at the limit. */

@@ -28,7 +28,7 @@
 #include "net/sys/log.h"
 #include "net/sys/work.h"
 #include "volume/engine/location/disk_location.h"
-#include "volume/engine/store.h"
+#include "volume/engine/store_internal.h"
 
 /* Full chunks that may wait for the pool before reading stops. */
 #define SPILL_QUEUED_MAX 4u
@@ -139,7 +139,7 @@ static void on_chunk(struct loop_msg *msg);
 int stage_new(struct store *store, uint32_t volume_id, struct loop *loop, bool privileged, uint64_t limit_bytes,
               void (*on_ready)(void *arg), void *arg, struct stage **out)
 {
-    const struct store_options *o = store_options_get(store);
+    const struct store_options *o = &store->shared.options;
     struct volume *v = store_find(store, volume_id);
     struct stage *s;
 
@@ -160,7 +160,7 @@ int stage_new(struct store *store, uint32_t volume_id, struct loop *loop, bool p
         s->admit_max = CHUNK_BYTES;
     s->fd = -1;
     loop_timer_init(&s->slow_timer, loop, on_slow, s);
-    body_init(&s->body, store_chunks(store), privileged);
+    body_init(&s->body, store->chunks, privileged);
     s->admit = (struct writeback_waiter){.loop = loop, .msg.run = on_admitted};
     s->chunk = (struct chunk_waiter){.loop = loop, .privileged = privileged, .msg.run = on_chunk};
     *out = s;

@@ -1,4 +1,4 @@
-/* The store: opening and closing of all disk locations, loops that attach, news for heartbeats. */
+/* The store: opening and closing of all disk locations. */
 #include "volume/engine/store.h"
 
 #include <inttypes.h>
@@ -86,14 +86,11 @@ int store_open(const struct store_options *o, struct store **out)
     s = calloc(1, sizeof *s);
     if (s == NULL)
         return DFS_ENOMEM;
-    s->options = *o;
-    atomic_init(&s->size_limit_bytes, o->size_limit_bytes);
-    pthread_mutex_init(&s->preallocating, NULL);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->loaded, NULL);
-    rc = store_table_init(s);
+    rc = shared_init(&s->shared, o);
     if (rc == 0)
-        rc = epoch_new(&s->epoch);
+        rc = store_table_init(s);
     if (rc == 0)
         rc = chunk_pool_new(o->pool_bytes, o->pool_bytes / STORE_CHUNKS_RESERVED_DIV, &s->chunks);
     if (rc == 0)
@@ -101,7 +98,7 @@ int store_open(const struct store_options *o, struct store **out)
     if (rc == 0)
         rc = open_locations(s, o);
     /* The names of folders were borrowed for this call. */
-    memset(s->options.dirs, 0, sizeof s->options.dirs);
+    memset(s->shared.options.dirs, 0, sizeof s->shared.options.dirs);
     if (rc != 0) {
         store_stop(s);
         store_free(s);
@@ -109,76 +106,6 @@ int store_open(const struct store_options *o, struct store **out)
     }
     *out = s;
     return 0;
-}
-
-/* ---- load ---- */
-
-int store_load_start(struct store *s)
-{
-    CHECK(!s->load_started);
-    s->load_started = true;
-    s->loading_locations = s->location_count;
-    for (uint32_t i = 0; i < s->location_count; i++) {
-        int rc = disk_location_load_start(s->locations[i]);
-
-        if (rc != 0) {
-            /* The threads that run go on; this and the later folders stay unloaded and say so to every request. */
-            pthread_mutex_lock(&s->lock);
-            s->loading_locations -= s->location_count - i;
-            pthread_cond_broadcast(&s->loaded);
-            pthread_mutex_unlock(&s->lock);
-            return rc;
-        }
-    }
-    return 0;
-}
-
-void store_location_loaded(struct store *s, struct disk_location *loc)
-{
-    (void)loc;
-    pthread_mutex_lock(&s->lock);
-    s->loading_locations--;
-    pthread_cond_broadcast(&s->loaded);
-    pthread_mutex_unlock(&s->lock);
-    store_changed(s);
-}
-
-bool store_loading(const struct store *s)
-{
-    struct store *w = (struct store *)(uintptr_t)s; /* only its lock is touched */
-    bool loading;
-
-    pthread_mutex_lock(&w->lock);
-    loading = w->loading_locations > 0;
-    pthread_mutex_unlock(&w->lock);
-    return loading;
-}
-
-void store_load_wait(struct store *s)
-{
-    pthread_mutex_lock(&s->lock);
-    while (s->loading_locations > 0 || s->rebuilds > 0)
-        pthread_cond_wait(&s->loaded, &s->lock);
-    pthread_mutex_unlock(&s->lock);
-}
-
-bool store_rebuild_begin(struct store *s)
-{
-    bool may;
-
-    pthread_mutex_lock(&s->lock);
-    may = !atomic_load(&s->stopping);
-    s->rebuilds += may;
-    pthread_mutex_unlock(&s->lock);
-    return may;
-}
-
-void store_rebuild_end(struct store *s)
-{
-    pthread_mutex_lock(&s->lock);
-    s->rebuilds--;
-    pthread_cond_broadcast(&s->loaded);
-    pthread_mutex_unlock(&s->lock);
 }
 
 /* ---- stop ---- */
@@ -202,7 +129,7 @@ static void end_vacuums(struct volume **list, uint32_t count)
     uint64_t until_ms = clock_mono_ms() + VACUUM_END_WAIT_MS;
 
     for (uint32_t i = 0; i < count; i++) {
-        while (store_on_writer(list[i], end_vacuum, NULL) == DFS_EAGAIN && clock_mono_ms() < until_ms)
+        while (volume_on_writer(list[i], end_vacuum, NULL) == DFS_EAGAIN && clock_mono_ms() < until_ms)
             clock_sleep_ms(VACUUM_END_STEP_MS);
     }
 }
@@ -220,7 +147,7 @@ static void close_volumes(struct store *s)
     }
     end_vacuums(list, count);
     for (uint32_t i = 0; i < count; i++) {
-        int rc = store_on_writer(list[i], close_on_writer, NULL);
+        int rc = volume_on_writer(list[i], close_on_writer, NULL);
 
         if (rc != 0)
             log_error("volume %" PRIu32 " was not closed cleanly: %s", list[i]->id, dfs_err_text(rc));
@@ -230,7 +157,7 @@ static void close_volumes(struct store *s)
 
 void store_stop(struct store *s)
 {
-    atomic_store(&s->stopping, true);
+    atomic_store(&s->shared.stopping, true);
     store_load_wait(s);
     if (s->stopped)
         return;
@@ -249,34 +176,23 @@ void store_free(struct store *s)
 {
     if (s == NULL)
         return;
-    for (uint32_t i = 0; i < atomic_load(&s->loop_count); i++)
-        epoch_unregister(s->epoch, s->loops[i]->slot);
     store_table_release(s);
-    if (s->epoch != NULL)
-        epoch_free(s->epoch);
+    shared_release(&s->shared);
     for (uint32_t i = 0; i < s->location_count; i++)
         disk_location_free(s->locations[i]);
-    for (uint32_t i = 0; i < atomic_load(&s->loop_count); i++)
-        free(s->loops[i]);
     free(s->taken);
     if (s->chunks != NULL)
         chunk_pool_free(s->chunks);
     pthread_cond_destroy(&s->loaded);
     pthread_mutex_destroy(&s->lock);
-    pthread_mutex_destroy(&s->preallocating);
     free(s);
 }
 
-/* ---- small doors ---- */
+/* ---- what the server shares ---- */
 
 struct chunk_pool *store_chunks(struct store *s)
 {
     return s->chunks;
-}
-
-struct epoch *store_epoch(struct store *s)
-{
-    return s->epoch;
 }
 
 struct work_pool *store_pool(struct store *s)
@@ -284,142 +200,27 @@ struct work_pool *store_pool(struct store *s)
     return s->admin;
 }
 
-const struct store_options *store_options_get(const struct store *s)
-{
-    return &s->options;
-}
-
 void store_set_preallocates(struct store *s, bool yes)
 {
-    atomic_store_explicit(&s->preallocates, yes, memory_order_relaxed);
+    atomic_store_explicit(&s->shared.preallocates, yes, memory_order_relaxed);
 }
 
 bool store_preallocates(const struct store *s)
 {
-    return atomic_load_explicit(&s->preallocates, memory_order_relaxed);
+    return atomic_load_explicit(&s->shared.preallocates, memory_order_relaxed);
 }
 
 uint64_t store_size_limit(const struct store *s)
 {
-    return atomic_load_explicit(&s->size_limit_bytes, memory_order_relaxed);
-}
-
-/* ---- loops ---- */
-
-static void on_loop_step(void *arg)
-{
-    epoch_quiescent(((struct store_loop *)arg)->slot);
-}
-
-static void on_nudge(struct loop_msg *msg)
-{
-    struct store_loop *l = CONTAINER_OF(msg, struct store_loop, nudge);
-
-    atomic_store_explicit(&l->nudged, false, memory_order_release);
+    return shared_size_limit(&s->shared);
 }
 
 int store_loop_attach(struct store *s, struct loop *loop)
 {
-    struct store_loop *l = calloc(1, sizeof *l);
-    unsigned n;
-    int rc;
-
-    if (l == NULL)
-        return DFS_ENOMEM;
-    l->store = s;
-    l->loop = loop;
-    l->nudge.run = on_nudge;
-    rc = epoch_register(s->epoch, &l->slot);
-    if (rc != 0) {
-        free(l);
-        return rc;
-    }
-    pthread_mutex_lock(&s->lock);
-    n = atomic_load(&s->loop_count);
-    rc = n < STORE_LOOPS_MAX ? loop_on_step(loop, on_loop_step, l) : DFS_ENOSPC;
-    if (rc == 0) {
-        s->loops[n] = l;
-        atomic_store_explicit(&s->loop_count, n + 1, memory_order_release);
-    }
-    pthread_mutex_unlock(&s->lock);
-    if (rc != 0) {
-        epoch_unregister(s->epoch, l->slot);
-        free(l);
-    }
-    return rc;
-}
-
-void store_nudge_loops(struct store *s)
-{
-    unsigned n = atomic_load_explicit(&s->loop_count, memory_order_acquire);
-
-    if (atomic_load(&s->stopping))
-        return; /* the loops have ended, or end without us */
-    for (unsigned i = 0; i < n; i++)
-        if (!atomic_exchange_explicit(&s->loops[i]->nudged, true, memory_order_acq_rel))
-            loop_post(s->loops[i]->loop, &s->loops[i]->nudge);
-}
-
-/* ---- news ---- */
-
-static void on_watcher(struct loop_msg *msg)
-{
-    struct store_watcher *w = CONTAINER_OF(msg, struct store_watcher, msg);
-
-    /* Cleared first: what changes from here on is told again. */
-    atomic_store(&w->posted, false);
-    w->fn(w->arg);
+    return shared_attach_loop(&s->shared, loop);
 }
 
 void store_on_change(struct store *s, struct loop *loop, void (*fn)(void *arg), void *arg)
 {
-    struct store_watcher *w;
-    unsigned n;
-
-    pthread_mutex_lock(&s->lock);
-    n = atomic_load(&s->watcher_count);
-    CHECK(n < STORE_WATCHERS_MAX);
-    w = &s->watchers[n];
-    w->loop = loop;
-    w->fn = fn;
-    w->arg = arg;
-    w->msg.run = on_watcher;
-    atomic_store_explicit(&s->watcher_count, n + 1, memory_order_release);
-    pthread_mutex_unlock(&s->lock);
-}
-
-void store_changed(struct store *s)
-{
-    unsigned n = atomic_load_explicit(&s->watcher_count, memory_order_acquire);
-
-    if (atomic_load(&s->stopping))
-        return;
-    for (unsigned i = 0; i < n; i++)
-        if (!atomic_exchange(&s->watchers[i].posted, true))
-            loop_post(s->watchers[i].loop, &s->watchers[i].msg);
-}
-
-/* ---- on the writer ---- */
-
-struct writer_call {
-    struct writer_cmd cmd;
-    struct volume *volume;
-    int (*fn)(struct volume *v, void *arg);
-    void *arg;
-    int rc;
-};
-
-static void run_writer_call(struct writer_cmd *cmd)
-{
-    struct writer_call *c = CONTAINER_OF(cmd, struct writer_call, cmd);
-
-    c->rc = c->fn(c->volume, c->arg);
-}
-
-int store_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg)
-{
-    struct writer_call c = {.cmd = {.run = run_writer_call, .volume = v}, .volume = v, .fn = fn, .arg = arg};
-
-    append_queue_cmd_wait(v->location->appends, &c.cmd);
-    return c.rc;
+    shared_watch(&s->shared, loop, fn, arg);
 }

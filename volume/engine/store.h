@@ -16,7 +16,7 @@
 #include "net/sys/loop.h"
 #include "net/sys/work.h"
 #include "volume/engine/cluster_mark.h"
-#include "volume/engine/map/needle_map.h"
+#include "volume/engine/needle_value.h"
 #include "volume/engine/volume_info.h"
 
 #define STORE_LOCATIONS_MAX 64
@@ -68,16 +68,14 @@ bool store_loading(const struct store *s);
 void store_load_wait(struct store *s);
 /* Finishes queued writes, syncs, checkpoints, closes every volume cleanly.  Blocks.  No request may come afterwards. */
 void store_stop(struct store *s);
-void store_free(struct store *s);
+void store_free(struct store *s); /* after store_stop() */
 
 /* On each loop that will read or write, before its first request, on its own thread. */
 int store_loop_attach(struct store *s, struct loop *loop);
 
 /* What the store shares with its server; valid as long as the store. */
 struct chunk_pool *store_chunks(struct store *s);
-struct epoch *store_epoch(struct store *s);
 struct work_pool *store_pool(struct store *s); /* admin work: allocate, delete, mark, vacuum steps */
-const struct store_options *store_options_get(const struct store *s);
 
 /* ---- one volume.  False: it is not on this server, not even loading or broken ---- */
 /* On an attached loop.  out may be NULL. */

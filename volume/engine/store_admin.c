@@ -10,6 +10,7 @@
 #include "volume/engine/append/zero_ahead.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
 
 /* How long readers of a closed volume may take to let go of it. */
@@ -125,7 +126,7 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
         return DFS_EINVAL;
     }
     a.collection = collection = bytes_str(text);
-    if (atomic_load(&s->stopping))
+    if (atomic_load(&s->shared.stopping))
         return DFS_EUNAVAILABLE;
     rc = check_untaken(s, volume_id, reason);
     if (rc != 0)
@@ -138,7 +139,7 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
             reason[0] = '\0';
             log_info("volume %" PRIu32 " of collection '%.*s' created in '%s'", volume_id, (int)collection.n, collection.p,
                      loc->dir_as_given);
-            store_changed(s);
+            shared_changed(&s->shared);
             return 0;
         }
         (void)snprintf(reason, 256, "cannot create volume %" PRIu32 " in '%.120s': %s", volume_id, loc->dir_as_given,
@@ -226,8 +227,8 @@ static int wait_for_generations(struct volume *v)
     while (atomic_load_explicit(&v->generations, memory_order_acquire) > 0) {
         if (clock_mono_ms() >= until_ms)
             return DFS_EBUSY;
-        store_nudge_loops(v->store);
-        (void)epoch_reclaim(store_epoch(v->store));
+        shared_nudge_loops(v->shared);
+        (void)epoch_reclaim(v->shared->epoch);
         if (atomic_load_explicit(&v->generations, memory_order_acquire) == 0)
             break;
         clock_sleep_ms(GENERATIONS_STEP_MS);
@@ -243,8 +244,8 @@ static int set_copies_aside(const struct volume *v)
     const char *name = v->base + strlen(v->location->dir) + 1;
     int rc = 0;
 
-    for (uint32_t i = 0; i < v->store->location_count && rc == 0; i++) {
-        const struct disk_location *loc = v->store->locations[i];
+    for (uint32_t i = 0; i < v->location->store->location_count && rc == 0; i++) {
+        const struct disk_location *loc = v->location->store->locations[i];
         char base[VOLUME_PATH_MAX], path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
         struct stat st;
 
@@ -253,7 +254,7 @@ static int set_copies_aside(const struct volume *v)
         (void)snprintf(path, sizeof path, "%s.dat", base);
         if (disk_stat(path, &st) != 0)
             continue;
-        rc = location_set_aside(base, ".dat");
+        rc = volume_set_aside(base, ".dat");
         if (rc == 0)
             rc = disk_sync_folder(loc->dir);
         if (rc == 0)
@@ -276,9 +277,9 @@ static int delete_closed(struct volume *v)
             volume_clear_no_write(v, VOLUME_CLOSING);
         return rc;
     }
-    store_table_remove(v->store, v);
+    store_table_remove(v->location->store, v);
     log_info("volume %" PRIu32 " of collection '%s' deleted", v->id, v->collection);
-    store_changed(v->store);
+    shared_changed(v->shared);
     return 0;
 }
 
@@ -292,7 +293,7 @@ int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volu
         return DFS_ENOVOLUME;
     rc = begin_closing(v);
     if (rc == 0) {
-        rc = store_on_writer(v, close_if, &closing);
+        rc = volume_on_writer(v, close_if, &closing);
         if (rc == 0)
             rc = delete_closed(v);
         else
@@ -348,14 +349,14 @@ int store_unmount(struct store *s, uint32_t volume_id)
     store_keep_read_failed(v);
     rc = begin_closing(v);
     if (rc == 0)
-        rc = store_on_writer(v, close_if, &closing);
+        rc = volume_on_writer(v, close_if, &closing);
     if (rc == 0) {
         volume_set_no_write(v, VOLUME_UNMOUNTED, NULL);
         rc = wait_for_generations(v);
         store_table_remove(s, v);
         taken_ids_look(s, volume_id);
         log_info("volume %" PRIu32 " unmounted", volume_id);
-        store_changed(s);
+        shared_changed(&s->shared);
     }
     volume_unref(v);
     return rc;
@@ -415,7 +416,7 @@ int store_mount(struct store *s, uint32_t volume_id)
     taken_ids_look(s, volume_id);
     rc = (atomic_load(&v->no_write) & VOLUME_BROKEN) != 0 ? DFS_ECORRUPT : volume_load(v);
     volume_unref(v);
-    store_changed(s);
+    shared_changed(&s->shared);
     return rc;
 }
 
@@ -501,7 +502,7 @@ static int mark_volume(struct volume *v, enum volume_mark mark, bool persist)
         return DFS_ELOADING;
     if (mark != VOLUME_MARK_NONE) {
         set_mark(v, mark);
-        append_queue_cmd_wait(v->location->appends, &(struct writer_cmd){.run = run_cut, .volume = v});
+        writer_run(v->location->inbox, &(struct writer_cmd){.run = run_cut, .volume = v});
     }
     if (persist)
         rc = persist_mark(v, mark);
@@ -578,14 +579,14 @@ static int write_replication(const struct volume *v, struct replica_placement rp
 
 static int configure(struct volume *v, struct replica_placement rp)
 {
-    int rc = store_on_writer(v, configure_on_writer, &rp);
+    int rc = volume_on_writer(v, configure_on_writer, &rp);
 
     if (rc != 0)
         return rc;
     pthread_mutex_lock(&v->location->vif_lock);
     rc = write_replication(v, rp);
     pthread_mutex_unlock(&v->location->vif_lock);
-    store_changed(v->store);
+    shared_changed(v->shared);
     return rc;
 }
 

@@ -1,4 +1,4 @@
-/* What the store does every few seconds: looks at its folders, checkpoints, lets expired volumes go; and limits from the master. */
+/* What the store does every few seconds: looks at its folders, checkpoints, lets expired volumes go. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -7,7 +7,6 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/preallocate.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
 
@@ -31,7 +30,7 @@ static bool has_outlived(struct volume *v, void *arg)
 
     volume_info_get(v, &info);
     info.no_write &= ~(unsigned)VOLUME_CLOSING;
-    return volume_outlived(&info, store_size_limit(v->store), *now_s);
+    return volume_outlived(&info, shared_size_limit(v->shared), *now_s);
 }
 
 static void expire(struct store *s, struct volume *v, uint64_t now_s, uint64_t until_ms)
@@ -90,7 +89,7 @@ static int sync_ahead(struct volume *v)
 static void checkpoint(struct volume *v, uint64_t now_ms)
 {
     atomic_store_explicit(&v->ckp_at_ms, now_ms | 1, memory_order_relaxed);
-    if (sync_ahead(v) == 0 && store_on_writer(v, checkpoint_on_writer, NULL) == 0)
+    if (sync_ahead(v) == 0 && volume_on_writer(v, checkpoint_on_writer, NULL) == 0)
         atomic_store_explicit(&v->ckp_at_ms, 0, memory_order_relaxed);
 }
 
@@ -149,7 +148,8 @@ void store_maintain(struct store *s)
     struct volume **list;
     uint32_t count;
 
-    if (atomic_load(&s->stopping))
+    CHECK(loop_current() == NULL);
+    if (atomic_load(&s->shared.stopping))
         return;
     for (uint32_t i = 0; i < s->location_count; i++)
         disk_location_check(s->locations[i]);
@@ -163,56 +163,6 @@ void store_maintain(struct store *s)
         sweep(s, list, count);
         store_volumes_free(list, count);
     }
-    if (epoch_reclaim(s->epoch) > 0)
-        store_nudge_loops(s);
-}
-
-/* ---- limits ---- */
-
-struct limit_cmd {
-    struct writer_cmd cmd;
-    struct disk_location *loc;
-};
-
-static void set_limit(struct volume *v, uint64_t bytes)
-{
-    v->size_limit_bytes = bytes;
-    if (v->append_pos >= volume_stop_bytes(v))
-        volume_set_no_write(v, VOLUME_SEALED, NULL);
-    else
-        volume_clear_no_write(v, VOLUME_SEALED);
-}
-
-static void run_limit(struct writer_cmd *cmd)
-{
-    struct limit_cmd *c = CONTAINER_OF(cmd, struct limit_cmd, cmd);
-    struct volume **list;
-    uint32_t count;
-
-    if (store_volumes(c->loc->store, &list, &count) == 0) {
-        for (uint32_t i = 0; i < count; i++)
-            if (list[i]->location == c->loc && (atomic_load(&list[i]->no_write) & VOLUME_LOADING) == 0)
-                set_limit(list[i], store_size_limit(c->loc->store));
-        store_volumes_free(list, count);
-    }
-    free(c);
-}
-
-void store_post_size_limit(struct disk_location *loc)
-{
-    struct limit_cmd *c = calloc(1, sizeof *c);
-
-    if (c == NULL)
-        return; /* volumes keep the limit they had */
-    c->cmd.run = run_limit;
-    c->loc = loc;
-    append_queue_cmd(loc->appends, &c->cmd);
-}
-
-void store_set_size_limit(struct store *s, uint64_t bytes)
-{
-    if (atomic_exchange(&s->size_limit_bytes, bytes) == bytes || atomic_load(&s->stopping))
-        return;
-    for (uint32_t i = 0; i < s->location_count; i++)
-        store_post_size_limit(s->locations[i]);
+    if (epoch_reclaim(s->shared.epoch) > 0)
+        shared_nudge_loops(&s->shared);
 }

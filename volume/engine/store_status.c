@@ -22,7 +22,7 @@ int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count)
     for (uint32_t i = 0; i < all && infos != NULL; i++) {
         volume_info_get(list[i], &infos[n]);
         /* What has expired is not announced any more, and goes a little later. */
-        if (!volume_expired(&infos[n], store_size_limit(s), now_s))
+        if (!volume_expired(&infos[n], shared_size_limit(&s->shared), now_s))
             n++;
     }
     store_volumes_free(list, all);

@@ -88,7 +88,7 @@ static int make_room_locked(struct store *s)
             table_put(t, v);
     }
     atomic_store_explicit(&s->table, t, memory_order_release);
-    epoch_retire(s->epoch, old, free);
+    epoch_retire(s->shared.epoch, old, free);
     return 0;
 }
 
@@ -153,8 +153,8 @@ bool store_table_remove(struct store *s, struct volume *v)
     }
     pthread_mutex_unlock(&s->lock);
     if (found) {
-        epoch_retire(s->epoch, v, unref_volume);
-        store_nudge_loops(s);
+        epoch_retire(s->shared.epoch, v, unref_volume);
+        shared_nudge_loops(&s->shared);
     }
     return found;
 }

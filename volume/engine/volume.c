@@ -11,8 +11,6 @@
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
-#include "volume/engine/store.h"
-#include "volume/engine/store_internal.h"
 
 /* ---- generations ---- */
 
@@ -49,7 +47,7 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
     g->dev = st.st_dev;
     g->ino = st.st_ino;
     g->read_ahead_bytes = disk_read_ahead_bytes(st.st_dev);
-    needle_map_share(map, store_epoch(v->store));
+    needle_map_share(map, v->shared->epoch);
     g->map = map;
     g->revision = revision;
     g->version = v->sb.version;
@@ -106,6 +104,7 @@ struct volume_gen *volume_gen_ref(struct volume *v)
 
 int volume_gen_datasync(struct volume_gen *g)
 {
+    CHECK(loop_current() == NULL);
     return writeback_datasync(g->volume->location->writeback, &g->wb, g->fd);
 }
 
@@ -135,6 +134,7 @@ void volume_publish(struct volume *v, struct volume_gen *g)
 {
     struct volume_gen *old;
 
+    CHECK(g == NULL || g->volume == v);
     if (g != NULL && v->location->writeback != NULL) {
         g->wb.on_error = on_flush_error;
         writeback_attach(v->location->writeback, &g->wb, g->fd, atomic_load_explicit(&g->end, memory_order_relaxed));
@@ -148,8 +148,8 @@ void volume_publish(struct volume *v, struct volume_gen *g)
     if (old->wb.wb != NULL)
         writeback_detach(&old->wb);
     /* Threads may have peeked at it in their current step. */
-    epoch_retire(store_epoch(v->store), old, unref_gen_later);
-    store_nudge_loops(v->store);
+    epoch_retire(v->shared->epoch, old, unref_gen_later);
+    shared_nudge_loops(v->shared);
 }
 
 /* ---- the volume ---- */
@@ -167,7 +167,7 @@ int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, 
         return DFS_ENOMEM;
     v->id = id;
     v->location = loc;
-    v->store = loc->store;
+    v->shared = loc->shared;
     memcpy(v->collection, text, sizeof v->collection);
     n = snprintf(v->base, sizeof v->base, "%s/%.*s%s%" PRIu32, loc->dir, (int)collection.n, collection.n > 0 ? collection.p : "",
                  collection.n > 0 ? "_" : "", id);
@@ -179,10 +179,16 @@ int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, 
     atomic_init(&v->refs, 1);
     atomic_init(&v->no_write, VOLUME_LOADING);
     v->idx_fd = -1;
-    v->offset_width = loc->store != NULL ? store_options_get(loc->store)->offset_width : 5;
-    v->size_limit_bytes = loc->store != NULL ? store_size_limit(loc->store) : 0;
+    v->offset_width = loc->shared->options.offset_width;
+    v->size_limit_bytes = shared_size_limit(loc->shared);
     *out = v;
     return 0;
+}
+
+const char *volume_path(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
+{
+    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s%s", v->base, suffix);
+    return out;
 }
 
 void volume_ref(struct volume *v)
@@ -257,8 +263,7 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
         return;
     if (reason[0] != '\0')
         log_warning("volume %" PRIu32 " takes no writes (%s): %s", v->id, gravest(bits & ~before)->text, reason);
-    if (v->store != NULL)
-        store_changed(v->store);
+    shared_changed(v->shared);
 }
 
 void volume_remark(struct volume *v, const char *text)
@@ -270,8 +275,8 @@ void volume_clear_no_write(struct volume *v, unsigned bits)
 {
     unsigned before = atomic_fetch_and_explicit(&v->no_write, ~bits, memory_order_acq_rel);
 
-    if ((before & bits) != 0 && v->store != NULL)
-        store_changed(v->store);
+    if ((before & bits) != 0)
+        shared_changed(v->shared);
 }
 
 /* The reason to show: the kept text when it is about the gravest bit, else that bit's name, with the remark of the last opening

@@ -12,7 +12,7 @@
  * volume_gen_ref().
  *
  * LOCK ORDER: store->lock > location->lock > volume->lock (names, counters for /status; never held over a file call by a loop).
- * store->preallocating is taken alone, and held over the call that reserves blocks.
+ * shared->preallocating is taken alone, and held over the call that reserves blocks.
  *
  * INVARIANTS
  *   1. A record is published in the map only after its bytes are written and, in `group`, synced.
@@ -38,10 +38,10 @@
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/read/known_records.h"
+#include "volume/engine/store_shared.h"
 #include "volume/engine/volume_info.h"
 
 struct disk_location;
-struct store;
 
 #define VOLUME_PATH_MAX 4096
 /* Room kept behind a base path for ".cut-18446744073709551615.tmp" and its like. */
@@ -90,7 +90,7 @@ struct volume {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1]; /* as text: needle/collection.h */
     struct disk_location *location;
-    struct store *store;
+    struct store_shared *shared;
     char base[VOLUME_PATH_MAX]; /* "<dir>/<collection>_<id>", the name as its bytes are: add ".dat" and so on */
 
     /* set by the loader before publication, then by the writer only */
@@ -147,10 +147,19 @@ struct volume {
     unsigned reason_bits;
 };
 
+/* ---- volume.c ---- */
+/* A volume known by its file name, not opened.  Listed as loading.  collection: the bytes in that name. */
+int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, struct volume **out);
+/* The base path with the suffix behind it, in out; returns out. */
+const char *volume_path(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX]);
 /* Whoever keeps a volume past a step of its thread holds a reference. */
 void volume_ref(struct volume *v);
 void volume_unref(struct volume *v); /* the last one frees; files are closed, never removed, by it */
 
+/* Makes a generation of an open .dat and map. */
+int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t revision, uint64_t end, struct volume_gen **out);
+/* Installs g (its reference is taken), retiring the old one.  Loader or writer thread. */
+void volume_publish(struct volume *v, struct volume_gen *g);
 struct volume_gen *volume_gen_ref(struct volume *v); /* NULL when there is none; any thread */
 void volume_gen_unref(struct volume_gen *g);
 /* fdatasync of its .dat, as writeback_datasync() has it: the only way to do that.  The caller marks the volume when it fails.  Not
@@ -158,11 +167,6 @@ void volume_gen_unref(struct volume_gen *g);
 int volume_gen_datasync(struct volume_gen *g);
 /* The same, and marks it. */
 int volume_gen_sync_or_mark(struct volume_gen *g);
-/* Whether the .dat is still the file of its name, as long as what was written (`end`), and not another's content.  If not,
- * DFS_EUNAVAILABLE, and the volume is marked VOLUME_OFFLINE.  Two system calls that seldom wait; not on a loop. */
-int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end);
-/* The same of the open file alone, whatever has its name; its content is looked at only for `front`. */
-int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front);
 /* Within one step of a registered epoch thread, without a reference. */
 static inline struct volume_gen *volume_gen_peek(struct volume *v)
 {
@@ -179,17 +183,16 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
 void volume_remark(struct volume *v, const char *text);
 void volume_clear_no_write(struct volume *v, unsigned bits);
 
+/* Snapshot for status and heartbeats; any thread. */
+void volume_info_get(struct volume *v, struct volume_info *out);
+
+/* ---- store_table.c ---- */
 /* The volume, or NULL; without a reference, for one step of an attached loop.  Loading and broken volumes are found too. */
 struct volume *store_find(struct store *s, uint32_t volume_id);
 /* With a reference; any thread. */
 struct volume *store_get(struct store *s, uint32_t volume_id);
 
-/* Snapshot for status and heartbeats; any thread. */
-void volume_info_get(struct volume *v, struct volume_info *out);
-
-/* ---- volume_load.c: the loader ---- */
-/* A volume known by its file name, not opened.  Listed as loading.  collection: the bytes in that name. */
-int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, struct volume **out);
+/* ---- open/volume_load.c: the loader ---- */
 /* Opens, repairs what may be repaired, builds the map, publishes the first generation.  On failure the volume is VOLUME_BROKEN
  * with a reason, files untouched.  Loader thread. */
 int volume_load(struct volume *v);
@@ -197,19 +200,12 @@ int volume_load(struct volume *v);
  * in_memory or if the leveldb cannot be used; published by the writer.  On failure the volume stays VOLUME_LOADING and why says
  * what it was.  Maintenance thread. */
 int volume_load_again(struct volume *v, bool in_memory, char why[256]);
-/* Removes the files of a volume that is closed: the .dat first, whose absence is what makes the volume gone, then its folder is
- * synced, then what belonged to it.  Blocks. */
-int volume_remove_files(struct volume *v);
-/* Removes a folder of plain files (a leveldb map); missing is 0. */
-int volume_remove_folder(const char *path);
+
+/* ---- volume_create.c ---- */
 /* Creates the files of a new volume, preallocates, syncs files and folder, publishes.  May block. */
 int volume_create(struct volume *v, const struct superblock *sb, uint64_t preallocate_bytes);
 /* Clean close: index rows, sync, checkpoint, tail of zeros cut, preallocation beyond a sealed end given back.  Writer thread. */
 int volume_close(struct volume *v);
-/* Makes a generation of an open .dat and map. */
-int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t revision, uint64_t end, struct volume_gen **out);
-/* Installs g (its reference is taken), retiring the old one.  Loader or writer thread. */
-void volume_publish(struct volume *v, struct volume_gen *g);
 
 /* ---- map_rebuild.c: a map that fails is a cache that is built anew ---- */
 /* needle_map_get() in a published map.  An error of the map's own starts its rebuild and is DFS_ELOADING. */

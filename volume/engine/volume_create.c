@@ -1,8 +1,7 @@
-/* A new volume's files; closing; removing. */
+/* Making a new volume's files, and closing a volume cleanly. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -10,17 +9,13 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/vacuum.h"
+#include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
-
-static const char *path_of(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
-{
-    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s%s", v->base, suffix);
-    return out;
-}
 
 /* ---- create ---- */
 
@@ -55,7 +50,7 @@ static int write_dat(struct volume *v, const struct superblock *sb, uint64_t pre
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     uint8_t head[SUPERBLOCK_BYTES];
-    int rc = disk_open(path_of(v, ".dat", path), O_RDWR | O_CREAT | O_EXCL, fd);
+    int rc = disk_open(volume_path(v, ".dat", path), O_RDWR | O_CREAT | O_EXCL, fd);
 
     if (rc != 0)
         return rc;
@@ -79,7 +74,7 @@ static int write_vif(struct volume *v, const struct superblock *sb)
     if (!ttl_is_none(sb->ttl))
         vif.expire_at_s = clock_wall_s() + (uint64_t)ttl_minutes(sb->ttl) * 60;
     atomic_store_explicit(&v->expire_at_s, vif.expire_at_s, memory_order_relaxed);
-    return volume_vif_write(path_of(v, ".vif", path), &vif);
+    return volume_vif_write(volume_path(v, ".vif", path), &vif);
 }
 
 /* "Nothing yet": so that the next opening knows which rows a checkpoint speaks for, and which it has to ask about.  Written last:
@@ -98,13 +93,13 @@ static int write_first_checkpoint(struct volume *v, const struct superblock *sb)
 
 static int new_map(struct volume *v, struct needle_map **out)
 {
-    const struct store_options *o = store_options_get(v->store);
+    const struct store_options *o = &v->shared->options;
     struct needle_map_checkpoint unused;
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
 
     if (o->index_kind == NEEDLE_MAP_MEMORY)
-        return needle_map_memory_new(store_epoch(v->store), v->offset_width, 0, out);
-    return needle_map_leveldb_new(path_of(v, VOLUME_LDB_SUFFIX, path), v->offset_width, o->leveldb_cache_bytes, &unused, out);
+        return needle_map_memory_new(v->shared->epoch, v->offset_width, 0, out);
+    return needle_map_leveldb_new(volume_path(v, VOLUME_LDB_SUFFIX, path), v->offset_width, o->leveldb_cache_bytes, &unused, out);
 }
 
 /* A volume that did not come into being leaves nothing of its own. */
@@ -114,10 +109,10 @@ static void take_back(struct volume *v, bool dat, bool rest)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
 
     for (size_t i = dat ? 0 : 1; i < (rest ? ARRAY_LEN(suffixes) : 1); i++)
-        if (disk_unlink(path_of(v, suffixes[i], path)) != 0)
+        if (disk_unlink(volume_path(v, suffixes[i], path)) != 0)
             log_warning("cannot remove '%s': %s", path, strerror(errno));
     if (rest)
-        (void)volume_remove_folder(path_of(v, VOLUME_LDB_SUFFIX, path));
+        (void)volume_remove_folder(volume_path(v, VOLUME_LDB_SUFFIX, path));
 }
 
 /* The store has seen to it that no file has the volume's name. */
@@ -127,7 +122,7 @@ static int create_files(struct volume *v, const struct superblock *sb, uint64_t 
     int rc = write_dat(v, sb, preallocate_bytes, fd);
 
     if (rc == 0)
-        rc = disk_open(path_of(v, ".idx", path), O_RDWR | O_CREAT | O_EXCL, idx_fd);
+        rc = disk_open(volume_path(v, ".idx", path), O_RDWR | O_CREAT | O_EXCL, idx_fd);
     if (rc == 0)
         rc = write_vif(v, sb);
     if (rc == 0)
@@ -143,10 +138,11 @@ int volume_create(struct volume *v, const struct superblock *sb, uint64_t preall
     struct stat st;
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
 
+    CHECK(volume_gen_peek(v) == NULL);
     rc = disk_location_verify(v->location);
     if (rc != 0)
         return rc;
-    if (disk_stat(path_of(v, ".dat", path), &st) == 0)
+    if (disk_stat(volume_path(v, ".dat", path), &st) == 0)
         return DFS_EEXIST;
     /* It may be in the store's table by now, and its figures asked for. */
     pthread_mutex_lock(&v->lock);
@@ -227,6 +223,8 @@ int volume_close(struct volume *v)
     struct volume_gen *g = volume_gen_peek(v);
     int rc;
 
+    CHECK(writer_is_current(v->location->inbox));
+    CHECK(v->appends.flight == NULL);
     if (g == NULL)
         return 0;
     (void)volume_file_check_open(v, g, v->append_pos, false); /* sealed or cut a moment ago, it is to stay as it is */
@@ -239,51 +237,4 @@ int volume_close(struct volume *v)
     v->ldb_other = false; /* it will be opened in B.ldb */
     disk_close(&v->idx_fd);
     return rc;
-}
-
-/* ---- remove ---- */
-
-static int unlink_in_folder(const char *name, void *arg)
-{
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX + NAME_MAX];
-
-    (void)snprintf(path, sizeof path, "%s/%s", (const char *)arg, name);
-    return disk_unlink(path);
-}
-
-int volume_remove_folder(const char *path)
-{
-    struct stat st;
-    int rc = disk_stat(path, &st);
-
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? 0 : rc;
-    rc = disk_list(path, unlink_in_folder, (void *)(uintptr_t)path);
-    return rc == 0 ? disk_rmdir(path) : rc;
-}
-
-int volume_remove_files(struct volume *v)
-{
-    static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_UNFLUSHED_SUFFIX, ".sdx", ".cpd",
-                                           ".cpx", ".cpc"};
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    int rc = disk_location_verify(v->location);
-
-    if (rc == 0)
-        rc = disk_unlink(path_of(v, ".dat", path));
-    if (rc == 0)
-        rc = disk_sync_folder(v->location->dir);
-    if (rc != 0) {
-        log_error("cannot remove '%s.dat': %s", v->base, strerror(errno));
-        return rc;
-    }
-    /* From here on the volume is gone; what stays behind by a crash is found to be an orphan. */
-    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++)
-        if (disk_unlink(path_of(v, suffixes[i], path)) != 0)
-            log_warning("cannot remove '%s': %s", path, strerror(errno));
-    if (volume_remove_folder(path_of(v, VOLUME_LDB_SUFFIX, path)) != 0 ||
-        volume_remove_folder(path_of(v, VACUUM_LDB_SUFFIX, path)) != 0)
-        log_warning("cannot remove '%s': %s", path, strerror(errno));
-    (void)disk_sync_folder(v->location->dir);
-    return 0;
 }

@@ -24,7 +24,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/location/disk_location.h"
 
 #define CHECKPOINT_BYTES 64u
 #define CHECKPOINT_DAMAGED 1u
@@ -240,6 +240,7 @@ int volume_index_checkpoint(struct volume *v)
     struct volume_checkpoint now;
     int rc;
 
+    CHECK(writer_is_current(v->location->inbox));
     if (g == NULL || v->idx_fd < 0)
         return DFS_ESTALE;
     if (v->location->read_only)

@@ -14,12 +14,6 @@
 
 /* ---- what is said, and by whom ---- */
 
-struct bytes read_override(const struct read_op *op, const char *param)
-{
-    struct bytes v = op->params != NULL ? http_params_get(op->params, param) : BYTES_NONE;
-    return v.p != NULL && http_is_value(v) ? v : BYTES_NONE;
-}
-
 /* The stored pair of that name; empty: none that could be a header. */
 static struct bytes pair_get(json_t *pairs, const char *name)
 {

@@ -83,6 +83,8 @@ void read_op_hold(struct read_op *op);
 
 /* What the head says of the answer that it wants; w is zeroed. */
 void read_wants_scan(const struct http_head *h, struct read_wants *w);
+/* The value that the request wants a header to have (response-content-type=...); empty: none that could be one. */
+struct bytes read_override(const struct read_op *op, const char *param);
 /* The entity tag of the plain form, or of the one that is gzip; points into out. */
 #define READ_ETAG_MAX 15u
 struct bytes read_etag(const struct read_op *op, bool gzip, char out[READ_ETAG_MAX]);
@@ -97,8 +99,7 @@ bool read_range_applies(const struct read_op *op, bool gzip);
 
 /* ---- read_answer.c ---- */
 
-/* The value that the request wants a header to have (response-content-type=...); empty: none that could be one. */
-struct bytes read_override(const struct read_op *op, const char *param);
+/* By what is stored and what the client takes. */
 enum read_form read_form(const struct read_op *op);
 /* The request's conditions.  True: they ended it (304, 412), op is gone. */
 bool read_settled(struct read_op *op, bool gzip);

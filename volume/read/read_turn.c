@@ -35,6 +35,13 @@ static void refuse(struct http_req *r)
                    " are let out together; try again", atomic_load(&f->bytes), f->limit_bytes);
 }
 
+static void read_again(struct http_req *r)
+{
+    struct bytes path;
+    if (vs_path(r, &path) == 0)
+        vs_read_request(r, path);
+}
+
 static void on_turn(struct in_flight_place *p, int rc)
 {
     struct read_turn *t = CONTAINER_OF(p, struct read_turn, place);
@@ -42,7 +49,7 @@ static void on_turn(struct in_flight_place *p, int rc)
     if (t->r->dead)
         return;
     if (rc == 0)
-        vs_read_again(t->r);
+        read_again(t->r);
     else
         refuse(t->r);
 }

@@ -173,3 +173,9 @@ bool read_range_applies(const struct read_op *op, bool gzip)
     bool one_form = (op->nr.needle.flags & NEEDLE_COMPRESSED) == 0;
     return one_form && op->nr.needle.last_modified_s != 0 && http_date_parse(v, &t) == 0 && t == read_modified_s(op);
 }
+
+struct bytes read_override(const struct read_op *op, const char *param)
+{
+    struct bytes v = op->params != NULL ? http_params_get(op->params, param) : BYTES_NONE;
+    return v.p != NULL && http_is_value(v) ? v : BYTES_NONE;
+}

@@ -721,11 +721,11 @@ static void test_size_limit(void **state)
     s = vrig_open(dir);
     v = store_get(s, 7);
     store_set_size_limit(s, 1000);
-    assert_int_equal(store_on_writer(v, nothing, NULL), 0);
+    assert_int_equal(volume_on_writer(v, nothing, NULL), 0);
     vrig_info(s, 7, &info);
     assert_int_equal(info.no_write, VOLUME_SEALED);
     store_set_size_limit(s, 1 << 20);
-    assert_int_equal(store_on_writer(v, nothing, NULL), 0);
+    assert_int_equal(volume_on_writer(v, nothing, NULL), 0);
     vrig_info(s, 7, &info);
     assert_int_equal(info.no_write, 0);
     volume_unref(v);
@@ -841,7 +841,7 @@ static void test_delete_on_a_sealed_volume(void **state)
     loop_up(&l, s);
     v = store_get(s, 7);
     store_set_size_limit(s, 1000);
-    assert_int_equal(store_on_writer(v, nothing, NULL), 0);
+    assert_int_equal(volume_on_writer(v, nothing, NULL), 0);
     volume_unref(v);
     idx = vrig_read_file(dir, "7.idx", &n);
     for (uint64_t key = 10; key < 13; key++)

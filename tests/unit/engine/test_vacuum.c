@@ -605,7 +605,7 @@ static int until_the_stop(void *arg, uint64_t bytes)
 
     (void)bytes;
     atomic_store(&x->copying, true);
-    while (!atomic_load(&x->e->store->stopping))
+    while (!atomic_load(&x->e->store->shared.stopping))
         clock_sleep_ms(1);
     return 0;
 }

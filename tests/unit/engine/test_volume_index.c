@@ -83,7 +83,7 @@ static void append(struct store *s, uint64_t first, uint64_t last)
     struct volume *v = store_get(s, 7);
     struct appending a = {first, last};
 
-    assert_int_equal(store_on_writer(v, append_on_writer, &a), 0);
+    assert_int_equal(volume_on_writer(v, append_on_writer, &a), 0);
     volume_unref(v);
 }
 
@@ -250,7 +250,7 @@ static int checkpoint_on_writer(struct volume *v, void *arg)
 static int checkpoint(struct store *s)
 {
     struct volume *v = store_get(s, 7);
-    int rc = store_on_writer(v, checkpoint_on_writer, NULL);
+    int rc = volume_on_writer(v, checkpoint_on_writer, NULL);
 
     volume_unref(v);
     return rc;

@@ -15,6 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/read/gen_read.h"
@@ -64,7 +65,7 @@ void append_batch_free(struct append_batch *b)
 
 static enum durability durability_of(const struct needle_write *w)
 {
-    int own = store_options_get(w->store)->durability;
+    int own = w->volume->shared->options.durability;
 
     return (int)w->durability > own ? w->durability : (enum durability)own;
 }
@@ -360,6 +361,7 @@ bool append_batch_fill(struct append_batch *b, struct volume *v)
     struct writer_cmd *before = NULL, **link = &a->head, *cmd;
     uint64_t now_ns = clock_wall_ns();
 
+    CHECK(a->flight == NULL && !a->held);
     b->volume = v;
     b->gen = volume_gen_peek(v);
     b->start_pos = b->end_pos = b->written_pos = v->append_pos;
@@ -517,7 +519,7 @@ static int begin_writing(struct append_batch *b)
     volume_gen_part_of_page(b->gen, b->start_pos);
     volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
     if (b->sync)
-        zero_ahead_extend(b->volume, b->start_pos, b->end_pos, store_options_get(b->volume->store)->zero_ahead_bytes);
+        zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
     return 0;
 }
 
@@ -701,7 +703,7 @@ static void seal_if_full(const struct append_batch *b)
     if (v->append_pos >= volume_stop_bytes(v))
         seal(v, v->append_pos);
     else if (store_fill_step(limit, b->start_pos) != store_fill_step(limit, v->append_pos))
-        store_changed(v->store);
+        shared_changed(v->shared);
 }
 
 void append_batch_fail(struct append_batch *b, int rc)
@@ -716,6 +718,7 @@ void append_batch_finish(struct append_batch *b, int sync_rc)
 {
     struct volume *v = b->volume;
 
+    CHECK(v->appends.flight == b);
     if (sync_rc == DFS_EUNAVAILABLE) {
         take_back_all(b, sync_rc);
         return;

@@ -1,8 +1,7 @@
 /* The writer thread of a disk location.
  *
- * The inbox is a stack that senders push onto and the writer takes as a whole and turns round, so order per sender holds.  From
- * there writes and commands go to their volumes; volumes with something to do stand in a list and have turns.  A round writes a
- * part for each of them, then starts the syncs of all batches that are written. */
+ * From the inbox, writes and commands go to their volumes; volumes with something to do stand in a list and have turns.  A round
+ * writes a part for each of them, then starts the syncs of all batches that are written. */
 #include "volume/engine/append/append_queue.h"
 
 #include <pthread.h>
@@ -15,7 +14,6 @@
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
 #include "volume/engine/append/volume_append.h"
-#include "volume/engine/store.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
 #define BATCHES_MAX 32u
@@ -34,8 +32,6 @@
 #define LARGE_ASIDE_MAX_NS 10000000000u
 /* Rounds between two looks at what the epoch lets us free. */
 #define ROUNDS_PER_RECLAIM 64u
-/* Loops whose small writes of one step wake the writer together; those of further loops do it one by one. */
-#define WAKERS_MAX 64u
 
 struct answer_chain {
     struct loop *loop;
@@ -47,18 +43,11 @@ struct key_slot {
     uint64_t round;
 };
 
-/* Of one loop: a message to itself, which runs when the loop's step is over. */
-struct waker {
-    struct loop_msg msg;
-    struct append_queue *queue;
-    bool posted; /* that loop's own */
-};
-
 struct append_queue {
     struct disk_location *loc;
+    struct writer_inbox *inbox; /* the location's */
     pthread_t thread;
     bool started;
-    atomic_bool stopped; /* the thread has ended */
 
     /* the writer's own */
     bool stop;
@@ -80,67 +69,11 @@ struct append_queue {
     uint32_t rounds;
 
     /* what other threads write */
-    _Alignas(64) _Atomic(struct writer_cmd *) inbox;
-    struct writer_cmd cleaner_cmd; /* "less is dirty" */
+    _Alignas(64) struct writer_cmd cleaner_cmd; /* "less is dirty" */
     atomic_bool cleaner_sent;
-    atomic_bool sleeping; /* or about to: set before the inbox is looked at for the last time */
-    pthread_mutex_t lock; /* for sleeping only */
-    pthread_cond_t wake;
-    struct waker wakers[WAKERS_MAX];
 };
 
 /* ---- in ---- */
-
-static void push(struct append_queue *q, struct writer_cmd *cmd)
-{
-    struct writer_cmd *head = atomic_load_explicit(&q->inbox, memory_order_relaxed);
-
-    do
-        cmd->next = head;
-    while (!atomic_compare_exchange_weak(&q->inbox, &head, cmd));
-}
-
-/* After a push.  Either the writer sees what was pushed before it sleeps, or we see that it is going to. */
-static void wake(struct append_queue *q)
-{
-    if (!atomic_load(&q->sleeping))
-        return;
-    /* The lock puts this behind a look at the inbox that is going on; signalled without it, the writer need not wait for it. */
-    pthread_mutex_lock(&q->lock);
-    pthread_mutex_unlock(&q->lock);
-    pthread_cond_signal(&q->wake);
-}
-
-void append_queue_cmd(struct append_queue *q, struct writer_cmd *cmd)
-{
-    push(q, cmd);
-    wake(q);
-}
-
-static void run_waker(struct loop_msg *msg)
-{
-    struct waker *waker = CONTAINER_OF(msg, struct waker, msg);
-
-    waker->posted = false;
-    wake(waker->queue);
-}
-
-/* The writes of all requests that a loop found readable come in one step.  Woken by the first, the writer would take that alone,
- * often in place of the loop: more calls, more changes of threads, thinner batches. */
-static void wake_after_step(struct append_queue *q)
-{
-    struct loop *loop = loop_current();
-    int i = loop != NULL ? loop_index(loop) : -1;
-
-    if (i < 0 || i >= (int)WAKERS_MAX) {
-        wake(q);
-    } else if (!q->wakers[i].posted && atomic_load(&q->sleeping)) {
-        q->wakers[i].posted = true;
-        q->wakers[i].msg.run = run_waker;
-        q->wakers[i].queue = q;
-        loop_post(loop, &q->wakers[i].msg);
-    }
-}
 
 void append_queue_run_write(struct writer_cmd *cmd)
 {
@@ -153,53 +86,10 @@ void append_queue_write(struct append_queue *q, struct needle_write *w)
     bool small = w->is_delete || w->meta.data_bytes <= APPEND_COPY_MAX;
 
     w->cmd = (struct writer_cmd){.run = append_queue_run_write, .volume = w->volume};
-    push(q, &w->cmd);
-    /* From here on w may be gone. */
     if (small)
-        wake_after_step(q);
+        writer_post_after_step(q->inbox, &w->cmd);
     else
-        wake(q);
-}
-
-struct waiting_cmd {
-    struct writer_cmd cmd;
-    struct writer_cmd *inner;
-    pthread_mutex_t lock;
-    pthread_cond_t ran;
-    bool done;
-};
-
-static void run_waiting(struct writer_cmd *cmd)
-{
-    struct waiting_cmd *wait = CONTAINER_OF(cmd, struct waiting_cmd, cmd);
-
-    wait->inner->run(wait->inner);
-    pthread_mutex_lock(&wait->lock);
-    wait->done = true;
-    pthread_cond_signal(&wait->ran);
-    pthread_mutex_unlock(&wait->lock);
-}
-
-void append_queue_cmd_wait(struct append_queue *q, struct writer_cmd *cmd)
-{
-    struct waiting_cmd wait = {
-        .cmd = {.run = run_waiting, .volume = cmd->volume, .at_once = cmd->at_once},
-        .inner = cmd,
-        .lock = PTHREAD_MUTEX_INITIALIZER,
-        .ran = PTHREAD_COND_INITIALIZER,
-    };
-
-    if (atomic_load_explicit(&q->stopped, memory_order_acquire)) {
-        cmd->run(cmd);
-        return;
-    }
-    append_queue_cmd(q, &wait.cmd);
-    pthread_mutex_lock(&wait.lock);
-    while (!wait.done)
-        pthread_cond_wait(&wait.ran, &wait.lock);
-    pthread_mutex_unlock(&wait.lock);
-    pthread_cond_destroy(&wait.ran);
-    pthread_mutex_destroy(&wait.lock);
+        writer_post(q->inbox, &w->cmd);
 }
 
 /* ---- out ---- */
@@ -325,6 +215,7 @@ static void give(struct append_queue *q, struct writer_cmd *cmd)
 
 void append_queue_hold(struct volume *v)
 {
+    CHECK(writer_is_current(v->location->inbox));
     CHECK(v->appends.flight == NULL && !v->appends.held);
     v->appends.held = true;
     v->location->appends->held++;
@@ -332,6 +223,7 @@ void append_queue_hold(struct volume *v)
 
 void append_queue_unhold(struct volume *v)
 {
+    CHECK(writer_is_current(v->location->inbox));
     CHECK(v->appends.held);
     v->appends.held = false;
     v->location->appends->held--;
@@ -384,6 +276,7 @@ static void on_synced(struct writer_cmd *cmd)
 {
     struct append_batch *b = CONTAINER_OF(cmd, struct append_batch, cmd);
 
+    CHECK(b->queue->syncing > 0);
     b->queue->syncing--;
     b->queue->sync_ns = b->sync_ns;
     append_batch_finish(b, b->sync_rc);
@@ -403,13 +296,12 @@ static void run_sync(struct work *work)
     struct append_batch *b = CONTAINER_OF(work, struct append_batch, work);
 
     sync_batch(b);
-    append_queue_cmd(b->queue, &b->cmd);
+    writer_post(b->queue->inbox, &b->cmd);
 }
 
 static bool idle_otherwise(const struct append_queue *q)
 {
-    return q->listed == NULL && q->todo == NULL && q->syncing == 0 && q->aside == NULL &&
-           atomic_load_explicit(&q->inbox, memory_order_relaxed) == NULL;
+    return q->listed == NULL && q->todo == NULL && q->syncing == 0 && q->aside == NULL && writer_inbox_empty(q->inbox);
 }
 
 /* All at once: each file has its own sync, and the file system's journal merges what they wait for. */
@@ -481,7 +373,7 @@ static void on_cleaner(void *arg)
     struct append_queue *q = arg;
 
     if (!atomic_exchange(&q->cleaner_sent, true))
-        append_queue_cmd(q, &q->cleaner_cmd);
+        writer_post(q->inbox, &q->cleaner_cmd);
 }
 
 /* Those who wait for the disk ask again, in order. */
@@ -590,14 +482,8 @@ static void round_of_turns(struct append_queue *q)
 
 static void take_inbox(struct append_queue *q)
 {
-    struct writer_cmd *newest = atomic_exchange_explicit(&q->inbox, NULL, memory_order_acquire), *first = NULL;
+    struct writer_cmd *first = writer_inbox_take(q->inbox);
 
-    while (newest != NULL) {
-        struct writer_cmd *next = newest->next;
-        newest->next = first;
-        first = newest;
-        newest = next;
-    }
     while (first != NULL) {
         struct writer_cmd *cmd = first;
         first = cmd->next;
@@ -642,12 +528,7 @@ static void sleep_if_idle(struct append_queue *q)
     }
     if (q->listed != NULL && !starved)
         return; /* more to write meanwhile */
-    pthread_mutex_lock(&q->lock);
-    atomic_store(&q->sleeping, true);
-    while (atomic_load(&q->inbox) == NULL)
-        pthread_cond_wait(&q->wake, &q->lock);
-    atomic_store(&q->sleeping, false);
-    pthread_mutex_unlock(&q->lock);
+    writer_inbox_sleep(q->inbox);
 }
 
 static void *writer_main(void *arg)
@@ -657,6 +538,7 @@ static void *writer_main(void *arg)
 
     snprintf(name, sizeof name, "dfs-writer-%u", q->loc->index % 1000);
     pthread_setname_np(pthread_self(), name);
+    writer_inbox_claim(q->inbox);
     for (;;) {
         take_inbox(q);
         dispatch(q);
@@ -664,7 +546,7 @@ static void *writer_main(void *arg)
             break;
         round_of_turns(q);
         if (++q->rounds % ROUNDS_PER_RECLAIM == 0)
-            (void)epoch_reclaim(store_epoch(q->loc->store));
+            (void)epoch_reclaim(q->loc->shared->epoch);
         sleep_if_idle(q);
     }
     return NULL;
@@ -679,8 +561,7 @@ int append_queue_new(struct disk_location *loc, struct append_queue **out)
         return DFS_ENOMEM;
     memset(q, 0, sizeof *q);
     q->loc = loc;
-    pthread_mutex_init(&q->lock, NULL);
-    pthread_cond_init(&q->wake, NULL);
+    q->inbox = loc->inbox;
     q->cleaner_cmd = (struct writer_cmd){.run = run_cleaner, .at_once = true};
     writeback_set_writer(loc->writeback, on_cleaner, q);
     q->bounce = aligned_alloc(4096, CHUNK_BYTES);
@@ -714,10 +595,10 @@ void append_queue_stop(struct append_queue *q)
 
     if (!q->started)
         return;
-    append_queue_cmd(q, &stop.cmd);
+    writer_post(q->inbox, &stop.cmd);
     CHECK(pthread_join(q->thread, NULL) == 0);
     q->started = false;
-    atomic_store_explicit(&q->stopped, true, memory_order_release);
+    writer_inbox_close(q->inbox);
 }
 
 void append_queue_free(struct append_queue *q)
@@ -731,7 +612,5 @@ void append_queue_free(struct append_queue *q)
         append_batch_free(b);
     }
     free(q->bounce);
-    pthread_cond_destroy(&q->wake);
-    pthread_mutex_destroy(&q->lock);
     free(q);
 }

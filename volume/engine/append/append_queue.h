@@ -15,27 +15,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "volume/engine/writer_cmd.h"
+
 struct append_batch;
 struct append_queue;
 struct disk_location;
 struct needle_write;
 struct volume;
 
-/* Something for the writer thread.  Embedded in what it is about; zeroed but for run. */
-struct writer_cmd {
-    struct writer_cmd *next;
-    void (*run)(struct writer_cmd *cmd); /* writer thread; may free the struct */
-    struct volume *volume; /* waits for this volume alone, which must live until then; NULL = for the whole location */
-    bool at_once;          /* waits for nothing */
-};
-
-/* Starts the writer thread.  DFS_ENOMEM, DFS_ENOTHREAD. */
+/* Starts the writer thread, which takes from loc->inbox.  DFS_ENOMEM, DFS_ENOTHREAD. */
 int append_queue_new(struct disk_location *loc, struct append_queue **out);
-/* Any thread; never blocks. */
-void append_queue_cmd(struct append_queue *q, struct writer_cmd *cmd);
-/* Runs cmd->run on the writer thread and waits for it.  Not from a loop or the writer itself.  After append_queue_stop() it is
- * run on the calling thread. */
-void append_queue_cmd_wait(struct append_queue *q, struct writer_cmd *cmd);
 /* Answers what is queued (as its mode says), then ends the thread.  The volumes stay open. */
 void append_queue_stop(struct append_queue *q);
 void append_queue_free(struct append_queue *q);

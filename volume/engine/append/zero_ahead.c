@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/idx.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -44,6 +45,7 @@ void zero_ahead_cut(struct volume *v)
     const unsigned full = VOLUME_SEALED | VOLUME_MARKED | VOLUME_MARKED_PUTS;
     bool grows = (atomic_load_explicit(&v->no_write, memory_order_relaxed) & full) == 0;
 
+    CHECK(writer_is_current(v->location->inbox));
     if ((atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
         return;
     if (g == NULL || (v->appends.zero_end <= v->append_pos && v->appends.room_end <= v->append_pos &&

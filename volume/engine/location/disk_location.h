@@ -12,6 +12,7 @@
 #include "net/sys/work.h"
 #include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/writeback.h"
+#include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/cluster_mark.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/volume.h"
@@ -35,7 +36,8 @@
 #define LOCATION_SLOT_BYTES (1ull << 30)
 
 struct disk_location {
-    struct store *store;
+    struct store *store;            /* for its table of volumes */
+    struct store_shared *shared;
     uint32_t index;
     char dir[VOLUME_PATH_MAX];      /* as opened, absolute */
     char dir_as_given[VOLUME_PATH_MAX];
@@ -56,6 +58,7 @@ struct disk_location {
     struct work_pool *syncers;      /* fdatasync of a batch's files side by side */
     struct work_pool *maintenance;  /* closes generations, builds maps anew: one thread */
     struct append_queue *appends;   /* the writer thread */
+    struct writer_inbox *inbox;     /* and the way to it */
     struct writeback *writeback;
     pthread_t loader;
     bool loader_started;
@@ -69,24 +72,14 @@ struct disk_location {
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 
-/* ---- the folder (disk_location.c) ---- */
-/* Creates the folder if need be, locks it, reads or makes vol_dir.uuid, checks identity. */
-int disk_location_open(struct store *store, uint32_t index, const char *dir, uint32_t max_volumes,
-                       struct disk_location **out);
-/* Adds a VOLUME_LOADING volume to the store for each .dat found (and cleans what a crash left of vacuums: see vacuum.h). */
-int disk_location_list(struct disk_location *loc);
-/* Adds the volume with that id, if there is a .dat of it here.  *out with a reference; DFS_ENOTFOUND, DFS_EEXIST. */
-int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **out);
-/* Renames B<suffix> to B<suffix>.incomplete, or with a number behind it where that is taken.  0 when there is none. */
-int location_set_aside(const char *base, const char *suffix);
-int disk_location_load_start(struct disk_location *loc);
-/* Identity and free space; sets low_space / offline and the volumes' bits, with hysteresis.  Maintenance, every few seconds. */
-void disk_location_check(struct disk_location *loc);
+/* ---- disk_location.c ---- */
 /* Slots left for new volumes; 0 when low or offline. */
 uint32_t disk_location_free_slots(struct disk_location *loc);
 uint32_t disk_location_max_volumes(struct disk_location *loc);
 /* Free and total bytes, at most LOCATION_SPACE_AGE_MS old; on a loop as old as they are (it never asks the file system). */
 void disk_location_space(struct disk_location *loc, struct disk_space *out);
+/* The same from the file system itself, and remembered.  Errors of disk_space().  Never on a loop. */
+int disk_location_ask_space(struct disk_location *loc, struct disk_space *out);
 /* The file system had no room for a write.  Asks it at once, so that the refusal tells how much there was; and whatever
  * -minFreeSpace says, a disk that has so little left counts as low until it has more.  Never on a loop. */
 void disk_location_found_full(struct disk_location *loc);
@@ -95,8 +88,32 @@ void disk_location_found_full(struct disk_location *loc);
 int disk_location_verify(struct disk_location *loc);
 /* "<folder>/<name>"; DFS_ETOOBIG.  Any thread. */
 int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX]);
+/* 4 when the location holds volumes and all have 4-byte offsets, else as the store's options say. */
+unsigned disk_location_offset_width(struct disk_location *loc);
+
+/* ---- location_open.c ---- */
+/* Creates the folder if need be, locks it, reads or makes vol_dir.uuid, checks identity. */
+int disk_location_open(struct store *store, uint32_t index, const char *dir, uint32_t max_volumes,
+                       struct disk_location **out);
+/* Waits for the loader, and ends the writer. */
+void disk_location_stop(struct disk_location *loc);
+void disk_location_free(struct disk_location *loc);
+
+/* ---- location_list.c ---- */
+/* Adds a VOLUME_LOADING volume to the store for each .dat found (and cleans what a crash left of vacuums: see vacuum.h). */
+int disk_location_list(struct disk_location *loc);
+/* Adds the volume with that id, if there is a .dat of it here.  *out with a reference; DFS_ENOTFOUND, DFS_EEXIST. */
+int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **out);
+
+/* ---- location_check.c ---- */
+/* Identity and free space; sets low_space / offline and the volumes' bits, with hysteresis.  Maintenance, every few seconds. */
+void disk_location_check(struct disk_location *loc);
+
+/* ---- location_cluster.c ---- */
 /* At opening: what dfs.cluster says. */
 void location_cluster_read(struct disk_location *loc);
+
+/* ---- location_ballast.c ---- */
 /* Gives the reserve back to the file system, for tombstones on a full disk.  True: there was one, try again.  It is set up again
  * by disk_location_check() once there is room.  Writer or maintenance thread. */
 bool location_ballast_release(struct disk_location *loc);
@@ -106,9 +123,5 @@ void location_ballast_adopt(struct disk_location *loc);
 void location_ballast_setup(struct disk_location *loc, uint64_t free_bytes);
 /* What location_ballast_release() would give.  Any thread. */
 uint64_t location_ballast_bytes(const struct disk_location *loc);
-/* 4 when the location holds volumes and all have 4-byte offsets, else as the store's options say. */
-unsigned disk_location_offset_width(struct disk_location *loc);
-void disk_location_stop(struct disk_location *loc);
-void disk_location_free(struct disk_location *loc);
 
 #endif

@@ -14,33 +14,11 @@
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/vacuum.h"
+#include "volume/engine/volume_remove.h"
 
 #define SIDE_SUFFIX_NOTE ".note"
-#define ASIDE_SUFFIX ".incomplete"
-#define ASIDE_MAX 100
 
 /* ---- unfinished copies ---- */
-
-int location_set_aside(const char *base, const char *suffix)
-{
-    char from[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], to[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    struct stat st;
-    int rc;
-
-    (void)snprintf(from, sizeof from, "%s%s", base, suffix);
-    rc = disk_stat(from, &st);
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? 0 : rc;
-    for (int i = 0; i < ASIDE_MAX; i++) {
-        (void)snprintf(to, sizeof to, i == 0 ? "%s" ASIDE_SUFFIX : "%s" ASIDE_SUFFIX ".%d", from, i);
-        rc = disk_stat(to, &st);
-        if (rc == DFS_ENOTFOUND)
-            return disk_rename(from, to);
-        if (rc != 0)
-            return rc;
-    }
-    return DFS_EEXIST;
-}
 
 /* B.note: a copy from another server was under way.  What there is of it is no replica, and may still be all that is left: it
  * is set aside, the note last, so that a crash in between finds the note again. */
@@ -54,16 +32,16 @@ static int set_aside(struct disk_location *loc, const char *base)
     (void)snprintf(note, sizeof note, "%s" SIDE_SUFFIX_NOTE, base);
     if (disk_stat(note, &st) == 0 && !S_ISREG(st.st_mode)) {
         log_warning("'%s' is no file: set aside", note);
-        return location_set_aside(base, SIDE_SUFFIX_NOTE);
+        return volume_set_aside(base, SIDE_SUFFIX_NOTE);
     }
     for (size_t i = 0; i < ARRAY_LEN(suffixes) && rc == 0; i++)
-        rc = location_set_aside(base, suffixes[i]);
+        rc = volume_set_aside(base, suffixes[i]);
     if (rc == 0)
         rc = disk_sync_folder(loc->dir);
     if (rc == 0)
         rc = disk_unlink(note);
     if (rc == 0)
-        log_warning("'%s' is an unfinished copy of a volume: its files are set aside as '*%s'", base, ASIDE_SUFFIX);
+        log_warning("'%s' is an unfinished copy of a volume: its files are set aside as '*%s'", base, VOLUME_ASIDE_SUFFIX);
     else
         log_error("cannot set aside the unfinished copy '%s': %s", base, strerror(errno));
     return rc;

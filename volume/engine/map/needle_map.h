@@ -14,16 +14,9 @@
 
 #include "needle/idx.h"
 #include "volume/engine/epoch.h"
+#include "volume/engine/needle_value.h"
 
 struct needle_map;
-
-enum needle_map_kind { NEEDLE_MAP_MEMORY, NEEDLE_MAP_LEVELDB };
-
-struct needle_value {
-    struct needle_offset offset; /* of the live record; of the deleted one when deleted */
-    uint32_t size;               /* body bytes of it */
-    bool deleted;
-};
 
 /* Numbers as /status shows them. */
 struct needle_map_stats {

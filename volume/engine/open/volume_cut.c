@@ -11,14 +11,13 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/preallocate.h"
-#include "volume/engine/store.h"
 
 #define COPY_BYTES (1u << 20)
 #define NAMES_MAX 100
 
 uint64_t load_keep_left(const struct load *l)
 {
-    uint64_t bound = store_options_get(l->v->store)->cut_keep_bytes;
+    uint64_t bound = l->v->shared->options.cut_keep_bytes;
     uint64_t kept = atomic_load(&l->v->cut_bytes);
 
     if (bound > VOLUME_CUT_KEEP_MAX)

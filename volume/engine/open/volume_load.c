@@ -1,11 +1,10 @@
-/* Opening a volume that is there: its files, how they are to be read, its map, and making it known.  What the rows say is checked
+/* Opening a volume that is there: its files, how they are to be read, and making it known.  What the rows say is checked
  * by volume_straight.c, and where they do not cover the data by volume_repair.c. */
 #include "volume/engine/open/volume_load.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -17,39 +16,13 @@
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
-#include "volume/engine/vacuum/vacuum.h"
 
 /* Rows at either end of an .idx whose records are looked at to tell its width. */
 #define WIDTH_SAMPLES 32u
 /* So many of them, and none agrees with its record: no damage does that, it is the index of another volume. */
 #define FOREIGN_ROWS 8u
 
-void load_remark(struct load *l, bool damaged, const char *fmt, ...)
-{
-    char text[sizeof l->reason];
-    va_list ap;
-
-    va_start(ap, fmt);
-    (void)vsnprintf(text, sizeof text, fmt, ap);
-    va_end(ap);
-    log_warning("volume %" PRIu32 ": %s", l->v->id, text);
-    /* A remark about damage takes the place of one about a repair. */
-    if (l->reason[0] == '\0' || (damaged && !l->damaged))
-        memcpy(l->reason, text, sizeof text);
-    l->damaged |= damaged;
-}
-
 /* ---- files ---- */
-
-int load_broken(struct load *l, int rc, const char *fmt, ...)
-{
-    va_list ap;
-
-    va_start(ap, fmt);
-    (void)vsnprintf(l->why, sizeof l->why, fmt, ap);
-    va_end(ap);
-    return rc;
-}
 
 /* For reading and writing, or where that may not be for reading alone.  The mode says what may be, also to root, whom the
  * kernel does not refuse. */
@@ -172,17 +145,6 @@ static int open_idx(struct load *l)
 
 /* ---- how wide are the rows? ---- */
 
-int load_row_at(struct load *l, unsigned width, uint64_t i, struct idx_row *row)
-{
-    uint8_t buf[IDX_ROW_BYTES_MAX];
-    size_t n = idx_row_bytes(width);
-    int rc = disk_read(l->idx_fd, buf, n, i * n, NULL);
-
-    if (rc == 0)
-        idx_row_decode(width, buf, row);
-    return rc;
-}
-
 /* Of rows at both ends: how many point at a record that agrees.  *looked (may be NULL): how many records were compared. */
 static unsigned width_score(struct load *l, unsigned width, unsigned enough, unsigned *looked)
 {
@@ -213,7 +175,7 @@ static unsigned default_width(const struct load *l)
     if (l->vif.offset_width != 0)
         return l->vif.offset_width;
     /* The makers of older versions know no other. */
-    return l->sb.version == NEEDLE_V3 ? store_options_get(l->v->store)->offset_width : 4;
+    return l->sb.version == NEEDLE_V3 ? l->v->shared->options.offset_width : 4;
 }
 
 static void choose_width(struct load *l)
@@ -250,119 +212,6 @@ static void choose_width(struct load *l)
     else if (said != l->width)
         load_remark(l, false, "'%s.vif' says offsets of %u bytes, its .idx has %u: it is written anew", l->v->base, said,
                     l->width);
-}
-
-/* ---- rows ---- */
-
-/* How far ahead the map's memory is asked for: about as long as it takes to come. */
-#define PREFETCH_ROWS 12u
-
-int load_each_row(struct load *l, uint64_t from, uint64_t to, int (*fn)(struct load *l, const struct idx_row *row, void *arg),
-                  void *arg)
-{
-    size_t step = idx_row_bytes(l->width);
-    uint8_t *buf = malloc(IDX_PIECE_BYTES);
-    int rc = buf == NULL ? DFS_ENOMEM : 0;
-
-    to -= (to - from) % step;
-    while (from < to && rc == 0) {
-        size_t n = to - from < IDX_PIECE_BYTES ? (size_t)(to - from) : IDX_PIECE_BYTES - IDX_PIECE_BYTES % step;
-
-        rc = disk_read(l->idx_fd, buf, n, from, NULL);
-        for (size_t at = 0; at < n && rc == 0; at += step) {
-            struct idx_row row;
-
-            if (l->map != NULL && n - at > PREFETCH_ROWS * step) {
-                idx_row_decode(l->width, buf + at + PREFETCH_ROWS * step, &row);
-                needle_map_prefetch(l->map, row.key);
-            }
-            idx_row_decode(l->width, buf + at, &row);
-            rc = fn(l, &row, arg);
-        }
-        from += n;
-    }
-    free(buf);
-    return rc;
-}
-
-/* Rows of key 0 are rare: a filler, which is no needle, or a needle that somebody gave that key. */
-static int is_filler_row(struct load *l, const struct idx_row *row, bool *filler)
-{
-    struct needle_header h;
-    int rc = dat_scan_header(&l->scan, needle_offset_bytes(row->offset), &h);
-
-    *filler = rc == 0 && needle_is_filler(&h);
-    return rc == DFS_ESHORT ? 0 : rc;
-}
-
-int load_apply(struct load *l, const struct idx_row *row)
-{
-    bool filler = false;
-    int rc = row->key == 0 && row->offset.units8 != 0 ? is_filler_row(l, row, &filler) : 0;
-
-    if (rc != 0 || filler)
-        return rc;
-    l->rows_applied++;
-    if (!idx_row_deletes(row))
-        return needle_map_put(l->map, row->key, row->offset, row->size, NULL, NULL);
-    rc = needle_map_delete(l->map, row->key, NULL);
-    return rc == DFS_ENOTFOUND ? 0 : rc; /* deleted twice, or an index that dropped what was deleted */
-}
-
-int load_apply_row(struct load *l, const struct idx_row *row, void *arg)
-{
-    (void)arg;
-    return load_apply(l, row);
-}
-
-/* ---- the map ---- */
-
-static int new_leveldb(struct load *l, bool empty, struct needle_map_checkpoint *c)
-{
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    int rc = 0;
-
-    (void)snprintf(path, sizeof path, "%s%s", l->v->base, l->v->ldb_other ? VACUUM_LDB_SUFFIX : VOLUME_LDB_SUFFIX);
-    if (empty)
-        rc = volume_remove_folder(path);
-    if (rc == 0)
-        rc = needle_map_leveldb_new(path, l->width_out, store_options_get(l->v->store)->leveldb_cache_bytes, c, &l->map);
-    l->map_failed = rc != 0;
-    return rc;
-}
-
-int load_new_map(struct load *l, bool empty)
-{
-    const struct store_options *o = store_options_get(l->v->store);
-    struct needle_map_checkpoint c = {0};
-    int rc;
-
-    if (l->map != NULL)
-        needle_map_free(l->map);
-    l->map = NULL;
-    l->map_rows = 0;
-    l->rows_applied = 0;
-    if (o->index_kind == NEEDLE_MAP_MEMORY || l->map_from == LOAD_MAP_MEMORY || l->v->location->read_only)
-        return needle_map_memory_new(NULL, l->width_out, l->width == 0 ? 0 : l->idx_bytes / idx_row_bytes(l->width),
-                                     &l->map);
-    empty |= l->map_from == LOAD_MAP_EMPTY || l->map_doubtful;
-    for (int attempt = 0; attempt < 2; attempt++) {
-        rc = new_leveldb(l, empty, &c);
-        if (rc != 0)
-            return rc;
-        if (c.idx_rows == 0)
-            return 0;
-        /* It may be ahead of the .idx or of another .dat: then it is worth nothing. */
-        if (l->have_ckp && c.generation == l->sb.compact_revision && c.dat_bytes <= l->dat_bytes &&
-            c.idx_rows <= l->ckp.idx_bytes / idx_row_bytes(l->width)) {
-            l->map_rows = c.idx_rows;
-            return 0;
-        }
-        needle_map_free(l->map);
-        l->map = NULL;
-        empty = true;
-    }
-    return DFS_ECORRUPT;
 }
 
 /* ---- the end of it ---- */
@@ -439,7 +288,7 @@ static int publish(struct load *l)
     int rc;
 
     set_fixed(l);
-    v->size_limit_bytes = store_size_limit(v->store);
+    v->size_limit_bytes = shared_size_limit(v->shared);
     rc = volume_gen_new(v, l->fd, l->map, l->sb.compact_revision, l->dat_bytes, &g);
     if (rc != 0)
         return rc;
@@ -465,7 +314,7 @@ static int publish(struct load *l)
     volume_publish(v, g);
     limit_bytes = v->size_limit_bytes;
     volume_clear_no_write(v, VOLUME_LOADING); /* from here on the volume is the writer's */
-    if (limit_bytes != store_size_limit(v->store))
+    if (limit_bytes != shared_size_limit(v->shared))
         store_post_size_limit(v->location); /* it came in between */
     return 0;
 }
@@ -561,7 +410,7 @@ static int build(struct load *l)
         rc = create_empty_idx(l);
     if (rc == 0) {
         write_missing_vif(l);
-        rc = l->again ? store_on_writer(l->v, publish_on_writer, l) : publish(l);
+        rc = l->again ? volume_on_writer(l->v, publish_on_writer, l) : publish(l);
     }
     if (rc != 0 && l->why[0] == '\0')
         return load_broken(l, rc, "cannot load '%s': %s", l->v->base, dfs_err_text(rc));
@@ -603,8 +452,10 @@ static int load_from(struct volume *v, enum load_map from, bool again, char why[
 int volume_load(struct volume *v)
 {
     char why[256] = "";
-    int rc = load_from(v, LOAD_MAP_KEPT, false, why);
+    int rc;
 
+    CHECK(loop_current() == NULL);
+    rc = load_from(v, LOAD_MAP_KEPT, false, why);
     if (rc != 0)
         volume_set_no_write(v, VOLUME_BROKEN, "%s", why);
     return rc;

@@ -62,11 +62,13 @@ struct load {
     char reason[256];
 };
 
-/* ---- volume_load.c ---- */
+/* ---- load_remark.c ---- */
 /* A first remark is kept as the volume's reason. */
 void load_remark(struct load *l, bool damaged, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 /* Why the volume is not opened; returns rc. */
 int load_broken(struct load *l, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+
+/* ---- load_rows.c ---- */
 /* Applies a row to the map; pos 0 = a tombstone without a place. */
 int load_apply(struct load *l, const struct idx_row *row);
 /* The same, for load_each_row(). */

@@ -14,7 +14,6 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
-#include "volume/engine/store.h"
 
 #define PIECE_BYTES CHUNK_BYTES
 /* What one work item reads: others have their turn in between. */
@@ -186,7 +185,7 @@ static int check_some(struct needle_read *r, char *buf)
 /* Nothing of it has to be read: this process knows the bytes, and as far as a sweep could see they never left the page cache. */
 static bool known_and_resident(const struct needle_read *r)
 {
-    r->large->known = !store_options_get(r->store)->read_check_always && known_records_has(&r->gen->known, r->pos) &&
+    r->large->known = !r->volume->shared->options.read_check_always && known_records_has(&r->gen->known, r->pos) &&
                       disk_resident(r->gen->residency, r->pos, r->record_bytes);
     return r->large->known;
 }

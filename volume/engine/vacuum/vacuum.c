@@ -29,9 +29,6 @@
 #define ROUNDS_MAX 10
 /* A sealed volume that loses this part of its bytes takes writes again. */
 #define UNSEAL_PERCENT 10u
-/* How long a commit waits for the old generation's last reader. */
-#define OLD_WAIT_STEPS 100
-#define OLD_WAIT_STEP_MS 2u
 
 /* ---- on the writer thread ---- */
 
@@ -52,7 +49,7 @@ static int on_writer(struct volume *v, struct vacuum *r, void (*run_fn)(struct w
 {
     struct vacuum_call c = {.cmd = {.run = run_fn, .volume = v}, .volume = v, .run = r};
 
-    append_queue_cmd_wait(v->location->appends, &c.cmd);
+    writer_run(v->location->inbox, &c.cmd);
     return c.rc;
 }
 
@@ -60,13 +57,19 @@ static int on_writer(struct volume *v, struct vacuum *r, void (*run_fn)(struct w
 static int on_writer_at_once(struct vacuum_call *c, void (*run_fn)(struct writer_cmd *cmd))
 {
     c->cmd = (struct writer_cmd){.run = run_fn, .at_once = true};
-    append_queue_cmd_wait(c->volume->location->appends, &c->cmd);
+    writer_run(c->volume->location->inbox, &c->cmd);
     return c->rc;
 }
 
 static struct vacuum_call *call_of(struct writer_cmd *cmd)
 {
     return CONTAINER_OF(cmd, struct vacuum_call, cmd);
+}
+
+static void go_to(struct vacuum *r, enum vacuum_state next)
+{
+    CHECK(next == r->state + 1);
+    r->state = next;
 }
 
 /* Where the volume stands; its rows must be in the file, because that is what a round reads. */
@@ -132,7 +135,7 @@ static void run_start(struct writer_cmd *cmd)
     c->run->sb = v->sb;
     c->run->sb.compact_revision++;
     c->run->ldb_other = v->ldb_other;
-    c->run->state = VACUUM_COPYING;
+    go_to(c->run, VACUUM_COPYING);
     v->vacuum = c->run;
 }
 
@@ -143,7 +146,7 @@ static void run_ready(struct writer_cmd *cmd)
 
     c->rc = cancelled || c->volume->vacuum != c->run ? DFS_ECANCELLED : 0;
     if (c->rc == 0)
-        c->run->state = VACUUM_READY;
+        go_to(c->run, VACUUM_READY);
 }
 
 static void note_found(struct vacuum_call *c)
@@ -163,7 +166,7 @@ static void run_take(struct writer_cmd *cmd)
         c->rc = DFS_ESTALE;
         return;
     }
-    c->run->state = VACUUM_COMMITTING;
+    go_to(c->run, VACUUM_COMMITTING);
     c->bytes = c->volume->preallocated_bytes;
 }
 
@@ -221,6 +224,7 @@ static void run_publish(struct writer_cmd *cmd)
     struct volume *v = c->volume;
     uint64_t before = v->append_pos;
 
+    CHECK(r->state == VACUUM_COMMITTING && v->appends.held);
     disk_close(&v->idx_fd);
     volume_index_attach(v, r->idx_fd, r->idx_bytes, r->idx_crc);
     expiry_moved(v, r->idx_bytes);
@@ -271,76 +275,6 @@ static void run_give_back(struct writer_cmd *cmd)
         log_warning("cannot give back what was preallocated of '%s.dat': %s", v->base, strerror(errno));
 }
 
-/* ---- a run ---- */
-
-/* Gives back what only waits for readers to say that they have gone: the old .dat keeps its blocks until then. */
-void vacuum_wait_for_old(struct volume *v)
-{
-    for (int i = 0; i < OLD_WAIT_STEPS; i++) {
-        (void)epoch_reclaim(store_epoch(v->store));
-        if (atomic_load_explicit(&v->generations, memory_order_acquire) <= 1)
-            return;
-        clock_sleep_ms(OLD_WAIT_STEP_MS);
-    }
-}
-
-/* Closed and opened again, a volume is another one, with folders of the same names. */
-static bool is_served(struct volume *v)
-{
-    struct volume *there = store_get(v->store, v->id);
-
-    volume_unref(there);
-    return there == v;
-}
-
-static void run_free(struct vacuum *r)
-{
-    struct volume *v = r->volume;
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    bool remove_map = r->map != NULL && r->map_in_folder && is_served(v);
-
-    disk_close(&r->idx_in);
-    disk_close(&r->dat_fd);
-    disk_close(&r->idx_fd);
-    needle_map_free(r->map);
-    needle_map_free(r->dropped);
-    if (remove_map)
-        (void)volume_remove_folder(vacuum_path(v, vacuum_map_suffix(r), path));
-    if (r->epoch != NULL)
-        epoch_unregister(store_epoch(v->store), r->epoch);
-    volume_gen_unref(r->gen);
-    free(r->rows_raw);
-    free(r->rows);
-    free(r->window);
-    free(r->dat_buf);
-    free(r->idx_buf);
-    free(r);
-    volume_unref(v);
-}
-
-static int run_new(struct volume *v, struct vacuum **out)
-{
-    struct vacuum *r = calloc(1, sizeof *r);
-    int rc;
-
-    if (r == NULL)
-        return DFS_ENOMEM;
-    volume_ref(v);
-    r->volume = v;
-    r->idx_in = r->dat_fd = r->idx_fd = -1;
-    r->bytes_per_s = store_options_get(v->store)->vacuum_bytes_per_s;
-    r->paced_from_ns = clock_mono_ns();
-    rc = epoch_register(store_epoch(v->store), &r->epoch);
-    if (rc != 0) {
-        run_free(r);
-        return rc;
-    }
-    /* It holds pointers only while it looks keys up. */
-    epoch_offline(r->epoch);
-    *out = r;
-    return 0;
-}
-
 /* Leaves nothing behind.  The volume is free for another run only after the files are gone. */
 static void give_up(struct vacuum *r)
 {
@@ -348,21 +282,7 @@ static void give_up(struct vacuum *r)
 
     vacuum_remove_copy(r);
     (void)on_writer(v, r, run_detach);
-    run_free(r);
-}
-
-void vacuum_drop(struct volume *v)
-{
-    struct vacuum *r = v->vacuum;
-
-    if (r == NULL)
-        return;
-    atomic_store_explicit(&r->cancel, true, memory_order_relaxed);
-    if (r->state != VACUUM_READY)
-        return; /* its thread sees it soon, and cleans up */
-    v->vacuum = NULL;
-    vacuum_remove_copy(r);
-    run_free(r);
+    vacuum_run_free(r);
 }
 
 /* ---- compact ---- */
@@ -443,7 +363,7 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
         *out = told;
     if (v == NULL)
         return DFS_ENOVOLUME;
-    rc = run_new(v, &r);
+    rc = vacuum_run_new(v, &r);
     if (rc != 0) {
         volume_unref(v);
         return rc;
@@ -453,7 +373,7 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
     r->progress_arg = arg;
     rc = on_writer(v, r, run_start);
     if (rc != 0) {
-        run_free(r);
+        vacuum_run_free(r);
         volume_unref(v);
         return rc;
     }
@@ -519,8 +439,8 @@ static void preallocate(struct volume *v, uint64_t bytes)
     struct vacuum_call c = {.cmd = {.run = run_give_back, .volume = v}, .volume = v, .bytes = bytes};
     int rc;
 
-    if (bytes == 0 && store_preallocates(v->store)) /* one that was full has given its room back */
-        bytes = store_size_limit(v->store);
+    if (bytes == 0 && atomic_load(&v->shared->preallocates)) /* one that was full has given its room back */
+        bytes = shared_size_limit(v->shared);
     if (bytes == 0 || (atomic_load(&v->no_write) & VOLUME_SEALED) != 0)
         return;
     c.bytes = bytes = volume_room_bytes(v, bytes);
@@ -533,7 +453,7 @@ static void preallocate(struct volume *v, uint64_t bytes)
     if (rc == 0)
         (void)on_writer_at_once(&c, run_preallocated);
     else if (rc != DFS_EFULL && rc != DFS_EUNSUPPORTED) /* those took nothing */
-        append_queue_cmd_wait(v->location->appends, &c.cmd);
+        writer_run(v->location->inbox, &c.cmd);
     volume_gen_unref(c.gen);
 }
 
@@ -585,7 +505,7 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
     if (v == NULL)
         return DFS_ENOVOLUME;
     c.cmd = (struct writer_cmd){.run = run_take, .volume = v};
-    append_queue_cmd_wait(v->location->appends, &c.cmd);
+    writer_run(v->location->inbox, &c.cmd);
     rc = c.rc;
     if (rc != 0) {
         refuse(&c, "commit", out);
@@ -601,7 +521,7 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
     } else {
         log_info("vacuum of '%s' committed: %" PRIu64 " bytes, %" PRIu64 " before, revision %u, %" PRIu64 " corrupt", v->base,
                  after, before, c.run->sb.compact_revision, c.run->corrupt);
-        run_free(c.run);
+        vacuum_run_free(c.run);
         vacuum_wait_for_old(v);
     }
     if (rc == 0)
@@ -655,7 +575,7 @@ int store_vacuum_cleanup(struct store *s, uint32_t volume_id, uint64_t token, st
     if (v == NULL)
         return DFS_ENOVOLUME;
     c.cmd = (struct writer_cmd){.run = run_cleanup, .volume = v};
-    append_queue_cmd_wait(v->location->appends, &c.cmd);
+    writer_run(v->location->inbox, &c.cmd);
     if (c.rc == DFS_ESTALE)
         refuse(&c, "cleanup", out);
     volume_unref(v);

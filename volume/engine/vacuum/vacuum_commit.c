@@ -6,10 +6,12 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/vacuum/copy_check.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
+#include "volume/engine/volume_remove.h"
 
 struct swap_paths {
     char folder[VOLUME_PATH_MAX];
@@ -21,12 +23,6 @@ struct swap_paths {
 static void path_of(const char *base, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
 {
     (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s%s", base, suffix);
-}
-
-const char *vacuum_path(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
-{
-    path_of(v->base, suffix, out);
-    return out;
 }
 
 const char *vacuum_map_suffix(const struct vacuum *r)
@@ -176,11 +172,11 @@ static int refuse_copy(const struct swap_paths *p, const char *base, const char 
         log_error("'%s' is all that is left of its volume and cannot take its place: %s; left as it is", p->new_dat, why);
         return DFS_ECORRUPT;
     }
-    rc = location_set_aside(base, VACUUM_DAT_SUFFIX);
+    rc = volume_set_aside(base, VACUUM_DAT_SUFFIX);
     if (rc == 0)
-        rc = location_set_aside(base, VACUUM_IDX_SUFFIX);
+        rc = volume_set_aside(base, VACUUM_IDX_SUFFIX);
     if (rc == 0 && half_done && copy_check_pair(p->dat, p->idx, &old) != 0)
-        rc = location_set_aside(base, ".idx");
+        rc = volume_set_aside(base, ".idx");
     if (rc == 0)
         rc = disk_sync_folder(p->folder);
     if (rc == 0)
@@ -200,7 +196,7 @@ static int look_for_marker(const struct swap_paths *p, const char *base, bool *f
     *found = rc == 0 && S_ISREG(st.st_mode);
     if (rc == 0 && !*found) {
         log_warning("'%s' is no file: set aside", p->commit);
-        return location_set_aside(base, VACUUM_COMMIT_SUFFIX);
+        return volume_set_aside(base, VACUUM_COMMIT_SUFFIX);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }

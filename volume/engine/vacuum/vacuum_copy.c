@@ -15,9 +15,9 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/read/gen_read.h"
-#include "volume/engine/store.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
+#include "volume/engine/volume_remove.h"
 
 #define NS_PER_S 1000000000ull
 /* Between two looks at bandwidth, cancelling and progress. */
@@ -70,16 +70,16 @@ static int make_leveldb(struct vacuum *r)
     vacuum_wait_for_old(v);
     if (atomic_load_explicit(&v->generations, memory_order_acquire) > 1)
         return DFS_EBUSY;
-    rc = volume_remove_folder(vacuum_path(v, vacuum_map_suffix(r), path));
+    rc = volume_remove_folder(volume_path(v, vacuum_map_suffix(r), path));
     if (rc == 0)
-        rc = needle_map_leveldb_new(path, v->offset_width, store_options_get(v->store)->leveldb_cache_bytes, &unused, &r->map);
+        rc = needle_map_leveldb_new(path, v->offset_width, v->shared->options.leveldb_cache_bytes, &unused, &r->map);
     r->map_in_folder = rc == 0;
     return rc;
 }
 
 static int make_maps(struct vacuum *r)
 {
-    struct epoch *epoch = store_epoch(r->volume->store);
+    struct epoch *epoch = r->volume->shared->epoch;
     struct needle_map_stats stats;
     int rc;
 
@@ -106,11 +106,11 @@ int vacuum_copy_open(struct vacuum *r)
     if (rc == 0 && (r->rows_raw == NULL || r->rows == NULL || r->window == NULL || r->dat_buf == NULL || r->idx_buf == NULL))
         rc = DFS_ENOMEM;
     if (rc == 0)
-        rc = disk_open(vacuum_path(r->volume, ".idx", path), O_RDONLY, &r->idx_in);
+        rc = disk_open(volume_path(r->volume, ".idx", path), O_RDONLY, &r->idx_in);
     if (rc == 0)
-        rc = disk_open(vacuum_path(r->volume, VACUUM_DAT_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->dat_fd);
+        rc = disk_open(volume_path(r->volume, VACUUM_DAT_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->dat_fd);
     if (rc == 0)
-        rc = disk_open(vacuum_path(r->volume, VACUUM_IDX_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->idx_fd);
+        rc = disk_open(volume_path(r->volume, VACUUM_IDX_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->idx_fd);
     if (rc == 0)
         rc = copy_front(r);
     return rc == 0 ? make_maps(r) : rc;

@@ -1,4 +1,4 @@
-/* One vacuum of one volume; shared by vacuum.c (the calls), vacuum_copy.c and vacuum_commit.c.  Internal to the engine.
+/* One vacuum of one volume; shared by vacuum.c (the calls) and the files named below.  Internal to the engine.
  *
  * The thread that called compact or commit works on the run; what concerns the volume is done by commands on its writer thread.
  * The old generation is held and read by descriptors of the run's own, so a volume that closes meanwhile takes nothing away. */
@@ -12,7 +12,8 @@
 #include "volume/engine/epoch.h"
 #include "volume/engine/volume.h"
 
-enum vacuum_state { VACUUM_COPYING, VACUUM_READY, VACUUM_COMMITTING };
+/* A run goes through these in order, and may be given up in any of them. */
+enum vacuum_state { VACUUM_NEW, VACUUM_COPYING, VACUUM_READY, VACUUM_COMMITTING };
 
 /* Rows read, looked up and copied at a time. */
 #define VACUUM_ROWS 4096u
@@ -64,7 +65,11 @@ struct vacuum {
     bool hurry; /* writes are held: no pacing, no progress */
 };
 
-/* ---- vacuum.c ---- */
+/* ---- vacuum_run.c ---- */
+/* Takes a reference of v.  DFS_ENOMEM, or the error of epoch_register(). */
+int vacuum_run_new(struct volume *v, struct vacuum **out);
+/* Closes the copy's files and leaves them where they are. */
+void vacuum_run_free(struct vacuum *r);
 /* Waits a moment for the readers of generations before the present one. */
 void vacuum_wait_for_old(struct volume *v);
 
@@ -94,7 +99,5 @@ void vacuum_remove_copy(const struct vacuum *r);
 
 /* The suffix of the folder, of the two for a leveldb map, that the volume's map is not in. */
 const char *vacuum_map_suffix(const struct vacuum *r);
-/* The base path with the suffix behind it, in out; returns out. */
-const char *vacuum_path(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX]);
 
 #endif

@@ -1,0 +1,224 @@
+/* A stack that senders push onto, and that the writer takes as a whole and turns round. */
+#include "volume/engine/append/writer_inbox.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/loop.h"
+#include "volume/engine/location/disk_location.h"
+
+/* Loops whose small writes of one step wake the writer together; those of further loops do it one by one. */
+#define WAKERS_MAX 64u
+
+/* Of one loop: a message to itself, which runs when the loop's step is over. */
+struct waker {
+    struct loop_msg msg;
+    struct writer_inbox *inbox;
+    bool posted; /* that loop's own */
+};
+
+struct writer_inbox {
+    _Alignas(64) _Atomic(struct writer_cmd *) newest;
+    atomic_bool closed;
+    atomic_bool sleeping; /* or about to: set before the inbox is looked at for the last time */
+    pthread_mutex_t lock; /* for sleeping only */
+    pthread_cond_t wake;
+    struct waker wakers[WAKERS_MAX];
+};
+
+static _Thread_local const struct writer_inbox *claimed;
+
+int writer_inbox_new(struct writer_inbox **out)
+{
+    struct writer_inbox *in = aligned_alloc(_Alignof(struct writer_inbox), sizeof *in);
+
+    if (in == NULL)
+        return DFS_ENOMEM;
+    memset(in, 0, sizeof *in);
+    pthread_mutex_init(&in->lock, NULL);
+    pthread_cond_init(&in->wake, NULL);
+    *out = in;
+    return 0;
+}
+
+void writer_inbox_free(struct writer_inbox *in)
+{
+    if (in == NULL)
+        return;
+    pthread_cond_destroy(&in->wake);
+    pthread_mutex_destroy(&in->lock);
+    free(in);
+}
+
+/* ---- senders ---- */
+
+static void push(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    struct writer_cmd *head = atomic_load_explicit(&in->newest, memory_order_relaxed);
+
+    do
+        cmd->next = head;
+    while (!atomic_compare_exchange_weak(&in->newest, &head, cmd));
+}
+
+/* After a push.  Either the writer sees what was pushed before it sleeps, or we see that it is going to. */
+static void wake(struct writer_inbox *in)
+{
+    if (!atomic_load(&in->sleeping))
+        return;
+    /* The lock puts this behind a look at the inbox that is going on; signalled without it, the writer need not wait for it. */
+    pthread_mutex_lock(&in->lock);
+    pthread_mutex_unlock(&in->lock);
+    pthread_cond_signal(&in->wake);
+}
+
+void writer_post(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    push(in, cmd);
+    wake(in);
+}
+
+static void run_waker(struct loop_msg *msg)
+{
+    struct waker *waker = CONTAINER_OF(msg, struct waker, msg);
+
+    waker->posted = false;
+    wake(waker->inbox);
+}
+
+/* The writes of all requests that a loop found readable come in one step.  Woken by the first, the writer would take that alone,
+ * often in place of the loop: more calls, more changes of threads, thinner batches. */
+static void wake_after_step(struct writer_inbox *in)
+{
+    struct loop *loop = loop_current();
+    int i = loop != NULL ? loop_index(loop) : -1;
+
+    if (i < 0 || i >= (int)WAKERS_MAX) {
+        wake(in);
+    } else if (!in->wakers[i].posted && atomic_load(&in->sleeping)) {
+        in->wakers[i].posted = true;
+        in->wakers[i].msg.run = run_waker;
+        in->wakers[i].inbox = in;
+        loop_post(loop, &in->wakers[i].msg);
+    }
+}
+
+void writer_post_after_step(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    push(in, cmd);
+    wake_after_step(in);
+}
+
+struct waiting_cmd {
+    struct writer_cmd cmd;
+    struct writer_cmd *inner;
+    pthread_mutex_t lock;
+    pthread_cond_t ran;
+    bool done;
+};
+
+static void run_waiting(struct writer_cmd *cmd)
+{
+    struct waiting_cmd *wait = CONTAINER_OF(cmd, struct waiting_cmd, cmd);
+
+    wait->inner->run(wait->inner);
+    pthread_mutex_lock(&wait->lock);
+    wait->done = true;
+    pthread_cond_signal(&wait->ran);
+    pthread_mutex_unlock(&wait->lock);
+}
+
+void writer_run(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    struct waiting_cmd wait = {
+        .cmd = {.run = run_waiting, .volume = cmd->volume, .at_once = cmd->at_once},
+        .inner = cmd,
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .ran = PTHREAD_COND_INITIALIZER,
+    };
+
+    if (atomic_load_explicit(&in->closed, memory_order_acquire)) {
+        cmd->run(cmd);
+        return;
+    }
+    CHECK(claimed != in); /* it would wait for itself */
+    writer_post(in, &wait.cmd);
+    pthread_mutex_lock(&wait.lock);
+    while (!wait.done)
+        pthread_cond_wait(&wait.ran, &wait.lock);
+    pthread_mutex_unlock(&wait.lock);
+    pthread_cond_destroy(&wait.ran);
+    pthread_mutex_destroy(&wait.lock);
+}
+
+struct writer_call {
+    struct writer_cmd cmd;
+    struct volume *volume;
+    int (*fn)(struct volume *v, void *arg);
+    void *arg;
+    int rc;
+};
+
+static void run_writer_call(struct writer_cmd *cmd)
+{
+    struct writer_call *c = CONTAINER_OF(cmd, struct writer_call, cmd);
+
+    c->rc = c->fn(c->volume, c->arg);
+}
+
+int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg)
+{
+    struct writer_call c = {.cmd = {.run = run_writer_call, .volume = v}, .volume = v, .fn = fn, .arg = arg};
+
+    writer_run(v->location->inbox, &c.cmd);
+    return c.rc;
+}
+
+/* ---- the writer ---- */
+
+void writer_inbox_claim(const struct writer_inbox *in)
+{
+    CHECK(claimed == NULL);
+    claimed = in;
+}
+
+bool writer_is_current(const struct writer_inbox *in)
+{
+    return claimed == in || atomic_load_explicit(&in->closed, memory_order_acquire);
+}
+
+struct writer_cmd *writer_inbox_take(struct writer_inbox *in)
+{
+    struct writer_cmd *newest = atomic_exchange_explicit(&in->newest, NULL, memory_order_acquire), *first = NULL;
+
+    while (newest != NULL) {
+        struct writer_cmd *next = newest->next;
+        newest->next = first;
+        first = newest;
+        newest = next;
+    }
+    return first;
+}
+
+bool writer_inbox_empty(const struct writer_inbox *in)
+{
+    return atomic_load_explicit(&in->newest, memory_order_relaxed) == NULL;
+}
+
+void writer_inbox_sleep(struct writer_inbox *in)
+{
+    pthread_mutex_lock(&in->lock);
+    atomic_store(&in->sleeping, true);
+    while (atomic_load(&in->newest) == NULL)
+        pthread_cond_wait(&in->wake, &in->lock);
+    atomic_store(&in->sleeping, false);
+    pthread_mutex_unlock(&in->lock);
+}
+
+void writer_inbox_close(struct writer_inbox *in)
+{
+    atomic_store_explicit(&in->closed, true, memory_order_release);
+}

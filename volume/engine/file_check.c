@@ -1,0 +1,97 @@
+#include "volume/engine/file_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/engine/read/gen_read.h"
+
+/* Whether another file was written over this one: the version in the superblock has changed then, mostly.  A volume that was opened
+ * although its superblock is damaged is not asked. */
+static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
+{
+    uint8_t version = 0;
+    int rc;
+
+    if ((atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_DAMAGED) != 0)
+        return false;
+    rc = volume_gen_read_cached(g, &version, sizeof version, 0);
+    if (rc == DFS_EAGAIN)
+        rc = volume_gen_read(g, &version, sizeof version, 0);
+    return rc == 0 && version != g->version;
+}
+
+static int mark_cut(struct volume *v, uint64_t end, uint64_t bytes)
+{
+    volume_set_no_write(v, VOLUME_OFFLINE, "'%s.dat' was cut or overwritten by somebody else: it had %" PRIu64 " bytes and has %"
+                        PRIu64, v->base, end, bytes);
+    return DFS_EUNAVAILABLE;
+}
+
+/* An operator may seal a volume by chmod while it is served. */
+static void note_mode(struct volume *v, const struct stat *st, const char *suffix)
+{
+    if (!disk_mode_writable(st) && (atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_PROTECTED) == 0)
+        volume_set_no_write(v, VOLUME_PROTECTED, "'%s%s' has no write permission", v->base, suffix);
+}
+
+int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front)
+{
+    struct stat st;
+
+    if (disk_fstat(g->fd, &st) != 0)
+        return 0; /* that says nothing of the file */
+    note_mode(v, &st, ".dat");
+    return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_cut(v, end, (uint64_t)st.st_size) : 0;
+}
+
+int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+    int rc;
+
+    if (atomic_load(&v->swapping))
+        return volume_file_check_open(v, g, end, true);
+    (void)snprintf(path, sizeof path, "%s.dat", v->base);
+    rc = disk_stat(path, &st);
+    if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
+        return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_cut(v, end, (uint64_t)st.st_size) : 0;
+    /* A vacuum may have begun to exchange the file meanwhile, or be done with it. */
+    if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
+        return volume_file_check_open(v, g, end, true);
+    volume_set_no_write(v, VOLUME_OFFLINE, "'%s' is not the file that was opened", path);
+    return DFS_EUNAVAILABLE;
+}
+
+static void check_modes(struct volume *v)
+{
+    static const char *const suffixes[] = {".dat", ".idx"};
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    bool writable = true;
+    struct stat st;
+
+    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
+        (void)snprintf(path, sizeof path, "%s%s", v->base, suffixes[i]);
+        if (disk_stat(path, &st) != 0)
+            continue;
+        note_mode(v, &st, suffixes[i]);
+        writable = writable && disk_mode_writable(&st);
+    }
+    if (writable && (atomic_load(&v->no_write) & VOLUME_PROTECTED) != 0)
+        volume_clear_no_write(v, VOLUME_PROTECTED);
+}
+
+void volume_file_review(struct volume *v)
+{
+    struct volume_gen *g = volume_gen_ref(v);
+
+    CHECK(loop_current() == NULL);
+    if (g != NULL && volume_file_check(v, g, atomic_load_explicit(&g->end, memory_order_acquire)) == 0) {
+        if ((atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0)
+            volume_clear_no_write(v, VOLUME_OFFLINE);
+        check_modes(v);
+    }
+    volume_gen_unref(g);
+}

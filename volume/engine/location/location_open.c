@@ -1,0 +1,253 @@
+/* Opening and closing a data folder: its lock, its id, its threads. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/uuid.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/needle_io.h"
+#include "volume/engine/store_internal.h"
+
+#define UUID_FILE_MAX 4096u
+#define PACED_WINDOW_MS 1000u
+
+/* ---- opening ---- */
+
+static int resolve_dir(struct disk_location *loc, const char *dir)
+{
+    char resolved[PATH_MAX];
+    struct stat st;
+    bool missing = disk_stat(dir, &st) == DFS_ENOTFOUND;
+    int rc = disk_mkdir(dir);
+
+    if (rc == 0 && missing) /* said, because a folder that should have been mounted looks just like this */
+        log_info("data folder '%s' was not there: made", dir);
+    if (rc != 0) {
+        log_error("cannot create data folder '%s': %s", dir, strerror(errno));
+        return rc;
+    }
+    if (realpath(dir, resolved) == NULL || strlen(resolved) + COLLECTION_NAME_MAX + VOLUME_SUFFIX_MAX >= VOLUME_PATH_MAX ||
+        strlen(dir) >= sizeof loc->dir_as_given) {
+        log_error("cannot use data folder '%s': %s", dir, strerror(errno == 0 ? ENAMETOOLONG : errno));
+        return DFS_EINVAL;
+    }
+    (void)snprintf(loc->dir, sizeof loc->dir, "%s", resolved);
+    (void)snprintf(loc->dir_as_given, sizeof loc->dir_as_given, "%s", dir);
+    return 0;
+}
+
+static int learn_identity(struct disk_location *loc)
+{
+    struct stat st;
+    int rc = disk_open(loc->dir, O_PATH | O_DIRECTORY, &loc->dir_fd);
+
+    if (rc == 0)
+        rc = disk_fstat(loc->dir_fd, &st);
+    if (rc != 0) {
+        log_error("cannot open data folder '%s': %s", loc->dir, strerror(errno));
+        return rc;
+    }
+    loc->dev = st.st_dev;
+    loc->ino = st.st_ino;
+    for (uint32_t i = 0; i < loc->store->location_count; i++) {
+        const struct disk_location *other = loc->store->locations[i];
+
+        if (other->dev == loc->dev && other->ino == loc->ino) {
+            log_error("data folders '%s' and '%s' are the same folder", other->dir_as_given, loc->dir_as_given);
+            return DFS_EEXIST;
+        }
+    }
+    return 0;
+}
+
+/* Mounted read-only, as a file system is left by the kernel after an error, or not ours to write: nothing that another process
+ * does can clash with reading, but one that writes here is kept out where its lock can be seen. */
+static int serve_read_only(struct disk_location *loc, const char *lock_path)
+{
+    int err = errno, rc = disk_lock_existing(lock_path, &loc->lock_fd);
+
+    if (rc == DFS_EBUSY) {
+        log_error("data folder '%s' is in use by another process", loc->dir_as_given);
+        return rc;
+    }
+    loc->read_only = true;
+    log_warning("data folder '%s' cannot be written: %s; its volumes are served for reading only, until the next start",
+                loc->dir_as_given, strerror(err));
+    return 0;
+}
+
+static int take_lock(struct disk_location *loc)
+{
+    char path[VOLUME_PATH_MAX];
+    struct stat st;
+    int rc = disk_location_path(loc, LOCATION_LOCK_NAME, path);
+
+    if (rc == 0 && disk_stat(loc->dir, &st) == 0 && !disk_mode_writable(&st)) { /* root could, and is not to */
+        errno = EACCES;
+        return serve_read_only(loc, path);
+    }
+    if (rc == 0)
+        rc = disk_lock(path, &loc->lock_fd);
+    if (rc == DFS_EREADONLY)
+        return serve_read_only(loc, path);
+    if (rc == DFS_EBUSY)
+        log_error("data folder '%s' is in use by another process", loc->dir_as_given);
+    else if (rc != 0)
+        log_error("cannot lock data folder '%s': %s", loc->dir_as_given, strerror(errno));
+    return rc;
+}
+
+static bool uuid_of_text(const char *text, size_t n, char out[40])
+{
+    while (n > 0 && (text[n - 1] == '\n' || text[n - 1] == '\r' || text[n - 1] == ' '))
+        n--;
+    if (!uuid_is_text(bytes_of(text, n)))
+        return false;
+    memcpy(out, text, n);
+    out[n] = '\0';
+    return true;
+}
+
+/* The folder's name for the master, which tells by it that one folder is served twice. */
+static int read_or_make_uuid(struct disk_location *loc)
+{
+    char path[VOLUME_PATH_MAX];
+    char *text = NULL;
+    size_t n = 0;
+    int rc = disk_location_path(loc, LOCATION_UUID_NAME, path);
+
+    if (rc == 0)
+        rc = disk_read_file(path, UUID_FILE_MAX, &text, &n);
+    if (rc == 0 && uuid_of_text(text, n, loc->uuid)) {
+        free(text);
+        return 0;
+    }
+    free(text);
+    uuid_new(loc->uuid);
+    if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ETOOBIG && rc != DFS_EINVAL) {
+        log_warning("cannot read '%s', the folder has another id until the next start: %s", path, strerror(errno));
+        return 0;
+    }
+    if (loc->read_only)
+        return 0;
+    if (rc != DFS_ENOTFOUND)
+        log_warning("'%s' does not hold an id: making a new one", path);
+    rc = disk_replace_file(path, loc->uuid, UUID_BYTES);
+    if (rc != 0) /* a full disk must not keep its volumes from being read */
+        log_warning("cannot write '%s', the folder has this id until the next start only: %s", path, strerror(errno));
+    return 0;
+}
+
+static int start_threads(struct disk_location *loc)
+{
+    const struct store_options *o = &loc->shared->options;
+    uint32_t readers = LOCATION_READERS_ALL / (o->dir_count == 0 ? 1 : o->dir_count);
+    struct writeback_options wb = {
+        .name = "flusher",
+        .window_bytes = o->dirty_bytes,
+        .datasync = o->durability == DURABILITY_PACED,
+        .max_age_ms = PACED_WINDOW_MS,
+    };
+    int rc;
+
+    if (readers > LOCATION_READERS)
+        readers = LOCATION_READERS;
+    if (readers < 2)
+        readers = 2; /* one of them is kept for work that others wait for */
+    rc = work_pool_new("reader", readers, &loc->readers);
+    if (rc == 0)
+        rc = work_pool_new("syncer", LOCATION_SYNCERS, &loc->syncers);
+    if (rc == 0)
+        rc = work_pool_new("maintenance", 1, &loc->maintenance);
+    if (rc == 0)
+        rc = writeback_new(&wb, &loc->writeback);
+    if (rc == 0)
+        rc = writer_inbox_new(&loc->inbox);
+    if (rc == 0)
+        rc = append_queue_new(loc, &loc->appends);
+    if (rc != 0)
+        log_error("cannot start the threads of data folder '%s': %s", loc->dir_as_given, dfs_err_text(rc));
+    return rc;
+}
+
+int disk_location_open(struct store *store, uint32_t index, const char *dir, uint32_t max_volumes,
+                       struct disk_location **out)
+{
+    struct disk_location *loc = calloc(1, sizeof *loc);
+    int rc;
+
+    if (loc == NULL)
+        return DFS_ENOMEM;
+    loc->store = store;
+    loc->shared = &store->shared;
+    loc->index = index;
+    loc->dir_fd = -1;
+    loc->lock_fd = -1;
+    loc->max_volumes = max_volumes;
+    loc->max_volumes_auto = max_volumes == 0;
+    pthread_mutex_init(&loc->lock, NULL);
+    pthread_mutex_init(&loc->vif_lock, NULL);
+    rc = resolve_dir(loc, dir);
+    if (rc == 0)
+        rc = learn_identity(loc);
+    if (rc == 0)
+        rc = take_lock(loc);
+    if (rc == 0)
+        rc = read_or_make_uuid(loc);
+    if (rc == 0)
+        location_cluster_read(loc);
+    if (rc == 0)
+        rc = start_threads(loc);
+    if (rc != 0) {
+        disk_location_stop(loc);
+        disk_location_free(loc);
+        return rc;
+    }
+    location_ballast_adopt(loc);
+    disk_location_check(loc);
+    *out = loc;
+    return 0;
+}
+
+/* ---- closing ---- */
+
+void disk_location_stop(struct disk_location *loc)
+{
+    if (loc->loader_started)
+        (void)pthread_join(loc->loader, NULL);
+    loc->loader_started = false;
+    if (loc->appends != NULL)
+        append_queue_stop(loc->appends);
+}
+
+static void free_pool(struct work_pool **pool)
+{
+    struct work_pool *p = *pool;
+
+    *pool = NULL; /* what its last items drop is freed by them */
+    if (p != NULL)
+        work_pool_free(p);
+}
+
+void disk_location_free(struct disk_location *loc)
+{
+    if (loc == NULL)
+        return;
+    free_pool(&loc->maintenance);
+    free_pool(&loc->readers);
+    free_pool(&loc->syncers);
+    if (loc->appends != NULL)
+        append_queue_free(loc->appends);
+    if (loc->writeback != NULL)
+        writeback_free(loc->writeback);
+    writer_inbox_free(loc->inbox);
+    disk_close(&loc->lock_fd);
+    disk_close(&loc->dir_fd);
+    pthread_mutex_destroy(&loc->lock);
+    pthread_mutex_destroy(&loc->vif_lock);
+    free(loc);
+}

@@ -1,0 +1,71 @@
+/* What a store hands down to its folders and volumes: its settings, its epoch, and the way to tell loops that something has
+ * changed.  It knows nothing of folders or volumes, so every part of the engine may use it.  Internal to the engine. */
+#ifndef DFS_VOLUME_ENGINE_STORE_SHARED_H
+#define DFS_VOLUME_ENGINE_STORE_SHARED_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "net/sys/loop.h"
+#include "volume/engine/epoch.h"
+#include "volume/engine/store.h"
+
+#define STORE_LOOPS_MAX (EPOCH_THREADS_MAX)
+#define STORE_WATCHERS_MAX 4
+
+/* A loop that reads and writes. */
+struct store_loop {
+    struct loop *loop;
+    struct epoch_slot *slot;
+    struct loop_msg nudge; /* makes an idle loop take a step, so that what was retired can be freed */
+    atomic_bool nudged;
+};
+
+struct store_watcher {
+    struct loop_msg msg;
+    struct loop *loop;
+    void (*fn)(void *arg);
+    void *arg;
+    atomic_bool posted;
+};
+
+struct store_shared {
+    struct store_options options; /* fixed */
+    struct epoch *epoch;
+    _Atomic uint64_t size_limit_bytes;
+    atomic_bool preallocates;
+    atomic_bool stopping;
+    pthread_mutex_t preallocating; /* taken alone: see preallocate.c */
+
+    /* private; these only grow, and are read without the lock */
+    pthread_mutex_t lock; /* taken alone */
+    atomic_uint loop_count;
+    struct store_loop *loops[STORE_LOOPS_MAX];
+    atomic_uint watcher_count;
+    struct store_watcher watchers[STORE_WATCHERS_MAX];
+};
+
+/* s is zeroed; o is copied.  DFS_ENOMEM; s has to be released then, too. */
+int shared_init(struct store_shared *s, const struct store_options *o);
+/* Frees what still waits in the epoch, so the folders must outlive this call.  No thread may read or write any more. */
+void shared_release(struct store_shared *s);
+
+/* Any thread. */
+static inline uint64_t shared_size_limit(const struct store_shared *s)
+{
+    return atomic_load_explicit(&s->size_limit_bytes, memory_order_relaxed);
+}
+
+/* Registers the loop with the epoch, on the loop's own thread.  DFS_ENOMEM; DFS_ENOSPC: too many. */
+int shared_attach_loop(struct store_shared *s, struct loop *loop);
+/* Makes every attached loop take a step soon.  Any thread. */
+void shared_nudge_loops(struct store_shared *s);
+
+/* fn(arg) runs on `loop` after shared_changed(), once for any number of calls.  At most STORE_WATCHERS_MAX; any thread. */
+void shared_watch(struct store_shared *s, struct loop *loop, void (*fn)(void *arg), void *arg);
+/* Something that heartbeats report has changed.  Any thread; never blocks. */
+void shared_changed(struct store_shared *s);
+
+#endif

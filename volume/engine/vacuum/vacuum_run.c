@@ -1,0 +1,98 @@
+/* What a run of a vacuum holds, from its beginning to its end. */
+#include "volume/engine/vacuum/vacuum_run.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/vacuum/vacuum.h"
+#include "volume/engine/volume_remove.h"
+
+/* How long a commit waits for the old generation's last reader. */
+#define OLD_WAIT_STEPS 100
+#define OLD_WAIT_STEP_MS 2u
+
+/* Gives back what only waits for readers to say that they have gone: the old .dat keeps its blocks until then. */
+void vacuum_wait_for_old(struct volume *v)
+{
+    for (int i = 0; i < OLD_WAIT_STEPS; i++) {
+        (void)epoch_reclaim(v->shared->epoch);
+        if (atomic_load_explicit(&v->generations, memory_order_acquire) <= 1)
+            return;
+        clock_sleep_ms(OLD_WAIT_STEP_MS);
+    }
+}
+
+/* Closed and opened again, a volume is another one, with folders of the same names. */
+static bool is_served(struct volume *v)
+{
+    struct volume *there = store_get(v->location->store, v->id);
+
+    volume_unref(there);
+    return there == v;
+}
+
+void vacuum_run_free(struct vacuum *r)
+{
+    struct volume *v = r->volume;
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    bool remove_map = r->map != NULL && r->map_in_folder && is_served(v);
+
+    disk_close(&r->idx_in);
+    disk_close(&r->dat_fd);
+    disk_close(&r->idx_fd);
+    needle_map_free(r->map);
+    needle_map_free(r->dropped);
+    if (remove_map)
+        (void)volume_remove_folder(volume_path(v, vacuum_map_suffix(r), path));
+    if (r->epoch != NULL)
+        epoch_unregister(v->shared->epoch, r->epoch);
+    volume_gen_unref(r->gen);
+    free(r->rows_raw);
+    free(r->rows);
+    free(r->window);
+    free(r->dat_buf);
+    free(r->idx_buf);
+    free(r);
+    volume_unref(v);
+}
+
+int vacuum_run_new(struct volume *v, struct vacuum **out)
+{
+    struct vacuum *r = calloc(1, sizeof *r);
+    int rc;
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    volume_ref(v);
+    r->volume = v;
+    r->idx_in = r->dat_fd = r->idx_fd = -1;
+    r->bytes_per_s = v->shared->options.vacuum_bytes_per_s;
+    r->paced_from_ns = clock_mono_ns();
+    rc = epoch_register(v->shared->epoch, &r->epoch);
+    if (rc != 0) {
+        vacuum_run_free(r);
+        return rc;
+    }
+    /* It holds pointers only while it looks keys up. */
+    epoch_offline(r->epoch);
+    *out = r;
+    return 0;
+}
+
+void vacuum_drop(struct volume *v)
+{
+    struct vacuum *r = v->vacuum;
+
+    CHECK(writer_is_current(v->location->inbox));
+    if (r == NULL)
+        return;
+    atomic_store_explicit(&r->cancel, true, memory_order_relaxed);
+    if (r->state != VACUUM_READY)
+        return; /* its thread sees it soon, and cleans up */
+    v->vacuum = NULL;
+    vacuum_remove_copy(r);
+    vacuum_run_free(r);
+}

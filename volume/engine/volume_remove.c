@@ -1,0 +1,82 @@
+#include "volume/engine/volume_remove.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/flush_mark.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/vacuum/vacuum.h"
+
+#define ASIDE_MAX 100
+
+static int unlink_in_folder(const char *name, void *arg)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX + NAME_MAX];
+
+    (void)snprintf(path, sizeof path, "%s/%s", (const char *)arg, name);
+    return disk_unlink(path);
+}
+
+int volume_remove_folder(const char *path)
+{
+    struct stat st;
+    int rc = disk_stat(path, &st);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    rc = disk_list(path, unlink_in_folder, (void *)(uintptr_t)path);
+    return rc == 0 ? disk_rmdir(path) : rc;
+}
+
+int volume_remove_files(struct volume *v)
+{
+    static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_UNFLUSHED_SUFFIX, ".sdx", ".cpd",
+                                           ".cpx", ".cpc"};
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    int rc = disk_location_verify(v->location);
+
+    CHECK(loop_current() == NULL);
+    if (rc == 0)
+        rc = disk_unlink(volume_path(v, ".dat", path));
+    if (rc == 0)
+        rc = disk_sync_folder(v->location->dir);
+    if (rc != 0) {
+        log_error("cannot remove '%s.dat': %s", v->base, strerror(errno));
+        return rc;
+    }
+    /* From here on the volume is gone; what stays behind by a crash is found to be an orphan. */
+    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++)
+        if (disk_unlink(volume_path(v, suffixes[i], path)) != 0)
+            log_warning("cannot remove '%s': %s", path, strerror(errno));
+    if (volume_remove_folder(volume_path(v, VOLUME_LDB_SUFFIX, path)) != 0 ||
+        volume_remove_folder(volume_path(v, VACUUM_LDB_SUFFIX, path)) != 0)
+        log_warning("cannot remove '%s': %s", path, strerror(errno));
+    (void)disk_sync_folder(v->location->dir);
+    return 0;
+}
+
+int volume_set_aside(const char *base, const char *suffix)
+{
+    char from[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], to[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+    int rc;
+
+    (void)snprintf(from, sizeof from, "%s%s", base, suffix);
+    rc = disk_stat(from, &st);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    for (int i = 0; i < ASIDE_MAX; i++) {
+        (void)snprintf(to, sizeof to, i == 0 ? "%s" VOLUME_ASIDE_SUFFIX : "%s" VOLUME_ASIDE_SUFFIX ".%d", from, i);
+        rc = disk_stat(to, &st);
+        if (rc == DFS_ENOTFOUND)
+            return disk_rename(from, to);
+        if (rc != 0)
+            return rc;
+    }
+    return DFS_EEXIST;
+}
