@@ -40,7 +40,9 @@ MAY_INCLUDE = {
 SERVER = {'volume', 'volume/read', 'volume/replica'}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'location', 'map', 'open', 'read', 'vacuum'))}
 ENGINE_FACE = {'volume/engine/store.h', 'volume/engine/needle_io.h', 'volume/engine/stage.h'}
-# The same for the folders inside a module, and single headers; a folder always may include from itself.
+# Plain values, which those three include.
+ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
+# What a folder may include of its own module, folders or single headers; a folder always may include from itself.
 FOLDER_MAY_INCLUDE = {
     'needle': set(),
     'conf': set(),
@@ -51,8 +53,9 @@ FOLDER_MAY_INCLUDE = {
     'net/client': {'net', 'net/sys', 'net/http'},
     **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
-    'volume/engine/map': {'volume/engine/epoch.h'},
-    'master': {'master/group', 'master/topology'},
+    'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
+    'master': {'master/api', 'master/group', 'master/topology'},
+    'master/api': {'master', 'master/group', 'master/topology'},
     'master/group': set(),
     'master/topology': set(),
     'bench': {'bench/load', 'bench/report', 'bench/objects'},
@@ -76,7 +79,8 @@ FUNCTION_LINES_TOLD = 100
 FOLDER_FILES_MAX = 45
 # Files that call one another can only be understood together.
 KNOT_FILES_MAX = 5
-KNOT_FILES_MORE = {'volume/engine': 34, 'volume': 17, 'net/http': 7}  # to be made smaller, never larger
+# Two state machines that are spread over several files: a read, and a connection.  To be made smaller, never larger.
+KNOT_FILES_MORE = {'volume/read': 8, 'net/http': 7}
 
 FILE_CALLS = r'''open openat openat2 open64 creat fopen fopen64 fdopen freopen opendir fdopendir readdir scandir nftw ftw glob
     read readv pread pread64 preadv preadv2 preadv64v2 write writev pwrite pwrite64 pwritev pwritev2 pwritev64
@@ -109,7 +113,7 @@ DOORS = {
     'volume/engine/append/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
     'volume/read/image_scale.c': (['read', 'write', 'pread', 'fstat', 'close'], 'files in memory, for the process that scales a picture'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
-    'volume/engine/location/disk_location.c': (['realpath'], 'the name of a data folder, once, at opening'),
+    'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'master/sequencer.c': (['close'], 'the lock that state_file.c took'),
     'master/state_file.c': (FILE_CALLS, 'the state of the master'),
     'master/api/master_status.c': (['fopen'], '/proc/self/statm'),
@@ -209,7 +213,7 @@ def check_include_direction(t):
                 continue
             if folder == 'tests':
                 continue
-            if '/' not in name or top not in MODULES:
+            if '/' not in name or name != os.path.normpath(name) or top not in MODULES:
                 yield f'{path}:{line}: "{name}" is not written from the root'
             elif top not in MAY_INCLUDE[folder] or not may_include_folder(os.path.dirname(path), name):
                 yield f'{path}:{line}: {os.path.dirname(path)} includes "{name}"'
@@ -461,6 +465,34 @@ def reachable(uses, path):
             seen.add(other)
             todo.append(other)
     return seen
+
+
+def in_engine(path):
+    return path.startswith('volume/engine/')
+
+
+def check_walls(t):
+    """of the engine, others see three headers and their plain values, whatever includes what"""
+    shown = ENGINE_FACE | ENGINE_VALUES
+    for path in t.c_files(*MODULES):
+        if in_engine(path) and path not in shown:
+            continue
+        for line, _, name, _ in includes(t.text[path]):
+            if in_engine(name) and name not in (shown if in_engine(path) else ENGINE_FACE):
+                yield f'{path}:{line}: "{name}" is inside the engine'
+
+
+def check_walls_in_objects(t):
+    """calls go the way that includes do, also where a file declares the function itself"""
+    defined, used = symbols(t)
+    shown = {item.name for path in ENGINE_FACE | ENGINE_VALUES for item in t.items_of(path)}
+    for path, names in used.items():
+        for name in names & defined.keys():
+            home = defined[name][1]
+            if home.split('/')[0] not in MAY_INCLUDE[path.split('/')[0]] or (in_engine(path) and os.path.dirname(home) in SERVER):
+                yield f'{path}: uses {name} of {home}'
+            elif in_engine(home) and not in_engine(path) and name not in shown:
+                yield f'{path}: {name} is inside the engine'
 
 
 def knots(t):

@@ -344,8 +344,8 @@ static void test_preallocation_at_once(void **state)
     fault_remove();
     disk_set_ops(&room.ops);
     s = vrig_open(own);
-    s->options.stage_bytes = 0;
-    store_options_min_free(&s->options, (struct min_free){.bytes = 20 << 20});
+    s->shared.options.stage_bytes = 0;
+    store_options_min_free(&s->shared.options, (struct min_free){.bytes = 20 << 20});
     atomic_store(&room.free_bytes, 60 << 20); /* the ballast took some */
     for (uint32_t i = 0; i < ARRAY_LEN(all); i++) {
         all[i] = (struct growth){.s = s, .id = i + 1};

@@ -1,0 +1,92 @@
+#!/usr/bin/env python3
+"""Lint fails when a wall is broken.  Closes with one line: N passed, N failed.
+
+Each probe adds a few lines to a small tree that lint passes, and lint then has to fail with the message of that wall.
+"""
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+
+import lint
+
+ROOT = pathlib.Path(lint.ROOT)
+CHECKS = 'include_direction,walls,seams,knots,sizes'
+SERVER, ENGINE, MASTER = 'volume/probe.c', 'volume/engine/append/probe.c', 'master/probe.c'
+
+
+def function(name, calls=None):
+    return f'void {calls}(void);\nvoid {name}(void) {{ {calls}(); }}\n' if calls else f'void {name}(void) {{}}\n'
+
+
+def include(name):
+    return f'#include "{name}"\n'
+
+
+def ring(folders):
+    return {f'{folder}/ring{i}.c': function(f'ring{i}', f'ring{(i + 1) % len(folders)}') for i, folder in enumerate(folders)}
+
+
+def probes():
+    """(what is broken, {file: lines to add}, what lint has to say)"""
+    yield 'the engine includes the server', {'volume/engine/extra.h': include('volume/handlers.h')}, 'includes "volume/handlers.h"'
+    yield 'the same by a detour', {'volume/engine/extra.h': include('net/../volume/handlers.h')}, 'not written from the root'
+    yield 'the engine calls the server', {ENGINE: function('probe', 'of_server')}, f'uses of_server of {SERVER}'
+    yield 'the server calls into the engine', {SERVER: function('probe', 'of_engine')}, 'of_engine is inside the engine'
+    for path in ('volume/extra.h', 'volume/read/extra.h', 'conf/extra.h', *sorted(lint.ENGINE_FACE), 'volume/engine/volume_info.h'):
+        yield f'{path} shows a fourth header', {path: include('volume/engine/volume.h')}, 'volume.h" is inside the engine'
+    yield 'the master includes volume', {'master/extra.h': include('volume/engine/store.h')}, 'master includes "volume/'
+    yield 'the master calls volume', {MASTER: function('probe', 'of_server')}, f'uses of_server of {SERVER}'
+    yield 'the group includes the master', {'master/group/extra.h': include('master/master.h')}, 'master/group includes "master/'
+    for path, call, what in ((ENGINE, 'fsync', 'a file call'), (MASTER, 'rename', 'a file call'), (SERVER, 'connect', 'a socket call'),
+                             (MASTER, 'clock_gettime', 'the clock'), (SERVER, 'getrandom', 'randomness'),
+                             ('net/sys/clock.c', 'send', 'a socket call')):
+        yield f'{call}() in {path}', {path: function('probe', call)}, f'{call}(): {what} outside its door'
+        hidden = f'#define HIDDEN {call}\n' + function('probe', 'HIDDEN')
+        yield f'{call}() behind a macro', {path: hidden}, f'{call}: {what} outside its door'
+    n = lint.KNOT_FILES_MAX + 1
+    yield 'a ring through several folders', ring(sorted(lint.ENGINE)[:n]), f'{n} files in a ring'
+    yield 'a folder without a rule', {'volume/other/extra.h': '\n'}, 'volume/other: a new folder'
+    n = lint.FOLDER_FILES_MAX + 1
+    yield 'a crowded folder', {f'conf/probe{i}.h': '\n' for i in range(n)}, f'conf: {n} files'
+
+
+def add(tree, files):
+    for name, lines in files.items():
+        source, obj = tree / name, (tree / 'build' / name).with_suffix('.o')
+        source.parent.mkdir(parents=True, exist_ok=True)
+        with source.open('a') as f:
+            f.write(lines)
+        if source.suffix == '.c':
+            obj.parent.mkdir(parents=True, exist_ok=True)
+            subprocess.run(['cc', '-fno-builtin', '-c', '-o', obj, source], check=True)
+
+
+def make_sound_tree(tree):
+    """Lint itself, the engine's outer headers, and calls that are allowed."""
+    shutil.copytree(ROOT / 'tests/lint', tree / 'tests/lint')
+    (tree / 'tests/integration').symlink_to(ROOT / 'tests/integration')
+    add(tree, {name: (ROOT / name).read_text() for name in lint.ENGINE_FACE | lint.ENGINE_VALUES})
+    add(tree, {SERVER: function('of_server', 'store_maintain'), ENGINE: function('of_engine') + function('store_maintain'),
+               'volume/extra.h': include('volume/engine/store.h'), 'net/sys/clock.c': function('now', 'clock_gettime')})
+
+
+def main():
+    results = []
+    with tempfile.TemporaryDirectory() as tmp:
+        sound = pathlib.Path(tmp, 'sound')
+        make_sound_tree(sound)
+        for i, (what, files, message) in enumerate([('nothing is broken', {}, ' 0 failed'), *probes()]):
+            tree = shutil.copytree(sound, sound.with_name(str(i)), symlinks=True)
+            add(tree, files)
+            p = subprocess.run([sys.executable, tree / 'tests/lint/lint.py', '--build', 'build', '--only', CHECKS],
+                               capture_output=True, text=True)
+            results.append(p.returncode == (1 if files else 0) and message in p.stdout and not p.stderr)
+            print(f'ok   {what}' if results[-1] else f'FAIL {what}: exit {p.returncode}, wanted {message!r}\n{p.stdout}{p.stderr}')
+    print(f'{results.count(True)} passed, {results.count(False)} failed')
+    return 0 if all(results) else 1
+
+
+if __name__ == '__main__':
+    sys.exit(main())
