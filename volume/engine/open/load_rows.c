@@ -120,7 +120,7 @@ int load_new_map(struct load *l, bool empty)
         if (c.idx_rows == 0)
             return 0;
         /* It may be ahead of the .idx or of another .dat: then it is worth nothing. */
-        if (l->have_ckp && c.generation == l->sb.compact_revision && c.dat_bytes <= l->dat_bytes &&
+        if (load_has_ckp(l) && c.generation == l->sb.compact_revision && c.dat_bytes <= l->dat_bytes &&
             c.idx_rows <= l->ckp.idx_bytes / idx_row_bytes(l->width)) {
             l->map_rows = c.idx_rows;
             return 0;

@@ -47,7 +47,7 @@ static int look_at(struct load *l, const struct idx_row *row, void *arg)
 static int look_through(struct repair_rows *r, struct search *s)
 {
     struct load *l = r->load;
-    int rc = l->have_ckp ? load_each_row(l, 0, l->ckp.idx_bytes, look_at, s) : 0;
+    int rc = load_has_ckp(l) ? load_each_row(l, 0, l->ckp.idx_bytes, look_at, s) : 0;
 
     for (uint32_t i = 0; i < r->count && rc == 0; i++)
         if (repair_row_placed(&r->rows[i]))

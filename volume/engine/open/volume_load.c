@@ -296,9 +296,9 @@ static int publish(struct load *l)
     l->map = NULL;
     volume_index_attach(v, l->idx_fd, l->idx_bytes, l->idx_crc);
     l->idx_fd = -1;
-    v->ckp = l->have_ckp ? l->ckp : l->lost;
+    v->ckp = load_has_ckp(l) ? l->ckp : l->lost;
     v->append_pos = align8_up(l->dat_bytes);
-    v->appends.synced_pos = l->have_ckp ? l->ckp.dat_bytes : 0;
+    v->appends.synced_pos = load_has_ckp(l) ? l->ckp.dat_bytes : 0;
     v->last_append_ns = l->last_append_ns;
     atomic_store(&v->dat_bytes, v->append_pos);
     atomic_store(&v->ckp_dat_bytes, v->ckp.dat_bytes);

@@ -23,6 +23,13 @@ enum load_map {
     LOAD_MAP_MEMORY, /* whatever the options say: better served from memory than not at all */
 };
 
+/* What the volume's checkpoint is worth. */
+enum load_ckp {
+    CKP_UNUSABLE, /* not read yet, unreadable, or it does not fit the files */
+    CKP_MISSING,  /* there is no such file; volumes that dfs has written always have one */
+    CKP_FITS,     /* load.ckp holds */
+};
+
 struct load {
     struct volume *v;
     enum load_map map_from;
@@ -42,7 +49,7 @@ struct load {
     uint64_t idx_bytes;
     unsigned width;          /* of the rows in the file; 0 = they cannot be read */
     unsigned width_out;      /* what the volume goes on with */
-    bool have_ckp, no_ckp;   /* no_ckp: there is no such file; ours always have one */
+    enum load_ckp ckp_state;
     struct volume_checkpoint ckp;
     uint64_t synced_to;      /* as far as a checkpoint knows, so nothing in front of it is torn */
     bool all_rows;           /* of that checkpoint are here: what has none in front of synced_to was nobody's then, too */
@@ -61,6 +68,11 @@ struct load {
                               * one leaves out would pass for recent */
     char reason[256];
 };
+
+static inline bool load_has_ckp(const struct load *l)
+{
+    return l->ckp_state == CKP_FITS;
+}
 
 /* ---- load_remark.c ---- */
 /* A first remark is kept as the volume's reason. */

@@ -416,13 +416,15 @@ static int walk(struct repair *p)
 static int collect(struct repair *p)
 {
     struct load *l = p->load;
-    int rc = repair_rows_collect(&p->rows, l, l->have_ckp ? l->ckp.idx_bytes : 0, l->have_ckp ? l->ckp.dat_bytes : l->first_pos);
+    int rc = repair_rows_collect(&p->rows, l, load_has_ckp(l) ? l->ckp.idx_bytes : 0,
+                                 load_has_ckp(l) ? l->ckp.dat_bytes : l->first_pos);
 
     if (rc != DFS_ECORRUPT)
         return rc;
     load_remark(l, false, "'%s.idx' has more rows than its .dat can have records: it is made from the .dat", l->v->base);
     repair_rows_release(&p->rows);
-    l->have_ckp = false;
+    if (load_has_ckp(l))
+        l->ckp_state = CKP_UNUSABLE;
     l->width = 0;
     return repair_rows_collect(&p->rows, l, 0, l->first_pos);
 }
@@ -463,7 +465,7 @@ static int start_writing(struct repair *p)
     if (!l->can_write || idx_rewrite_open(l, &p->out) != 0)
         return 0;
     p->writing = true;
-    if (!l->have_ckp)
+    if (!load_has_ckp(l))
         return 0;
     if (idx_rewrite_prefix(&p->out, l->ckp.idx_bytes) != 0) {
         idx_rewrite_discard(&p->out);
@@ -525,7 +527,7 @@ static int rebuild(struct repair *p)
 
     if (rc == 0)
         rc = load_new_map(l, true);
-    if (rc == 0 && l->have_ckp)
+    if (rc == 0 && load_has_ckp(l))
         rc = load_each_row(l, 0, l->ckp.idx_bytes, load_apply_row, NULL);
     if (rc == 0)
         rc = apply_rows(p);
@@ -558,7 +560,7 @@ int load_repair(struct load *l)
         last_ns = p.last_pos != 0 ? dat_scan_time(&l->scan, p.last_pos, p.last_size) : 0;
         if (last_ns > l->last_append_ns)
             l->last_append_ns = last_ns;
-        if (l->have_ckp && l->ckp.last_append_ns > l->last_append_ns)
+        if (load_has_ckp(l) && l->ckp.last_append_ns > l->last_append_ns)
             l->last_append_ns = l->ckp.last_append_ns;
     }
     release(&p);

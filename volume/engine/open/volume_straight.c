@@ -94,7 +94,7 @@ static int check_last(struct load *l, const struct straight *s, bool *good)
     int rc;
 
     *good = true;
-    if (l->have_ckp && l->ckp.dat_bytes == s->expected) {
+    if (load_has_ckp(l) && l->ckp.dat_bytes == s->expected) {
         l->last_append_ns = l->ckp.last_append_ns;
         return 0;
     }
@@ -146,7 +146,7 @@ static void set_verify_from(struct load *l, bool ours)
 {
     uint64_t tail = ours ? VERIFY_TAIL_OWN : VERIFY_TAIL_FOREIGN, end;
 
-    if (l->have_ckp) {
+    if (load_has_ckp(l)) {
         l->verify_from = l->ckp.dat_bytes;
         return;
     }
@@ -177,8 +177,8 @@ static int read_checkpoint(struct load *l)
     uint32_t crc = 0;
     int rc = volume_checkpoint_read(l->v->base, &c);
 
-    l->no_ckp = rc == DFS_ENOTFOUND;
-    set_verify_from(l, !l->no_ckp);
+    l->ckp_state = rc == DFS_ENOTFOUND ? CKP_MISSING : CKP_UNUSABLE;
+    set_verify_from(l, l->ckp_state != CKP_MISSING);
     l->unsynced_from = UINT64_MAX;
     if (rc == 0)
         set_unsynced_from(l, &c);
@@ -209,7 +209,7 @@ static int read_checkpoint(struct load *l)
         if (rc != 0)
             return rc;
     }
-    l->have_ckp = true;
+    l->ckp_state = CKP_FITS;
     l->ckp = c;
     l->idx_crc = crc;
     set_verify_from(l, true);
@@ -347,8 +347,9 @@ static int keep_lost_rows(struct load *l)
     l->lost_rows_kept = true;
     l->can_write = false;
     load_remark(l, true, "'%s.dat' has %" PRIu64 " bytes, %" PRIu64 " %s: put them back, or remove its .idx%s to go on as it was "
-                "then", l->v->base, l->dat_bytes, c->dat_bytes, l->no_ckp ? "say its rows" : "were on the disk",
-                l->no_ckp ? "" : " and .ckp");
+                "then", l->v->base, l->dat_bytes, c->dat_bytes,
+                l->ckp_state == CKP_MISSING ? "say its rows" : "were on the disk",
+                l->ckp_state == CKP_MISSING ? "" : " and .ckp");
     return 0;
 }
 
@@ -393,7 +394,7 @@ static int go_straight(struct load *l, bool *straight)
     rc = load_new_map(l, false);
     if (rc != 0)
         return rc;
-    s.trusted = l->have_ckp ? l->ckp.idx_bytes / idx_row_bytes(l->width) : 0;
+    s.trusted = load_has_ckp(l) ? l->ckp.idx_bytes / idx_row_bytes(l->width) : 0;
     if (l->width != l->width_out || l->idx_bytes % idx_row_bytes(l->width) != 0)
         return 0;
     needle_map_begin(l->map);
@@ -407,7 +408,7 @@ static int go_straight(struct load *l, bool *straight)
         return rc == NOT_STRAIGHT ? 0 : rc;
     rc = check_last(l, &s, &good);
     if (rc == 0 && good)
-        rc = load_crc_of_idx(l, l->have_ckp ? l->ckp.idx_bytes : 0, l->idx_bytes, &l->idx_crc);
+        rc = load_crc_of_idx(l, load_has_ckp(l) ? l->ckp.idx_bytes : 0, l->idx_bytes, &l->idx_crc);
     *straight = rc == 0 && good;
     /* An older .dat beside its own index is a backup that somebody put there; but an empty one is as likely cut off. */
     if (*straight && l->idx_bytes > 0)
@@ -419,7 +420,7 @@ int load_straight(struct load *l, bool *straight)
 {
     int rc = go_straight(l, straight);
 
-    if (rc == 0 && !*straight && l->no_ckp) {
+    if (rc == 0 && !*straight && l->ckp_state == CKP_MISSING) {
         rc = find_lost_end(l);
         if (rc == 0)
             rc = keep_lost_rows(l);
