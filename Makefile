@@ -188,8 +188,13 @@ tsan: ## the same under ThreadSanitizer
 	@$(TSAN_MAKE) tsan-build
 	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
 
-soak: dfs ## a million objects written, read, and read again after a restart and a kill
+soak: soak-damage dfs ## a million objects written, read, and read again after a restart and a kill
 	@python3 tests/integration/million.py --dfs ./dfs
+
+SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
+soak-damage: ## every damaged volume under AddressSanitizer, where `make test` takes one in four
+	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
+	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
 FUZZ_SECONDS ?= 60
 fuzz: ## libFuzzer on each target for FUZZ_SECONDS
@@ -258,6 +263,6 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -284,6 +284,8 @@ bool vrig_is_tried(void)
     static uint64_t x;
     const char *seed = getenv("DFS_TEST_SEED");
 
+    if (getenv("DFS_TEST_WHOLE") != NULL)
+        return true;
     if (x == 0 && seed != NULL)
         x = strtoull(seed, NULL, 0);
     x = x * 6364136223846793005u + 1442695040888963407u;

@@ -50,7 +50,7 @@ void vrig_truncate(const char *dir, const char *name, uint64_t n);
 void vrig_overwrite(const char *dir, const char *name, uint64_t pos, const void *p, size_t n);
 
 /* Whether this one of thousands of like cases is tried: each in a usual build; under a sanitizer, which looks for faults of the
- * program that any of them shows, one in four, chosen by DFS_TEST_SEED. */
+ * program that any of them shows, one in four, chosen by DFS_TEST_SEED, unless DFS_TEST_WHOLE is set (`make soak`). */
 bool vrig_is_tried(void);
 
 /* From here on no flush reaches the disk: for tests that open thousands of folders to see what is read, and cut no power. */
