@@ -7,8 +7,12 @@ B ?= build/release
 VARIANT ?=
 
 PKGS := libevent_core leveldb libsodium libnghttp2 libprotobuf-c jansson zlib
-PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium 2>/dev/null)
-LIBS := -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lz -lisal -lpthread -lm
+PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium 2>/dev/null; \
+	pkg-config --cflags raft 2>/dev/null)
+# Static, so that the program runs where the system has the 0.15 of Debian 12, which loses committed entries.
+RAFT_LIBS ?= $(shell pkg-config --libs-only-L raft 2>/dev/null) -l:libraft.a
+HAVE_RAFT := pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
+LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lz -lisal -lpthread -lm
 
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wvla \
 	-Wformat=2 -Wundef
@@ -87,7 +91,11 @@ $(B)/%.o: %.c
 	$(Q)$(CC) $(CFLAGS_ALL) -c -o $@ $<
 
 # Everything may include the generated message headers, so they come first.
-$(C_SRC:%.c=$(B)/%.o): | $(PBC)
+$(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check
+
+raft-check:
+	@$(HAVE_RAFT) || { echo "C-Raft 0.22.1 or a later 0.22 is needed, found $$(pkg-config --modversion raft 2>/dev/null || echo none)" \
+		"(0.15 can lose committed entries): \`make deps\` installs it" >&2; exit 1; }
 
 $(B)/gen/%.pb-c.c: %.proto
 	@echo "  PROTO $<"
@@ -128,6 +136,7 @@ deps: ## install what building and testing needs (Debian 12; root or sudo)
 		dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done; \
 	command -v node >/dev/null && command -v npm >/dev/null || missing="$$missing nodejs npm"; \
 	$(INSTALL_MISSING)
+	@$(HAVE_RAFT) || $(SUDO) sh conf/install-raft.sh
 
 deps-bench: deps ## what the benchmarks need beside it: a load generator, nginx as a yardstick, fio
 	@missing=""; for p in $(DEPS_BENCH) $(DEPS_MD); do command -v $${p%-light} >/dev/null || test -x /usr/sbin/$${p%-light} || \
@@ -263,6 +272,6 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -70,9 +70,11 @@ struct master_server {
     char self_grpc[ADDR_TEXT_MAX + 8]; /* "ip:port.grpcPort" */
     struct replica_placement default_placement;
 
-    struct work_pool *pool;  /* writes the state */
     struct work_pool *names; /* looks names up */
     struct work_pool *metrics_pool; /* NULL without options.more_metrics; apart, so that it ends before the HTTP servers */
+    struct group *group;
+    uint64_t reign;             /* these two: of the view that leadership.c has acted on */
+    char leader[ADDR_TEXT_MAX];
     struct sequencer *sequencer;
     struct topology topology;
     struct jobs jobs;

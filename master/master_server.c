@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/assign.h"
+#include "master/leadership.h"
 #include "master/master.h"
 #include "master/membership.h"
 #include "master/node_reach.h"
@@ -17,6 +18,8 @@
 
 #define SUBMIT_POOL_SPARE (4u << 20)
 #define VACUUM_LATER_S 60u
+#define ELECTION_MS_MIN 100u
+#define ELECTION_MS_MAX 60000u
 
 void master_options_init(struct master_options *o)
 {
@@ -27,6 +30,8 @@ void master_options_init(struct master_options *o)
         .metrics_ip = "",
         .dir = "",
         .peers = "",
+        .key = "",
+        .election_timeout_ms = 500,
         .volume_size_limit_bytes = 30720ull << 20,
         .default_replication = "000",
         .garbage_threshold = 0.3,
@@ -50,6 +55,7 @@ static void on_sweep(void *arg)
 {
     struct master_server *m = arg;
 
+    group_set_volume_count(m->group, m->topology.volume_count);
     heartbeat_sweep(m);
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
@@ -76,48 +82,43 @@ static void on_vacuum_timer(void *arg)
     loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
 }
 
-/* More than one distinct peer needs a group of masters, which this master is not. */
-struct peer_count {
-    const struct master_server *master;
-    struct addr first;
-    uint32_t others;
-};
-
-static int count_peer(struct bytes entry, void *arg)
+static struct group_options group_options_of(const struct master_options *o)
 {
-    struct peer_count *p = arg;
-    struct addr a;
-    char text[ADDR_TEXT_MAX];
+    struct group_options g = {
+        .dir = o->dir,
+        .self = {.port = (uint16_t)o->port, .grpc_port = (uint16_t)o->port_grpc},
+        .ip_bind = o->ip_bind,
+        .raft_port = o->port_raft,
+        .peers = o->peers,
+        .key = o->key,
+        .election_timeout_ms = o->election_timeout_ms > ELECTION_MS_MIN ? (uint32_t)min_u64(o->election_timeout_ms, ELECTION_MS_MAX)
+                                                                        : ELECTION_MS_MIN,
+        .found = o->found,
+        .recover = o->recover,
+    };
+    const char *host = o->ip + (o->ip[0] == '[');
 
-    if (bytes_eq(entry, BYTES_LIT("none")))
-        return 0;
-    if (addr_parse(entry, &a) != 0) {
-        fprintf(stderr, "dfs: option -master.peers: '%.*s' is no host:port\n", (int)entry.n, entry.p);
-        return DFS_EINVAL;
-    }
-    addr_format(&a, text);
-    if (strcmp(text, p->master->self) == 0)
-        return 0;
-    if (p->others == 0 || strcmp(p->first.host, a.host) != 0 || p->first.port != a.port)
-        p->others++;
-    p->first = a;
-    return 0;
+    snprintf(g.self.host, sizeof g.self.host, "%.*s", (int)strcspn(host, "]"), host);
+    return g;
 }
 
 int master_peers_check(const struct master_options *o)
 {
-    struct master_server m = {.options = *o};
-    struct peer_count p = {.master = &m};
-    int rc;
+    struct group_options g = group_options_of(o);
+    char why[GROUP_TEXT_MAX];
+    int rc = group_options_check(&g, why);
 
-    snprintf(m.self, sizeof m.self, "%s:%u", o->ip, o->port);
-    rc = addr_list_each(bytes_str(o->peers), count_peer, &p);
-    if (rc == 0 && p.others > 0) {
-        fprintf(stderr, "dfs: -master.peers names %u other master%s: a group of masters is not supported yet, run one\n",
-                p.others, p.others == 1 ? "" : "s");
-        rc = DFS_EUNSUPPORTED;
-    }
+    if (rc != 0)
+        fprintf(stderr, "dfs: %s\n", why);
     return rc;
+}
+
+static int open_group(struct master_server *m)
+{
+    struct group_options g = group_options_of(&m->options);
+    int rc = group_open(&g, m->loop, leadership_update, m, &m->group);
+
+    return rc != 0 ? rc : sequencer_new(m->group, m->loop, &m->sequencer);
 }
 
 static int parse_options(struct master_server *m)
@@ -144,7 +145,7 @@ static int parse_options(struct master_server *m)
         log_error("white list: '%.*s' is no address or network", (int)bad.n, bad.p);
         return DFS_EINVAL;
     }
-    return master_peers_check(o);
+    return 0;
 }
 
 static void init_grower(struct master_server *m)
@@ -250,11 +251,9 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     m->topology.on_location = on_location;
     m->topology.arg = m;
     jobs_init(&m->jobs, loop, &m->topology);
-    rc = work_pool_new("dfs-m-state", 1, &m->pool);
+    rc = work_pool_new("dfs-m-names", 1, &m->names);
     if (rc == 0)
-        rc = work_pool_new("dfs-m-names", 1, &m->names);
-    if (rc == 0)
-        rc = sequencer_open(m->options.dir, loop, m->pool, &m->sequencer);
+        rc = open_group(m);
     if (rc != 0)
         goto fail;
     m->servers_before = sequencer_servers(m->sequencer);
@@ -266,8 +265,11 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
         rc = start_http(m);
     if (rc == 0)
         rc = start_grpc(m);
+    if (rc == 0)
+        rc = group_start(m->group);
     if (rc != 0)
         goto fail;
+    leadership_update(m);
     m->swept_ms = loop_now_ms(loop);
     loop_timer_set(&m->sweep, MASTER_SWEEP_MS);
     if (m->options.vacuum_interval_s != 0)
@@ -320,6 +322,7 @@ void master_server_free(struct master_server *m)
     m->draining = true;
     if (m->sequencer != NULL)
         sequencer_stop(m->sequencer);
+    group_stop(m->group);
     http_client_free(m->client);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
         data_node_close(n);
@@ -329,11 +332,11 @@ void master_server_free(struct master_server *m)
     http_server_free(m->http);
     http_server_free(m->http_metrics);
     grpc_server_free(m->grpc);
-    work_pool_free(m->pool);
     work_pool_free(m->names);
-    loop_run_posted(m->loop); /* a state that was being written */
+    loop_run_posted(m->loop); /* names that were being looked up */
     topology_release(&m->topology);
     sequencer_free(m->sequencer);
+    group_free(m->group);
     metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
     whitelist_release(&m->white_list);

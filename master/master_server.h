@@ -1,7 +1,7 @@
 /* The master daemon: lifecycle, options, routes.
  *
- * One loop thread owns the topology: no lock.  HTTP and gRPC are served on it; what must reach the disk (the state file) goes
- * through a small worker pool and is posted back.  Between master and volume server everything is gRPC, also when both live in
+ * One loop thread owns the topology: no lock.  HTTP and gRPC are served on it; what must reach the disk goes through the
+ * masters' log (group/group.h) and is posted back.  Between master and volume server everything is gRPC, also when both live in
  * one process.
  *
  * Used by conf only. */
@@ -27,6 +27,12 @@ struct master_options {
     void *more_metrics_arg;
     const char *dir;     /* state folder; made when missing */
     const char *peers;   /* comma list; itself and "none" do not count */
+    /* As in struct group_options. */
+    uint32_t port_raft;
+    const char *key;
+    uint32_t election_timeout_ms;
+    uint32_t found;
+    bool recover;
 
     uint64_t volume_size_limit_bytes;
     bool volume_preallocate;
@@ -45,8 +51,7 @@ struct master_options {
 /* Defaults; no pointer is left NULL. */
 void master_options_init(struct master_options *o);
 
-/* Whether this master may run alone with these peers: 0; DFS_EUNSUPPORTED after one line on standard error when more than itself is
- * named; DFS_EINVAL. */
+/* Whether a group can work with these options; may look names up.  DFS_EINVAL after one line on standard error. */
 int master_peers_check(const struct master_options *o);
 
 /* Reads (or makes) the state, binds both ports.  o is copied, its strings are borrowed for the server's life.  The HTTP and gRPC

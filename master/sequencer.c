@@ -1,86 +1,47 @@
 /* Keys and volume ids, persisted ahead of use. */
 #include "master/sequencer.h"
 
-#include <inttypes.h>
-#include <jansson.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "master/state_file.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/loop.h"
 
-struct state {
-    char cluster_id[SEQUENCER_ID_BYTES + 1];
-    uint64_t key_ceiling; /* keys below it may be in use */
-    uint32_t max_volume_id;
-    uint32_t servers; /* volume servers that were up at last */
-    bool unsure;      /* a state before was damaged or lost: ids beyond these may have been given out */
-    bool open;        /* the cluster's id may change still: no server keeps it, and no volume was made */
-};
+/* No log gets so far: a server that says so must not use the terms up. */
+#define TERM_END (1ull << 62)
 
 struct sequencer {
-    struct loop *loop;
-    struct work_pool *pool;
-    char dir[PATH_MAX], path[PATH_MAX];
-    char cluster_key[CLUSTER_KEY_BYTES + 1];
-    int lock_fd;
+    struct group *group;
+    const struct agreed_ids *written;
+    struct agreed_ids wanted; /* while it leads */
+    enum { FOLLOWS, LEADS, STOPPED } role;
+    enum { IDLE, WRITING, PAUSING } writer;
+    struct loop_timer timer; /* ends the pause */
 
     uint64_t next_key;
-    uint64_t seen_key; /* the greatest that a server has reported */
-    struct state wanted, written, writing;
-    bool busy; /* `work` is under way, with a copy of `writing` */
-    bool stopped;
+    uint64_t seen_key;    /* the greatest that a server has reported */
+    uint32_t seen_volume; /* the same, while it follows */
     bool far_told;
-    struct work work;
-    int work_rc;
     /* for the next write; for the one under way; whose write has ended, being called */
     struct sequencer_waiter *waiting, *in_write, *answered;
-    char trouble[SEQUENCER_TROUBLE_MAX];
-    int failed_rc;         /* of the last write; 0 = it went well */
-    uint64_t failed_ns;
+    char trouble[GROUP_TEXT_MAX];
 };
 
-static bool state_covers(const struct state *have, const struct state *want)
+static const struct agreed_ids *latest(const struct sequencer *s)
+{
+    return s->role == LEADS ? &s->wanted : s->written;
+}
+
+/* ---- writing ---- */
+
+static bool covers(const struct agreed_ids *have, const struct agreed_ids *want)
 {
     return have->key_ceiling >= want->key_ceiling && have->max_volume_id >= want->max_volume_id &&
-           have->servers == want->servers && have->unsure == want->unsure && have->open == want->open &&
-           strcmp(have->cluster_id, want->cluster_id) == 0;
-}
-
-static int write_state(struct sequencer *s, const struct state *st)
-{
-    char text[512];
-    int n = snprintf(text, sizeof text,
-                     "{\"format\": 1, \"cluster_id\": \"%s\", \"key_ceiling\": \"%" PRIu64 "\", \"max_volume_id\": %" PRIu32
-                     ", \"servers\": %" PRIu32 ", \"cluster_key\": \"%s\"%s%s}\n",
-                     st->cluster_id, st->key_ceiling, st->max_volume_id, st->servers, s->cluster_key,
-                     st->unsure ? ", \"unsure\": true" : "", st->open ? ", \"open\": true" : "");
-
-    return state_file_replace(s->dir, s->path, text, (size_t)n);
-}
-
-static void run_write(struct work *w)
-{
-    struct sequencer *s = CONTAINER_OF(w, struct sequencer, work);
-
-    s->work_rc = write_state(s, &s->writing);
-}
-
-static void start_write(struct sequencer *s)
-{
-    if (s->busy || s->stopped || (s->waiting == NULL && state_covers(&s->written, &s->wanted)))
-        return;
-    s->busy = true;
-    s->writing = s->wanted;
-    s->in_write = s->waiting;
-    s->waiting = NULL;
-    work_submit(s->pool, &s->work);
+           have->term_base >= want->term_base && have->servers == want->servers && have->unsure == want->unsure &&
+           have->open == want->open && strcmp(have->cluster_id, want->cluster_id) == 0;
 }
 
 static void append(struct sequencer_waiter **list, struct sequencer_waiter *w)
@@ -101,128 +62,57 @@ static void answer_all(struct sequencer *s, struct sequencer_waiter *list, int r
     }
 }
 
-/* How a write ended, for those who ask later. */
-static void note_write(struct sequencer *s, const struct state *st, int rc)
+static void answer_write(struct sequencer *s, int rc)
 {
-    s->failed_rc = rc;
-    if (rc == 0) {
-        CHECK(st->key_ceiling >= s->written.key_ceiling && st->max_volume_id >= s->written.max_volume_id);
-        s->written = *st;
-        s->trouble[0] = '\0';
-        return;
-    }
-    /* Nothing beyond `written` is used, so the next demand simply tries again. */
-    s->failed_ns = clock_mono_ns();
-    snprintf(s->trouble, sizeof s->trouble, "cannot write the state '%.*s': %s", SEQUENCER_TROUBLE_MAX - 96, s->path,
-             dfs_err_text(rc));
-    log_error("%s", s->trouble);
-}
-
-static bool failed_just_now(const struct sequencer *s)
-{
-    return s->failed_rc != 0 && clock_mono_ns() - s->failed_ns < SEQUENCER_RETRY_MS * 1000000ull;
-}
-
-static void on_written(struct work *w)
-{
-    struct sequencer *s = CONTAINER_OF(w, struct sequencer, work);
     struct sequencer_waiter *list = s->in_write;
-    int rc = s->work_rc;
 
-    s->busy = false;
     s->in_write = NULL;
-    note_write(s, &s->writing, rc);
     answer_all(s, list, rc);
-    /* Whoever began to wait while a write failed gets a try of its own. */
-    if (rc == 0 || s->waiting != NULL)
-        start_write(s);
 }
 
-static int parse_state(struct sequencer *s, const json_t *root)
+/* Nothing beyond `written` is used, so the next write simply tries again. */
+static void pause_writing(struct sequencer *s, const char *why)
 {
-    const char *id, *ceiling, *key;
-    json_int_t format, volume, servers;
-    char *end;
-
-    format = json_integer_value(json_object_get(root, "format"));
-    id = json_string_value(json_object_get(root, "cluster_id"));
-    ceiling = json_string_value(json_object_get(root, "key_ceiling"));
-    volume = json_integer_value(json_object_get(root, "max_volume_id"));
-    servers = json_integer_value(json_object_get(root, "servers"));
-    if (format != 1 || id == NULL || strlen(id) != SEQUENCER_ID_BYTES || ceiling == NULL || ceiling[0] < '0' ||
-        ceiling[0] > '9' || volume < 0 || volume > UINT32_MAX)
-        return DFS_ECORRUPT;
-    s->written.key_ceiling = strtoull(ceiling, &end, 10);
-    if (*end != '\0' || s->written.key_ceiling == 0)
-        return DFS_ECORRUPT;
-    s->written.max_volume_id = (uint32_t)volume;
-    s->written.servers = servers > 0 && servers < UINT32_MAX ? (uint32_t)servers : 0;
-    s->written.unsure = json_is_true(json_object_get(root, "unsure"));
-    s->written.open = json_is_true(json_object_get(root, "open"));
-    memcpy(s->written.cluster_id, id, SEQUENCER_ID_BYTES);
-    key = json_string_value(json_object_get(root, "cluster_key"));
-    if (key != NULL && cluster_key_is_text(key))
-        memcpy(s->cluster_key, key, sizeof s->cluster_key);
-    return 0;
+    s->writer = PAUSING;
+    snprintf(s->trouble, sizeof s->trouble, "%s", why);
+    loop_timer_set(&s->timer, SEQUENCER_RETRY_MS);
 }
 
-static uint64_t key_by_clock(void)
+static group_done_fn on_written;
+
+/* Who waits on a master that does not lead is refused by the group. */
+static void start_write(struct sequencer *s)
 {
-    const uint64_t year_2024_s = 1704067200, now_s = clock_wall_s();
-
-    return 1 + SEQUENCER_KEY_SKIP + (now_s > year_2024_s ? (now_s - year_2024_s) * SEQUENCER_KEYS_A_SECOND : 0);
-}
-
-/* Nobody knows what was handed out.  This may happen at night, with no operator there: the master has to work all the same, and to
- * hand nothing out twice. */
-static void begin_again(struct sequencer *s)
-{
-    s->written = (struct state){.key_ceiling = key_by_clock(),
-                                .max_volume_id = SEQUENCER_VOLUME_SKIP,
-                                .servers = SEQUENCER_SERVERS_UNKNOWN,
-                                .unsure = true,
-                                .open = true};
-    uuid_new(s->written.cluster_id);
-}
-
-#define CARE "file ids go on at %" PRIu64 ", volume ids %u behind the greatest that volume servers report, and new volumes wait " \
-             "for 15 s, so that all servers can be heard"
-
-/* Empty, zeros, or cut: what a crash of the system leaves of a file. */
-static void begin_after_damage(struct sequencer *s)
-{
-    char as[sizeof s->path + 16];
-    int rc;
-
-    snprintf(as, sizeof as, "%s.damaged", s->path);
-    rc = state_file_keep(s->path, as);
-    begin_again(s);
-    log_warning("the master's state '%s' is damaged; %s%s%s.  A new one begins: " CARE, s->path,
-                rc == 0 ? "it is kept as '" : "it could not be kept: ", rc == 0 ? as : dfs_err_text(rc), rc == 0 ? "'" : "",
-                s->written.key_ceiling, SEQUENCER_VOLUME_SKIP);
-}
-
-static void begin_without_state(struct sequencer *s)
-{
-    if (!state_folder_used(s->lock_fd)) {
-        s->written = (struct state){.key_ceiling = 1, .open = true};
-        uuid_new(s->written.cluster_id);
+    if (s->writer != IDLE || s->role == STOPPED || (s->waiting == NULL && covers(s->written, latest(s))))
         return;
-    }
-    begin_again(s);
-    log_warning("a master ran in '%s' before, and its state is gone.  A new one begins: " CARE, s->dir, s->written.key_ceiling,
-                SEQUENCER_VOLUME_SKIP);
+    s->writer = WRITING;
+    s->in_write = s->waiting;
+    s->waiting = NULL;
+    if (group_propose(s->group, &(struct entry){.op = ENTRY_KEYS, .ids = *latest(s)}, on_written, s) != 0)
+        pause_writing(s, dfs_err_text(DFS_ENOMEM));
 }
 
-static int take_state(struct sequencer *s, const char *text)
+static void on_written(void *arg, int rc, const char *why)
 {
-    json_t *root = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
-    int rc = root != NULL ? parse_state(s, root) : 0;
+    struct sequencer *s = arg;
 
-    if (root == NULL)
-        begin_after_damage(s);
-    json_decref(root);
-    return rc;
+    s->writer = IDLE;
+    s->trouble[0] = '\0';
+    if (rc != 0 && rc != DFS_ESTALE && s->role == LEADS)
+        pause_writing(s, why);
+    answer_write(s, rc);
+    start_write(s);
+}
+
+static void on_pause_over(void *arg)
+{
+    struct sequencer *s = arg;
+
+    answer_write(s, DFS_ENOMEM); /* a write that could not be begun */
+    s->writer = IDLE;
+    if (covers(s->written, latest(s))) /* the one that failed has taken effect after all */
+        s->trouble[0] = '\0';
+    start_write(s);
 }
 
 /* By a block, but never down, and never past the end. */
@@ -237,77 +127,63 @@ static void raise_ceiling(struct sequencer *s, uint64_t at_least)
     s->wanted.key_ceiling = base;
 }
 
-static int read_or_make(struct sequencer *s)
-{
-    char *text = NULL;
-    int rc = state_file_read(s->path, &text);
+/* ---- start, leadership, end ---- */
 
-    cluster_key_make(s->cluster_key); /* unless the state has one */
-    if (rc == 0)
-        rc = take_state(s, text);
-    free(text);
-    if (rc == DFS_ENOTFOUND) {
-        begin_without_state(s);
-        rc = 0;
-    }
-    if (rc != 0)
-        return rc;
-    /* Keys start at the old ceiling; the new one is on the disk before the first is handed out. */
-    s->next_key = s->written.key_ceiling;
-    s->wanted = s->written;
-    raise_ceiling(s, 0);
-    rc = write_state(s, &s->wanted);
-    note_write(s, &s->wanted, rc);
-    if (rc == 0)
-        state_folder_mark_used(s->lock_fd);
-    if (rc != DFS_ENOSPC && rc != DFS_EIO)
-        return rc;
-    /* A disk in trouble does not stop the start: what there is can be found and read, and no key is handed out. */
-    log_warning("file ids are refused until the master's state can be written: keys start at %" PRIu64, s->next_key);
-    return 0;
-}
-
-int sequencer_open(const char *dir, struct loop *loop, struct work_pool *pool, struct sequencer **out)
+int sequencer_new(struct group *group, struct loop *loop, struct sequencer **out)
 {
     struct sequencer *s = calloc(1, sizeof *s);
-    int rc = DFS_EINVAL;
 
     if (s == NULL)
         return DFS_ENOMEM;
-    s->lock_fd = -1;
-    s->loop = loop;
-    s->pool = pool;
-    s->work.loop = loop;
-    s->work.privileged = true;
-    s->work.run = run_write;
-    s->work.done = on_written;
-    if (snprintf(s->dir, sizeof s->dir, "%s", dir) >= (int)sizeof s->dir ||
-        snprintf(s->path, sizeof s->path, "%s/state", dir) >= (int)sizeof s->path)
-        goto fail;
-    rc = state_folder_lock(dir, &s->lock_fd);
-    if (rc != 0)
-        goto fail;
-    rc = read_or_make(s);
-    if (rc != 0) {
-        log_error("cannot use the master's state '%s': %s; it is left as it is.  If it is not another version's, move it away: ids "
-                  "then go on behind those that volume servers report", s->path, dfs_err_text(rc));
-        goto fail;
-    }
+    s->group = group;
+    s->written = &group_agreed(group)->ids;
+    loop_timer_init(&s->timer, loop, on_pause_over, s);
     *out = s;
     return 0;
-fail:
-    sequencer_free(s);
-    return rc;
 }
 
 void sequencer_free(struct sequencer *s)
 {
     if (s == NULL)
         return;
-    if (s->lock_fd != -1)
-        close(s->lock_fd);
+    loop_timer_release(&s->timer);
     free(s);
 }
+
+void sequencer_lead(struct sequencer *s)
+{
+    CHECK(s->role == FOLLOWS);
+    s->role = LEADS;
+    s->wanted = *s->written;
+    /* Keys start at the old ceiling; the new one is on the disk before the first is handed out. */
+    s->next_key = s->wanted.key_ceiling;
+    raise_ceiling(s, 0);
+    sequencer_saw_key(s, s->seen_key);
+    sequencer_saw_volume(s, s->seen_volume);
+    start_write(s);
+}
+
+static void answer_everybody(struct sequencer *s, int rc)
+{
+    append(&s->in_write, s->waiting);
+    s->waiting = NULL;
+    answer_write(s, rc);
+}
+
+void sequencer_follow(struct sequencer *s)
+{
+    CHECK(s->role == LEADS);
+    s->role = FOLLOWS;
+    answer_everybody(s, DFS_ESTALE);
+}
+
+void sequencer_stop(struct sequencer *s)
+{
+    s->role = STOPPED;
+    answer_everybody(s, DFS_ECANCELLED);
+}
+
+/* ---- handing out ---- */
 
 int sequencer_keys(struct sequencer *s, uint64_t count, uint64_t *first)
 {
@@ -315,12 +191,12 @@ int sequencer_keys(struct sequencer *s, uint64_t count, uint64_t *first)
 
     if (count > SEQUENCER_COUNT_MAX)
         return DFS_ETOOBIG;
-    if (s->stopped)
-        return DFS_ECANCELLED;
+    if (s->role != LEADS)
+        return s->role == STOPPED ? DFS_ECANCELLED : DFS_ESTALE;
     if (count == 0 || s->next_key > SEQUENCER_KEY_END - count)
         return count == 0 ? DFS_EINVAL : DFS_ENOSPC;
-    if (s->next_key + count > s->written.key_ceiling) {
-        if (failed_just_now(s))
+    if (s->next_key + count > s->written->key_ceiling) {
+        if (s->writer == PAUSING)
             return DFS_EUNAVAILABLE;
         if (s->wanted.key_ceiling < s->next_key + count)
             raise_ceiling(s, s->next_key + count);
@@ -329,7 +205,7 @@ int sequencer_keys(struct sequencer *s, uint64_t count, uint64_t *first)
     }
     *first = s->next_key;
     s->next_key += count;
-    left = s->written.key_ceiling - s->next_key;
+    left = s->written->key_ceiling - s->next_key;
     if (left < SEQUENCER_BLOCK / 2 && s->wanted.key_ceiling - s->next_key < SEQUENCER_BLOCK) {
         raise_ceiling(s, 0);
         start_write(s);
@@ -361,25 +237,17 @@ void sequencer_unwait(struct sequencer *s, struct sequencer_waiter *w)
         take_out(&s->answered, w);
 }
 
-void sequencer_stop(struct sequencer *s)
-{
-    struct sequencer_waiter *list = s->in_write;
-
-    s->stopped = true;
-    append(&list, s->waiting);
-    s->in_write = s->waiting = NULL;
-    answer_all(s, list, DFS_ECANCELLED);
-}
-
 uint32_t sequencer_volume_id(struct sequencer *s, struct sequencer_waiter *w)
 {
-    if (s->wanted.max_volume_id == UINT32_MAX || s->stopped)
+    if (s->wanted.max_volume_id == UINT32_MAX || s->role != LEADS)
         return 0;
     s->wanted.max_volume_id++;
     s->wanted.open = false;
     sequencer_wait(s, w);
     return s->wanted.max_volume_id;
 }
+
+/* ---- what servers report ---- */
 
 /* Keys go on at `next`, and none below it is handed out any more. */
 static void skip_to_key(struct sequencer *s, uint64_t next)
@@ -397,8 +265,8 @@ void sequencer_saw_key(struct sequencer *s, uint64_t key)
         return;
     if (key > s->seen_key)
         s->seen_key = key;
-    if (key >= s->next_key)
-        skip_to_key(s, key + 1 + (key < SEQUENCER_KEY_END - 2 * SEQUENCER_KEY_SKIP ? SEQUENCER_KEY_SKIP : 0));
+    if (s->role == LEADS && key >= s->next_key)
+        skip_to_key(s, key + 1 + (key < SEQUENCER_KEY_END - 2 * CAUTION_KEY_SKIP ? CAUTION_KEY_SKIP : 0));
 }
 
 bool sequencer_key_overtaken(const struct sequencer *s, uint64_t key)
@@ -406,14 +274,21 @@ bool sequencer_key_overtaken(const struct sequencer *s, uint64_t key)
     return key <= s->seen_key;
 }
 
+static bool is_near_beyond(uint32_t volume_id, uint32_t ours)
+{
+    return volume_id > ours && volume_id - ours <= SEQUENCER_VOLUME_LEAP;
+}
+
 bool sequencer_missed_volume(const struct sequencer *s, uint32_t volume_id)
 {
-    return volume_id > s->wanted.max_volume_id && volume_id - s->wanted.max_volume_id <= SEQUENCER_VOLUME_LEAP;
+    return s->role == LEADS && is_near_beyond(volume_id, s->wanted.max_volume_id);
 }
 
 void sequencer_saw_volume(struct sequencer *s, uint32_t volume_id)
 {
-    if (volume_id <= s->wanted.max_volume_id)
+    if (s->role != LEADS && volume_id > s->seen_volume && is_near_beyond(volume_id, s->written->max_volume_id))
+        s->seen_volume = volume_id;
+    if (s->role != LEADS || volume_id <= s->wanted.max_volume_id)
         return;
     if (!sequencer_missed_volume(s, volume_id)) {
         if (!s->far_told)
@@ -423,47 +298,57 @@ void sequencer_saw_volume(struct sequencer *s, uint32_t volume_id)
         return;
     }
     s->wanted.max_volume_id = volume_id;
-    if (s->wanted.unsure && volume_id < UINT32_MAX - SEQUENCER_VOLUME_SKIP)
-        s->wanted.max_volume_id += SEQUENCER_VOLUME_SKIP;
+    if (s->wanted.unsure && volume_id < UINT32_MAX - CAUTION_VOLUME_SKIP)
+        s->wanted.max_volume_id += CAUTION_VOLUME_SKIP;
     start_write(s);
 }
 
 bool sequencer_doubt(struct sequencer *s, uint32_t known_volume_id)
 {
-    struct state *w = &s->wanted;
-    uint64_t key = key_by_clock();
-
     if (sequencer_missed_volume(s, known_volume_id))
-        w->max_volume_id = known_volume_id;
-    else if (w->unsure)
+        s->wanted.max_volume_id = known_volume_id;
+    else if (s->role != LEADS || s->wanted.unsure)
         return false;
-    w->unsure = true;
-    w->servers = SEQUENCER_SERVERS_UNKNOWN;
-    if (w->max_volume_id < UINT32_MAX - SEQUENCER_VOLUME_SKIP)
-        w->max_volume_id += SEQUENCER_VOLUME_SKIP;
-    if (key > s->next_key) {
-        s->seen_key = s->seen_key > key - 1 ? s->seen_key : key - 1;
-        skip_to_key(s, key);
-    }
-    start_write(s);
-    log_warning("volume servers know more of the cluster than the master's state '%s': it is new (folders of SeaweedFS are taken "
-                "over), or was lost, or is an old one.  So that nothing is given out twice, " CARE, s->path, s->next_key,
-                SEQUENCER_VOLUME_SKIP);
+    caution_apply(&s->wanted);
+    s->seen_key = s->wanted.key_ceiling - 1;
+    skip_to_key(s, s->wanted.key_ceiling);
+    log_warning("volume servers know more of the cluster than the master's state: it is new (folders of SeaweedFS are taken over), "
+                "or was lost, or is an old one.  So that nothing is given out twice, " CAUTION_TEXT, s->next_key);
     return true;
 }
 
+uint64_t sequencer_term(const struct sequencer *s)
+{
+    return s->written->term_base + group_view(s->group)->term;
+}
+
+void sequencer_saw_term(struct sequencer *s, uint64_t term)
+{
+    uint64_t of_log = group_view(s->group)->term;
+
+    if (s->role != LEADS || term >= TERM_END || term <= s->wanted.term_base + of_log)
+        return;
+    s->wanted.term_base = term + 1 - of_log;
+    start_write(s);
+}
+
+/* ---- which cluster this is ---- */
+
 bool sequencer_join(struct sequencer *s, const char *cluster_id)
 {
-    bool ours = strcmp(s->wanted.cluster_id, cluster_id) == 0;
+    const struct agreed_ids *ids = latest(s);
+    bool ours = strcmp(ids->cluster_id, cluster_id) == 0;
 
-    if (!s->wanted.open)
-        return ours;
+    if (!ids->open && ids->cluster_id[0] != '\0')
+        return ours || uuid_succeeds(ids->cluster_id, cluster_id);
     /* It comes from a server, and goes into our state between quotes. */
     if (!uuid_is_text(bytes_str(cluster_id)))
         return false;
+    if (s->role != LEADS)
+        return true;
     if (!ours)
         log_info("this is the master of cluster %s, as a volume server has it", cluster_id);
-    memcpy(s->wanted.cluster_id, cluster_id, SEQUENCER_ID_BYTES + 1);
+    memcpy(s->wanted.cluster_id, cluster_id, UUID_BYTES + 1);
     sequencer_settle(s);
     return true;
 }
@@ -476,12 +361,12 @@ void sequencer_settle(struct sequencer *s)
 
 bool sequencer_settled(const struct sequencer *s)
 {
-    return !s->wanted.open && !s->written.open;
+    return !latest(s)->open && !s->written->open && s->written->cluster_id[0] != '\0';
 }
 
 uint32_t sequencer_told_volume_id(const struct sequencer *s)
 {
-    return s->written.max_volume_id;
+    return s->written->max_volume_id;
 }
 
 void sequencer_set_servers(struct sequencer *s, uint32_t servers)
@@ -494,22 +379,22 @@ void sequencer_set_servers(struct sequencer *s, uint32_t servers)
 
 uint32_t sequencer_servers(const struct sequencer *s)
 {
-    return s->wanted.servers;
+    return latest(s)->servers;
 }
 
 uint32_t sequencer_max_volume_id(const struct sequencer *s)
 {
-    return s->wanted.max_volume_id;
+    return latest(s)->max_volume_id;
 }
 
 const char *sequencer_cluster_key(const struct sequencer *s)
 {
-    return s->cluster_key;
+    return s->written->cluster_key;
 }
 
 const char *sequencer_cluster_id(const struct sequencer *s)
 {
-    return s->wanted.cluster_id;
+    return latest(s)->cluster_id;
 }
 
 const char *sequencer_trouble(const struct sequencer *s)

@@ -287,8 +287,8 @@ void status_volumes(struct master_server *m, struct jsonw *w)
 void status_cluster(struct master_server *m, struct jsonw *w)
 {
     jsonw_object(w);
-    jsonw_put_bool(w, "IsLeader", true);
-    jsonw_put_str(w, "Leader", m->self_grpc);
+    jsonw_put_bool(w, "IsLeader", group_view(m->group)->role == GROUP_LEADER);
+    jsonw_put_str(w, "Leader", group_view(m->group)->leader);
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
     jsonw_object_end(w);

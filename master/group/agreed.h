@@ -27,6 +27,8 @@ enum agreed_level {
     LEVEL_UNDERSTOOD = LEVEL_GROUP,
 };
 
+#define ENTRY_HEAD_BYTES 8u
+
 /* An entry that would pass one of these changes nothing. */
 #define AGREED_PLACES_MAX 131072u
 #define AGREED_PLANS_MAX 16384u
@@ -86,7 +88,7 @@ enum entry_op {
     ENTRY_IMPORT = 1, /* ids: what a master brings along when it founds or recovers a group */
     ENTRY_KEYS,       /* ids */
     ENTRY_PLACE,      /* place: a number that there is, or the next one */
-    ENTRY_PLAN,       /* plan */
+    ENTRY_PLAN,       /* plan: of places that there are */
     ENTRY_MADE,       /* volume_id: its plan is done */
     ENTRY_VOID,       /* volume_id: its plan is given up, and nothing is left of it */
     ENTRY_LOCK,       /* lock: in place of one of that name */
@@ -113,6 +115,8 @@ int entry_decode(struct bytes in, struct entry *out);
 
 /* DFS_EVERSION: a level that this program does not understand; DFS_ENOMEM.  The state is as before then. */
 int agreed_apply(struct agreed *a, const struct entry *e);
+/* The same for entries that stand one behind the other, up to the first that fails, also as entry_decode() does. */
+int agreed_apply_bytes(struct agreed *a, struct bytes in);
 /* What IMPORT and KEYS do. */
 void agreed_ids_merge(struct agreed_ids *ids, const struct agreed_ids *newer);
 
@@ -120,10 +124,8 @@ void agreed_ids_merge(struct agreed_ids *ids, const struct agreed_ids *newer);
 const struct agreed_plan *agreed_plan(const struct agreed *a, uint32_t volume_id);
 const struct agreed_lock *agreed_lock(const struct agreed *a, const char *name);
 
-/* Appends a snapshot; out->rc tells of failure. */
+/* Appends a snapshot: entries that make this state of an empty one; out->rc tells of failure. */
 void agreed_encode(const struct agreed *a, struct codec *out);
-/* Replaces the state by a snapshot.  DFS_EVERSION, DFS_ECORRUPT, DFS_ENOMEM: it is as before. */
-int agreed_decode(struct bytes in, struct agreed *a);
 /* A checksum of the snapshot, for comparing masters; 0 without memory.  Takes time by the size of the state. */
 uint32_t agreed_digest(const struct agreed *a);
 void agreed_release(struct agreed *a);

@@ -3,7 +3,7 @@
  * Behind it a thread of its own finds the other masters, founds or joins a group, and keeps the log (DESIGN.md in this folder).  A
  * master without peers is a group of one that opens no port and leads from group_open() on.
  *
- * Everything here belongs to the master's loop; nothing but group_open() and group_free() blocks. */
+ * Everything here belongs to the master's loop; nothing but group_open() and group_stop() blocks. */
 #ifndef DFS_MASTER_GROUP_GROUP_H
 #define DFS_MASTER_GROUP_GROUP_H
 
@@ -59,6 +59,7 @@ struct group_member {
 
 struct group_view {
     enum group_role role;
+    uint64_t reign;             /* 0 unless it leads, and another number each time that it begins to */
     uint64_t term;              /* of the log; volume servers are told sequencer_term() */
     char leader[ADDR_TEXT_MAX]; /* "host:port.grpcPort" of a leader that serves; "" = none */
     struct addr leader_at;      /* of another master: the same with the host in numbers, to connect to */
@@ -82,13 +83,15 @@ typedef void group_done_fn(void *arg, int rc, const char *why);
 /* Whether the options make sense together; may look names up.  DFS_EINVAL with a sentence. */
 int group_options_check(const struct group_options *o, char why[GROUP_TEXT_MAX]);
 
-/* Locks and reads the folder (DFS_EBUSY: another master runs there), binds the port if there are other masters, starts the thread.
+/* Locks and reads the folder (DFS_EBUSY: another master runs there), and binds the port if there are other masters.
  * One log line says why it failed; a disk that is full is no failure.  on_change is called whenever the view or the agreed state
  * has changed, never inside a call of this header. */
 int group_open(const struct group_options *o, struct loop *loop, void (*on_change)(void *arg), void *arg, struct group **out);
+/* Starts the thread: only now is anything written, or said to another master.  DFS_ENOTHREAD. */
+int group_start(struct group *g);
 /* The loop has ended: so does the thread, and whoever waits is called. */
 void group_stop(struct group *g);
-/* After group_stop() and loop_run_posted(). */
+/* After group_stop(). */
 void group_free(struct group *g);
 
 /* The pointers are good for the group's life; what they point to changes between steps of the loop. */
@@ -97,7 +100,7 @@ const struct agreed *group_agreed(const struct group *g);
 
 /* The calls below return 0 and call `done` (which may be NULL) later, or DFS_ENOMEM or DFS_ECANCELLED and call nothing. */
 
-/* Has the entry appended, in the order of these calls and only in the term that the view shows now.  With rc 0 it is on the disks
+/* Has the entry appended, in the order of these calls and only in the reign that the view shows now.  With rc 0 it is on the disks
  * of a majority, and in group_agreed(). */
 int group_propose(struct group *g, const struct entry *e, group_done_fn *done, void *arg);
 

@@ -114,8 +114,6 @@ DOORS = {
     'volume/read/image_scale.c': (['read', 'write', 'pread', 'fstat', 'close'], 'files in memory, for the process that scales a picture'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
-    'master/sequencer.c': (['close'], 'the lock that state_file.c took'),
-    'master/state_file.c': (FILE_CALLS, 'the state of the master'),
     'master/api/master_status.c': (['fopen'], '/proc/self/statm'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given'),
     'conf/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
@@ -402,7 +400,7 @@ def check_python(t):
 
 def check_shell(t):
     """shellcheck finds nothing in the scripts"""
-    scripts = glob.glob(os.path.join(ROOT, 'tests/**/*.sh'), recursive=True)
+    scripts = glob.glob(os.path.join(ROOT, 'tests/**/*.sh'), recursive=True) + glob.glob(os.path.join(ROOT, 'conf/*.sh'))
     p = subprocess.run(['shellcheck', '-f', 'gcc', *scripts], cwd=ROOT, capture_output=True, text=True, check=False)
     if p.returncode != 0:
         yield from (p.stdout + p.stderr).splitlines()

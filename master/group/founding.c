@@ -1,0 +1,417 @@
+#include "master/group/founding.h"
+
+#include "master/group/caution.h"
+#include "master/group/link.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+/* For a master that neither answers nor refuses at the start. */
+#define ASK_MS 1000u
+/* Who has no log yet looks around again when it finds no leader after so long. */
+#define JOIN_MS 3000u
+
+static uint64_t new_id(void)
+{
+    return rand_u64() | 1;
+}
+
+static void begin_journal(struct node *n, uint64_t group_id)
+{
+    node_end_log(n);
+    n->journal.group_id = group_id;
+    n->journal.self_id = new_id();
+    n->journal.self = n->options.self;
+}
+
+/* A new group of one, with that state.  Its terms go on behind those of the log that this master had. */
+static void found(struct node *n, const struct agreed *state)
+{
+    struct snapshot s = {.index = JOURNAL_FIRST_INDEX, .term = n->journal.term + 1, .roster_index = 1};
+    struct codec bytes = {0};
+
+    agreed_encode(state, &bytes);
+    s.state = codec_written(&bytes);
+    begin_journal(n, new_id());
+    roster_put(&s.roster, &(struct member){n->journal.self_id, MEMBER_VOTER, n->options.self});
+    journal_set_vote(&n->journal, s.term, 0);
+    n->consensus.rc = bytes.rc != 0 ? bytes.rc : journal_install(&n->journal, &s);
+    if (n->consensus.rc == 0)
+        node_start_log(n);
+    codec_release(&bytes);
+}
+
+static void go_on_with_caution(const struct node *n, struct agreed_ids *ids)
+{
+    caution_apply(ids);
+    log_warning("a master ran in '%s' before, and its state is gone.  A new one begins: " CAUTION_TEXT, n->options.dir,
+                ids->key_ceiling);
+}
+
+/* ---- the folder ---- */
+
+/* A program without a log may have run here since this one did: `state` counts as much as the log. */
+static int import_state_file(struct node *n, struct agreed *state, enum state_found in_file, const struct agreed_ids *ids)
+{
+    struct entry e = {.op = ENTRY_IMPORT, .ids = state->ids};
+    struct journal *j = &n->journal;
+    struct codec bytes = {0};
+    int rc;
+
+    if (in_file == STATE_IN_LOG) /* a crash came before the entry that was to raise the level */
+        return 0;
+    if (in_file != STATE_IDS)
+        go_on_with_caution(n, &e.ids);
+    else if (!ids->open || ids->key_ceiling >= state->ids.key_ceiling)
+        e.ids = *ids;
+    agreed_ids_merge(&state->ids, &e.ids);
+    entry_encode(&e, &bytes);
+    journal_set_vote(j, j->term + 1, j->self_id); /* the only voter appends nothing in a term of before its start */
+    rc = bytes.rc;
+    if (rc == 0)
+        rc = journal_put(j, journal_last(j) + 1, &(struct journal_entry){j->term, JOURNAL_COMMAND, codec_written(&bytes)});
+    codec_release(&bytes);
+    return rc;
+}
+
+static int open_log(struct node *n, struct agreed *state, enum state_found in_file, const struct agreed_ids *ids)
+{
+    struct journal *j = &n->journal;
+    bool moved = !master_addr_equal(&j->self, &n->options.self);
+    struct roster roster;
+    int rc = 0;
+
+    journal_roster(j, journal_last(j), &roster);
+    if (moved && !n->options.recover &&
+        (roster.count > 1 || !roster_votes(&roster, j->self_id) || peer_list_has(&n->list, &j->self))) {
+        log_error("folder '%s' belongs to master %s:%u, and this one is %s:%u: if it was copied, or this master has a new address, "
+                  "remove 'raft' and 'state' from it, so that it joins as a new member", n->options.dir, j->self.host, j->self.port,
+                  n->options.self.host, n->options.self.port);
+        return DFS_EINVAL;
+    }
+    if (state->level == LEVEL_STATE_FILE && roster_votes_alone(&roster, j->self_id))
+        rc = import_state_file(n, state, in_file, ids);
+    j->recovered &= n->options.recover && !moved;
+    if (rc == 0 && moved && !n->options.recover)
+        found(n, state);
+    else if (rc == 0)
+        node_start_log(n);
+    return rc;
+}
+
+static int open_port(struct node *n)
+{
+    if (n->list.count == 1 && n->consensus.roster.count <= 1 &&
+        (!node_has_log(n) || roster_votes(&n->consensus.roster, n->journal.self_id)))
+        return 0;
+    if (n->options.key[0] == '\0' && !peer_is_loopback(&n->options.self))
+        log_warning("no -master.key is set: whoever reaches port %u can pass for a master.  Give every master the same key in "
+                    "dfs.ini", peer_raft_port(&n->options, &n->options.self));
+    if (n->list.count == 2)
+        log_warning("of two masters one votes and the other stands by: with a third, any one of them could be lost");
+    else if (n->list.count % 2 == 0)
+        log_warning("of %u masters one only stands by: with %s, %u could be lost instead of %u", n->list.count,
+                    n->list.count == 4 ? "a fifth" : "one more", n->list.count / 2, n->list.count / 2 - 1);
+    return peers_listen(&n->peers);
+}
+
+int founding_open(struct node *n)
+{
+    struct agreed state = {0}, from_file = {0};
+    enum state_found in_file;
+    int rc = folder_read_state(&n->folder, &in_file, &from_file.ids);
+
+    if (rc == 0)
+        rc = folder_read_log(&n->folder, &n->journal, &state, &n->next.set_aside);
+    if (rc == 0 && node_has_log(n))
+        rc = open_log(n, &state, in_file, &from_file.ids);
+    else if (rc == 0 && in_file == STATE_IDS)
+        found(n, &from_file);
+    agreed_release(&state);
+    if (rc == 0 && n->options.recover && !node_has_log(n)) {
+        log_error("-recover: folder '%s' has no log to recover from; give the option to a master that has kept its folder",
+                  n->options.dir);
+        rc = DFS_EINVAL;
+    }
+    if (rc != 0 || n->consensus.rc != 0)
+        return rc != 0 ? rc : n->consensus.rc;
+    n->had_past = in_file != STATE_NONE || n->next.set_aside;
+    return open_port(n);
+}
+
+/* ---- a master that has a log ---- */
+
+static bool has_group(const struct peer *p)
+{
+    return peer_up(p) && p->status.progress.last_index != 0;
+}
+
+static void begin_anew(struct node *n, const struct peer *p, const char *why)
+{
+    log_warning("master %s %s: this one sets its log aside and joins as a new member", p->name, why);
+    node_give_up_log(n);
+    node_set_phase(n, NODE_SEEKING);
+}
+
+static void hear_own_group(struct node *n, const struct peer_status *self, const struct peer *p)
+{
+    const struct peer_status *s = &p->status;
+    bool alone = self->votes && self->voters == 1;
+
+    if (node_has_lost_entries(n, p))
+        begin_anew(n, p,
+                   s->you_were_removed ? "takes this one back" : "knows of entries that this one has lost, as a backup would");
+    else if (alone && (s->level > self->level || (s->leads && s->term > self->term)))
+        begin_anew(n, p, "has a later state of this group, so this folder is from a backup");
+    else if (s->leads && s->your_id == self->id && s->term >= self->term)
+        n->removed = s->you_were_removed && !alone && consensus_leader(&n->consensus) != self->id;
+}
+
+/* Of two groups that both take themselves for the masters of one cluster, whether `a` is the one to go on. */
+static bool outranks(const struct peer_status *a, const struct peer_status *b)
+{
+    if (!a->votes || (!b->votes && !b->has_leader))
+        return a->votes && a->voters >= b->voters;
+    if (a->voters != b->voters)
+        return a->voters > b->voters;
+    if (a->served != b->served)
+        return a->served;
+    if (a->progress.key_ceiling != b->progress.key_ceiling)
+        return a->progress.key_ceiling > b->progress.key_ceiling;
+    return a->group_id < b->group_id;
+}
+
+/* A folder was copied or put back.  Both would hand out the same ids. */
+static void meet_twin(struct node *n, const struct peer_status *self, const struct peer *p)
+{
+    const struct peer_progress *ours = &self->progress, *theirs = &p->status.progress;
+
+    if (!outranks(&p->status, self))
+        return;
+    if (theirs->key_ceiling >= ours->key_ceiling && theirs->max_volume_id >= ours->max_volume_id)
+        begin_anew(n, p, "has another log of the same cluster, which knows all that this one does");
+    else
+        node_halt(n, NODE_HALTED, "master %.100s has another log of the same cluster: a folder was copied or put back.  This one "
+                  "has counted further, and hands out nothing: start it once with -recover, and the others join it", p->name);
+}
+
+/* A follower may not have heard yet of the first volume. */
+static bool own_group_is_used(const struct node *n, const struct peer_status *self)
+{
+    bool used = self->used;
+
+    PEERS_EACH(p, &n->peers)
+        used |= p->status.group_id == self->group_id && p->status.used;
+    return used;
+}
+
+static void meet(struct node *n, const struct peer_status *self, const struct peer *p)
+{
+    const struct peer_status *s = &p->status;
+
+    if (uuid_succeeds(s->cluster_id, self->cluster_id) && s->group_id != self->group_id)
+        begin_anew(n, p, "belongs to a cluster that was recovered from this one's");
+    else if (n->phase == NODE_SUPERSEDED || s->halted)
+        return;
+    else if (s->group_id == self->group_id)
+        hear_own_group(n, self, p);
+    else if (strcmp(s->cluster_id, self->cluster_id) == 0)
+        meet_twin(n, self, p);
+    else if (!own_group_is_used(n, self) && (s->used || s->group_id < self->group_id))
+        begin_anew(n, p, "belongs to another cluster, and this one's was never used");
+}
+
+static void meet_all(struct node *n)
+{
+    struct peer_status self;
+
+    node_status(n, &self);
+    PEERS_EACH(p, &n->peers)
+        if (node_has_log(n) && n->phase != NODE_HALTED && has_group(p))
+            meet(n, &self, p);
+}
+
+/* ---- -recover ---- */
+
+/* NULL when it is needed. */
+static const char *why_not_recover(const struct node *n)
+{
+    const struct roster *r = &n->consensus.roster;
+
+    if (n->journal.recovered)
+        return "it was carried out at an earlier start";
+    PEERS_EACH(p, &n->peers) {
+        if (has_group(p) && uuid_succeeds(p->status.cluster_id, n->consensus.state.ids.cluster_id))
+            return "another master has recovered the cluster already";
+        if (node_is_with(n, p) && p->status.has_leader)
+            return "the group has a leader";
+    }
+    return roster_voters(r) > 1 && node_voters_up(n, r, false) > roster_voters(r) / 2 ? "a majority of the masters answers" : NULL;
+}
+
+static void recover(struct node *n)
+{
+    const char *why_not = why_not_recover(n);
+    struct agreed state = {0};
+
+    if (why_not != NULL) {
+        log_warning("-recover is ignored: %s.  Take the option out", why_not);
+        if (!master_addr_equal(&n->journal.self, &n->options.self))
+            node_give_up_log(n);
+        return;
+    }
+    n->consensus.rc = journal_replay(&n->journal, &state);
+    if (n->consensus.rc == 0) {
+        caution_apply(&state.ids);
+        uuid_make_successor(state.ids.cluster_id);
+        state.ids.open = false;
+        log_warning("recovered: this master is the group now, as cluster %s, and the others join it.  Take -recover out; "
+                    CAUTION_TEXT, state.ids.cluster_id, state.ids.key_ceiling);
+        found(n, &state);
+        n->journal.recovered = true;
+    }
+    agreed_release(&state);
+}
+
+/* ---- a master that has none ---- */
+
+static bool is_better_to_join(const struct peer_status *a, const struct peer_status *b)
+{
+    if (a->group_id == b->group_id)
+        return a->leads && (!b->leads || a->term > b->term);
+    if (a->halted != b->halted)
+        return b->halted;
+    if (uuid_succeeds(a->cluster_id, b->cluster_id) || uuid_succeeds(b->cluster_id, a->cluster_id))
+        return uuid_succeeds(a->cluster_id, b->cluster_id);
+    if (a->used != b->used)
+        return a->used;
+    if (a->used && a->lists_you != b->lists_you)
+        return a->lists_you;
+    return a->used && a->voters != b->voters ? a->voters > b->voters : a->group_id < b->group_id;
+}
+
+const struct peer *founding_choice(const struct node *n)
+{
+    const struct peer *best = NULL;
+
+    PEERS_EACH(p, &n->peers)
+        if (has_group(p) && (best == NULL || is_better_to_join(&p->status, &best->status)))
+            best = p;
+    return best;
+}
+
+/* Whether enough have answered, none has a group, all have our list, and ours is the lowest incarnation.  again: and all have said
+ * so after our last question. */
+static bool may_found(const struct node *n, bool again)
+{
+    uint32_t answers = 1;
+
+    PEERS_EACH(p, &n->peers) {
+        const struct peer_status *s = &p->status;
+
+        if (!peer_up(p))
+            continue;
+        if (s->group_id != 0 || s->list_digest != n->list.digest || s->incarnation <= n->incarnation)
+            return false;
+        if (again && (s->your_incarnation != n->incarnation || s->your_question != n->question))
+            return false;
+        answers++;
+    }
+    return answers >= (n->options.found != 0 ? n->options.found : n->list.count);
+}
+
+/* Second answers count only from the very processes that gave the first ones. */
+static void renew_question(struct node *n)
+{
+    uint64_t asked = 0;
+
+    if (may_found(n, false))
+        PEERS_EACH(p, &n->peers)
+            asked += peer_up(p) ? p->status.incarnation : 0;
+    n->question += asked != n->asked;
+    n->asked = asked;
+}
+
+static void found_cluster(struct node *n)
+{
+    struct agreed state = {.ids = {.key_ceiling = 1, .open = true}};
+
+    uuid_new(state.ids.cluster_id);
+    cluster_key_make(state.ids.cluster_key);
+    if (n->had_past)
+        go_on_with_caution(n, &state.ids);
+    if (n->list.count > 1)
+        log_info("no master of %s belongs to a cluster: this one founds it, the others join", n->list.text);
+    found(n, &state);
+    node_set_phase(n, NODE_MEMBER);
+}
+
+static void seek(struct node *n)
+{
+    const struct peer *p = founding_choice(n);
+
+    if (p != NULL && p->status.leads && p->status.level <= LEVEL_UNDERSTOOD) {
+        log_info("joining cluster %s, which master %s leads", p->status.cluster_id, p->name);
+        begin_journal(n, p->status.group_id);
+        node_start_log(n);
+        node_set_phase(n, NODE_MEMBER);
+    }
+    renew_question(n);
+    /* Who has left one group for another must not found a third because that one is out of sight for a moment. */
+    if (n->phase == NODE_SEEKING && may_found(n, true) && (n->peers.listener == NULL || n->list.count > 1))
+        found_cluster(n);
+}
+
+/* ---- each step ---- */
+
+static void keep_links(struct node *n)
+{
+    const struct roster *r = &n->consensus.roster;
+
+    for (uint32_t i = 0; i < n->list.count; i++)
+        peers_want(&n->peers, &n->list.all[i]);
+    for (uint32_t i = 0; i < r->count; i++)
+        peers_want(&n->peers, &r->members[i].addr);
+    PEERS_EACH(p, &n->peers) {
+        if (peer_up(p) && p->status.has_leader)
+            peers_want(&n->peers, &p->status.leader);
+        if (node_runs(n) && peer_gone(p) && p->status.id != 0 && p->status.id == consensus_leader(&n->consensus))
+            consensus_leader_gone(&n->consensus);
+    }
+    peers_step(&n->peers);
+}
+
+static bool has_asked_all(const struct node *n)
+{
+    uint64_t waited_ms = loop_now_ms(n->loop) - n->phase_ms;
+    bool patient = n->options.recover || n->options.found != 0; /* these go on without the silent ones for good */
+
+    PEERS_EACH(p, &n->peers) {
+        if (peer_up(p) || (p->tried && !peer_reached(p)))
+            continue;
+        if (waited_ms < (patient || peer_reached(p) ? ASK_MS + LINK_TIMEOUT_MS : ASK_MS))
+            return false;
+    }
+    return true;
+}
+
+void founding_step(struct node *n)
+{
+    if (n->peers.listener != NULL)
+        keep_links(n);
+    if (n->phase == NODE_ASKING) {
+        if (!has_asked_all(n))
+            return;
+        if (n->options.recover)
+            recover(n);
+        node_set_phase(n, node_has_log(n) ? NODE_MEMBER : NODE_SEEKING);
+    }
+    meet_all(n);
+    if (node_runs(n) && !node_has_log(n) && node_leader(n) == NULL && loop_now_ms(n->loop) > n->phase_ms + JOIN_MS) {
+        node_end_log(n);
+        node_set_phase(n, NODE_SEEKING);
+    }
+    if (n->phase == NODE_SEEKING)
+        seek(n);
+}

@@ -1,0 +1,334 @@
+#include "master/group/node.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+#define SNAPSHOT_ENTRIES 1024u
+
+/* ---- phases ---- */
+
+void node_set_phase(struct node *n, enum node_phase phase)
+{
+    static const unsigned stops = 1u << NODE_SUPERSEDED | 1u << NODE_HALTED;
+    const unsigned allowed[] = {
+        [NODE_ASKING] = 1u << NODE_SEEKING | 1u << NODE_MEMBER | stops,
+        [NODE_SEEKING] = 1u << NODE_MEMBER | stops,
+        [NODE_MEMBER] = 1u << NODE_SEEKING | stops,
+        [NODE_SUPERSEDED] = 1u << NODE_SEEKING | 1u << NODE_HALTED,
+        [NODE_HALTED] = 0,
+    };
+
+    CHECK(allowed[n->phase] & 1u << phase);
+    n->phase = phase;
+    n->phase_ms = loop_now_ms(n->loop);
+}
+
+void node_halt(struct node *n, enum node_phase phase, const char *fmt, ...)
+{
+    va_list args;
+
+    if (n->phase >= phase)
+        return;
+    node_set_phase(n, phase);
+    va_start(args, fmt);
+    vsnprintf(n->halted, sizeof n->halted, fmt, args);
+    va_end(args);
+    log_error("%s", n->halted);
+}
+
+/* ---- who is what ---- */
+
+bool node_has_log(const struct node *n)
+{
+    return journal_last(&n->journal) != 0;
+}
+
+bool node_runs(const struct node *n)
+{
+    return n->phase == NODE_MEMBER && n->consensus.rc == 0;
+}
+
+bool node_leads(const struct node *n)
+{
+    return node_runs(n) && consensus_serves(&n->consensus) && !n->handing_over;
+}
+
+bool node_is_with(const struct node *n, const struct peer *p)
+{
+    return peer_up(p) && !p->status.halted && p->status.group_id != 0 && p->status.group_id == n->journal.group_id;
+}
+
+struct peer *node_peer(const struct node *n, const struct member *m)
+{
+    struct peer *p = peers_find(&n->peers, &m->addr);
+
+    return p != NULL && node_is_with(n, p) && p->status.id == m->id ? p : NULL;
+}
+
+const struct peer *node_leader(const struct node *n)
+{
+    const struct peer *best = NULL;
+
+    if (!node_runs(n))
+        return NULL;
+    PEERS_EACH(p, &n->peers)
+        if (node_is_with(n, p) && p->status.leads && (best == NULL || p->status.term > best->status.term))
+            best = p;
+    if (best == NULL || best->numeric.host[0] == '\0')
+        return NULL;
+    if (n->removed || !node_has_log(n)) /* Raft tells these nothing */
+        return best;
+    return best->status.id == consensus_leader(&n->consensus) && best->status.term == n->journal.term ? best : NULL;
+}
+
+uint32_t node_voters_up(const struct node *n, const struct roster *r, bool writing)
+{
+    uint32_t up = 0;
+
+    for (const struct member *m = r->members; m < r->members + r->count; m++) {
+        const struct peer *p = node_peer(n, m);
+
+        if (m->role == MEMBER_VOTER && (p != NULL || m->id == n->journal.self_id))
+            up += !writing || (p != NULL ? !p->status.cannot_write : n->disk_rc == 0);
+    }
+    return up;
+}
+
+int node_disk_trouble(const struct node *n, char why[GROUP_TEXT_MAX])
+{
+    const struct roster *r = &n->consensus.roster;
+    uint32_t voters = roster_voters(r), writing = node_voters_up(n, r, true), up = node_voters_up(n, r, false);
+
+    if (writing > voters / 2 || writing == up)
+        return 0;
+    if (n->disk_rc != 0) {
+        snprintf(why, GROUP_TEXT_MAX, NODE_DISK_TEXT, n->options.dir, dfs_err_text(n->disk_rc));
+        return n->disk_rc == DFS_ENOSPC ? DFS_ENOSPC : DFS_EIO;
+    }
+    snprintf(why, GROUP_TEXT_MAX, "%u of %u masters cannot write their state (no space left, or a broken disk), and the rest is no "
+                                  "majority: `dfs cluster status` names them", up - writing, voters);
+    return DFS_ENOSPC;
+}
+
+void node_status(const struct node *n, struct peer_status *out)
+{
+    const struct agreed_ids *ids = &n->consensus.state.ids;
+    const struct peer *leader = node_leader(n);
+
+    *out = (struct peer_status){
+        .from = n->options.self,
+        .incarnation = n->incarnation,
+        .understood = LEVEL_UNDERSTOOD,
+        .list_digest = n->list.digest,
+        .question = n->question,
+        .cannot_write = n->disk_rc != 0,
+        .leaving = n->leaving,
+        .halted = n->phase >= NODE_SUPERSEDED,
+        .group_id = n->journal.group_id,
+        .id = n->journal.self_id,
+        .term = n->journal.term,
+        .voters = roster_voters(&n->consensus.roster),
+        .level = n->consensus.state.level,
+        .votes = roster_votes(&n->consensus.roster, n->journal.self_id) && !n->removed,
+        .leads = node_leads(n),
+        .served = n->served,
+        .has_leader = leader != NULL || node_leads(n),
+        .leader = leader != NULL ? leader->status.from : n->options.self,
+        .used = node_has_log(n) && (!ids->open || ids->max_volume_id != 0),
+        .progress = {journal_last(&n->journal), ids->key_ceiling, ids->max_volume_id, n->volumes, 0},
+    };
+    memcpy(out->list_text, n->list.text, sizeof out->list_text);
+    memcpy(out->cluster_id, ids->cluster_id, sizeof out->cluster_id);
+}
+
+/* ---- Raft ---- */
+
+static void on_send(void *arg, uint64_t to, struct bytes message)
+{
+    struct node *n = arg;
+
+    PEERS_EACH(p, &n->peers)
+        if (n->phase == NODE_MEMBER && p->status.id == to)
+            peer_send(p, to, message);
+}
+
+static void on_applied(void *arg, struct bytes entries, bool anew)
+{
+    struct node *n = arg;
+
+    n->applied(n, entries, anew);
+}
+
+bool node_has_lost_entries(const struct node *n, const struct peer *p)
+{
+    const struct peer_status *s = &p->status;
+
+    return s->your_id == n->journal.self_id && s->progress.you_have > journal_last(&n->journal) &&
+           (s->term >= n->journal.term || s->you_were_removed);
+}
+
+static void on_message(void *arg, struct peer *from, uint64_t to_id, struct bytes message)
+{
+    struct node *n = arg;
+
+    if (!node_runs(n) || !node_is_with(n, from) || to_id != n->journal.self_id || node_has_lost_entries(n, from))
+        return;
+    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    n->peers.refused += !consensus_receive(&n->consensus, from->status.id, message);
+}
+
+static void renew_state_file(struct node *n)
+{
+    if (n->keeps_file)
+        state_file_format(&n->file_ids, n->next.state);
+    else
+        snprintf(n->next.state, sizeof n->next.state, "%s", STATE_TEXT_IN_LOG);
+}
+
+void node_start_log(struct node *n)
+{
+    struct consensus *c = &n->consensus;
+    struct consensus_options o = {n->options.election_timeout_ms, SNAPSHOT_ENTRIES, on_send, on_applied, n};
+
+    if (consensus_start(c, &n->journal, &o, loop_now_ms(n->loop)) != 0)
+        return;
+    n->keeps_file = c->state.level == LEVEL_STATE_FILE && roster_votes_alone(&c->roster, n->journal.self_id);
+    n->file_ids = c->state.ids;
+    renew_state_file(n);
+}
+
+void node_end_log(struct node *n)
+{
+    consensus_release(&n->consensus);
+    journal_release(&n->journal);
+    n->served = n->removed = n->handing_over = n->keeps_file = false;
+}
+
+void node_give_up_log(struct node *n)
+{
+    n->next.set_aside |= node_has_log(n);
+    node_end_log(n);
+    renew_state_file(n); /* or the next start would found a group on it */
+    n->applied(n, BYTES_NONE, true);
+}
+
+int node_propose(struct node *n, const struct entry *e)
+{
+    int rc = consensus_propose(&n->consensus, e);
+
+    if (rc != 0 || !n->keeps_file || (e->op != ENTRY_KEYS && e->op != ENTRY_LEVEL))
+        return rc;
+    if (e->op == ENTRY_KEYS)
+        agreed_ids_merge(&n->file_ids, &e->ids);
+    else
+        n->keeps_file = false;
+    renew_state_file(n);
+    return 0;
+}
+
+/* ---- the disk ---- */
+
+static void run_write(struct work *w)
+{
+    struct node *n = CONTAINER_OF(w, struct node, work);
+
+    n->write_rc = folder_write(&n->folder, &n->write);
+    n->made_room = n->write_rc == DFS_ENOSPC && folder_spend_reserve(&n->folder);
+}
+
+static void note_failed_write(struct node *n)
+{
+    n->next.set_aside |= n->write.set_aside;
+    if (n->write.state[0] != '\0')
+        renew_state_file(n);
+    if (n->made_room || n->write_rc == DFS_ESTALE)
+        return;
+    if (n->disk_rc != n->write_rc)
+        log_error(NODE_DISK_TEXT, n->options.dir, dfs_err_text(n->write_rc));
+    n->disk_rc = n->write_rc;
+    n->retry_ms = loop_now_ms(n->loop) + NODE_RETRY_MS;
+}
+
+static void on_written(struct work *w)
+{
+    struct node *n = CONTAINER_OF(w, struct node, work);
+
+    n->writing = false;
+    codec_release(&n->write.log);
+    if (n->write_rc != 0) {
+        note_failed_write(n);
+    } else if (n->disk_rc != 0) {
+        log_info("the master's state in '%s' can be written again", n->options.dir);
+        n->disk_rc = 0;
+    }
+    if (n->writing_id == 0 || n->writing_id != n->journal.self_id)
+        return;
+    journal_written(&n->journal, n->write_rc == 0);
+    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    consensus_written(&n->consensus);
+}
+
+static void start_write(struct node *n)
+{
+    bool with_log = node_has_log(n) && journal_dirty(&n->journal);
+
+    if (n->writing || loop_now_ms(n->loop) < n->retry_ms || !(with_log || n->next.set_aside || n->next.state[0] != '\0'))
+        return;
+    n->write = n->next;
+    n->next = (struct folder_write){0};
+    n->writing = true;
+    n->writing_id = with_log ? n->journal.self_id : 0;
+    if (with_log)
+        n->write.whole = journal_take(&n->journal, &n->write.log);
+    work_submit(n->writer, &n->work);
+}
+
+void node_step(struct node *n)
+{
+    n->served |= node_leads(n) || node_leader(n) != NULL;
+    if (n->consensus.rc == 0)
+        start_write(n);
+    else if (n->consensus.rc == DFS_EVERSION)
+        node_halt(n, NODE_HALTED, "the masters' log has an entry of a newer version of dfs, and this one understands level %d "
+                                  "only: upgrade this master", LEVEL_UNDERSTOOD);
+    else if (n->consensus.rc == DFS_ENOMEM)
+        node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
+    else
+        node_halt(n, NODE_HALTED, "this master's log contradicts the leader's: stop it, remove '%.200s/raft', and start it again",
+                  n->options.dir);
+}
+
+/* ---- start and end ---- */
+
+int node_init(struct node *n, const struct group_options *o, struct loop *loop,
+              void (*applied)(struct node *n, struct bytes entries, bool anew))
+{
+    char why[GROUP_TEXT_MAX];
+    int rc = folder_open(&n->folder, o->dir);
+
+    n->options = *o;
+    n->loop = loop;
+    n->applied = applied;
+    n->incarnation = rand_u64();
+    n->work = (struct work){.loop = loop, .privileged = true, .run = run_write, .done = on_written};
+    peers_init(&n->peers, &n->options, loop, on_message, n);
+    if (rc != 0)
+        return rc;
+    rc = peer_list_parse(o, &n->list, why);
+    if (rc != 0)
+        log_error("%s", why);
+    return rc != 0 ? rc : work_pool_new("dfs-m-state", 1, &n->writer);
+}
+
+void node_release(struct node *n)
+{
+    work_pool_free(n->writer);
+    peers_release(&n->peers); /* runs what was posted: the end of a write, too */
+    node_end_log(n);
+    folder_close(&n->folder);
+}

@@ -1,0 +1,25 @@
+/* The masters that -peers names.  Any thread. */
+#ifndef DFS_MASTER_GROUP_PEER_LIST_H
+#define DFS_MASTER_GROUP_PEER_LIST_H
+
+#include "master/group/group.h"
+
+#define PEER_LIST_TEXT_MAX 160u
+
+struct peer_list {
+    struct addr all[GROUP_MASTERS_MAX]; /* sorted, this master among them */
+    uint32_t count;
+    uint32_t digest; /* equal for lists that name the same masters */
+    char text[PEER_LIST_TEXT_MAX]; /* for people; may be cut */
+};
+
+/* DFS_EINVAL with a sentence. */
+int peer_list_parse(const struct group_options *o, struct peer_list *out, char why[GROUP_TEXT_MAX]);
+/* By master_addr_equal(). */
+bool peer_list_has(const struct peer_list *l, const struct addr *a);
+/* Whether only this machine reaches it, going by its spelling. */
+bool peer_is_loopback(const struct addr *a);
+/* Where that master listens for the others; 0 when that leaves 16 bits. */
+uint16_t peer_raft_port(const struct group_options *o, const struct addr *a);
+
+#endif

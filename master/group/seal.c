@@ -1,0 +1,117 @@
+#include "master/group/seal.h"
+
+#include <sodium.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+#define MAGIC "dfsraft1"
+#define NONCE_AT 8u
+#define PROOF_AT (NONCE_AT + SEAL_NONCE_BYTES)
+#define LENGTH_BYTES 4u
+#define TAG_BYTES crypto_aead_chacha20poly1305_ABYTES
+
+enum side { ACCEPTER, DIALLER };
+
+/* letter: 'a' and 'd' for the proofs, 'f' for the frames. */
+static void derive(const struct seal *s, uint8_t letter, uint8_t out[SEAL_KEY_BYTES])
+{
+    uint8_t text[1 + sizeof s->nonces] = {letter};
+
+    memcpy(text + 1, s->nonces, sizeof s->nonces);
+    crypto_generichash(out, SEAL_KEY_BYTES, text, sizeof text, s->key, sizeof s->key);
+}
+
+static void greet(const struct seal *s, enum side side, bool with_proof, struct codec *out)
+{
+    uint8_t greeting[SEAL_GREETING_BYTES] = MAGIC;
+
+    memcpy(greeting + NONCE_AT, s->nonces[side], SEAL_NONCE_BYTES);
+    if (with_proof)
+        derive(s, side == DIALLER ? 'd' : 'a', greeting + PROOF_AT);
+    codec_append(out, bytes_of(greeting, sizeof greeting));
+}
+
+void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec *out)
+{
+    *s = (struct seal){.state = dialled ? SEAL_DIALLED : SEAL_ACCEPTED};
+    crypto_generichash(s->key, sizeof s->key, (const uint8_t *)key_text, strlen(key_text), NULL, 0);
+    rand_bytes(s->nonces[dialled ? DIALLER : ACCEPTER], SEAL_NONCE_BYTES);
+    if (!dialled)
+        greet(s, ACCEPTER, false, out);
+}
+
+static int take_greeting(struct seal *s, const uint8_t *greeting, struct codec *out)
+{
+    bool accepted = s->state == SEAL_ACCEPTED, right;
+    uint8_t derived[SEAL_KEY_BYTES];
+
+    if (s->state != SEAL_PROVED)
+        memcpy(s->nonces[accepted ? DIALLER : ACCEPTER], greeting + NONCE_AT, SEAL_NONCE_BYTES);
+    if (s->state == SEAL_DIALLED) {
+        greet(s, DIALLER, true, out);
+        s->state = SEAL_PROVED;
+        return 0;
+    }
+    derive(s, accepted ? 'd' : 'a', derived);
+    right = sodium_memcmp(derived, greeting + PROOF_AT, sizeof derived) == 0;
+    if (accepted)
+        greet(s, ACCEPTER, right, out);
+    if (!right)
+        return DFS_EDENIED;
+    derive(s, 'f', derived);
+    memcpy(s->key, derived, sizeof s->key);
+    s->state = accepted ? SEAL_RECEIVES : SEAL_SENDS;
+    return 0;
+}
+
+static int take_frame(struct seal *s, uint8_t *in, size_t n, size_t *used, struct bytes *frame)
+{
+    uint8_t count[crypto_aead_chacha20poly1305_NPUBBYTES], *body;
+    size_t length;
+
+    if (n < LENGTH_BYTES)
+        return DFS_ESHORT;
+    length = be32_get(in);
+    if (length == 0 || length > SEAL_FRAME_MAX)
+        return DFS_EPROTO;
+    if (n < LENGTH_BYTES + length + TAG_BYTES)
+        return DFS_ESHORT;
+    body = in + LENGTH_BYTES;
+    be64_put(count, s->frames++);
+    if (crypto_aead_chacha20poly1305_decrypt_detached(body, NULL, body, length, body + length, NULL, 0, count, s->key) != 0)
+        return DFS_EPROTO;
+    *frame = bytes_of(body, length);
+    *used = LENGTH_BYTES + length + TAG_BYTES;
+    return 0;
+}
+
+int seal_receive(struct seal *s, uint8_t *in, size_t n, size_t *used, struct bytes *frame, struct codec *out)
+{
+    if (n == 0)
+        return DFS_ESHORT;
+    if (s->state == SEAL_RECEIVES)
+        return take_frame(s, in, n, used, frame);
+    if (s->state == SEAL_SENDS || memcmp(in, MAGIC, min_u64(n, NONCE_AT)) != 0)
+        return DFS_EPROTO;
+    if (n < SEAL_GREETING_BYTES)
+        return DFS_ESHORT;
+    *frame = BYTES_NONE;
+    *used = SEAL_GREETING_BYTES;
+    return take_greeting(s, in, out);
+}
+
+void seal_send(struct seal *s, struct bytes frame, struct codec *out)
+{
+    uint8_t count[crypto_aead_chacha20poly1305_NPUBBYTES], tag[TAG_BYTES], *body;
+
+    CHECK(s->state == SEAL_SENDS && frame.n != 0 && frame.n <= SEAL_FRAME_MAX);
+    codec_bytes(out, &frame);
+    if (out->rc != 0)
+        return;
+    body = out->out + out->n - frame.n;
+    be64_put(count, s->frames++);
+    crypto_aead_chacha20poly1305_encrypt_detached(body, tag, NULL, body, frame.n, NULL, 0, NULL, count, s->key);
+    codec_append(out, bytes_of(tag, sizeof tag));
+}

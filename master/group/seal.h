@@ -1,0 +1,46 @@
+/* What makes a connection between two masters theirs alone: a handshake in which both prove that they have the key, then frames
+ * that are encrypted, authenticated and counted (ChaCha20-Poly1305).  Frames go one way, from who dialled to who accepted.
+ *
+ *   accepter   "dfsraft1", 24 random bytes, 32 zeros
+ *   dialler    "dfsraft1", 24 random bytes, its proof
+ *   accepter   "dfsraft1", its random bytes, its proof; or zeros, when the dialler's was wrong
+ *   dialler    frames: 4 bytes of length, so many encrypted bytes, 16 bytes of tag
+ *
+ * Proofs and the frames' key are BLAKE2b, keyed, of a letter and both sides' random bytes.  The dialler proves first, so who only
+ * reaches the port gets nothing to try keys on.  No socket in here; a seal belongs to one thread. */
+#ifndef DFS_MASTER_GROUP_SEAL_H
+#define DFS_MASTER_GROUP_SEAL_H
+
+#include "master/group/codec.h"
+
+#define SEAL_KEY_BYTES 32u
+#define SEAL_NONCE_BYTES 24u
+#define SEAL_GREETING_BYTES 64u
+/* The largest snapshot that the bounds of agreed.h allow fits in. */
+#define SEAL_FRAME_MAX (64u << 20)
+
+enum seal_state {
+    SEAL_DIALLED, /* -> PROVED -> SENDS */
+    SEAL_PROVED,
+    SEAL_SENDS,
+    SEAL_ACCEPTED, /* -> RECEIVES */
+    SEAL_RECEIVES,
+};
+
+struct seal {
+    enum seal_state state;
+    uint8_t key[SEAL_KEY_BYTES]; /* the group's; after the handshake the connection's */
+    uint8_t nonces[2][SEAL_NONCE_BYTES];
+    uint64_t frames;
+};
+
+/* What is to be sent is appended to `out`, here and below. */
+void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec *out);
+/* Takes one greeting or frame from the front of in[0 .. n); *used tells how long it was.  A frame is decrypted in its place, and
+ * *frame points to it; it is empty after a greeting.  DFS_ESHORT: more bytes first; DFS_EDENIED: the other end has another key;
+ * DFS_EPROTO. */
+int seal_receive(struct seal *s, uint8_t *in, size_t n, size_t *used, struct bytes *frame, struct codec *out);
+/* In SEAL_SENDS; 1 to SEAL_FRAME_MAX bytes. */
+void seal_send(struct seal *s, struct bytes frame, struct codec *out);
+
+#endif

@@ -1,0 +1,38 @@
+#include "master/leadership.h"
+
+#include "master/assign.h"
+
+static void on_lost(struct master_server *m)
+{
+    sequencer_follow(m->sequencer);
+}
+
+static void on_gained(struct master_server *m)
+{
+    sequencer_lead(m->sequencer);
+    m->servers_before = sequencer_servers(m->sequencer);
+}
+
+static void on_leader_changed(struct master_server *m)
+{
+    assign_retry(m);
+}
+
+void leadership_update(void *arg)
+{
+    struct master_server *m = arg;
+    const struct group_view *v = group_view(m->group);
+
+    if (master_leads(m) && m->reign != v->reign) {
+        m->reign = 0;
+        on_lost(m);
+    }
+    if (m->reign != v->reign) {
+        m->reign = v->reign;
+        on_gained(m);
+    }
+    if (strcmp(m->leader, v->leader) != 0) {
+        memcpy(m->leader, v->leader, sizeof m->leader);
+        on_leader_changed(m);
+    }
+}
