@@ -74,6 +74,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return tool_download(&c->tool, argc, argv);
     case CMD_DELETE:
         return tool_delete(&c->tool, argc, argv);
+    case CMD_CLUSTER:
+        return tool_cluster(&c->tool, argc, argv);
     case CMD_COUNT:
         break;
     }

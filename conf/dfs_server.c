@@ -1,8 +1,8 @@
 /* One process with a master, a volume server, or both.
  *
  * The main loop takes signals and accepts the volume server's connections; the master has a loop of its own, so that assigns
- * never wait behind accepts.  A stop first drains the volume server (its last heartbeat still reaches the master), then the
- * master, then ends the loops; files are closed last. */
+ * never wait behind accepts.  At a stop a master that leads hands over first; then the volume server drains (its last heartbeat
+ * still reaches the master), then the master, then the loops end; files are closed last. */
 #include "conf/dfs_server.h"
 
 #include <pthread.h>
@@ -24,7 +24,7 @@ struct process {
     pthread_mutex_t metrics_lock; /* around `shown` */
     struct volume_server *shown;  /* the volume server while its metrics may be asked for */
     struct daemon *daemon;
-    struct loop_msg drain_master, master_drained;
+    struct loop_msg hand_over, drain_volume, drain_master, master_drained;
 };
 
 static void on_master_drained_main(struct loop_msg *msg)
@@ -58,14 +58,38 @@ static void on_volume_drained(void *arg)
         loop_post(p->master_loop, &p->drain_master);
 }
 
-static void on_stop(void *arg)
+static void on_drain_volume(struct loop_msg *msg)
 {
-    struct process *p = arg;
+    struct process *p = CONTAINER_OF(msg, struct process, drain_volume);
 
     if (p->volume != NULL)
         volume_server_drain(p->volume, on_volume_drained, p);
     else
         on_volume_drained(p);
+}
+
+static void on_handed_over(void *arg)
+{
+    struct process *p = arg;
+
+    loop_post(p->main_loop, &p->drain_volume);
+}
+
+static void on_hand_over(struct loop_msg *msg)
+{
+    struct process *p = CONTAINER_OF(msg, struct process, hand_over);
+
+    master_server_hand_over(p->master, on_handed_over, p);
+}
+
+static void on_stop(void *arg)
+{
+    struct process *p = arg;
+
+    if (p->master != NULL)
+        loop_post(p->master_loop, &p->hand_over);
+    else
+        on_drain_volume(&p->drain_volume);
 }
 
 static void show_volume_metrics(struct metric_text *out, void *arg)
@@ -134,6 +158,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     bool master_started = false;
     int rc;
 
+    p.hand_over.run = on_hand_over;
+    p.drain_volume.run = on_drain_volume;
     p.drain_master.run = on_drain_master;
     p.master_drained.run = on_master_drained_main;
     if (daemon_prepare(c) != 0)

@@ -46,6 +46,7 @@ enum option_scope {
     IN_RECORDS = 1 << 11, /* dfs benchmark records */
     IN_AGENT = 1 << 12,  /* dfs benchmark agent */
     IN_PLOT = 1 << 13,   /* dfs benchmark plot */
+    IN_CLUSTER = 1 << 14, /* dfs cluster */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
@@ -87,6 +88,7 @@ enum command_id {
     CMD_UPLOAD,
     CMD_DOWNLOAD,
     CMD_DELETE,
+    CMD_CLUSTER,
     CMD_COUNT
 };
 

@@ -378,7 +378,7 @@ const struct option option_table[] = {
     {"csv", NULL, IN_PLOT, OPTION_TEXT, PLOT(csv), 0, 0, 0, NULL, "", "file", "write the seconds of one run there as CSV", NULL},
 
     /* tools */
-    {"master", "server", IN_TOOLS, OPTION_TEXT, TOOL(server), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", "server", IN_TOOLS | IN_CLUSTER, OPTION_TEXT, TOOL(server), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
      "the masters", check_addresses},
     {"dir", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(dir), 0, 0, 0, NULL, "", "folder", "upload all files below it", NULL},
     {"include", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(include), 0, 0, 0, NULL, "", "pattern",
@@ -399,6 +399,9 @@ const struct option option_table[] = {
     {"usePublicUrl", NULL, IN_UPLOAD | IN_DOWNLOAD | IN_DELETE, OPTION_BOOL, TOOL(use_public_url), 0, 0, 0, NULL, "false", NULL,
      "reach volume servers at their public address", NULL},
     {"timeout", NULL, IN_TOOLS, OPTION_DURATION, TOOL(timeout_ms), 0, 0, 0, NULL, "60s", NULL, "bound of one request", NULL},
+    {"timeout", NULL, IN_CLUSTER, OPTION_DURATION, TOOL(status_timeout_ms), 0, 0, 0, NULL, "5s", NULL,
+     "how long to wait for the masters to tell their status", NULL},
+    {"json", NULL, IN_CLUSTER, OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL, "print JSON instead of sentences", NULL},
 
     /* what deployments of SeaweedFS pass and dfs does not need */
 #define IGNORED_AS(name, alias, scope, why) {name, alias, scope, OPTION_IGNORED, 0, 0, 0, 0, NULL, NULL, NULL, why, NULL}
@@ -478,4 +481,7 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_DOWNLOAD] = {"download", IN_DOWNLOAD, "FID ...", "fetch files by id",
                       "dfs download -master 127.0.0.1:9333 -dir . 3,01637037d6", false},
     [CMD_DELETE] = {"delete", IN_DELETE, "FID ...", "delete files by id", "dfs delete -master 127.0.0.1:9333 3,01637037d6", false},
+    [CMD_CLUSTER] = {"cluster", IN_CLUSTER, "status | remove MASTER | add MASTER | transfer [MASTER]",
+                     "show the group of masters, change its members or its leader",
+                     "dfs cluster status -master 127.0.0.1:9333,127.0.0.1:9334,127.0.0.1:9335", true},
 };

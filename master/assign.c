@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "master/leadership.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -25,6 +26,13 @@ static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ..
     va_end(ap);
     a->http_status = http_status;
     return rc;
+}
+
+static int refuse_to_serve(struct assign *a)
+{
+    if (a->master->draining)
+        return refuse(a, DFS_ECANCELLED, 503, "the master is stopping");
+    return refuse(a, DFS_ESTALE, 503, "this master leads no more");
 }
 
 /* Names of new collections are plain.  One that was taken over from SeaweedFS may have any, and is written to by that. */
@@ -305,8 +313,8 @@ static int attempt(struct assign *a)
     uint64_t count = a->count != 0 ? a->count : 1;
     int rc;
 
-    if (m->draining)
-        return refuse(a, DFS_ECANCELLED, 503, "the master is stopping");
+    if (m->draining || !master_leads(m))
+        return refuse_to_serve(a);
     if (loop_now_ms(m->loop) < a->begin_ms)
         return wait_for(a, ASSIGN_NEEDS_SERVERS);
     /* Taken once, however often a parked assign tries again. */
@@ -388,8 +396,7 @@ void assign_refuse_all(struct master_server *m)
     for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
         next = a->next;
         stop_waiting(a);
-        refuse(a, DFS_ECANCELLED, 503, "the master is stopping");
-        a->done(a, DFS_ECANCELLED);
+        a->done(a, refuse_to_serve(a));
     }
 }
 

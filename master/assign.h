@@ -62,13 +62,14 @@ struct assign {
 };
 
 /* May be called again once it has ended, for another id.
- * 0: out is filled.  DFS_EAGAIN: done() will be called.  Other negative: refused, see http_status and reason. */
+ * 0: out is filled.  DFS_EAGAIN: done() will be called.  DFS_ESTALE, here or there: ask the leader.  Other negative: refused, see
+ * http_status and reason. */
 int assign_start(struct assign *a);
 /* The caller is going away while the assign waits: done() will not be called. */
 void assign_cancel(struct assign *a);
 /* Servers have come or the warm-up is over: parked assigns try again. */
 void assign_retry(struct master_server *m);
-/* The master is stopping: answers all that wait. */
+/* The master is stopping (DFS_ECANCELLED) or leads no more (DFS_ESTALE): ends all that wait. */
 void assign_refuse_all(struct master_server *m);
 /* Answers what has waited too long. */
 void assign_sweep(struct master_server *m);

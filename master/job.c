@@ -182,28 +182,41 @@ void jobs_init(struct jobs *js, struct loop *loop, struct topology *t)
     loop_timer_init(&js->turn, loop, on_turn, js);
 }
 
-static void end_all(struct job_list *list)
+static void end_all(struct job_list *list, int rc)
 {
     struct job *j;
 
     while ((j = TAILQ_FIRST(list)) != NULL)
-        job_end(j, DFS_ECANCELLED, dfs_err_text(DFS_ECANCELLED));
+        job_end(j, rc, dfs_err_text(rc));
 }
 
 void jobs_stop(struct jobs *js)
 {
     struct job *j;
 
-    end_all(&js->in_line);
+    end_all(&js->in_line, DFS_ECANCELLED);
     TAILQ_FOREACH(j, &js->running, entry)
         if (j->kind->start != NULL)
             answer_all(j, DFS_ECANCELLED, dfs_err_text(DFS_ECANCELLED));
 }
 
+void jobs_give_up(struct jobs *js)
+{
+    struct job *j;
+
+    end_all(&js->in_line, DFS_ESTALE);
+    TAILQ_FOREACH(j, &js->running, entry) {
+        if (j->kind->give_up == NULL)
+            continue;
+        j->kind->give_up(j);
+        answer_all(j, DFS_ESTALE, dfs_err_text(DFS_ESTALE));
+    }
+}
+
 void jobs_release(struct jobs *js)
 {
-    end_all(&js->in_line);
-    end_all(&js->running);
+    end_all(&js->in_line, DFS_ECANCELLED);
+    end_all(&js->running, DFS_ECANCELLED);
     loop_timer_release(&js->turn);
 }
 

@@ -36,6 +36,7 @@ struct job_kind {
     void (*start)(struct job *j);   /* its turn has come; never called inside job_begin().  NULL: it does not wait in line */
     uint32_t at_once;               /* with start(): so many run at a time in the whole cluster */
     void (*release)(struct job *j); /* it has ended, its struct may be freed; may be NULL */
+    void (*give_up)(struct job *j); /* this master leads no more: it is to end soon, but not inside; NULL: it ends by itself */
     const char *volume_is;          /* "being vacuumed": why a volume that it has taken gets no writes; NULL: it gets them */
     bool whole_collection;          /* meanwhile jobs of other kinds neither begin in its collection nor take a volume there */
 };
@@ -74,6 +75,8 @@ void jobs_init(struct jobs *js, struct loop *loop, struct topology *t);
 /* The master is stopping.  Jobs in line end with DFS_ECANCELLED.  Those that run go on as far as there is time; but kinds that wait
  * in line may take hours, so who waits for one of those is called with DFS_ECANCELLED. */
 void jobs_stop(struct jobs *js);
+/* This master leads no more.  Jobs in line end with DFS_ESTALE; who waits for one that has give_up() is called with that. */
+void jobs_give_up(struct jobs *js);
 /* The loop has ended, and so have all calls to servers: ends every job with DFS_ECANCELLED.  Zeroed memory is allowed. */
 void jobs_release(struct jobs *js);
 /* Gives up servers that are gone; call it each MASTER_SWEEP_MS or so. */

@@ -1,10 +1,14 @@
 /* KeepConnected: clients that want to be told where volumes are, as it changes.
  *
  * The first message carries `leader`, then one for each server with all its volumes; afterwards a message for each change.
- * A client that reads too slowly is dropped, never waited for. */
+ * A client that reads too slowly is dropped, never waited for.
+ *
+ * A follower names the leader and ends the call.  While nobody leads it serves its clients itself, so that they can go on reading;
+ * but it tells filers nothing of each other, since it knows only some of them. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/leadership.h"
 #include "master/master.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -61,7 +65,7 @@ static void send_leader(struct subscriber *s)
     MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
     MasterPb__VolumeLocation l = MASTER_PB__VOLUME_LOCATION__INIT;
 
-    l.leader = s->master->self_grpc;
+    l.leader = (char *)(uintptr_t)group_view(s->master->group)->leader;
     resp.volume_location = &l;
     send_to(s, &resp.base);
 }
@@ -107,7 +111,7 @@ static void announce_filer(struct subscriber *s, bool added)
     MasterPb__LockRingUpdate ring = MASTER_PB__LOCK_RING_UPDATE__INIT;
     char *servers[256];
 
-    if (strcmp(s->type, "filer") != 0)
+    if (strcmp(s->type, "filer") != 0 || !master_leads(s->master))
         return;
     ring.filer_group = s->filer_group;
     ring.servers = servers;
@@ -131,10 +135,14 @@ static void greet(struct subscriber *s)
 {
     s->greeted = true;
     send_leader(s);
+    if (!master_leads(s->master) && group_view(s->master->group)->leader[0] != '\0') {
+        grpc_call_finish(s->call, GRPC_OK, NULL);
+        return;
+    }
     for (const struct data_node *n = s->master->topology.nodes; n != NULL; n = n->next)
         if (n->up)
             send_node(s, n);
-    for (const struct subscriber *o = s->master->subscribers; o != NULL; o = o->next)
+    for (const struct subscriber *o = s->master->subscribers; o != NULL && master_leads(s->master); o = o->next)
         if (strcmp(o->type, "filer") == 0 && o->address[0] != '\0')
             send_cluster_node(s, o, true);
     announce_filer(s, true);
@@ -246,6 +254,15 @@ void keep_connected_location(struct master_server *m, const struct data_node *n,
     for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
         if (s->greeted)
             send_to(s, &resp.base);
+}
+
+void keep_connected_leader_changed(struct master_server *m)
+{
+    if (group_view(m->group)->leader[0] == '\0')
+        return;
+    for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
+        if (s->greeted)
+            greet(s);
 }
 
 void keep_connected_cluster_nodes(struct master_server *m, struct grpc_call *call, const char *type)

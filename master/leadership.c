@@ -5,16 +5,22 @@
 static void on_lost(struct master_server *m)
 {
     sequencer_follow(m->sequencer);
+    assign_refuse_all(m);
+    jobs_give_up(&m->jobs);
+    m->vacuum_disabled = false;
 }
 
 static void on_gained(struct master_server *m)
 {
     sequencer_lead(m->sequencer);
+    admin_locks_take_over(m);
     m->servers_before = sequencer_servers(m->sequencer);
 }
 
 static void on_leader_changed(struct master_server *m)
 {
+    relay_leader_changed(m->relay);
+    keep_connected_leader_changed(m);
     assign_retry(m);
 }
 

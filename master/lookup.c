@@ -1,6 +1,7 @@
 /* Lookups. */
 #include "master/lookup.h"
 
+#include "master/leadership.h"
 #include "master/master.h"
 #include "needle/err.h"
 #include "needle/fid.h"
@@ -26,7 +27,7 @@ bool lookup_starting(const struct master_server *m)
 
 bool lookup_may_miss(const struct master_server *m)
 {
-    return lookup_starting(m) || m->topology.nodes_loading > 0;
+    return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0;
 }
 
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
@@ -46,4 +47,22 @@ int lookup_volume(struct master_server *m, struct bytes text, struct bytes colle
     }
     *out = v;
     return 0;
+}
+
+enum answered_by lookup_answered_by(struct master_server *m, struct bytes text)
+{
+    const struct topo_volume *v;
+    uint32_t id;
+
+    if (master_leads(m) || volume_id_parse(lookup_volume_part(text), &id) != 0)
+        return BY_ANY;
+    v = topology_find(&m->topology, id);
+    if (v == NULL)
+        return BY_LEADER_FIRST;
+    return v->replica_count < replica_placement_copies(v->layout->placement) ? BY_LEADER_IF_ANY : BY_ANY;
+}
+
+const char *lookup_why_unsure(const struct master_server *m, char out[RELAY_WHY_MAX])
+{
+    return master_leads(m) ? LOOKUP_STARTING : relay_why_not(m->relay, out);
 }

@@ -2,6 +2,7 @@
 #ifndef DFS_MASTER_LOOKUP_H
 #define DFS_MASTER_LOOKUP_H
 
+#include "master/relay.h"
 #include "master/topology/topology.h"
 
 struct master_server;
@@ -15,11 +16,18 @@ struct bytes lookup_volume_part(struct bytes text);
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct topo_volume **out);
 
+/* Who is to answer a lookup of that text: BY_ANY on the leader, and for a volume of which this master knows all copies.  Of several
+ * ids the greatest value counts. */
+enum answered_by lookup_answered_by(struct master_server *m, struct bytes text);
+/* What to say with DFS_EAGAIN: LOOKUP_STARTING, or why the leader could not be asked.  Static, or in `out`. */
+const char *lookup_why_unsure(const struct master_server *m, char out[RELAY_WHY_MAX]);
+
 /* The master has just started, and servers that were there before have not come yet: all that it says of the whole cluster may be
  * incomplete. */
 bool lookup_starting(const struct master_server *m);
 /* Whether there may be volumes that no server has reported yet, because the master has just started or a server is opening its
- * volumes.  One that is not known must not be answered with "not found" then. */
+ * volumes, or it does not lead: SeaweedFS's volume servers report to the leader alone.  One that is not known must not be answered
+ * with "not found" then. */
 bool lookup_may_miss(const struct master_server *m);
 
 /* The text of the answer in that case.  Its words make clients of SeaweedFS ask again. */

@@ -5,9 +5,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "master/admin_lock.h"
 #include "master/assign.h"
 #include "master/job.h"
 #include "master/master_server.h"
+#include "master/relay.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
 #include "master/volume_growth.h"
@@ -31,19 +33,6 @@ struct subscriber;
 #define MASTER_SWEEP_MS 500u
 /* A server that has been away for so long is not waited for after a restart. */
 #define MASTER_FORGET_SERVERS_MS 600000u
-
-#define MASTER_LOCKS_MAX 64
-#define MASTER_LOCK_LEASE_MS 10000u
-
-/* An administrator's lock ("shell"), leased for ten seconds at a time. */
-struct admin_lock {
-    char name[64];
-    char client[128];
-    char message[128];
-    int64_t token;
-    int64_t time_ns;
-    uint64_t until_ms;
-};
 
 /* What the last vacuums did, for /dir/status. */
 #define VACUUM_RESULTS_KEPT 32u
@@ -82,6 +71,7 @@ struct master_server {
     struct http_server *http, *http_metrics;
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */
+    struct relay *relay;
     struct whitelist white_list;
     struct chunk_pool *chunks; /* bodies of /submit */
     uint64_t submit_bytes;     /* admitted and not yet answered */
@@ -93,11 +83,12 @@ struct master_server {
     uint32_t waiting_count;
     struct vacuum_history vacuums;
     bool vacuum_disabled;
-    struct admin_lock locks[MASTER_LOCKS_MAX];
+    struct admin_lock locks[AGREED_LOCKS_MAX];
 
     struct loop_timer sweep;    /* nodes without heartbeats */
     struct loop_timer vacuum_timer;
     struct loop_timer drain_timer;
+    struct loop_timer hand_over_timer;
     void (*drain_done)(void *arg);
     void *drain_arg;
     uint64_t drain_until_ms;
@@ -114,6 +105,8 @@ struct master_server {
 extern const struct grpc_call_ops keep_connected_ops;
 /* Tells every subscriber; slow ones are dropped, never waited for. */
 void keep_connected_location(struct master_server *m, const struct data_node *n, uint32_t volume_id, bool added);
+/* Sends subscribers to the new leader, or greets them as the leader. */
+void keep_connected_leader_changed(struct master_server *m);
 void keep_connected_cluster_nodes(struct master_server *m, struct grpc_call *call, const char *type);
 /* Whether a filer that gives itself this address is connected; *out is where its connection comes from, with the ports that it
  * names. */
@@ -127,59 +120,18 @@ void heartbeat_greet(struct master_server *m, struct grpc_call *call, bool with_
 
 /* ---- vacuum.c ---- */
 /* Looks at every volume (or one, or those of a collection when it is not NULL) and vacuums what is over the threshold; w->fn is
- * called when all is done, with 0, or DFS_ECANCELLED when the master ends before; never inside.  While a run is under way the next
- * one waits for it: what was passed already is looked at again.  w NULL: by the clock; nothing when a run is under way.
+ * called when all is done, with 0, or DFS_ECANCELLED when the master ends before, DFS_ESTALE when it leads no more; never inside.
+ * While a run is under way the next one waits for it: what was passed already is looked at again.  w NULL: by the clock; nothing
+ * when a run is under way.  Only on the leader.
  * DFS_ECANCELLED when the master is stopping, DFS_EINVAL, DFS_ENOMEM. */
 int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume, const char *collection, struct job_waiter *w);
 /* The last run and the volumes whose vacuum fails, for /dir/status: a JSON value. */
 void vacuum_status(struct master_server *m, struct jsonw *w);
 
-/* ---- submit.c ---- */
-struct master_req;
-/* POST /submit: assign, then hand the body on to the volume server.  The handler's four steps. */
-void submit_request(struct master_req *q);
-int submit_body(struct master_req *q, struct bytes in, size_t *taken);
-void submit_end(struct master_req *q);
-void submit_close(struct master_req *q);
-/* /delete?fid=a&fid=b of release 0.76. */
-void batch_delete(struct master_req *q);
-
-/* One HTTP request to the master. */
-struct master_req {
-    struct http_req *http;
-    struct master_server *master;
-    const struct master_route *route;
-    struct http_params params;
-    char *form; /* body of a form post */
-    size_t form_bytes;
-    struct assign assign;
-    struct job_waiter job_wait;
-    struct volume_layout *grow_layout;
-    struct submit *submit;
-};
-void master_reply_json(struct master_req *q, int status, struct jsonw *w);
-/* {"error": "..."} with the precise reason as one word in X-Dfs-Reason. */
-void master_reply_refused(struct master_req *q, int status, const char *word, const char *fmt, ...)
-    __attribute__((format(printf, 4, 5)));
-bool master_req_pretty(const struct master_req *q);
-
-/* ---- master_http_files.c ---- */
-/* The assign parameters of a request. */
-int master_req_assign(struct master_req *q);
-/* The answer to q->assign, which ended with rc, not 0. */
-void master_reply_unassigned(struct master_req *q, int rc);
-void master_assign(struct master_req *q);
-void master_lookup(struct master_req *q);
-/* Release 0.76: volumeId may be repeated, each a comma list; answers an object keyed by id. */
-void master_batch_lookup(struct master_req *q);
-/* Answers a path that is a file id with where to ask.  False: it is none, nothing was answered. */
-bool master_redirect(struct master_req *q);
-
 /* ---- master_http.c, master_status.c ---- */
 extern const struct http_handler master_http_handler, master_metrics_handler;
 void status_dir(struct master_server *m, struct jsonw *w);
 void status_volumes(struct master_server *m, struct jsonw *w);
-void status_cluster(struct master_server *m, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
 void status_page(struct master_server *m, struct metric_text *out);
 int master_metrics_init(struct master_server *m);

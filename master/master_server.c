@@ -20,6 +20,7 @@
 #define VACUUM_LATER_S 60u
 #define ELECTION_MS_MIN 100u
 #define ELECTION_MS_MAX 60000u
+#define HAND_OVER_MS 1000u
 
 void master_options_init(struct master_options *o)
 {
@@ -60,6 +61,7 @@ static void on_sweep(void *arg)
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
     node_reach_sweep(m);
+    admin_locks_sweep(m);
     assign_sweep(m);
     assign_retry(m); /* those that wait for a server, which may have waited long enough */
     volume_layout_drop_idle(&m->topology);
@@ -77,7 +79,7 @@ static void on_vacuum_timer(void *arg)
     struct master_server *m = arg;
     uint32_t interval_s = m->options.vacuum_interval_s;
 
-    if (!m->vacuum_disabled && !m->draining)
+    if (master_leads(m) && !m->vacuum_disabled && !m->draining)
         vacuum_start(m, m->options.garbage_threshold, 0, NULL, NULL);
     loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
 }
@@ -258,7 +260,9 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
         goto fail;
     m->servers_before = sequencer_servers(m->sequencer);
     init_grower(m);
-    rc = master_metrics_init(m);
+    rc = relay_new(loop, group_view(m->group), &m->relay);
+    if (rc == 0)
+        rc = master_metrics_init(m);
     if (rc == 0)
         rc = start_client(m);
     if (rc == 0)
@@ -283,12 +287,33 @@ fail:
 
 /* ---- the end ---- */
 
+static void on_handed_over(void *arg, int rc, const char *why)
+{
+    struct master_server *m = arg;
+
+    if (!loop_timer_pending(&m->hand_over_timer))
+        return;
+    if (rc != 0)
+        log_info("no other master takes over before this one stops: %s", why);
+    loop_timer_set(&m->hand_over_timer, 0);
+}
+
+void master_server_hand_over(struct master_server *m, void (*done)(void *arg), void *arg)
+{
+    bool waits;
+
+    group_leaving(m->group);
+    waits = master_leads(m) && group_view(m->group)->member_count > 1 && group_transfer(m->group, "", on_handed_over, m) == 0;
+    loop_timer_init(&m->hand_over_timer, m->loop, done, arg);
+    loop_timer_set(&m->hand_over_timer, waits ? HAND_OVER_MS : 0);
+}
+
 static void on_drain_timer(void *arg)
 {
     struct master_server *m = arg;
     void (*done)(void *) = m->drain_done;
 
-    if (http_server_connections(m->http) > 0 && loop_now_ms(m->loop) < m->drain_until_ms) {
+    if ((http_server_connections(m->http) > 0 || m->relay->count > 0) && loop_now_ms(m->loop) < m->drain_until_ms) {
         loop_timer_set(&m->drain_timer, 20);
         return;
     }
@@ -310,6 +335,7 @@ void master_server_drain(struct master_server *m, uint32_t timeout_ms, void (*do
     grpc_server_drain(m->grpc);
     assign_refuse_all(m);
     jobs_stop(&m->jobs);
+    relay_drain(m->relay);
     loop_timer_init(&m->drain_timer, m->loop, on_drain_timer, m);
     loop_timer_set(&m->drain_timer, 0);
 }
@@ -323,6 +349,8 @@ void master_server_free(struct master_server *m)
     if (m->sequencer != NULL)
         sequencer_stop(m->sequencer);
     group_stop(m->group);
+    if (m->relay != NULL)
+        relay_stop(m->relay);
     http_client_free(m->client);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
         data_node_close(n);
@@ -337,12 +365,13 @@ void master_server_free(struct master_server *m)
     topology_release(&m->topology);
     sequencer_free(m->sequencer);
     group_free(m->group);
+    relay_free(m->relay);
     metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
     whitelist_release(&m->white_list);
     loop_timer_release(&m->sweep);
     loop_timer_release(&m->vacuum_timer);
-    if (m->drain_timer.loop != NULL)
-        loop_timer_release(&m->drain_timer);
+    loop_timer_release(&m->hand_over_timer);
+    loop_timer_release(&m->drain_timer);
     free(m);
 }

@@ -59,6 +59,10 @@ int master_peers_check(const struct master_options *o);
  * DFS_EINVAL, DFS_EIO, ... */
 int master_server_new(struct loop *loop, const struct master_options *o, struct master_server **out);
 
+/* The first step of a stop, once: a leader has another master take over, and goes on serving as a follower.  `done` is called on
+ * the loop, never inside, and within a second whatever came of it. */
+void master_server_hand_over(struct master_server *m, void (*done)(void *arg), void *arg);
+
 /* Refuse new work, end running requests; `done` is called on the loop when all is out (at the latest after timeout_ms). */
 void master_server_drain(struct master_server *s, uint32_t timeout_ms, void (*done)(void *arg), void *arg);
 

@@ -19,4 +19,7 @@ struct refusal {
  * again". */
 struct refusal refusal_of(struct assign *a, int rc);
 
+/* The answer to a growth that was asked for and ended with DFS_ESTALE.  Passing it on would make its volumes twice. */
+#define GROWTH_IN_DOUBT "the leader changed during the growth: /vol/status shows which volumes were made"
+
 #endif

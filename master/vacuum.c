@@ -39,6 +39,7 @@ struct vacuum_scope {
 struct vacuum_replica {
     struct vacuum_run *run;
     struct data_node *node;
+    struct grpc_call *compaction; /* while it runs */
     double garbage;
     /* What is chosen and not yet committed has a copy under way, or left over, that a cleanup removes. */
     enum { LEFT_ALONE, CHOSEN, COMPACTED, COMMITTED } progress; /* committed: or tried to */
@@ -50,6 +51,7 @@ struct vacuum_run {
     struct vacuum_scope scope;
     uint32_t *ids; /* volumes still to look at */
     uint32_t id_count, id_at;
+    bool given_up; /* another master leads, and may be at the same volume: no call is made any more */
     /* the volume under way */
     uint32_t volume_id;
     uint64_t token; /* by which its replicas tell this try from others */
@@ -95,7 +97,7 @@ static void end_volume(struct vacuum_run *r)
 {
     struct topo_volume *v = topology_find(&r->master->topology, r->volume_id);
 
-    if (v != NULL)
+    if (v != NULL && !r->given_up)
         remember(r, v);
     job_leave(&r->job);
     loop_timer_set(&r->next_timer, 0);
@@ -104,8 +106,11 @@ static void end_volume(struct vacuum_run *r)
 static int unary(struct vacuum_replica *rep, const char *path, const ProtobufCMessage *req,
                  const ProtobufCMessageDescriptor *type, uint32_t timeout_ms, grpc_unary_cb *done)
 {
-    int rc = data_node_call(rep->node, rep->run->master->loop, path, req, type, timeout_ms, done, rep);
+    int rc;
 
+    if (rep->run->given_up)
+        return DFS_ESTALE;
+    rc = data_node_call(rep->node, rep->run->master->loop, path, req, type, timeout_ms, done, rep);
     if (rc == 0)
         rep->run->pending++;
     return rc;
@@ -218,6 +223,7 @@ static void on_compacted(struct grpc_call *call, enum grpc_status status, struct
     struct vacuum_replica *rep = grpc_call_user(call);
     struct vacuum_run *r = rep->run;
 
+    rep->compaction = NULL;
     if (status == GRPC_OK)
         rep->progress = COMPACTED;
     else
@@ -247,6 +253,7 @@ static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
     if (rc != 0)
         return rc;
     r->pending++;
+    rep->compaction = call;
     req.volume_id = r->volume_id;
     req.run_token = r->token;
     req.preallocate = (int64_t)r->master->grower.preallocate_bytes;
@@ -263,7 +270,7 @@ static void start_compact(struct vacuum_run *r)
     struct topo_volume *v = topology_find(&r->master->topology, r->volume_id);
     int rc = 0;
 
-    if (v == NULL || job_take(&r->job, v) != 0) {
+    if (v == NULL || r->given_up || job_take(&r->job, v) != 0) {
         end_volume(r);
         return;
     }
@@ -361,7 +368,7 @@ static void start_check(struct vacuum_run *r, const struct topo_volume *v)
 
 static void next_volume(struct vacuum_run *r)
 {
-    while (r->id_at < r->id_count && !r->master->draining) {
+    while (r->id_at < r->id_count && !r->master->draining && !r->given_up) {
         const struct topo_volume *v;
 
         r->volume_id = r->ids[r->id_at++];
@@ -418,11 +425,22 @@ static void free_run(struct job *j)
     free(r);
 }
 
+static void give_up_run(struct job *j)
+{
+    struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
+
+    r->given_up = true;
+    for (uint32_t i = 0; i < r->replica_count; i++)
+        if (r->replicas[i].compaction != NULL)
+            grpc_call_cancel(r->replicas[i].compaction);
+}
+
 static const struct job_kind vacuum_kind = {
     .name = "vacuum",
     .start = start_run,
     .at_once = 1,
     .release = free_run,
+    .give_up = give_up_run,
     .volume_is = "being vacuumed",
 };
 

@@ -1,4 +1,4 @@
-/* `dfs upload`, `dfs download`, `dfs delete`: small clients of a running store.  Used by conf only. */
+/* `dfs upload`, `dfs download`, `dfs delete`, `dfs cluster`: small clients of a running store.  Used by conf only. */
 #ifndef DFS_BENCH_TOOLS_TOOL_H
 #define DFS_BENCH_TOOLS_TOOL_H
 
@@ -15,6 +15,8 @@ struct tool_options {
     bool use_public_url;
     bool fsync;
     uint32_t timeout_ms;
+    uint32_t status_timeout_ms; /* cluster */
+    bool json;                  /* cluster */
 };
 
 /* Defaults.  The texts are static. */
@@ -25,5 +27,7 @@ void tool_options_init(struct tool_options *o);
 int tool_upload(const struct tool_options *o, int argc, char **argv);
 int tool_download(const struct tool_options *o, int argc, char **argv);
 int tool_delete(const struct tool_options *o, int argc, char **argv);
+/* argv: "status", "remove", "add" or "transfer", and a master.  The status of a group that works but needs an operator is 3. */
+int tool_cluster(const struct tool_options *o, int argc, char **argv);
 
 #endif

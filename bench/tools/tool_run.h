@@ -1,4 +1,4 @@
-/* What upload.c, download.c and delete.c share.  Nobody else includes this. */
+/* What the tools share.  Nobody else includes this. */
 #ifndef DFS_BENCH_TOOLS_TOOL_RUN_H
 #define DFS_BENCH_TOOLS_TOOL_RUN_H
 

@@ -12,27 +12,6 @@
 
 #define LOCATIONS_MAX 64
 
-struct master_server *master_of_call(struct grpc_call *call)
-{
-    return grpc_call_server_arg(call);
-}
-
-void grpc_ignore_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
-{
-    (void)call;
-    (void)status;
-    (void)message;
-}
-
-void *grpc_request(struct grpc_call *call, const ProtobufCMessageDescriptor *type, struct bytes message)
-{
-    ProtobufCMessage *req = grpc_unpack(type, message);
-
-    if (req == NULL)
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no %s", type->name);
-    return req;
-}
-
 static void describe(MasterPb__Location *l, const struct data_node *n)
 {
     master_pb__location__init(l);
@@ -61,12 +40,13 @@ struct grpc_assign {
     MasterPb__AssignRequest *request;
     bool streamed; /* StreamAssign: the call goes on */
     bool last;     /* its answer ends the call: the client will send no more */
+    size_t message_bytes;
+    char message[]; /* for the next leader */
 };
 
 static void free_assign(struct grpc_assign *g)
 {
-    if (g->request != NULL)
-        protobuf_c_message_free_unpacked(&g->request->base, NULL);
+    grpc_request_free(g->request);
     free(g);
 }
 
@@ -105,14 +85,30 @@ static void answer_assign(struct grpc_assign *g, int rc)
         grpc_call_reply(g->call, &resp.base);
 }
 
+static void on_stream_assign(struct grpc_call *call, struct bytes message);
+static void on_stream_half_close(struct grpc_call *call);
+
+static void on_last_assign(struct grpc_call *call, struct bytes message)
+{
+    on_stream_assign(call, message);
+    on_stream_half_close(call);
+}
+
 static void on_assigned(struct assign *a, int rc)
 {
     struct grpc_assign *g = CONTAINER_OF(a, struct grpc_assign, assign);
+    struct bytes message = bytes_of(g->message, g->message_bytes);
 
     grpc_call_set_user(g->call, NULL);
-    answer_assign(g, rc);
-    if (g->last)
-        grpc_call_finish(g->call, GRPC_OK, NULL);
+    if (rc != DFS_ESTALE) {
+        answer_assign(g, rc);
+        if (g->last)
+            grpc_call_finish(g->call, GRPC_OK, NULL);
+    } else if (g->last) {
+        relay_grpc(a->master->relay, &(struct relay_message){g->call, message, BY_LEADER, false, on_last_assign});
+    } else {
+        leader_method_pass_on(g->call, message);
+    }
     free_assign(g);
 }
 
@@ -124,13 +120,15 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
 
     if (req == NULL)
         return;
-    g = calloc(1, sizeof *g);
-    if (g == NULL || grpc_call_user(call) != NULL) {
-        protobuf_c_message_free_unpacked(&req->base, NULL);
-        free(g);
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, g == NULL ? "out of memory" : "one assign at a time on a stream");
+    g = calloc(1, sizeof *g + message.n);
+    if (g == NULL) {
+        grpc_request_free(req);
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
+    g->message_bytes = message.n;
+    if (message.n != 0)
+        memcpy(g->message, message.p, message.n);
     g->call = call;
     g->request = req;
     g->streamed = streamed;
@@ -147,12 +145,10 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
         .done = on_assigned,
     };
     rc = assign_start(&g->assign);
-    if (rc == DFS_EAGAIN) {
+    if (rc == DFS_EAGAIN)
         grpc_call_set_user(call, g);
-        return;
-    }
-    answer_assign(g, rc);
-    free_assign(g);
+    else
+        on_assigned(&g->assign, rc);
 }
 
 static void on_assign(struct grpc_call *call, struct bytes message)
@@ -192,13 +188,13 @@ static void on_assign_closed(struct grpc_call *call, enum grpc_status status, st
 struct lookup_storage {
     MasterPb__LookupVolumeResponse__VolumeIdLocation entry;
     MasterPb__Location locations[LOCATIONS_MAX], *list[LOCATIONS_MAX];
-    char error[160];
+    char error[RELAY_WHY_MAX + 32];
 };
 
 static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest *req, size_t i, struct lookup_storage *s)
 {
     struct topo_volume *v = NULL;
-    char *text = req->volume_or_file_ids[i];
+    char *text = req->volume_or_file_ids[i], why[RELAY_WHY_MAX];
     uint32_t id = 0;
     int rc = lookup_volume(m, bytes_str(text), bytes_str(req->collection), &id, &v);
 
@@ -212,7 +208,7 @@ static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest 
     if (rc == DFS_EINVAL)
         snprintf(s->error, sizeof s->error, "this is no volume id and no file id");
     else if (rc == DFS_EAGAIN)
-        snprintf(s->error, sizeof s->error, "volume id %u: " LOOKUP_STARTING, id);
+        snprintf(s->error, sizeof s->error, "volume id %u: %s", id, lookup_why_unsure(m, why));
     else
         snprintf(s->error, sizeof s->error, "volume id %u not found", id);
     s->entry.error = s->error;
@@ -221,16 +217,13 @@ static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest 
 
 #define LOOKUP_IDS_MAX 4096u
 
-static void on_lookup(struct grpc_call *call, struct bytes message)
+static void answer_lookup(struct grpc_call *call, const MasterPb__LookupVolumeRequest *req)
 {
-    MasterPb__LookupVolumeRequest *req = grpc_request(call, &master_pb__lookup_volume_request__descriptor, message);
     MasterPb__LookupVolumeResponse resp = MASTER_PB__LOOKUP_VOLUME_RESPONSE__INIT;
     MasterPb__LookupVolumeResponse__VolumeIdLocation **list = NULL;
     struct lookup_storage *storage = NULL;
     size_t unsure = 0;
 
-    if (req == NULL)
-        return;
     if (req->n_volume_or_file_ids > LOOKUP_IDS_MAX) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "at most %u ids in one lookup", LOOKUP_IDS_MAX);
         goto out;
@@ -256,7 +249,35 @@ static void on_lookup(struct grpc_call *call, struct bytes message)
 out:
     free(storage);
     free(list);
-    protobuf_c_message_free_unpacked(&req->base, NULL);
+}
+
+static void look_up_here(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__LookupVolumeRequest *req = grpc_request(call, &master_pb__lookup_volume_request__descriptor, message);
+
+    if (req != NULL)
+        answer_lookup(call, req);
+    grpc_request_free(req);
+}
+
+static void on_lookup(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__LookupVolumeRequest *req = grpc_request(call, &master_pb__lookup_volume_request__descriptor, message);
+    struct master_server *m = master_of_call(call);
+    enum answered_by all = BY_ANY;
+
+    if (req == NULL)
+        return;
+    for (size_t i = 0; i < req->n_volume_or_file_ids && i < LOOKUP_IDS_MAX; i++) {
+        enum answered_by by = lookup_answered_by(m, bytes_str(req->volume_or_file_ids[i]));
+
+        all = by > all ? by : all;
+    }
+    if (all == BY_ANY)
+        answer_lookup(call, req);
+    else
+        relay_grpc(m->relay, &(struct relay_message){call, message, all, false, look_up_here});
+    grpc_request_free(req);
 }
 
 /* ---- small ones ---- */
@@ -270,42 +291,48 @@ static void on_configuration(struct grpc_call *call, struct bytes message)
     (void)message;
     replica_placement_format(m->default_placement, rp);
     resp.default_replication = rp;
-    resp.leader = m->self_grpc;
+    resp.leader = (char *)(uintptr_t)group_view(m->group)->leader;
     resp.volume_size_limit_m_b = (uint32_t)(m->options.volume_size_limit_bytes >> 20);
     resp.volume_preallocate = m->options.volume_preallocate;
     grpc_call_reply(call, &resp.base);
 }
 
 static const struct grpc_call_ops assign_ops = {.on_message = on_assign, .on_closed = on_assign_closed};
-static const struct grpc_call_ops stream_assign_ops = {
-    .on_message = on_stream_assign, .on_half_close = on_stream_half_close, .on_closed = on_assign_closed};
+static const struct grpc_call_ops stream_assign_ops = {.on_message = on_stream_assign, .on_closed = on_assign_closed};
 static const struct grpc_call_ops lookup_ops = {.on_message = on_lookup, .on_closed = grpc_ignore_closed};
 static const struct grpc_call_ops configuration_ops = {.on_message = on_configuration, .on_closed = grpc_ignore_closed};
 
 #define HEARTBEAT_BYTES_MAX (256u * 1024u * 1024u)
 
+/* LookupVolume and Ping pass on what only the leader knows; KeepConnected sends its client there. */
+#define ANY_MASTER(ops) (&(ops))
+#define LEADER(ops, by) LEADER_OPS(ops, by, NULL)
+
 const struct grpc_method master_grpc_methods[] = {
-    {"/master_pb.Seaweed/SendHeartbeat", &heartbeat_ops, HEARTBEAT_BYTES_MAX},
-    {"/master_pb.Seaweed/KeepConnected", &keep_connected_ops, 0},
-    {"/master_pb.Seaweed/Assign", &assign_ops, 0},
-    {"/master_pb.Seaweed/StreamAssign", &stream_assign_ops, 0},
-    {"/master_pb.Seaweed/LookupVolume", &lookup_ops, 0},
-    {"/master_pb.Seaweed/GetMasterConfiguration", &configuration_ops, 0},
-    {"/master_pb.Seaweed/Ping", &ping_ops, 0},
-    {"/master_pb.Seaweed/ListClusterNodes", &list_cluster_nodes_ops, 0},
-    {"/master_pb.Seaweed/Statistics", &statistics_ops, 0},
-    {"/master_pb.Seaweed/CollectionList", &collection_list_ops, 0},
-    {"/master_pb.Seaweed/CollectionDelete", &collection_delete_ops, 0},
-    {"/master_pb.Seaweed/CollectionStatistics", &collection_statistics_ops, 0},
-    {"/master_pb.Seaweed/VolumeList", &volume_list_ops, 0},
-    {"/master_pb.Seaweed/VolumeGrow", &volume_grow_ops, 0},
-    {"/master_pb.Seaweed/VacuumVolume", &vacuum_volume_ops, 0},
-    {"/master_pb.Seaweed/DisableVacuum", &disable_vacuum_ops, 0},
-    {"/master_pb.Seaweed/EnableVacuum", &enable_vacuum_ops, 0},
-    {"/master_pb.Seaweed/LeaseAdminToken", &lease_token_ops, 0},
-    {"/master_pb.Seaweed/ReleaseAdminToken", &release_token_ops, 0},
-    {"/master_pb.Seaweed/GetAdminLockStatus", &lock_status_ops, 0},
-    {"/master_pb.Seaweed/RaftListClusterServers", &raft_list_ops, 0},
-    {"/master_pb.Seaweed/VolumeMarkReadonly", &mark_readonly_ops, 0},
+    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX},
+    {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0},
+    {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0},
+    {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0},
+    {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0},
+    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0},
+    {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/Statistics", LEADER(statistics_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/CollectionList", LEADER(collection_list_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0},
+    {"/master_pb.Seaweed/CollectionStatistics", LEADER(collection_statistics_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/VolumeList", LEADER(volume_list_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0},
+    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0},
+    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0},
+    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0},
+    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0},
+    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0},
+    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0},
 };
 const uint32_t master_grpc_method_count = ARRAY_LEN(master_grpc_methods);

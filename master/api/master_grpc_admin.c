@@ -5,15 +5,9 @@
 
 #include "master/api/master_grpc.h"
 #include "master/lookup.h"
+#include "master/refusal.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/clock.h"
-#include "net/sys/rand.h"
-
-static void free_request(void *req)
-{
-    protobuf_c_message_free_unpacked(req, NULL);
-}
 
 /* ---- ListClusterNodes, Statistics ---- */
 
@@ -24,7 +18,7 @@ static void on_list_cluster_nodes(struct grpc_call *call, struct bytes message)
     if (req == NULL)
         return;
     keep_connected_cluster_nodes(master_of_call(call), call, req->client_type);
-    free_request(req);
+    grpc_request_free(req);
 }
 
 static unsigned copies_of(const struct master_server *m, const char *replication)
@@ -58,7 +52,7 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
     resp.logical_used_size = usage.bytes;
     resp.logical_total_size = usage.bytes + free_bytes / copies_of(m, req->replication);
     grpc_call_reply(call, &resp.base);
-    free_request(req);
+    grpc_request_free(req);
 }
 
 /* ---- collections ---- */
@@ -125,60 +119,9 @@ static void on_collection_list(struct grpc_call *call, struct bytes message)
     free(c.list);
 }
 
-struct pending_call {
-    struct grpc_call *call; /* NULL when the client went away */
-    struct master_server *master;
-    struct job_waiter wait;
-};
-
-static struct pending_call *pend(struct grpc_call *call)
-{
-    struct pending_call *p = calloc(1, sizeof *p);
-
-    if (p == NULL) {
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
-        return NULL;
-    }
-    p->call = call;
-    p->master = master_of_call(call);
-    grpc_call_set_user(call, p);
-    return p;
-}
-
-static void unpend(struct pending_call *p)
-{
-    if (p->call != NULL)
-        grpc_call_set_user(p->call, NULL);
-    free(p);
-}
-
-/* The work goes on; only its answer has nobody to go to. */
-static void on_pending_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
-{
-    struct pending_call *p = grpc_call_user(call);
-
-    (void)status;
-    (void)message;
-    if (p != NULL)
-        p->call = NULL;
-}
-
-/* The responses to calls that begin a job have no fields, so any of them stands for all. */
-static void end_pending(struct job_waiter *w, enum grpc_status status, const char *why)
-{
-    MasterPb__CollectionDeleteResponse resp = MASTER_PB__COLLECTION_DELETE_RESPONSE__INIT;
-    struct pending_call *p = CONTAINER_OF(w, struct pending_call, wait);
-
-    if (p->call != NULL && status == GRPC_OK)
-        grpc_call_reply(p->call, &resp.base);
-    else if (p->call != NULL)
-        grpc_call_finish(p->call, status, "%s", why);
-    unpend(p);
-}
-
 static void on_job_ended(struct job_waiter *w, int rc, const char *why)
 {
-    end_pending(w, grpc_status_from_err(rc), why);
+    pending_done(CONTAINER_OF(w, struct pending_call, wait), rc, why);
 }
 
 static void on_collection_delete(struct grpc_call *call, struct bytes message)
@@ -190,7 +133,7 @@ static void on_collection_delete(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    p = pend(call);
+    p = pending_new(call, message);
     if (p != NULL) {
         p->wait.fn = on_job_ended;
         rc = collection_delete(p->master, bytes_str(req->name), &p->wait);
@@ -201,9 +144,9 @@ static void on_collection_delete(struct grpc_call *call, struct bytes message)
         else if (rc != 0)
             grpc_call_finish(call, grpc_status_from_err(rc), "collection '%.100s': %s", req->name, dfs_err_text(rc));
         if (rc != 0)
-            unpend(p);
+            pending_free(p);
     }
-    free_request(req);
+    grpc_request_free(req);
 }
 
 static void on_collection_statistics(struct grpc_call *call, struct bytes message)
@@ -426,14 +369,16 @@ static void on_volume_list(struct grpc_call *call, struct bytes message)
 
 static void on_grown(struct job_waiter *w, int rc, const char *why)
 {
-    end_pending(w, rc == 0 ? GRPC_OK : GRPC_UNKNOWN, why);
+    struct pending_call *p = CONTAINER_OF(w, struct pending_call, wait);
+
+    pending_finish(p, rc == 0 ? GRPC_OK : GRPC_UNKNOWN, rc == DFS_ESTALE ? GROWTH_IN_DOUBT : why);
 }
 
 static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest *req)
 {
     struct growth_request g = {.count = req->writable_volume_count};
     struct assign *a = calloc(1, sizeof *a);
-    struct pending_call *p = a != NULL ? pend(call) : NULL;
+    struct pending_call *p = a != NULL ? pending_new(call, BYTES_NONE) : NULL;
     int rc;
 
     if (p == NULL) {
@@ -457,7 +402,7 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
     }
     if (rc != 0) {
         grpc_call_finish(call, grpc_status_from_err(rc), "%s", a->reason[0] != '\0' ? a->reason : dfs_err_text(rc));
-        unpend(p);
+        pending_free(p);
     }
     free(a);
 }
@@ -469,13 +414,13 @@ static void on_volume_grow(struct grpc_call *call, struct bytes message)
     if (req == NULL)
         return;
     start_grow(call, req);
-    free_request(req);
+    grpc_request_free(req);
 }
 
 static void on_vacuum_volume(struct grpc_call *call, struct bytes message)
 {
     MasterPb__VacuumVolumeRequest *req = grpc_request(call, &master_pb__vacuum_volume_request__descriptor, message);
-    struct pending_call *p = req != NULL ? pend(call) : NULL;
+    struct pending_call *p = req != NULL ? pending_new(call, message) : NULL;
     int rc;
 
     if (p != NULL) {
@@ -484,11 +429,10 @@ static void on_vacuum_volume(struct grpc_call *call, struct bytes message)
                           &p->wait);
         if (rc != 0) {
             grpc_call_finish(call, grpc_status_from_err(rc), "%s", dfs_err_text(rc));
-            unpend(p);
+            pending_free(p);
         }
     }
-    if (req != NULL)
-        free_request(req);
+    grpc_request_free(req);
 }
 
 static void on_disable_vacuum(struct grpc_call *call, struct bytes message)
@@ -509,106 +453,7 @@ static void on_enable_vacuum(struct grpc_call *call, struct bytes message)
     grpc_call_reply(call, &resp.base);
 }
 
-/* ---- the administrators' lock ---- */
-
-static struct admin_lock *find_lock(struct master_server *m, const char *name, bool make)
-{
-    struct admin_lock *spare = NULL;
-    uint64_t now_ms = loop_now_ms(m->loop);
-
-    for (size_t i = 0; i < MASTER_LOCKS_MAX; i++) {
-        struct admin_lock *l = &m->locks[i];
-
-        if (l->until_ms > now_ms && strcmp(l->name, name) == 0)
-            return l;
-        if (l->until_ms <= now_ms && spare == NULL)
-            spare = l;
-    }
-    return make ? spare : NULL;
-}
-
-static void on_lease_token(struct grpc_call *call, struct bytes message)
-{
-    MasterPb__LeaseAdminTokenRequest *req = grpc_request(call, &master_pb__lease_admin_token_request__descriptor, message);
-    MasterPb__LeaseAdminTokenResponse resp = MASTER_PB__LEASE_ADMIN_TOKEN_RESPONSE__INIT;
-    struct master_server *m = master_of_call(call);
-    struct admin_lock *l;
-
-    if (req == NULL)
-        return;
-    l = strlen(req->lock_name) < sizeof l->name ? find_lock(m, req->lock_name, true) : NULL;
-    if (l == NULL) {
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for this lock");
-    } else if (l->until_ms > loop_now_ms(m->loop) &&
-               (req->previous_token == 0 || req->previous_token != l->token || req->previous_lock_time != l->time_ns)) {
-        grpc_call_finish(call, GRPC_UNKNOWN, "already locked by %s", l->client);
-    } else {
-        snprintf(l->name, sizeof l->name, "%s", req->lock_name);
-        snprintf(l->client, sizeof l->client, "%.100s", req->client_name);
-        snprintf(l->message, sizeof l->message, "%.100s", req->message);
-        l->token = (int64_t)(rand_u64() >> 1);
-        l->time_ns = (int64_t)clock_wall_ns();
-        l->until_ms = loop_now_ms(m->loop) + MASTER_LOCK_LEASE_MS;
-        resp.token = l->token;
-        resp.lock_ts_ns = l->time_ns;
-        grpc_call_reply(call, &resp.base);
-    }
-    free_request(req);
-}
-
-static void on_release_token(struct grpc_call *call, struct bytes message)
-{
-    MasterPb__ReleaseAdminTokenRequest *req = grpc_request(call, &master_pb__release_admin_token_request__descriptor, message);
-    MasterPb__ReleaseAdminTokenResponse resp = MASTER_PB__RELEASE_ADMIN_TOKEN_RESPONSE__INIT;
-    struct admin_lock *l;
-
-    if (req == NULL)
-        return;
-    l = find_lock(master_of_call(call), req->lock_name, false);
-    if (l != NULL && l->token == req->previous_token && l->time_ns == req->previous_lock_time)
-        l->until_ms = 0;
-    grpc_call_reply(call, &resp.base);
-    free_request(req);
-}
-
-static void on_lock_status(struct grpc_call *call, struct bytes message)
-{
-    MasterPb__GetAdminLockStatusRequest *req =
-        grpc_request(call, &master_pb__get_admin_lock_status_request__descriptor, message);
-    MasterPb__GetAdminLockStatusResponse resp = MASTER_PB__GET_ADMIN_LOCK_STATUS_RESPONSE__INIT;
-    struct admin_lock *l;
-
-    if (req == NULL)
-        return;
-    l = find_lock(master_of_call(call), req->lock_name, false);
-    if (l != NULL) {
-        resp.is_locked = true;
-        resp.client_name = l->client;
-        resp.message = l->message;
-    }
-    grpc_call_reply(call, &resp.base);
-    free_request(req);
-}
-
-/* ---- the group of masters, which is this one ---- */
-
-static void on_raft_list(struct grpc_call *call, struct bytes message)
-{
-    MasterPb__RaftListClusterServersResponse resp = MASTER_PB__RAFT_LIST_CLUSTER_SERVERS_RESPONSE__INIT;
-    MasterPb__RaftListClusterServersResponse__ClusterServers s =
-        MASTER_PB__RAFT_LIST_CLUSTER_SERVERS_RESPONSE__CLUSTER_SERVERS__INIT;
-    MasterPb__RaftListClusterServersResponse__ClusterServers *list[1] = {&s};
-    struct master_server *m = master_of_call(call);
-
-    (void)message;
-    s.id = m->self;
-    s.address = m->self_grpc;
-    s.suffrage = (char *)(uintptr_t)"Voter";
-    s.is_leader = true;
-    resp.cluster_servers = list;
-    resp.n_cluster_servers = 1;
-    grpc_call_reply(call, &resp.base);
-}
+/* ---- VolumeMarkReadonly ---- */
 
 /* The volume server itself reports the change too; this only makes it quick. */
 static void on_mark_readonly(struct grpc_call *call, struct bytes message)
@@ -635,11 +480,11 @@ static void on_mark_readonly(struct grpc_call *call, struct bytes message)
         topology_amend(&m->topology, v, &now);
     }
     grpc_call_reply(call, &resp.base);
-    free_request(req);
+    grpc_request_free(req);
 }
 
 #define UNARY(name, fn) const struct grpc_call_ops name = {.on_message = (fn), .on_closed = grpc_ignore_closed}
-#define PENDING(name, fn) const struct grpc_call_ops name = {.on_message = (fn), .on_closed = on_pending_closed}
+#define PENDING(name, fn) const struct grpc_call_ops name = {.on_message = (fn), .on_closed = pending_closed}
 UNARY(list_cluster_nodes_ops, on_list_cluster_nodes);
 UNARY(statistics_ops, on_statistics);
 UNARY(collection_list_ops, on_collection_list);
@@ -650,8 +495,4 @@ PENDING(volume_grow_ops, on_volume_grow);
 PENDING(vacuum_volume_ops, on_vacuum_volume);
 UNARY(disable_vacuum_ops, on_disable_vacuum);
 UNARY(enable_vacuum_ops, on_enable_vacuum);
-UNARY(lease_token_ops, on_lease_token);
-UNARY(release_token_ops, on_release_token);
-UNARY(lock_status_ops, on_lock_status);
-UNARY(raft_list_ops, on_raft_list);
 UNARY(mark_readonly_ops, on_mark_readonly);

@@ -1,13 +1,16 @@
 /* The master's HTTP API: a table of routes, and what each answers. */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "master/api/group_status.h"
+#include "master/api/master_req.h"
+#include "master/api/relay_http.h"
 #include "master/assign.h"
+#include "master/leadership.h"
 #include "master/lookup.h"
-#include "master/master.h"
+#include "master/refusal.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_form.h"
@@ -18,46 +21,8 @@ enum route_flag {
     ROUTE_CORS = 1 << 1,    /* browsers may ask from other origins */
     ROUTE_GET = 1 << 2,     /* GET and HEAD alone */
     ROUTE_SUBMIT = 1 << 3,  /* POST and PUT alone */
+    ROUTE_LOCAL = 1 << 4,   /* with local=true the master that is asked says what it knows itself */
 };
-
-struct master_route {
-    const char *path;
-    unsigned flags;
-    void (*run)(struct master_req *q);
-};
-
-/* ---- answers ---- */
-
-bool master_req_pretty(const struct master_req *q)
-{
-    return http_params_get(&q->params, "pretty").n != 0;
-}
-
-void master_reply_json(struct master_req *q, int status, struct jsonw *w)
-{
-    struct bytes text;
-    int rc = jsonw_done(w, &text);
-
-    if (rc == 0)
-        http_reply_json_text(q->http, status, text);
-    else
-        http_reply_error(q->http, 500, "%s", dfs_err_text(rc));
-    jsonw_release(w);
-}
-
-void master_reply_refused(struct master_req *q, int status, const char *word, const char *fmt, ...)
-{
-    char text[ASSIGN_REASON_MAX];
-    va_list ap;
-    int n;
-
-    va_start(ap, fmt);
-    n = vsnprintf(text, sizeof text, fmt, ap);
-    va_end(ap);
-    http_reply_begin(q->http, status);
-    http_reply_header(q->http, "X-Dfs-Reason", bytes_str(word));
-    http_reply_error_body(q->http, status, bytes_of(text, n < 0 ? 0 : (size_t)n < sizeof text ? (size_t)n : sizeof text - 1));
-}
 
 /* ---- status documents ---- */
 
@@ -84,7 +49,7 @@ static void run_cluster_status(struct master_req *q)
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
-    status_cluster(q->master, &w);
+    group_status_json(q->master, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -113,9 +78,31 @@ static void run_collection_info(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+/* For supervisors.  A restart would bring no leader, so the lack of one does not count. */
 static void run_healthz(struct master_req *q)
 {
     http_reply_empty(q->http, q->master->draining ? 503 : 200);
+}
+
+static void run_cluster_healthz(struct master_req *q)
+{
+    char why[RELAY_WHY_MAX];
+
+    if (group_view(q->master->group)->leader[0] == '\0')
+        master_reply_refused(q, 503, "leader", "%s", relay_why_not(q->master->relay, why));
+    else
+        run_healthz(q);
+}
+
+/* For load balancers and rolling restarts. */
+static void run_readyz(struct master_req *q)
+{
+    const struct group_view *v = group_view(q->master->group);
+
+    if (v->role != GROUP_LEADER && v->role != GROUP_FOLLOWER)
+        master_reply_refused(q, 503, "member", "this master takes part in no group: %s", v->trouble);
+    else
+        run_cluster_healthz(q);
 }
 
 static void run_page(struct master_req *q)
@@ -204,6 +191,8 @@ static void on_grown(struct job_waiter *w, int rc, const char *why)
 
     if (rc == 0)
         reply_grown(q);
+    else if (rc == DFS_ESTALE)
+        master_reply_refused(q, 502, "leader", GROWTH_IN_DOUBT);
     else
         http_reply_error(q->http, 500, "%s", why);
     http_req_drop(q->http);
@@ -262,6 +251,8 @@ static void on_vacuumed(struct job_waiter *w, int rc, const char *why)
 
     if (rc == 0)
         run_dir_status(q);
+    else if (rc == DFS_ESTALE)
+        master_req_pass_on(q, q->route->by);
     else
         http_reply_error(q->http, http_status_from_err(rc), "%s", why);
     http_req_drop(q->http);
@@ -329,45 +320,42 @@ static void run_collection_delete(struct master_req *q)
     http_req_drop(q->http);
 }
 
-static void run_submit(struct master_req *q)
-{
-    submit_end(q);
-}
-
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
-    {"/dir/assign", ROUTE_GUARDED | ROUTE_CORS, master_assign},
-    {"/dir/lookup", ROUTE_GUARDED | ROUTE_CORS, master_lookup},
-    {"/vol/lookup", ROUTE_GUARDED | ROUTE_CORS, master_batch_lookup},
-    {"/dir/status", ROUTE_GUARDED, run_dir_status},
-    {"/vol/status", ROUTE_GUARDED, run_vol_status},
-    {"/vol/grow", ROUTE_GUARDED, run_grow},
-    {"/vol/vacuum", ROUTE_GUARDED, run_vacuum},
-    {"/col/delete", ROUTE_GUARDED, run_collection_delete},
-    {"/submit", ROUTE_GUARDED | ROUTE_CORS | ROUTE_SUBMIT, run_submit},
-    {"/delete", ROUTE_GUARDED, batch_delete},
-    {"/collection/info", ROUTE_GUARDED, run_collection_info},
-    {"/cluster/status", 0, run_cluster_status},
-    {"/cluster/healthz", 0, run_healthz},
-    {"/healthz", 0, run_healthz},
-    {"/readyz", 0, run_healthz},
-    {"/stats/counter", ROUTE_GUARDED, run_stats_counter},
-    {"/stats/memory", ROUTE_GUARDED, run_stats_memory},
-    {"/stats/health", ROUTE_GUARDED, run_stats_health},
-    {"/metrics", ROUTE_GET, run_metrics},
-    {"/", 0, run_page},
-    {"/ui/index.html", 0, run_page},
+    {"/dir/assign", ROUTE_GUARDED | ROUTE_CORS, BY_LEADER, master_assign},
+    {"/dir/lookup", ROUTE_GUARDED | ROUTE_CORS, BY_ANY, master_lookup},
+    {"/vol/lookup", ROUTE_GUARDED | ROUTE_CORS, BY_ANY, master_batch_lookup},
+    {"/dir/status", ROUTE_GUARDED | ROUTE_LOCAL, BY_LEADER, run_dir_status},
+    {"/vol/status", ROUTE_GUARDED | ROUTE_LOCAL, BY_LEADER, run_vol_status},
+    {"/vol/grow", ROUTE_GUARDED, BY_LEADER_ONCE, run_grow},
+    {"/vol/vacuum", ROUTE_GUARDED, BY_LEADER_LONG, run_vacuum},
+    {"/col/delete", ROUTE_GUARDED, BY_LEADER_ONCE, run_collection_delete},
+    {"/submit", ROUTE_GUARDED | ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
+    {"/delete", ROUTE_GUARDED, BY_LEADER_ONCE, batch_delete},
+    {"/collection/info", ROUTE_GUARDED, BY_LEADER, run_collection_info},
+    {"/cluster/status", 0, BY_ANY, run_cluster_status},
+    {"/cluster/healthz", 0, BY_ANY, run_cluster_healthz},
+    {"/healthz", 0, BY_ANY, run_healthz},
+    {"/readyz", 0, BY_ANY, run_readyz},
+    {"/stats/counter", ROUTE_GUARDED, BY_ANY, run_stats_counter},
+    {"/stats/memory", ROUTE_GUARDED, BY_ANY, run_stats_memory},
+    {"/stats/health", ROUTE_GUARDED, BY_ANY, run_stats_health},
+    {"/metrics", ROUTE_GET, BY_ANY, run_metrics},
+    {"/", 0, BY_ANY, run_page},
+    {"/ui/index.html", 0, BY_ANY, run_page},
 };
+
+static const struct master_route file_route = {NULL, ROUTE_CORS, BY_ANY, master_redirect};
 
 /* What SeaweedFS's master has and this one does not: these paths and all below them. */
 static const struct {
     const char *path, *why;
 } not_built[] = {
     {"/admin", "volumes are managed over gRPC, by the shell of SeaweedFS"},
-    {"/cluster/join", "there is one master, and no group that another could join"},
-    {"/cluster/raft", "there is one master, and no consensus"},
-    {"/raft", "there is one master, and no consensus"},
+    {"/cluster/join", "a master joins by itself when it is started with -peers"},
+    {"/cluster/raft", "see /cluster/status and `dfs cluster`"},
+    {"/raft", "see /cluster/status and `dfs cluster`"},
 };
 
 static void reply_unknown(struct http_req *r)
@@ -415,14 +403,35 @@ static void reply_options(struct http_req *r)
     http_reply_bytes(r, BYTES_NONE);
 }
 
-static void reply_denied(struct http_req *r)
+static bool reply_denied(struct http_req *r, const char *address)
 {
     char text[128];
-    int n = snprintf(text, sizeof text, "%s is not on the -whiteList of this master", http_req_peer(r));
+    int n = snprintf(text, sizeof text, "%s is not on the -whiteList of this master", address);
 
     http_reply_begin(r, 401);
     http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("whitelist"));
     http_reply_error_body(r, 401, bytes_of(text, (size_t)n));
+    return true;
+}
+
+/* Of a request that another master has passed on, the client counts, not that master. */
+static bool denied(const struct master_server *m, struct http_req *r)
+{
+    struct bytes client = http_header_get(&r->head, RELAY_CLIENT_HEADER);
+    struct sockaddr_storage at;
+    char text[INET6_ADDRSTRLEN];
+    socklen_t len;
+
+    if (client.p == NULL || !cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head)) {
+        if (!whitelist_allows(&m->white_list, (const struct sockaddr *)http_req_peer_addr(r)))
+            return reply_denied(r, http_req_peer(r));
+        if (client.p == NULL)
+            return false;
+    }
+    snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(client, sizeof text - 1));
+    if (addr_numeric(text, 1, &at, &len) != 0 || !whitelist_allows(&m->white_list, (const struct sockaddr *)&at))
+        return reply_denied(r, text);
+    return false;
 }
 
 static bool refused_at_once(struct http_req *r, const struct master_route *route)
@@ -436,11 +445,8 @@ static bool refused_at_once(struct http_req *r, const struct master_route *route
     }
     if (route == NULL)
         return false;
-    if ((route->flags & ROUTE_GUARDED) != 0 &&
-        !whitelist_allows(&m->white_list, (const struct sockaddr *)http_req_peer_addr(r))) {
-        reply_denied(r);
+    if ((route->flags & ROUTE_GUARDED) != 0 && m->options.white_list[0] != '\0' && denied(m, r))
         return true;
-    }
     allowed = methods_instead(route, r->head.method);
     if (allowed == NULL)
         return false;
@@ -476,8 +482,13 @@ static void on_request(struct http_req *r)
         http_reply_error(r, 400, "the query is broken: %s", dfs_err_text(rc));
         return;
     }
-    if (route == NULL && master_redirect(q)) /* before the body is read: it belongs to the server that the client is sent to */
+    if (route == NULL && master_req_file(q).n != 0) {
+        q->route = &file_route;
+        master_redirect(q);
+        if (!r->replied && (r->head.chunked || r->head.content_length != 0))
+            http_req_pause(r); /* the body belongs to the server that the client is sent to */
         return;
+    }
     if (route != NULL && (route->flags & ROUTE_SUBMIT) != 0)
         submit_request(q);
     else if (http_has_form(&r->head))
@@ -494,13 +505,19 @@ static int on_body(struct http_req *r, struct bytes in, size_t *taken)
         return submit_body(q, in, taken);
     if (q->form == NULL)
         return 0; /* a body that nobody asked for is read and dropped */
-    if (q->form_bytes + in.n > HTTP_FORM_BYTES_MAX) {
+    if (q->form_read.n + in.n > HTTP_FORM_BYTES_MAX) {
         http_reply_error(r, 413, "a form of more than %u bytes", HTTP_FORM_BYTES_MAX);
         return DFS_ETOOBIG;
     }
-    memcpy(q->form + q->form_bytes, in.p, in.n);
-    q->form_bytes += in.n;
+    memcpy(q->form + q->form_read.n, in.p, in.n);
+    q->form_read = bytes_of(q->form, q->form_read.n + in.n);
     return 0;
+}
+
+static bool is_ours_to_answer(const struct master_req *q)
+{
+    return q->route->by == BY_ANY || master_leads(q->master) ||
+           ((q->route->flags & ROUTE_LOCAL) != 0 && http_params_bool(&q->params, "local", false));
 }
 
 static void on_end(struct http_req *r)
@@ -508,21 +525,26 @@ static void on_end(struct http_req *r)
     struct master_req *q = r->user;
     int rc;
 
-    if (q == NULL || r->replied)
+    if (q == NULL || r->replied || q->passed_on)
         return;
-    if (q->form_bytes != 0) {
+    if (q->form_read.n != 0) {
+        q->body = &q->form_read;
+        q->body_count = 1;
         http_params_release(&q->params);
-        rc = http_form_parse(&q->params, &r->head, bytes_of(q->form, q->form_bytes));
+        rc = http_form_parse(&q->params, &r->head, q->form_read);
         if (rc != 0) {
             http_reply_error(r, 400, "the form is broken: %s", dfs_err_text(rc));
             return;
         }
     }
-    if (q->route != NULL) {
-        q->route->run(q);
-    } else {
+    if (q->submit != NULL && !submit_whole(q))
+        return;
+    if (q->route == NULL)
         reply_unknown(r);
-    }
+    else if (is_ours_to_answer(q))
+        q->route->run(q);
+    else
+        master_req_pass_on(q, q->route->by);
 }
 
 static void on_close(struct http_req *r)

@@ -2,8 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/master_req.h"
+#include "master/leadership.h"
 #include "master/lookup.h"
-#include "master/master.h"
 #include "master/refusal.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -50,7 +51,10 @@ void master_reply_unassigned(struct master_req *q, int rc)
 {
     struct refusal r = refusal_of(&q->assign, rc);
 
-    master_reply_refused(q, q->assign.http_status, r.word, "%s", q->assign.reason);
+    if (rc == DFS_ESTALE)
+        master_req_pass_on(q, q->route->by);
+    else
+        master_reply_refused(q, q->assign.http_status, r.word, "%s", q->assign.reason);
 }
 
 static void finish_assign(struct master_req *q, int rc)
@@ -117,6 +121,15 @@ void master_assign(struct master_req *q)
 
 /* ---- lookups ---- */
 
+/* Once: a lookup that comes back is answered with what this master knows. */
+static bool passes_on(struct master_req *q, enum answered_by by)
+{
+    if (by == BY_ANY || q->passed_on)
+        return false;
+    master_req_pass_on(q, by);
+    return true;
+}
+
 /* One answer; returns its status. */
 static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 {
@@ -124,6 +137,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
     uint32_t id = 0;
     int rc = lookup_volume(q->master, text, http_params_get(&q->params, "collection"), &id, &v);
     struct bytes shown = lookup_volume_part(text);
+    char why[RELAY_WHY_MAX];
 
     jsonw_object(w);
     jsonw_put_string(w, "volumeId", shown);
@@ -133,7 +147,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
     else if (rc == DFS_EINVAL)
         jsonw_put_printf(w, "error", "unknown volume id %.*s", BYTES_SHOWN(text, 100));
     else if (rc == DFS_EAGAIN)
-        jsonw_put_printf(w, "error", "volume id %u: " LOOKUP_STARTING, id);
+        jsonw_put_printf(w, "error", "volume id %u: %s", id, lookup_why_unsure(q->master, why));
     else
         jsonw_put_printf(w, "error", "volume id %u not found", id);
     jsonw_object_end(w);
@@ -148,17 +162,15 @@ void master_lookup(struct master_req *q)
 
     if (text.n == 0)
         text = http_params_get(&q->params, "fileId");
+    if (passes_on(q, lookup_answered_by(q->master, text)))
+        return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
     master_reply_json(q, status, &w);
 }
 
-void master_batch_lookup(struct master_req *q)
+static void each_volume_id(struct master_req *q, void (*fn)(struct master_req *q, struct bytes text, void *arg), void *arg)
 {
-    struct jsonw w;
-
-    jsonw_init(&w, master_req_pretty(q));
-    jsonw_object(&w);
     for (uint32_t i = 0; i < q->params.count; i++) {
         const struct http_param *p = &q->params.v[i];
         struct bytes rest = p->value;
@@ -171,12 +183,37 @@ void master_batch_lookup(struct master_req *q)
 
             rest.p += one.n + (comma != NULL);
             rest.n -= one.n + (comma != NULL);
-            if (one.n == 0)
-                continue;
-            jsonw_key_bytes(&w, one);
-            lookup_one(q, one, &w);
+            if (one.n != 0)
+                fn(q, one, arg);
         }
     }
+}
+
+static void note_who_answers(struct master_req *q, struct bytes text, void *arg)
+{
+    enum answered_by *all = arg, by = lookup_answered_by(q->master, text);
+
+    if (by > *all)
+        *all = by;
+}
+
+static void put_lookup(struct master_req *q, struct bytes text, void *arg)
+{
+    jsonw_key_bytes(arg, text);
+    lookup_one(q, text, arg);
+}
+
+void master_batch_lookup(struct master_req *q)
+{
+    enum answered_by by = BY_ANY;
+    struct jsonw w;
+
+    each_volume_id(q, note_who_answers, &by);
+    if (passes_on(q, by))
+        return;
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    each_volume_id(q, put_lookup, &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -186,6 +223,7 @@ static void redirect(struct master_req *q, struct bytes path)
 {
     const struct http_head *h = &q->http->head;
     struct topo_volume *v = NULL;
+    char why[RELAY_WHY_MAX];
     const char *to;
     uint32_t id = 0;
     int rc = lookup_volume(q->master, path, http_params_get(&q->params, "collection"), &id, &v);
@@ -193,7 +231,8 @@ static void redirect(struct master_req *q, struct bytes path)
     if (rc == DFS_EINVAL) {
         http_reply_text(q->http, 404, "404 page not found\n");
     } else if (rc == DFS_EAGAIN) {
-        master_reply_refused(q, 503, "starting", "volume id %u: " LOOKUP_STARTING, id);
+        master_reply_refused(q, 503, master_leads(q->master) ? "starting" : "leader", "volume id %u: %s", id,
+                             lookup_why_unsure(q->master, why));
     } else if (rc != 0) {
         master_reply_refused(q, 404, "volume", "volume id %u not found", id);
     } else {
@@ -206,18 +245,23 @@ static void redirect(struct master_req *q, struct bytes path)
     }
 }
 
-bool master_redirect(struct master_req *q)
+struct bytes master_req_file(struct master_req *q)
 {
     struct bytes raw = q->http->head.path;
     char *path = http_req_alloc(q->http, raw.n);
     size_t n = 0, i = 0;
 
     if (path == NULL || http_percent_decode(raw, false, path, &n) != 0)
-        return false;
+        return BYTES_NONE;
     while (i < n && path[i] == '/')
         i++;
-    if (i == n || path[i] < '0' || path[i] > '9')
-        return false;
-    redirect(q, bytes_of(path + i, n - i));
-    return true;
+    return i == n || path[i] < '0' || path[i] > '9' ? BYTES_NONE : bytes_of(path + i, n - i);
+}
+
+void master_redirect(struct master_req *q)
+{
+    struct bytes path = master_req_file(q);
+
+    if (!passes_on(q, lookup_answered_by(q->master, path)))
+        redirect(q, path);
 }

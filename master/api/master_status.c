@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "master/api/group_status.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
@@ -284,16 +285,6 @@ void status_volumes(struct master_server *m, struct jsonw *w)
     jsonw_object_end(w);
 }
 
-void status_cluster(struct master_server *m, struct jsonw *w)
-{
-    jsonw_object(w);
-    jsonw_put_bool(w, "IsLeader", group_view(m->group)->role == GROUP_LEADER);
-    jsonw_put_str(w, "Leader", group_view(m->group)->leader);
-    jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
-    jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
-    jsonw_object_end(w);
-}
-
 /* ---- /collection/info ---- */
 
 struct collection_sums {
@@ -370,7 +361,10 @@ void status_page(struct master_server *m, struct metric_text *out)
             metric_text_printf(out, ", and %u refused, /dir/status says why", n->refused.count);
         metric_text_printf(out, "</td><td>%s%llu</td></tr>", state, (unsigned long long)data_node_free_slots(n));
     }
-    metric_text_printf(out, "</table><p><a href=\"/dir/status?pretty=y\">/dir/status</a> <a "
+    metric_text_printf(out, "</table><h2>Masters</h2>");
+    group_status_page(m, out);
+    metric_text_printf(out, "<p><a href=\"/cluster/status?pretty=y\">/cluster/status</a> "
+                            "<a href=\"/dir/status?pretty=y\">/dir/status</a> <a "
                             "href=\"/vol/status?pretty=y\">/vol/status</a> <a href=\"/metrics\">/metrics</a></p></body></html>\n");
 }
 
@@ -424,9 +418,9 @@ static void collect(struct metric_text *t, void *arg)
     struct master_server *m = arg;
     const uint64_t *c = m->counts;
 
-    metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n"
-                          "# TYPE SeaweedFS_master_is_leader gauge\nSeaweedFS_master_is_leader 1\n",
+    metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
                        (unsigned long long)m->start_s);
+    group_status_metrics(m, t);
     metric_text_printf(t,
                        "# TYPE SeaweedFS_master_received_heartbeats counter\n"
                        "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"

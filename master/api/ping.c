@@ -2,20 +2,28 @@
  *
  * The name comes from a request, so it only picks one of those that are connected to us; nobody is dialled for being named.  A
  * volume server is asked over the channel that we have.  A filer is asked at the address that its own connection comes from,
- * whatever host it calls itself. */
+ * whatever host it calls itself.  A master is asked at the address that the group has agreed on.  Filers and SeaweedFS's volume
+ * servers are connected to the leader alone, so a follower has the leader ask them. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/group_words.h"
 #include "master/api/master_grpc.h"
+#include "master/leadership.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
 #define PING_TIMEOUT_MS 5000u
+#define PING_LOOK_UPS_MAX 64u
 
 struct ping {
     struct grpc_call *call;        /* NULL when the client went away */
-    struct grpc_channel *to_filer; /* ours, for this call alone */
+    struct grpc_channel *channel;  /* ours, for this call alone; NULL for a volume server */
+    struct work look_up;           /* of a master's name */
+    struct addr master_at;
+    int look_up_rc;
     int64_t start_ns;
     char target[ADDR_TEXT_MAX];
 };
@@ -28,6 +36,15 @@ static void answer(struct grpc_call *call, int64_t start_ns, int64_t remote_ns)
     resp.remote_time_ns = remote_ns;
     resp.stop_time_ns = (int64_t)clock_wall_ns();
     grpc_call_reply(call, &resp.base);
+}
+
+/* Ends a call that is still on it. */
+static void close_channel(struct ping *p)
+{
+    struct grpc_channel *ch = p->channel;
+
+    p->channel = NULL;
+    grpc_channel_free(ch);
 }
 
 static void on_answered(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
@@ -43,7 +60,7 @@ static void on_answered(void *arg, enum grpc_status status, struct bytes message
             grpc_call_finish(p->call, GRPC_UNKNOWN, "ping %s: %s %.*s", p->target, grpc_status_name(status),
                              BYTES_SHOWN(message, 200));
     }
-    grpc_channel_free(p->to_filer);
+    close_channel(p);
     free(p);
 }
 
@@ -53,6 +70,39 @@ static int ask(struct ping *p, struct grpc_channel *ch, const char *path)
     MasterPb__PingRequest req = MASTER_PB__PING_REQUEST__INIT;
 
     return grpc_unary(ch, path, &req.base, &master_pb__ping_response__descriptor, PING_TIMEOUT_MS, on_answered, p);
+}
+
+static void look_up(struct work *w)
+{
+    struct ping *p = CONTAINER_OF(w, struct ping, look_up);
+
+    p->look_up_rc = addr_look_up(&p->master_at);
+}
+
+static void on_looked_up(struct work *w)
+{
+    struct ping *p = CONTAINER_OF(w, struct ping, look_up);
+    int rc = p->call != NULL ? p->look_up_rc : DFS_ECANCELLED;
+
+    if (rc == 0)
+        rc = grpc_channel_new(w->loop, &p->master_at, NULL, NULL, &p->channel);
+    if (rc == 0)
+        rc = ask(p, p->channel, "/master_pb.Seaweed/Ping");
+    if (rc != 0)
+        on_answered(p, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)), NULL);
+}
+
+static int start_to_master(struct ping *p, struct master_server *m)
+{
+    const struct group_member *member = member_named(group_view(m->group), p->target);
+
+    if (member == NULL || addr_parse(bytes_str(member->address), &p->master_at) != 0)
+        return DFS_ENOTFOUND;
+    if (work_pending(m->names) >= PING_LOOK_UPS_MAX)
+        return DFS_EBUSY;
+    p->look_up = (struct work){.loop = m->loop, .run = look_up, .done = on_looked_up};
+    work_submit(m->names, &p->look_up);
+    return 0;
 }
 
 static int start(struct ping *p, struct master_server *m, const char *type)
@@ -65,11 +115,13 @@ static int start(struct ping *p, struct master_server *m, const char *type)
 
     if (rc != 0)
         return DFS_ENOTFOUND;
+    if (strcmp(type, "master") == 0)
+        return start_to_master(p, m);
     if (strcmp(type, "filer") == 0) {
         if (!keep_connected_filer(m, &at, &at))
             return DFS_ENOTFOUND;
-        rc = grpc_channel_new(m->loop, &at, NULL, NULL, &p->to_filer);
-        return rc != 0 ? rc : ask(p, p->to_filer, "/filer_pb.SeaweedFiler/Ping");
+        rc = grpc_channel_new(m->loop, &at, NULL, NULL, &p->channel);
+        return rc != 0 ? rc : ask(p, p->channel, "/filer_pb.SeaweedFiler/Ping");
     }
     addr_format(&at, url);
     n = strcmp(type, "volumeServer") == 0 ? topology_find_node(&m->topology, bytes_str(url)) : NULL;
@@ -87,8 +139,11 @@ static bool is_self(const struct master_server *m, const MasterPb__PingRequest *
            (strcmp(req->target, m->self) == 0 || strcmp(req->target, m->self_grpc) == 0);
 }
 
-static void ping_other(struct grpc_call *call, const MasterPb__PingRequest *req)
+static void on_ping(struct grpc_call *call, struct bytes message);
+
+static void ping_other(struct grpc_call *call, struct bytes message, const MasterPb__PingRequest *req)
 {
+    struct master_server *m = master_of_call(call);
     struct ping *p = calloc(1, sizeof *p);
     int rc;
 
@@ -99,16 +154,19 @@ static void ping_other(struct grpc_call *call, const MasterPb__PingRequest *req)
     p->call = call;
     p->start_ns = (int64_t)clock_wall_ns();
     snprintf(p->target, sizeof p->target, "%s", req->target);
-    rc = start(p, master_of_call(call), req->target_type);
+    rc = start(p, m, req->target_type);
     if (rc == 0) {
         grpc_call_set_user(call, p);
+        grpc_call_pause(call); /* a second message would take this one's place */
         return;
     }
-    if (rc == DFS_ENOTFOUND)
+    if (!master_leads(m) && strcmp(req->target_type, "master") != 0)
+        relay_grpc(m->relay, &(struct relay_message){call, message, BY_LEADER, false, on_ping});
+    else if (rc == DFS_ENOTFOUND)
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "unknown ping target %.200s of type %.40s", req->target, req->target_type);
     else
         grpc_call_finish(call, GRPC_UNKNOWN, "ping %.200s: %s", req->target, dfs_err_text(rc));
-    grpc_channel_free(p->to_filer);
+    close_channel(p);
     free(p);
 }
 
@@ -122,8 +180,8 @@ static void on_ping(struct grpc_call *call, struct bytes message)
     if (is_self(master_of_call(call), req))
         answer(call, now_ns, now_ns);
     else
-        ping_other(call, req);
-    protobuf_c_message_free_unpacked(&req->base, NULL);
+        ping_other(call, message, req);
+    grpc_request_free(req);
 }
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -132,8 +190,10 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 
     (void)status;
     (void)message;
-    if (p != NULL)
-        p->call = NULL;
+    if (p == NULL)
+        return;
+    p->call = NULL;
+    close_channel(p);
 }
 
 const struct grpc_call_ops ping_ops = {.on_message = on_ping, .on_closed = on_closed};

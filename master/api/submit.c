@@ -9,12 +9,12 @@
 #include <string.h>
 #include <strings.h>
 
+#include "master/api/master_req.h"
+#include "master/api/relay_http.h"
 #include "master/assign.h"
 #include "master/lookup.h"
-#include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_retry.h"
 
 #define ANSWER_BYTES_MAX 65536u
@@ -95,6 +95,22 @@ int submit_body(struct master_req *q, struct bytes in, size_t *taken)
     return DFS_ENOMEM;
 }
 
+bool submit_whole(struct master_req *q)
+{
+    struct submit *s = q->submit;
+
+    q->body_count = (uint32_t)body_pieces(&s->body);
+    s->pieces = calloc(q->body_count + 1, sizeof *s->pieces);
+    if (s->pieces == NULL) {
+        http_reply_error(q->http, 503, "out of memory for uploads");
+        return false;
+    }
+    for (uint32_t i = 0; i < q->body_count; i++)
+        s->pieces[i] = body_piece(&s->body, i);
+    q->body = s->pieces;
+    return true;
+}
+
 void submit_close(struct master_req *q)
 {
     struct submit *s = q->submit;
@@ -160,8 +176,6 @@ static bool go_elsewhere(struct submit *s, int rc, int status)
         return false;
     s->elsewhere = true;
     s->answer_bytes = 0;
-    free(s->pieces);
-    s->pieces = NULL;
     a->rest_ms = http_elsewhere_after_ms(s->retry_after_ms);
     rc = assign_start(a);
     if (rc != DFS_EAGAIN)
@@ -209,15 +223,6 @@ static void upload_target(const struct submit *s, char *out, size_t cap)
     }
 }
 
-/* What a volume server reads in the head of an upload; the rest concerns the connection to us. */
-static bool is_of_upload(struct bytes name)
-{
-    struct bytes pair = BYTES_LIT("Seaweed-");
-
-    return bytes_ieq(name, BYTES_LIT("Content-Type")) || bytes_ieq(name, BYTES_LIT("Content-MD5")) ||
-           bytes_ieq(name, BYTES_LIT("Content-Encoding")) || (name.n > pair.n && bytes_ieq(bytes_of(name.p, pair.n), pair));
-}
-
 /* So that a volume server with a white list knows us. */
 static size_t key_line(const struct master_server *m, char out[CLUSTER_KEY_LINE_MAX])
 {
@@ -231,14 +236,14 @@ static int upload_headers(const struct master_server *m, struct http_req *r, str
     char *text;
 
     for (uint32_t i = 0; i < h->header_count; i++)
-        if (is_of_upload(h->headers[i].name))
+        if (header_is_of_body(h->headers[i].name))
             cap += h->headers[i].name.n + h->headers[i].value.n + 4;
     text = http_req_alloc(r, cap);
     if (text == NULL)
         return DFS_ENOMEM;
     n = key_line(m, text);
     for (uint32_t i = 0; i < h->header_count; i++)
-        if (is_of_upload(h->headers[i].name))
+        if (header_is_of_body(h->headers[i].name))
             n += (size_t)snprintf(text + n, cap - n, "%.*s: %.*s\r\n", (int)h->headers[i].name.n, h->headers[i].name.p,
                                   (int)h->headers[i].value.n, h->headers[i].value.p);
     *out = bytes_of(text, n);
@@ -264,13 +269,8 @@ static int start_upload(struct submit *s)
     rc = upload_headers(q->master, q->http, &call.headers);
     if (rc != 0)
         return rc;
-    call.body_count = (uint32_t)body_pieces(&s->body);
-    s->pieces = calloc(call.body_count + 1, sizeof *s->pieces);
-    if (s->pieces == NULL)
-        return DFS_ENOMEM;
-    for (uint32_t i = 0; i < call.body_count; i++)
-        s->pieces[i] = body_piece(&s->body, i);
-    call.body = s->pieces;
+    call.body = q->body;
+    call.body_count = q->body_count;
     return http_call_start(q->master->client, &call, NULL);
 }
 
@@ -295,7 +295,7 @@ static void on_assigned(struct assign *a, int rc)
     assigned(q, rc);
 }
 
-void submit_end(struct master_req *q)
+void submit_run(struct master_req *q)
 {
     struct bytes type = http_header_get(&q->http->head, "Content-Type");
     int rc;

@@ -117,6 +117,12 @@ int grpc_unary(struct grpc_channel *ch, const char *path, const ProtobufCMessage
 void *grpc_call_user(const struct grpc_call *call);
 void grpc_call_set_user(struct grpc_call *call, void *user);
 void *grpc_call_server_arg(const struct grpc_call *call); /* server: options.arg */
+/* Server: the row of options.methods that the call is for. */
+const struct grpc_method *grpc_call_method(const struct grpc_call *call);
+/* Who hears of the call from now on. */
+void grpc_call_set_ops(struct grpc_call *call, const struct grpc_call_ops *ops);
+/* Client, in on_closed: the server has said a status; else the call ended on the way or by us. */
+bool grpc_call_has_peer_status(const struct grpc_call *call);
 const char *grpc_call_path(const struct grpc_call *call);
 /* "host:port" of the other side; valid as long as the call. */
 const char *grpc_call_peer(const struct grpc_call *call);

@@ -22,6 +22,21 @@ void *grpc_call_server_arg(const struct grpc_call *call)
     return call->conn->server_arg;
 }
 
+const struct grpc_method *grpc_call_method(const struct grpc_call *call)
+{
+    return call->method;
+}
+
+void grpc_call_set_ops(struct grpc_call *call, const struct grpc_call_ops *ops)
+{
+    call->ops = ops;
+}
+
+bool grpc_call_has_peer_status(const struct grpc_call *call)
+{
+    return call->status_seen;
+}
+
 const char *grpc_call_path(const struct grpc_call *call)
 {
     return call->method != NULL ? call->method->path : call->path;

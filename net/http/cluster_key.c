@@ -58,6 +58,12 @@ static bool same(const char *key, struct bytes given)
     return key[0] != '\0' && sodium_memcmp(key, given.p, CLUSTER_KEY_BYTES) == 0;
 }
 
+bool cluster_key_is_in(const char *key, const struct http_head *head)
+{
+    struct bytes given = http_header_get(head, CLUSTER_KEY_HEADER);
+    return given.n == CLUSTER_KEY_BYTES && same(key, given);
+}
+
 bool cluster_key_allows(struct cluster_key *k, const struct http_head *head)
 {
     struct bytes given = http_header_get(head, CLUSTER_KEY_HEADER);

@@ -33,6 +33,8 @@ bool cluster_key_is_text(const char *text);
 void cluster_key_set(struct cluster_key *k, const char *text);
 /* "X-Dfs-Cluster-Key: ...\r\n" for a request to another server of the cluster, or "" when none is known; returns out. */
 const char *cluster_key_line(struct cluster_key *k, char out[CLUSTER_KEY_LINE_MAX]);
+/* Whether the request carries this key; never for "". */
+bool cluster_key_is_in(const char *key, const struct http_head *head);
 /* Whether the request is one of a server of this cluster. */
 bool cluster_key_allows(struct cluster_key *k, const struct http_head *head);
 

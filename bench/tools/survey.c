@@ -1,0 +1,147 @@
+/* Asking all masters for their status. */
+#include "bench/tools/survey.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/http/http_client.h"
+
+/* The leader knows who is down, so the others are not waited for much longer. */
+#define AFTER_LEADER_MS 1000u
+
+const char *survey_text(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+
+    return text != NULL ? text : "";
+}
+
+static bool leads(const struct surveyed *m)
+{
+    return json_is_true(json_object_get(m->status, "IsLeader"));
+}
+
+static int on_body(void *arg, struct http_call *call, struct bytes in)
+{
+    struct surveyed *m = arg;
+
+    (void)call;
+    if (in.n > sizeof m->answer - m->answer_bytes)
+        return DFS_ETOOBIG;
+    memcpy(m->answer + m->answer_bytes, in.p, in.n);
+    m->answer_bytes += in.n;
+    return 0;
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct surveyed *m = arg;
+
+    (void)call;
+    if (rc == 0 && status == 200)
+        m->status = json_loadb(m->answer, m->answer_bytes, 0, NULL);
+    m->group = json_object_get(m->status, "Group");
+    if (rc == DFS_EUNAVAILABLE)
+        m->error = "no connection";
+    else if (m->status == NULL)
+        m->error = rc == 0 ? "what listens there is no master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);
+    if (--m->survey->pending == 0)
+        loop_stop(m->survey->loop);
+    else if (leads(m))
+        loop_timer_set(&m->survey->enough, AFTER_LEADER_MS);
+}
+
+static void on_enough(void *arg)
+{
+    struct survey *s = arg;
+
+    http_client_stop(s->client);
+}
+
+static int add_master(struct bytes entry, void *arg)
+{
+    struct survey *s = arg;
+    struct surveyed *m;
+
+    if (s->count == SURVEY_MASTERS_MAX)
+        return DFS_ETOOBIG;
+    m = &s->masters[s->count++];
+    m->survey = s;
+    if (addr_parse(entry, &m->at) != 0)
+        return DFS_EINVAL;
+    addr_format(&m->at, m->name);
+    if (addr_look_up(&m->at) != 0)
+        m->error = "its name is not known";
+    return 0;
+}
+
+static void ask(struct surveyed *m, uint32_t timeout_ms)
+{
+    static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
+    struct http_call_request call = {.addr = &m->at, .method = HTTP_GET, .target = BYTES_LIT("/cluster/status"),
+                                     .deadline_ms = timeout_ms, .ops = &ops, .arg = m};
+    int rc = http_call_start(m->survey->client, &call, NULL);
+
+    if (rc == 0)
+        m->survey->pending++;
+    else
+        m->error = dfs_err_text(rc);
+}
+
+int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
+{
+    struct survey *s = calloc(1, sizeof *s);
+    struct http_client_options o;
+    int rc;
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    rc = addr_list_each(bytes_str(masters), add_master, s);
+    if (rc == 0)
+        rc = s->count != 0 ? loop_new("client", &s->loop) : DFS_EINVAL;
+    http_client_options_init(&o);
+    o.loop = s->loop;
+    if (rc == 0)
+        rc = http_client_new(&o, &s->client);
+    if (rc != 0) {
+        survey_free(s);
+        return rc;
+    }
+    loop_timer_init(&s->enough, s->loop, on_enough, s);
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->masters[i].error == NULL)
+            ask(&s->masters[i], timeout_ms);
+    if (s->pending != 0)
+        loop_run(s->loop);
+    loop_timer_release(&s->enough);
+    *out = s;
+    return 0;
+}
+
+void survey_free(struct survey *s)
+{
+    for (uint32_t i = 0; i < s->count; i++)
+        json_decref(s->masters[i].status);
+    http_client_free(s->client);
+    loop_free(s->loop);
+    free(s);
+}
+
+static uint64_t standing(const struct surveyed *m)
+{
+    bool member = leads(m) || strcmp(survey_text(m->group, "Role"), "follower") == 0;
+    uint64_t term = member ? (uint64_t)json_integer_value(json_object_get(m->group, "Term")) + 1 : 0;
+
+    return 3 * term + leads(m) + (survey_text(m->status, "Leader")[0] != '\0');
+}
+
+const struct surveyed *survey_best(const struct survey *s)
+{
+    const struct surveyed *best = NULL;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->masters[i].status != NULL && (best == NULL || standing(&s->masters[i]) > standing(best)))
+            best = &s->masters[i];
+    return best;
+}

@@ -1,0 +1,240 @@
+/* From the view of the group to sentences. */
+#include "master/api/group_words.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+/* ---- members ---- */
+
+struct master_name master_name(const char *address)
+{
+    struct master_name name = {""};
+    struct addr a;
+
+    if (addr_parse(bytes_str(address), &a) == 0)
+        addr_format(&a, name.text);
+    return name;
+}
+
+const struct group_member *member_named(const struct group_view *v, const char *address)
+{
+    struct master_name name = master_name(address);
+
+    for (uint32_t i = 0; i < v->member_count; i++)
+        if (strcmp(master_name(v->members[i].address).text, name.text) == 0)
+            return &v->members[i];
+    return NULL;
+}
+
+bool member_leads(const struct group_view *v, const struct group_member *m)
+{
+    return m->voter && strcmp(m->address, v->leader) == 0;
+}
+
+/* Of those that are up, the first with the longest log; NULL when none is. */
+static const struct group_member *foremost(const struct group_view *v)
+{
+    const struct group_member *best = NULL;
+
+    for (uint32_t i = 0; i < v->member_count; i++)
+        if (v->members[i].up && (best == NULL || v->members[i].last_index > best->last_index))
+            best = &v->members[i];
+    return best;
+}
+
+static uint64_t entries_behind(const struct group_view *v, const struct group_member *m)
+{
+    const struct group_member *best = foremost(v);
+
+    return best != NULL && best->last_index > m->last_index + GROUP_BEHIND_ENTRIES ? best->last_index - m->last_index : 0;
+}
+
+const char *member_state(const struct group_view *v, const struct group_member *m)
+{
+    if (!m->up)
+        return "down";
+    if (m->cannot_write)
+        return "cannot write";
+    if (member_leads(v, m))
+        return "leads";
+    if (entries_behind(v, m) != 0)
+        return "behind";
+    return !m->voter ? "stands by" : v->leader[0] != '\0' ? "follows" : "votes";
+}
+
+/* ---- the group ---- */
+
+struct tally {
+    int voters, up, able; /* up, able: of the voters */
+    int majority;
+    bool all_well;
+};
+
+static struct tally count(const struct group_view *v)
+{
+    struct tally t = {.all_well = true};
+
+    for (uint32_t i = 0; i < v->member_count; i++) {
+        const struct group_member *m = &v->members[i];
+
+        t.voters += m->voter;
+        t.up += m->voter && m->up;
+        t.able += m->voter && m->up && !m->cannot_write;
+        t.all_well &= m->up && !m->cannot_write && entries_behind(v, m) == 0;
+    }
+    t.majority = t.voters / 2 + 1;
+    return t;
+}
+
+int group_losses_left(const struct group_view *v)
+{
+    struct tally t = count(v);
+
+    return t.able - t.majority;
+}
+
+static bool takes_part(const struct group_view *v)
+{
+    return v->role == GROUP_FOLLOWER || v->role == GROUP_LEADER;
+}
+
+/* Standbys become voters two at a time. */
+static bool is_forming(const struct group_view *v)
+{
+    return (int)v->member_count - count(v).voters >= 2 || (v->member_count % 2 == 1 && count(v).voters % 2 == 0);
+}
+
+const char *group_health(const struct group_view *v)
+{
+    if (v->leader[0] == '\0' || (takes_part(v) && group_losses_left(v) < 0))
+        return "down";
+    if (!takes_part(v) || !count(v).all_well || is_forming(v))
+        return "degraded";
+    return v->notice_count == 0 && v->trouble[0] == '\0' ? "good" : "degraded";
+}
+
+/* ---- sentences ---- */
+
+struct speaker {
+    const struct group_view *view;
+    uint64_t now_s;
+    void (*say)(void *arg, const char *text);
+    void *arg;
+};
+
+__attribute__((format(printf, 2, 3))) static void sayf(const struct speaker *s, const char *fmt, ...)
+{
+    char text[2 * GROUP_TEXT_MAX];
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    s->say(s->arg, text);
+}
+
+struct since {
+    char text[80];
+};
+
+/* "since 2026-12-25 00:12:17 UTC (3 min)" */
+static struct since since(const struct speaker *s, uint64_t then_s)
+{
+    static const struct {
+        uint64_t s;
+        const char *name;
+    } units[] = {{86400, "days"}, {3600, "h"}, {60, "min"}, {1, "s"}};
+    uint64_t ago_s = s->now_s > then_s ? s->now_s - then_s : 0;
+    time_t then = (time_t)then_s;
+    struct since out;
+    struct tm tm = {0};
+    size_t n, unit = 0;
+
+    while (units[unit].s > 1 && ago_s < 2 * units[unit].s)
+        unit++;
+    gmtime_r(&then, &tm);
+    n = strftime(out.text, sizeof out.text, "since %F %T UTC", &tm);
+    snprintf(out.text + n, sizeof out.text - n, " (%" PRIu64 " %s)", ago_s / units[unit].s, units[unit].name);
+    return out;
+}
+
+static void say_member(const struct speaker *s, const struct group_member *m)
+{
+    struct master_name name = master_name(m->address);
+
+    if (!m->up && s->view->leader[0] != '\0')
+        sayf(s, "%s has been down %s. Start it again; if it is gone for good: dfs cluster remove -master %s %s", name.text,
+             since(s, m->down_since_s).text, master_name(s->view->leader).text, name.text);
+    else if (!m->up)
+        sayf(s, "%s has been down %s.", name.text, since(s, m->down_since_s).text);
+    else if (m->cannot_write)
+        sayf(s, "%s cannot write to its -mdir. Make room there or mend the disk; it goes on by itself.", name.text);
+    else if (entries_behind(s->view, m) != 0)
+        sayf(s, "%s is %" PRIu64 " entries behind. If that lasts, look at its disk and its network.", name.text,
+             entries_behind(s->view, m));
+}
+
+static void say_no_majority(const struct speaker *s, struct tally t)
+{
+    const struct group_member *best = foremost(s->view);
+
+    sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others, or mend the network.", t.up, t.voters,
+         t.majority);
+    if (best != NULL)
+        sayf(s, "Only if they are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
+                "-master.recover).", master_name(best->address).text);
+}
+
+static void say_margin(const struct speaker *s)
+{
+    struct tally t = count(s->view);
+    int left = t.able - t.majority;
+
+    if (t.up < t.majority)
+        say_no_majority(s, t);
+    else if (left < 0)
+        sayf(s, "Too few masters can write: new files are refused once the ids at hand are used up.");
+    else if (s->view->member_count == 1)
+        sayf(s, "It is the only master: while it is down, no new file gets an id. Of three (-master.peers) any one may fail.");
+    else if (t.voters == 1)
+        sayf(s, "Only one master votes: while it is down, no new file gets an id; files can still be read.");
+    else if (left == 0)
+        sayf(s, "If one more master fails, no new file gets an id; files can still be read.");
+    else
+        sayf(s, "%d of %d voters are at work: any %d of them may fail, and writing goes on.", t.able, t.voters, left);
+}
+
+static void say_size(const struct speaker *s)
+{
+    if (is_forming(s->view))
+        sayf(s, "Masters that stand by get their votes when they have caught up.");
+    else if (s->view->member_count == 2)
+        sayf(s, "Two masters cannot take over from each other. With a third, any one may fail.");
+    else if (s->view->member_count == 4)
+        sayf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
+}
+
+void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
+{
+    struct speaker s = {v, now_s, say, arg};
+
+    if (v->leader[0] != '\0')
+        sayf(&s, "%s leads, %s.", master_name(v->leader).text, since(&s, v->since_s).text);
+    else
+        sayf(&s, "No master leads, %s: files can be read, but no new one gets an id.", since(&s, v->since_s).text);
+    if (v->trouble[0] != '\0')
+        sayf(&s, "Trouble: %s", v->trouble);
+    if (v->role == GROUP_REMOVED)
+        sayf(&s, "The master that says this was removed from the group, and may be stopped.");
+    if (takes_part(v)) {
+        for (uint32_t i = 0; i < v->member_count; i++)
+            say_member(&s, &v->members[i]);
+        say_margin(&s);
+        say_size(&s);
+    }
+    for (uint32_t i = 0; i < v->notice_count; i++)
+        sayf(&s, "Notice: %s", v->notices[i]);
+}

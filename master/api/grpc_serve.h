@@ -1,0 +1,59 @@
+/* What the handlers of the gRPC service share: requests, methods of the leader, and calls that are answered later.
+ * Belongs to the master's loop. */
+#ifndef DFS_MASTER_API_GRPC_SERVE_H
+#define DFS_MASTER_API_GRPC_SERVE_H
+
+#include "master/api/relay_grpc.h"
+#include "master/master.h"
+#include "net/grpc/grpc.h"
+#include "net/pb/master.pb-c.h"
+
+/* The master that a call came to. */
+struct master_server *master_of_call(struct grpc_call *call);
+/* on_closed of calls that keep nothing. */
+void grpc_ignore_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
+/* The unpacked request, or NULL after the call was finished. */
+void *grpc_request(struct grpc_call *call, const ProtobufCMessageDescriptor *type, struct bytes message);
+/* Frees it; NULL is allowed. */
+void grpc_request_free(void *request);
+
+/* ---- methods that only the leader answers ---- */
+
+struct leader_method {
+    struct grpc_call_ops front;
+    const struct grpc_call_ops *ops; /* get messages only while this master leads, and the call has no user */
+    enum answered_by by;
+};
+/* For the table of methods.  half_close: of a stream, else NULL. */
+#define LEADER_OPS(ops, by, half_close) \
+    &(const struct leader_method){ \
+        {.on_message = leader_method_message, .on_half_close = (half_close), .on_closed = leader_method_closed}, &(ops), (by)}.front
+/* The two steps of `front`. */
+void leader_method_message(struct grpc_call *call, struct bytes message);
+void leader_method_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
+/* For a message that this master has taken and cannot answer, since it leads no more.  The call has no user. */
+void leader_method_pass_on(struct grpc_call *call, struct bytes message);
+
+/* ---- calls of such methods that wait for a job or for the group ---- */
+
+struct pending_call {
+    struct grpc_call *call; /* NULL when the client went away: the work goes on */
+    struct master_server *master;
+    struct job_waiter wait;
+    uint64_t token; /* of the lock that it waits for */
+    size_t message_bytes;
+    char message[];
+};
+
+/* Becomes the call's user.  NULL after the call was finished, for lack of memory. */
+struct pending_call *pending_new(struct grpc_call *call, struct bytes message);
+/* on_closed of such calls. */
+void pending_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
+/* These three free p.  The first leaves the answer to its caller. */
+void pending_free(struct pending_call *p);
+/* GRPC_OK answers with a message that has no fields. */
+void pending_finish(struct pending_call *p, enum grpc_status status, const char *why);
+/* A group_done_fn for p: finishes by rc, or with DFS_ESTALE passes the call on to the next leader. */
+void pending_done(void *arg, int rc, const char *why);
+
+#endif

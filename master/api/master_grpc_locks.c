@@ -1,0 +1,129 @@
+/* The gRPC service: administrators' locks. */
+#include <stdio.h>
+#include <string.h>
+
+#include "master/admin_lock.h"
+#include "master/api/master_grpc.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
+
+static bool is_holder(const struct admin_lock *l, int64_t token, int64_t time_ns)
+{
+    return l->agreed.token == (uint64_t)token && l->agreed.time_ns == (uint64_t)time_ns;
+}
+
+static void grant(struct grpc_call *call, struct admin_lock *l)
+{
+    MasterPb__LeaseAdminTokenResponse resp = MASTER_PB__LEASE_ADMIN_TOKEN_RESPONSE__INIT;
+
+    admin_lock_renew(master_of_call(call), l);
+    resp.token = (int64_t)l->agreed.token;
+    resp.lock_ts_ns = (int64_t)l->agreed.time_ns;
+    grpc_call_reply(call, &resp.base);
+}
+
+/* Full disks do not keep a lock from being granted: an operator needs it to make room. */
+static void on_agreed(void *arg, int rc, const char *why)
+{
+    struct pending_call *p = arg;
+    struct master_server *m = p->master;
+
+    if (rc == DFS_ECANCELLED || rc == DFS_ESTALE) {
+        pending_done(p, rc, why);
+        return;
+    }
+    for (size_t i = 0; i < ARRAY_LEN(m->locks); i++) {
+        if (p->call != NULL && m->locks[i].until_ms != 0 && m->locks[i].agreed.token == p->token) {
+            grant(p->call, &m->locks[i]);
+            pending_free(p);
+            return;
+        }
+    }
+    pending_finish(p, GRPC_RESOURCE_EXHAUSTED, "the lease was over before the masters had agreed on it; try again");
+}
+
+static void take(struct grpc_call *call, struct bytes message, struct admin_lock *l)
+{
+    struct master_server *m = master_of_call(call);
+    struct pending_call *p;
+    int rc;
+
+    l->agreed.token = (rand_u64() >> 1) | 1; /* 0 is what a client says that has none */
+    l->agreed.time_ns = clock_wall_ns();
+    if (!admin_locks_logged(m)) {
+        grant(call, l);
+        return;
+    }
+    p = pending_new(call, message);
+    if (p == NULL)
+        return;
+    p->token = l->agreed.token;
+    rc = group_propose(m->group, &(struct entry){.op = ENTRY_LOCK, .lock = l->agreed}, on_agreed, p);
+    if (rc == 0)
+        admin_lock_renew(m, l);
+    else
+        pending_done(p, rc, dfs_err_text(rc));
+}
+
+static void on_lease_token(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__LeaseAdminTokenRequest *req = grpc_request(call, &master_pb__lease_admin_token_request__descriptor, message);
+    struct admin_lock *l;
+
+    if (req == NULL)
+        return;
+    l = strlen(req->lock_name) < sizeof l->agreed.name ? admin_lock_find(master_of_call(call), req->lock_name, true) : NULL;
+    if (l == NULL) {
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for this lock");
+    } else if (l->until_ms != 0 && !is_holder(l, req->previous_token, req->previous_lock_time)) {
+        grpc_call_finish(call, GRPC_UNKNOWN, "already locked by %s", l->agreed.client);
+    } else {
+        snprintf(l->agreed.name, sizeof l->agreed.name, "%s", req->lock_name);
+        snprintf(l->agreed.client, sizeof l->agreed.client, "%.100s", req->client_name);
+        snprintf(l->agreed.message, sizeof l->agreed.message, "%.100s", req->message);
+        if (l->until_ms != 0)
+            grant(call, l);
+        else
+            take(call, message, l);
+    }
+    grpc_request_free(req);
+}
+
+static void on_release_token(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__ReleaseAdminTokenRequest *req = grpc_request(call, &master_pb__release_admin_token_request__descriptor, message);
+    MasterPb__ReleaseAdminTokenResponse resp = MASTER_PB__RELEASE_ADMIN_TOKEN_RESPONSE__INIT;
+    struct admin_lock *l;
+
+    if (req == NULL)
+        return;
+    l = admin_lock_find(master_of_call(call), req->lock_name, false);
+    if (l != NULL && is_holder(l, req->previous_token, req->previous_lock_time))
+        admin_lock_give_back(master_of_call(call), l);
+    grpc_call_reply(call, &resp.base);
+    grpc_request_free(req);
+}
+
+static void on_lock_status(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__GetAdminLockStatusRequest *req = grpc_request(call, &master_pb__get_admin_lock_status_request__descriptor, message);
+    MasterPb__GetAdminLockStatusResponse resp = MASTER_PB__GET_ADMIN_LOCK_STATUS_RESPONSE__INIT;
+    struct admin_lock *l;
+
+    if (req == NULL)
+        return;
+    l = admin_lock_find(master_of_call(call), req->lock_name, false);
+    if (l != NULL) {
+        resp.is_locked = true;
+        resp.client_name = l->agreed.client;
+        resp.message = l->agreed.message;
+    }
+    grpc_call_reply(call, &resp.base);
+    grpc_request_free(req);
+}
+
+const struct grpc_call_ops lease_token_ops = {.on_message = on_lease_token, .on_closed = pending_closed};
+const struct grpc_call_ops release_token_ops = {.on_message = on_release_token, .on_closed = grpc_ignore_closed};
+const struct grpc_call_ops lock_status_ops = {.on_message = on_lock_status, .on_closed = grpc_ignore_closed};

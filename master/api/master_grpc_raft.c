@@ -1,0 +1,100 @@
+/* The gRPC service: SeaweedFS's calls that list and change the group of masters.  A master's id in them is its "host:port". */
+#include <string.h>
+
+#include "master/api/group_words.h"
+#include "master/api/master_grpc.h"
+#include "needle/err.h"
+
+static void on_list(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__RaftListClusterServersResponse resp = MASTER_PB__RAFT_LIST_CLUSTER_SERVERS_RESPONSE__INIT;
+    MasterPb__RaftListClusterServersResponse__ClusterServers servers[GROUP_MEMBERS_MAX], *list[GROUP_MEMBERS_MAX];
+    const struct group_view *v = group_view(master_of_call(call)->group);
+    struct master_name names[GROUP_MEMBERS_MAX];
+
+    (void)message;
+    for (uint32_t i = 0; i < v->member_count; i++) {
+        const struct group_member *member = &v->members[i];
+
+        names[i] = master_name(member->address);
+        master_pb__raft_list_cluster_servers_response__cluster_servers__init(&servers[i]);
+        servers[i].id = names[i].text;
+        servers[i].address = (char *)(uintptr_t)member->address;
+        servers[i].suffrage = (char *)(uintptr_t)(member->voter ? "Voter" : "Nonvoter");
+        servers[i].is_leader = member_leads(v, member);
+        list[i] = &servers[i];
+    }
+    resp.cluster_servers = list;
+    resp.n_cluster_servers = v->member_count;
+    grpc_call_reply(call, &resp.base);
+}
+
+typedef int group_change_fn(struct group *g, const char *address, group_done_fn *done, void *arg);
+
+static void start_change(struct grpc_call *call, struct bytes message, group_change_fn *change, const char *address,
+                         group_done_fn *done)
+{
+    struct pending_call *p = pending_new(call, message);
+    int rc = p != NULL ? change(p->master->group, address, done, p) : 0;
+
+    if (rc != 0)
+        pending_done(p, rc, dfs_err_text(rc));
+}
+
+/* `voter` is not looked at: the group decides who votes, so that their number is odd. */
+static void on_add(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__RaftAddServerRequest *req = grpc_request(call, &master_pb__raft_add_server_request__descriptor, message);
+
+    if (req != NULL)
+        start_change(call, message, group_add, req->id[0] != '\0' ? req->id : req->address, pending_done);
+    grpc_request_free(req);
+}
+
+static void on_remove(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__RaftRemoveServerRequest *req = grpc_request(call, &master_pb__raft_remove_server_request__descriptor, message);
+    const struct group_member *member;
+
+    if (req == NULL)
+        return;
+    member = member_named(group_view(master_of_call(call)->group), req->id);
+    if (member != NULL && member->up && !req->force)
+        grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "master %s is running: stop it first, or say force", req->id);
+    else
+        start_change(call, message, group_remove, req->id, pending_done);
+    grpc_request_free(req);
+}
+
+static void on_transferred(void *arg, int rc, const char *why)
+{
+    MasterPb__RaftLeadershipTransferResponse resp = MASTER_PB__RAFT_LEADERSHIP_TRANSFER_RESPONSE__INIT;
+    struct pending_call *p = arg;
+    struct master_name leader;
+
+    if (rc != 0 || p->call == NULL) {
+        pending_done(p, rc, why);
+        return;
+    }
+    leader = master_name(group_view(p->master->group)->leader);
+    resp.previous_leader = p->master->self;
+    resp.new_leader = leader.text;
+    grpc_call_reply(p->call, &resp.base);
+    pending_free(p);
+}
+
+static void on_transfer(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__RaftLeadershipTransferRequest *req =
+        grpc_request(call, &master_pb__raft_leadership_transfer_request__descriptor, message);
+
+    if (req != NULL)
+        start_change(call, message, group_transfer, req->target_id[0] != '\0' ? req->target_id : req->target_address,
+                     on_transferred);
+    grpc_request_free(req);
+}
+
+const struct grpc_call_ops raft_list_ops = {.on_message = on_list, .on_closed = grpc_ignore_closed};
+const struct grpc_call_ops raft_add_ops = {.on_message = on_add, .on_closed = pending_closed};
+const struct grpc_call_ops raft_remove_ops = {.on_message = on_remove, .on_closed = pending_closed};
+const struct grpc_call_ops raft_transfer_ops = {.on_message = on_transfer, .on_closed = pending_closed};

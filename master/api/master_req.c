@@ -1,0 +1,54 @@
+/* The ways to answer a request. */
+#include "master/api/master_req.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "master/api/relay_http.h"
+#include "needle/err.h"
+
+bool master_req_pretty(const struct master_req *q)
+{
+    return http_params_get(&q->params, "pretty").n != 0;
+}
+
+void master_reply_json(struct master_req *q, int status, struct jsonw *w)
+{
+    struct bytes text;
+    int rc = jsonw_done(w, &text);
+
+    if (rc == 0)
+        http_reply_json_text(q->http, status, text);
+    else
+        http_reply_error(q->http, 500, "%s", dfs_err_text(rc));
+    jsonw_release(w);
+}
+
+void master_reply_refused(struct master_req *q, int status, const char *word, const char *fmt, ...)
+{
+    char text[ASSIGN_REASON_MAX];
+    va_list ap;
+    int n;
+
+    va_start(ap, fmt);
+    n = vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    http_reply_begin(q->http, status);
+    http_reply_header(q->http, "X-Dfs-Reason", bytes_str(word));
+    http_reply_error_body(q->http, status, bytes_of(text, n < 0 ? 0 : (size_t)n < sizeof text ? (size_t)n : sizeof text - 1));
+}
+
+static void answer_here(struct http_req *r)
+{
+    struct master_req *q = r->user;
+
+    q->route->run(q);
+}
+
+void master_req_pass_on(struct master_req *q, enum answered_by by)
+{
+    const char *key = group_agreed(q->master->group)->ids.cluster_key;
+
+    q->passed_on = true;
+    relay_http(q->master->relay, &(struct relay_request){q->http, by, key, q->body, q->body_count, answer_here});
+}

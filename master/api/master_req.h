@@ -1,0 +1,68 @@
+/* One HTTP request to the master, and the handlers that the table of routes names.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_API_MASTER_REQ_H
+#define DFS_MASTER_API_MASTER_REQ_H
+
+#include "master/master.h"
+
+struct master_req;
+
+struct master_route {
+    const char *path;
+    unsigned flags;
+    enum answered_by by; /* a lookup is BY_ANY, and passes on what this master does not know */
+    void (*run)(struct master_req *q);
+};
+
+struct master_req {
+    struct http_req *http;
+    struct master_server *master;
+    const struct master_route *route;
+    struct http_params params;
+    char *form; /* body of a form post */
+    struct bytes form_read;
+    const struct bytes *body; /* the form or the upload, once it is whole; else NULL */
+    uint32_t body_count;
+    bool passed_on;
+    struct assign assign;
+    struct job_waiter job_wait;
+    struct volume_layout *grow_layout;
+    struct submit *submit;
+};
+
+/* ---- master_req.c ---- */
+/* Whether the client wants its JSON indented. */
+bool master_req_pretty(const struct master_req *q);
+/* Answers with the document, and releases it. */
+void master_reply_json(struct master_req *q, int status, struct jsonw *w);
+/* {"error": "..."} with the precise reason as one word in X-Dfs-Reason. */
+void master_reply_refused(struct master_req *q, int status, const char *word, const char *fmt, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Has the leader answer.  route->run() is called if this master is to answer after all. */
+void master_req_pass_on(struct master_req *q, enum answered_by by);
+
+/* ---- master_http_files.c ---- */
+/* The assign parameters of a request. */
+int master_req_assign(struct master_req *q);
+/* The answer to q->assign, which ended with rc, not 0; with DFS_ESTALE that of the next leader. */
+void master_reply_unassigned(struct master_req *q, int rc);
+void master_assign(struct master_req *q);
+void master_lookup(struct master_req *q);
+/* Release 0.76: volumeId may be repeated, each a comma list; answers an object keyed by id. */
+void master_batch_lookup(struct master_req *q);
+/* The path without escapes and slashes in front, in the request's memory, when it begins as a file id does; else empty. */
+struct bytes master_req_file(struct master_req *q);
+/* Answers such a path with where to ask. */
+void master_redirect(struct master_req *q);
+
+/* ---- submit.c ---- */
+/* POST /submit: assign, then hand the body on to the volume server.  The handler's steps; submit_whole() sets q->body, or answers
+ * and is false. */
+void submit_request(struct master_req *q);
+int submit_body(struct master_req *q, struct bytes in, size_t *taken);
+bool submit_whole(struct master_req *q);
+void submit_run(struct master_req *q);
+void submit_close(struct master_req *q);
+/* /delete?fid=a&fid=b of release 0.76. */
+void batch_delete(struct master_req *q);
+
+#endif

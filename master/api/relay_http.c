@@ -1,0 +1,213 @@
+/* An HTTP request on its way to the leader, and the answer on its way back. */
+#include "master/api/relay_http.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/ascii.h"
+#include "net/http/http_client.h"
+
+/* Each errand that is sent has a connection to itself, and an assign may wait there for a growth. */
+#define CONNECTIONS_MAX 1024u
+
+struct http_errand {
+    struct errand errand;
+    struct relay_request request;
+    struct http_call *call; /* NULL: none, or it is being recalled */
+    bool sent_back;
+    char *answer;
+    size_t answer_bytes, answer_length;
+};
+
+static struct http_errand *http_errand_of(struct errand *e)
+{
+    return CONTAINER_OF(e, struct http_errand, errand);
+}
+
+static void refuse(struct http_req *http, int status, const char *word, const char *why)
+{
+    http_reply_begin(http, status);
+    http_reply_header(http, "X-Dfs-Reason", bytes_str(word));
+    http_reply_error_body(http, status, bytes_str(why));
+}
+
+/* ---- the answer ---- */
+
+/* Nothing goes to the client before the body is whole, so the reply can be begun again after a setback. */
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location"};
+    struct http_errand *h = arg;
+    struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
+
+    (void)call;
+    h->answer_length = head->has_length ? head->content_length : 0;
+    h->sent_back = bytes_eq(reason, BYTES_LIT("follower")) || bytes_eq(reason, BYTES_LIT("stopping"));
+    if (h->sent_back)
+        return;
+    http_reply_begin(h->request.http, head->status >= 200 && head->status <= 599 ? head->status : 502);
+    for (size_t i = 0; i < ARRAY_LEN(kept); i++) {
+        struct bytes value = http_header_get(head, kept[i]);
+
+        if (value.p != NULL)
+            http_reply_header(h->request.http, kept[i], value);
+    }
+}
+
+static int on_body(void *arg, struct http_call *call, struct bytes in)
+{
+    struct http_errand *h = arg;
+
+    (void)call;
+    if (h->sent_back || in.n == 0)
+        return 0;
+    if (in.n > h->answer_length - h->answer_bytes) /* a master always says the length */
+        return DFS_EPROTO;
+    if (h->answer == NULL && errand_hold(&h->errand, h->answer_length))
+        h->answer = malloc(h->answer_length);
+    if (h->answer == NULL)
+        return DFS_ENOMEM;
+    memcpy(h->answer + h->answer_bytes, in.p, in.n);
+    h->answer_bytes += in.n;
+    return 0;
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct http_errand *h = arg;
+    bool recalled = h->call != call, answered = rc == 0 && !h->sent_back;
+
+    (void)status;
+    if (answered)
+        http_reply_bytes(h->request.http, bytes_of(h->answer, h->answer_bytes));
+    else if (rc == DFS_ENOMEM)
+        refuse(h->request.http, 503, "memory", "this master has no room for the leader's answer; try again, or ask the leader");
+    free(h->answer);
+    h->answer = NULL;
+    h->call = NULL;
+    if (answered || rc == DFS_ENOMEM) {
+        errand_end(&h->errand);
+        http_req_drop(h->request.http);
+    } else if (!recalled) {
+        errand_setback(&h->errand, h->sent_back || rc == DFS_EUNAVAILABLE);
+    }
+}
+
+/* ---- the request ---- */
+
+bool header_is_of_body(struct bytes name)
+{
+    struct bytes pair = BYTES_LIT("Seaweed-");
+
+    return bytes_ieq(name, BYTES_LIT("Content-Type")) || bytes_ieq(name, BYTES_LIT("Content-MD5")) ||
+           bytes_ieq(name, BYTES_LIT("Content-Encoding")) || (name.n > pair.n && bytes_ieq(bytes_of(name.p, pair.n), pair));
+}
+
+static char *put(char *at, struct bytes b)
+{
+    return b.n != 0 ? mempcpy(at, b.p, b.n) : at;
+}
+
+static char *put_header(char *at, struct bytes name, struct bytes value)
+{
+    return put(put(put(put(at, name), BYTES_LIT(": ")), value), BYTES_LIT("\r\n"));
+}
+
+_Static_assert(LOOP_SCRATCH_BYTES >= 2 * HTTP_HEAD_MAX, "a head and the lines that are added to it fit into the scratch");
+
+/* Target and headers, in the loop's scratch. */
+static void write_head(const struct relay_request *q, struct http_call_request *call)
+{
+    const struct http_head *head = &q->http->head;
+    char *target = loop_scratch(q->http->loop), *headers = put(target, head->path), *at;
+
+    if (head->query.n != 0)
+        headers = put(put(headers, BYTES_LIT("?")), head->query);
+    at = put_header(headers, BYTES_LIT(RELAY_CLIENT_HEADER), bytes_str(http_req_peer(q->http)));
+    at = put_header(at, BYTES_LIT(CLUSTER_KEY_HEADER), bytes_str(q->cluster_key));
+    for (uint32_t i = 0; q->body != NULL && i < head->header_count; i++)
+        if (header_is_of_body(head->headers[i].name))
+            at = put_header(at, head->headers[i].name, head->headers[i].value);
+    call->target = bytes_of(target, (size_t)(headers - target));
+    call->headers = bytes_of(headers, (size_t)(at - headers));
+}
+
+static int open_client(struct relay *r)
+{
+    struct http_client_options o;
+
+    http_client_options_init(&o);
+    o.loop = r->loop;
+    o.max_per_address = CONNECTIONS_MAX;
+    return http_client_new(&o, &r->http);
+}
+
+static int send_errand(struct errand *e, uint32_t deadline_ms)
+{
+    static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
+    struct http_errand *h = http_errand_of(e);
+    struct http_call_request call = {
+        .addr = &e->relay->leader_at,
+        .method = h->request.body != NULL ? HTTP_POST : HTTP_GET, /* no route that is passed on tells the others apart */
+        .body = h->request.body,
+        .body_count = h->request.body_count,
+        .deadline_ms = deadline_ms,
+        .fresh_connection = e->by == BY_LEADER_ONCE, /* when a kept one breaks, nobody knows whether the request arrived */
+        .ops = &ops,
+        .arg = h,
+    };
+    int rc = e->relay->http == NULL ? open_client(e->relay) : 0;
+
+    if (rc != 0)
+        return rc;
+    h->sent_back = false;
+    h->answer_bytes = 0;
+    write_head(&h->request, &call);
+    return http_call_start(e->relay->http, &call, &h->call);
+}
+
+static void recall(struct errand *e)
+{
+    struct http_errand *h = http_errand_of(e);
+    struct http_call *call = h->call;
+
+    h->call = NULL;
+    http_call_cancel(call);
+}
+
+static void answer_here(struct errand *e)
+{
+    const struct relay_request *q = &http_errand_of(e)->request;
+
+    q->answer_here(q->http);
+    http_req_drop(q->http);
+}
+
+static void fail(struct errand *e, enum errand_failure failure, const char *why)
+{
+    struct http_req *http = http_errand_of(e)->request.http;
+
+    refuse(http, failure == ERRAND_IN_DOUBT ? 502 : 503, failure == ERRAND_TOO_MANY ? "busy" : "leader", why);
+    http_req_drop(http);
+}
+
+void relay_http(struct relay *r, const struct relay_request *request)
+{
+    static const struct errand_ops ops = {send_errand, recall, answer_here, fail};
+    struct http_errand *h;
+
+    if (http_header_get(&request->http->head, RELAY_CLIENT_HEADER).p != NULL) {
+        refuse(request->http, 503, "follower", "this master does not lead");
+        return;
+    }
+    h = http_req_alloc(request->http, sizeof *h);
+    if (h == NULL) {
+        refuse(request->http, 503, "memory", "out of memory");
+        return;
+    }
+    h->request = *request;
+    http_req_hold(request->http);
+    errand_begin(r, &h->errand, &ops, request->by, 0);
+}

@@ -1,0 +1,244 @@
+/* The three lists of errands, and the timer that moves errands between them. */
+#include "master/relay.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/grpc/grpc.h"
+#include "net/http/http_client.h"
+
+#define RETRY_MS 50u
+#define DAY_MS 86400000u
+
+/* The deadlines are for a leader that still leads and cannot be heard on this way; it has shorter ones of its own for all but a
+ * vacuum. */
+static const struct {
+    uint32_t deadline_ms;
+    uint32_t former_ms; /* that a leader has to answer once it leads no more */
+} patience[] = {
+    [BY_LEADER_IF_ANY] = {500, 0},
+    [BY_LEADER_FIRST] = {RELAY_WAIT_MS, 0},
+    [BY_LEADER] = {30000, 0},
+    [BY_LEADER_LONG] = {DAY_MS, 1000},
+    [BY_LEADER_ONCE] = {DAY_MS, RELAY_WAIT_MS},
+};
+
+/* ---- one errand ---- */
+
+static void move(struct errand *e, struct errands *to)
+{
+    if (e->in != NULL)
+        TAILQ_REMOVE(e->in, e, entry);
+    e->in = to;
+    if (to != NULL)
+        TAILQ_INSERT_TAIL(to, e, entry);
+}
+
+bool errand_hold(struct errand *e, size_t bytes)
+{
+    size_t others = e->relay->held_bytes - e->held_bytes;
+
+    if (bytes > RELAY_BYTES_MAX - others)
+        return false;
+    e->relay->held_bytes = others + bytes;
+    e->held_bytes = bytes;
+    return true;
+}
+
+void errand_end(struct errand *e)
+{
+    CHECK(e->relay->count > 0);
+    move(e, NULL);
+    (void)errand_hold(e, 0);
+    e->relay->count--;
+}
+
+const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
+{
+    const char *trouble = r->view->trouble[0] != '\0' ? r->view->trouble : "the masters are electing one";
+
+    if (r->stopping)
+        snprintf(out, RELAY_WHY_MAX, "the master is stopping: it is unavailable, try again");
+    else if (r->leader[0] != '\0')
+        snprintf(out, RELAY_WHY_MAX, "the leader %s does not answer this master: it is unavailable, try again", r->leader);
+    else
+        snprintf(out, RELAY_WHY_MAX, "no leader (unavailable, try again): %s", trouble);
+    return out;
+}
+
+static void give_up(struct errand *e, enum errand_failure failure)
+{
+    char why[RELAY_WHY_MAX];
+
+    errand_end(e);
+    e->relay->failed += e->by != BY_LEADER_IF_ANY;
+    if (e->by == BY_LEADER_IF_ANY || e->by == BY_LEADER_FIRST)
+        e->ops->answer_here(e);
+    else if (failure == ERRAND_IN_DOUBT)
+        e->ops->fail(e, failure, "the leader went away before it answered: look whether this was done before you repeat it");
+    else if (failure == ERRAND_TOO_MANY)
+        e->ops->fail(e, failure, "too many requests wait for the leader; try again");
+    else
+        e->ops->fail(e, failure, relay_why_not(e->relay, why));
+}
+
+void errand_setback(struct errand *e, bool untouched)
+{
+    struct relay *r = e->relay;
+    uint64_t now_ms = loop_now_ms(r->loop);
+
+    if (e->until_ms == 0)
+        e->until_ms = now_ms + RELAY_WAIT_MS;
+    if (e->by == BY_LEADER_ONCE && !untouched) {
+        give_up(e, ERRAND_IN_DOUBT);
+    } else if (e->by == BY_LEADER_IF_ANY || r->stopping || now_ms >= e->until_ms) {
+        give_up(e, ERRAND_NO_LEADER);
+    } else {
+        move(e, &r->waiting);
+        if (!loop_timer_pending(&r->timer))
+            loop_timer_set(&r->timer, RETRY_MS);
+    }
+}
+
+static void send_or_wait(struct errand *e)
+{
+    if (e->relay->leader[0] != '\0' && e->ops->send(e, patience[e->by].deadline_ms) == 0)
+        move(e, &e->relay->sent);
+    else
+        errand_setback(e, true);
+}
+
+void errand_begin(struct relay *r, struct errand *e, const struct errand_ops *ops, enum answered_by by, size_t bytes)
+{
+    CHECK(by != BY_ANY);
+    *e = (struct errand){.relay = r, .ops = ops, .by = by};
+    r->begun++;
+    if (++r->count > RELAY_ERRANDS_MAX || !errand_hold(e, bytes))
+        give_up(e, ERRAND_TOO_MANY);
+    else
+        send_or_wait(e);
+}
+
+/* ---- all of them ---- */
+
+/* step() takes the errand out of the list that it is given in.  An answer may begin and end other errands. */
+static void each(struct errands *list, void (*step)(struct errand *e))
+{
+    struct errands now = TAILQ_HEAD_INITIALIZER(now);
+    struct errand *e;
+
+    while ((e = TAILQ_FIRST(list)) != NULL)
+        move(e, &now);
+    while ((e = TAILQ_FIRST(&now)) != NULL)
+        step(e);
+}
+
+static void recall(struct errand *e)
+{
+    e->ops->recall(e);
+    errand_setback(e, false);
+}
+
+static void recall_when_due(struct errand *e)
+{
+    if (loop_now_ms(e->relay->loop) >= e->recall_ms)
+        recall(e);
+    else
+        move(e, &e->relay->with_former);
+}
+
+static void leave_with_former(struct errand *e)
+{
+    struct relay *r = e->relay;
+
+    e->recall_ms = loop_now_ms(r->loop) + (r->stopping ? RELAY_WAIT_MS : patience[e->by].former_ms);
+    recall_when_due(e);
+}
+
+static void try_again(struct errand *e)
+{
+    if (e->relay->view->role != GROUP_LEADER) {
+        send_or_wait(e);
+        return;
+    }
+    errand_end(e);
+    e->ops->answer_here(e);
+}
+
+static void follow_view(struct relay *r)
+{
+    const char *leader = r->view->role == GROUP_LEADER ? "" : r->view->leader;
+    struct grpc_channel *former = r->grpc;
+
+    if (strcmp(leader, r->leader) == 0 && (leader[0] == '\0' || addr_same_host(r->leader_at.host, r->view->leader_at.host)))
+        return;
+    snprintf(r->leader, sizeof r->leader, "%s", leader);
+    r->leader_at = r->view->leader_at;
+    r->grpc = NULL;
+    each(&r->sent, leave_with_former);
+    grpc_channel_free(former);
+}
+
+static void on_timer(void *arg)
+{
+    struct relay *r = arg;
+
+    follow_view(r);
+    each(&r->with_former, recall_when_due);
+    each(&r->waiting, try_again);
+    if (!TAILQ_EMPTY(&r->with_former))
+        loop_timer_set(&r->timer, RETRY_MS);
+}
+
+int relay_new(struct loop *loop, const struct group_view *view, struct relay **out)
+{
+    struct relay *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->loop = loop;
+    r->view = view;
+    TAILQ_INIT(&r->waiting);
+    TAILQ_INIT(&r->sent);
+    TAILQ_INIT(&r->with_former);
+    loop_timer_init(&r->timer, loop, on_timer, r);
+    follow_view(r);
+    *out = r;
+    return 0;
+}
+
+void relay_leader_changed(struct relay *r)
+{
+    loop_timer_set(&r->timer, 0);
+}
+
+void relay_drain(struct relay *r)
+{
+    on_timer(r); /* what has waited through a hand-over goes to the new leader */
+    r->stopping = true;
+    each(&r->sent, leave_with_former);
+    loop_timer_set(&r->timer, 0);
+}
+
+void relay_stop(struct relay *r)
+{
+    r->stopping = true;
+    r->leader[0] = '\0';
+    each(&r->sent, recall);
+    each(&r->with_former, recall);
+    each(&r->waiting, send_or_wait);
+}
+
+void relay_free(struct relay *r)
+{
+    if (r == NULL)
+        return;
+    CHECK(r->count == 0);
+    http_client_free(r->http);
+    grpc_channel_free(r->grpc);
+    loop_timer_release(&r->timer);
+    free(r);
+}

@@ -1,0 +1,103 @@
+/* Requests that a master passes on to the leader: waiting for one, and trying the next when it goes.
+ *
+ * Such a request is an errand.  This file decides when an errand is sent, sent again, or given up; api/relay_http.h and
+ * api/relay_grpc.h carry it.  An errand makes one hop: a master that gets one and does not lead sends it back.
+ *
+ * Belongs to the master's loop. */
+#ifndef DFS_MASTER_RELAY_H
+#define DFS_MASTER_RELAY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "master/group/group.h"
+#include "net/sys/loop.h"
+
+/* How long an errand looks for a leader, from its first setback on. */
+#define RELAY_WAIT_MS 3000u
+#define RELAY_ERRANDS_MAX 16384u
+/* Of requests and answers that errands hold. */
+#define RELAY_BYTES_MAX (256u << 20)
+#define RELAY_WHY_MAX (GROUP_TEXT_MAX + 128u)
+
+/* Who answers a request, and what becomes of it when the leader goes. */
+enum answered_by {
+    BY_ANY,           /* the master that is asked */
+    BY_LEADER_IF_ANY, /* a lookup that this master can answer in part: it does so at the first setback */
+    BY_LEADER_FIRST,  /* a lookup of what it does not know: it says so itself when no leader is found */
+    BY_LEADER,        /* short, and harmless when done twice: goes to the next leader as soon as there is one */
+    BY_LEADER_LONG,   /* wasteful when done twice: the former leader has a second to answer first */
+    BY_LEADER_ONCE,   /* sent again only when it is certain that nothing was done */
+};
+
+enum errand_failure {
+    ERRAND_NO_LEADER,
+    ERRAND_TOO_MANY,
+    ERRAND_IN_DOUBT, /* BY_LEADER_ONCE: it may have been carried out */
+};
+
+struct errand;
+
+struct errand_ops {
+    /* Starts the call to relay->leader_at, which ends with errand_end() or errand_setback(), never inside.  0 or DFS_E*. */
+    int (*send)(struct errand *e, uint32_t deadline_ms);
+    /* Drops that call; nothing is heard of it any more. */
+    void (*recall)(struct errand *e);
+    /* The errand has ended when one of these is called; they may free it. */
+    void (*answer_here)(struct errand *e);
+    void (*fail)(struct errand *e, enum errand_failure failure, const char *why);
+};
+
+/* Embedded. */
+struct errand {
+    struct relay *relay;
+    const struct errand_ops *ops;
+    enum answered_by by;
+    uint64_t until_ms;  /* of looking for a leader; 0 = no setback yet */
+    uint64_t recall_ms; /* while it is with a former leader */
+    size_t held_bytes;
+    struct errands *in;
+    TAILQ_ENTRY(errand) entry;
+};
+TAILQ_HEAD(errands, errand);
+
+struct relay {
+    struct loop *loop;
+    const struct group_view *view;
+    char leader[ADDR_TEXT_MAX]; /* that errands are sent to; "" = none, or this master */
+    struct addr leader_at;
+    struct http_client *http;  /* made by the first errand that needs it */
+    struct grpc_channel *grpc; /* the same, for each leader */
+    struct errands waiting, sent, with_former;
+    struct loop_timer timer;
+    bool stopping;
+    uint32_t count;
+    size_t held_bytes;
+    uint64_t begun, failed; /* since the start */
+};
+
+/* view is borrowed for the relay's life.  DFS_ENOMEM. */
+int relay_new(struct loop *loop, const struct group_view *view, struct relay **out);
+/* The view names another leader, or none.  Errands move in the next step of the loop. */
+void relay_leader_changed(struct relay *r);
+/* The master is stopping: no errand waits for a leader any more, and those that are sent have RELAY_WAIT_MS left. */
+void relay_drain(struct relay *r);
+/* The loop has ended: fails all errands, also those that begin from now on. */
+void relay_stop(struct relay *r);
+/* After relay_stop().  NULL is allowed. */
+void relay_free(struct relay *r);
+
+/* by is not BY_ANY; bytes: what the errand holds of the request.  May call any of ops before it returns. */
+void errand_begin(struct relay *r, struct errand *e, const struct errand_ops *ops, enum answered_by by, size_t bytes);
+/* The errand now holds so many bytes.  False: RELAY_BYTES_MAX does not allow that. */
+bool errand_hold(struct errand *e, size_t bytes);
+/* Its call has ended without a leader's answer.  untouched: it is certain that nothing was done.  May call ops. */
+void errand_setback(struct errand *e, bool untouched);
+/* It is answered, or its client has gone. */
+void errand_end(struct errand *e);
+
+/* Why no leader can be asked, in words that make clients of SeaweedFS come again.  Returns out. */
+const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX]);
+
+#endif
