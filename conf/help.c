@@ -117,7 +117,8 @@ static void ini_section(FILE *out, const char *title, enum command_id cmd, unsig
 void help_ini(FILE *out)
 {
     fputs("; dfs.ini: options of the dfs daemons; the command line wins over it.\n"
-          "; Looked for as ./dfs.ini and /etc/dfs/dfs.ini, or named by -conf.\n",
+          "; Looked for as ./dfs.ini and /etc/dfs/dfs.ini, or named by -conf.\n"
+          "; For three nodes set ip in [common], and peers, key, dir and defaultReplication in [master]: see dfs.ini(5).\n",
           out);
     ini_section(out, "common", CMD_SERVER, SHARED, 0);
     ini_section(out, "master", CMD_MASTER, IN_MASTER, SHARED);

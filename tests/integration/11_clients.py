@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Client libraries of others, as they are published.  One that cannot be installed is a failure.
+"""Client libraries of others, as they are published, at a single master and at a follower.  One that cannot be installed is a failure.
 scale: full"""
 import os
 import re
@@ -7,15 +7,27 @@ import re
 from kit import run
 from rig import FIXTURES, ROOT, Checks, Server, arguments
 
+from cluster.nodes import Cluster
+
 o = arguments(__doc__)
 c = Checks()
-s = Server(o.dfs, options=['-volume.max=100', '-master.volumeSizeLimitMB=64'])
-status, text = run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), s.master, os.path.join(ROOT, 'build', 'clients')], 500)
-print('\n'.join('    ' + x for x in text.splitlines()))
-m = re.search(r'^clients: (\d+) passed, (\d+) failed, (\d+) skipped$', text, re.M)
-for name in ('pyseaweed', 'node-seaweedfs', 'weed-fs'):
-    part = re.search(rf'^== {name}.*?(?=^== |^clients:)', text, re.M | re.S)
-    c.ok(name, bool(part) and re.search(r'^[1-9]\d* passed, 0 failed', part.group(0), re.M), 'skipped or failed, see above')
-c.ok('none skipped, none failed', m and m.groups() == ('3', '0', '0') and status == 0, m and m.groups())
+OPTIONS = ['-volume.max=100', '-master.volumeSizeLimitMB=64']
+
+
+def try_clients(master, env=None):
+    status, text = run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), master, os.path.join(ROOT, 'build', 'clients')], 500, env=env)
+    print('\n'.join('    ' + x for x in text.splitlines()))
+    m = re.search(r'^clients: (\d+) passed, (\d+) failed, (\d+) skipped$', text, re.M)
+    for name in ('pyseaweed', 'node-seaweedfs', 'weed-fs'):
+        part = re.search(rf'^== {name}.*?(?=^== |^clients:)', text, re.M | re.S)
+        c.ok(name, bool(part) and re.search(r'^[1-9]\d* passed, 0 failed', part.group(0), re.M), 'skipped or failed, see above')
+    c.ok('none skipped, none failed', m and m.groups() == ('3', '0', '0') and status == 0, m and m.groups())
+
+
+s = Server(o.dfs, options=OPTIONS)
+try_clients(s.master)
 c.equal('SIGTERM', s.end(), 0)
+with Cluster(o.dfs, 3, 'server', [*OPTIONS, '-master.electionTimeout=10s']).start() as g:
+    try_clients(g.others(g.settled())[0].master, {'AT_FOLLOWER': '1'})
+    c.equal('SIGTERM to three', g.end(), {})
 c.done()

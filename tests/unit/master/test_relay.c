@@ -1,0 +1,172 @@
+/* When an errand is sent, sent again and given up.  Its steps are noted as letters; nothing is connected to. */
+#include "master/relay.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "needle/check.h"
+
+/* steps: the leader that it was sent to, '-' recalled, 'H' answered here, and 'N', 'M', 'D' by enum errand_failure */
+struct noted {
+    struct errand errand;
+    char steps[8];
+};
+
+static struct group_view view;
+static struct relay *relay;
+
+static void note(struct errand *e, char step)
+{
+    struct noted *n = CONTAINER_OF(e, struct noted, errand);
+
+    assert_true(strlen(n->steps) < sizeof n->steps - 1);
+    n->steps[strlen(n->steps)] = step;
+}
+
+static int on_send(struct errand *e, uint32_t deadline_ms)
+{
+    assert_true(deadline_ms > 0);
+    note(e, e->relay->leader[0]);
+    return 0;
+}
+
+static void on_recall(struct errand *e)
+{
+    note(e, '-');
+}
+
+static void on_here(struct errand *e)
+{
+    note(e, 'H');
+}
+
+static void on_fail(struct errand *e, enum errand_failure failure, const char *why)
+{
+    assert_int_equal(strstr(why, "try again") == NULL, failure == ERRAND_IN_DOUBT);
+    note(e, "NMD"[failure]);
+}
+
+static void begin(struct noted *n, enum answered_by by, size_t bytes)
+{
+    static const struct errand_ops ops = {on_send, on_recall, on_here, on_fail};
+
+    memset(n->steps, 0, sizeof n->steps);
+    errand_begin(relay, &n->errand, &ops, by, bytes);
+}
+
+/* With the step of the loop that follows. */
+static void lead(const char *leader)
+{
+    snprintf(view.leader, sizeof view.leader, "%s", leader);
+    view.role = strcmp(leader, "self") == 0 ? GROUP_LEADER : GROUP_FOLLOWER;
+    relay_leader_changed(relay);
+    assert_true(loop_timer_pending(&relay->timer));
+    relay->timer.fn(relay->timer.arg);
+}
+
+static int set_up(void **state)
+{
+    struct loop *loop;
+
+    (void)state;
+    view = (struct group_view){.role = GROUP_FOLLOWER, .leader = "a", .leader_at.host = "127.0.0.1"};
+    return loop_new("test", &loop) != 0 || relay_new(loop, &view, &relay) != 0;
+}
+
+static int tear_down(void **state)
+{
+    struct loop *loop = relay->loop;
+
+    (void)state;
+    assert_int_equal(relay->held_bytes, 0);
+    relay_free(relay);
+    loop_free(loop);
+    return 0;
+}
+
+static void an_assign_follows_each_leader(void **state)
+{
+    struct noted n;
+
+    (void)state;
+    begin(&n, BY_LEADER, 10);
+    n.errand.until_ms = UINT64_MAX;
+    lead("a");
+    lead("");
+    lead("b");
+    lead("self");
+    assert_string_equal(n.steps, "a-b-H");
+}
+
+static void without_a_leader_only_lookups_are_answered_here(void **state)
+{
+    struct noted in_part, unknown, assign;
+
+    (void)state;
+    lead("");
+    begin(&in_part, BY_LEADER_IF_ANY, 0);
+    begin(&unknown, BY_LEADER_FIRST, 0);
+    begin(&assign, BY_LEADER, 0);
+    assert_string_equal(in_part.steps, "H");
+    assert_int_equal(relay->count, 2);
+    unknown.errand.until_ms = assign.errand.until_ms = 1;
+    lead("");
+    assert_string_equal(unknown.steps, "H");
+    assert_string_equal(assign.steps, "N");
+}
+
+static void a_growth_is_sent_again_only_when_nothing_was_done(void **state)
+{
+    struct noted refused, broken;
+
+    (void)state;
+    begin(&refused, BY_LEADER_ONCE, 0);
+    begin(&broken, BY_LEADER_ONCE, 0);
+    errand_setback(&refused.errand, true);
+    errand_setback(&broken.errand, false);
+    lead("b");
+    lead("c");
+    assert_string_equal(broken.steps, "aD");
+    assert_string_equal(refused.steps, "ab");
+    refused.errand.recall_ms = 1;
+    lead("c");
+    assert_string_equal(refused.steps, "ab-D");
+}
+
+static void errands_are_bounded_and_end_at_a_stop(void **state)
+{
+    static struct noted many[RELAY_ERRANDS_MAX];
+    struct noted more;
+
+    (void)state;
+    begin(&many[0], BY_LEADER, RELAY_BYTES_MAX);
+    begin(&more, BY_LEADER, 1);
+    assert_string_equal(more.steps, "M");
+    for (size_t i = 1; i < ARRAY_LEN(many); i++)
+        begin(&many[i], BY_LEADER, 0);
+    begin(&more, BY_LEADER, 0);
+    assert_string_equal(more.steps, "M");
+    relay_stop(relay);
+    for (size_t i = 0; i < ARRAY_LEN(many); i++)
+        assert_string_equal(many[i].steps, "a-N");
+    begin(&more, BY_LEADER, 0);
+    assert_string_equal(more.steps, "N");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_assign_follows_each_leader, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(without_a_leader_only_lookups_are_answered_here, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_growth_is_sent_again_only_when_nothing_was_done, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(errands_are_bounded_and_end_at_a_stop, set_up, tear_down),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
