@@ -126,8 +126,13 @@ $(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
 	@echo "  TEST  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^
 
-tests-build: $(TEST_BIN) $(B)/dfs
-asan-build: $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
+FLEET := $(B)/tests/scale/fleet
+$(FLEET): $(patsubst %.c,$(B)/%.o,$(wildcard tests/scale/*.c)) $(LIBDFS)
+	@echo "  LD    $@"
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
+
+tests-build: $(FLEET) $(TEST_BIN) $(B)/dfs
+asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
 # Pure functions over memory have no races to find.
 tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)/dfs
 
@@ -224,13 +229,17 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
 
 bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; writes bench/RESULTS.md (half an hour, nothing else running)
-	@$(SUBMAKE) dfs $(BENCH_BIN)
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/bench.py --build $(B) --results bench/RESULTS.md --plot bench/cliff.svg
 
 bench-quick: deps-bench ## the same in three minutes, one round, without slow disks; writes build/bench/RESULTS.md
-	@$(SUBMAKE) dfs $(BENCH_BIN)
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@mkdir -p build/bench
 	@python3 tests/bench/bench.py --build $(B) --quick --results build/bench/RESULTS.md
+
+bench-fleet: ## three masters with a million volumes on thousands of servers: the tables of master/SCALE.md (three minutes)
+	@$(SUBMAKE) dfs $(FLEET)
+	@python3 tests/scale/measure.py --build $(B)
 
 seeds: deps-seeds ## the workloads that other systems publish, each beside that system; writes bench/SEEDS.md (a quarter of an hour)
 	@tests/seeds.sh --results bench/SEEDS.md
@@ -272,6 +281,6 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

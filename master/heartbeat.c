@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
+#include "net/beat_digest.h"
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
@@ -111,6 +112,7 @@ void heartbeat_greet(struct master_server *m, struct grpc_call *call, bool with_
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
 
     resp.volume_size_limit = m->options.volume_size_limit_bytes;
+    resp.takes_updates = true;
     resp.preallocate = m->options.volume_preallocate;
     resp.leader = m->self_grpc;
     resp.cluster_key = (char *)(uintptr_t)sequencer_cluster_key(m->sequencer);
@@ -170,6 +172,8 @@ static void report(struct master_server *m, struct data_node *n, const struct vo
 
     if (rc == 0 || rc == DFS_EEXIST) { /* refused, which was logged: the number is taken all the same */
         sequencer_saw_volume(m->sequencer, r->id);
+        if (r->id > sequencer_max_volume_id(m->sequencer) && (n->far_volume_id == 0 || r->id < n->far_volume_id))
+            n->far_volume_id = r->id;
         return;
     }
     m->counts[COUNT_BEAT_ERROR]++;
@@ -192,6 +196,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .compact_revision = v->compact_revision,
         .modified_s = v->modified_at_second,
         .disk_id = v->disk_id,
+        .digest = (uint32_t)beat_digest(v),
     };
 
     if (v->replica_placement > UINT8_MAX || replica_placement_from_byte((uint8_t)v->replica_placement, &r.placement) != 0)
@@ -261,6 +266,38 @@ static void take_state(struct master_server *m, struct data_node *n, const Maste
         volume_layout_update(&m->topology, n->volumes[i]);
 }
 
+static void take_list(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    m->counts[COUNT_BEAT_FULL]++;
+    n->beat_seq++;
+    n->wants_list = false;
+    n->far_volume_id = 0;
+    for (size_t i = 0; i < hb->n_volumes; i++)
+        report_full(m, n, hb->volumes[i]);
+    topology_full_beat_done(&m->topology, n);
+}
+
+/* A volume that we refused, dropped or changed by ourselves makes the digests differ.  So it is judged again each pulse, as it is
+ * with a server that always sends its list. */
+static void check_list(struct master_server *m, struct data_node *n, uint32_t digest)
+{
+    MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
+
+    if (digest == n->digest && !n->wants_list && !sequencer_missed_volume(m->sequencer, n->far_volume_id))
+        return;
+    resp.resend_full_volume_list = true;
+    grpc_call_send(n->stream, &resp.base);
+}
+
+/* Not with every list: some come between the pulses. */
+static void decay_ids(const struct master_server *m, struct data_node *n)
+{
+    if (n->last_beat_ms - n->decayed_ms < (uint64_t)m->options.pulse_s * 500)
+        return;
+    n->decayed_ms = n->last_beat_ms;
+    topology_decay(n);
+}
+
 static void take_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
@@ -270,18 +307,10 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     take_state(m, n, hb);
     if (hb->max_file_key != 0)
         sequencer_saw_key(m->sequencer, hb->max_file_key);
-    if (full) {
-        m->counts[COUNT_BEAT_FULL]++;
-        n->beat_seq++;
+    if (full || hb->stands_for_list)
         membership_note(m, n, hb);
-        for (size_t i = 0; i < hb->n_volumes; i++)
-            report_full(m, n, hb->volumes[i]);
-        topology_full_beat_done(&m->topology, n);
-        if (n->last_beat_ms - n->decayed_ms >= (uint64_t)m->options.pulse_s * 500) {
-            n->decayed_ms = n->last_beat_ms;
-            topology_decay(n);
-        }
-    }
+    if (full)
+        take_list(m, n, hb);
     if (hb->n_new_volumes + hb->n_deleted_volumes + hb->n_changed_volumes > 0)
         m->counts[COUNT_BEAT_DELTA]++;
     for (size_t i = 0; i < hb->n_changed_volumes; i++)
@@ -290,6 +319,10 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
         report_short(m, n, hb->new_volumes[i]);
     for (size_t i = 0; i < hb->n_deleted_volumes; i++)
         topology_forget(&m->topology, n, hb->deleted_volumes[i]->id);
+    if (full || hb->stands_for_list)
+        decay_ids(m, n);
+    if (hb->stands_for_list)
+        check_list(m, n, hb->list_digest);
     membership_tell(m, n);
     assign_retry(m);
 }
@@ -366,7 +399,8 @@ void heartbeat_sweep(struct master_server *m)
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
         struct grpc_call *stream = n->stream;
 
-        membership_tell(m, n);
+        if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
+            membership_tell(m, n);
         if (!n->up || stream == NULL || now_ms <= n->last_beat_ms + limit_ms)
             continue;
         node_down(m, n, "three heartbeats are missing");

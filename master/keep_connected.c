@@ -1,6 +1,6 @@
 /* KeepConnected: clients that want to be told where volumes are, as it changes.
  *
- * The first message carries `leader`, then one for each server with all its volumes; afterwards a message for each change.
+ * The first message carries `leader`, then one for each server with all its volumes; afterwards the changes, by server.
  * A client that reads too slowly is dropped, never waited for.
  *
  * A follower names the leader and ends the call.  While nobody leads it serves its clients itself, so that they can go on reading;
@@ -18,6 +18,19 @@
 
 #define SUBSCRIBERS_MAX 10000u
 #define SUBSCRIBER_PENDING_MAX (8u * 1024u * 1024u)
+/* A new client is told of so many volumes in one step of the loop, and of none while so many bytes wait for it. */
+#define GREETING_STEP_VOLUMES 4096u
+#define GREETING_PENDING_MAX (1024u * 1024u)
+#define GREETING_WAIT_MS 20u
+#define NEWS_VOLUMES_MAX 4096u
+
+/* Changes in a row of one kind at one server: they make one message. */
+struct location_news {
+    const struct data_node *node;
+    bool added;
+    uint32_t count, ids[NEWS_VOLUMES_MAX];
+    struct loop_timer send;
+};
 
 struct subscriber {
     struct master_server *master;
@@ -25,6 +38,8 @@ struct subscriber {
     char type[64], address[ADDR_TEXT_MAX], version[64], filer_group[64];
     int64_t since_ns;
     bool greeted, dropped;
+    const struct data_node *untold; /* the next server of its greeting */
+    struct loop_timer greeting;
     struct subscriber *next, *prev;
 };
 
@@ -90,6 +105,53 @@ static void send_node(struct subscriber *s, const struct data_node *n)
     free(ids);
 }
 
+/* Changes are sent meanwhile, also of servers that it was not told of yet: their lists come later, and are newer. */
+static void send_nodes(void *arg)
+{
+    struct subscriber *s = arg;
+    bool behind = grpc_call_pending_bytes(s->call) > GREETING_PENDING_MAX;
+
+    for (uint32_t told = 0; !behind && s->untold != NULL && told < GREETING_STEP_VOLUMES; s->untold = s->untold->next) {
+        if (s->untold->up)
+            send_node(s, s->untold);
+        told += s->untold->volume_count + 1;
+    }
+    if (s->untold != NULL)
+        loop_timer_set(&s->greeting, behind ? GREETING_WAIT_MS : 0);
+}
+
+static void send_news(void *arg)
+{
+    MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
+    MasterPb__VolumeLocation l = MASTER_PB__VOLUME_LOCATION__INIT;
+    struct master_server *m = arg;
+    struct location_news *news = m->news;
+
+    describe_node(&l, news->node);
+    l.new_vids = l.deleted_vids = news->ids;
+    *(news->added ? &l.n_new_vids : &l.n_deleted_vids) = news->count;
+    resp.volume_location = &l;
+    for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
+        if (s->greeted)
+            send_to(s, &resp.base);
+    news->count = 0;
+}
+
+static bool begin_news(struct master_server *m)
+{
+    m->news = calloc(1, sizeof *m->news);
+    if (m->news != NULL)
+        loop_timer_init(&m->news->send, m->loop, send_news, m);
+    return m->news != NULL;
+}
+
+static void end_news(struct master_server *m)
+{
+    loop_timer_release(&m->news->send);
+    free(m->news);
+    m->news = NULL;
+}
+
 static void send_cluster_node(struct subscriber *to, const struct subscriber *about, bool added)
 {
     MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
@@ -139,9 +201,8 @@ static void greet(struct subscriber *s)
         grpc_call_finish(s->call, GRPC_OK, NULL);
         return;
     }
-    for (const struct data_node *n = s->master->topology.nodes; n != NULL; n = n->next)
-        if (n->up)
-            send_node(s, n);
+    s->untold = s->master->topology.nodes;
+    send_nodes(s);
     for (const struct subscriber *o = s->master->subscribers; o != NULL && master_leads(s->master); o = o->next)
         if (strcmp(o->type, "filer") == 0 && o->address[0] != '\0')
             send_cluster_node(s, o, true);
@@ -158,12 +219,14 @@ static void on_open(struct grpc_call *call)
         return;
     }
     s = calloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == NULL || (m->news == NULL && !begin_news(m))) {
+        free(s);
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
     s->master = m;
     s->call = call;
+    loop_timer_init(&s->greeting, m->loop, send_nodes, s);
     s->since_ns = (int64_t)clock_wall_ns();
     s->next = m->subscribers;
     if (s->next != NULL)
@@ -227,6 +290,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     s->master->subscriber_count--;
     if (s->greeted)
         announce_filer(s, false);
+    if (s->master->subscribers == NULL)
+        end_news(s->master);
+    loop_timer_release(&s->greeting);
     free(s);
 }
 
@@ -239,21 +305,17 @@ const struct grpc_call_ops keep_connected_ops = {
 
 void keep_connected_location(struct master_server *m, const struct data_node *n, uint32_t volume_id, bool added)
 {
-    MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
-    MasterPb__VolumeLocation l = MASTER_PB__VOLUME_LOCATION__INIT;
+    struct location_news *news = m->news;
 
-    describe_node(&l, n);
-    if (added) {
-        l.new_vids = &volume_id;
-        l.n_new_vids = 1;
-    } else {
-        l.deleted_vids = &volume_id;
-        l.n_deleted_vids = 1;
-    }
-    resp.volume_location = &l;
-    for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
-        if (s->greeted)
-            send_to(s, &resp.base);
+    if (news == NULL)
+        return;
+    if (news->count == 0)
+        loop_timer_set(&news->send, 0);
+    else if (news->node != n || news->added != added || news->count == NEWS_VOLUMES_MAX)
+        send_news(m);
+    news->node = n;
+    news->added = added;
+    news->ids[news->count++] = volume_id;
 }
 
 void keep_connected_leader_changed(struct master_server *m)

@@ -23,6 +23,7 @@
 #include "net/version.h"
 #include "net/whitelist.h"
 
+struct location_news;
 struct subscriber;
 
 /* How long a fresh master waits for the servers it knew. */
@@ -79,6 +80,7 @@ struct master_server {
 
     struct subscriber *subscribers;
     uint32_t subscriber_count;
+    struct location_news *news; /* for them, not sent yet; NULL without subscribers */
     struct assign *waiting;     /* assigns that wait for a growth or for keys */
     uint32_t waiting_count;
     struct vacuum_history vacuums;
@@ -103,7 +105,7 @@ struct master_server {
 
 /* ---- keep_connected.c ---- */
 extern const struct grpc_call_ops keep_connected_ops;
-/* Tells every subscriber; slow ones are dropped, never waited for. */
+/* Tells every subscriber, in the next step of the loop; slow ones are dropped, never waited for. */
 void keep_connected_location(struct master_server *m, const struct data_node *n, uint32_t volume_id, bool added);
 /* Sends subscribers to the new leader, or greets them as the leader. */
 void keep_connected_leader_changed(struct master_server *m);

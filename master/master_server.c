@@ -17,6 +17,7 @@
 #include "net/sys/log.h"
 
 #define SUBMIT_POOL_SPARE (4u << 20)
+#define GRPC_CLIENTS_MAX 16384u /* beside one connection for each volume server */
 #define VACUUM_LATER_S 60u
 #define ELECTION_MS_MIN 100u
 #define ELECTION_MS_MAX 60000u
@@ -212,6 +213,7 @@ static int start_grpc(struct master_server *m)
         .port = (uint16_t)m->options.port_grpc,
         .methods = master_grpc_methods,
         .method_count = master_grpc_method_count,
+        .max_connections = TOPOLOGY_NODES_MAX + GRPC_CLIENTS_MAX,
         .arg = m,
     };
     int rc = grpc_server_new(&g, &m->grpc);

@@ -135,6 +135,8 @@ void membership_tell_all(struct master_server *m)
 {
     uint32_t known = sequencer_told_volume_id(m->sequencer);
 
+    if (m->topology.nodes_up > MEMBERSHIP_TOLD_AT_ONCE)
+        return;
     for (struct data_node *n = m->topology.nodes; known != m->told_volume_id && n != NULL; n = n->next)
         membership_tell(m, n);
     m->told_volume_id = known;

@@ -25,6 +25,9 @@
 
 struct master_server;
 
+/* With more servers than this, each hears of new volume ids in answer to its next beat, and not all of them at once. */
+#define MEMBERSHIP_TOLD_AT_ONCE 64u
+
 /* The first beat of a stream.  False: the server is refused, and the call was ended with the reason. */
 bool membership_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* A full beat, before its volumes are taken up. */

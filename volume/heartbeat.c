@@ -24,6 +24,7 @@ struct master {
     uint32_t backoff_ms;
     struct master_stream {
         bool needs_full;
+        bool takes_updates;   /* it needs no full list each pulse */
         bool taken;           /* it has accepted this server */
         bool member;          /* of a cluster: its answers to look-ups mean something */
         bool names_other;     /* as the leader */
@@ -159,7 +160,15 @@ static struct master *twin_of(const struct master *m)
 }
 
 /* ---- beats ---- */
-static void beat(struct heartbeat *h, bool full)
+/* False when only the full list will do. */
+static bool send_less(struct master *m, const struct heartbeat_report *now, bool pulse)
+{
+    if (m->stream.takes_updates && heartbeat_send_update(m->link.call, m->h->last, now, pulse))
+        return true;
+    return !pulse && heartbeat_send_changes(m->link.call, m->h->last, now);
+}
+
+static void beat(struct heartbeat *h, bool pulse)
 {
     struct heartbeat_report *now = NULL;
     for (uint32_t i = 0; i < h->count; i++) {
@@ -169,7 +178,7 @@ static void beat(struct heartbeat *h, bool full)
         if (now == NULL && heartbeat_report_new(h->s, &now) != 0)
             return; /* next pulse */
         now->allegiance = &h->allegiance;
-        if (full || m->stream.needs_full || !heartbeat_send_changes(m->link.call, h->last, now))
+        if (m->stream.needs_full || !send_less(m, now, pulse))
             heartbeat_send_full(m->link.call, now);
         m->stream.needs_full = false;
     }
@@ -378,6 +387,7 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
         log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
                  r->volume_size_limit >> 20);
     st->taken = true;
+    st->takes_updates = r->takes_updates;
     st->member = g == NULL || g->member;
     m->backoff_ms = 0;
     if (g == NULL)

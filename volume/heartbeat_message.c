@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/beat_digest.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 #include "volume/handlers.h"
@@ -28,37 +29,6 @@ static int drop_unknown(struct heartbeat_report *r)
     r->n = kept;
     r->unknown = all - kept;
     return rc;
-}
-
-int heartbeat_report_new(struct volume_server *s, struct heartbeat_report **out)
-{
-    struct heartbeat_report *r = calloc(1, sizeof *r);
-    if (r == NULL)
-        return DFS_ENOMEM;
-    r->s = s;
-    r->loading = store_loading(s->store); /* before the list: what is opened meanwhile is told twice, not never */
-    int rc = store_snapshot(s->store, &r->v, &r->n);
-    if (rc == 0)
-        rc = drop_unknown(r);
-    if (rc != 0) {
-        heartbeat_report_free(r);
-        return rc;
-    }
-    if (r->n > 0)
-        qsort(r->v, r->n, sizeof *r->v, by_id);
-    r->slots = heartbeat_slots(s->store);
-    heartbeat_no_room(s->store, r->no_room);
-    *out = r;
-    return 0;
-}
-
-void heartbeat_report_free(struct heartbeat_report *r)
-{
-    if (r == NULL)
-        return;
-    heartbeat_unnamed_release(&r->unnamed);
-    free(r->v);
-    free(r);
 }
 
 static char *text(const char *s)
@@ -90,6 +60,54 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct volu
     m->compact_revision = v->compact_revision;
     m->modified_at_second = (int64_t)v->last_modified_s;
     m->disk_id = v->location_index;
+}
+
+static int sort_and_digest(struct heartbeat_report *r)
+{
+    r->digests = calloc(r->n + 1, sizeof *r->digests);
+    if (r->digests == NULL)
+        return DFS_ENOMEM;
+    if (r->n > 0)
+        qsort(r->v, r->n, sizeof *r->v, by_id);
+    for (uint32_t i = 0; i < r->n; i++) {
+        MasterPb__VolumeInformationMessage m;
+        fill_volume(&m, &r->v[i], is_full(&r->v[i], r->limit_bytes));
+        r->digests[i] = beat_digest(&m);
+    }
+    return 0;
+}
+
+int heartbeat_report_new(struct volume_server *s, struct heartbeat_report **out)
+{
+    struct heartbeat_report *r = calloc(1, sizeof *r);
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->s = s;
+    r->limit_bytes = store_size_limit(s->store);
+    r->loading = store_loading(s->store); /* before the list: what is opened meanwhile is told twice, not never */
+    int rc = store_snapshot(s->store, &r->v, &r->n);
+    if (rc == 0)
+        rc = drop_unknown(r);
+    if (rc == 0)
+        rc = sort_and_digest(r);
+    if (rc != 0) {
+        heartbeat_report_free(r);
+        return rc;
+    }
+    r->slots = heartbeat_slots(s->store);
+    heartbeat_no_room(s->store, r->no_room);
+    *out = r;
+    return 0;
+}
+
+void heartbeat_report_free(struct heartbeat_report *r)
+{
+    if (r == NULL)
+        return;
+    heartbeat_unnamed_release(&r->unnamed);
+    free(r->digests);
+    free(r->v);
+    free(r);
 }
 
 static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct volume_info *v, bool full)
@@ -166,10 +184,10 @@ static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now
     m->no_room = text(now->no_room);
 }
 
-void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *now)
+/* Adds all that there is to say of the server itself. */
+static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, const struct heartbeat_report *now)
 {
     struct volume_server *s = now->s;
-    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
     MasterPb__MaxVolumeCount slots = MASTER_PB__MAX_VOLUME_COUNT__INIT;
     MasterPb__DiskBytes total = MASTER_PB__DISK_BYTES__INIT, free_bytes = MASTER_PB__DISK_BYTES__INIT;
     MasterPb__MaxVolumeCount *slots_p = &slots;
@@ -178,17 +196,7 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
     MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
-    struct rows rows;
-    if (!rows_new(&rows, now->n, sizeof(MasterPb__VolumeInformationMessage))) {
-        rows_free(&rows);
-        return;
-    }
     fill_node(&m, s);
-    for (uint32_t i = 0; i < now->n; i++)
-        fill_volume(rows.pointers[i], &now->v[i], is_full(&now->v[i], store_size_limit(s->store)));
-    m.volumes = (MasterPb__VolumeInformationMessage **)rows.pointers;
-    m.n_volumes = now->n;
-    m.has_no_volumes = now->n == 0 && now->unknown == 0;
     m.has_no_ec_shards = true;
     m.max_file_key = store_max_key(s->store);
     m.max_volume_id = store_max_volume_id(s->store);
@@ -219,14 +227,65 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
     int rc = grpc_call_send(call, &m.base);
     if (rc != 0 && rc != DFS_ECLOSED)
         log_warning("cannot send a heartbeat: %s", dfs_err_text(rc));
+}
+
+void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *now)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    struct rows rows;
+    if (!rows_new(&rows, now->n, sizeof(MasterPb__VolumeInformationMessage))) {
+        rows_free(&rows);
+        return;
+    }
+    for (uint32_t i = 0; i < now->n; i++)
+        fill_volume(rows.pointers[i], &now->v[i], is_full(&now->v[i], now->limit_bytes));
+    m.volumes = (MasterPb__VolumeInformationMessage **)rows.pointers;
+    m.n_volumes = now->n;
+    m.has_no_volumes = now->n == 0 && now->unknown == 0;
+    send_with_server(call, m, now);
     rows_free(&rows);
+}
+
+static void fill_update(MasterPb__Heartbeat *m, const struct heartbeat_report *before, const struct heartbeat_report *now)
+{
+    for (uint32_t i = 0, j = 0; i < before->n || j < now->n;) {
+        if (j == now->n || (i < before->n && before->v[i].id < now->v[j].id)) {
+            fill_short(m->deleted_volumes[m->n_deleted_volumes++], &before->v[i++], false);
+            continue;
+        }
+        bool known = i < before->n && before->v[i].id == now->v[j].id;
+        if (!known || before->digests[i] != now->digests[j])
+            fill_volume(m->changed_volumes[m->n_changed_volumes++], &now->v[j], is_full(&now->v[j], now->limit_bytes));
+        m->list_digest += (uint32_t)now->digests[j++];
+        i += known;
+    }
+}
+
+bool heartbeat_send_update(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now,
+                           bool pulse)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    struct rows changed = {0}, went = {0};
+    bool has_list = now->n > 0 || now->unknown == 0; /* who can name none of its volumes must not pass for empty */
+    bool possible = before != NULL && has_list && rows_new(&changed, now->n, sizeof **m.changed_volumes) &&
+                    rows_new(&went, before->n, sizeof **m.deleted_volumes);
+    if (possible) {
+        m.changed_volumes = (MasterPb__VolumeInformationMessage **)changed.pointers;
+        m.deleted_volumes = (MasterPb__VolumeShortInformationMessage **)went.pointers;
+        m.stands_for_list = pulse || before->loading != now->loading;
+        fill_update(&m, before, now);
+        send_with_server(call, m, now);
+    }
+    rows_free(&changed);
+    rows_free(&went);
+    return possible;
 }
 
 bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now)
 {
     struct rows came = {0}, went = {0};
     size_t n_came = 0, n_went = 0;
-    uint64_t limit = store_size_limit(now->s->store);
+    uint64_t limit = now->limit_bytes;
     uint32_t i = 0, j = 0;
     bool told = false;
     if (before == NULL || before->loading != now->loading || strcmp(before->no_room, now->no_room) != 0)

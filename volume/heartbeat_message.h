@@ -22,6 +22,8 @@ struct heartbeat_report {
     struct volume_server *s;
     const struct heartbeat_allegiance *allegiance; /* set by the caller */
     struct volume_info *v; /* by id */
+    uint64_t *digests;     /* of each as it is told */
+    uint64_t limit_bytes;
     uint32_t n;
     uint32_t unknown; /* loading or broken: not in v */
     bool loading;     /* some volumes are still being opened */
@@ -38,6 +40,10 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
 /* Volumes that came and went since `before`; nothing when nothing changed.  False when more than that changed (writability),
  * which only a full beat can say. */
 bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now);
+/* For masters that take updates: all but the volumes that are as `before`.  With `pulse` it stands for a full beat, and the master
+ * checks its list.  False: nothing was sent, and one of the two above is needed. */
+bool heartbeat_send_update(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now,
+                           bool pulse);
 /* That alone. */
 void heartbeat_send_allegiance(struct grpc_call *call, const struct heartbeat_allegiance *a);
 

@@ -448,6 +448,12 @@ static void collect(struct metric_text *t, void *arg)
                        "dfs_master_jobs{state=\"running\"} %u\n"
                        "dfs_master_jobs{state=\"waiting\"} %u\n",
                        count_jobs(&m->jobs.running), count_jobs(&m->jobs.in_line));
+    metric_text_printf(t,
+                       "# HELP dfs_master_volume_servers that are up\n# TYPE dfs_master_volume_servers gauge\n"
+                       "dfs_master_volume_servers %u\n"
+                       "# HELP dfs_master_volume_copies on those servers\n# TYPE dfs_master_volume_copies gauge\n"
+                       "dfs_master_volume_copies %llu\n",
+                       m->topology.nodes_up, (unsigned long long)topology_usage(&m->topology, NULL).copies);
     put_counter(t, "dfs_master_assigns_total", "assigns asked for", c[COUNT_ASSIGN]);
     put_counter(t, "dfs_master_assigns_refused_total", "assigns refused", c[COUNT_ASSIGN_REFUSED]);
     put_counter(t, "dfs_master_lookups_total", "lookups asked for", c[COUNT_LOOKUP]);

@@ -63,6 +63,7 @@ struct data_node {
     uint32_t beat_seq;             /* full beats so far: marks what the last one named */
     uint32_t digest;               /* the sum of its replicas' */
     bool wants_list;               /* its volumes are to be judged again, though none may have changed */
+    uint32_t far_volume_id;        /* the least of its ids that the sequencer has not reached; 0 = none */
     uint64_t up_ms;                /* since when */
     bool loading;                  /* not all of its volumes are named yet: topology_set_loading() */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */

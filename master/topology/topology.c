@@ -12,6 +12,8 @@
 #include "net/sys/log.h"
 
 #define FIRST_BUCKETS 1024u
+/* The digest of a replica that is not as its server told it.  Not 0: the sum must differ, too, when the server lacks the volume. */
+#define DIGEST_UNTOLD 1u
 #define INLINE_REPLICAS_MAX 3u
 
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
@@ -675,7 +677,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->compact_revision = r->compact_revision;
     rep->modified_s = r->modified_s;
     rep->disk_id = r->disk_id;
-    rep->digest = r->digest;
+    rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;
     rep->seen_beat = r->fresh ? n->beat_seq + 1 : n->beat_seq;
 }
 
@@ -771,7 +773,7 @@ void topology_amend(struct topology *t, struct topo_volume *v, const struct repl
     CHECK(rep != NULL && rep != to && rep->lane == to->lane);
     begin_change(t, v);
     *rep = *to;
-    rep->digest = 0;
+    rep->digest = DIGEST_UNTOLD;
     end_change(t, v);
 }
 

@@ -47,7 +47,7 @@ struct replica {
     uint32_t lane_index;
     uint32_t compact_revision;
     uint32_t disk_id;
-    uint32_t digest;    /* of its last report; 0 when we have changed it since */
+    uint32_t digest;    /* of its last report, while that is what we hold */
     uint32_t seen_beat; /* node->beat_seq of the last full beat that named it, or that may miss it */
     struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
     bool read_only : 1, can_delete : 1; /* can_delete: though read-only */

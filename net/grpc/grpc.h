@@ -38,7 +38,7 @@ enum grpc_status {
 #define GRPC_SEND_BUFFERS_MAX (1024u * 1024u * 1024u)
 #define GRPC_STREAMS_MAX 1024u       /* at a time, of one connection to a server */
 #define GRPC_CHANNEL_CALLS_MAX 16384u /* begun and not closed, of one channel; those that the server's limit holds back wait */
-#define GRPC_CONNECTIONS_MAX 4096u
+#define GRPC_CONNECTIONS_DEFAULT 4096u
 #define GRPC_PATH_MAX 95u
 #define GRPC_STATUS_MESSAGE_MAX 2048u /* longer ones are cut */
 
@@ -74,6 +74,7 @@ struct grpc_server_options {
     uint16_t port;
     const struct grpc_method *methods; /* borrowed for the server's life; unknown paths get UNIMPLEMENTED naming them */
     uint32_t method_count;
+    uint32_t max_connections; /* 0 = GRPC_CONNECTIONS_DEFAULT */
     void *arg;
 };
 int grpc_server_new(const struct grpc_server_options *o, struct grpc_server **out);

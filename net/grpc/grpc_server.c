@@ -261,11 +261,11 @@ static bool at_limit(const struct grpc_server *s)
 {
     static struct log_gate gate;
     uint64_t swallowed;
-    if (s->conn_count < GRPC_CONNECTIONS_MAX)
+    if (s->conn_count < s->opts.max_connections)
         return false;
     if (log_every(&gate, 10000, &swallowed))
         log_warning("gRPC port %u has its limit of %u connections, refused one (and %llu before)", s->opts.port,
-                    GRPC_CONNECTIONS_MAX, (unsigned long long)swallowed);
+                    s->opts.max_connections, (unsigned long long)swallowed);
     return true;
 }
 
@@ -310,6 +310,8 @@ int grpc_server_new(const struct grpc_server_options *o, struct grpc_server **ou
     if (s == NULL)
         return rc;
     s->opts = *o;
+    if (o->max_connections == 0)
+        s->opts.max_connections = GRPC_CONNECTIONS_DEFAULT;
     s->loop = o->loop;
     TAILQ_INIT(&s->conns);
     s->path_lengths = calloc(o->method_count + 1, sizeof *s->path_lengths);

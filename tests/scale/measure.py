@@ -1,0 +1,129 @@
+#!/usr/bin/env python3
+"""What masters need for a fleet of volume servers, against the targets; prints a Markdown table.  Run nothing else meanwhile."""
+import argparse
+import glob
+import os
+import sys
+import time
+
+TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path += [TESTS, os.path.join(TESTS, 'integration'), os.path.join(TESTS, 'bench')]
+
+from cluster.nodes import Cluster  # noqa: E402
+from kit import ask  # noqa: E402
+from report import Row  # noqa: E402
+from scale.remote import Fleet  # noqa: E402
+
+MEMORY_MB = {(1000, 1000): 300, (5000, 200): 400}  # the target, by servers and volumes of each
+ASSIGNS_PER_S = 5000
+PULSE_S = 5
+
+
+def cpu_s(node):
+    total = 0
+    for path in glob.glob(f'/proc/{node.process.pid}/task/*/schedstat'):
+        with open(path) as f:
+            total += int(f.read().split()[0])
+    return total / 1e9
+
+
+def peak_mb(group):
+    return max(n.process.rss_mb() for n in group.awake()) * 2**20 / 1e6
+
+
+def until_served(group, fleet):
+    fleet.wait_known()
+    group.wait('an id', lambda: 'fid' in group.awake()[0].assign())
+
+
+def cold_start(group, fleet):
+    for n in group.nodes:
+        n.kill()
+    time.sleep(1)  # until the servers dial at their slowest
+    began = time.monotonic()
+    until_served(group.start(), fleet)
+    return Row('all masters started cold: until each knows every volume, and an id', 10, time.monotonic() - began, unit=' s',
+               detail=f'{max(map(cpu_s, group.nodes)):.1f} s of CPU a master')
+
+
+def at_rest(group, fleet, seconds):
+    before, lists = {n: cpu_s(n) for n in group.nodes}, fleet()['full_lists']
+    time.sleep(seconds)
+    return Row('CPU at rest, the busiest master', 0.1, max(cpu_s(n) - s for n, s in before.items()) / seconds, unit=' core', digits=3,
+               detail=f"{fleet()['full_lists'] - lists:,} full lists in {seconds} s")
+
+
+def assigns(group, fleet, seconds, what='', query=''):
+    leader, count = group.leader(), ASSIGNS_PER_S * seconds
+    before, made = cpu_s(leader), fleet()['made']
+    s = fleet.load(leader, ASSIGNS_PER_S, count, query)
+    if s['refused'] or s['misled']:
+        raise RuntimeError(f'assigns have failed: {s}')
+    return Row(f'assign p99 at {ASSIGNS_PER_S:,}/s{what}', 5, s['p99_ms'], unit=' ms',
+               detail=f"p50 {s['p50_ms']:.2f}, max {s['max_ms']:.0f} ms; {(cpu_s(leader) - before) / seconds:.2f} core; "
+                      f"{s['made'] - made} volumes made")
+
+
+def long_answers(group, fleet):
+    """What grows with the number of volumes, by the leader's CPU time."""
+    leader = group.leader()
+    for path in ('/metrics', '/', '/dir/status', '/vol/status?rack=rack1', '/vol/status', '/vol/grow?collection=many&count=100'):
+        before = cpu_s(leader)
+        status, _, body = ask(leader.master, path)
+        yield Row(f'CPU for `{path}`', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1,
+                  detail=f'status {status}, {len(body):,} bytes')
+    before, copies = cpu_s(leader), fleet.subscribe(leader)['copies']
+    group.wait('the whole map', lambda: fleet.heard() >= copies)
+    yield Row('CPU for a new subscriber', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1)
+    if len(group.nodes) > 1:
+        began = time.monotonic()
+        leader.kill()
+        group.wait('an id', lambda: 'fid' in group.awake()[0].assign())
+        yield Row('leader killed: until an id', None, time.monotonic() - began, unit=' s')
+
+
+def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=False, **fleet_options):
+    build = os.path.abspath(build)
+    with Cluster(os.path.join(build, 'dfs'), masters).start() as group:
+        group.leader()
+        with Fleet(build, group, servers, volumes, **fleet_options) as fleet:
+            until_served(group, fleet)
+            group.wait('servers that belong to the cluster', lambda: fleet()['members'] == servers)
+            first_mb = peak_mb(group)
+            out = [cold_start(group, fleet), at_rest(group, fleet, seconds), assigns(group, fleet, seconds)]
+            if more:
+                out.append(assigns(group, fleet, PULSE_S, ', one data center', 'dataCenter=dc1'))
+                group.wait('a first volume', lambda: 'fid' in group.leader().assign('collection=new'))
+                out.append(assigns(group, fleet, PULSE_S, ', a collection that grows', 'collection=new'))
+            out.append(Row('most memory of a master', MEMORY_MB.get((servers, volumes)), max(first_mb, peak_mb(group)), unit=' MB',
+                           digits=0, detail=f'{masters} masters' if masters > 1 else 'one master'))
+            if more:
+                out += long_answers(group, fleet)
+    for row in out:
+        row.what = f'fleet {servers:,} x {volumes:,}: {row.what}'
+    return out
+
+
+def rows(build, quick=False):
+    """Those that have targets, for tests/bench."""
+    if quick:
+        return fleet_rows(build, 1000, 1000, seconds=PULSE_S)
+    return [row for size in MEMORY_MB for row in fleet_rows(build, *size)]
+
+
+def main():
+    a = argparse.ArgumentParser(description=__doc__)
+    a.add_argument('--build', default='build/release')
+    a.add_argument('--fleet', nargs=2, type=int, action='append', metavar=('SERVERS', 'VOLUMES'))
+    a.add_argument('--masters', type=int, default=3)
+    a.add_argument('--copies', type=int, default=1, help='of each volume, in one rack')
+    a.add_argument('--full-lists', action='store_true', help='each pulse, as servers of SeaweedFS send them')
+    o = a.parse_args()
+    print('| what | target | measured | | figures |\n| --- | --- | --- | --- | --- |')
+    for size in o.fleet or MEMORY_MB:
+        for row in fleet_rows(o.build, *size, o.masters, more=True, copies=o.copies, full_lists=o.full_lists):
+            print(row.cells(), flush=True)
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,442 @@
+/* Volume servers that keep numbers instead of files.  Each has a loopback address of its own and a stream to every master. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/superblock.h"
+#include "net/beat_digest.h"
+#include "net/grpc/grpc.h"
+#include "net/mandate.h"
+#include "net/pb/volume.pb-c.h"
+#include "net/sys/rand.h"
+#include "net/uuid.h"
+#include "tests/scale/fleet.h"
+#include "volume/engine/store.h"
+#include "volume/heartbeat.h"
+
+#define RACK_SERVERS 18u /* any number of copies divides it */
+#define DATA_CENTERS 3u
+#define DISKS 4u
+#define FREE_SLOTS 200u
+/* Only so many servers have free slots and a port for AllocateVolume: a process has few descriptors. */
+#define GROWING_SERVERS 1000u
+#define VOLUME_ID_MAX (1u << 25)
+#define OLD_FILE_BYTES 100000u
+#define OLD_FILES_MAX 200000u
+
+struct server;
+
+struct fleet_volume {
+    uint64_t size_bytes;
+    uint32_t id, files;
+    uint8_t placement, copies;
+    struct server *holders[FLEET_COPIES_MAX];
+    char collection[];
+};
+
+struct copy {
+    struct fleet_volume *volume;
+    uint64_t told_bytes; /* 0: not told yet */
+    uint32_t digest;     /* of what was told */
+};
+
+struct stream {
+    struct server *server;
+    struct grpc_channel *channel;
+    struct grpc_call *call; /* or NULL */
+    struct loop_timer dial;
+    uint32_t backoff_ms;
+    bool connected, takes_updates, needs_full;
+};
+
+struct server {
+    char ip[24], url[32], data_center[16], rack[16], uuids[DISKS][UUID_BYTES + 1];
+    char cluster_id[UUID_BYTES + 1], leader[ADDR_TEXT_MAX];
+    uint64_t term;
+    uint32_t known_volume_id, max_volume_id;
+    struct copy *copies;
+    uint32_t count, slots;
+    bool off;
+    struct stream streams[FLEET_MASTERS_MAX];
+    struct loop_timer pulse;
+};
+
+static struct {
+    const struct fleet_options *o;
+    struct server *servers;
+    struct fleet_volume **by_id;
+    MasterPb__VolumeInformationMessage *rows, **list; /* of the beat that is being made */
+    uint64_t limit_bytes;
+    uint64_t copies, files, made, full_lists, updates, answers, broken_streams;
+} fleet;
+
+/* ---- beats ---- */
+
+static void describe(MasterPb__VolumeInformationMessage *m, struct fleet_volume *v)
+{
+    master_pb__volume_information_message__init(m);
+    m->id = v->id;
+    m->size = v->size_bytes;
+    m->collection = v->collection;
+    m->file_count = v->files;
+    m->delete_count = v->files / 100;
+    m->deleted_byte_count = v->size_bytes / 100;
+    m->read_only = m->read_only_can_delete = fleet.limit_bytes != 0 && v->size_bytes >= fleet.limit_bytes;
+    m->replica_placement = v->placement;
+    m->version = NEEDLE_V3;
+    m->modified_at_second = 1700000000 + (int64_t)v->files;
+    m->disk_id = v->id % DISKS;
+}
+
+/* Adds what every beat says. */
+static void send_beat(struct stream *st, MasterPb__Heartbeat m)
+{
+    struct server *s = st->server;
+    MasterPb__MaxVolumeCount slots = MASTER_PB__MAX_VOLUME_COUNT__INIT, *slots_p = &slots;
+    MasterPb__Allegiance allegiance = MASTER_PB__ALLEGIANCE__INIT;
+    char *uuids[DISKS], *clusters[DISKS];
+
+    for (uint32_t i = 0; i < DISKS; i++) {
+        uuids[i] = s->uuids[i];
+        clusters[i] = s->cluster_id;
+    }
+    slots.count = s->slots;
+    allegiance.cluster_id = s->cluster_id;
+    allegiance.term = s->term;
+    allegiance.leader = s->leader;
+    m.ip = s->ip;
+    m.port = fleet.o->port;
+    m.grpc_port = fleet.o->port + 1;
+    m.public_url = s->url;
+    m.data_center = s->data_center;
+    m.rack = s->rack;
+    m.max_volume_counts = &slots_p;
+    m.n_max_volume_counts = 1;
+    m.location_uuids = uuids;
+    m.cluster_ids = clusters;
+    m.n_location_uuids = m.n_cluster_ids = DISKS;
+    m.max_volume_id = s->max_volume_id;
+    m.known_volume_id = s->known_volume_id;
+    m.allegiance = &allegiance;
+    grpc_call_send(st->call, &m.base);
+}
+
+static void send_full(struct stream *st)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+
+    for (; m.n_volumes < st->server->count; m.n_volumes++)
+        describe(&fleet.rows[m.n_volumes], st->server->copies[m.n_volumes].volume);
+    m.volumes = fleet.list;
+    m.has_no_volumes = m.n_volumes == 0;
+    send_beat(st, m);
+    st->needs_full = false;
+    fleet.full_lists++;
+}
+
+/* From here on they count as told. */
+static void collect_changes(struct server *s, MasterPb__Heartbeat *m)
+{
+    m->changed_volumes = fleet.list;
+    for (struct copy *c = s->copies; c < s->copies + s->count; c++) {
+        if (c->told_bytes != c->volume->size_bytes) {
+            describe(&fleet.rows[m->n_changed_volumes], c->volume);
+            c->digest = (uint32_t)beat_digest(&fleet.rows[m->n_changed_volumes++]);
+            c->told_bytes = c->volume->size_bytes;
+        }
+        m->list_digest += c->digest;
+    }
+}
+
+static void beat(struct server *s, bool pulse)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    struct stream *end = s->streams + fleet.o->master_count;
+
+    collect_changes(s, &m);
+    m.stands_for_list = pulse;
+    for (struct stream *st = s->streams; st < end && (pulse || m.n_changed_volumes > 0); st++) {
+        st->needs_full |= !st->takes_updates;
+        if (!st->needs_full) {
+            send_beat(st, m);
+            fleet.updates++;
+        }
+    }
+    for (struct stream *st = s->streams; st < end; st++)
+        if (st->call != NULL && st->connected && st->needs_full)
+            send_full(st);
+}
+
+static void on_pulse(void *arg)
+{
+    struct server *s = arg;
+
+    beat(s, true);
+    loop_timer_set(&s->pulse, 1000ull * fleet.o->pulse_s);
+}
+
+/* ---- streams ---- */
+
+static void ask_for_full(struct stream *st)
+{
+    st->needs_full = true;
+    beat(st->server, false);
+}
+
+static void follow(struct server *s, const MasterPb__MasterGroup *group)
+{
+    struct mandate mandate;
+
+    if (mandate_parse(bytes_str(group->mandate), &mandate) != 0 || mandate.term <= s->term)
+        return;
+    s->term = mandate.term;
+    snprintf(s->leader, sizeof s->leader, "%s", group->self);
+    for (struct stream *st = s->streams; st < s->streams + fleet.o->master_count; st++)
+        if (st->call != NULL && st->connected)
+            send_beat(st, (MasterPb__Heartbeat)MASTER_PB__HEARTBEAT__INIT);
+}
+
+static void on_answer(struct grpc_call *call, struct bytes message)
+{
+    MasterPb__HeartbeatResponse *r = (void *)grpc_unpack(&master_pb__heartbeat_response__descriptor, message);
+    struct stream *st = grpc_call_user(call);
+    struct server *s = st->server;
+
+    CHECK(r != NULL);
+    fleet.answers++;
+    st->backoff_ms = 0;
+    st->takes_updates |= r->takes_updates && fleet.o->full_lists == 0;
+    if (r->volume_size_limit != 0)
+        fleet.limit_bytes = r->volume_size_limit;
+    if (r->cluster_id[0] != '\0') {
+        snprintf(s->cluster_id, sizeof s->cluster_id, "%s", r->cluster_id);
+        s->known_volume_id = r->known_volume_id;
+    }
+    if (r->group != NULL)
+        follow(s, r->group);
+    if (r->resend_full_volume_list)
+        ask_for_full(st);
+    protobuf_c_message_free_unpacked(&r->base, NULL);
+}
+
+static void on_stream_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct stream *st = grpc_call_user(call);
+
+    (void)status;
+    (void)message;
+    fleet.broken_streams += st->backoff_ms == 0;
+    st->call = NULL;
+    st->takes_updates = false;
+    st->backoff_ms = st->backoff_ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * st->backoff_ms;
+    if (st->backoff_ms > HEARTBEAT_BACKOFF_GROUP_MS)
+        st->backoff_ms = HEARTBEAT_BACKOFF_GROUP_MS;
+    loop_timer_set(&st->dial, st->backoff_ms);
+}
+
+static void dial(void *arg)
+{
+    static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_stream_closed};
+    struct stream *st = arg;
+
+    if (st->server->off || st->call != NULL)
+        return;
+    CHECK(grpc_call_start(st->channel, "/master_pb.Seaweed/SendHeartbeat", &ops, st, 0, &st->call) == 0);
+    if (st->connected)
+        ask_for_full(st);
+}
+
+static void on_connected(void *arg, struct grpc_channel *channel)
+{
+    struct stream *st = arg;
+
+    (void)channel;
+    st->connected = true;
+    ask_for_full(st);
+}
+
+static void on_disconnected(void *arg, struct grpc_channel *channel, int rc)
+{
+    struct stream *st = arg;
+
+    (void)channel;
+    (void)rc;
+    st->connected = false;
+}
+
+void servers_switch(uint32_t index, bool on)
+{
+    struct server *s = &fleet.servers[index];
+
+    s->off = !on;
+    for (struct stream *st = s->streams; st < s->streams + fleet.o->master_count; st++) {
+        if (on)
+            dial(st);
+        else if (st->call != NULL)
+            grpc_call_cancel(st->call);
+    }
+}
+
+/* ---- volumes ---- */
+
+static void add_copy(struct server *s, uint32_t id, const char *collection, uint8_t placement, uint32_t files)
+{
+    struct fleet_volume *v;
+
+    CHECK(id < VOLUME_ID_MAX && s->count < s->slots);
+    v = fleet.by_id[id];
+    if (v == NULL) {
+        v = fleet.by_id[id] = malloc(sizeof *v + strlen(collection) + 1);
+        CHECK(v != NULL);
+        *v = (struct fleet_volume){
+            .id = id, .placement = placement, .files = files, .size_bytes = SUPERBLOCK_BYTES + (uint64_t)files * OLD_FILE_BYTES};
+        memcpy(v->collection, collection, strlen(collection) + 1);
+    }
+    CHECK(v->copies < FLEET_COPIES_MAX && v->files == files); /* or the id was given out twice */
+    v->holders[v->copies++] = s;
+    s->copies[s->count++] = (struct copy){.volume = v};
+    s->max_volume_id = id > s->max_volume_id ? id : s->max_volume_id;
+    fleet.copies++;
+    fleet.files += files;
+}
+
+static void on_allocate(struct grpc_call *call, struct bytes message)
+{
+    VolumeServerPb__AllocateVolumeRequest *r = (void *)grpc_unpack(&volume_server_pb__allocate_volume_request__descriptor, message);
+    VolumeServerPb__AllocateVolumeResponse done = VOLUME_SERVER_PB__ALLOCATE_VOLUME_RESPONSE__INIT;
+    struct server *s = grpc_call_server_arg(call);
+    struct replica_placement placement;
+
+    CHECK(r != NULL && replica_placement_parse(bytes_str(r->replication), &placement) == 0);
+    add_copy(s, r->volume_id, r->collection, replica_placement_to_byte(placement), 0);
+    fleet.made++;
+    grpc_call_reply(call, &done.base);
+    beat(s, false);
+    protobuf_c_message_free_unpacked(&r->base, NULL);
+}
+
+static void on_allocate_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    (void)call;
+    (void)status;
+    (void)message;
+}
+
+void servers_lose_volume(uint32_t index)
+{
+    struct server *s = &fleet.servers[index];
+    struct fleet_volume *v;
+
+    CHECK(s->count > 0);
+    v = s->copies[--s->count].volume;
+    for (uint32_t i = 0; i < v->copies; i++)
+        if (v->holders[i] == s)
+            v->holders[i] = v->holders[--v->copies];
+    fleet.copies--;
+    fleet.files -= v->files;
+}
+
+bool servers_write(const char *url, uint32_t volume_id, uint64_t bytes)
+{
+    struct fleet_volume *v = volume_id < VOLUME_ID_MAX ? fleet.by_id[volume_id] : NULL;
+    bool there = false, urgent;
+
+    for (uint32_t i = 0; v != NULL && i < v->copies; i++)
+        there |= !v->holders[i]->off && strcmp(v->holders[i]->url, url) == 0;
+    if (!there)
+        return false;
+    urgent = store_fill_step(fleet.limit_bytes, v->size_bytes) != store_fill_step(fleet.limit_bytes, v->size_bytes + bytes);
+    v->size_bytes += bytes;
+    v->files++;
+    fleet.files += v->copies;
+    for (uint32_t i = 0; urgent && i < v->copies; i++)
+        beat(v->holders[i], false);
+    return true;
+}
+
+/* ---- the start ---- */
+
+static void name_server(struct server *s, uint32_t index)
+{
+    snprintf(s->ip, sizeof s->ip, "127.77.%u.%u", index / 250, index % 250 + 1);
+    snprintf(s->url, sizeof s->url, "%.20s:%u", s->ip, fleet.o->port);
+    snprintf(s->rack, sizeof s->rack, "rack%u", index / RACK_SERVERS);
+    snprintf(s->data_center, sizeof s->data_center, "dc%u", index / RACK_SERVERS % DATA_CENTERS);
+    for (uint32_t i = 0; i < DISKS; i++)
+        uuid_new(s->uuids[i]);
+}
+
+/* All take writes under the default limit, and are of one layout: that is the most work for a master.  Ids are dealt out as growths
+ * would, a few to each server in turn. */
+static void fill_server(struct server *s, uint32_t index)
+{
+    const struct fleet_options *o = fleet.o;
+
+    s->slots = o->volumes + (index < GROWING_SERVERS ? FREE_SLOTS : 0);
+    s->copies = calloc(s->slots + 1, sizeof *s->copies);
+    CHECK(s->copies != NULL);
+    for (uint32_t i = 0; i < o->volumes; i++) {
+        uint32_t id = 1 + (i / DISKS * (o->servers / o->copies) + index / o->copies) * DISKS + i % DISKS;
+
+        add_copy(s, id, "", (uint8_t)(o->copies - 1), 1 + (uint32_t)(rand_mix64(id) % OLD_FILES_MAX));
+    }
+}
+
+static void start_server(struct loop *loop, uint32_t index)
+{
+    static const struct grpc_channel_ops channel_ops = {.on_up = on_connected, .on_down = on_disconnected};
+    static const struct grpc_call_ops allocate_ops = {.on_message = on_allocate, .on_closed = on_allocate_closed};
+    static const struct grpc_method allocate = {.path = "/volume_server_pb.VolumeServer/AllocateVolume", .ops = &allocate_ops};
+    struct server *s = &fleet.servers[index];
+    struct grpc_server_options port = {
+        .loop = loop, .host = s->ip, .port = (uint16_t)(fleet.o->port + 1), .methods = &allocate, .method_count = 1, .arg = s};
+    struct grpc_server *listening;
+
+    name_server(s, index);
+    fill_server(s, index);
+    if (index < GROWING_SERVERS)
+        CHECK(grpc_server_new(&port, &listening) == 0);
+    for (uint32_t i = 0; i < fleet.o->master_count; i++) {
+        struct stream *st = &s->streams[i];
+
+        st->server = s;
+        CHECK(grpc_channel_new(loop, &fleet.o->masters[i], &channel_ops, st, &st->channel) == 0);
+        loop_timer_init(&st->dial, loop, dial, st);
+        loop_timer_set(&st->dial, 0);
+    }
+    loop_timer_init(&s->pulse, loop, on_pulse, s);
+    loop_timer_set(&s->pulse, 1000ull * fleet.o->pulse_s * (fleet.o->servers + index) / fleet.o->servers);
+}
+
+void servers_start(struct loop *loop, const struct fleet_options *o)
+{
+    uint32_t rows = o->volumes + FREE_SLOTS;
+
+    fleet.o = o;
+    fleet.servers = calloc(o->servers, sizeof *fleet.servers);
+    fleet.by_id = calloc(VOLUME_ID_MAX, sizeof *fleet.by_id);
+    fleet.rows = calloc(rows, sizeof *fleet.rows);
+    fleet.list = calloc(rows, sizeof *fleet.list);
+    CHECK(fleet.servers != NULL && fleet.by_id != NULL && fleet.rows != NULL && fleet.list != NULL);
+    for (uint32_t i = 0; i < rows; i++)
+        fleet.list[i] = &fleet.rows[i];
+    for (uint32_t i = 0; i < o->servers; i++)
+        start_server(loop, i);
+}
+
+void servers_status(struct jsonw *w)
+{
+    uint32_t members = 0;
+
+    for (uint32_t i = 0; i < fleet.o->servers; i++)
+        members += fleet.servers[i].cluster_id[0] != '\0';
+    jsonw_put_u64(w, "members", members);
+    jsonw_put_u64(w, "copies", fleet.copies);
+    jsonw_put_u64(w, "files", fleet.files);
+    jsonw_put_u64(w, "made", fleet.made);
+    jsonw_put_u64(w, "full_lists", fleet.full_lists);
+    jsonw_put_u64(w, "updates", fleet.updates);
+    jsonw_put_u64(w, "answers", fleet.answers);
+    jsonw_put_u64(w, "broken_streams", fleet.broken_streams);
+}
