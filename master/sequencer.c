@@ -70,6 +70,13 @@ static void answer_write(struct sequencer *s, int rc)
     answer_all(s, list, rc);
 }
 
+static void answer_everybody(struct sequencer *s, int rc)
+{
+    append(&s->in_write, s->waiting);
+    s->waiting = NULL;
+    answer_write(s, rc);
+}
+
 /* Nothing beyond `written` is used, so the next write simply tries again. */
 static void pause_writing(struct sequencer *s, const char *why)
 {
@@ -98,8 +105,11 @@ static void on_written(void *arg, int rc, const char *why)
 
     s->writer = IDLE;
     s->trouble[0] = '\0';
-    if (rc != 0 && rc != DFS_ESTALE && s->role == LEADS)
+    if (rc != 0 && rc != DFS_ESTALE && s->role == LEADS) {
         pause_writing(s, why);
+        answer_everybody(s, rc);
+        return;
+    }
     answer_write(s, rc);
     start_write(s);
 }
@@ -161,13 +171,6 @@ void sequencer_lead(struct sequencer *s)
     sequencer_saw_key(s, s->seen_key);
     sequencer_saw_volume(s, s->seen_volume);
     start_write(s);
-}
-
-static void answer_everybody(struct sequencer *s, int rc)
-{
-    append(&s->in_write, s->waiting);
-    s->waiting = NULL;
-    answer_write(s, rc);
 }
 
 void sequencer_follow(struct sequencer *s)

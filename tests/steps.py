@@ -24,7 +24,8 @@ TSAN_ENV = {
 }
 
 # Pure functions, and damaged files that are opened one after the other by one thread: no races to find.
-ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load')
+ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
+              'test_consensus')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 

@@ -15,36 +15,21 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "tests/support/lone_master.h"
 #include "tests/support/tmpdir.h"
 
-struct rig {
-    char *dir;
-    struct loop *loop;
-    struct work_pool *pool;
-    struct sequencer *seq;
-};
-
-static void rig_open(struct rig *r)
+/* Its first write has ended, well or not. */
+static void rig_open(struct lone_master *r)
 {
-    assert_int_equal(loop_new("test", &r->loop), 0);
-    assert_int_equal(work_pool_new("test", 1, &r->pool), 0);
-    assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &r->seq), 0);
-}
-
-/* As a process ends that is killed: nothing is written on the way out. */
-static void rig_close(struct rig *r)
-{
-    sequencer_stop(r->seq);
-    work_pool_free(r->pool);
-    loop_run_posted(r->loop);
-    sequencer_free(r->seq);
-    loop_free(r->loop);
+    assert_int_equal(lone_master_open(r), 0);
+    lone_master_written(r);
 }
 
 static int setup(void **state)
 {
-    struct rig *r = calloc(1, sizeof *r);
+    struct lone_master *r = calloc(1, sizeof *r);
 
     r->dir = tmpdir_new("sequencer");
     rig_open(r);
@@ -54,56 +39,33 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
 
-    rig_close(r);
+    lone_master_close(r);
     tmpdir_free(r->dir);
     free(r);
     return 0;
 }
 
-struct wait {
-    struct sequencer_waiter w;
-    struct loop *loop;
-    int rc, calls;
-};
-
-static void on_written(struct sequencer_waiter *w, int rc)
-{
-    struct wait *x = CONTAINER_OF(w, struct wait, w);
-
-    x->rc = rc;
-    x->calls++;
-    loop_stop(x->loop);
-}
-
-static int wait_written(struct rig *r)
-{
-    struct wait x = {.w = {.fn = on_written}, .loop = r->loop};
-
-    sequencer_wait(r->seq, &x.w);
-    loop_run(r->loop);
-    assert_int_equal(x.calls, 1);
-    return x.rc;
-}
-
-/* Takes keys, waiting for the state as an assign does. */
-static uint64_t take(struct rig *r, uint64_t count)
+static uint64_t take(struct lone_master *r, uint64_t count)
 {
     uint64_t first = 0;
-    int rc = sequencer_keys(r->seq, count, &first);
 
-    if (rc == DFS_EAGAIN) {
-        assert_int_equal(wait_written(r), 0);
-        rc = sequencer_keys(r->seq, count, &first);
-    }
-    assert_int_equal(rc, 0);
+    assert_int_equal(lone_master_keys(r, count, &first), 0);
     return first;
+}
+
+static uint32_t next_volume(struct lone_master *r)
+{
+    uint32_t id;
+
+    assert_int_equal(lone_master_volume_id(r, &id), 0);
+    return id;
 }
 
 static void keys_rise_without_gaps_or_repeats(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t next = take(r, 1) + 1;
 
     assert_int_equal(next, 2);
@@ -117,7 +79,7 @@ static void keys_rise_without_gaps_or_repeats(void **state)
 
 static void a_killed_master_repeats_no_key(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t greatest = 0;
 
     for (int round = 0; round < 20; round++) {
@@ -127,17 +89,17 @@ static void a_killed_master_repeats_no_key(void **state)
             assert_true(first > greatest);
             greatest = first + count - 1;
         }
-        rig_close(r);
+        lone_master_close(r);
         rig_open(r);
     }
 }
 
 static void a_count_larger_than_a_block_is_covered_first(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t first = take(r, 3 * SEQUENCER_BLOCK + 7);
 
-    rig_close(r);
+    lone_master_close(r);
     rig_open(r);
     assert_true(take(r, 1) > first + 3 * SEQUENCER_BLOCK + 6);
     assert_int_equal(sequencer_keys(r->seq, SEQUENCER_COUNT_MAX + 1, &first), DFS_ETOOBIG);
@@ -146,9 +108,9 @@ static void a_count_larger_than_a_block_is_covered_first(void **state)
 
 static void keys_seen_at_servers_are_left_out(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
 
-    uint64_t next = 5000001 + SEQUENCER_KEY_SKIP, before = take(r, 1);
+    uint64_t next = 5000001 + CAUTION_KEY_SKIP, before = take(r, 1);
 
     sequencer_saw_key(r->seq, 5000000);
     assert_true(sequencer_key_overtaken(r->seq, before));
@@ -160,14 +122,14 @@ static void keys_seen_at_servers_are_left_out(void **state)
     sequencer_saw_key(r->seq, UINT64_MAX - 1);
     sequencer_saw_key(r->seq, SEQUENCER_KEY_END);
     assert_int_equal(take(r, 1), next + 2);
-    rig_close(r);
+    lone_master_close(r);
     rig_open(r);
     assert_true(take(r, 1) > next + 2);
 }
 
 static void at_the_last_key_it_ends(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t first;
 
     sequencer_saw_key(r->seq, SEQUENCER_KEY_END - 3);
@@ -176,7 +138,7 @@ static void at_the_last_key_it_ends(void **state)
     assert_int_equal(take(r, 1), SEQUENCER_KEY_END - 1);
     assert_int_equal(sequencer_keys(r->seq, 1, &first), DFS_ENOSPC);
     for (int i = 0; i < 3; i++) {
-        rig_close(r);
+        lone_master_close(r);
         rig_open(r);
         assert_int_equal(sequencer_keys(r->seq, 1, &first), DFS_ENOSPC);
     }
@@ -203,7 +165,7 @@ static void on_one_of(struct sequencer_waiter *w, int rc)
 
 static void who_went_away_is_not_called(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
 
     memset(&waits, 0, sizeof waits);
     waits.seq = r->seq;
@@ -213,7 +175,7 @@ static void who_went_away_is_not_called(void **state)
         sequencer_wait(r->seq, &waits.w[i]);
     }
     sequencer_unwait(r->seq, &waits.w[0]);
-    assert_int_equal(wait_written(r), 0);
+    assert_int_equal(lone_master_written(r), 0);
     assert_int_equal(waits.calls[0], 0);
     assert_int_equal(waits.calls[1], 1);
     assert_int_equal(waits.calls[2], 0);
@@ -222,7 +184,7 @@ static void who_went_away_is_not_called(void **state)
 
 static void a_stop_calls_who_waits_and_nobody_later(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t first;
 
     memset(&waits, 0, sizeof waits);
@@ -237,26 +199,22 @@ static void a_stop_calls_who_waits_and_nobody_later(void **state)
     assert_int_equal(waits.calls[3], 1);
     assert_int_equal(sequencer_keys(r->seq, 1, &first), DFS_ECANCELLED);
     assert_int_equal(sequencer_volume_id(r->seq, &waits.w[0]), 0);
-    rig_close(r);
+    lone_master_close(r);
     assert_int_equal(waits.calls[0], 1);
     rig_open(r);
 }
 
 static void volume_ids_are_on_the_disk_before_use(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint32_t last = 0;
 
     for (int round = 0; round < 5; round++) {
-        struct wait x = {.w = {.fn = on_written}, .loop = r->loop};
-        uint32_t id = sequencer_volume_id(r->seq, &x.w);
+        uint32_t id = next_volume(r);
 
         assert_true(id > last);
-        assert_int_equal(x.calls, 0);
-        loop_run(r->loop);
-        assert_int_equal(x.rc, 0);
         last = id;
-        rig_close(r);
+        lone_master_close(r);
         rig_open(r);
         assert_int_equal(sequencer_max_volume_id(r->seq), id);
     }
@@ -266,23 +224,11 @@ static void volume_ids_are_on_the_disk_before_use(void **state)
 
 static void overwrite(const char *path, const char *text);
 
-static uint32_t next_volume(struct rig *r)
-{
-    struct wait x = {.w = {.fn = on_written}, .loop = r->loop};
-    uint32_t id = sequencer_volume_id(r->seq, &x.w);
-
-    if (id == 0)
-        assert_int_equal(x.calls, 0);
-    else
-        loop_run(r->loop);
-    return id;
-}
-
 /* A volume that somebody numbered himself uses no ids up, and is not handed out when the sequence comes to it. */
 static void a_far_volume_does_not_move_the_sequence(void **state)
 {
     static const uint32_t far[] = {UINT32_MAX, UINT32_MAX - 1, 1u << 31, 900 + SEQUENCER_VOLUME_LEAP + 1};
-    struct rig *r = *state;
+    struct lone_master *r = *state;
 
     sequencer_saw_volume(r->seq, 900);
     for (size_t i = 0; i < ARRAY_LEN(far); i++) {
@@ -296,10 +242,10 @@ static void a_far_volume_does_not_move_the_sequence(void **state)
 
 static void at_the_last_volume_id_it_ends(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state");
 
-    rig_close(r);
+    lone_master_close(r);
     overwrite(path, "{\"format\": 1, \"cluster_id\": \"0123456789abcdef0123456789abcdef0123\", \"key_ceiling\": \"9\", "
                     "\"max_volume_id\": 4294967293}");
     rig_open(r);
@@ -311,11 +257,10 @@ static void at_the_last_volume_id_it_ends(void **state)
 
 static void one_folder_takes_one_master(void **state)
 {
-    struct rig *r = *state;
-    struct sequencer *second = NULL;
+    struct lone_master *r = *state;
+    struct lone_master second = {.dir = r->dir};
 
-    assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &second), DFS_EBUSY);
-    assert_null(second);
+    assert_int_equal(lone_master_open(&second), DFS_EBUSY);
 }
 
 static void overwrite(const char *path, const char *text)
@@ -345,8 +290,9 @@ static uint64_t fixed_wall(void *arg)
 
 static void after_a_damage_nothing_is_repeated(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state"), *kept = tmpdir_path(r->dir, "state.damaged"), whole[512] = "", text[512];
+    char *raft = tmpdir_path(r->dir, "raft");
     uint64_t now_s = 1800000000;
     struct clock_ops clock = {.wall_ns = fixed_wall, .arg = &now_s};
     bool first = true;
@@ -354,7 +300,7 @@ static void after_a_damage_nothing_is_repeated(void **state)
     FILE *f;
 
     sequencer_saw_volume(r->seq, 17);
-    assert_int_equal(wait_written(r), 0);
+    assert_int_equal(lone_master_written(r), 0);
     f = fopen(path, "r");
     assert_non_null(f);
     n = fread(whole, 1, sizeof whole - 1, f);
@@ -364,7 +310,8 @@ static void after_a_damage_nothing_is_repeated(void **state)
             struct stat st;
             uint64_t key, least = take(r, 1000);
 
-            rig_close(r);
+            lone_master_close(r);
+            tmpdir_remove(raft); /* or the log would know better */
             now_s++;
             clock_set_ops(&clock);
             memset(text, 0, sizeof text);
@@ -372,48 +319,48 @@ static void after_a_damage_nothing_is_repeated(void **state)
             put_bytes(path, text, zeros ? n : cut);
             rig_open(r);
             key = take(r, 1);
-            assert_true(key > SEQUENCER_KEY_SKIP); /* ids of before may be on their way to empty volumes */
+            assert_true(key > CAUTION_KEY_SKIP); /* ids of before may be on their way to empty volumes */
             if (!first) /* also those of after the damage before this one */
                 assert_true(key >= least);
             first = false;
             assert_true(sequencer_servers(r->seq) > 1000);
-            assert_int_equal(strlen(sequencer_cluster_id(r->seq)), SEQUENCER_ID_BYTES);
+            assert_int_equal(strlen(sequencer_cluster_id(r->seq)), UUID_BYTES);
             assert_int_equal(stat(kept, &st), 0);
             assert_int_equal(st.st_size, zeros ? n : cut);
         }
     }
-    rig_close(r);
+    lone_master_close(r);
     clock_set_ops(NULL);
     rig_open(r);
     /* What servers report, late and after a restart too, is passed by far. */
     sequencer_saw_volume(r->seq, 3000);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + SEQUENCER_VOLUME_SKIP);
-    assert_int_equal(wait_written(r), 0);
-    rig_close(r);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(lone_master_written(r), 0);
+    lone_master_close(r);
     rig_open(r);
     sequencer_saw_volume(r->seq, 3900);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + SEQUENCER_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + CAUTION_VOLUME_SKIP);
     sequencer_saw_volume(r->seq, 5000);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 5000 + SEQUENCER_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 5000 + CAUTION_VOLUME_SKIP);
     free(path);
     free(kept);
+    free(raft);
 }
 
 static void what_is_no_file_is_not_read(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state");
-    struct sequencer *s = NULL;
 
-    sequencer_free(r->seq);
+    lone_master_close(r);
     unlink(path);
     assert_int_equal(mkdir(path, 0700), 0);
-    assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &s), DFS_EINVAL);
+    assert_int_equal(lone_master_open(r), DFS_EINVAL);
     assert_int_equal(rmdir(path), 0);
     assert_int_equal(mkfifo(path, 0600), 0); /* and nobody waits for a writer */
-    assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &s), DFS_EINVAL);
+    assert_int_equal(lone_master_open(r), DFS_EINVAL);
     unlink(path);
-    assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &r->seq), 0);
+    assert_int_equal(lone_master_open(r), 0);
     free(path);
 }
 
@@ -427,17 +374,16 @@ static void a_state_that_is_not_ours_is_left_alone(void **state)
         "{\"format\": 1, \"cluster_id\": \"0123456789abcdef0123456789abcdef0123\", \"key_ceiling\": \"-9\", \"max_volume_id\": 1}",
         "{\"format\": 1, \"cluster_id\": \"0123456789abcdef0123456789abcdef0123\", \"key_ceiling\": \"9\", \"max_volume_id\": -1}",
     };
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state");
 
-    sequencer_free(r->seq);
+    lone_master_close(r);
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
-        struct sequencer *s = NULL;
         char back[512] = "";
         FILE *f;
 
         overwrite(path, bad[i]);
-        assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &s), DFS_ECORRUPT);
+        assert_int_equal(lone_master_open(r), DFS_ECORRUPT);
         f = fopen(path, "r");
         assert_non_null(f);
         assert_int_equal(fread(back, 1, sizeof back - 1, f), strlen(bad[i]));
@@ -445,12 +391,12 @@ static void a_state_that_is_not_ours_is_left_alone(void **state)
         assert_string_equal(back, bad[i]);
     }
     unlink(path);
-    assert_int_equal(sequencer_open(r->dir, r->loop, r->pool, &r->seq), 0);
+    assert_int_equal(lone_master_open(r), 0);
     free(path);
 }
 
 /* A folder where the temporary file should be: no write can succeed, while all else in the folder works. */
-static char *break_writes(struct rig *r)
+static char *break_writes(struct lone_master *r)
 {
     char *path = tmpdir_path(r->dir, "state.tmp");
 
@@ -458,34 +404,26 @@ static char *break_writes(struct rig *r)
     return path;
 }
 
-static void mend_writes(char *path)
+/* The log tries again by itself. */
+static void mend_writes(struct lone_master *r, char *path)
 {
     assert_int_equal(rmdir(path), 0);
     free(path);
-}
-
-/* The next demand tries only after the pause. */
-static int wait_after_pause(struct rig *r, uint64_t count)
-{
-    uint64_t first = 0;
-
-    clock_sleep_ms(SEQUENCER_RETRY_MS + 1);
-    assert_int_equal(sequencer_keys(r->seq, count, &first), DFS_EAGAIN);
-    return wait_written(r);
+    for (int tries = 0; lone_master_written(r) != 0; tries++)
+        assert_true(tries < 200);
 }
 
 static void a_failed_write_hands_nothing_out_and_heals(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *broken = break_writes(r);
     uint64_t first = 0;
 
     assert_int_equal(sequencer_keys(r->seq, 2 * SEQUENCER_BLOCK, &first), DFS_EAGAIN);
-    assert_int_not_equal(wait_written(r), 0);
+    assert_int_not_equal(lone_master_written(r), 0);
     assert_string_not_equal(sequencer_trouble(r->seq), "");
-    assert_int_not_equal(wait_after_pause(r, 2 * SEQUENCER_BLOCK), 0);
-    mend_writes(broken);
-    assert_int_equal(wait_after_pause(r, 2 * SEQUENCER_BLOCK), 0);
+    assert_int_not_equal(lone_master_written(r), 0);
+    mend_writes(r, broken);
     take(r, 2 * SEQUENCER_BLOCK);
     assert_string_equal(sequencer_trouble(r->seq), "");
 }
@@ -493,16 +431,16 @@ static void a_failed_write_hands_nothing_out_and_heals(void **state)
 /* As on a full disk: the master starts, knows what it knew, and hands no key out until one write worked; none twice then. */
 static void a_start_without_a_write_refuses_keys_until_one_works(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t greatest = take(r, 7) + 6, first = 0;
-    char id[SEQUENCER_ID_BYTES + 1], key[CLUSTER_KEY_BYTES + 1], *broken;
+    char id[UUID_BYTES + 1], key[CLUSTER_KEY_BYTES + 1], *broken;
 
     sequencer_saw_volume(r->seq, 17);
-    assert_int_equal(wait_written(r), 0);
+    assert_int_equal(lone_master_written(r), 0);
     snprintf(id, sizeof id, "%s", sequencer_cluster_id(r->seq));
     snprintf(key, sizeof key, "%s", sequencer_cluster_key(r->seq));
     assert_int_equal(strlen(key), CLUSTER_KEY_BYTES);
-    rig_close(r);
+    lone_master_close(r);
     broken = break_writes(r);
     for (int i = 0; i < 3; i++) {
         rig_open(r);
@@ -510,16 +448,15 @@ static void a_start_without_a_write_refuses_keys_until_one_works(void **state)
         assert_string_equal(sequencer_cluster_key(r->seq), key);
         assert_int_equal(sequencer_max_volume_id(r->seq), 17);
         assert_string_not_equal(sequencer_trouble(r->seq), "");
-        assert_int_not_equal(wait_after_pause(r, 1), 0);
+        assert_int_not_equal(lone_master_written(r), 0);
         assert_int_not_equal(sequencer_keys(r->seq, 1, &first), 0);
         if (i < 2)
-            rig_close(r);
+            lone_master_close(r);
     }
-    mend_writes(broken);
-    assert_int_equal(wait_after_pause(r, 1), 0);
+    mend_writes(r, broken);
     assert_true(take(r, 1) > greatest);
     greatest = take(r, 1);
-    rig_close(r);
+    lone_master_close(r);
     rig_open(r);
     assert_true(take(r, 1) > greatest);
 }
@@ -527,38 +464,35 @@ static void a_start_without_a_write_refuses_keys_until_one_works(void **state)
 /* The first start of all. */
 static void a_first_start_without_a_write_begins_at_one(void **state)
 {
-    struct rig *r = *state;
-    char *path = tmpdir_path(r->dir, "state"), *lock = tmpdir_path(r->dir, "state.lock"), *broken;
+    struct lone_master *r = *state;
+    char *broken;
     uint64_t first = 0;
 
-    rig_close(r);
-    unlink(path);
-    unlink(lock);
+    lone_master_close(r);
+    tmpdir_remove(r->dir);
+    assert_int_equal(mkdir(r->dir, 0700), 0);
     broken = break_writes(r);
     rig_open(r);
     assert_int_not_equal(sequencer_keys(r->seq, 1, &first), 0);
-    assert_int_equal(strlen(sequencer_cluster_id(r->seq)), SEQUENCER_ID_BYTES);
-    mend_writes(broken);
-    assert_int_equal(wait_after_pause(r, 1), 0);
+    assert_int_equal(strlen(sequencer_cluster_id(r->seq)), UUID_BYTES);
+    mend_writes(r, broken);
     assert_int_equal(take(r, 1), 1);
-    free(path);
-    free(lock);
 }
 
 /* The folder says that a state was there. */
 static void a_lost_state_is_like_a_damaged_one(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state");
     uint64_t greatest = take(r, 5);
 
     sequencer_saw_volume(r->seq, 17);
-    assert_int_equal(wait_written(r), 0);
-    rig_close(r);
+    assert_int_equal(lone_master_written(r), 0);
+    lone_master_close(r);
     unlink(path);
     rig_open(r);
-    assert_true(take(r, 1) > greatest + SEQUENCER_KEY_SKIP);
-    assert_true(next_volume(r) > SEQUENCER_VOLUME_SKIP);
+    assert_true(take(r, 1) > greatest + CAUTION_KEY_SKIP);
+    assert_true(next_volume(r) > CAUTION_VOLUME_SKIP);
     assert_true(sequencer_servers(r->seq) > 1000);
     free(path);
 }
@@ -567,15 +501,15 @@ static void a_lost_state_is_like_a_damaged_one(void **state)
 
 static void a_new_cluster_takes_the_name_that_servers_have(void **state)
 {
-    struct rig *r = *state;
-    char own[SEQUENCER_ID_BYTES + 1];
+    struct lone_master *r = *state;
+    char own[UUID_BYTES + 1];
 
     assert_false(sequencer_settled(r->seq));
     assert_false(sequencer_join(r->seq, "short"));
     assert_false(sequencer_join(r->seq, "01234567-89ab-cdef-0123-456789abcd\"}"));
     assert_true(sequencer_join(r->seq, OTHER_ID));
     assert_false(sequencer_settled(r->seq)); /* nobody is told before it is on the disk */
-    assert_int_equal(wait_written(r), 0);
+    assert_int_equal(lone_master_written(r), 0);
     assert_true(sequencer_settled(r->seq));
     for (int i = 0; i < 2; i++) {
         assert_string_equal(sequencer_cluster_id(r->seq), OTHER_ID);
@@ -583,16 +517,16 @@ static void a_new_cluster_takes_the_name_that_servers_have(void **state)
         own[0] = '9';
         assert_false(sequencer_join(r->seq, own));
         assert_true(sequencer_join(r->seq, OTHER_ID));
-        rig_close(r);
+        lone_master_close(r);
         rig_open(r);
     }
 }
 
 static void the_first_volume_settles_the_name(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
 
-    rig_close(r);
+    lone_master_close(r);
     rig_open(r);
     assert_false(sequencer_settled(r->seq));
     assert_int_equal(next_volume(r), 1);
@@ -604,27 +538,66 @@ static void the_first_volume_settles_the_name(void **state)
 /* An old state: servers know of more. */
 static void doubt_leaves_all_numbers_behind(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     uint64_t key = take(r, 1), again;
 
     assert_int_equal(next_volume(r), 1);
     sequencer_doubt(r->seq, 40);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + SEQUENCER_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + CAUTION_VOLUME_SKIP);
     assert_true(sequencer_key_overtaken(r->seq, key)); /* who has not told anybody of it takes another */
     again = take(r, 1);
-    assert_true(again > key + SEQUENCER_KEY_SKIP);
+    assert_true(again > key + CAUTION_KEY_SKIP);
     assert_false(sequencer_key_overtaken(r->seq, again));
     sequencer_doubt(r->seq, 0); /* nothing new */
     sequencer_doubt(r->seq, 41);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + SEQUENCER_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + CAUTION_VOLUME_SKIP);
     sequencer_doubt(r->seq, UINT32_MAX); /* nobody was ever there */
-    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + SEQUENCER_VOLUME_SKIP);
-    assert_int_equal(next_volume(r), 41 + SEQUENCER_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(next_volume(r), 41 + CAUTION_VOLUME_SKIP);
+}
+
+static void a_follower_hands_out_nothing_and_remembers(void **state)
+{
+    struct lone_master *r = *state;
+    uint64_t first = take(r, 1);
+
+    memset(&waits, 0, sizeof waits);
+    waits.w[0].fn = on_one_of;
+    sequencer_wait(r->seq, &waits.w[0]);
+    sequencer_follow(r->seq);
+    assert_int_equal(waits.rc[0], DFS_ESTALE);
+    assert_int_equal(sequencer_keys(r->seq, 1, &first), DFS_ESTALE);
+    assert_int_equal(next_volume(r), 0);
+    assert_true(sequencer_join(r->seq, OTHER_ID));
+    assert_false(sequencer_doubt(r->seq, 40));
+    sequencer_saw_key(r->seq, 5000000);
+    sequencer_saw_volume(r->seq, 17);
+    sequencer_saw_volume(r->seq, UINT32_MAX);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 0);
+    sequencer_lead(r->seq);
+    assert_string_not_equal(sequencer_cluster_id(r->seq), OTHER_ID);
+    assert_true(take(r, 1) > 5000000);
+    assert_int_equal(next_volume(r), 18);
+    assert_int_equal(waits.calls[0], 1);
+}
+
+static void the_term_goes_on_behind_what_servers_remember(void **state)
+{
+    struct lone_master *r = *state;
+
+    sequencer_saw_term(r->seq, UINT64_MAX);
+    sequencer_saw_term(r->seq, 70);
+    assert_true(sequencer_term(r->seq) < 70); /* a deposed leader gets no further */
+    assert_int_equal(lone_master_written(r), 0);
+    assert_int_equal(sequencer_term(r->seq), 71);
+    lone_master_close(r);
+    rig_open(r);
+    assert_true(sequencer_term(r->seq) > 71);
 }
 
 static void files_are_not_for_everyone(void **state)
 {
-    struct rig *r = *state;
+    struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state");
     struct stat st;
 
@@ -648,11 +621,13 @@ int main(void)
         TEST(a_far_volume_does_not_move_the_sequence), TEST(at_the_last_volume_id_it_ends),
         TEST(a_first_start_without_a_write_begins_at_one), TEST(a_lost_state_is_like_a_damaged_one),
         TEST(a_new_cluster_takes_the_name_that_servers_have), TEST(the_first_volume_settles_the_name),
-        TEST(doubt_leaves_all_numbers_behind),
+        TEST(doubt_leaves_all_numbers_behind), TEST(a_follower_hands_out_nothing_and_remembers),
+        TEST(the_term_goes_on_behind_what_servers_remember),
     };
 
     if (rand_init() != 0)
         return 1;
+    log_threshold = LOG_ERROR;
     rand_seed_for_tests(20261130);
     printf("seed 20261130\n");
     return cmocka_run_group_tests(tests, NULL, NULL);

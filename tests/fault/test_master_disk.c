@@ -1,0 +1,227 @@
+/* The master's folder on a disk that fails, loses power, or rots: no id twice, no acknowledged entry lost, no torn write taken for
+ * damage and no damage for a torn write. */
+#include <errno.h>
+#include <inttypes.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "master/group/folder.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "tests/support/fault.h"
+#include "tests/support/lone_master.h"
+#include "tests/support/simdisk.h"
+#include "tests/support/tmpdir.h"
+
+#define SEED 20261225u
+
+/* The greatest that were handed out. */
+struct ledger {
+    uint64_t key;
+    uint32_t volume_id;
+};
+
+/* One life of a master; false when something was refused. */
+static bool live(char *dir, struct ledger *l)
+{
+    struct lone_master m = {.dir = dir};
+    int rc = lone_master_open(&m);
+
+    if (rc != 0)
+        return false;
+    assert_false(group_agreed(m.group)->ids.unsure);
+    for (int i = 0; rc == 0 && i < 2; i++) {
+        uint64_t first;
+        uint32_t id;
+
+        rc = lone_master_keys(&m, 3 * SEQUENCER_BLOCK, &first);
+        if (rc != 0)
+            break;
+        assert_true(first > l->key);
+        l->key = first + 3 * SEQUENCER_BLOCK - 1;
+        rc = lone_master_volume_id(&m, &id);
+        assert_true(id > l->volume_id);
+        l->volume_id = rc == 0 ? id : l->volume_id;
+    }
+    lone_master_close(&m);
+    return rc == 0;
+}
+
+/* Each by itself, the log and the file for programs without a log cover all that was handed out. */
+static void both_files_know(const char *dir, const struct ledger *l)
+{
+    struct journal j = {0};
+    struct agreed state = {0};
+    struct agreed_ids ids = {0};
+    struct folder f;
+    enum state_found found;
+    bool damaged;
+
+    assert_int_equal(folder_open(&f, dir), 0);
+    assert_int_equal(folder_read_state(&f, &found, &ids), 0);
+    assert_int_equal(folder_read_log(&f, &j, &state, &damaged), 0);
+    assert_false(damaged);
+    assert_true(l->key == 0 || (ids.key_ceiling > l->key && state.ids.key_ceiling > l->key));
+    assert_true(ids.max_volume_id >= l->volume_id && state.ids.max_volume_id >= l->volume_id);
+    journal_release(&j);
+    agreed_release(&state);
+    folder_close(&f);
+}
+
+/* How the first of two lives ends; the power goes after the second, if not before. */
+enum ending { POWER_CUT, KILL, FAILED_FLUSH };
+
+/* False: the n-th call was not reached. */
+static bool crash(enum ending ending, uint64_t n)
+{
+    char *base = tmpdir_new("master"), *dir = tmpdir_path(base, "a"), *after = tmpdir_path(base, "b");
+    struct ledger l = {0};
+    struct simdisk *sim;
+    bool whole;
+
+    assert_int_equal(mkdir(dir, 0700), 0);
+    sim = simdisk_new(dir);
+    simdisk_activate(sim);
+    (ending == POWER_CUT ? simdisk_crash_after : ending == KILL ? simdisk_kill_after : simdisk_fail_sync)(sim, n);
+    whole = live(dir, &l);
+    if (ending == KILL)
+        simdisk_restart(sim);
+    whole &= live(dir, &l);
+    simdisk_activate(NULL);
+    for (uint64_t i = 0; i < 3; i++) {
+        struct ledger copy = l;
+
+        simdisk_crash(sim, SEED + 3 * n + i, i == 0 ? SIMDISK_DROP_ALL : SIMDISK_RANDOM, after);
+        both_files_know(after, &l);
+        assert_true(i != 1 || live(after, &copy));
+        tmpdir_remove(after);
+    }
+    simdisk_free(sim);
+    free(dir);
+    free(after);
+    tmpdir_free(base);
+    return !whole;
+}
+
+static void the_end_comes_at_each_call(void **state)
+{
+    (void)state;
+    for (enum ending ending = POWER_CUT; ending <= FAILED_FLUSH; ending++) {
+        uint64_t struck = 0;
+
+        for (uint64_t n = 1; n < struck + 8; n++)
+            struck += crash(ending, n);
+        printf("ending %d: %" PRIu64 " places\n", ending, struck);
+        assert_true(struck > 8);
+    }
+}
+
+static void each_call_fails_once(void **state)
+{
+    uint64_t n = 1;
+
+    (void)state;
+    for (bool struck = true; struck; n++) {
+        char *dir = tmpdir_new("master");
+        struct ledger l = {0};
+        int rule;
+
+        fault_install(NULL);
+        rule = fault_add(&(struct fault_rule){.calls = FAULT_ANY, .first = n, .err = n % 3 == 0 ? ENOSPC : EIO});
+        live(dir, &l);
+        live(dir, &l);
+        struck = fault_hits(rule) != 0;
+        fault_remove();
+        both_files_know(dir, &l);
+        tmpdir_free(dir);
+    }
+    assert_true(n > 50);
+}
+
+static void the_reserve_bridges_a_full_disk(void **state)
+{
+    struct lone_master m = {.dir = tmpdir_new("master")};
+    int rule;
+
+    (void)state;
+    fault_install(NULL);
+    assert_int_equal(lone_master_open(&m), 0);
+    assert_int_equal(lone_master_written(&m), 0);
+    rule = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_UNLINK), .path_has = "reserve"});
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = "raft/log", .err = ENOSPC});
+    assert_int_equal(lone_master_written(&m), 0);
+    assert_int_equal(fault_hits(rule), 1);
+    lone_master_close(&m);
+    fault_remove();
+    tmpdir_free(m.dir);
+}
+
+static void a_log_that_is_removed_in_use_is_written_again(void **state)
+{
+    struct lone_master m = {.dir = tmpdir_new("master")};
+    char *raft = tmpdir_path(m.dir, "raft");
+    struct ledger l = {0};
+
+    (void)state;
+    assert_int_equal(lone_master_open(&m), 0);
+    assert_int_equal(lone_master_written(&m), 0);
+    tmpdir_remove(raft);
+    assert_int_equal(lone_master_volume_id(&m, &l.volume_id), 0);
+    lone_master_close(&m);
+    both_files_know(m.dir, &l);
+    free(raft);
+    tmpdir_free(m.dir);
+}
+
+static void every_damage_is_noticed(void **state)
+{
+    char *dir = tmpdir_new("master"), *path = tmpdir_path(dir, "raft/log"), *file = NULL;
+    struct ledger l = {0};
+    struct journal j = {0};
+    size_t n;
+
+    (void)state;
+    assert_true(live(dir, &l));
+    assert_int_equal(disk_read_file(path, JOURNAL_FILE_MAX, &file, &n), 0);
+    for (size_t at = 0; at < n; at++) {
+        bool in_mark = at >= JOURNAL_MARK_AT && at < JOURNAL_MARK_AT + JOURNAL_MARK_BYTES;
+
+        assert_int_equal(journal_parse(bytes_of(file, at), &j), DFS_ECORRUPT);
+        file[at] ^= 0x10;
+        assert_int_equal(journal_parse(bytes_of(file, n), &j), in_mark ? 0 : DFS_ECORRUPT);
+        file[at] ^= 0x10;
+        journal_release(&j);
+    }
+    for (size_t at = n; at-- > 0;) {
+        file[at] = 0;
+        assert_int_equal(journal_parse(bytes_of(file, n), &j), DFS_ECORRUPT);
+    }
+    assert_int_equal(truncate(path, (off_t)n - 1), 0);
+    assert_true(live(dir, &l)); /* by `state`, without caution */
+    both_files_know(dir, &l);
+    free(file);
+    free(path);
+    tmpdir_free(dir);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_end_comes_at_each_call),
+        cmocka_unit_test(each_call_fails_once),
+        cmocka_unit_test(the_reserve_bridges_a_full_disk),
+        cmocka_unit_test(a_log_that_is_removed_in_use_is_written_again),
+        cmocka_unit_test(every_damage_is_noticed),
+    };
+
+    printf("seed %u\n", SEED);
+    log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
+    return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;
+}

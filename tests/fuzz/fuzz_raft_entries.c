@@ -1,0 +1,29 @@
+/* Entries of the masters' log: what decodes encodes back, and whatever state they make, its snapshot makes the same. */
+#include "master/group/agreed.h"
+#include "needle/check.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct agreed state = {0}, again = {0};
+    struct codec out = {0};
+    struct entry e;
+
+    if (entry_decode(bytes_of(data, size), &e) == 0) {
+        entry_encode(&e, &out);
+        CHECK(bytes_eq(codec_written(&out), bytes_of(data, size)));
+        codec_release(&out);
+    }
+    agreed_apply_bytes(&state, bytes_of(data, size));
+    for (uint32_t i = 0; i < state.plan_count; i++)
+        CHECK(agreed_plan(&state, state.plans[i].volume_id) == &state.plans[i] && state.plans[i].volume_id <= state.ids.max_volume_id);
+    for (uint32_t i = 0; i < state.lock_count; i++)
+        CHECK(agreed_lock(&state, state.locks[i].name) == &state.locks[i]);
+    agreed_encode(&state, &out);
+    CHECK(agreed_apply_bytes(&again, codec_written(&out)) == 0 && agreed_digest(&again) == agreed_digest(&state));
+    codec_release(&out);
+    agreed_release(&state);
+    agreed_release(&again);
+    return 0;
+}
