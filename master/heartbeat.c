@@ -1,12 +1,16 @@
 /* SendHeartbeat: one stream for each volume server, open as long as it is up.
  *
  * The node is bound to the stream by its first full beat; later beats carry deltas only, or the whole list again.  A beat with
- * neither volumes nor has_no_volumes changes nothing.  The stream's end takes the node down at once; so do three missed beats. */
+ * neither volumes nor has_no_volumes changes nothing.  The stream's end takes the node down at once; so do three missed beats.
+ *
+ * Every master takes the streams of servers that talk to all masters.  Other servers are sent on to the leader. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "master/assign.h"
+#include "master/greeting.h"
+#include "master/leadership.h"
 #include "master/master.h"
 #include "master/membership.h"
 #include "master/node_reach.h"
@@ -19,6 +23,8 @@
 #include "net/sys/log.h"
 
 #define MISSED_BEATS_MAX 3u
+/* A server that talks only to the leader may wait here for an election so long.  Then it is to try the others: we may be cut off. */
+#define LEADERLESS_MS 5000u
 
 static struct master_server *master_of(struct grpc_call *call)
 {
@@ -91,7 +97,7 @@ static void count_servers(struct master_server *m)
     uint32_t before = sequencer_servers(m->sequencer);
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    if (m->topology.nodes_up >= before || m->draining) {
+    if (m->topology.nodes_up >= before || m->draining || !master_leads(m)) {
         m->fewer_since_ms = 0;
         if (!m->draining)
             sequencer_set_servers(m->sequencer, m->topology.nodes_up);
@@ -107,20 +113,21 @@ static void count_servers(struct master_server *m)
     sequencer_set_servers(m->sequencer, m->topology.nodes_up);
 }
 
-void heartbeat_greet(struct master_server *m, struct grpc_call *call, bool with_cluster)
+static void node_down(struct master_server *m, struct data_node *n, const char *why)
 {
-    MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
+    log_warning("volume server %s is down: %s", n->url, why);
+    grpc_call_set_user(n->stream, NULL);
+    n->stream = NULL;
+    topology_node_down(&m->topology, n);
+    count_servers(m);
+}
 
-    resp.volume_size_limit = m->options.volume_size_limit_bytes;
-    resp.takes_updates = true;
-    resp.preallocate = m->options.volume_preallocate;
-    resp.leader = m->self_grpc;
-    resp.cluster_key = (char *)(uintptr_t)sequencer_cluster_key(m->sequencer);
-    if (with_cluster) {
-        resp.cluster_id = (char *)(uintptr_t)sequencer_cluster_id(m->sequencer);
-        resp.known_volume_id = sequencer_told_volume_id(m->sequencer);
-    }
-    grpc_call_send(call, &resp.base);
+/* Whether it is still ours.  hb may be NULL. */
+static bool review(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    if (!membership_review(m, n, hb))
+        node_down(m, n, "it is refused");
+    return n->up;
 }
 
 /* The first beat of a stream: who is it? */
@@ -135,6 +142,8 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
                          hb->port);
         return NULL;
     }
+    if (hb->allegiance == NULL && greeting_redirect(m, call))
+        return NULL;
     if (topology_node(&m->topology, &addr, &n) != 0) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for another volume server");
         return NULL;
@@ -153,6 +162,9 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     n->stream = call;
     topology_node_up(&m->topology, n);
     n->up_ms = loop_now_ms(m->loop);
+    n->mandate = greeting_mandate;
+    n->mandate_arg = m;
+    n->place = 0;
     data_node_allocation_worked(n);
     copy_public_url(n, hb->public_url);
     copy_name(n->id, sizeof n->id, hb->id, n->url);
@@ -161,7 +173,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
-    heartbeat_greet(m, call, false);
+    greeting_send(m, n);
     count_servers(m);
     return n;
 }
@@ -171,7 +183,7 @@ static void report(struct master_server *m, struct data_node *n, const struct vo
     int rc = topology_report(&m->topology, n, r);
 
     if (rc == 0 || rc == DFS_EEXIST) { /* refused, which was logged: the number is taken all the same */
-        sequencer_saw_volume(m->sequencer, r->id);
+        membership_saw_volume(m, n, r->id);
         if (r->id > sequencer_max_volume_id(m->sequencer) && (n->far_volume_id == 0 || r->id < n->far_volume_id))
             n->far_volume_id = r->id;
         return;
@@ -342,7 +354,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
-    if (n != NULL)
+    if (n != NULL && review(m, n, hb))
         take_beat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
@@ -350,14 +362,6 @@ static void on_message(struct grpc_call *call, struct bytes message)
 static void on_half_close(struct grpc_call *call)
 {
     grpc_call_finish(call, GRPC_OK, NULL);
-}
-
-static void node_down(struct master_server *m, struct data_node *n, const char *why)
-{
-    log_warning("volume server %s is down: %s", n->url, why);
-    n->stream = NULL;
-    topology_node_down(&m->topology, n);
-    count_servers(m);
 }
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -389,6 +393,33 @@ static void forgive_own_pause(struct master_server *m, uint64_t now_ms)
             n->last_beat_ms += since_ms - MASTER_SWEEP_MS;
 }
 
+void heartbeat_tell_news(struct master_server *m)
+{
+    uint32_t digest = greeting_digest(m);
+
+    for (struct data_node *n = m->topology.nodes; digest != m->greeted && n != NULL; n = n->next)
+        if (n->stream != NULL && review(m, n, NULL))
+            greeting_send(m, n);
+    m->greeted = digest;
+}
+
+void heartbeat_take_over(struct master_server *m)
+{
+    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+        if (n->stream != NULL && review(m, n, NULL))
+            data_node_allocation_worked(n); /* it may have refused us when we were deposed */
+    membership_take_over(m);
+    count_servers(m);
+}
+
+static void send_to_other_masters(struct master_server *m, struct data_node *n, uint64_t now_ms)
+{
+    if (n->stream == NULL || n->claim.to_all || now_ms < m->led_ms + LEADERLESS_MS || now_ms < n->up_ms + LEADERLESS_MS)
+        return;
+    grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "this master does not lead: try the others");
+    node_down(m, n, "it talks only to a leader, and is to try the other masters");
+}
+
 void heartbeat_sweep(struct master_server *m)
 {
     uint64_t now_ms = loop_now_ms(m->loop), limit_ms = (uint64_t)m->options.pulse_s * 1000 * MISSED_BEATS_MAX;
@@ -396,15 +427,19 @@ void heartbeat_sweep(struct master_server *m)
     forgive_own_pause(m, now_ms);
     count_servers(m);
     membership_settle(m, now_ms);
+    if (master_leads(m))
+        m->led_ms = now_ms;
+    else
+        membership_expect(m);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
         struct grpc_call *stream = n->stream;
 
         if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
             membership_tell(m, n);
+        send_to_other_masters(m, n, now_ms);
         if (!n->up || stream == NULL || now_ms <= n->last_beat_ms + limit_ms)
             continue;
         node_down(m, n, "three heartbeats are missing");
-        grpc_call_set_user(stream, NULL);
         grpc_call_cancel(stream);
     }
 }

@@ -6,6 +6,7 @@ static void on_lost(struct master_server *m)
 {
     sequencer_follow(m->sequencer);
     assign_refuse_all(m);
+    volume_growth_abandon(&m->grower);
     jobs_give_up(&m->jobs);
     m->vacuum_disabled = false;
 }
@@ -14,7 +15,8 @@ static void on_gained(struct master_server *m)
 {
     sequencer_lead(m->sequencer);
     admin_locks_take_over(m);
-    m->servers_before = sequencer_servers(m->sequencer);
+    heartbeat_take_over(m);
+    plans_take_over(&m->grower.plans);
 }
 
 static void on_leader_changed(struct master_server *m)
@@ -41,4 +43,5 @@ void leadership_update(void *arg)
         memcpy(m->leader, v->leader, sizeof m->leader);
         on_leader_changed(m);
     }
+    heartbeat_tell_news(m);
 }

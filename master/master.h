@@ -98,6 +98,8 @@ struct master_server {
     uint64_t start_s, start_ms;
     uint32_t servers_before; /* up when the master last ran */
     uint32_t told_volume_id; /* the greatest volume id that servers were told to keep */
+    uint32_t greeted;        /* greeting_digest() of what they were told */
+    uint64_t led_ms;         /* when the sweep last found this master leading */
     uint64_t swept_ms;       /* when the sweep last ran */
     uint64_t fewer_since_ms; /* since when fewer servers are up than the state says; 0 = not */
     uint64_t counts[MASTER_COUNTS];
@@ -117,8 +119,10 @@ bool keep_connected_filer(const struct master_server *m, const struct addr *name
 /* ---- heartbeat.c ---- */
 extern const struct grpc_call_ops heartbeat_ops;
 void heartbeat_sweep(struct master_server *m);
-/* Sends limits and keys on a server's heartbeat stream; with_cluster: also what its folders are to keep (membership.h). */
-void heartbeat_greet(struct master_server *m, struct grpc_call *call, bool with_cluster);
+/* Greets all servers again if the leader, the term or the masters have changed. */
+void heartbeat_tell_news(struct master_server *m);
+/* This master has begun to lead: judges what it could not judge before. */
+void heartbeat_take_over(struct master_server *m);
 
 /* ---- vacuum.c ---- */
 /* Looks at every volume (or one, or those of a collection when it is not NULL) and vacuums what is over the threshold; w->fn is

@@ -163,6 +163,7 @@ static void init_grower(struct master_server *m)
         .preallocate_bytes = o->volume_preallocate ? o->volume_size_limit_bytes : 0,
         .step = o->growth,
     };
+    plans_init(&m->grower.plans, m->group, &m->jobs);
     for (size_t i = 0; i < ARRAY_LEN(o->growth_copy); i++)
         m->grower.step_by_copies[i] = o->growth_copy[i];
 }
@@ -260,7 +261,7 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
         rc = open_group(m);
     if (rc != 0)
         goto fail;
-    m->servers_before = sequencer_servers(m->sequencer);
+    membership_expect(m);
     init_grower(m);
     rc = relay_new(loop, group_view(m->group), &m->relay);
     if (rc == 0)
@@ -364,6 +365,7 @@ void master_server_free(struct master_server *m)
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
+    plans_release(&m->grower.plans);
     topology_release(&m->topology);
     sequencer_free(m->sequencer);
     group_free(m->group);

@@ -245,7 +245,7 @@ static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
     uint64_t timeout_ms = COMPACT_TIMEOUT_MS_PER_GB * (1 + (size_bytes >> 30));
     struct grpc_channel *ch;
     struct grpc_call *call;
-    int rc = data_node_channel(rep->node, r->master->loop, &ch);
+    int rc = data_node_leader_channel(rep->node, r->master->loop, &ch);
 
     if (rc == 0)
         rc = grpc_call_start(ch, "/volume_server_pb.VolumeServer/VacuumVolumeCompact", &compact_ops, rep,

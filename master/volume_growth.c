@@ -1,4 +1,4 @@
-/* Growth: place (volume_place.c), number, allocate, register.
+/* Growth: place (volume_place.c), number and plan (plans.c), allocate, register.
  *
  * A growth waits for its allocations; one that fails, or that a silent server holds up, is begun again elsewhere and let go: it
  * ends by itself, and if it brings a volume after all that one is registered, too. */
@@ -8,10 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/copy_calls.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
-#include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
 
 struct allocation;
@@ -37,6 +37,8 @@ static const struct job_kind growth_kind = {.name = "growth"};
 struct allocation {
     struct volume_growth *growth;
     struct sequencer_waiter numbered;
+    struct plan *plan;
+    uint32_t unwritten; /* of these two */
     struct data_node *nodes[GROWTH_COPIES_MAX];
     enum { NOT_ASKED, ASKED, WORKED, REFUSED, LOST } copies[GROWTH_COPIES_MAX]; /* LOST: no answer came, it may exist */
     uint32_t count, pending;
@@ -55,16 +57,19 @@ struct allocate_call {
 static void end_growth(struct volume_growth *g)
 {
     char why[sizeof g->trouble]; /* who is called may begin the next one */
+    bool deposed = !plans_lead(&g->grower->plans);
 
     CHECK(g->awaited == NULL);
+    if (deposed && g->made < g->wanted)
+        snprintf(g->trouble, sizeof g->trouble, "this master leads no longer: try again");
     memcpy(why, g->trouble, sizeof why);
     g->last_made = g->made;
     g->ended_ms = loop_now_ms(g->grower->loop);
-    if (g->made == 0)
+    if (g->made == 0 && !deposed)
         g->hopeless_ms[g->filtered] = g->ended_ms + GROWTH_HOPELESS_MS;
     if (g->made < g->wanted && g->trouble[0] != '\0')
         log_warning("made %u of %u volumes for collection '%s': %s", g->made, g->wanted, g->layout->collection, g->trouble);
-    job_end(&g->job, g->made > 0 ? 0 : DFS_ENOSPC, why);
+    job_end(&g->job, g->made > 0 ? 0 : deposed ? DFS_ESTALE : DFS_ENOSPC, why);
 }
 
 static void on_removed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
@@ -79,16 +84,16 @@ static void on_removed(void *arg, enum grpc_status status, struct bytes message,
  * of which no answer came, unless there was to be only one: that is whole if it exists, and is used once its server reports it. */
 static void undo(struct allocation *a)
 {
-    for (uint32_t i = 0; i < a->count; i++) {
-        VolumeServerPb__VolumeDeleteRequest req = VOLUME_SERVER_PB__VOLUME_DELETE_REQUEST__INIT;
+    uint32_t untouched = 0;
 
-        if (a->copies[i] != WORKED && !(a->copies[i] == LOST && a->count > 1))
-            continue;
-        req.volume_id = a->volume_id;
-        req.only_empty = true;
-        data_node_call(a->nodes[i], a->growth->grower->loop, "/volume_server_pb.VolumeServer/VolumeDelete", &req.base,
-                       &volume_server_pb__volume_delete_response__descriptor, GROWTH_ALLOCATE_TIMEOUT_MS, on_removed, NULL);
+    for (uint32_t i = 0; i < a->count; i++) {
+        if (a->copies[i] != WORKED && a->copies[i] != LOST)
+            untouched |= 1u << i;
+        else if (a->count > 1 && plan_is_ours(a->plan))
+            copy_take_back(a->nodes[i], a->growth->grower->loop, a->volume_id, on_removed, NULL);
     }
+    if (a->plan != NULL) /* it sees to those that do not hear this */
+        plan_give_up(a->plan, untouched);
 }
 
 static void register_volume(struct allocation *a)
@@ -141,6 +146,7 @@ static void finish_allocation(struct allocation *a)
     } else {
         g->grower->created++;
         g->made += awaited;
+        plan_made(a->plan);
         register_volume(a);
     }
     if (awaited)
@@ -180,8 +186,7 @@ static void on_allocated(void *arg, enum grpc_status status, struct bytes messag
         char why[sizeof n->url + 128];
 
         a->failed = true;
-        a->copies[c->index] =
-            status == GRPC_DEADLINE_EXCEEDED || status == GRPC_UNAVAILABLE || status == GRPC_CANCELLED ? LOST : REFUSED;
+        a->copies[c->index] = copy_call_is_lost(status) ? LOST : REFUSED;
         snprintf(why, sizeof why, "%s: %.*s", n->url, BYTES_SHOWN(message, 120));
         if (status != GRPC_ALREADY_EXISTS) /* a file in its folders has that id: the next id may do */
             data_node_allocation_failed(n, loop_now_ms(a->growth->grower->loop), why);
@@ -194,23 +199,16 @@ static void on_allocated(void *arg, enum grpc_status status, struct bytes messag
         finish_allocation(a);
 }
 
-static int call_allocate(struct allocation *a, uint32_t i, const char *replication, const char *ttl)
+static int call_allocate(struct allocation *a, uint32_t i)
 {
-    VolumeServerPb__AllocateVolumeRequest req = VOLUME_SERVER_PB__ALLOCATE_VOLUME_REQUEST__INIT;
+    const struct volume_growth *g = a->growth;
     struct allocate_call *c = malloc(sizeof *c);
     int rc;
 
     if (c == NULL)
         return DFS_ENOMEM;
     *c = (struct allocate_call){a, i};
-    req.volume_id = a->volume_id;
-    req.collection = a->growth->layout->collection;
-    req.preallocate = (int64_t)a->growth->request.preallocate_bytes;
-    req.replication = (char *)(uintptr_t)replication;
-    req.ttl = (char *)(uintptr_t)ttl;
-    req.version = NEEDLE_V3;
-    rc = data_node_call(a->nodes[i], a->growth->grower->loop, "/volume_server_pb.VolumeServer/AllocateVolume", &req.base,
-                        &volume_server_pb__allocate_volume_response__descriptor, GROWTH_ALLOCATE_TIMEOUT_MS, on_allocated, c);
+    rc = copy_make(a->nodes[i], g->grower->loop, a->volume_id, g->layout, g->request.preallocate_bytes, on_allocated, c);
     if (rc != 0) {
         free(c);
         return rc;
@@ -220,31 +218,49 @@ static int call_allocate(struct allocation *a, uint32_t i, const char *replicati
     return 0;
 }
 
-/* The number is on the disk: it may be used. */
+static void fail(struct allocation *a, int rc, const char *why)
+{
+    a->failed = true;
+    snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot make volume %u: %.400s", a->volume_id,
+             why != NULL && why[0] != '\0' ? why : dfs_err_text(rc));
+}
+
+/* The number or the plan is in the log.  With both, servers may be asked. */
+static void on_written(void *arg, int rc, const char *why)
+{
+    struct allocation *a = arg;
+
+    if (rc != 0)
+        fail(a, rc, why);
+    if (--a->unwritten > 0)
+        return;
+    CHECK(a->failed || a->volume_id <= sequencer_told_volume_id(a->growth->grower->sequencer));
+    for (uint32_t i = 0; !a->failed && i < a->count; i++) {
+        rc = call_allocate(a, i);
+        if (rc == 0)
+            a->pending++;
+        else
+            fail(a, rc, NULL);
+    }
+    if (a->pending == 0)
+        finish_allocation(a);
+}
+
 static void on_numbered(struct sequencer_waiter *w, int rc)
 {
     struct allocation *a = CONTAINER_OF(w, struct allocation, numbered);
-    char replication[4], ttl[TTL_TEXT_MAX];
 
-    CHECK(rc != 0 || a->volume_id <= sequencer_told_volume_id(a->growth->grower->sequencer));
-    replica_placement_format(a->growth->layout->placement, replication);
-    ttl_format(a->growth->layout->ttl, ttl);
-    a->pending = 1;
-    for (uint32_t i = 0; rc == 0 && i < a->count; i++) {
-        a->pending++;
-        rc = call_allocate(a, i, replication, ttl);
-        if (rc != 0)
-            a->pending--;
-    }
-    if (rc != 0) {
-        const char *why = sequencer_trouble(a->growth->grower->sequencer);
+    on_written(a, rc, sequencer_trouble(a->growth->grower->sequencer));
+}
 
-        a->failed = true;
-        snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot make volume %u: %.400s", a->volume_id,
-                 why[0] != '\0' ? why : dfs_err_text(rc));
-    }
-    if (--a->pending == 0)
-        finish_allocation(a);
+/* Beside its number, not after it: one round of the log takes both. */
+static void propose_plan(struct allocation *a)
+{
+    int rc = plan_begin(&a->growth->grower->plans, a->volume_id, a->nodes, a->count, on_written, a, &a->plan);
+
+    a->unwritten = rc == 0 ? 2 : 1;
+    if (rc != 0)
+        fail(a, rc, NULL);
 }
 
 /* How many volumes of the layout each server has that take writes, or are to. */
@@ -275,7 +291,7 @@ static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char
         a->volume_id = sequencer_volume_id(g->grower->sequencer, &a->numbered);
         if (a->volume_id == 0) {
             snprintf(reason, cap, "all volume ids are used up");
-            rc = DFS_ENOSPC;
+            rc = plans_lead(&g->grower->plans) ? DFS_ENOSPC : DFS_ESTALE;
         }
     }
     if (rc != 0) {
@@ -290,6 +306,7 @@ static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char
     a->awaited = true;
     a->next = g->awaited;
     g->awaited = a;
+    propose_plan(a);
     return 0;
 }
 
@@ -469,7 +486,8 @@ static bool go_on_without(struct allocation *a, uint64_t now_ms)
     return true;
 }
 
-void volume_growth_sweep(struct grower *grower)
+/* Lets go all allocations, or those that silent servers hold up. */
+static void thin_out(struct grower *grower, bool all)
 {
     uint64_t now_ms = loop_now_ms(grower->loop);
 
@@ -482,11 +500,25 @@ void volume_growth_sweep(struct grower *grower)
         g = CONTAINER_OF(j, struct volume_growth, job);
         for (struct allocation *a = g->awaited, *after; a != NULL; a = after) {
             after = a->next;
-            go_on_without(a, now_ms);
+            if (all)
+                let_go(a);
+            else
+                go_on_without(a, now_ms);
         }
         if (g->awaited == NULL)
             end_growth(g);
     }
+}
+
+void volume_growth_sweep(struct grower *grower)
+{
+    thin_out(grower, false);
+    plans_sweep(&grower->plans);
+}
+
+void volume_growth_abandon(struct grower *grower)
+{
+    thin_out(grower, true);
 }
 
 bool volume_growth_active(const struct volume_layout *l)

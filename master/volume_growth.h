@@ -15,12 +15,12 @@
 #include <stdint.h>
 
 #include "master/job.h"
+#include "master/plans.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 
 #define GROWTH_COPIES_MAX 28 /* 1 + 9 + 9 + 9 */
-#define GROWTH_ALLOCATE_TIMEOUT_MS 30000u
 /* Volumes of one growth, whatever was asked for. */
 #define GROWTH_VOLUMES_MAX 4096u
 /* After a growth that made nothing, no other one is hoped for during GROWTH_HOPELESS_MS; nor is anything hoped for from one that
@@ -39,6 +39,7 @@ struct grower {
     struct topology *topology;
     struct jobs *jobs;
     struct sequencer *sequencer;
+    struct plans plans;
     uint64_t preallocate_bytes; /* of new volumes; 0 = none */
     uint32_t step;              /* -master.growth; 0 = by copies */
     uint32_t step_by_copies[4]; /* -master.growth.copyN; 0 = by demand */
@@ -69,10 +70,12 @@ uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout
 
 /* Starts a growth, or joins the one that the layout has under way; w->fn is called when it has ended, never inside, with 0 if it
  * made a volume at least.  w may be NULL.  On failure, which comes with a reason, w is not called: DFS_ENOSPC, nothing can be
- * placed; DFS_EBUSY, the collection is being deleted; DFS_ENOMEM. */
+ * placed; DFS_EBUSY, the collection is being deleted; DFS_ESTALE, this master does not lead; DFS_ENOMEM. */
 int volume_growth_start(struct grower *g, const struct growth_request *r, struct job_waiter *w, char *reason, size_t cap);
 /* Makes elsewhere the volumes that silent servers hold up; call it each MASTER_SWEEP_MS or so. */
 void volume_growth_sweep(struct grower *g);
+/* This master leads no longer: each growth ends, with DFS_ESTALE if it made nothing.  Open plans are the next leader's. */
+void volume_growth_abandon(struct grower *g);
 /* Whether a growth is under way: another one would only join it. */
 bool volume_growth_active(const struct volume_layout *l);
 /* Whether a growth is likely to bring a volume that matches, judged by how the last ones went.  Cheap. */

@@ -102,11 +102,24 @@ int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channe
     return rc;
 }
 
+int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out)
+{
+    struct mandate mandate;
+    int rc = data_node_channel(n, loop, out);
+
+    if (rc != 0 || n->mandate == NULL)
+        return rc;
+    rc = n->mandate(n->mandate_arg, &mandate);
+    if (rc == 0)
+        grpc_channel_set_mandate(*out, &mandate);
+    return rc;
+}
+
 int data_node_call(struct data_node *n, struct loop *loop, const char *path, const ProtobufCMessage *request,
                    const ProtobufCMessageDescriptor *response_type, uint32_t deadline_ms, grpc_unary_cb *done, void *arg)
 {
     struct grpc_channel *ch;
-    int rc = data_node_channel(n, loop, &ch);
+    int rc = data_node_leader_channel(n, loop, &ch);
 
     return rc != 0 ? rc : grpc_unary(ch, path, request, response_type, deadline_ms, done, arg);
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "master/topology/node_claim.h"
 #include "master/topology/refused_copy.h"
 #include "net/addr.h"
 #include "net/grpc/grpc.h"
@@ -39,6 +40,9 @@ enum node_standing {
     STANDING_STRANGER, /* not all of them name ours yet */
     STANDING_MEMBER,   /* all of them name ours */
 };
+
+/* What the master shows with its calls now.  DFS_ESTALE: it does not lead. */
+typedef int data_node_mandate_fn(const void *arg, struct mandate *out);
 
 struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
@@ -77,6 +81,8 @@ struct data_node {
     struct topo_volume **volumes;
     uint32_t volume_count, volume_cap;
 
+    struct node_claim claim;
+    uint32_t place;                /* of its first folder in the log (master/places.h); 0 = not looked up */
     enum node_standing standing;
     bool told_cluster;             /* it was told to keep the cluster's id, and this beside it: */
     uint32_t told_volume_id;
@@ -90,6 +96,8 @@ struct data_node {
     bool reachable, looking_up;
     uint64_t lookup_again_ms;      /* a look-up failed; 0 = none did */
     struct grpc_channel *channel;  /* made on first use */
+    data_node_mandate_fn *mandate; /* NULL: calls show none */
+    const void *mandate_arg;
     bool closed;                   /* the master is ending: no new channel */
     uint64_t backoff_until_ms;
     uint32_t backoff_ms;
@@ -122,7 +130,9 @@ bool data_node_may_name(const struct data_node *n, const char *collection);
 
 /* The channel to it, dialled on first use.  DFS_ECANCELLED once closed, DFS_EUNAVAILABLE while its name is looked up. */
 int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out);
-/* grpc_unary() over it. */
+/* The same for calls that only a leader makes, to be started at once: they show its mandate.  DFS_ESTALE: it does not lead. */
+int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out);
+/* grpc_unary() over that. */
 int data_node_call(struct data_node *n, struct loop *loop, const char *path, const ProtobufCMessage *request,
                    const ProtobufCMessageDescriptor *response_type, uint32_t deadline_ms, grpc_unary_cb *done, void *arg);
 /* Ends its calls (they are closed with GRPC_CANCELLED); the next one dials anew. */

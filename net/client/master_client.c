@@ -178,7 +178,8 @@ static uint32_t try_ms(const struct master_question *q)
 {
     const struct master_client *m = q->client;
     uint32_t rounds = q->silent / m->master_count;
-    uint64_t ms = (uint64_t)MASTER_SILENT_MS << (rounds < 32 ? rounds : 32);
+    uint64_t part_ms = m->o.timeout_ms / MASTER_SILENT_PARTS;
+    uint64_t ms = (part_ms > MASTER_SILENT_MS ? part_ms : MASTER_SILENT_MS) << (rounds < 32 ? rounds : 32);
 
     return master_client_has_group(m) && ms < m->o.timeout_ms ? (uint32_t)ms : m->o.timeout_ms;
 }

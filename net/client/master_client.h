@@ -23,13 +23,16 @@
 #define MASTER_RETRIES 8u          /* waits for a master that says "later" */
 #define MASTER_WAIT_FIRST_MS 100u  /* doubled each time */
 #define MASTER_WAIT_MAX_MS 2000u
-#define MASTER_SILENT_MS 1000u     /* then the next of several is asked; doubled with each round, for an answer may take long */
 #define MASTER_OUTAGE_MS 20000u    /* masters give up a silent volume server after 15 s */
 #define MASTER_ANSWER_MAX 2048u    /* of an assign */
 #define MASTER_LOOKUP_MAX 65536u   /* of a lookup */
 #define MASTER_PLACES_MAX 16u      /* of one volume; more are not remembered */
 #define MASTER_CACHE_MS 600000u
 #define MASTER_ADDRESSES_MAX 65536u
+/* The next of several masters is asked after this part of timeout_ms, and no sooner than MASTER_SILENT_MS.  The time doubles with
+ * each round, for an answer may rightly take long. */
+#define MASTER_SILENT_PARTS 60u
+#define MASTER_SILENT_MS 1000u
 
 struct master_client;
 

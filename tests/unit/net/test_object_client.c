@@ -359,16 +359,16 @@ static void test_outage_is_waited_out(void **state)
 {
     (void)state;
     has_group = true;
-    START(0, 60000, {200, "", ID("5")}, {0, "", ""}, {406, "", "{\"error\":\"one server\"}"}, {200, "", ID("6")}, {500, "", "replica"},
+    START(0, 900000, {200, "", ID("5")}, {0, "", ""}, {406, "", "{\"error\":\"one server\"}"}, {200, "", ID("6")}, {500, "", "replica"},
           {200, "", ID("7")}, {201, "", "{}"});
     assert_int_equal(run_write(), 0);
     END(ASSIGN, PUT("5"), ASSIGN, ASSIGN, PUT("6"), ASSIGN, PUT("7"));
     has_group = true;
-    START(0, 60000, {200, "", TWO_PLACES}, {502, "", ""}, {200, "", "hello"});
+    START(0, 900000, {200, "", TWO_PLACES}, {502, "", ""}, {200, "", "hello"});
     assert_int_equal(run_read(0, 0), 0);
     END(LOOKUP, GET, GET);
     has_group = true;
-    START(0, 60000, {200, "", TWO_PLACES}, {500, "", "replica"}, {404, "", ""});
+    START(0, 900000, {200, "", TWO_PLACES}, {500, "", "replica"}, {404, "", ""});
     assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), 0);
     END(LOOKUP, DELETE, DELETE);
 }
@@ -378,7 +378,7 @@ static void test_what_is_no_outage(void **state)
 {
     (void)state;
     has_group = true;
-    START(0, 60000, {200, "", TWO_PLACES}, {404, "", ""}, {200, "", ID("5")}, {500, "", "replica"});
+    START(0, 900000, {200, "", TWO_PLACES}, {404, "", ""}, {200, "", ID("5")}, {500, "", "replica"});
     assert_int_equal(run_read(0, 0), DFS_ENOTFOUND);
     assert_true(master_client_outage_may_end(client.masters, 0));
     assert_false(master_client_outage_may_end(client.masters, MASTER_OUTAGE_MS));

@@ -1,0 +1,143 @@
+/* An index of the agreed places that runs ahead of the log: see places.h. */
+#include "master/places.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/crc.h"
+
+#define BUCKETS (AGREED_PLACES_MAX / 8)
+
+struct known_place {
+    struct known_place *next;
+    uint32_t number;
+    const struct data_node *proposed_at; /* NULL: it is where the log says */
+    char key[];
+};
+
+static const char *key_of(const struct agreed_place *place)
+{
+    return place->uuid[0] != '\0' ? place->uuid : place->server;
+}
+
+/* Finds it, or makes it with number 0; NULL without room. */
+static struct known_place *get(struct places *p, const char *key)
+{
+    size_t bytes = strlen(key) + 1;
+    struct known_place **at = &p->buckets[crc32c(0, key, bytes) % BUCKETS];
+
+    while (*at != NULL && strcmp((*at)->key, key) != 0)
+        at = &(*at)->next;
+    if (*at == NULL && p->count < AGREED_PLACES_MAX && (*at = calloc(1, sizeof **at + bytes)) != NULL)
+        memcpy((*at)->key, key, bytes);
+    return *at;
+}
+
+void places_clear(struct places *p)
+{
+    for (uint32_t i = 0; p->buckets != NULL && i < BUCKETS; i++) {
+        for (struct known_place *k = p->buckets[i], *next; k != NULL; k = next) {
+            next = k->next;
+            free(k);
+        }
+    }
+    free(p->buckets);
+    p->buckets = NULL;
+    p->count = 0;
+}
+
+static bool load(struct places *p)
+{
+    const struct agreed *a = group_agreed(p->group);
+
+    if (p->buckets != NULL)
+        return true;
+    p->buckets = calloc(BUCKETS, sizeof *p->buckets);
+    if (p->buckets == NULL)
+        return false;
+    for (uint32_t i = 0; i < a->place_count; i++) {
+        struct known_place *k = get(p, key_of(&a->places[i]));
+
+        if (k == NULL) {
+            places_clear(p);
+            return false;
+        }
+        k->number = i + 1;
+    }
+    for (struct data_node *n = p->topology->nodes; n != NULL; n = n->next)
+        n->place = 0;
+    p->count = a->place_count;
+    return true;
+}
+
+static void on_entered(void *arg, int rc, const char *why)
+{
+    struct places *p = arg;
+
+    (void)why;
+    p->proposed--;
+    if (rc != 0) /* the numbers behind it would leave a gap */
+        places_clear(p);
+}
+
+static uint32_t enter_folder(struct places *p, const struct data_node *n, const char *uuid)
+{
+    const struct agreed *a = group_agreed(p->group);
+    struct entry e = {.op = ENTRY_PLACE, .place = {.use = PLACE_IN_USE}};
+    struct known_place *k;
+    const struct agreed_place *agreed;
+
+    snprintf(e.place.uuid, sizeof e.place.uuid, "%s", uuid);
+    snprintf(e.place.server, sizeof e.place.server, "%s", n->url);
+    k = get(p, key_of(&e.place));
+    if (k == NULL)
+        return 0;
+    agreed = k->number != 0 && k->number <= a->place_count ? &a->places[k->number - 1] : NULL;
+    if (k->proposed_at != NULL ? k->proposed_at == n : agreed != NULL && strcmp(agreed->server, n->url) == 0)
+        return k->number;
+    e.place.number = k->number != 0 ? k->number : p->count + 1;
+    if (agreed != NULL)
+        e.place.use = agreed->use;
+    if (group_propose(p->group, &e, on_entered, p) != 0)
+        return 0;
+    p->proposed++;
+    p->count += k->number == 0;
+    k->number = e.place.number;
+    k->proposed_at = n;
+    return k->number;
+}
+
+uint32_t places_enter(struct places *p, struct data_node *n)
+{
+    if (!load(p))
+        return 0;
+    if (n->place != 0)
+        return n->place;
+    n->place = enter_folder(p, n, n->uuid_count > 0 ? n->uuids[0].text : "");
+    for (uint32_t i = 1; i < n->uuid_count; i++)
+        enter_folder(p, n, n->uuids[i].text);
+    return n->place;
+}
+
+void places_sweep(struct places *p)
+{
+    if (group_view(p->group)->trouble[0] != '\0')
+        return;
+    for (struct data_node *n = p->topology->nodes; n != NULL && p->proposed < PLACES_PROPOSED_MAX; n = n->next)
+        if (n->up)
+            places_enter(p, n);
+}
+
+struct data_node *places_server(const struct places *p, uint32_t number)
+{
+    const struct agreed *a = group_agreed(p->group);
+    struct data_node *n;
+
+    if (number == 0 || number > a->place_count)
+        return NULL;
+    n = topology_uuid_owner(p->topology, NULL, bytes_str(a->places[number - 1].uuid));
+    if (n == NULL)
+        n = topology_find_node(p->topology, bytes_str(a->places[number - 1].server));
+    return n != NULL && n->up ? n : NULL;
+}
