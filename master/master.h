@@ -46,6 +46,7 @@ struct vacuum_history {
     } results[VACUUM_RESULTS_KEPT]; /* of all runs: the newest has taken the place of the oldest */
     uint32_t result_count;
     uint64_t started_s, looked_at, vacuumed; /* of the last run */
+    bool any_failing; /* false: no volume has a vacuum_backoff */
 };
 
 enum master_count {
@@ -137,7 +138,7 @@ void vacuum_status(struct master_server *m, struct jsonw *w);
 /* ---- master_http.c, master_status.c ---- */
 extern const struct http_handler master_http_handler, master_metrics_handler;
 void status_dir(struct master_server *m, struct jsonw *w);
-void status_volumes(struct master_server *m, struct jsonw *w);
+void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
 void status_page(struct master_server *m, struct metric_text *out);
 int master_metrics_init(struct master_server *m);

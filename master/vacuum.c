@@ -49,8 +49,9 @@ struct vacuum_run {
     struct job job;
     struct master_server *master;
     struct vacuum_scope scope;
-    uint32_t *ids; /* volumes still to look at */
-    uint32_t id_count, id_at;
+    uint32_t cursor; /* of topology_scan() */
+    uint32_t *ids;   /* what its last step has brought */
+    uint32_t id_count, id_cap, id_at;
     bool given_up; /* another master leads, and may be at the same volume: no call is made any more */
     /* the volume under way */
     uint32_t volume_id;
@@ -88,6 +89,7 @@ static void remember(struct vacuum_run *r, struct topo_volume *v)
             log_info("volume %u: nothing is in the way of its vacuum any more", v->id);
         return;
     }
+    m->vacuums.any_failing = true;
     if (vacuum_backoff_failed(&v->vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, r->why))
         log_warning("no vacuum of volume %u: %s; it is tried again less and less often", v->id, r->why);
 }
@@ -366,9 +368,41 @@ static void start_check(struct vacuum_run *r, const struct topo_volume *v)
         checked(r);
 }
 
+static void collect(struct topo_volume *v, void *arg)
+{
+    struct vacuum_run *r = arg;
+
+    if ((r->scope.only_volume == 0 || v->id == r->scope.only_volume) &&
+        (r->scope.any_collection || strcmp(v->layout->collection, r->scope.collection) == 0))
+        r->ids[r->id_count++] = v->id;
+}
+
+/* Goes on with the next lot of volumes, in a later step of the loop, or ends the run. */
+static void next_lot(struct vacuum_run *r)
+{
+    struct topology *t = &r->master->topology;
+
+    if (r->id_cap <= t->volume_count) { /* all of them might be in one lot */
+        free(r->ids);
+        r->id_cap = t->volume_count + 1;
+        r->ids = malloc(r->id_cap * sizeof *r->ids);
+    }
+    r->id_at = r->id_count = 0;
+    if (r->ids == NULL)
+        job_end(&r->job, DFS_ENOMEM, dfs_err_text(DFS_ENOMEM));
+    else if (topology_scan(t, &r->cursor, collect, r))
+        loop_timer_set(&r->next_timer, 0);
+    else
+        job_end(&r->job, 0, "");
+}
+
 static void next_volume(struct vacuum_run *r)
 {
-    while (r->id_at < r->id_count && !r->master->draining && !r->given_up) {
+    if (r->master->draining || r->given_up) {
+        job_end(&r->job, 0, "");
+        return;
+    }
+    while (r->id_at < r->id_count) {
         const struct topo_volume *v;
 
         r->volume_id = r->ids[r->id_at++];
@@ -378,7 +412,7 @@ static void next_volume(struct vacuum_run *r)
             return;
         }
     }
-    job_end(&r->job, 0, "");
+    next_lot(r);
 }
 
 static void on_next(void *arg)
@@ -388,31 +422,13 @@ static void on_next(void *arg)
 
 /* ---- runs ---- */
 
-static int collect(struct topo_volume *v, void *arg)
-{
-    struct vacuum_run *r = arg;
-
-    if (r->scope.only_volume != 0 && v->id != r->scope.only_volume)
-        return 0;
-    if (!r->scope.any_collection && strcmp(v->layout->collection, r->scope.collection) != 0)
-        return 0;
-    r->ids[r->id_count++] = v->id;
-    return 0;
-}
-
 static void start_run(struct job *j)
 {
     struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
     struct vacuum_history *h = &r->master->vacuums;
 
-    r->ids = malloc(((size_t)r->master->topology.volume_count + 1) * sizeof *r->ids);
-    if (r->ids == NULL) {
-        job_end(j, DFS_ENOMEM, dfs_err_text(DFS_ENOMEM));
-        return;
-    }
     h->started_s = clock_wall_s();
     h->looked_at = h->vacuumed = 0;
-    topology_each_volume(&r->master->topology, collect, r);
     next_volume(r);
 }
 
@@ -505,14 +521,12 @@ struct failing_list {
     uint32_t count;
 };
 
-static int put_failing(struct topo_volume *v, void *arg)
+static void put_failing(struct topo_volume *v, void *arg)
 {
     const struct vacuum_backoff *b = v->vacuum_backoff;
     struct failing_list *l = arg;
 
-    if (b == NULL)
-        return 0;
-    if (l->count++ < FAILING_SHOWN) {
+    if (b != NULL && l->count++ < FAILING_SHOWN) {
         jsonw_object(l->w);
         jsonw_put_u64(l->w, "Id", v->id);
         jsonw_put_u64(l->w, "Failures", b->failures);
@@ -520,7 +534,6 @@ static int put_failing(struct topo_volume *v, void *arg)
         jsonw_put_str(l->w, "Reason", b->why);
         jsonw_object_end(l->w);
     }
-    return 0;
 }
 
 /* The volumes that the clock leaves alone for a while. */
@@ -529,7 +542,9 @@ static void put_all_failing(struct master_server *m, struct jsonw *w)
     struct failing_list l = {.w = w, .now_ms = loop_now_ms(m->loop)};
 
     jsonw_put_array(w, "Failing");
-    (void)topology_each_volume(&m->topology, put_failing, &l);
+    for (uint32_t cursor = 0; m->vacuums.any_failing && topology_scan(&m->topology, &cursor, put_failing, &l);)
+        continue;
+    m->vacuums.any_failing = l.count > 0;
     jsonw_array_end(w);
     jsonw_put_u64(w, "FailingCount", l.count);
 }

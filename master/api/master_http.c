@@ -35,12 +35,25 @@ static void run_dir_status(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+/* The answer is made in one step of the loop: so many copies take a second, and 140 MB twice over. */
+#define VOL_STATUS_COPIES_MAX 500000u
+
 static void run_vol_status(struct master_req *q)
 {
+    struct place_filter f = {http_params_get(&q->params, "dataCenter"), http_params_get(&q->params, "rack"),
+                             http_params_get(&q->params, "dataNode")};
+    uint64_t copies = 0;
     struct jsonw w;
 
+    for (const struct data_node *n = q->master->topology.nodes; n != NULL; n = n->next)
+        copies += place_filter_match(&f, n) ? n->volume_count : 0;
+    if (copies > VOL_STATUS_COPIES_MAX) {
+        http_reply_error(q->http, 406, "%llu volumes are too many for one answer (%u): ask for a dataCenter, a rack or a dataNode",
+                         (unsigned long long)copies, VOL_STATUS_COPIES_MAX);
+        return;
+    }
     jsonw_init(&w, master_req_pretty(q));
-    status_volumes(q->master, &w);
+    status_volumes(q->master, &f, &w);
     master_reply_json(q, 200, &w);
 }
 

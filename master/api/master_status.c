@@ -224,11 +224,12 @@ static void put_volume(struct master_server *m, struct jsonw *w, const struct to
     jsonw_object_end(w);
 }
 
-static void put_rack_volumes(struct master_server *m, struct jsonw *w, const struct data_node *first)
+static void put_rack_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w, const struct data_node *first)
 {
     jsonw_put_object(w, first->rack);
     for (const struct data_node *n = first; n != NULL; n = n->next) {
-        if (!n->up || strcmp(n->data_center, first->data_center) != 0 || strcmp(n->rack, first->rack) != 0)
+        if (!n->up || strcmp(n->data_center, first->data_center) != 0 || strcmp(n->rack, first->rack) != 0 ||
+            !place_filter_match(f, n))
             continue;
         jsonw_put_array(w, n->url);
         for (uint32_t i = 0; i < n->volume_count; i++)
@@ -255,7 +256,7 @@ static void put_jobs(struct jsonw *w, const struct job_list *list)
     }
 }
 
-void status_volumes(struct master_server *m, struct jsonw *w)
+void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w)
 {
     const struct topology *t = &m->topology;
     struct topology_sums sums;
@@ -271,7 +272,7 @@ void status_volumes(struct master_server *m, struct jsonw *w)
         jsonw_put_object(w, n->data_center);
         for (const struct data_node *o = n; o != NULL; o = o->next)
             if (o->up && strcmp(o->data_center, n->data_center) == 0 && topology_first_of_rack(o))
-                put_rack_volumes(m, w, o);
+                put_rack_volumes(m, f, w, o);
         jsonw_object_end(w);
     }
     jsonw_object_end(w);

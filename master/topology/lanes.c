@@ -143,9 +143,21 @@ static void close_lane(struct lane *lane)
     free_lane(lane);
 }
 
+/* A server names its volumes in a row, so their lanes are near the last one. */
+static uint32_t position_by_url(struct lanes *s, const struct data_node *n, uint32_t disk_id)
+{
+    struct lane *const *lanes = s->sorted[LANES_BY_URL];
+    uint32_t at = s->last_at < s->count ? s->last_at - lanes[s->last_at]->disk_id + disk_id : s->count;
+
+    if (at >= s->count || lanes[at]->node != n || lanes[at]->disk_id != disk_id)
+        at = position(s, LANES_BY_URL, n, disk_id);
+    s->last_at = at;
+    return at;
+}
+
 struct lane *lanes_add(struct lanes *s, struct data_node *n, uint32_t disk_id, struct topo_volume *v)
 {
-    uint32_t at = position(s, LANES_BY_URL, n, disk_id);
+    uint32_t at = position_by_url(s, n, disk_id);
     struct lane *lane = at < s->count ? s->sorted[LANES_BY_URL][at] : NULL;
 
     if (lane == NULL || lane->node != n || lane->disk_id != disk_id)

@@ -13,6 +13,9 @@
 
 struct topo_volume;
 
+/* Of one server, whatever it reports: further disks share lanes. */
+#define LANE_DISKS_MAX DATA_NODE_UUIDS_MAX
+
 enum lane_order { LANES_BY_URL, LANES_BY_ID, LANES_BY_RACK, LANES_BY_CENTER_AND_RACK, LANE_ORDERS };
 
 struct lane {
@@ -35,6 +38,7 @@ struct lanes {
     struct lane **sorted[LANE_ORDERS];
     uint32_t count, cap;
     uint32_t turn;
+    uint32_t last_at; /* where in the order by url a volume was last added */
 };
 
 /* Lanes that take turns; valid until a lane comes or goes. */
@@ -44,7 +48,8 @@ struct lane_range {
     uint32_t *turn;
 };
 
-/* Puts the volume at the end of that disk's lane, which is made if need be, and ends its run.  NULL without memory. */
+/* Puts the volume at the end of that disk's lane, which is made if need be, and ends its run.  disk_id: below LANE_DISKS_MAX.
+ * NULL without memory. */
 struct lane *lanes_add(struct lanes *s, struct data_node *n, uint32_t disk_id, struct topo_volume *v);
 /* Takes a volume out, and frees the lane with its last one.  Returns the volume that has moved to that index, or NULL. */
 struct topo_volume *lane_remove(struct lane *lane, uint32_t index);

@@ -18,7 +18,7 @@
 
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
 {
-    return (volume_id * 2654435761u) & (t->bucket_count - 1);
+    return volume_id & (t->bucket_count - 1); /* ids are given out in a row */
 }
 
 int topology_init(struct topology *t, uint64_t size_limit_bytes)
@@ -782,12 +782,13 @@ void topology_refresh(struct topology *t, struct topo_volume *v)
     volume_layout_update(t, v);
 }
 
-int topology_each_volume(struct topology *t, int (*fn)(struct topo_volume *v, void *arg), void *arg)
+bool topology_scan(struct topology *t, uint32_t *cursor, void (*fn)(struct topo_volume *v, void *arg), void *arg)
 {
-    int rc = 0;
-
-    for (uint32_t i = 0; rc == 0 && i < t->bucket_count; i++)
-        for (struct topo_volume *v = t->buckets[i]; rc == 0 && v != NULL; v = v->next)
-            rc = fn(v, arg);
-    return rc;
+    if (*cursor >= t->bucket_count)
+        return false;
+    /* The table only doubles, so a volume only ever moves to a later bucket. */
+    for (uint32_t end = *cursor + FIRST_BUCKETS; *cursor < end; ++*cursor)
+        for (struct topo_volume *v = t->buckets[*cursor]; v != NULL; v = v->next)
+            fn(v, arg);
+    return true;
 }

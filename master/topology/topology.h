@@ -172,7 +172,8 @@ void topology_sums(const struct topology *t, struct topology_sums *out);
 bool topology_first_of_data_center(const struct data_node *n);
 bool topology_first_of_rack(const struct data_node *n);
 
-/* Calls fn for every volume; its non-zero return ends the walk and is returned.  fn must not add or remove volumes. */
-int topology_each_volume(struct topology *t, int (*fn)(struct topo_volume *v, void *arg), void *arg);
+/* Calls fn, which must not add or remove volumes, for the next thousand or so.  *cursor begins at 0; false: all have been seen.
+ * Anything may change between calls: a volume that is there all the time is met at least once. */
+bool topology_scan(struct topology *t, uint32_t *cursor, void (*fn)(struct topo_volume *v, void *arg), void *arg);
 
 #endif

@@ -125,10 +125,10 @@ void volume_layout_leave_lane(struct replica *r)
 /* A copy may turn out to lie on another disk than was thought.  False without memory. */
 static bool stand_in_lane(struct lanes *set, struct topo_volume *v, struct replica *r)
 {
-    if (r->lane != NULL && r->lane->set == set && r->lane->disk_id == r->disk_id)
+    if (r->lane != NULL && r->lane->set == set && r->lane->disk_id == r->disk_id % LANE_DISKS_MAX)
         return true;
     volume_layout_leave_lane(r);
-    r->lane = lanes_add(set, r->node, r->disk_id, v);
+    r->lane = lanes_add(set, r->node, r->disk_id % LANE_DISKS_MAX, v);
     if (r->lane != NULL)
         r->lane_index = r->lane->count - 1;
     return r->lane != NULL;

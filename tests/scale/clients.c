@@ -34,6 +34,11 @@ static struct {
     uint64_t messages, added, deleted, dropped;
 } heard;
 
+static struct {
+    uint64_t bytes; /* 0: it failed */
+    void (*done)(void);
+} listing;
+
 /* ---- assigns ---- */
 
 static int compare_times(const void *a, const void *b)
@@ -134,6 +139,20 @@ void clients_load(struct loop *loop, const struct load *l)
 
 /* ---- subscribers ---- */
 
+/* With an empty request, on a channel of its own, which is the call's user. */
+static struct grpc_call *call_master(struct loop *loop, const struct addr *master, const char *path,
+                                     const struct grpc_call_ops *ops)
+{
+    struct grpc_channel *channel;
+    struct grpc_call *call;
+
+    CHECK(grpc_channel_new(loop, master, NULL, NULL, &channel) == 0);
+    grpc_channel_set_message_max(channel, GRPC_SEND_BUFFER_MAX);
+    CHECK(grpc_call_start(channel, path, ops, channel, 0, &call) == 0);
+    grpc_call_send_raw(call, BYTES_LIT(""));
+    return call;
+}
+
 static void on_news(struct grpc_call *call, struct bytes message)
 {
     MasterPb__KeepConnectedResponse *r = (void *)grpc_unpack(&master_pb__keep_connected_response__descriptor, message);
@@ -159,13 +178,33 @@ static void on_dropped(struct grpc_call *call, enum grpc_status status, struct b
 void clients_subscribe(struct loop *loop, const struct addr *master)
 {
     static const struct grpc_call_ops ops = {.on_message = on_news, .on_closed = on_dropped};
-    MasterPb__KeepConnectedRequest hello = MASTER_PB__KEEP_CONNECTED_REQUEST__INIT;
-    struct grpc_channel *channel;
-    struct grpc_call *call;
 
-    CHECK(grpc_channel_new(loop, master, NULL, NULL, &channel) == 0);
-    CHECK(grpc_call_start(channel, "/master_pb.Seaweed/KeepConnected", &ops, channel, 0, &call) == 0);
-    grpc_call_send(call, &hello.base);
+    call_master(loop, master, "/master_pb.Seaweed/KeepConnected", &ops);
+}
+
+/* ---- the list of all volumes ---- */
+
+static void on_list(struct grpc_call *call, struct bytes message)
+{
+    (void)call;
+    listing.bytes = message.n;
+}
+
+static void on_list_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    (void)status;
+    (void)message;
+    grpc_channel_free(grpc_call_user(call));
+    listing.done();
+}
+
+void clients_list(struct loop *loop, const struct addr *master, void (*done)(void))
+{
+    static const struct grpc_call_ops ops = {.on_message = on_list, .on_closed = on_list_closed};
+
+    listing.bytes = 0;
+    listing.done = done;
+    grpc_call_half_close(call_master(loop, master, "/master_pb.Seaweed/VolumeList", &ops));
 }
 
 static double took_ms(uint64_t percent)
@@ -183,6 +222,7 @@ void clients_status(struct jsonw *w)
     jsonw_put_double(w, "p50_ms", took_ms(50));
     jsonw_put_double(w, "p99_ms", took_ms(99));
     jsonw_put_double(w, "max_ms", took_ms(100));
+    jsonw_put_u64(w, "list_bytes", listing.bytes);
     jsonw_put_u64(w, "heard_messages", heard.messages);
     jsonw_put_u64(w, "heard_added", heard.added);
     jsonw_put_u64(w, "heard_deleted", heard.deleted);

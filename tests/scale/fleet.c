@@ -5,6 +5,7 @@
  *
  *   status
  *   load MASTER PER_SECOND COUNT FILE_BYTES TARGET    answered when all assigns are
+ *   list MASTER                                       answered when VolumeList is
  *   subscribe MASTER
  *   off SERVER, on SERVER
  *   lose SERVER                                       a volume, without telling the masters
@@ -54,6 +55,10 @@ static void obey(struct loop_msg *msg)
     l.master = &options.masters[who % options.master_count];
     if (strcmp(verb, "load") == 0 && words == 6) {
         clients_load(loop, &l);
+        return;
+    }
+    if (strcmp(verb, "list") == 0) {
+        clients_list(loop, l.master, answer);
         return;
     }
     if (strcmp(verb, "subscribe") == 0)

@@ -48,6 +48,8 @@ struct load {
 void clients_load(struct loop *loop, const struct load *l);
 /* One more client that is told where volumes are. */
 void clients_subscribe(struct loop *loop, const struct addr *master);
+/* Asks for VolumeList, as the shell of SeaweedFS does, and calls `done`.  One at a time. */
+void clients_list(struct loop *loop, const struct addr *master, void (*done)(void));
 /* What the last load and the subscribers have seen, as members of an object. */
 void clients_status(struct jsonw *w);
 

@@ -40,10 +40,11 @@ def cold_start(group, fleet):
     for n in group.nodes:
         n.kill()
     time.sleep(1)  # until the servers dial at their slowest
-    began = time.monotonic()
+    late, began = fleet()['late_answers'], time.monotonic()
     until_served(group.start(), fleet)
     return Row('all masters started cold: until each knows every volume, and an id', 10, time.monotonic() - began, unit=' s',
-               detail=f'{max(map(cpu_s, group.nodes)):.1f} s of CPU a master')
+               detail=f'{max(map(cpu_s, group.nodes)):.1f} s of CPU a master; '
+                      f"{fleet()['late_answers'] - late} streams given up")
 
 
 def at_rest(group, fleet, seconds):
@@ -75,6 +76,9 @@ def long_answers(group, fleet):
     before, copies = cpu_s(leader), fleet.subscribe(leader)['copies']
     group.wait('the whole map', lambda: fleet.heard() >= copies)
     yield Row('CPU for a new subscriber', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1)
+    before, size = cpu_s(leader), fleet('list', group.nodes.index(leader))['list_bytes']
+    yield Row('CPU for `VolumeList`', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1,
+              detail=f'{size:,} bytes; memory rose to {peak_mb(group):.0f} MB')
     if len(group.nodes) > 1:
         began = time.monotonic()
         leader.kill()

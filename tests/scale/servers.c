@@ -45,7 +45,7 @@ struct stream {
     struct server *server;
     struct grpc_channel *channel;
     struct grpc_call *call; /* or NULL */
-    struct loop_timer dial;
+    struct loop_timer timer; /* until it dials, then until the first answer is late */
     uint32_t backoff_ms;
     bool connected, takes_updates, needs_full;
 };
@@ -68,7 +68,7 @@ static struct {
     struct fleet_volume **by_id;
     MasterPb__VolumeInformationMessage *rows, **list; /* of the beat that is being made */
     uint64_t limit_bytes;
-    uint64_t copies, files, made, full_lists, updates, answers, broken_streams;
+    uint64_t copies, files, made, full_lists, updates, answers, late_answers;
 } fleet;
 
 /* ---- beats ---- */
@@ -206,6 +206,7 @@ static void on_answer(struct grpc_call *call, struct bytes message)
     CHECK(r != NULL);
     fleet.answers++;
     st->backoff_ms = 0;
+    loop_timer_cancel(&st->timer);
     st->takes_updates |= r->takes_updates && fleet.o->full_lists == 0;
     if (r->volume_size_limit != 0)
         fleet.limit_bytes = r->volume_size_limit;
@@ -226,25 +227,37 @@ static void on_stream_closed(struct grpc_call *call, enum grpc_status status, st
 
     (void)status;
     (void)message;
-    fleet.broken_streams += st->backoff_ms == 0;
     st->call = NULL;
     st->takes_updates = false;
     st->backoff_ms = st->backoff_ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * st->backoff_ms;
     if (st->backoff_ms > HEARTBEAT_BACKOFF_GROUP_MS)
         st->backoff_ms = HEARTBEAT_BACKOFF_GROUP_MS;
-    loop_timer_set(&st->dial, st->backoff_ms);
+    loop_timer_set(&st->timer, st->backoff_ms);
 }
 
-static void dial(void *arg)
+static void dial(struct stream *st)
 {
     static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_stream_closed};
-    struct stream *st = arg;
 
     if (st->server->off || st->call != NULL)
         return;
     CHECK(grpc_call_start(st->channel, "/master_pb.Seaweed/SendHeartbeat", &ops, st, 0, &st->call) == 0);
+    loop_timer_set(&st->timer, HEARTBEAT_ANSWER_MS);
     if (st->connected)
         ask_for_full(st);
+}
+
+/* As a real server does, it gives up on a master that is too busy, and brings its whole list again. */
+static void on_timer(void *arg)
+{
+    struct stream *st = arg;
+
+    if (st->call == NULL) {
+        dial(st);
+        return;
+    }
+    fleet.late_answers++;
+    grpc_call_cancel(st->call);
 }
 
 static void on_connected(void *arg, struct grpc_channel *channel)
@@ -402,8 +415,8 @@ static void start_server(struct loop *loop, uint32_t index)
 
         st->server = s;
         CHECK(grpc_channel_new(loop, &fleet.o->masters[i], &channel_ops, st, &st->channel) == 0);
-        loop_timer_init(&st->dial, loop, dial, st);
-        loop_timer_set(&st->dial, 0);
+        loop_timer_init(&st->timer, loop, on_timer, st);
+        loop_timer_set(&st->timer, 0);
     }
     loop_timer_init(&s->pulse, loop, on_pulse, s);
     loop_timer_set(&s->pulse, 1000ull * fleet.o->pulse_s * (fleet.o->servers + index) / fleet.o->servers);
@@ -438,5 +451,5 @@ void servers_status(struct jsonw *w)
     jsonw_put_u64(w, "full_lists", fleet.full_lists);
     jsonw_put_u64(w, "updates", fleet.updates);
     jsonw_put_u64(w, "answers", fleet.answers);
-    jsonw_put_u64(w, "broken_streams", fleet.broken_streams);
+    jsonw_put_u64(w, "late_answers", fleet.late_answers);
 }
