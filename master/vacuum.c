@@ -10,7 +10,6 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "needle/superblock.h"
 #include "net/grpc/grpc.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/clock.h"
@@ -338,9 +337,9 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     if (vacuum_backoff_waits(v->vacuum_backoff, loop_now_ms(r->master->loop)))
         return false;
     for (uint32_t i = 0; i < v->replica_count; i++)
-        if (v->replicas[i].size_bytes > SUPERBLOCK_BYTES)
+        if (v->replicas[i].delete_count > 0 || v->replicas[i].deleted_bytes > 0)
             return true;
-    return false;
+    return v->vacuum_backoff != NULL; /* to see whether the trouble is over */
 }
 
 static void start_check(struct vacuum_run *r, const struct topo_volume *v)

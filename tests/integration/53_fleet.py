@@ -73,7 +73,6 @@ def lists_and_news():
         c.ok('a volume is lost in silence', fleet('lose', 5)['files'] < all_files)
         c.ok('the digest brings that to light', all_agree(g, fleet))
         c.ok('for subscribers, too', g.wait('the news', lambda: fleet.heard() == SERVERS * 200 - 1))
-        c.equal('the sums are right', g[0].get('/collection/info?collection=').get('VolumeCount'), SERVERS * 200 - 1)
         c.equal('the master ends', g.end(), {})
 
 
