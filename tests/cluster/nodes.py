@@ -5,6 +5,7 @@
         g.leader().assign()
 
 An election may come at any time: ask for the leader when it is needed."""
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -12,7 +13,7 @@ import shutil
 import signal
 import time
 
-from kit import ask, nodes_of, run
+from kit import VolumeServer, ask, nodes_of, run, run_case
 from rig import PATIENCE_S, Process, free_port, temp_folder
 
 POLL_S = 0.05
@@ -28,13 +29,41 @@ def json_of(body):
     return {}
 
 
+def side_by_side(checks, cases, at_once=4):
+    """Runs cases, each a function or (function, arguments ...), that mostly wait for timers; each is first given its own checks.  ONLY
+    in the environment chooses by a part of the name."""
+    def one(case):
+        function, *arguments = case if isinstance(case, tuple) else (case,)
+
+        def call():
+            function(Case(checks, call.__name__), *arguments)
+        call.__name__ = ' '.join([function.__name__, *map(str, arguments)])
+        if os.environ.get('ONLY', '') in call.__name__:
+            run_case(checks, call)
+    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
+        list(pool.map(one, cases))
+
+
+class Case:
+    """Checks that begin with the name of their case."""
+
+    def __init__(self, checks, name):
+        self.checks, self.name = checks, name
+
+    def ok(self, what, good, detail=''):
+        return self.checks.ok(f'{self.name}: {what}', good, detail)
+
+    def equal(self, what, got, want):
+        return self.checks.equal(f'{self.name}: {what}', got, want)
+
+
 class Node:
     """A folder and an address, and the process that runs there now.  What start() reads may be changed between starts: dfs, peers,
     options, env, wrap (a command to run it under)."""
 
     def __init__(self, dfs, name, kind='master', options=(), env=None, host='127.0.0.1'):
         self.dfs, self.name, self.kind, self.options, self.env, self.host = dfs, name, kind, list(options), env, host
-        self.peers, self.wrap, self.process, self.frozen = [], [], None, False
+        self.peers, self.wrap, self.process, self.frozen, self.started = [], [], None, False, 0.0
         self.folder = temp_folder()
         self.mdir, self.data = os.path.join(self.folder, 'm'), os.path.join(self.folder, 'data')
         self.port, self.grpc = free_port(), free_port()
@@ -64,6 +93,7 @@ class Node:
     def start(self, *master_options):
         """Does not wait; the options are for this start only."""
         assert not self.process, f'{self} runs already'
+        self.started = time.monotonic()
         self.process = Process(self.argv(*master_options), self.folder, self.name, self.env)
         return self
 
@@ -122,6 +152,11 @@ class Node:
     def group(self):
         return self.status().get('Group', {})
 
+    def told(self):
+        """What its status says to an operator."""
+        g = self.group()
+        return '\n'.join([g.get('Trouble', ''), *g.get('Notices', [])])
+
     def assign(self, query='', timeout=PATIENCE_S):
         return self.get('/dir/assign?' + query, timeout)
 
@@ -131,7 +166,7 @@ class Cluster:
 
     def __init__(self, dfs, count=3, kind='master', options=(), env=None):
         self.dfs, self.kind, self.options, self.env = dfs, kind, options, env
-        self.nodes, self.made = [], 0
+        self.nodes, self.stores, self.made = [], [], 0
         for _ in range(count):
             self.add()
 
@@ -139,9 +174,8 @@ class Cluster:
         return self
 
     def __exit__(self, *_):
-        for n in self.nodes:
-            if n.process:
-                n.process.kill()
+        for process in [n.process for n in self.nodes if n.process] + self.stores:
+            process.kill()
 
     def __getitem__(self, i):
         return self.nodes[i]
@@ -152,6 +186,15 @@ class Cluster:
         self.nodes.append(Node(self.dfs, f'n{self.made}', kind or self.kind, self.options, self.env, host))
         self.write_lists()
         return self.nodes[-1]
+
+    def volume_server(self):
+        """One apart, which is told all masters; does not wait."""
+        self.stores.append(VolumeServer(self.dfs, self.masters, wait=False))
+        return self.stores[-1]
+
+    def servers(self):
+        """The volume servers that run, in nodes and apart."""
+        return [n for n in self.awake() if n.kind == 'server'] + self.stores
 
     def drop(self, node):
         """Kills it and takes it off the lists; the group is not told."""
@@ -229,7 +272,7 @@ class Cluster:
             want = sorted((m['Address'], m['Id'], m['Voter']) for m in first.get('Members', []))
             if [m[0] for m in want] != sorted(n.full for n in self.nodes) or sum(m[2] for m in want) != voters:
                 return None
-            servers = {n.volume for n in self.awake() if n.kind == 'server'}
+            servers = {n.volume for n in self.servers()}
             for n in self.awake():
                 g = n.group()
                 if (sorted((m['Address'], m['Id'], m['Voter']) for m in g.get('Members', [])) != want or
@@ -237,6 +280,22 @@ class Cluster:
                     return None
             return leader
         return self.wait(f'a group of {len(self.nodes)} with {voters} voters', test)
+
+    def holds(self, test, seconds):
+        """Whether test() stays true so long: for what must not happen."""
+        end = time.monotonic() + seconds
+        return self.wait('the end', lambda: 'held' if time.monotonic() > end else not test(), seconds + PATIENCE_S) == 'held'
+
+    def remove(self, node):
+        """`dfs cluster remove`, again when an election came between; the node goes on running if it does."""
+        self.nodes.remove(node)
+        self.write_lists()
+
+        def gone():
+            self.command('remove', node.master)
+            members = [m['Address'] for m in self.leader().group().get('Members', [])]
+            return members and node.full not in members
+        self.wait(f'the removal of {node}', gone)
 
     def command(self, *words):
         """(exit status, output) of `dfs cluster`."""

@@ -557,7 +557,7 @@ def run_case(c, f):
     try:
         f()
     except Exception:  # one case that breaks must not hide the others
-        c.ok(f.__name__, False, traceback.format_exc()[-1500:])
+        c.ok(f.__name__, False, traceback.format_exc()[-12000:])
     print(f'# {f.__name__}: {time.monotonic() - t:.1f} s', flush=True)
 
 

@@ -54,6 +54,8 @@ static bool may_change_to(const struct state *z, int i, int set)
 
     if ((voters(a) == BOTH) == (set == BOTH) || z->m[0].on_disk < a->length || z->m[1].on_disk < a->length)
         return false;
+    if (z->m[0].log[a->length - 1].term != z->m[1].log[a->length - 1].term)
+        return false;
     return (set >> i & 1) || mistake == LEAVES_ALONE;
 }
 
@@ -154,7 +156,7 @@ static void begin(void *state, int chosen, bool wide)
     struct state *z = state;
 
     mistake = chosen;
-    z->entries_left = wide ? 7 : 5;
+    z->entries_left = wide ? 8 : 5;
     z->restarts_left = 2;
     for (int i = 0; i < MASTERS; i++)
         z->m[i] = (struct master){.term = 1, .leads = i == 0, .length = 1, .on_disk = 1, .log = {{.term = 1, .voters = 1}}};

@@ -1,0 +1,205 @@
+#!/usr/bin/env python3
+"""Masters lose their folders, are replaced, come from a backup or meet another cluster, and no id is handed out twice.
+scale: asan
+it waits"""
+import os
+import re
+import shutil
+
+from rig import Checks, arguments, temp_folder
+
+from cluster.nodes import Cluster, side_by_side
+from cluster.witness import Witness
+
+o = arguments(__doc__)
+checks = Checks()
+
+
+def member_id(g, node):
+    return [m['Id'] for m in g.wait('a status', g.settled().group)['Members'] if m['Address'] == node.full]
+
+
+def cluster_id(g, node):
+    return g.wait('a cluster id', lambda: node.status().get('TopologyId'))
+
+
+def no_id_from(w, nodes, seconds=2):
+    return w.g.holds(lambda: not any('fid' in w.assign(n, timeout=0.3) for n in nodes), seconds)
+
+
+def backup_of(node):
+    """A function that puts the folder back as it is now."""
+    copy = shutil.copytree(node.kill().mdir, os.path.join(temp_folder(), 'm'))
+    return lambda: shutil.copytree(copy, node.wipe().mdir, dirs_exist_ok=True)
+
+
+def each_is_wiped_in_turn(c):
+    with Cluster(o.dfs, 3, 'server').start() as g, Witness(g).watch() as w:
+        first = g.settled()
+        w.use()
+        cluster = cluster_id(g, first)
+        for n in [first, *g.others(first)]:
+            before = member_id(g, n)
+            n.wipe().start()
+            c.ok(f'{n} votes under a new id', member_id(g, n) != before)
+            w.use(n.name)
+        c.equal('the cluster is the same', cluster_id(g, first), cluster)
+        w.judge(c)
+
+
+def one_is_replaced(c, lists):
+    with Cluster(o.dfs, 2, 'server') as g, Witness(g).watch() as w:
+        old = g.add(kind='master')
+        g.start().settled()
+        w.use()
+        g.drop(old)
+        new = g.add().start()
+        if lists == 'new lists':
+            for n in g.others(new):
+                n.restart()
+        g.wait('the new member', lambda: new.full in [m['Address'] for m in g.leader().group().get('Members', [])])
+        g.nodes.append(old)
+        g.remove(old)
+        g.settled()
+        g[0].kill()
+        g.leader()
+        w.use('after')
+        g.start().settled()
+        old.start()
+        g.wait('the old one to know', lambda: old.group().get('Role') == 'removed')
+        c.equal('the old one stays out', member_id(g, old), [])
+        c.equal('and ends', old.end(), 0)
+        w.judge(c)
+
+
+def two_of_three_are_wiped(c):
+    with Cluster(o.dfs, 3, 'server').start() as g, Witness(g) as w:
+        survivor = g.settled()
+        a = w.use()
+        lost = g.others(survivor.kill())
+        for n in lost:
+            n.wipe()
+        for n in lost:
+            n.start()
+        c.ok('the two found no cluster', g.holds(lambda: all(n.group().get('Role', 'seeking') == 'seeking' for n in lost), 2))
+        survivor.start()
+        c.ok('nor do the three hand out an id', no_id_from(w, g.nodes))
+        g.wait('word of the way out', lambda: 'recover' in survivor.told())
+        g.wait('a lookup without a leader', lambda: survivor.get('/dir/lookup?volumeId=' + a['fid']).get('locations'))
+        c.equal('files are read meanwhile', w.unreadable(), [])
+        survivor.restart('-recover')
+        g.settled()
+        w.use('after')
+        w.judge(c)
+
+
+def the_lost_majority_returns(c, survivor_is):
+    with Cluster(o.dfs, 3) as g, Witness(g) as w:
+        g.volume_server()
+        survivor, *lost = g.start().nodes
+        g.settled()
+        w.use()
+        cluster = cluster_id(g, g.settled())
+        survivor.kill()
+        w.use('unknown-to-the-survivor')
+        for n in lost:
+            n.kill()
+        survivor.start('-recover')
+        w.use('recovered')
+        first, last = w.history.grants[0], w.history.grants[-1]
+        c.ok('keys and volume ids leap', last.key >= first.key + 1000000 and last.volume >= first.volume + 1000, (first, last))
+        recovered = cluster_id(g, survivor)
+        c.ok('the cluster has a new id', recovered != cluster)
+        if survivor_is == 'down':
+            survivor.kill()
+        for n in lost:
+            n.start()
+        if survivor_is == 'down':
+            c.ok('the old members hand out not one id', no_id_from(w, lost, 4))
+            survivor.start()
+        w.use('', lost)
+        g.settled()
+        w.use('after')
+        c.equal("every id since is the new group's", [x for x in w.history.grants if x.answered > last.answered and x.key < last.key], [])
+        c.equal('they have joined', {cluster_id(g, n) for n in g.nodes}, {recovered})
+        c.ok('with their logs set aside', all(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in lost))
+        w.judge(c)
+
+
+def recover_without_need(c):
+    with Cluster(o.dfs, 3, 'server').start() as g, Witness(g).watch() as w:
+        g.settled()
+        w.use()
+        cluster = cluster_id(g, g.settled())
+        g[0].restart('-recover')
+        g.settled()
+        c.ok('it says that it does not', g[0].process.says('recover'))
+        c.equal('the cluster is the same', cluster_id(g, g[0]), cluster)
+        w.use()
+        w.judge(c)
+
+
+def clusters_meet(c, used):
+    """Three masters have run alone."""
+    with Cluster(o.dfs, 1, 'server' if used == 'one used' else 'master') as g, Witness(g) as w:
+        g.add(kind='master')
+        g.add(kind='master')
+        for n in g.nodes:
+            n.peers = []
+            g.leader([n.start()])
+        if used == 'one used':
+            w.use('before', [g[0]])
+        ids = [cluster_id(g, n) for n in g.nodes]
+        g.end()
+        g.write_lists()
+        g.start().settled()
+        c.equal('the right one stays', {cluster_id(g, n) for n in g.nodes}, {ids[0] if used == 'one used' else min(ids)})
+        c.equal('two logs are set aside', sum(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in g.nodes), 2)
+        g.volume_server()
+        w.use('after')
+        w.judge(c)
+
+
+def used_clusters_meet(c):
+    with Cluster(o.dfs, 1, 'server').start() as g, Cluster(o.dfs, 1, 'server').start() as other:
+        both, witnesses = [g[0], other[0]], [Witness(g), Witness(other)]
+        for w, volumes in zip(witnesses, (2, 3)):
+            for i in range(volumes):
+                w.write(w.granted(w.g[0], collection=f'c{i}'))
+        ids = [cluster_id(g, n) for n in both]
+        for n in both:
+            n.peers = [x.full for x in both]
+            n.restart()
+        for w in witnesses:
+            n = w.g[0]
+            w.g.wait('word of both counts of volumes', lambda: 'volumes' in n.told() and {'2', '3'} <= set(re.findall(r' (\d+)\b', n.told())))
+            c.equal('each goes on with its own volume server', w.use('after')['url'], n.volume)
+        c.equal('they do not merge', [cluster_id(g, n) for n in both], ids)
+        for w in witnesses:
+            w.judge(c)
+
+
+def from_a_backup(c, count, restored):
+    with Cluster(o.dfs, count, 'server').start() as g, Witness(g) as w:
+        g.settled()
+        w.use('before')
+        backups = [backup_of(n) for n in g.nodes[:restored]]
+        for i in range(2):  # the terms of the backup are left behind, too
+            g.start().settled().restart()
+            g.settled()
+            w.use(f'since{i}')
+        for put_back in backups:
+            put_back()
+        g.start().settled()
+        w.use('before')
+        w.use('after')
+        w.judge(c)
+
+
+side_by_side(checks, [
+    (from_a_backup, 1, 1), (from_a_backup, 3, 3), (from_a_backup, 3, 1), each_is_wiped_in_turn, two_of_three_are_wiped,
+    (the_lost_majority_returns, 'up'), (the_lost_majority_returns, 'down'), recover_without_need,
+    (one_is_replaced, 'new lists'), (one_is_replaced, 'old lists'),
+    (clusters_meet, 'none used'), (clusters_meet, 'one used'), used_clusters_meet,
+] if o.scale == 'full' else [each_is_wiped_in_turn, (the_lost_majority_returns, 'up'), (clusters_meet, 'one used')], 6)
+checks.done()

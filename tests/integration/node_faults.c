@@ -1,0 +1,134 @@
+/* Preloaded into a node of the cluster tests.
+ *
+ *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below MASTER_FOLDER.
+ *   FAULTS=FOLDER    what namespaces and mounts do for root.  Connections begin at the address NODE_HOST.  While the folder has a
+ *                    file FROM-TO-PORT, what FROM sends to TO is lost if one end has that port (0 = any); while it has FROM-full,
+ *                    nothing is written below MASTER_FOLDER. */
+#include <arpa/inet.h>
+#include <dlfcn.h>
+#include <errno.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#define NEXT(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
+
+static bool is_masters(int fd)
+{
+    const char *folder = getenv("MASTER_FOLDER");
+    char link[32], path[PATH_MAX] = "";
+
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return folder != NULL && readlink(link, path, sizeof path - 1) > 0 && strncmp(path, folder, strlen(folder)) == 0;
+}
+
+static bool has_fault(const char *what)
+{
+    const char *folder = getenv("FAULTS"), *host = getenv("NODE_HOST");
+    char path[PATH_MAX];
+
+    if (folder == NULL || host == NULL)
+        return false;
+    snprintf(path, sizeof path, "%s/%s-%s", folder, host, what);
+    return access(path, F_OK) == 0;
+}
+
+/* ---- the disk ---- */
+
+static void count_flush(int fd)
+{
+    static atomic_long flushes;
+    const char *last = getenv("DIE_AT_FLUSH");
+
+    if (last != NULL && is_masters(fd) && ++flushes == strtol(last, NULL, 10))
+        raise(SIGKILL);
+}
+
+int fsync(int fd)
+{
+    count_flush(fd);
+    return NEXT(fsync)(fd);
+}
+
+int fdatasync(int fd)
+{
+    count_flush(fd);
+    return NEXT(fdatasync)(fd);
+}
+
+static bool no_space(int fd)
+{
+    if (!has_fault("full") || !is_masters(fd))
+        return false;
+    errno = ENOSPC;
+    return true;
+}
+
+ssize_t pwrite(int fd, const void *p, size_t n, off_t at)
+{
+    return no_space(fd) ? -1 : NEXT(pwrite)(fd, p, n, at);
+}
+
+ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t at)
+{
+    return no_space(fd) ? -1 : NEXT(pwritev)(fd, iov, count, at);
+}
+
+/* ---- the network ---- */
+
+int connect(int fd, __CONST_SOCKADDR_ARG to, socklen_t size)
+{
+    struct sockaddr_in from = {.sin_family = AF_INET};
+    const char *host = getenv("NODE_HOST");
+
+    /* It fails for other families, which are never cut. */
+    if (host != NULL && inet_pton(AF_INET, host, &from.sin_addr) == 1)
+        (void)bind(fd, (struct sockaddr *)&from, sizeof from);
+    return NEXT(connect)(fd, to, size);
+}
+
+static bool is_cut_at(struct in_addr to, in_port_t port)
+{
+    char host[INET_ADDRSTRLEN], what[32];
+
+    snprintf(what, sizeof what, "%s-%u", inet_ntop(AF_INET, &to, host, sizeof host), ntohs(port));
+    return has_fault(what);
+}
+
+/* A connection that has lost bytes is reset when the cut ends.  Its priority remembers the loss, and goes when it is closed. */
+static bool loses(int fd)
+{
+    struct sockaddr_in own = {0}, other = {0};
+    socklen_t size = sizeof own, int_size = sizeof(int);
+    int has_lost = 1;
+
+    if (getsockname(fd, (struct sockaddr *)&own, &size) == -1 || own.sin_family != AF_INET ||
+        getpeername(fd, (struct sockaddr *)&other, &size) == -1)
+        return false;
+    if (is_cut_at(other.sin_addr, 0) || is_cut_at(other.sin_addr, own.sin_port) || is_cut_at(other.sin_addr, other.sin_port))
+        return setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &has_lost, int_size) == 0;
+    if (getsockopt(fd, SOL_SOCKET, SO_PRIORITY, &has_lost, &int_size) == 0 && has_lost)
+        shutdown(fd, SHUT_RDWR);
+    return false;
+}
+
+ssize_t send(int fd, const void *p, size_t n, int flags)
+{
+    return loses(fd) ? (ssize_t)n : NEXT(send)(fd, p, n, flags);
+}
+
+ssize_t sendmsg(int fd, const struct msghdr *m, int flags)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < m->msg_iovlen; i++)
+        n += m->msg_iov[i].iov_len;
+    return loses(fd) ? (ssize_t)n : NEXT(sendmsg)(fd, m, flags);
+}
