@@ -56,6 +56,7 @@ DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libi
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
 	iproute2 nftables
+DEPS_SOAK := dpkg-dev autoconf automake libtool
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
@@ -202,13 +203,37 @@ tsan: ## the same under ThreadSanitizer
 	@$(TSAN_MAKE) tsan-build
 	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
 
-soak: soak-damage dfs ## a million objects written, read, and read again after a restart and a kill
-	@python3 tests/integration/million.py --dfs ./dfs
-
 SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
 soak-damage: ## every damaged volume under AddressSanitizer, where `make test` takes one in four
 	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
+
+SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions
+SOAK_SECONDS ?= 3600
+soak: deps ## the long runs, two and a half hours; tests/README.md names each, to be run alone
+	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
+
+soak-million: dfs
+	@python3 tests/integration/million.py --dfs ./dfs
+
+soak-models: $(MODEL_BIN)
+	@for model in $^; do $$model long || exit 1; done
+
+soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
+	@python3 tests/integration/soak_group.py $* --seconds $(SOAK_SECONDS)
+
+soak-assertions: $(B)/dfs-assertions
+	@python3 tests/integration/soak_group.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
+
+$(B)/dfs-assertions: $(B)/conf/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
+	@echo "  LD    $@"
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
+
+build/raft-assertions/libraft.a:
+	@missing=""; for p in $(DEPS_SOAK); do \
+		dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done; \
+	$(INSTALL_MISSING)
+	@tests/cluster/raft_with_assertions.sh $(@D)
 
 FUZZ_SECONDS ?= 60
 fuzz: ## libFuzzer on each target for FUZZ_SECONDS
@@ -231,9 +256,14 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; writes bench/RESULTS.md (half an hour, nothing else running)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/bench.py --build $(B) --results bench/RESULTS.md --plot bench/cliff.svg
+	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
 
-bench-quick: deps-bench ## the same in three minutes, one round, without slow disks; writes build/bench/RESULTS.md
+bench-masters: deps-bench ## only its last section: takeovers, a single master beside the last release, a fleet of servers
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
+	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
+
+bench-quick: deps-bench ## all but that section in three minutes, one round, without slow disks; writes build/bench/RESULTS.md
+	@$(SUBMAKE) dfs $(BENCH_BIN)
 	@mkdir -p build/bench
 	@python3 tests/bench/bench.py --build $(B) --quick --results build/bench/RESULTS.md
 
@@ -282,5 +312,6 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: soak $(SOAKS) bench-masters
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -37,6 +37,11 @@ def machine(folder):
             'date': time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime()), 'nginx': nginx_version()}
 
 
+def machine_text(m):
+    return (f"{m['model']}, {m['cores']} cores, {m['memory_gib']} GiB, Linux {m['kernel']}, {m['filesystem']}; {m['date']}, commit "
+            f"{m['commit']}.")
+
+
 def nginx_version():
     for name in ('nginx', '/usr/sbin/nginx'):
         try:
@@ -240,6 +245,10 @@ def target_table(r):
         if any(x['test'] == test and 'figures' in x for x in r.rows):
             rows += cliff_rows(r, test, where)
     rows += other_rows(r) + master_rows(r) + neighbour_rows(r)
+    return table_of(rows)
+
+
+def table_of(rows):
     return ['| what | target | measured | | figures |', '| --- | --- | --- | --- | --- |'] + [x.cells() for x in rows]
 
 
@@ -307,21 +316,35 @@ def warm_line(r):
 
 # What stands between these two lines was written by hand, and stays when the page is written again.
 NOTE_BEGIN, NOTE_END = '<!-- A note by hand, kept when this page is written again. -->', '<!-- End of the note. -->'
+# The last section, which masters.py writes.
+MASTERS_HEADING = '## Masters'
+
+
+def read_page(path):
+    """(the page without the section of the masters, that section); either may be empty."""
+    try:
+        with open(path) as f:
+            rest, heading, section = f.read().partition(f'\n{MASTERS_HEADING}\n')
+    except FileNotFoundError:
+        return '', ''
+    return rest, heading + section
+
+
+def write_masters(path, section):
+    rest, _ = read_page(path)
+    with open(path, 'w') as f:
+        f.write(f'{rest}\n{section}')
 
 
 def write_page(path, text):
     """Writes a page of results in place of the one before, whose note is taken over, behind the line that names the machine."""
-    note = None
-    try:
-        with open(path) as f:
-            note = re.search(re.escape(NOTE_BEGIN) + '.*?' + re.escape(NOTE_END), f.read(), re.S)
-    except FileNotFoundError:
-        pass
+    before, masters = read_page(path)
+    note = re.search(re.escape(NOTE_BEGIN) + '.*?' + re.escape(NOTE_END), before, re.S)
     if note:
         head, machine_line, rest = text.split('\n\n', 2)
         text = '\n\n'.join((head, machine_line, note.group(0), rest))
     with open(path, 'w') as f:
-        f.write(text)
+        f.write(text + masters)
 
 
 def make(path):

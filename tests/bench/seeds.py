@@ -253,11 +253,6 @@ def ratio(here, peer):
     return f'{here / peer:.2f}' if peer else '-'
 
 
-def machine_text(m):
-    return (f"{m['model']}, {m['cores']} cores, {m['memory_gib']} GiB, Linux {m['kernel']}, {m['filesystem']}; {m['date']}, commit "
-            f"{m['commit']}.")
-
-
 def table(rows, machine, seconds, scale):
     out = ['# The workloads that other systems publish', '', machine, '',
            'What one system publishes is called a seed here, and has a number.',
@@ -322,7 +317,7 @@ def main():
     for name in o.only.split(','):
         run_part(setup, name, rows)
     bad = sum('FAILED' in r.note for r in rows)
-    text = table(rows, machine_text(report.machine(setup.data)), time.monotonic() - start, o.scale)
+    text = table(rows, report.machine_text(report.machine(setup.data)), time.monotonic() - start, o.scale)
     shutil.rmtree(setup.data, ignore_errors=True)
     write_results(o.results, text, rows)
     print(text)

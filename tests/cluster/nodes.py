@@ -263,7 +263,7 @@ class Cluster:
 
     def settled(self, voters=None):
         """Waits until the members are the nodes, so many vote (the greatest odd number), and every node that is awake has applied
-        this and knows the volume servers; the leader."""
+        this and knows the volume servers, which have opened their volumes; the leader."""
         voters = voters or (len(self.nodes) - 1) | 1
 
         def test():
@@ -276,9 +276,9 @@ class Cluster:
             for n in self.awake():
                 g = n.group()
                 if (sorted((m['Address'], m['Id'], m['Voter']) for m in g.get('Members', [])) != want or
-                        g['AppliedIndex'] < first['LastIndex'] or (servers and not servers <= set(nodes_of(n.master)))):
+                        g['AppliedIndex'] < first['LastIndex'] or (servers and not servers <= set(nodes_of(n.master, '?local=true')))):
                     return None
-            return leader
+            return leader if all('index rows applied' in n.process.log_text() for n in self.awake() if n.kind == 'server') else None
         return self.wait(f'a group of {len(self.nodes)} with {voters} voters', test)
 
     def holds(self, test, seconds):

@@ -1,5 +1,7 @@
 """A client of a group that notes every answer for the checker."""
 import json
+import re
+import subprocess
 import threading
 import time
 import traceback
@@ -8,10 +10,12 @@ from kit import Ledger, ask, split_fid, volumes_of, wait_quiet
 from rig import PATIENCE_S
 
 from cluster import checker
-from cluster.checker import WRITTEN, Copy, Grant, History, Status, Write
+from cluster.checker import WRITTEN, Call, Copy, Grant, History, Status, Write
+from cluster.nodes import json_of
 
 RETRY_AFTER_S = 1
 WATCH_S = 0.2
+FAILED_PRECONDITION = b'grpc-status: 9'
 KEY_BLOCK = 100000  # an assign of so many keys needs an entry in the log
 
 
@@ -60,11 +64,11 @@ class Witness:
             self.history.grants.append(Grant(time.monotonic(), node.name, int(key, 16), a['count'], int(volume), collection))
         return a
 
-    def put(self, a):
-        """One try to write to what was assigned; the status."""
+    def put(self, a, keep=True):
+        """One try to write to what was assigned; the status.  What is kept is read at the end."""
         path, data = '/' + a['fid'], json.dumps(a).encode()
         status = ask(a['url'], path, 'PUT', data, {'Content-Type': 'application/octet-stream'})[0]
-        if status in WRITTEN:
+        if keep and status in WRITTEN:
             self.files.setdefault(a['url'], Ledger()).wrote(path, data)
         return status
 
@@ -98,6 +102,25 @@ class Witness:
         self.history.copies |= found
         return found
 
+    def call_as_deposed(self, node):
+        """Asks its volume server to delete a collection, in the term before the one that it knows."""
+        knows = json_of(ask(node.volume, '/status')[2])
+        if knows['Term'] < 2:
+            return
+        head = subprocess.run(['curl', '-sS', '--noproxy', '*', '--http2-prior-knowledge', '-D-', '-o/dev/null', '--data-binary', '@-',
+                               '-H', 'content-type: application/grpc', '-H', f"dfs-mandate: {knows['ClusterId']} {knows['Term'] - 1}",
+                               f'http://{node.host}:{node.vgrpc}/volume_server_pb.VolumeServer/DeleteCollection'],
+                              input=b'\0\0\0\0\6\n\4none', stdout=subprocess.PIPE, timeout=PATIENCE_S).stdout
+        self.history.calls.append(Call(node.volume, knows['Term'] - 1, knows['Term'], FAILED_PRECONDITION not in head))
+
+    def read_calls(self):
+        """What the volume servers have logged of the masters' calls, across their restarts."""
+        for server in self.g.servers():
+            known = {}
+            for term, cluster in re.findall(r'carrying out \w+ of term (\d+), cluster ([\w-]+)', server.log_text()):
+                known[cluster] = max(known.get(cluster, 0), int(term))
+                self.history.calls.append(Call(server.volume, int(term), known[cluster], True))
+
     def unreadable(self):
         return [x for server, ledger in list(self.files.items()) for x in ledger.wrong(server, 1)][:5]
 
@@ -116,6 +139,7 @@ class Witness:
         self.stop()
         wait_quiet(self.at_rest)
         self.copies()
+        self.read_calls()
         h = self.history
         found = checker.violations(h)
         c.ok(f'the checker finds nothing in {len(h.grants)} assigns, {len(h.writes)} writes and {len(h.statuses)} statuses',

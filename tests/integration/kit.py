@@ -150,10 +150,10 @@ class VolumeServer(Process):
         wait_for(self.name, lambda: self.volume in nodes_of(http_part))
 
 
-def nodes_of(master):
+def nodes_of(master, query=''):
     """{url: its entry} as /dir/status has them."""
     try:
-        t = get_json(f'http://{master}/dir/status')
+        t = get_json(f'http://{master}/dir/status{query}')
         return {n['Url']: n for dc in t['Topology']['DataCenters'] or [] for r in dc['Racks'] or []
                 for n in r['DataNodes'] or []}
     except (ValueError, KeyError, TypeError):

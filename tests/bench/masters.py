@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+"""Measures a group of masters, a single one beside the last release, and a master with a fleet of servers.
+
+With --results only its own section of that page is written anew.  Nothing fails because a machine is slow."""
+import argparse
+import os
+import random
+import re
+import statistics
+import subprocess
+import time
+
+import report
+from report import Row
+from servers import ROOT, Running, rig
+
+from cluster.benchmark import Benchmark
+from cluster.checker import WRITTEN
+from cluster.nodes import Cluster
+from cluster.release import COMMIT, released_program
+from cluster.witness import Witness
+from scale import measure as fleet
+
+AGAIN_S = 0.002
+
+
+def until(test):
+    """As wait_for(), for a stopwatch."""
+    end = time.monotonic() + rig.PATIENCE_S
+    while not test():
+        if time.monotonic() > end:
+            raise RuntimeError('no id came')
+        time.sleep(AGAIN_S)
+
+
+def spread(values, unit, digits=2):
+    return f'{statistics.median(values):.{digits}f} {unit} ({min(values):.{digits}f} .. {max(values):.{digits}f})'
+
+
+def takeover_s(w, orderly):
+    """From the signal until another node leads, has handed out an id, and that is written to."""
+    leader = w.g.start().settled()
+    time.sleep(random.uniform(0.3, 0.6))  # anywhere between two heartbeats
+    others, began = w.g.others(leader), time.monotonic()
+    if orderly:
+        leader.process.p.terminate()
+    else:
+        leader.kill()
+    until(lambda: any(n.status().get('IsLeader') for n in others))
+    until(lambda: 'fid' in (a := w.assign(others[0])) and w.put(a) in WRITTEN)
+    took = time.monotonic() - began
+    if orderly:
+        leader.process.p.wait(rig.PATIENCE_S)
+        leader.end()
+    return took
+
+
+def takeover_rows(dfs, rounds):
+    with Cluster(dfs, 3, 'server').start() as g, Witness(g) as w:
+        g.settled()
+        w.use()
+        killed, stopped = ([takeover_s(w, orderly) for _ in range(rounds)] for orderly in (False, True))
+    return [Row(f'leader of three `dfs server` killed {rounds} times: until an id is handed out and written to, median', 1,
+                statistics.median(killed), unit=' s', detail=spread(killed, 's')),
+            Row('the same, at most', 2, max(killed), unit=' s'),
+            Row('the same, stopped in good order, at most', 0.3, max(stopped), unit=' s', detail=spread(stopped, 's', 3), digits=3)]
+
+
+def benchmark_row(dfs, kind):
+    with Cluster(dfs, 3, kind).start() as g:
+        if kind == 'master':
+            g.volume_server()
+        g.settled()
+        benchmark = Benchmark(g)
+        for _ in range(3):
+            g.leader().kill()
+            g.leader()
+            benchmark.goes_on()
+            g.start().settled()
+        written, read = benchmark.finish()
+    return Row(f'`dfs benchmark -server a,b,c` through three kills of the leading `dfs {kind}`: failed requests', 0, written[1] + read[1],
+               digits=0, detail=f'{written[0]:,} written, {read[0]:,} read back')
+
+
+def assign_us(node):
+    """CPU time of that process for each assign that it is asked for during a second."""
+    server = Running('dfs', node.process, node.master)
+    before = server.cpu_s()
+    text = subprocess.run(['wrk', '-t1', '-c16', '-d1s', f'http://{node.master}/dir/assign?dataSize=1'], capture_output=True, text=True,
+                          check=True).stdout
+    if 'Non-2xx' in text or 'Socket errors' in text:
+        raise RuntimeError('wrk: ' + text)
+    return (server.cpu_s() - before) * 1e6 / int(re.search(r'(\d+) requests in', text).group(1))
+
+
+def single(dfs):
+    """(seconds from the start of `dfs server` in an empty folder to the first id, MiB of `dfs master`, its us an assign)."""
+    with Cluster(dfs, 1, 'server').start() as g:
+        until(lambda: 'fid' in g[0].assign())
+        first_s = time.monotonic() - g[0].started
+    with Cluster(dfs, 1).start() as g:
+        master = g.leader()
+        g.volume_server()
+        until(lambda: 'fid' in master.assign())
+        us = assign_us(master)
+        return first_s, master.process.rss_mb(), us
+
+
+def single_rows(dfs, rounds):
+    runs = {dfs: [], released_program(): []}
+    for i in range(rounds):
+        for program in sorted(runs, reverse=i % 2):
+            runs[program].append(single(program))
+    (first, memory, cpu), (first_before, memory_before, cpu_before) = (zip(*x) for x in runs.values())
+    return [Row('single master: start to first id', 0.2, statistics.median(first), unit=' s', digits=3,
+                detail=f"{spread(first, 's', 3)}, before {spread(first_before, 's', 3)}"),
+            Row('single master: memory more than before', 4, statistics.median(memory) - statistics.median(memory_before), unit=' MiB',
+                digits=1, detail=f"{spread(memory, 'MiB', 1)}, before {spread(memory_before, 'MiB', 1)}"),
+            ratio_row('single master: CPU an assign, now : before', 1.03, cpu, cpu_before)]
+
+
+def ratio_row(what, target, a, b):
+    return Row(what, target, statistics.median(x / y for x, y in zip(a, b)), detail=f"{spread(a, 'us')} : {spread(b, 'us')}")
+
+
+def follower_row(dfs, rounds):
+    with Cluster(dfs, 3).start() as g:
+        g.volume_server()
+        until(lambda: 'fid' in g.settled().assign())
+        pairs = [(assign_us(g.followers()[0]), assign_us(g.leader())) for _ in range(rounds)]
+    return ratio_row("CPU an assign, a follower that passes it on : the leader's own", 2, *zip(*pairs))
+
+
+def main():
+    a = argparse.ArgumentParser(description=__doc__)
+    a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.path.abspath)
+    a.add_argument('--quick', action='store_true')
+    a.add_argument('--no-fleet', action='store_true')
+    a.add_argument('--results', default='')
+    o = a.parse_args()
+    dfs, rounds = os.path.join(o.build, 'dfs'), 2 if o.quick else 10
+    released_program()
+    rows = [*takeover_rows(dfs, rounds), benchmark_row(dfs, 'master'), benchmark_row(dfs, 'server'), *single_rows(dfs, rounds),
+            follower_row(dfs, rounds // 2), *([] if o.no_fleet else fleet.rows(o.build, o.quick))]
+    text = '\n'.join([report.MASTERS_HEADING, '', report.machine_text(report.machine(rig.temp_folder())), '',
+                      f'Command: `make bench-masters`; all on loopback. "Before" is the last release, commit {COMMIT}, run in turns with this '
+                      'program. Figures are medians, with the least and the greatest.', '', *report.table_of(rows), ''])
+    print(text)
+    if o.results:
+        report.write_masters(o.results, text)
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,22 @@
+"""The program of the last release, built from the history of this repository."""
+import os
+import subprocess
+
+from rig import ROOT
+
+COMMIT = 'b64e86f'
+
+
+def released_program():
+    """Its path; DFS_RELEASE in the environment names one that is there already."""
+    folder = os.path.join(ROOT, 'build', 'released', COMMIT)
+    program = os.environ.get('DFS_RELEASE') or os.path.join(folder, 'dfs')
+    if not os.path.exists(program):
+        sources = subprocess.run(['git', 'archive', COMMIT], cwd=ROOT, stdout=subprocess.PIPE)
+        if sources.returncode != 0:
+            raise RuntimeError(f'the last release is commit {COMMIT}: fetch the whole history, or name its program in DFS_RELEASE')
+        os.makedirs(folder, exist_ok=True)
+        subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
+        subprocess.run(['make', '-s', f'-j{os.cpu_count()}', 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},
+                       stdout=subprocess.DEVNULL, check=True)
+    return os.path.abspath(program)

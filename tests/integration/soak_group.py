@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""The long runs of a group of masters, for `make soak`.  The seed is new each time unless SEED in the environment names one."""
+import argparse
+import itertools
+import os
+import random
+import shutil
+
+from kit import VolumeServer, run, seed_of, sha256_of
+from rig import ROOT, Checks, temp_folder
+
+from cluster.benchmark import Benchmark
+from cluster.nemesis import Nemesis, run_nemesis
+from cluster.nodes import Case, Cluster
+from cluster.release import released_program
+from cluster.witness import Witness
+from cluster.world import make_world
+
+
+def nemesis(c):
+    with make_world() as world:
+        run_nemesis(c, o.dfs, world, SEED, o.seconds, [f for f in Nemesis.FAULTS if o.faults in f.__name__])
+
+
+def kills(c):
+    kinds = itertools.cycle([Nemesis.kill_and_start, Nemesis.kill_all, Nemesis.kill_and_start, Nemesis.kill_leader])
+    with make_world() as world:
+        run_nemesis(c, o.dfs, world, SEED, faults=list(itertools.islice(kinds, o.rounds)))
+
+
+def none_failed(c, benchmark):
+    written, read = benchmark.finish()
+    c.ok(f'the benchmark writes and reads {written[0]} files, and no request fails', written == read and written[1] == 0,
+         f'{written} {read} {benchmark.log_text()[-2000:]}')
+
+
+def rolling(c):
+    for kind in ('master', 'server'):
+        with Cluster(o.dfs, 3, kind).start() as g, Witness(g).watch() as w:
+            if kind == 'master':
+                g.volume_server()
+            g.settled()
+            benchmark = Benchmark(g)
+            for n in g.nodes * 2:
+                c.equal(f'dfs {kind} {n} ends', n.end(), 0)
+                benchmark.goes_on()
+                g.start().settled()
+                w.use()
+            none_failed(c, benchmark)
+            w.judge(c)
+
+
+def upgrade_in_order(c, old, order):
+    """One master and two volume servers of the release; forth, back and forth again, and then the master gets peers."""
+    with Cluster(old, 1).start() as g, Witness(g) as w:
+        master, steps = g[0], itertools.count()
+        g.volume_server()
+        g.volume_server()
+        g.dfs = o.dfs
+        w.use()
+        benchmark = Benchmark(g)
+
+        def change(which, program):
+            if which == 'master':
+                c.equal('the master ends', master.end(), 0)
+                master.dfs = program
+                master.start()
+            else:
+                was = g.stores[which]
+                c.equal('a volume server ends', was.end(), 0)
+                g.stores[which] = VolumeServer(program, g.masters, was.folder, ports=was.ports)
+            w.use(f'step{next(steps)}')
+            benchmark.goes_on()
+        for program, turns in ((o.dfs, order), (old, order), (o.dfs, order[:order.index('master') + 1])):
+            for which in turns:
+                change(which, program)
+        g.add()
+        g.add()
+        g.start()
+        change('master', o.dfs)  # volume servers that come later in the order are still old
+        g.wait('three voters', lambda: sum(m['Voter'] for m in master.group().get('Members', [])) == 3)
+        for which in (0, 1):
+            change(which, o.dfs)
+        g.settled()
+        none_failed(c, benchmark)
+        w.judge(c)
+        master.dfs, master.peers = old, []
+        state = sha256_of(os.path.join(master.mdir, 'state'))
+        status, text = run(master.argv(), 20)
+        c.ok('the release refuses the folder of a group', status == 1 and 'state' in text, (status, text))
+        c.equal('and leaves it as it is', sha256_of(os.path.join(master.mdir, 'state')), state)
+
+
+def upgrade(c):
+    for order in (('master', 0, 1), (0, 'master', 1), (0, 1, 'master')):
+        upgrade_in_order(Case(c, str(order)), released_program(), order)
+
+
+PARTS = {f.__name__: f for f in (nemesis, kills, rolling, upgrade)}
+a = argparse.ArgumentParser(description=__doc__)
+a.add_argument('part', choices=PARTS)
+a.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'), type=os.path.abspath)
+a.add_argument('--seconds', default=3600, type=int, help='of the nemesis')
+a.add_argument('--faults', default='', help='of the nemesis: only those with this in their names')
+a.add_argument('--rounds', default=200, type=int, help='of kills')
+o = a.parse_args()
+o.dfs = shutil.copy(o.dfs, os.path.join(temp_folder(), 'dfs'))  # a build in the meantime does not change what is tested
+os.environ.setdefault('SEED', str(random.randrange(1 << 31)))
+SEED = seed_of(o.part)
+checks = Checks()
+PARTS[o.part](Case(checks, o.part))
+checks.done()
