@@ -18,6 +18,7 @@ class History:
     def __init__(self):
         self.grants, self.statuses, self.writes, self.calls = [], [], [], []
         self.copies = set()
+        self.logged_leaders = []  # (term, node), also those that led too briefly to be asked
         self.last = []  # the Status of each master when all is over
 
 
@@ -62,7 +63,7 @@ def above_ceiling(h):
 
 def two_leaders(h):
     """one serving leader in a term"""
-    return list(several((s.term, s.node) for s in h.statuses + h.last if s.leads).items())
+    return list(several(h.logged_leaders + [(s.term, s.node) for s in h.statuses + h.last if s.leads]).items())
 
 
 def states_differ(h):

@@ -180,6 +180,7 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=Nemesis.FAULTS):
         load.tidy()
         w.judge(c)
         h = w.history
+        c.ok('the logs tell of the leaders', h.logged_leaders)
         c.ok('volumes were made, and calls of old terms refused', {x.carried_out for x in h.calls} == {True, False})
         print(f'# seed {seed}, {time.monotonic() - began:.0f} s, {len(done)} faults, term {max(s.term for s in h.statuses)}, '
               f'{max(s.last for s in h.statuses)} entries, {len({x.volume for x in h.copies})} volumes, '

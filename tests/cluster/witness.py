@@ -24,6 +24,7 @@ class Witness:
 
     def __init__(self, cluster):
         self.g, self.history = cluster, History()
+        self.watched = set()
         self.files = {}  # {volume server: Ledger}
         self.threads, self.errors, self.over = [], [], threading.Event()
 
@@ -53,7 +54,10 @@ class Witness:
 
     def watch(self):
         """Notes what the masters say from now on.  Not where a log is lost, for then terms and indexes come again."""
-        self.every(WATCH_S, lambda: self.history.statuses.extend([s for n in self.g.awake() if (s := self.status_of(n))]))
+        def look():
+            self.watched.update(self.g.nodes)
+            self.history.statuses += [s for n in self.g.awake() if (s := self.status_of(n))]
+        self.every(WATCH_S, look)
         return self
 
     def assign(self, node, count=1, collection='', timeout=PATIENCE_S):
@@ -121,6 +125,10 @@ class Witness:
                 known[cluster] = max(known.get(cluster, 0), int(term))
                 self.history.calls.append(Call(server.volume, int(term), known[cluster], True))
 
+    def read_leaders(self):
+        for n in self.watched:
+            self.history.logged_leaders += [(int(term), n.name) for term in re.findall(r'this master leads in term (\d+)', n.log_text())]
+
     def unreadable(self):
         return [x for server, ledger in list(self.files.items()) for x in ledger.wrong(server, 1)][:5]
 
@@ -140,6 +148,7 @@ class Witness:
         wait_quiet(self.at_rest)
         self.copies()
         self.read_calls()
+        self.read_leaders()
         h = self.history
         found = checker.violations(h)
         c.ok(f'the checker finds nothing in {len(h.grants)} assigns, {len(h.writes)} writes and {len(h.statuses)} statuses',

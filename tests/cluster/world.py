@@ -61,7 +61,7 @@ class Namespaces(contextlib.ExitStack):
         node.wrap = ['nsenter', f'--net={handle}']
         sh(*node.wrap, 'ip', '-batch', '-', script=f'link set lo up\naddress add {node.host}/24 dev eth0\nlink set eth0 up\n')
         sh(*node.wrap, 'nft', 'add table ip cuts; add chain ip cuts arriving { type filter hook input priority 0; }')
-        node.mdir = self.enter_context(small_disk('16m'))
+        node.mdir = self.enter_context(small_disk('72m'))  # on a smaller one a master keeps no reserve
         return node
 
     def cut(self, a, b, ports=()):

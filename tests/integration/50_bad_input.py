@@ -23,6 +23,7 @@ from cluster.world import make_world
 o = arguments(__doc__)
 checks = Checks()
 SEED = seed_of('bad input')
+LOG_OF_FORMAT_99 = b'dfs-log\n' + bytes.fromhex('00000063 291a017b')  # with its checksum: master/group/journal.h
 
 
 def refused(c, what, node, status, words, *options):
@@ -109,11 +110,14 @@ def a_newer_folder(c):
     with Cluster(o.dfs, 1).start() as g:
         g.leader()
         g.end()
-        state = pathlib.Path(g[0].mdir, 'state')
-        state.write_text(json.dumps({**json.loads(state.read_text()), 'format': 99}))
-        before = files_of(g[0])
-        refused(c, 'its state', g[0], 1, 'newer')
-        c.ok('and left as it is', files_of(g[0]) == before)
+        state, log = pathlib.Path(g[0].mdir, 'state'), pathlib.Path(g[0].mdir, 'raft', 'log')
+        ours = files_of(g[0])
+        for path, newer in ((state, json.dumps({**json.loads(ours[state]), 'format': 99}).encode()),
+                            (log, LOG_OF_FORMAT_99 + ours[log][len(LOG_OF_FORMAT_99):])):
+            path.write_bytes(newer)
+            refused(c, 'its ' + path.name, g[0], 1, 'newer')
+            c.ok('and left as it is', files_of(g[0]) == {**ours, path: newer})
+            path.write_bytes(ours[path])
 
 
 def the_raft_port_is_in_use(c, kind):

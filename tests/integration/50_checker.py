@@ -43,6 +43,7 @@ finds('a volume id beyond the greatest', checker.above_ceiling, lambda h: h.gran
 finds('a low ceiling after an election', checker.above_ceiling, lambda h: h.statuses.append(NEW._replace(asked=3, ceiling=10)))
 finds('a low ceiling after a restart', checker.above_ceiling, lambda h: h.statuses.append(OLD._replace(asked=8.5, started=8)))
 finds('two leaders in a term', checker.two_leaders, lambda h: h.statuses.append(OLD._replace(node='c')))
+finds('a second leader in the logs', checker.two_leaders, lambda h: h.logged_leaders.append((2, 'c')))
 finds('two states at an index', checker.states_differ, lambda h: h.statuses.append(FOLLOWER._replace(digest='z')))
 finds('a fid that is not written', checker.not_written, lambda h: h.writes.append(Write('1,0b', [404, 404])))
 finds('a fid that takes two retries', checker.not_written, lambda h: h.writes.append(Write('1,0b', [503, 0, 201])))

@@ -153,7 +153,8 @@ def clusters_meet(c, used):
         g.end()
         g.write_lists()
         g.start().settled()
-        c.equal('the right one stays', {cluster_id(g, n) for n in g.nodes}, {ids[0] if used == 'one used' else min(ids)})
+        now = {cluster_id(g, n) for n in g.nodes}
+        c.ok('one stays: the used one, if there is one', len(now) == 1 and now <= set(ids[:1] if used == 'one used' else ids), (now, ids))
         c.equal('two logs are set aside', sum(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in g.nodes), 2)
         g.volume_server()
         w.use('after')

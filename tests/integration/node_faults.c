@@ -71,6 +71,11 @@ static bool no_space(int fd)
     return true;
 }
 
+ssize_t pwrite(int fd, const void *p, size_t n, off_t at)
+{
+    return no_space(fd) ? -1 : NEXT(pwrite)(fd, p, n, at);
+}
+
 ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t at)
 {
     return no_space(fd) ? -1 : NEXT(pwritev)(fd, iov, count, at);
