@@ -1,4 +1,4 @@
-/* Where a comment says what the library does wrong, it speaks of 0.22.1; tests/fault/test_consensus.c has a case for it. */
+/* Where a comment says what the library does wrong, it speaks of 0.22.1.  tests/fault/test_consensus.c shows the cases. */
 #include "master/group/consensus.h"
 
 #include <inttypes.h>
@@ -284,7 +284,7 @@ static void settle(struct consensus *c)
         note_leader(c);
         begin_to_lead(c);
     }
-    if (c->rc == 0 && c->applied >= c->journal->snapshot.index + c->options.snapshot_entries && !c->raft.snapshot.installing)
+    if (c->rc == 0 && c->applied >= c->journal->snapshot.index + c->options.snapshot_entries && c->applied <= c->raft.last_stored)
         take_snapshot(c);
     set_election_timeout(c);
 }
@@ -417,7 +417,7 @@ bool consensus_receive(struct consensus *c, uint64_t from, struct bytes message)
         receive_vote_request(c, m);
         break;
     case RAFT_REQUEST_VOTE_RESULT:
-        /* A follower would take the term of a late pre-vote for a real one, and depose its leader. */
+        /* The library reads a candidate's field in any state: a follower might take the term of a late pre-vote for its own. */
         if (c->raft.state == RAFT_CANDIDATE)
             deliver(c, m, NULL, NULL);
         break;

@@ -415,7 +415,9 @@ static void an_overwritten_roster_leaves_the_one_before(void **state)
 static void entries_that_the_snapshot_covers_are_acknowledged(void **state)
 {
     (void)state;
-    make_group(3, 8);
+    make_group(3, 24);
+    while (last(A) < 22)
+        they_agree(ALL);
     while (sim.m[C].journal.snapshot.index <= consensus_matched(at(A), ID(C))) {
         assert_int_equal(propose(A), 0);
         while (talk(BIT(A) | BIT(B)) || deliver(A, C))
