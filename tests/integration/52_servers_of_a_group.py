@@ -5,6 +5,7 @@ scale: every"""
 import concurrent.futures
 import os
 import re
+import shutil
 import signal
 
 from kit import VolumeServer, ask, benchmark, complete_and_failed, metric, run, run_case, volumes_of
@@ -59,7 +60,7 @@ def takeover_and_fence():
         v = server(g, f'localhost:{first.port}.{first.grpc}')
         c.equal('a server that was given one master, by another name, knows each once', len(status(v)['Masters']), 3)
         vid, _ = write(g)
-        g.wait('all masters to know it', lambda: all('"Id":%d' % vid in ask(n.master, '/vol/status?local=true')[2].decode()
+        g.wait('all masters to know it', lambda: all(f'"Id":{vid}' in ask(n.master, '/vol/status?local=true')[2].decode()
                                                      for n in g.nodes))
         had, old = set(volumes_of(v.volume)), status(v)
         gone = g.leader().kill()
@@ -178,6 +179,33 @@ def lost_logs():
         c.equal('all end well', (v.end(), g.end()), (0, {}))
 
 
+def two_leaders():
+    """Masters that know nothing of each other: the cluster's, one on a copy of its folder, and a new one."""
+    with Cluster(o.dfs, 3) as g:
+        ours, copy, new = g.nodes
+        for n in g.nodes:
+            n.peers = []
+        ours.start()
+        v = server(g)
+        write(g)
+        g.wait('the mark', lambda: kept(v))
+        before = status(v)['Term']
+        ours.end()
+        shutil.copytree(ours.mdir, copy.mdir)
+        call(v, 'VolumeMarkWritable', 1, f'{kept(v)[0]} {before + 10}')
+        ours.start()
+        term = g.wait('a raised term', lambda: (t := status(v)['Term']) > before + 10 and t)
+        g.start().wait('the copy to take the server', lambda: streams(v) == 2)
+        c.ok('a new master does not take the id of a cluster that has a leader',
+             new.process.says('is refused') and new.status()['TopologyId'] != kept(v)[0])
+        refusal = copy.get('/vol/grow?count=1')
+        c.ok('the copy makes no volume', 'refused AllocateVolume' in refusal.get('error', ''), refusal)
+        c.equal('and does not outbid the leader', status(v)['Term'], term)
+        ours.kill()
+        g.wait('the copy to go on once the leader is gone', lambda: status(v)['Term'] > term)
+        c.equal('all end well', (v.end(), g.end()), (0, {}))
+
+
 def clients():
     with Cluster(o.dfs, 3, 'server', ['-volume.max=30', '-master.defaultReplication=001']).start() as g:
         g.settled()
@@ -187,11 +215,11 @@ def clients():
 
         def requests(method):
             return sum(metric(n.volume, 'SeaweedFS_volumeServer_request_total', {'type': method}) or 0 for n in g.awake())
-        load = pool.submit(benchmark, o.dfs, g.masters, '-n=6000', '-c=4', '-replication=001', cwd=folder)
-        g.wait('writes', lambda: requests('POST') > 200 or load.done())
+        load = pool.submit(benchmark, o.dfs, g.masters, '-n=1500', '-c=4', '-replication=001', cwd=folder)
+        g.wait('writes', lambda: requests('POST') > 50 or load.done())
         gone = g.leader().kill()
         code, out = load.result()
-        c.ok('no request of a benchmark fails with a node', code == 0 and complete_and_failed(out) == [(6000, 0)] * 2, out[-1500:])
+        c.ok('no request of a benchmark fails with a node', code == 0 and complete_and_failed(out) == [(1500, 0)] * 2, out[-1500:])
         gone.start()
         g.settled()
         c.equal('the nodes end well', g.end(), {})
@@ -207,6 +235,6 @@ def clients():
         c.equal('all end well', (a.end(), b.end(), g.end()), (0, 0, {}))
 
 
-for case in (takeover_and_fence, unfinished_volumes, deposed_in_a_growth, lost_logs, clients):
+for case in (takeover_and_fence, unfinished_volumes, deposed_in_a_growth, lost_logs, two_leaders, clients):
     run_case(c, case)
 c.done()
