@@ -78,7 +78,7 @@ def same_answers():
     body, headers = form(data)
     stored = json_of(ask(follower.master, '/submit', 'POST', body, {**headers, 'Seaweed-Color': 'red'})[2])
     _, headers, body = ask(volume.volume, '/' + stored['fid'])
-    c.equal('a large /submit with a pair', (body == data, headers.get('seaweed-color')), (True, 'red'))
+    c.equal('a large /submit with a pair', (body == data, headers.get('color')), (True, 'red'))
     c.equal('one hop', ask(follower.master, '/dir/assign', headers={'X-Dfs-Passed-For': '127.0.0.1'})[1]['x-dfs-reason'], 'follower')
     with peer_of(leader) as at_leader, peer_of(follower) as p:
         for method, request in (('Assign', message({2: '9'})), ('Assign', b'\xff'), ('LookupVolume', message({1: ['1', '999']})),
