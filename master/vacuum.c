@@ -20,6 +20,9 @@
 #define COMMIT_TIMEOUT_MS 600000u
 /* Compaction: three minutes for each GB, and three more. */
 #define COMPACT_TIMEOUT_MS_PER_GB 180000u
+/* A server may still be breaking off the compaction that the leader before has asked for. */
+#define BUSY_PAUSE_MS 500u
+#define BUSY_PAUSES_MAX 20u
 #define REPLICAS_MAX GROWTH_COPIES_MAX
 /* Of what a volume server says of a failure. */
 #define MESSAGE_MAX 160u
@@ -51,13 +54,14 @@ struct vacuum_run {
     uint32_t cursor; /* of topology_scan() */
     uint32_t *ids;   /* what its last step has brought */
     uint32_t id_count, id_cap, id_at;
+    uint32_t busy_pauses;
     bool given_up; /* another master leads, and may be at the same volume: no call is made any more */
     /* the volume under way */
     uint32_t volume_id;
     uint64_t token; /* by which its replicas tell this try from others */
     struct vacuum_replica replicas[REPLICAS_MAX];
     uint32_t replica_count, pending;
-    bool failed;
+    bool failed, again; /* again: after a pause */
     char why[VACUUM_WHY_BYTES];
     struct loop_timer next_timer;
 };
@@ -98,10 +102,12 @@ static void end_volume(struct vacuum_run *r)
 {
     struct topo_volume *v = topology_find(&r->master->topology, r->volume_id);
 
-    if (v != NULL && !r->given_up)
+    if (r->again)
+        r->id_at--;
+    else if (v != NULL && !r->given_up)
         remember(r, v);
     job_leave(&r->job);
-    loop_timer_set(&r->next_timer, 0);
+    loop_timer_set(&r->next_timer, r->again ? BUSY_PAUSE_MS : 0);
 }
 
 static int unary(struct vacuum_replica *rep, const char *path, const ProtobufCMessage *req,
@@ -134,7 +140,8 @@ static void start_cleanup(struct vacuum_run *r)
 {
     VolumeServerPb__VacuumVolumeCleanupRequest req = VOLUME_SERVER_PB__VACUUM_VOLUME_CLEANUP_REQUEST__INIT;
 
-    note(r, 0, 0, 0, r->why);
+    if (!r->again)
+        note(r, 0, 0, 0, r->why);
     req.volume_id = r->volume_id;
     req.run_token = r->token;
     for (uint32_t i = 0; i < r->replica_count; i++)
@@ -219,12 +226,21 @@ static void on_progress(struct grpc_call *call, struct bytes message)
     (void)message;
 }
 
+static bool says_busy(enum grpc_status status, struct bytes message)
+{
+    const char *busy = dfs_err_text(DFS_EBUSY);
+
+    return status == GRPC_RESOURCE_EXHAUSTED && message.n != 0 && memmem(message.p, message.n, busy, strlen(busy)) != NULL;
+}
+
 static void on_compacted(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
     struct vacuum_replica *rep = grpc_call_user(call);
     struct vacuum_run *r = rep->run;
 
     rep->compaction = NULL;
+    if (!r->again && says_busy(status, message) && group_view(r->master->group)->member_count > 1)
+        r->again = r->busy_pauses++ < BUSY_PAUSES_MAX;
     if (status == GRPC_OK)
         rep->progress = COMPACTED;
     else
@@ -347,7 +363,7 @@ static void start_check(struct vacuum_run *r, const struct topo_volume *v)
     VolumeServerPb__VacuumVolumeCheckRequest req = VOLUME_SERVER_PB__VACUUM_VOLUME_CHECK_REQUEST__INIT;
     int rc = 0;
 
-    r->failed = false;
+    r->failed = r->again = false;
     r->why[0] = '\0';
     r->master->vacuums.looked_at++;
     /* A copy that is one too many is left as it is: with one vacuum more it would look like the newest. */

@@ -135,7 +135,8 @@ def vacuum_moves():
     steady.wait('the vacuum', lambda: asked.done() or any('Volume' in j for j in old.get('/vol/status')['Jobs']))
     hand_over(steady, steady.followers()[0])
     status, _, body = asked.result()
-    c.ok('a vacuum is finished by the next leader', status == 200 and volumes_of(volume.volume)[vid]['CompactRevision'] == 1, body)
+    c.ok('a vacuum is finished by the next leader', status == 200 and volumes_of(volume.volume)[vid]['CompactRevision'] == 1,
+         json_of(body).get('Vacuum', body))
     c.equal('the old one keeps no job', old.get('/vol/status?local=true')['Jobs'], [])
     c.ok('and no file is lost', all(ask(volume.volume, f'/{fid}_{i}')[2] == data for i in range(2, 6)))
 

@@ -26,6 +26,8 @@ def shell(masters, script, *wanted):
     """An election may fail a command of the shell, which does not try again itself."""
     for _ in range(3):
         text = weed('shell', '-master=' + masters, stdin=script.replace('; ', '\n') + '\nexit\n')
+        # weed's own daemons ping only the masters that they were given
+        text = re.sub(rf'checking .* ({volume.addr}|{filer.addr})\S* to master .*unknown ping target.*', '', text)
         if good := all(w in text for w in wanted) and not re.search(r'^error|rpc error|panic', text, re.I | re.M):
             break
     c.ok('weed shell: ' + script, good, text[-2500:])
