@@ -44,7 +44,7 @@ struct errand_ops {
     int (*send)(struct errand *e, uint32_t deadline_ms);
     /* Drops that call; nothing is heard of it any more. */
     void (*recall)(struct errand *e);
-    /* The errand has ended when one of these is called; they may free it. */
+    /* The errand has ended when one of these is called; they may free it.  BY_LEADER_IF_ANY and BY_LEADER_FIRST never fail. */
     void (*answer_here)(struct errand *e);
     void (*fail)(struct errand *e, enum errand_failure failure, const char *why);
 };

@@ -120,6 +120,11 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
 
     if (req == NULL)
         return;
+    if (req->http_client[0] != '\0' && !whitelist_allows_host(&master_of_call(call)->white_list, req->http_client)) {
+        grpc_request_free(req);
+        grpc_call_finish(call, GRPC_PERMISSION_DENIED, "the client is not on the -whiteList of this master");
+        return;
+    }
     g = calloc(1, sizeof *g + message.n);
     if (g == NULL) {
         grpc_request_free(req);

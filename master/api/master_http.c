@@ -416,7 +416,7 @@ static void reply_options(struct http_req *r)
     http_reply_bytes(r, BYTES_NONE);
 }
 
-static bool reply_denied(struct http_req *r, const char *address)
+static void reply_denied(struct http_req *r, const char *address)
 {
     char text[128];
     int n = snprintf(text, sizeof text, "%s is not on the -whiteList of this master", address);
@@ -424,27 +424,26 @@ static bool reply_denied(struct http_req *r, const char *address)
     http_reply_begin(r, 401);
     http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("whitelist"));
     http_reply_error_body(r, 401, bytes_of(text, (size_t)n));
-    return true;
 }
 
 /* Of a request that another master has passed on, the client counts, not that master. */
 static bool denied(const struct master_server *m, struct http_req *r)
 {
     struct bytes client = http_header_get(&r->head, RELAY_CLIENT_HEADER);
-    struct sockaddr_storage at;
-    char text[INET6_ADDRSTRLEN];
-    socklen_t len;
+    bool by_master = client.p != NULL && cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head);
+    char host[INET6_ADDRSTRLEN];
 
-    if (client.p == NULL || !cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head)) {
-        if (!whitelist_allows(&m->white_list, (const struct sockaddr *)http_req_peer_addr(r)))
-            return reply_denied(r, http_req_peer(r));
-        if (client.p == NULL)
-            return false;
+    if (!by_master && !whitelist_allows(&m->white_list, (const struct sockaddr *)http_req_peer_addr(r))) {
+        reply_denied(r, http_req_peer(r));
+        return true;
     }
-    snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(client, sizeof text - 1));
-    if (addr_numeric(text, 1, &at, &len) != 0 || !whitelist_allows(&m->white_list, (const struct sockaddr *)&at))
-        return reply_denied(r, text);
-    return false;
+    if (client.p == NULL)
+        return false;
+    snprintf(host, sizeof host, "%.*s", BYTES_SHOWN(client, sizeof host - 1));
+    if (whitelist_allows_host(&m->white_list, host))
+        return false;
+    reply_denied(r, host);
+    return true;
 }
 
 static bool refused_at_once(struct http_req *r, const struct master_route *route)
@@ -556,6 +555,8 @@ static void on_end(struct http_req *r)
         reply_unknown(r);
     else if (is_ours_to_answer(q))
         q->route->run(q);
+    else if (q->route->run == master_assign)
+        master_assign_pass_on(q);
     else
         master_req_pass_on(q, q->route->by);
 }

@@ -30,21 +30,27 @@ static void put_locations(struct jsonw *w, const struct topo_volume *v)
 
 /* ---- /dir/assign ---- */
 
+void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    jsonw_put_string(&w, "fid", fid);
+    jsonw_put_str(&w, "url", url);
+    jsonw_put_str(&w, "publicUrl", public_url);
+    jsonw_put_u64(&w, "count", count);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
 static void reply_assign(struct master_req *q)
 {
     const struct assign *a = &q->assign;
     const struct data_node *n = a->volume->replicas[a->at].node;
     char fid[FID_TEXT_MAX];
-    struct jsonw w;
 
-    jsonw_init(&w, master_req_pretty(q));
-    jsonw_object(&w);
-    jsonw_put_string(&w, "fid", bytes_of(fid, fid_format(&a->fid, fid)));
-    jsonw_put_str(&w, "url", n->url);
-    jsonw_put_str(&w, "publicUrl", n->public_url);
-    jsonw_put_u64(&w, "count", a->count);
-    jsonw_object_end(&w);
-    master_reply_json(q, 200, &w);
+    master_reply_assigned(q, bytes_of(fid, fid_format(&a->fid, fid)), n->url, n->public_url, a->count);
 }
 
 void master_reply_unassigned(struct master_req *q, int rc)

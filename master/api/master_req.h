@@ -43,6 +43,8 @@ void master_req_pass_on(struct master_req *q, enum answered_by by);
 /* ---- master_http_files.c ---- */
 /* The assign parameters of a request. */
 int master_req_assign(struct master_req *q);
+/* The answer to an assign that got an id. */
+void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count);
 /* The answer to q->assign, which ended with rc, not 0; with DFS_ESTALE that of the next leader. */
 void master_reply_unassigned(struct master_req *q, int rc);
 void master_assign(struct master_req *q);
@@ -53,6 +55,10 @@ void master_batch_lookup(struct master_req *q);
 struct bytes master_req_file(struct master_req *q);
 /* Answers such a path with where to ask. */
 void master_redirect(struct master_req *q);
+
+/* ---- relay_assign.c ---- */
+/* master_req_pass_on() for /dir/assign. */
+void master_assign_pass_on(struct master_req *q);
 
 /* ---- submit.c ---- */
 /* POST /submit: assign, then hand the body on to the volume server.  The handler's steps; submit_whole() sets q->body, or answers

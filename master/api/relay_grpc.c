@@ -7,9 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-/* Field 1070 = true, in front of a request of any type: it was passed on. */
-static const char mark[] = {'\xf0', '\x42', '\x01'};
-/* What a master that does not lead says to such a request; no method has another use for it. */
+/* What a master that does not lead says to a request with RELAY_MARK; no method has another use for it. */
 #define SENT_BACK GRPC_ABORTED
 
 struct grpc_errand {
@@ -92,22 +90,28 @@ static void on_connected(void *arg, struct grpc_channel *ch)
     g->connected = true;
 }
 
-static int channel_for(struct grpc_errand *g, struct grpc_channel **out)
+int relay_grpc_call(struct relay *r, const struct relay_call *c, struct grpc_call **out)
 {
-    static const struct grpc_channel_ops own_ops = {.on_up = on_connected};
-    struct relay *r = g->errand.relay;
-    bool own = g->errand.by == BY_LEADER_LONG || g->errand.by == BY_LEADER_ONCE;
-    struct grpc_channel **ch = own ? &g->own_channel : &r->grpc;
+    struct grpc_call *call;
+    int rc;
 
-    if (*ch == NULL) {
-        int rc = grpc_channel_new(r->loop, &r->leader_at, own ? &own_ops : NULL, g, ch);
-
+    if (r->grpc == NULL) {
+        rc = grpc_channel_new(r->loop, &r->leader_at, NULL, NULL, &r->grpc);
         if (rc != 0)
             return rc;
-        grpc_channel_set_message_max(*ch, GRPC_SEND_BUFFER_MAX);
+        grpc_channel_set_message_max(r->grpc, GRPC_SEND_BUFFER_MAX);
     }
-    g->connected = false;
-    *out = *ch;
+    rc = grpc_call_start(c->channel != NULL ? c->channel : r->grpc, c->path, c->ops, NULL, c->deadline_ms, &call);
+    if (rc != 0)
+        return rc;
+    rc = grpc_call_send_raw(call, c->marked);
+    if (rc != 0) {
+        grpc_call_cancel(call);
+        return rc;
+    }
+    grpc_call_half_close(call);
+    grpc_call_set_user(call, c->user);
+    *out = call;
     return 0;
 }
 
@@ -123,18 +127,20 @@ static void recall(struct errand *e)
 static int send_errand(struct errand *e, uint32_t deadline_ms)
 {
     static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_leader_closed};
+    static const struct grpc_channel_ops own_ops = {.on_up = on_connected};
     struct grpc_errand *g = grpc_errand_of(e);
-    struct grpc_channel *ch = NULL;
-    int rc = channel_for(g, &ch);
+    struct relay_call call = {.path = grpc_call_path(g->request.call), .deadline_ms = deadline_ms, .ops = &ops, .user = g};
+    int rc = 0;
 
+    g->connected = false;
+    if (e->by == BY_LEADER_LONG || e->by == BY_LEADER_ONCE)
+        rc = grpc_channel_new(e->relay->loop, &e->relay->leader_at, &own_ops, g, &g->own_channel);
+    call.channel = g->own_channel;
+    call.marked = bytes_of(g->marked, RELAY_MARK_BYTES + g->request.message.n);
     if (rc == 0)
-        rc = grpc_call_start(ch, grpc_call_path(g->request.call), &ops, g, deadline_ms, &g->to_leader);
-    if (rc == 0)
-        rc = grpc_call_send_raw(g->to_leader, bytes_of(g->marked, sizeof mark + g->request.message.n));
-    if (rc == 0)
-        grpc_call_half_close(g->to_leader);
-    else
-        recall(e);
+        rc = relay_grpc_call(e->relay, &call, &g->to_leader);
+    if (rc != 0)
+        forget_leader(g);
     return rc;
 }
 
@@ -177,20 +183,20 @@ void relay_grpc(struct relay *r, const struct relay_message *m)
     static const struct grpc_call_ops paused_ops = {.on_closed = on_client_closed};
     struct grpc_errand *g;
 
-    if (m->message.n >= sizeof mark && memcmp(m->message.p, mark, sizeof mark) == 0) {
+    if (m->message.n >= RELAY_MARK_BYTES && memcmp(m->message.p, RELAY_MARK, RELAY_MARK_BYTES) == 0) {
         grpc_call_finish(m->call, SENT_BACK, "this master does not lead");
         return;
     }
-    g = malloc(sizeof *g + sizeof mark + m->message.n);
+    g = malloc(sizeof *g + RELAY_MARK_BYTES + m->message.n);
     if (g == NULL) {
         grpc_call_finish(m->call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
     *g = (struct grpc_errand){.request = *m};
-    memcpy(g->marked, mark, sizeof mark);
+    memcpy(g->marked, RELAY_MARK, RELAY_MARK_BYTES);
     if (m->message.n != 0)
-        memcpy(g->marked + sizeof mark, m->message.p, m->message.n);
-    g->request.message.p = g->marked + sizeof mark;
+        memcpy(g->marked + RELAY_MARK_BYTES, m->message.p, m->message.n);
+    g->request.message.p = g->marked + RELAY_MARK_BYTES;
     grpc_call_pause(m->call); /* the answers on a stream keep the order of its messages */
     grpc_call_set_ops(m->call, &paused_ops);
     grpc_call_set_user(m->call, g);

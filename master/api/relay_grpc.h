@@ -18,4 +18,21 @@ struct relay_message {
 /* Sees to the answer, perhaps before it returns. */
 void relay_grpc(struct relay *r, const struct relay_message *m);
 
+/* ---- for errands of other kinds ---- */
+
+/* Field 1070 = true, in front of a request of any type: it was passed on. */
+#define RELAY_MARK "\xf0\x42\x01"
+#define RELAY_MARK_BYTES (sizeof RELAY_MARK - 1)
+
+struct relay_call {
+    struct grpc_channel *channel; /* NULL: the one to the leader that errands share */
+    const char *path;
+    struct bytes marked; /* its only message; copied */
+    uint32_t deadline_ms;
+    const struct grpc_call_ops *ops;
+    void *user;
+};
+/* Starts the call; errors as grpc_call_start().  After one, on_closed may still come, without a user. */
+int relay_grpc_call(struct relay *r, const struct relay_call *c, struct grpc_call **out);
+
 #endif

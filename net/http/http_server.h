@@ -149,7 +149,7 @@ void http_req_bound_unsent(struct http_req *r, uint32_t bytes);
 void http_req_abort(struct http_req *r);
 
 /* ---- the reply ---- */
-/* Starts a reply, or starts one anew that is not finished.  Date, Server, X-Amz-Request-Id and Connection are added by the server. */
+/* Starts a reply, or an unfinished one anew.  Date, Server, X-Amz-Request-Id and Connection are added by the server. */
 void http_reply_begin(struct http_req *r, int status);
 /* Adds a header; one with control bytes or a bad name is left out and counted, and so is one that is the server's to
  * say (Connection, Content-Length, Date, Keep-Alive, Server, Trailer, Transfer-Encoding, Upgrade, X-Amz-Request-Id): names may

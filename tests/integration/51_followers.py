@@ -5,12 +5,13 @@ import http.client
 import json
 import os
 import queue
+import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from kit import VolumeServer, ask, form, metric, run, run_case, volumes_of
 from peer_grpc import MASTER, Code, Peer, fields_of, message
-from rig import FIXTURES, PATIENCE_S, Checks, arguments
+from rig import FIXTURES, PATIENCE_S, Checks, arguments, wait_for
 
 from cluster.nodes import Cluster, json_of
 
@@ -34,6 +35,17 @@ def put(g, node, query, data=b'x'):
     a = g.wait('an id', lambda: (a := node.assign(query)).get('fid') and a)
     assert ask(a['url'], '/' + a['fid'], 'PUT', data)[0] == 201
     return a['fid']
+
+
+def together(leader, follower, request, cases):
+    """The results of request(case), all of which are under way at the follower at the same time."""
+    leader.freeze()
+    asked = []
+    for case in cases:
+        asked.append(pool.submit(request, case))
+        wait_for('it to be passed on', lambda: metric(follower.master, 'dfs_master_passing_on') >= sum(not x.done() for x in asked))
+    leader.thaw()
+    return [x.result() for x in asked]
 
 
 def subscribe(peer):
@@ -74,6 +86,12 @@ def same_answers():
                     ['/vol/lookup?volumeId=1,999'], ['/999,01637037d6'], ['/999,01637037d6', 'PUT', b'body'], [f'/{fid}?a=b'],
                     ['/col/delete?collection=none'], ['/delete?fid=999,01637037d6'], ['/submit', 'POST', b'no form']):
         c.equal(f'as the leader: {request[:2]}', answer(follower, *request), answer(leader, *request))
+
+    def but_for_key(node, query):
+        return re.sub(rb',[0-9a-f]{9,}', b'', ask(node.master, '/dir/assign?collection=same&' + query)[2])
+    queries = ['', 'count=7&pretty=y', 'ttl=x', 'replication=9', 'disk=x', 'rack=x', 'dataCenter=x', 'dataNode=x', 'rack=' + 'x' * 2000]
+    c.equal('as the leader: assigns that share a connection', together(leader, follower, lambda q: but_for_key(follower, q), queries),
+            [but_for_key(leader, q) for q in queries])
     data = os.urandom(3 << 20)
     body, headers = form(data)
     stored = json_of(ask(follower.master, '/submit', 'POST', body, {**headers, 'Seaweed-Color': 'red'})[2])
@@ -169,9 +187,9 @@ def leader_stops():
 
 
 def white_list():
-    def status_from(source, node, headers=None):
+    def status_from(source, node, headers=None, path='/dir/status'):
         client = http.client.HTTPConnection(node.master, timeout=PATIENCE_S, source_address=(source, 0))
-        client.request('GET', '/dir/status', headers=headers or {})
+        client.request('GET', path, headers=headers or {})
         return client.getresponse().status
     with Cluster(o.dfs, 2, options=STEADY) as g:
         for n, own in zip(g.nodes, ('127.0.0.3', '127.0.0.4')):
@@ -180,7 +198,12 @@ def white_list():
         c.equal('a client must be on both lists, the masters on none', [status_from(f'127.0.0.{i}', follower) for i in (1, 2, 3, 4)],
                 [401, 200, 401, 401])
         c.equal('the mark of a master counts only with the key', status_from('127.0.0.1', leader, {'X-Dfs-Passed-For': '127.0.0.2'}), 401)
-        c.equal('both end', g.end(), {})
+        v = VolumeServer(o.dfs, g.masters, wait=False)
+        g.wait('an id', lambda: status_from('127.0.0.2', follower, path='/dir/assign') == 200)
+        c.equal('also for assigns that share a connection',
+                together(leader, follower, lambda i: status_from(f'127.0.0.{i}', follower, path='/dir/assign'), [2, 2, 3, 4]),
+                [200, 200, 401, 401])
+        c.equal('all three end', (v.end(), g.end()), (0, {}))
 
 
 def leader_freezes_then_none():

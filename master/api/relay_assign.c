@@ -1,0 +1,113 @@
+/* A cheaper way to the leader for /dir/assign.
+ *
+ * Passed on by HTTP, an assign costs a follower two system calls more, which doubles its work.  So while several are under way
+ * they go as gRPC calls, which share one connection and its system calls.  Only an id that comes at once counts: at any refusal
+ * or delay the request is passed on by HTTP after all, so all other answers are still the leader's own. */
+#include "master/api/master_req.h"
+#include "master/api/relay_grpc.h"
+#include "master/api/relay_http.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/pb/master.pb-c.h"
+
+#define REQUEST_BYTES_MAX 1024u
+
+struct assign_errand {
+    struct errand errand;
+    struct master_req *req;
+    struct grpc_call *call;
+};
+
+static void on_answer(struct grpc_call *call, struct bytes message)
+{
+    struct assign_errand *s = grpc_call_user(call);
+    MasterPb__AssignResponse *r = s != NULL ? (void *)grpc_unpack(&master_pb__assign_response__descriptor, message) : NULL;
+
+    if (r == NULL)
+        return;
+    if (r->location != NULL) {
+        grpc_call_set_user(call, NULL);
+        errand_end(&s->errand);
+        master_reply_assigned(s->req, bytes_str(r->fid), r->location->url, r->location->public_url, r->count);
+        http_req_drop(s->req->http);
+    }
+    protobuf_c_message_free_unpacked(&r->base, NULL);
+}
+
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct assign_errand *s = grpc_call_user(call);
+
+    (void)status;
+    (void)message;
+    if (s != NULL)
+        errand_setback(&s->errand, false);
+}
+
+/* Values of parameters end with a zero. */
+static char *text_of(struct bytes value)
+{
+    return (char *)(uintptr_t)(value.n != 0 ? value.p : "");
+}
+
+static int send_errand(struct errand *e, uint32_t deadline_ms)
+{
+    static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_closed};
+    struct assign_errand *s = CONTAINER_OF(e, struct assign_errand, errand);
+    const struct assign *a = &s->req->assign;
+    MasterPb__AssignRequest req = MASTER_PB__ASSIGN_REQUEST__INIT;
+    uint8_t marked[RELAY_MARK_BYTES + REQUEST_BYTES_MAX] = RELAY_MARK;
+    struct relay_call call = {.path = "/master_pb.Seaweed/Assign", .deadline_ms = deadline_ms, .ops = &ops, .user = s};
+
+    req.count = a->count;
+    req.collection = text_of(a->collection);
+    req.replication = text_of(a->replication);
+    req.ttl = text_of(a->ttl);
+    req.disk_type = text_of(a->disk);
+    req.data_center = text_of(a->filter.data_center);
+    req.rack = text_of(a->filter.rack);
+    req.data_node = text_of(a->filter.data_node);
+    req.expected_data_size = a->expected_bytes;
+    req.http_client = text_of(bytes_str(http_req_peer(s->req->http)));
+    if (protobuf_c_message_get_packed_size(&req.base) > REQUEST_BYTES_MAX)
+        return DFS_ETOOBIG;
+    call.marked = bytes_of(marked, RELAY_MARK_BYTES + protobuf_c_message_pack(&req.base, marked + RELAY_MARK_BYTES));
+    return relay_grpc_call(e->relay, &call, &s->call);
+}
+
+static void recall(struct errand *e)
+{
+    struct grpc_call *call = CONTAINER_OF(e, struct assign_errand, errand)->call;
+
+    grpc_call_set_user(call, NULL);
+    grpc_call_cancel(call);
+}
+
+static void pass_on_by_http(struct errand *e)
+{
+    struct master_req *q = CONTAINER_OF(e, struct assign_errand, errand)->req;
+
+    master_req_pass_on(q, q->route->by);
+    http_req_drop(q->http);
+}
+
+/* One that is alone has nobody to share with, and what it says about growths is left to HTTP. */
+static bool may_share(const struct master_req *q)
+{
+    return q->master->relay->count > 0 && http_header_get(&q->http->head, RELAY_CLIENT_HEADER).p == NULL &&
+           http_params_get(&q->params, "preallocate").n == 0 && http_params_get(&q->params, "writableVolumeCount").n == 0;
+}
+
+void master_assign_pass_on(struct master_req *q)
+{
+    static const struct errand_ops ops = {.send = send_errand, .recall = recall, .answer_here = pass_on_by_http};
+    struct assign_errand *s = may_share(q) ? http_req_alloc(q->http, sizeof *s) : NULL;
+
+    if (s == NULL) {
+        master_req_pass_on(q, q->route->by);
+    } else if (master_req_assign(q) == 0) {
+        s->req = q;
+        http_req_hold(q->http);
+        errand_begin(q->master->relay, &s->errand, &ops, BY_LEADER_IF_ANY, 0);
+    }
+}
