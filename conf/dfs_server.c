@@ -177,7 +177,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     if (rc == 0) {
         say_hello(c, with_master, with_volume);
         loop_run(p.main_loop);
-    } else {
+    } else if (!log_had_error()) { /* else the line with the cause is to be the last one */
         log_error("cannot start: %s", dfs_err_text(rc));
     }
     show_metrics_of(&p, NULL);

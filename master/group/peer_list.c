@@ -171,6 +171,8 @@ int group_options_check(const struct group_options *o, char why[GROUP_TEXT_MAX])
                       list.count);
     if (list.count == 1)
         return 0;
+    if (o->raft_port != 0 && (o->raft_port == o->self.port || o->raft_port == o->self.grpc_port))
+        return refuse(why, "-master.raftPort is %u, where this master serves clients: give it a port of its own", o->raft_port);
     for (uint32_t i = 0; rc == 0 && i < list.count; i++)
         rc = check_master(o, &list.all[i], why);
     return rc != 0 ? rc : check_names(&list, why);

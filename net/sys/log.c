@@ -59,6 +59,13 @@ static void write_all(int fd, const char *p, size_t n)
     }
 }
 
+static bool had_error;
+
+bool log_had_error(void)
+{
+    return __atomic_load_n(&had_error, __ATOMIC_RELAXED);
+}
+
 void log_printf(enum log_level level, const char *file, int line, const char *fmt, ...)
 {
     int saved_errno = errno;
@@ -66,6 +73,8 @@ void log_printf(enum log_level level, const char *file, int line, const char *fm
     size_t prefix = write_prefix(text, level, file, line);
     size_t room = sizeof text - prefix - 1; /* one for the newline */
 
+    if (level == LOG_ERROR)
+        __atomic_store_n(&had_error, true, __ATOMIC_RELAXED);
     va_list ap;
     va_start(ap, fmt);
     int n = vsnprintf(text + prefix, room, fmt, ap);

@@ -24,6 +24,9 @@ void log_printf(enum log_level level, const char *file, int line, const char *fm
 #define log_warning(...) log_at(LOG_WARNING, __VA_ARGS__)
 #define log_error(...) log_at(LOG_ERROR, __VA_ARGS__)
 
+/* Whether this process has logged an error. */
+bool log_had_error(void);
+
 /* Gate for messages that may repeat: true at most once per interval; *suppressed tells how many were swallowed since.
  * Static storage, zero-initialised, one per call site.  Any thread. */
 struct log_gate {

@@ -4,11 +4,14 @@ import collections
 import random
 import time
 
+from kit import run
+
 from cluster.load import Load
 from cluster.nodes import Cluster
 from cluster.witness import KEY_BLOCK, Witness
 
 OPTIONS = ['-volume.max=200', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
+SNAPSHOT_GAP = 1400  # more entries than a master keeps
 
 
 class Nemesis:
@@ -117,6 +120,23 @@ class Nemesis:
     def fill_disk_of_follower(self, leader, a, b):
         self.fill_disk_of_leader(a, leader, b)
 
+    def leave_follower_behind(self, leader, a, b):
+        """So far that it needs a snapshot."""
+        far = self.g.wait('a status', leader.group)['LastIndex'] + SNAPSHOT_GAP
+        self.part(a, (leader, b), raft_only=True)
+        self.g.wait('a long log', lambda: move_log(self.w, leader, 200) and leader.group().get('LastIndex', 0) > far)
+
+    def several_at_once(self, *nodes):
+        """Nothing is waited for, and there may be no majority."""
+        def start(n, _):
+            return n.thaw() if n.process else n.start()
+        blows = [self.world.cut, lambda n, other: self.part(n, [other], raft_only=True), lambda *_: self.world.heal(), start, start,
+                 lambda n, _: n.kill(), lambda n, _: n.restart(), lambda n, _: n.process and n.freeze(), lambda n, _: self.world.fill(n),
+                 lambda n, other: run([n.dfs, 'cluster', 'transfer', '-master=' + n.full, other.master], timeout=0.3)]
+        for blow in self.rng.choices(blows, k=12):
+            blow(*self.rng.sample(nodes, 2))
+            self.pause(0.6)
+
     def five_and_back(self, leader, a, b):
         """Five bear the loss of two."""
         g = self.g
@@ -139,7 +159,7 @@ class Nemesis:
 
     FAULTS = (kill_leader, kill_follower, kill_all, kill_and_start, stop_leader, freeze_leader, freeze_follower, freeze_all, wipe_follower,
               cut_off_leader, cut_leader_from_masters, cut_one_link, deafen_leader, mute_leader, fill_disk_of_leader,
-              fill_disk_of_follower, five_and_back)
+              fill_disk_of_follower, leave_follower_behind, several_at_once, five_and_back)
 
     def strike(self, fault):
         leader = self.g.leader()
@@ -151,12 +171,17 @@ class Nemesis:
             n.thaw()
 
 
+def move_log(witness, node, assigns):
+    """By about an entry for each; whether all were served."""
+    return all('fid' in witness.assign(node, 3 * KEY_BLOCK, timeout=1) for _ in range(assigns))
+
+
 def fill_until_felt(world, witness, nodes):
     """Fills their disks and moves the log until one of them says so: it has room of its own to use up first."""
     def felt():
         for n in nodes:
             world.fill(n)
-        all('fid' in witness.assign(nodes[0], KEY_BLOCK, timeout=1) for _ in range(20))
+        move_log(witness, nodes[0], 20)
         return any('space' in n.told() for n in nodes)
     witness.g.wait('word of the full disk', felt)
 

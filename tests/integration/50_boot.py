@@ -130,21 +130,22 @@ def joins_with_deaths(c, who, flush):
         return len(spared) < len(victims)
 
 
-def killed_at_each_flush(c, who):
-    flush = 1
+def killed_at_each_flush(c, who, first):
+    """Every other one, so that two cases share them."""
+    flush = first
     while flush < FLUSHES_MAX and joins_with_deaths(c, who, flush):
-        flush += 1
-    c.ok(f'joining has {flush - 1} steps', 2 < flush < FLUSHES_MAX)
+        flush += 2
+    c.ok(f'joining has fewer than {flush} steps', 2 < flush < FLUSHES_MAX)
 
 
 if o.scale == 'full':
     SHIM = preload('node_faults')
     side_by_side(checks, [
-        *((killed_at_each_flush, who) for who in ('all', 'the founder', 'one that joins')),
+        *((killed_at_each_flush, who, first) for who in ('all', 'the founder', 'one that joins') for first in (1, 2)),
         (boot, 1, 'at once'), *((boot, count, pace) for count in (2, 3, 5) for pace in ('at once', 'staggered', 'one long after')),
         *((with_the_state_of_a_release, *x) for x in ((1, 0), (3, 0), (3, 2))),
         *((a_single_master_gets_peers, order) for order in ('they come first', 'it comes first')),
-        told_to_found_without_one], 6)
+        told_to_found_without_one], 8)
 else:
     side_by_side(checks, [(boot, 3, 'at once'), (with_the_state_of_a_release, 3, 2)])
 checks.done()

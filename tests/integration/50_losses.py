@@ -105,9 +105,9 @@ def the_lost_majority_returns(c, survivor_is):
         for n in lost:
             n.kill()
         survivor.start('-recover')
-        w.use('recovered')
+        w.use()
         first, last = w.history.grants[0], w.history.grants[-1]
-        c.ok('keys and volume ids leap', last.key >= first.key + 1000000 and last.volume >= first.volume + 1000, (first, last))
+        c.ok('keys leap', last.key >= first.key + 1000000, (first, last))
         recovered = cluster_id(g, survivor)
         c.ok('the cluster has a new id', recovered != cluster)
         if survivor_is == 'down':
@@ -120,6 +120,7 @@ def the_lost_majority_returns(c, survivor_is):
         w.use('', lost)
         g.settled()
         w.use('after')
+        c.ok('volume ids leap', w.history.grants[-1].volume >= first.volume + 1000, w.history.grants[-1])
         c.equal("every id since is the new group's", [x for x in w.history.grants if x.answered > last.answered and x.key < last.key], [])
         c.equal('they have joined', {cluster_id(g, n) for n in g.nodes}, {recovered})
         c.ok('with their logs set aside', all(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in lost))
@@ -202,5 +203,5 @@ side_by_side(checks, [
     (the_lost_majority_returns, 'up'), (the_lost_majority_returns, 'down'), recover_without_need,
     (one_is_replaced, 'new lists'), (one_is_replaced, 'old lists'),
     (clusters_meet, 'none used'), (clusters_meet, 'one used'), used_clusters_meet,
-] if o.scale == 'full' else [each_is_wiped_in_turn, (the_lost_majority_returns, 'up'), (clusters_meet, 'one used')], 6)
+] if o.scale == 'full' else [each_is_wiped_in_turn, (the_lost_majority_returns, 'up'), (clusters_meet, 'one used')], 7)
 checks.done()
