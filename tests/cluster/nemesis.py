@@ -11,7 +11,7 @@ from cluster.nodes import Cluster
 from cluster.witness import KEY_BLOCK, Witness
 
 OPTIONS = ['-volume.max=200', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
-SNAPSHOT_GAP = 1400  # more entries than a master keeps
+SNAPSHOT_GAP = 1600  # more entries than a master keeps
 
 
 class Nemesis:

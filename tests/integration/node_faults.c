@@ -8,6 +8,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <limits.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -18,6 +19,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#define FDS_MAX 1024
 #define NEXT(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
 static bool is_masters(int fd)
@@ -102,21 +104,45 @@ static bool is_cut_at(struct in_addr to, in_port_t port)
     return has_fault(what);
 }
 
-/* A connection that has lost bytes is reset when the cut ends.  Its priority remembers the loss, and goes when it is closed. */
-static bool loses(int fd)
+static bool is_cut(int fd)
 {
     struct sockaddr_in own = {0}, other = {0};
-    socklen_t size = sizeof own, int_size = sizeof(int);
-    int has_lost = 1;
+    socklen_t size = sizeof own;
 
     if (getsockname(fd, (struct sockaddr *)&own, &size) == -1 || own.sin_family != AF_INET ||
         getpeername(fd, (struct sockaddr *)&other, &size) == -1)
         return false;
-    if (is_cut_at(other.sin_addr, 0) || is_cut_at(other.sin_addr, own.sin_port) || is_cut_at(other.sin_addr, other.sin_port))
-        return setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &has_lost, int_size) == 0;
-    if (getsockopt(fd, SOL_SOCKET, SO_PRIORITY, &has_lost, &int_size) == 0 && has_lost)
-        shutdown(fd, SHUT_RDWR);
-    return false;
+    return is_cut_at(other.sin_addr, 0) || is_cut_at(other.sin_addr, own.sin_port) || is_cut_at(other.sin_addr, other.sin_port);
+}
+
+/* A socket's priority remembers it, and goes when that is closed. */
+static bool has_lost_bytes(int fd)
+{
+    int mark = 0;
+
+    return getsockopt(fd, SOL_SOCKET, SO_PRIORITY, &mark, &(socklen_t){sizeof mark}) == 0 && mark != 0;
+}
+
+/* TCP delivers late or breaks the connection; it never leaves a hole. */
+static void *break_when_healed(void *arg)
+{
+    for (;; usleep(100000))
+        for (int fd = 0; fd < FDS_MAX; fd++)
+            if (has_lost_bytes(fd) && !is_cut(fd))
+                shutdown(fd, SHUT_RDWR);
+    return arg;
+}
+
+static bool loses(int fd)
+{
+    static atomic_flag watched = ATOMIC_FLAG_INIT;
+    pthread_t thread;
+
+    if (!is_cut(fd))
+        return has_lost_bytes(fd);
+    if (!atomic_flag_test_and_set(&watched) && pthread_create(&thread, NULL, break_when_healed, NULL) == 0)
+        pthread_detach(thread);
+    return setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &(int){1}, sizeof(int)) == 0;
 }
 
 ssize_t send(int fd, const void *p, size_t n, int flags)
