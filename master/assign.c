@@ -259,10 +259,13 @@ static bool wants_more_disks(const struct assign *a, uint64_t now_ms)
 {
     struct volume_layout *l = a->layout;
 
-    if (!volume_layout_busy(l, now_ms) || !place_filter_empty(&a->filter) || now_ms < l->demand.looked_ms + ASSIGN_AHEAD_MS)
+    if (!volume_layout_busy(l, now_ms) || !place_filter_empty(&a->filter))
         return false;
-    l->demand.looked_ms = now_ms;
-    return l->writable_count < volume_growth_spread(&a->master->grower, l);
+    if (now_ms >= l->spread_until_ms) {
+        l->spread = volume_growth_spread(&a->master->grower, l);
+        l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->master->topology.node_count; /* that has walked them all */
+    }
+    return l->writable_count < l->spread;
 }
 
 /* Growing begins before the last volume is full, or for more disks; its outcome shows in the next assigns. */

@@ -388,7 +388,7 @@ static void forgive_own_pause(struct master_server *m, uint64_t now_ms)
     m->swept_ms = now_ms;
     if (since_ms < 2 * MASTER_SWEEP_MS)
         return;
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
         if (n->up)
             n->last_beat_ms += since_ms - MASTER_SWEEP_MS;
 }
@@ -405,7 +405,7 @@ void heartbeat_tell_news(struct master_server *m)
 
 void heartbeat_take_over(struct master_server *m)
 {
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
         if (n->stream != NULL && review(m, n, NULL))
             data_node_allocation_worked(n); /* it may have refused us when we were deposed */
     membership_take_over(m);
@@ -431,7 +431,7 @@ void heartbeat_sweep(struct master_server *m)
         m->led_ms = now_ms;
     else
         membership_expect(m);
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         struct grpc_call *stream = n->stream;
 
         if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)

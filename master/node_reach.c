@@ -97,7 +97,7 @@ void node_reach_sweep(struct master_server *m)
 {
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
         if (n->up && !n->looking_up && n->lookup_again_ms != 0 && n->lookup_again_ms <= now_ms)
             look_up(m, n);
 }

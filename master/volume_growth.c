@@ -266,7 +266,7 @@ static void propose_plan(struct allocation *a)
 /* How many volumes of the layout each server has that take writes, or are to. */
 static void count_loads(const struct volume_growth *g)
 {
-    for (struct data_node *n = g->grower->topology->nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, g->grower->topology)
         n->load = 0;
     volume_layout_add_loads(g->layout);
     for (const struct allocation *a = g->awaited; a != NULL; a = a->next)
@@ -337,10 +337,14 @@ static uint32_t step_by_demand(const struct volume_growth *g, bool writers_wait)
 
 static bool has_spare_slots(const struct grower *g, const struct volume_layout *l)
 {
-    struct topology_sums sums;
+    uint64_t spare = 0;
 
-    topology_sums(g->topology, &sums);
-    return sums.spare_slots >= replica_placement_copies(l->placement);
+    TOPOLOGY_FOREACH_NODE(n, g->topology) {
+        spare += data_node_free_slots(n) - data_node_kept_slots(n);
+        if (spare >= replica_placement_copies(l->placement))
+            return true;
+    }
+    return false;
 }
 
 uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout *l)
@@ -349,7 +353,7 @@ uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout
 
     if (given_step(g, l) != 0)
         return 0;
-    for (const struct data_node *n = g->topology->nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, g->topology)
         if (n->reachable && data_node_free_slots(n) > 0)
             disks += n->uuid_count != 0 ? n->uuid_count : 1;
     volumes = (disks + copies - 1) / copies;

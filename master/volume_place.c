@@ -109,7 +109,7 @@ static bool choose(struct placing *p, enum place_rule rule)
     struct merit best = {0};
     uint32_t equals = 0;
 
-    for (struct data_node *n = p->grower->topology->nodes; n != NULL; n = n->next) {
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology) {
         struct merit m;
         int cmp;
 
@@ -147,9 +147,7 @@ static bool choose_others(struct placing *p, struct replica_placement rp)
  * best server of another rack is tried. */
 static bool choose_all(struct placing *p, struct replica_placement rp)
 {
-    struct data_node *nodes = p->grower->topology->nodes;
-
-    for (struct data_node *n = nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
         n->barred = false;
     for (unsigned racks = 0; racks < RACKS_TRIED_MAX; racks++) {
         p->count = 0;
@@ -157,7 +155,7 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
             return false;
         if (choose_others(p, rp))
             return true;
-        for (struct data_node *n = nodes; n != NULL; n = n->next)
+        TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
             n->barred |= same_rack(p->chosen[0], n);
     }
     return false;
@@ -280,7 +278,7 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
     struct tally t = {0};
     char rp_text[4];
 
-    for (const struct data_node *n = p->grower->topology->nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
         tally_node(&t, p, n);
     add(&out, "no free volumes: ");
     if (t.up == 0) {

@@ -28,7 +28,8 @@ int topology_init(struct topology *t, uint64_t size_limit_bytes)
     t->bucket_count = FIRST_BUCKETS;
     t->buckets = calloc(t->bucket_count, sizeof *t->buckets);
     t->layouts = calloc(TOPOLOGY_LAYOUT_BUCKETS, sizeof *t->layouts);
-    if (t->buckets == NULL || t->layouts == NULL) {
+    t->node_array = calloc(TOPOLOGY_NODES_MAX + 1, sizeof *t->node_array); /* pages that stay untouched cost nothing */
+    if (t->buckets == NULL || t->layouts == NULL || t->node_array == NULL) {
         topology_release(t);
         return DFS_ENOMEM;
     }
@@ -86,6 +87,7 @@ void topology_release(struct topology *t)
     }
     free(t->buckets);
     free(t->layouts);
+    free(t->node_array);
     memset(t, 0, sizeof *t);
 }
 
@@ -147,7 +149,7 @@ int topology_node(struct topology *t, const struct addr *addr, struct data_node 
         if (n->next != NULL)
             n->next->prev = n;
         t->nodes = n;
-        t->node_count++;
+        t->node_array[t->node_count++] = n;
     }
     *out = n;
     return 0;
@@ -237,7 +239,7 @@ bool topology_first_of_rack(const struct data_node *n)
 void topology_sums(const struct topology *t, struct topology_sums *out)
 {
     memset(out, 0, sizeof *out);
-    for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
+    TOPOLOGY_FOREACH_NODE(n, t) {
         if (!n->up) {
             out->nodes_down++;
             continue;
@@ -245,7 +247,6 @@ void topology_sums(const struct topology *t, struct topology_sums *out)
         out->nodes_up++;
         out->max_volumes += n->max_volumes;
         out->free_slots += data_node_free_slots(n);
-        out->spare_slots += data_node_free_slots(n) - data_node_kept_slots(n);
         out->volumes += n->volume_count;
     }
 }

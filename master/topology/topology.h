@@ -80,6 +80,7 @@ struct topo_volume {
 
 struct topology {
     struct data_node *nodes;      /* known since start, up or down */
+    struct data_node **node_array; /* the same, and a NULL */
     uint32_t node_count, nodes_up, nodes_away, nodes_loading;
     void *urls, *uuids;           /* tsearch() trees of data_node.url and node_uuid.text */
     struct data_node *refused;    /* those of which a copy was ever refused */
@@ -92,6 +93,9 @@ struct topology {
     void (*on_location)(void *arg, struct data_node *node, uint32_t volume_id, bool added);
     void *arg;
 };
+
+/* For frequent walks whose order does not matter: several times faster than the list, where each step waits for memory. */
+#define TOPOLOGY_FOREACH_NODE(n, t) for (struct data_node **n##_at = (t)->node_array, *(n); ((n) = *n##_at) != NULL; n##_at++)
 
 #define TOPOLOGY_LAYOUT_BUCKETS 1024u
 /* Bounds of what heartbeats can make us remember. */
@@ -163,7 +167,6 @@ struct topo_usage topology_usage(struct topology *t, const char *collection);
 struct topology_sums {
     uint32_t nodes_up, nodes_down;
     uint64_t max_volumes, free_slots, volumes;
-    uint64_t spare_slots; /* free ones for growths that could wait, too */
 };
 void topology_sums(const struct topology *t, struct topology_sums *out);
 

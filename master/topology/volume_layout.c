@@ -367,7 +367,7 @@ static void hand_out(struct topo_volume *v, uint64_t count, uint64_t each_bytes)
 static void note_demand(struct layout_demand *d, uint64_t count, uint64_t each_bytes, uint64_t now_ms)
 {
     if (now_ms - d->since_ms >= LAYOUT_BUSY_MS)
-        *d = (struct layout_demand){.since_ms = now_ms, .busy_until_ms = d->busy_until_ms, .looked_ms = d->looked_ms};
+        *d = (struct layout_demand){.since_ms = now_ms, .busy_until_ms = d->busy_until_ms};
     if (__builtin_add_overflow(d->ids, count, &d->ids))
         d->ids = LAYOUT_BUSY_IDS;
     if (__builtin_mul_overflow(each_bytes, count, &each_bytes) || __builtin_add_overflow(d->bytes, each_bytes, &d->bytes))

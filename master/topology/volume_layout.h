@@ -38,7 +38,6 @@ struct volume_growth;
 
 struct layout_demand {
     uint64_t since_ms, busy_until_ms;
-    uint64_t looked_ms; /* when it was last asked whether each disk has a volume */
     uint64_t ids, bytes; /* handed out since then */
 };
 
@@ -58,6 +57,8 @@ struct volume_layout {
     struct volume_growth *growth; /* the last one, ended or not; NULL: there was none */
     uint32_t users;               /* assigns that wait for a volume, and volumes that are being made */
     uint64_t growth_tried_ms;     /* when growing ahead was last tried */
+    uint32_t spread;              /* volumes that it should have while it is busy */
+    uint64_t spread_until_ms;     /* when that is reckoned anew */
     struct room_sizes sizes;      /* of what arrived in its volumes */
     struct layout_demand demand;
     struct volume_layout *next;

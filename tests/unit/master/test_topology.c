@@ -717,7 +717,7 @@ static void some_slots_are_kept_for_others(void **state)
         n->pending_volumes = row[i][1];
         assert_int_equal(data_node_kept_slots(n), row[i][2]);
         topology_sums(&topology, &sums);
-        assert_int_equal(sums.spare_slots, row[i][0] - row[i][1] - row[i][2]);
+        assert_int_equal(sums.free_slots, row[i][0] - row[i][1]);
     }
 }
 
