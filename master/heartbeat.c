@@ -339,7 +339,7 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     assign_retry(m);
 }
 
-static void on_message(struct grpc_call *call, struct bytes message)
+static void take_message(struct grpc_call *call, struct bytes message)
 {
     struct master_server *m = master_of(call);
     struct data_node *n = grpc_call_user(call);
@@ -359,6 +359,14 @@ static void on_message(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
 
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    if (grpc_call_user(call) != NULL)
+        take_message(call, message);
+    else
+        reception_add(&master_of(call)->reception, call, message, take_message);
+}
+
 static void on_half_close(struct grpc_call *call)
 {
     grpc_call_finish(call, GRPC_OK, NULL);
@@ -370,7 +378,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 
     (void)status;
     (void)message;
-    if (n != NULL && n->stream == call)
+    if (n == NULL)
+        reception_forget(&master_of(call)->reception, call);
+    else if (n->stream == call)
         node_down(master_of(call), n, "its heartbeat stream has ended");
 }
 

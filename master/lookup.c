@@ -27,7 +27,7 @@ bool lookup_starting(const struct master_server *m)
 
 bool lookup_may_miss(const struct master_server *m)
 {
-    return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0;
+    return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->reception.bytes > 0;
 }
 
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,

@@ -9,6 +9,7 @@
 #include "master/assign.h"
 #include "master/job.h"
 #include "master/master_server.h"
+#include "master/reception.h"
 #include "master/relay.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
@@ -68,6 +69,7 @@ struct master_server {
     char leader[ADDR_TEXT_MAX];
     struct sequencer *sequencer;
     struct topology topology;
+    struct reception reception;
     struct jobs jobs;
     struct grower grower;
     struct http_server *http, *http_metrics;

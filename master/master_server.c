@@ -246,6 +246,7 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     m->loop = loop;
     m->start_s = clock_wall_s();
     m->start_ms = clock_mono_ms();
+    reception_init(&m->reception, loop);
     loop_timer_init(&m->sweep, loop, on_sweep, m);
     loop_timer_init(&m->vacuum_timer, loop, on_vacuum_timer, m);
     rc = parse_options(m);
@@ -373,6 +374,7 @@ void master_server_free(struct master_server *m)
     metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
     whitelist_release(&m->white_list);
+    reception_release(&m->reception);
     loop_timer_release(&m->sweep);
     loop_timer_release(&m->vacuum_timer);
     loop_timer_release(&m->hand_over_timer);

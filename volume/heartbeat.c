@@ -387,7 +387,6 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
         log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
                  r->volume_size_limit >> 20);
     st->taken = true;
-    st->takes_updates = r->takes_updates;
     st->member = g == NULL || g->member;
     m->backoff_ms = 0;
     if (g == NULL)
@@ -429,9 +428,11 @@ static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *
     struct master *m = CONTAINER_OF(l, struct master, link);
     struct heartbeat *h = m->h;
     bool greets = r->volume_size_limit != 0;
-    h->untried = h->backoff_ms = 0;
+    if (greets || !r->takes_updates) /* else it has only put us in line, and may yet refuse us */
+        h->untried = h->backoff_ms = 0;
     if (h->to_all && !m->stream.taken && r->group == NULL && (greets || r->leader[0] != '\0') && !keep_one_stream(m))
         return;
+    m->stream.takes_updates |= r->takes_updates != 0;
     if (greets)
         take_greeting(m, r);
     told_duplicate(h, r);

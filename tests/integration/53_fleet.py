@@ -4,7 +4,7 @@ scale: asan
 """
 import os
 
-from kit import Master, VolumeServer, ask, metric, run_case
+from kit import Master, VolumeServer, ask, metric, run_case, wait_quiet
 from rig import Checks, arguments, get_json, wait_for
 from cluster.nodes import Cluster
 from scale.remote import Fleet
@@ -78,7 +78,7 @@ def lists_and_news():
 
 def a_real_server_sends_changes():
     m = Master(o.dfs, options=[PATIENT])
-    v = VolumeServer(o.dfs, m.full, options=['-pulseSeconds=1'])
+    v = VolumeServer(o.dfs, m.full, options=['-pulseSeconds=1', '-max=50'])
 
     def beats(kind):
         return metric(m.master, 'SeaweedFS_master_received_heartbeats', {'type': kind})
@@ -93,6 +93,12 @@ def a_real_server_sends_changes():
 
     # A volume that is made just at a pulse may cost one list.
     c.ok('a real server tells of a file without its list', any(lists_for_a_file() == 0 for _ in range(3)))
+    get_json(f'http://{m.master}/vol/grow?count=20&collection=' + 'long' * 30)
+    copies = metric(m.master, 'dfs_master_volume_copies')
+    m.kill()
+    m = Master(o.dfs, m.folder, [PATIENT], ports=m.ports)
+    c.ok('a list so long that it stands in line is taken',
+         copies > 20 and wait_quiet(lambda: metric(m.master, 'dfs_master_volume_copies') == copies), copies)
     c.equal('both end', (v.end(), m.end()), (0, 0))
 
 

@@ -42,7 +42,7 @@ class Fleet:
         s = self()
         return s['heard_added'] - s['heard_deleted']
 
-    def wait_known(self, missing=0):
-        """Until every master that runs knows of every copy, but for so many."""
-        self.group.wait('every volume', lambda: all(metric(n.master, 'dfs_master_volume_copies') == self()['copies'] - missing
+    def wait_known(self):
+        """Until every master that runs knows of every copy."""
+        self.group.wait('every volume', lambda: all(metric(n.master, 'dfs_master_volume_copies') == self()['copies']
                                                     for n in self.group.awake()))

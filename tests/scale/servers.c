@@ -168,12 +168,21 @@ static void beat(struct server *s, bool pulse)
             send_full(st);
 }
 
+/* Each keeps its own moment, or they would beat together once this process has been slow. */
+static void await_pulse(struct server *s)
+{
+    uint64_t pulse_ms = 1000ull * fleet.o->pulse_s, own_ms = pulse_ms * (uint64_t)(s - fleet.servers) / fleet.o->servers;
+    uint64_t least_ms = pulse_ms / 2;
+
+    loop_timer_set(&s->pulse, least_ms + pulse_ms - (loop_now_ms(s->pulse.loop) + least_ms + own_ms) % pulse_ms);
+}
+
 static void on_pulse(void *arg)
 {
     struct server *s = arg;
 
     beat(s, true);
-    loop_timer_set(&s->pulse, 1000ull * fleet.o->pulse_s);
+    await_pulse(s);
 }
 
 /* ---- streams ---- */
@@ -419,7 +428,7 @@ static void start_server(struct loop *loop, uint32_t index)
         loop_timer_set(&st->timer, 0);
     }
     loop_timer_init(&s->pulse, loop, on_pulse, s);
-    loop_timer_set(&s->pulse, 1000ull * fleet.o->pulse_s * (fleet.o->servers + index) / fleet.o->servers);
+    await_pulse(s);
 }
 
 void servers_start(struct loop *loop, const struct fleet_options *o)
