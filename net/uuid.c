@@ -1,11 +1,14 @@
 #include "net/uuid.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "net/ascii.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define COUNT_AT (UUID_BYTES - 8)
+#define VERSION_AT 14u
+#define TIME_AT 24u
 
 void uuid_new(char out[UUID_BYTES + 1])
 {
@@ -25,23 +28,26 @@ bool uuid_is_text(struct bytes text)
     return text.n == UUID_BYTES;
 }
 
-static uint16_t count_of(const char *id)
+/* 0 for a first id. */
+static uint64_t recovered_ms(const char *id)
 {
-    unsigned count = 0;
-
-    for (size_t i = COUNT_AT; i < COUNT_AT + 4; i++)
-        count = count << 4 | ((unsigned)ascii_hex(id[i]) & 15);
-    return (uint16_t)count;
+    return id[VERSION_AT] == '8' ? strtoull(id + TIME_AT, NULL, 16) : 0;
 }
 
 void uuid_make_successor(char id[UUID_BYTES + 1])
 {
-    (void)snprintf(id + COUNT_AT, UUID_BYTES + 1 - COUNT_AT, "%04x%04x", (uint16_t)(count_of(id) + 1), (uint16_t)rand_u32());
+    uint64_t now_ms = clock_wall_ns() / 1000000, least_ms = recovered_ms(id) + 1;
+
+    id[VERSION_AT] = '8';
+    (void)snprintf(id + TIME_AT, UUID_BYTES + 1 - TIME_AT, "%012llx", (now_ms > least_ms ? now_ms : least_ms) & 0xffffffffffffull);
 }
 
 bool uuid_succeeds(const char *id, const char *old)
 {
-    /* The count of a first id is random, so it may wrap. */
-    return uuid_is_text(bytes_str(id)) && uuid_is_text(bytes_str(old)) && memcmp(id, old, COUNT_AT) == 0 &&
-           (int16_t)(count_of(id) - count_of(old)) > 0;
+    if (!uuid_is_text(bytes_str(id)) || !uuid_is_text(bytes_str(old)))
+        return false;
+    for (size_t i = 0; i < TIME_AT; i++)
+        if (i != VERSION_AT && id[i] != old[i])
+            return false;
+    return recovered_ms(id) > recovered_ms(old);
 }

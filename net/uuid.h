@@ -13,8 +13,9 @@ void uuid_new(char out[UUID_BYTES + 1]);
 /* Whether text is so long, of hex digits and '-' alone: whoever made it, it can stand in a file or a message as it is. */
 bool uuid_is_text(struct bytes text);
 
-/* A cluster that is recovered from what one master has left gets an id that names the old one, and all before that: the last eight
- * digits are a count of four, which goes up, and four random ones.  `id` is changed in place. */
+/* A cluster that is recovered from what one master has left gets an id that names the old one, and all before that: it has
+ * version 8, and its last twelve digits are the time in milliseconds, or more.  So of two recoveries of one cluster the later
+ * succeeds the earlier, too.  `id` is changed in place. */
 void uuid_make_successor(char id[UUID_BYTES + 1]);
 /* Whether `id` came of `old` so, in one step or several.  False for equal ones, and for texts that are no ids. */
 bool uuid_succeeds(const char *id, const char *old);

@@ -8,10 +8,12 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 
 #define DIR_BYTES_MAX (PATH_MAX - 32)
+#define RESERVE_PAUSE_MS 600000u
 
 static const char *path_of(const struct folder *f, const char *name, char out[PATH_MAX])
 {
@@ -133,7 +135,7 @@ int folder_read_state(struct folder *f, enum state_found *found, struct agreed_i
     return rc != 0 ? rc : DFS_ECORRUPT;
 }
 
-int folder_read_log(struct folder *f, struct journal *j, struct agreed *state, bool *damaged)
+int folder_read_log(struct folder *f, struct journal *j, struct agreed *state, bool dispensable, bool *damaged)
 {
     char path[PATH_MAX], *file = NULL;
     size_t n = 0;
@@ -144,7 +146,7 @@ int folder_read_log(struct folder *f, struct journal *j, struct agreed *state, b
     free(file);
     if (rc == 0)
         rc = journal_replay(j, state);
-    *damaged = rc == DFS_ECORRUPT || rc == DFS_ETOOBIG;
+    *damaged = rc == DFS_ECORRUPT || rc == DFS_ETOOBIG || (rc == DFS_EIO && dispensable);
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return 0;
     journal_release(j);
@@ -230,12 +232,13 @@ bool folder_spend_reserve(struct folder *f)
     f->reserved = false;
     if (disk_stat(path_of(f, "raft/reserve", path), &st) != 0 || disk_unlink(path) != 0)
         return false;
+    f->reserve_ms = clock_mono_ms() + RESERVE_PAUSE_MS;
     log_warning("the disk of the master's folder '%s' is full: the reserve of %u MB is used now; make room there", f->dir,
                 FOLDER_RESERVE_BYTES >> 20);
     return true;
 }
 
-int folder_write(struct folder *f, const struct folder_write *w)
+int folder_write(struct folder *f, struct folder_write *w)
 {
     char path[PATH_MAX];
     int rc = w->log.rc;
@@ -244,11 +247,12 @@ int folder_write(struct folder *f, const struct folder_write *w)
         rc = disk_replace_file(path_of(f, "state", path), w->state, strlen(w->state));
     if (rc == 0 && w->set_aside)
         rc = set_log_aside(f);
+    w->set_aside &= rc != 0;
     if (rc == 0 && w->log.n != 0)
         rc = (w->whole ? replace_log : append_log)(f, codec_written(&w->log));
     if (rc == 0 && !f->used)
         f->used = disk_write(f->lock_fd, "used\n", 5, 0) == 0;
-    if (rc == 0 && !f->reserved)
+    if (rc == 0 && !f->reserved && clock_mono_ms() >= f->reserve_ms)
         make_reserve(f);
     return rc;
 }

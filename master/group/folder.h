@@ -18,14 +18,15 @@ struct folder {
     const char *dir;
     int lock_fd, log_fd;
     uint64_t log_bytes;
-    bool used;     /* the lock says so */
+    bool used; /* the lock says so */
     bool reserved;
+    uint64_t reserve_ms; /* when it may be made again: a quota does not show in the free space */
 };
 
 /* What is to be written, in this order. */
 struct folder_write {
     char state[STATE_TEXT_MAX]; /* "" = it stays */
-    bool set_aside;             /* the log that is there */
+    bool set_aside;             /* the log that is there; cleared when that is done */
     struct codec log;           /* journal_take(); empty = nothing */
     bool whole;
 };
@@ -36,11 +37,12 @@ int folder_open(struct folder *f, const char *dir);
 /* *ids as by state_file_parse(); a foreign state is DFS_ECORRUPT. */
 int folder_read_state(struct folder *f, enum state_found *found, struct agreed_ids *ids);
 /* Fills the zeroed journal, and `state` as journal_replay() does.  Both stay empty when there is no log, or a damaged one: *damaged
- * tells.  DFS_EVERSION: it is a newer program's. */
-int folder_read_log(struct folder *f, struct journal *j, struct agreed *state, bool *damaged);
+ * tells.  DFS_EVERSION: it is a newer program's.  dispensable: `state` has the ids, so a log that
+ * the disk cannot read counts as damaged. */
+int folder_read_log(struct folder *f, struct journal *j, struct agreed *state, bool dispensable, bool *damaged);
 
 /* All of it is flushed when this returns 0.  After a failure the next log must be a whole one. */
-int folder_write(struct folder *f, const struct folder_write *w);
+int folder_write(struct folder *f, struct folder_write *w);
 /* Gives the reserve back; false when there was none. */
 bool folder_spend_reserve(struct folder *f);
 /* Unlocks it. */

@@ -75,10 +75,15 @@ static int import_state_file(struct node *n, struct agreed *state, enum state_fo
     return rc;
 }
 
+static bool has_moved(const struct node *n)
+{
+    return !master_addr_equal(&n->journal.self, &n->options.self);
+}
+
 static int open_log(struct node *n, struct agreed *state, enum state_found in_file, const struct agreed_ids *ids)
 {
     struct journal *j = &n->journal;
-    bool moved = !master_addr_equal(&j->self, &n->options.self);
+    bool moved = has_moved(n);
     struct roster roster;
     int rc = 0;
 
@@ -86,7 +91,8 @@ static int open_log(struct node *n, struct agreed *state, enum state_found in_fi
     if (moved && !n->options.recover &&
         (roster.count > 1 || !roster_votes(&roster, j->self_id) || peer_list_has(&n->list, &j->self))) {
         log_error("folder '%s' belongs to master %s:%u, and this one is %s:%u: if it was copied, or this master has a new address, "
-                  "remove 'raft' and 'state' from it, so that it joins as a new member", n->options.dir, j->self.host, j->self.port,
+                  "remove 'raft' and 'state' from it, so that it joins as a new member; if no majority is left at the old "
+                  "addresses, keep them and start this master once with -recover", n->options.dir, j->self.host, j->self.port,
                   n->options.self.host, n->options.self.port);
         return DFS_EINVAL;
     }
@@ -109,9 +115,9 @@ static int open_port(struct node *n)
         log_warning("no -master.key is set: whoever reaches port %u can pass for a master.  Give every master the same key in "
                     "dfs.ini", peer_raft_port(&n->options, &n->options.self));
     if (n->list.count == 2)
-        log_warning("of two masters one votes and the other stands by: with a third, any one of them could be lost");
+        log_warning("two masters bear no more than one: with a third, any one of them could be lost");
     else if (n->list.count % 2 == 0)
-        log_warning("of %u masters one only stands by: with %s, %u could be lost instead of %u", n->list.count,
+        log_warning("%u masters bear no more than one less: with %s, %u could be lost instead of %u", n->list.count,
                     n->list.count == 4 ? "a fifth" : "one more", n->list.count / 2, n->list.count / 2 - 1);
     return peers_listen(&n->peers);
 }
@@ -123,7 +129,7 @@ int founding_open(struct node *n)
     int rc = folder_read_state(&n->folder, &in_file, &from_file.ids);
 
     if (rc == 0)
-        rc = folder_read_log(&n->folder, &n->journal, &state, &n->next.set_aside);
+        rc = folder_read_log(&n->folder, &n->journal, &state, in_file == STATE_IDS, &n->next.set_aside);
     if (rc == 0 && node_has_log(n))
         rc = open_log(n, &state, in_file, &from_file.ids);
     else if (rc == 0 && in_file == STATE_IDS)
@@ -154,6 +160,42 @@ static void begin_anew(struct node *n, const struct peer *p, const char *why)
     node_set_phase(n, NODE_SEEKING);
 }
 
+/* Founds a group of one on all that this log has, committed or not, and beyond all that the others of its cluster have counted.
+ * It says nothing of that before the disk has it: others give up their logs for it. */
+static void found_again(struct node *n, bool recovered)
+{
+    struct agreed state = {0};
+    struct agreed_ids *ids = &state.ids;
+
+    n->consensus.rc = journal_replay(&n->journal, &state);
+    PEERS_EACH(p, &n->peers) {
+        struct agreed_ids theirs = *ids;
+
+        theirs.key_ceiling = p->status.progress.key_ceiling;
+        theirs.max_volume_id = p->status.progress.max_volume_id;
+        if (p->status.group_id == n->journal.group_id || strcmp(p->status.cluster_id, ids->cluster_id) == 0)
+            agreed_ids_merge(ids, &theirs);
+    }
+    if (n->consensus.rc == 0) {
+        caution_apply(ids);
+        if (recovered)
+            uuid_make_successor(ids->cluster_id);
+        ids->open = false;
+        log_warning("%s: this master is the group now, as cluster %s, and the others join it.  %s" CAUTION_TEXT,
+                    recovered ? "recovered" : "a standby has counted further, so this folder is from a backup", ids->cluster_id,
+                    recovered ? "Take -recover out; " : "From here on ", ids->key_ceiling);
+        found(n, &state);
+        n->journal.recovered = recovered;
+        n->unannounced = true;
+    }
+    agreed_release(&state);
+}
+
+static bool has_counted_further(const struct peer_status *a, const struct peer_status *b)
+{
+    return a->progress.key_ceiling > b->progress.key_ceiling || a->progress.max_volume_id > b->progress.max_volume_id;
+}
+
 static void hear_own_group(struct node *n, const struct peer_status *self, const struct peer *p)
 {
     const struct peer_status *s = &p->status;
@@ -162,8 +204,11 @@ static void hear_own_group(struct node *n, const struct peer_status *self, const
     if (node_has_lost_entries(n, p))
         begin_anew(n, p,
                    s->you_were_removed ? "takes this one back" : "knows of entries that this one has lost, as a backup would");
-    else if (alone && (s->level > self->level || (s->leads && s->term > self->term)))
+    else if (alone && (s->level > self->level || (s->leads && s->term > self->term) ||
+                       (s->voters > 1 && has_counted_further(s, self))))
         begin_anew(n, p, "has a later state of this group, so this folder is from a backup");
+    else if (alone && has_counted_further(s, self)) /* the only voter applies every entry first */
+        found_again(n, false);
     else if (s->leads && s->your_id == self->id && s->term >= self->term)
         n->removed = s->you_were_removed && !alone && consensus_leader(&n->consensus) != self->id;
 }
@@ -185,13 +230,11 @@ static bool outranks(const struct peer_status *a, const struct peer_status *b)
 /* A folder was copied or put back.  Both would hand out the same ids. */
 static void meet_twin(struct node *n, const struct peer_status *self, const struct peer *p)
 {
-    const struct peer_progress *ours = &self->progress, *theirs = &p->status.progress;
-
     if (!outranks(&p->status, self))
         return;
-    if (theirs->key_ceiling >= ours->key_ceiling && theirs->max_volume_id >= ours->max_volume_id)
+    if (!has_counted_further(self, &p->status))
         begin_anew(n, p, "has another log of the same cluster, which knows all that this one does");
-    else
+    else if (p->status.has_leader)
         node_halt(n, NODE_HALTED, "master %.100s has another log of the same cluster: a folder was copied or put back.  This one "
                   "has counted further, and hands out nothing: start it once with -recover, and the others join it", p->name);
 }
@@ -218,7 +261,8 @@ static void meet(struct node *n, const struct peer_status *self, const struct pe
         hear_own_group(n, self, p);
     else if (strcmp(s->cluster_id, self->cluster_id) == 0)
         meet_twin(n, self, p);
-    else if (!own_group_is_used(n, self) && (s->used || s->group_id < self->group_id))
+    else if (!own_group_is_used(n, self) && (s->used || s->group_id < self->group_id) &&
+             (s->has_leader || peer_list_has(&n->list, &p->addr)))
         begin_anew(n, p, "belongs to another cluster, and this one's was never used");
 }
 
@@ -228,7 +272,7 @@ static void meet_all(struct node *n)
 
     node_status(n, &self);
     PEERS_EACH(p, &n->peers)
-        if (node_has_log(n) && n->phase != NODE_HALTED && has_group(p))
+        if (node_has_log(n) && !n->unannounced && n->phase != NODE_HALTED && has_group(p))
             meet(n, &self, p);
 }
 
@@ -238,40 +282,34 @@ static void meet_all(struct node *n)
 static const char *why_not_recover(const struct node *n)
 {
     const struct roster *r = &n->consensus.roster;
+    /* At another address its vote is nobody's. */
+    uint32_t up = node_voters_up(n, r, false) - (has_moved(n) && roster_votes(r, n->journal.self_id));
 
     if (n->journal.recovered)
-        return "it was carried out at an earlier start";
+        return "it was carried out at an earlier start (to recover again, start once without it)";
     PEERS_EACH(p, &n->peers) {
         if (has_group(p) && uuid_succeeds(p->status.cluster_id, n->consensus.state.ids.cluster_id))
             return "another master has recovered the cluster already";
+        if (p->rc == DFS_EDENIED)
+            return "a master with another key answers, and may be part of a majority";
         if (node_is_with(n, p) && p->status.has_leader)
             return "the group has a leader";
     }
-    return roster_voters(r) > 1 && node_voters_up(n, r, false) > roster_voters(r) / 2 ? "a majority of the masters answers" : NULL;
+    return roster_voters(r) > 1 && up > roster_voters(r) / 2 ? "a majority of the masters answers" : NULL;
 }
 
 static void recover(struct node *n)
 {
     const char *why_not = why_not_recover(n);
-    struct agreed state = {0};
 
-    if (why_not != NULL) {
-        log_warning("-recover is ignored: %s.  Take the option out", why_not);
-        if (!master_addr_equal(&n->journal.self, &n->options.self))
-            node_give_up_log(n);
+    if (why_not == NULL) {
+        found_again(n, true);
         return;
     }
-    n->consensus.rc = journal_replay(&n->journal, &state);
-    if (n->consensus.rc == 0) {
-        caution_apply(&state.ids);
-        uuid_make_successor(state.ids.cluster_id);
-        state.ids.open = false;
-        log_warning("recovered: this master is the group now, as cluster %s, and the others join it.  Take -recover out; "
-                    CAUTION_TEXT, state.ids.cluster_id, state.ids.key_ceiling);
-        found(n, &state);
-        n->journal.recovered = true;
-    }
-    agreed_release(&state);
+    log_warning("-recover is ignored: %s.  Take the option out", why_not);
+    if (has_moved(n))
+        node_halt(n, NODE_HALTED, "folder '%.200s' belongs to another address: remove 'raft' and 'state' from it, so that this "
+                                  "master joins as a new member", n->options.dir);
 }
 
 /* ---- a master that has none ---- */
@@ -310,6 +348,8 @@ static bool may_found(const struct node *n, bool again)
     PEERS_EACH(p, &n->peers) {
         const struct peer_status *s = &p->status;
 
+        if (p->rc == DFS_EDENIED) /* it runs, and may have a cluster */
+            return false;
         if (!peer_up(p))
             continue;
         if (s->group_id != 0 || s->list_digest != n->list.digest || s->incarnation <= n->incarnation)
@@ -403,9 +443,9 @@ void founding_step(struct node *n)
     if (n->phase == NODE_ASKING) {
         if (!has_asked_all(n))
             return;
+        node_set_phase(n, node_has_log(n) ? NODE_MEMBER : NODE_SEEKING);
         if (n->options.recover)
             recover(n);
-        node_set_phase(n, node_has_log(n) ? NODE_MEMBER : NODE_SEEKING);
     }
     meet_all(n);
     if (node_runs(n) && !node_has_log(n) && node_leader(n) == NULL && loop_now_ms(n->loop) > n->phase_ms + JOIN_MS) {

@@ -142,7 +142,8 @@ static void on_superseded(struct loop_msg *msg)
     /* It may have found the new group by now. */
     if (node_has_log(n) && strcmp(r->entry.ids.cluster_id, n->consensus.state.ids.cluster_id) == 0)
         node_halt(n, NODE_SUPERSEDED, "a volume server belongs to a cluster that was recovered from this master's: this one hands "
-                                      "out nothing, and joins that cluster when it reaches one of its masters (-master.peers)");
+                                      "out nothing, and joins that cluster when it reaches one of its masters (-master.peers).  "
+                                      "If those are lost for good, too, start this one once with -recover");
     free(r);
 }
 

@@ -169,8 +169,11 @@ static int refuse(int rc, char why[GROUP_TEXT_MAX], const char *subject, const c
 static int hand_over(struct node *n, struct order *o, char why[GROUP_TEXT_MAX])
 {
     bool serves = node_runs(n) && consensus_serves(&n->consensus);
+    const struct peer *leader = node_leader(n);
 
-    if (node_leader(n) != NULL)
+    if (leader != NULL && o->kind == ORDER_TRANSFER && o->address[0] != '\0' && leader->status.id != o->heir_id)
+        return refuse(DFS_ESTALE, why, leader->name, "has taken over instead: ask that master");
+    if (leader != NULL)
         return o->kind == ORDER_TRANSFER ? 0 : refuse(DFS_ESTALE, why, o->address, "has handed over: ask the new leader");
     if (serves && (o->acted || o->term != n->journal.term ||
                    loop_now_ms(n->loop) > o->began_ms + 2ull * n->options.election_timeout_ms))

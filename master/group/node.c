@@ -55,7 +55,7 @@ bool node_runs(const struct node *n)
 
 bool node_leads(const struct node *n)
 {
-    return node_runs(n) && consensus_serves(&n->consensus) && !n->handing_over;
+    return node_runs(n) && consensus_serves(&n->consensus) && !n->handing_over && !n->unannounced;
 }
 
 bool node_is_with(const struct node *n, const struct peer *p)
@@ -206,7 +206,7 @@ void node_end_log(struct node *n)
 {
     consensus_release(&n->consensus);
     journal_release(&n->journal);
-    n->served = n->removed = n->handing_over = n->keeps_file = false;
+    n->served = n->unannounced = n->removed = n->handing_over = n->keeps_file = false;
 }
 
 void node_give_up_log(struct node *n)
@@ -238,7 +238,8 @@ static void run_write(struct work *w)
     struct node *n = CONTAINER_OF(w, struct node, work);
 
     n->write_rc = folder_write(&n->folder, &n->write);
-    n->made_room = n->write_rc == DFS_ENOSPC && folder_spend_reserve(&n->folder);
+    n->again_at_once = n->write_rc == DFS_ENOSPC ? folder_spend_reserve(&n->folder)
+                                                 : n->write_rc == DFS_ESTALE && n->write.log.n != 0 && !n->write.whole;
 }
 
 static void note_failed_write(struct node *n)
@@ -246,7 +247,7 @@ static void note_failed_write(struct node *n)
     n->next.set_aside |= n->write.set_aside;
     if (n->write.state[0] != '\0')
         renew_state_file(n);
-    if (n->made_room || n->write_rc == DFS_ESTALE)
+    if (n->again_at_once)
         return;
     if (n->disk_rc != n->write_rc)
         log_error(NODE_DISK_TEXT, n->options.dir, dfs_err_text(n->write_rc));
@@ -268,6 +269,7 @@ static void on_written(struct work *w)
     }
     if (n->writing_id == 0 || n->writing_id != n->journal.self_id)
         return;
+    n->unannounced &= n->write_rc != 0;
     journal_written(&n->journal, n->write_rc == 0);
     consensus_set_time(&n->consensus, loop_now_ms(n->loop));
     consensus_written(&n->consensus);

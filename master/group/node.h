@@ -41,6 +41,7 @@ struct node {
     uint64_t asked;    /* sum of the incarnations that it was put to */
     bool had_past;     /* the folder was used, and has lost what it knew */
     bool served;       /* peer_status.h */
+    bool unannounced;  /* it has founded the group anew, and the disk does not have that yet */
     bool removed;
     bool leaving;
     bool handing_over;
@@ -57,7 +58,7 @@ struct node {
     bool writing;
     uint64_t writing_id; /* whose journal */
     int write_rc;
-    bool made_room;
+    bool again_at_once;
     int disk_rc; /* not 0: writes fail, and are tried again at retry_ms */
     uint64_t retry_ms;
 };

@@ -74,7 +74,7 @@ static int take_frame(struct seal *s, uint8_t *in, size_t n, size_t *used, struc
     if (n < LENGTH_BYTES)
         return DFS_ESHORT;
     length = be32_get(in);
-    if (length == 0 || length > SEAL_FRAME_MAX)
+    if (length == 0 || length > (s->frames == 0 ? SEAL_FIRST_FRAME_MAX : SEAL_FRAME_MAX))
         return DFS_EPROTO;
     if (n < LENGTH_BYTES + length + TAG_BYTES)
         return DFS_ESHORT;

@@ -18,6 +18,8 @@ void telling_peers(struct node *n, const struct telling *t)
     const struct roster *r = &n->consensus.roster;
     struct peer_status s;
 
+    if (n->unannounced)
+        return;
     node_status(n, &s);
     s.leads_since_s = s.leads ? t->view.since_s : 0;
     PEERS_EACH(p, &n->peers) {
@@ -47,7 +49,7 @@ __attribute__((format(printf, 2, 3))) static void say(char text[GROUP_TEXT_MAX],
     va_end(args);
 }
 
-enum notice { NOTICE_NONE, NOTICE_KEY, NOTICE_NO_MASTER, NOTICE_NAME, NOTICE_CLUSTER, NOTICE_LIST, NOTICE_ONE_WAY };
+enum notice { NOTICE_NONE, NOTICE_KEY, NOTICE_NO_MASTER, NOTICE_NAME, NOTICE_CLUSTER, NOTICE_TWIN, NOTICE_LIST, NOTICE_ONE_WAY };
 
 static enum notice notice_of(const struct node *n, const struct peer_status *self, const struct peer *p, char text[GROUP_TEXT_MAX])
 {
@@ -74,6 +76,11 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
             "Two clusters are never merged: correct -master.peers, or start the master that is to change sides on an empty folder",
             p->name, s->cluster_id, s->progress.volumes, self->cluster_id, n->volumes);
         return NOTICE_CLUSTER;
+    }
+    if (s->used && self->used && s->group_id != self->group_id && strcmp(s->cluster_id, self->cluster_id) == 0) {
+        say(text, "master %s has another log of this cluster: unless one of the two joins the other now, start the master that has "
+            "no leader on an empty folder", p->name);
+        return NOTICE_TWIN;
     }
     if (s->list_digest != n->list.digest) {
         say(text, "master %s has another list of peers, %s; this one has %s: give every master the same -master.peers", p->name,
@@ -146,11 +153,16 @@ static void why_no_leader(const struct node *n, struct group_view *v)
     for (uint32_t i = 0; i < r->count; i++)
         if (v->members[i].voter && !v->members[i].up)
             say(v->trouble, "%s%s:%u", missing++ == 0 ? "" : ", ", r->members[i].addr.host, r->members[i].addr.port);
-    say(v->trouble, "; if the majority's folders are lost for good, start the best survivor once with -recover");
+    if (v->notice_count > 0)
+        say(v->trouble, "; %s", v->notices[0]);
+    else
+        say(v->trouble, "; if the majority's folders are lost for good, start the best survivor once with -recover");
 }
 
 static void fill_trouble(const struct node *n, struct group_view *v)
 {
+    const struct peer *leader = node_leader(n);
+
     if (v->role == GROUP_HALTED)
         say(v->trouble, "%s", n->halted);
     else if (n->phase == NODE_ASKING)
@@ -160,6 +172,9 @@ static void fill_trouble(const struct node *n, struct group_view *v)
     else if (v->role == GROUP_REMOVED)
         say(v->trouble, "this master was removed from the group: stop it.  To have it join again, remove '%s/raft' before its next "
             "start", n->options.dir);
+    else if (!node_has_log(n) && leader != NULL && leader->status.cannot_write)
+        say(v->trouble, "waiting for master %s to take this one in: it leads, and cannot write its state; mend its disk",
+            leader->name);
     else if (!node_has_log(n))
         say(v->trouble, "waiting for the leader to take this master in; a group has %u at most", GROUP_MASTERS_MAX);
     else if (node_disk_trouble(n, v->trouble) == 0 && v->leader[0] == '\0')

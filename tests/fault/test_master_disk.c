@@ -66,7 +66,7 @@ static void both_files_know(const char *dir, const struct ledger *l)
 
     assert_int_equal(folder_open(&f, dir), 0);
     assert_int_equal(folder_read_state(&f, &found, &ids), 0);
-    assert_int_equal(folder_read_log(&f, &j, &state, &damaged), 0);
+    assert_int_equal(folder_read_log(&f, &j, &state, false, &damaged), 0);
     assert_false(damaged);
     assert_true(l->key == 0 || (ids.key_ceiling > l->key && state.ids.key_ceiling > l->key));
     assert_true(ids.max_volume_id >= l->volume_id && state.ids.max_volume_id >= l->volume_id);

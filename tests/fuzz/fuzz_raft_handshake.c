@@ -77,7 +77,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(rand_init() == 0);
     from_a_stranger(bytes_of(data, size), false);
     from_a_stranger(bytes_of(data, size), true);
-    for (enum mishap mishap = NONE; size >= 4 && mishap < MISHAPS; mishap++)
+    for (enum mishap mishap = NONE; size >= 4 && size <= SEAL_FIRST_FRAME_MAX && mishap < MISHAPS; mishap++)
         between_masters(bytes_of(data, size), mishap, be32_get(data + size - 4));
     return 0;
 }

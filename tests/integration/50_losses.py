@@ -198,7 +198,81 @@ def from_a_backup(c, count, restored):
         w.judge(c)
 
 
+def ceiling(g, node):
+    return int(g.wait('a status', node.group)['KeyCeiling'])
+
+
+def used(g, w):
+    g.volume_server()
+    g.start().settled()
+    w.use()
+    return g.settled()
+
+
+def the_only_voter_from_a_backup(c):
+    """No volume server can tell: nothing was written and no volume made since."""
+    with Cluster(o.dfs, 2) as g, Witness(g) as w:
+        voter = used(g, w)
+        put_back = backup_of(voter)
+        g.start().settled()
+        w.granted(voter, count=5000000)
+        standby = g.others(g.settled())[0]
+        counted = ceiling(g, standby)
+        put_back()
+        g.start().wait('it to count on behind its standby', lambda: ceiling(g, voter) > counted)
+        g.settled()
+        w.use()
+        w.judge(c)
+
+
+def the_recovered_one_is_lost_too(c):
+    with Cluster(o.dfs, 3) as g, Witness(g) as w:
+        used(g, w)
+        for n in g.nodes:
+            n.kill()
+        obstacle = os.path.join(g[0].mdir, 'raft', 'log.tmp')
+        if os.path.exists(obstacle):
+            os.unlink(obstacle)
+        os.mkdir(obstacle)
+        g[0].start('-recover')
+        g.wait('the try', lambda: 'recovered:' in g[0].log_text())
+        g[1].start()
+        c.ok('nobody gives up a log for one that is on no disk', g.holds(lambda: 'aside' not in g[1].log_text(), 2))
+        g[1].kill()
+        os.rmdir(obstacle)
+        w.use()
+        g[0].wipe()
+        g[1].start('-recover')
+        w.use()
+        g.start().settled()
+        w.judge(c)
+
+
+def recover_without_the_key(c):
+    with Cluster(o.dfs, 3, options=['-key=what the others know']).start() as g:
+        cluster = cluster_id(g, g.settled())
+        g[0].options = []
+        g[0].restart('-recover')
+        c.ok('it is not done', g[0].process.says('-recover is ignored: a master with another key'))
+        c.equal('the others go on', cluster_id(g, g.leader(g.nodes[1:])), cluster)
+
+
+def recover_at_another_address(c):
+    with Cluster(o.dfs, 3) as g, Witness(g) as w:
+        used(g, w)
+        old, moved = g[0], g.add()
+        g.drop(g[1])
+        g.drop(old)
+        g.wait('the last one to be without a leader', lambda: 'no leader' in g[0].told())
+        shutil.copytree(old.mdir, moved.mdir)
+        moved.start('-recover')
+        c.equal('it is the group', g.settled(), moved)
+        w.use()
+        w.judge(c)
+
+
 side_by_side(checks, [
+    the_only_voter_from_a_backup, the_recovered_one_is_lost_too, recover_without_the_key, recover_at_another_address,
     (from_a_backup, 1, 1), (from_a_backup, 3, 3), (from_a_backup, 3, 1), each_is_wiped_in_turn, two_of_three_are_wiped,
     (the_lost_majority_returns, 'up'), (the_lost_majority_returns, 'down'), recover_without_need,
     (one_is_replaced, 'new lists'), (one_is_replaced, 'old lists'),
