@@ -11,6 +11,7 @@
 #include "net/http/http_client.h"
 
 #define RETRY_MS 50u
+#define LEADERS_MAX 4u
 #define DAY_MS 86400000u
 
 /* The deadlines are for a leader that still leads and cannot be heard on this way; it has shorter ones of its own for all but a
@@ -59,13 +60,14 @@ void errand_end(struct errand *e)
 const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
 {
     const char *trouble = r->view->trouble[0] != '\0' ? r->view->trouble : "the masters are electing one";
+    const char *front = strstr(trouble, "no leader") != NULL ? "" : "no leader: ";
 
     if (r->stopping)
         snprintf(out, RELAY_WHY_MAX, "the master is stopping: it is unavailable, try again");
     else if (r->leader[0] != '\0')
         snprintf(out, RELAY_WHY_MAX, "the leader %s does not answer this master: it is unavailable, try again", r->leader);
     else
-        snprintf(out, RELAY_WHY_MAX, "no leader (unavailable, try again): %s", trouble);
+        snprintf(out, RELAY_WHY_MAX, "%s%s (unavailable now, try again)", front, trouble);
     return out;
 }
 
@@ -90,6 +92,10 @@ void errand_setback(struct errand *e, bool untouched)
     struct relay *r = e->relay;
     uint64_t now_ms = loop_now_ms(r->loop);
 
+    /* Long work may outlast several leaders, and has the whole wait after each. */
+    if (e->by == BY_LEADER_LONG && e->sent_to != e->waited_after && ++e->leaders <= LEADERS_MAX)
+        e->until_ms = 0;
+    e->waited_after = e->sent_to;
     if (e->until_ms == 0)
         e->until_ms = now_ms + RELAY_WAIT_MS;
     if (e->by == BY_LEADER_ONCE && !untouched) {
@@ -105,10 +111,12 @@ void errand_setback(struct errand *e, bool untouched)
 
 static void send_or_wait(struct errand *e)
 {
-    if (e->relay->leader[0] != '\0' && e->ops->send(e, patience[e->by].deadline_ms) == 0)
+    if (e->relay->leader[0] != '\0' && e->ops->send(e, patience[e->by].deadline_ms) == 0) {
+        e->sent_to = e->relay->changes;
         move(e, &e->relay->sent);
-    else
+    } else {
         errand_setback(e, true);
+    }
 }
 
 void errand_begin(struct relay *r, struct errand *e, const struct errand_ops *ops, enum answered_by by, size_t bytes)
@@ -177,6 +185,7 @@ static void follow_view(struct relay *r)
         return;
     snprintf(r->leader, sizeof r->leader, "%s", leader);
     r->leader_at = r->view->leader_at;
+    r->changes++;
     r->grpc = NULL;
     each(&r->sent, leave_with_former);
     grpc_channel_free(former);

@@ -56,6 +56,8 @@ struct errand {
     enum answered_by by;
     uint64_t until_ms;  /* of looking for a leader; 0 = no setback yet */
     uint64_t recall_ms; /* while it is with a former leader */
+    uint32_t sent_to, waited_after; /* leaders, by relay->changes */
+    uint32_t leaders;               /* that have failed it */
     size_t held_bytes;
     struct errands *in;
     TAILQ_ENTRY(errand) entry;
@@ -67,6 +69,7 @@ struct relay {
     const struct group_view *view;
     char leader[ADDR_TEXT_MAX]; /* that errands are sent to; "" = none, or this master */
     struct addr leader_at;
+    uint32_t changes;          /* of these two */
     struct http_client *http;  /* made by the first errand that needs it */
     struct grpc_channel *grpc; /* the same, for each leader */
     struct errands waiting, sent, with_former;

@@ -181,10 +181,11 @@ static void say_no_majority(const struct speaker *s, struct tally t)
 {
     const struct group_member *best = foremost(s->view);
 
-    sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others, or mend the network.", t.up, t.voters,
-         t.majority);
+    if (s->view->trouble[0] == '\0')
+        sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others, or mend the network.", t.up, t.voters,
+             t.majority);
     if (best != NULL)
-        sayf(s, "Only if they are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
+        sayf(s, "Only if the others are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
                 "-master.recover).", master_name(best->address).text);
 }
 

@@ -9,7 +9,7 @@ import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from kit import VolumeServer, ask, form, metric, run, run_case, volumes_of
+from kit import VolumeServer, ask, form, metric, run, run_case, small_disk, volumes_of
 from peer_grpc import MASTER, Code, Peer, fields_of, message
 from rig import FIXTURES, PATIENCE_S, Checks, arguments, wait_for
 
@@ -99,7 +99,8 @@ def same_answers():
     c.equal('a large /submit with a pair', (body == data, headers.get('color')), (True, 'red'))
     c.equal('one hop', ask(follower.master, '/dir/assign', headers={'X-Dfs-Passed-For': '127.0.0.1'})[1]['x-dfs-reason'], 'follower')
     with peer_of(leader) as at_leader, peer_of(follower) as p:
-        for method, request in (('Assign', message({2: '9'})), ('Assign', b'\xff'), ('LookupVolume', message({1: ['1', '999']})),
+        for method, request in (('Assign', message({2: '9'})), ('Assign', message({2: '9 '})), ('Assign', b'\xff'),
+                                ('LookupVolume', message({1: ['1', '999']})),
                                 ('CollectionList', b''), ('GetMasterConfiguration', b''), ('RaftListClusterServers', b''),
                                 ('VolumeGrow', message({1: 1, 3: 'grown'})), ('CollectionDelete', message({1: 'grown'})),
                                 ('RaftRemoveServer', message({1: leader.master})), ('Ping', message({1: 'x:1', 2: 'filer'}))):
@@ -179,9 +180,17 @@ def commands():
 
 
 def leader_stops():
-    leader = steady.settled()
-    c.equal('SIGTERM to the leader', leader.end(), 0)
-    c.ok('another one leads without an election', steady.wait('a leader', steady.leader_now, 9))
+    for _ in range(3):  # a hand-over has a second, which a machine that stands still does not give it
+        leader = steady.start().settled()
+        with peer_of(leader) as p:
+            told, requests = subscribe(p)
+            next(told)
+            ended, heir = leader.end(), pool.submit(list, told)
+            heirs = [] if heir.exception() else heir.result()
+            requests.put(None)
+        if heirs:
+            break
+    c.equal('a leader that is stopped names the next one before it ends', (ended, heirs), (0, [steady.leader().full]))
     status, text = steady.command('status')
     c.ok('the status misses it', status == 3 and f'{leader.master} does not answer' in text, text)
 
@@ -204,6 +213,23 @@ def white_list():
                 together(leader, follower, lambda i: status_from(f'127.0.0.{i}', follower, path='/dir/assign'), [2, 2, 3, 4]),
                 [200, 200, 401, 401])
         c.equal('all three end', (v.end(), g.end()), (0, {}))
+
+
+def full_disk():
+    """What makes room must not need any."""
+    with small_disk('16m') as disk, Cluster(o.dfs, 1, 'server') as g:
+        g[0].mdir = disk + '/m'
+        node = g.start().settled()
+        ask(node.volume, '/' + put(g, node, 'collection=full'), 'DELETE')
+
+        def refused():
+            run(['dd', 'if=/dev/zero', f'of={disk}/filler', 'bs=64k', 'count=300', 'oflag=append', 'conv=notrunc'])
+            return 'error' in node.assign('collection=full&count=1000000')
+        g.wait('ids to be refused', refused)
+        with peer_of(node) as p:
+            c.equal('a single master with a full disk locks', p.code(MASTER + 'LeaseAdminToken', message({3: 'shell'})), Code.OK)
+        c.equal('vacuums', node.get('/vol/vacuum?garbageThreshold=0.01')['Vacuum']['Vacuumed'], 1)
+        c.equal('deletes a collection, and ends', (ask(node.master, '/col/delete?collection=full')[0], g.end()), (204, {}))
 
 
 def leader_freezes_then_none():
@@ -248,5 +274,6 @@ with Cluster(o.dfs, 3, options=STEADY).start() as steady:
         run_case(c, case)
     c.equal('all end', (steady.end(), volume.end()), ({}, 0))
 run_case(c, white_list)
+run_case(c, full_disk)
 aside.result()
 c.done()

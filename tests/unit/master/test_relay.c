@@ -139,6 +139,20 @@ static void a_growth_is_sent_again_only_when_nothing_was_done(void **state)
     assert_string_equal(refused.steps, "ab-D");
 }
 
+static void a_vacuum_waits_anew_after_each_leader_but_not_for_ever(void **state)
+{
+    struct noted n;
+
+    (void)state;
+    begin(&n, BY_LEADER_LONG, 0);
+    for (char next[] = "b"; relay->count != 0; next[0]++) {
+        n.errand.until_ms = 1;
+        errand_setback(&n.errand, false);
+        lead(next);
+    }
+    assert_string_equal(n.steps, "abcdeN");
+}
+
 static void errands_are_bounded_and_end_at_a_stop(void **state)
 {
     static struct noted many[RELAY_ERRANDS_MAX];
@@ -165,6 +179,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_assign_follows_each_leader, set_up, tear_down),
         cmocka_unit_test_setup_teardown(without_a_leader_only_lookups_are_answered_here, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_growth_is_sent_again_only_when_nothing_was_done, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_vacuum_waits_anew_after_each_leader_but_not_for_ever, set_up, tear_down),
         cmocka_unit_test_setup_teardown(errands_are_bounded_and_end_at_a_stop, set_up, tear_down),
     };
 
