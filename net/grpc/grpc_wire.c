@@ -129,7 +129,8 @@ size_t grpc_percent_encode(struct bytes in, char *out, size_t cap)
     size_t n = 0;
     for (size_t i = 0; i < in.n; i++) {
         uint8_t c = (uint8_t)in.p[i];
-        bool plain = c >= 0x20 && c <= 0x7e && c != '%';
+        bool outer_blank = c == ' ' && (i == 0 || i + 1 == in.n); /* HTTP/2 forbids it, and nghttp2 resets the stream */
+        bool plain = c >= 0x20 && c <= 0x7e && c != '%' && !outer_blank;
         if (n + (plain ? 1 : 3) > cap)
             break;
         if (plain)

@@ -38,7 +38,8 @@ bool grpc_reader_partial(const struct grpc_reader *r);
 /* The five bytes in front of a message: not compressed, its length. */
 void grpc_prefix_put(uint8_t p[GRPC_PREFIX_BYTES], uint32_t message_bytes);
 
-/* Everything but printable ASCII, and '%', as %XX.  Writes at most cap bytes, never half an escape; returns the length. */
+/* Everything but printable ASCII, and '%' and a blank at either end, as %XX.  Writes at most cap bytes, never half an escape;
+ * returns the length. */
 size_t grpc_percent_encode(struct bytes in, char *out, size_t cap);
 /* Lenient: what is no escape stays.  out has room for in.n bytes; returns the length. */
 size_t grpc_percent_decode(struct bytes in, char *out);

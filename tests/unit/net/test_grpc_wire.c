@@ -113,6 +113,7 @@ static void test_percent(void **state)
     check_percent("a\nb\0c", 5, "a%0Ab%00c");
     check_percent("\xc3\xa4", 2, "%C3%A4");
     check_percent("~\x7f", 2, "~%7F");
+    check_percent(" a b ", 5, "%20a b%20");
     char out[8];
     assert_int_equal(grpc_percent_encode(BYTES_LIT("abc%"), out, 5), 3); /* no half escape */
     assert_int_equal(grpc_percent_decode(BYTES_LIT("%"), out), 1);
