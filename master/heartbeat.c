@@ -23,7 +23,7 @@
 #include "net/sys/log.h"
 
 #define MISSED_BEATS_MAX 3u
-/* A server that talks only to the leader may wait here for an election so long.  Then it is to try the others: we may be cut off. */
+/* A server that talks only to the leader waits here so long for an election.  Then it tries the others: we may be cut off. */
 #define LEADERLESS_MS 5000u
 
 static struct master_server *master_of(struct grpc_call *call)

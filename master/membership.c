@@ -227,7 +227,8 @@ void membership_take_over(struct master_server *m)
         if (n->refusal[0] == '\0')
             heed_numbers(m, n);
     membership_expect(m);
-    if (m->topology.nodes_up == 0 || (m->servers_before == SEQUENCER_SERVERS_UNKNOWN ? is_place_missing(m) : m->servers_before != 0))
+    if (m->topology.nodes_up == 0 ||
+        (m->servers_before == SEQUENCER_SERVERS_UNKNOWN ? is_place_missing(m) : m->servers_before != 0))
         m->start_ms = loop_now_ms(m->loop);
 }
 

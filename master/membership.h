@@ -17,8 +17,8 @@
  * An id is open until it is settled: by the first server that names one, by the first volume that is made, or by MASTER_WARM_UP_MS
  * with a server (sequencer.h).  Only a settled one is told.
  *
- * Only the leader takes ids, doubts and tells.  Other masters keep what a server says (node_claim.h), refuse it as soon as they know
- * a settled id, and judge the rest when they take over.  Belongs to the master's loop. */
+ * Only the leader takes ids, doubts and tells.  Other masters keep what a server says (node_claim.h), refuse it as soon as they
+ * know a settled id, and judge the rest when they take over.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_MEMBERSHIP_H
 #define DFS_MASTER_MEMBERSHIP_H
 

@@ -1,7 +1,7 @@
 /* The numbers of data folders in the masters' log (PLACE), by which plans name them.
  *
- * The leader enters a folder when it first sees it, or sees it at another server.  A server that names no folders is one place, known
- * by its address.  Belongs to the master's loop; only for a master that leads. */
+ * The leader enters a folder when it first sees it, or sees it at another server.  A server that names no folders is one place,
+ * known by its address.  Belongs to the master's loop; only for a master that leads. */
 #ifndef DFS_MASTER_PLACES_H
 #define DFS_MASTER_PLACES_H
 
@@ -25,8 +25,8 @@ struct places {
 
 /* Frees its memory; the log is read again when it is next needed.  Call it when another master may have written there. */
 void places_clear(struct places *p);
-/* The number of the first folder of a server that is up.  What is new of its folders is proposed first, so an entry that is proposed
- * next may name it.  0: the log has no room for it, or there is no memory. */
+/* The number of the first folder of a server that is up.  What is new of its folders is proposed first, so an entry that is
+ * proposed next may name it.  0: the log has no room for it, or there is no memory. */
 uint32_t places_enter(struct places *p, struct data_node *n);
 /* Enters the folders of servers that have come; call it each MASTER_SWEEP_MS or so. */
 void places_sweep(struct places *p);

@@ -116,10 +116,13 @@ def unfinished(masters):
         a = server(g, like=a)
         g.wait('the plan of that one to be closed', lambda: g.leader().group()['OpenPlans'] < 4)
         c.ok(f'{masters}: the others wait for the server', g.leader().group()['OpenPlans'] > 0)
+        if masters > 1:
+            b.ports = None  # its folder is found at another address
         b = server(g, like=b, options=['-max=1'])
         g.wait('all plans to be closed', lambda: g.leader().group()['OpenPlans'] == 0)
         whole = set(volumes_of(b.volume))
-        c.equal(f'{masters}: one is finished, the others are taken back', (len(whole), set(volumes_of(a.volume))), (1, whole | {used}))
+        c.equal(f'{masters}: one is finished, the others are taken back',
+                (len(whole), set(volumes_of(a.volume))), (1, whole | {used}))
         c.equal(f'{masters}: the file is there', ask(a.volume, path)[2], b'kept')
         c.equal(f'{masters}: the finished one takes writes', write(g, 'replication=001'), (*whole, 201))
         c.equal(f'{masters}: all end well', (a.end(), b.end(), g.end()), (0, 0, {}))

@@ -30,7 +30,8 @@ def put(master, query=''):
 def weed_volume_under_dfs():
     with Cluster(o.dfs, 3).start() as g:
         leader = g.settled()
-        theirs = weed('volume', (free_port(), free_port()), '-max=9', '-master=' + ','.join(n.full for n in (*g.others(leader), leader)))
+        theirs = weed('volume', (free_port(), free_port()), '-max=9',
+                      '-master=' + ','.join(n.full for n in (*g.others(leader), leader)))
         ours = VolumeServer(o.dfs, g.masters, options=['-max=9'], wait=False)
         g.wait('a follower to send it on', lambda: len(nodes_of(g.leader().master)) == 2)
         fid = g.wait('a write', lambda: put(g.leader().master, f'dataNode={theirs.addr}'))

@@ -359,8 +359,8 @@ static void test_outage_is_waited_out(void **state)
 {
     (void)state;
     has_group = true;
-    START(0, 900000, {200, "", ID("5")}, {0, "", ""}, {406, "", "{\"error\":\"one server\"}"}, {200, "", ID("6")}, {500, "", "replica"},
-          {200, "", ID("7")}, {201, "", "{}"});
+    START(0, 900000, {200, "", ID("5")}, {0, "", ""}, {406, "", "{\"error\":\"one server\"}"}, {200, "", ID("6")},
+          {500, "", "replica"}, {200, "", ID("7")}, {201, "", "{}"});
     assert_int_equal(run_write(), 0);
     END(ASSIGN, PUT("5"), ASSIGN, ASSIGN, PUT("6"), ASSIGN, PUT("7"));
     has_group = true;
