@@ -22,8 +22,7 @@ struct sequencer {
     struct loop_timer timer; /* ends the pause */
 
     uint64_t next_key;
-    uint64_t seen_key;    /* the greatest that a server has reported */
-    uint32_t seen_volume; /* the same, while it follows */
+    uint64_t seen_key; /* the greatest that a server has reported */
     bool far_told;
     /* for the next write; for the one under way; whose write has ended, being called */
     struct sequencer_waiter *waiting, *in_write, *answered;
@@ -169,7 +168,6 @@ void sequencer_lead(struct sequencer *s)
     s->next_key = s->wanted.key_ceiling;
     raise_ceiling(s, 0);
     sequencer_saw_key(s, s->seen_key);
-    sequencer_saw_volume(s, s->seen_volume);
     start_write(s);
 }
 
@@ -277,20 +275,13 @@ bool sequencer_key_overtaken(const struct sequencer *s, uint64_t key)
     return key <= s->seen_key;
 }
 
-static bool is_near_beyond(uint32_t volume_id, uint32_t ours)
-{
-    return volume_id > ours && volume_id - ours <= SEQUENCER_VOLUME_LEAP;
-}
-
 bool sequencer_missed_volume(const struct sequencer *s, uint32_t volume_id)
 {
-    return s->role == LEADS && is_near_beyond(volume_id, s->wanted.max_volume_id);
+    return s->role == LEADS && volume_id > s->wanted.max_volume_id && volume_id - s->wanted.max_volume_id <= SEQUENCER_VOLUME_LEAP;
 }
 
 void sequencer_saw_volume(struct sequencer *s, uint32_t volume_id)
 {
-    if (s->role != LEADS && volume_id > s->seen_volume && is_near_beyond(volume_id, s->written->max_volume_id))
-        s->seen_volume = volume_id;
     if (s->role != LEADS || volume_id <= s->wanted.max_volume_id)
         return;
     if (!sequencer_missed_volume(s, volume_id)) {

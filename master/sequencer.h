@@ -4,7 +4,8 @@
  * greatest volume id given out.  Each leader begins at the ceiling, so no crash and no second leader repeats a key; keys come from
  * memory while the ceiling is raised in the background, a block at a time.  "On the disk" below is on those of a majority.
  *
- * A master that does not lead hands out nothing and changes nothing.  It remembers what servers report, for the time when it does.
+ * A master that does not lead hands out nothing and changes nothing.  It remembers the keys that servers report, for the time when
+ * it does.
  *
  * A state that was lost or is older than the cluster shows by what volume servers report: keys and volumes beyond ours.  Others may
  * have been handed out that no server can tell of yet, so the sequences then go on a good way behind those reported.

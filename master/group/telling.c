@@ -135,7 +135,7 @@ static void why_seeking(const struct node *n, struct group_view *v)
         say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster is founded yet", v->notices[0]);
     else if (missing > 0)
         say(v->trouble, ": a cluster is founded only when all of -master.peers have answered, since a missing one may have one "
-            "already.  Start them, or go on without them by -master.found=%u", n->list.count - missing);
+            "already.  Start them; with -master.found=%u a majority is enough", n->list.count / 2 + 1);
     else
         say(v->trouble, "the masters are founding their cluster");
 }
