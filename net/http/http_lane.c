@@ -248,8 +248,8 @@ static void kill_all(struct http_lane *lane)
             conn_kill(c, false);
             lane_make_ready(c); /* which keeps it from being freed while we walk */
         }
-    while (lane->ready_first != NULL)
-        run_ready(&lane->ready_msg);
+    while (lane->ready_posted) /* through the mailbox, which must not keep a message of a lane that is freed */
+        loop_run_posted(lane->loop);
 }
 
 bool lane_release(struct http_lane *lane)
