@@ -84,7 +84,7 @@ static int node_address(const MasterPb__Heartbeat *hb, struct addr *out)
 
     if (hb->port == 0 || hb->port > UINT16_MAX || hb->grpc_port > UINT16_MAX || strlen(hb->ip) > ADDR_HOST_MAX)
         return DFS_EINVAL;
-    snprintf(text, sizeof text, strchr(hb->ip, ':') != NULL ? "[%s]:%u" : "%s:%u", hb->ip, hb->port);
+    addr_join(bytes_str(hb->ip), hb->port, text);
     if (addr_parse(bytes_str(text), out) != 0)
         return DFS_EINVAL;
     if (hb->grpc_port != 0)
@@ -310,6 +310,15 @@ static void decay_ids(const struct master_server *m, struct data_node *n)
     topology_decay(n);
 }
 
+/* A server ignores the masters that a follower names while it has a leader, so it may not know ours when it loses its own. */
+static void help_to_leader(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    bool has_lost_it = hb->ip[0] == '\0' && hb->allegiance != NULL && hb->allegiance->leader[0] == '\0';
+
+    if (has_lost_it && !master_leads(m) && m->leader[0] != '\0')
+        greeting_send(m, n);
+}
+
 static void take_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
@@ -336,6 +345,7 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     if (hb->stands_for_list)
         check_list(m, n, hb->list_digest);
     membership_tell(m, n);
+    help_to_leader(m, n, hb);
     assign_retry(m);
 }
 

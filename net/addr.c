@@ -113,11 +113,15 @@ const char *addr_scheme(const char *public_url)
     return scheme_length(bytes_str(public_url)) != 0 ? "" : "http://";
 }
 
+size_t addr_join(struct bytes host, uint32_t port, char out[ADDR_TEXT_MAX])
+{
+    bool v6 = memchr(host.p, ':', host.n) != NULL;
+    return (size_t)snprintf(out, ADDR_TEXT_MAX, v6 ? "[%.*s]:%u" : "%.*s:%u", BYTES_SHOWN(host, ADDR_HOST_MAX), port);
+}
+
 size_t addr_format(const struct addr *a, char out[ADDR_TEXT_MAX])
 {
-    size_t n = strcspn(a->host, ",");
-    bool v6 = memchr(a->host, ':', n) != NULL;
-    return (size_t)snprintf(out, ADDR_TEXT_MAX, v6 ? "[%.*s]:%u" : "%.*s:%u", (int)n, a->host, a->port);
+    return addr_join(bytes_of(a->host, strcspn(a->host, ",")), a->port, out);
 }
 
 socklen_t addr_socket_len(const union addr_socket *s)

@@ -36,6 +36,8 @@ const char *addr_scheme(const char *public_url);
 
 /* "host:port" and a closing zero; returns the length.  Of several addresses the first. */
 size_t addr_format(const struct addr *a, char out[ADDR_TEXT_MAX]);
+/* The same of one host, which has no brackets yet; one that is too long is cut. */
+size_t addr_join(struct bytes host, uint32_t port, char out[ADDR_TEXT_MAX]);
 
 /* To a socket address without any look-up: host is numeric, of either family; of several the first.  DFS_EINVAL. */
 int addr_numeric(const char *host, uint16_t port, struct sockaddr_storage *out, socklen_t *len);

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from kit import VolumeServer, ask, form, metric, run, run_case, small_disk, volumes_of
 from peer_grpc import MASTER, Code, Peer, fields_of, message
-from rig import FIXTURES, PATIENCE_S, Checks, arguments, wait_for
+from rig import FIXTURES, PATIENCE_S, Checks, arguments, free_port, wait_for
 
 from cluster.nodes import Cluster, json_of
 
@@ -143,6 +143,18 @@ def lock_and_subscribers_follow():
         c.equal('given back, it is free at the next leader', p.code(MASTER + 'LeaseAdminToken', yours), Code.OK)
 
 
+def server_without_leader():
+    """It may have lost one that is not the follower's, and know no other."""
+    leader, beats = steady.leader(), queue.Queue()
+    beats.put(message({1: '127.0.0.1', 2: free_port(), 1050: message({3: 'former'})}))
+    with peer_of(steady.followers()[0]) as p:
+        answers = p.stream(MASTER + 'SendHeartbeat', iter(beats.get, None))
+        next(answers)
+        beats.put(message({1050: b''}))
+        beats.put(None)
+        c.ok('a volume server that has lost its leader is told the masters again', any(leader.full.encode() in a for a in answers))
+
+
 def vacuum_moves():
     old, data = steady.leader(), os.urandom(600_000)
     fid = old.assign('collection=vacuumed&count=6')['fid']
@@ -270,7 +282,8 @@ aside = pool.submit(run_case, c, leader_freezes_then_none)
 volume = None
 with Cluster(o.dfs, 3, options=STEADY).start() as steady:
     steady.settled()
-    for case in (waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, vacuum_moves, commands, leader_stops):
+    for case in (waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, server_without_leader, vacuum_moves,
+                 commands, leader_stops):
         run_case(c, case)
     c.equal('all end', (steady.end(), volume.end()), ({}, 0))
 run_case(c, white_list)
