@@ -236,9 +236,13 @@ static int finish_master(struct config *c, int cmd)
     return (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m) == 0 ? 0 : -1;
 }
 
+/* A master whose gRPC port cannot be guessed is left to the others to name. */
 static int list_peer(struct bytes entry, void *arg)
 {
-    if (!bytes_eq(entry, BYTES_LIT("none")))
+    struct addr a;
+    bool has_others = ftell(arg) > 0, lacks_port = addr_parse(entry, &a) == 0 && a.grpc_port == 0;
+
+    if (!bytes_eq(entry, BYTES_LIT("none")) && !(lacks_port && has_others))
         fprintf(arg, ",%.*s", (int)entry.n, entry.p);
     return 0;
 }
@@ -247,14 +251,15 @@ static int list_peer(struct bytes entry, void *arg)
 static int list_masters(struct config *c)
 {
     const struct master_options *m = &c->master;
-    char *text = NULL;
+    char own[ADDR_TEXT_MAX], *text = NULL;
     size_t n = 0;
     FILE *list = open_memstream(&text, &n);
 
     if (list == NULL)
         return refuse("out of memory");
+    addr_join(bytes_str(c->common.ip), m->port, own);
     if (c->common.run_master)
-        fprintf(list, ",%s:%u.%u", c->common.ip, m->port, m->port_grpc != 0 ? m->port_grpc : m->port + ADDR_GRPC_PORT_STEP);
+        fprintf(list, ",%s.%u", own, m->port_grpc != 0 ? m->port_grpc : m->port + ADDR_GRPC_PORT_STEP);
     addr_list_each(bytes_str(m->peers), list_peer, list);
     if (fclose(list) != 0)
         c->volume.masters = NULL;
@@ -273,12 +278,24 @@ static int finish_server(struct config *c)
     return config_given(c, "master", IN_VOLUME) ? 0 : list_masters(c);
 }
 
+/* An IPv6 address may be written as it is in a list of masters.  False without memory. */
+static bool drop_brackets(struct config *c, const char **host)
+{
+    size_t n = strlen(*host);
+
+    if (n > 2 && (*host)[0] == '[' && (*host)[n - 1] == ']')
+        *host = config_keep(c, *host + 1, n - 2);
+    return *host != NULL;
+}
+
 int config_finish(struct config *c, int cmd)
 {
     int rc = 0;
 
     if (c->common.ip[0] == '\0')
         c->common.ip = "127.0.0.1";
+    if (!drop_brackets(c, &c->common.ip) || !drop_brackets(c, &c->common.ip_bind) || !drop_brackets(c, &c->common.metrics_ip))
+        return refuse("out of memory");
     if (cmd == CMD_VOLUME || cmd == CMD_SERVER)
         rc = finish_volume(c, cmd);
     if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_SERVER))

@@ -99,9 +99,8 @@ static struct group_options group_options_of(const struct master_options *o)
         .found = o->found,
         .recover = o->recover,
     };
-    const char *host = o->ip + (o->ip[0] == '[');
 
-    snprintf(g.self.host, sizeof g.self.host, "%.*s", (int)strcspn(host, "]"), host);
+    snprintf(g.self.host, sizeof g.self.host, "%s", o->ip);
     return g;
 }
 
@@ -137,8 +136,9 @@ static int parse_options(struct master_server *m)
     }
     if (o->ip_bind[0] == '\0')
         o->ip_bind = o->ip;
-    snprintf(m->self, sizeof m->self, "%s:%u", o->ip, o->port);
-    snprintf(m->self_grpc, sizeof m->self_grpc, "%s:%u.%u", o->ip, o->port, o->port_grpc);
+    size_t n = addr_join(bytes_str(o->ip), o->port, m->self);
+    memcpy(m->self_grpc, m->self, n);
+    snprintf(m->self_grpc + n, sizeof m->self_grpc - n, ".%u", o->port_grpc);
     if (replica_placement_parse(bytes_str(o->default_replication), &m->default_placement) != 0) {
         log_error("default replication '%s' is none", o->default_replication);
         return DFS_EINVAL;

@@ -119,13 +119,11 @@ static void find_self(struct volume_server *s)
     s->self_addr.port = o->port;
     s->self_addr.grpc_port = o->port_grpc;
     (void)addr_look_up(&s->self_addr); /* a name that nobody knows cannot be listened at either */
-    bool v6 = strchr(o->ip, ':') != NULL;
-    snprintf(s->self_url, sizeof s->self_url, v6 ? "[%.255s]:%u" : "%.255s:%u", o->ip, o->port);
+    addr_join(bytes_str(o->ip), o->port, s->self_url);
     if (o->public_url[0] != '\0')
         snprintf(s->public_url, sizeof s->public_url, "%s", o->public_url);
     else
-        snprintf(s->public_url, sizeof s->public_url, v6 ? "[%.255s]:%u" : "%.255s:%u", o->ip,
-                 o->port_public != 0 ? o->port_public : o->port);
+        addr_join(bytes_str(o->ip), o->port_public != 0 ? o->port_public : o->port, s->public_url);
 }
 
 static int open_store(struct volume_server *s)

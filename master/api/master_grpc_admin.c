@@ -468,7 +468,7 @@ static void on_mark_readonly(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    snprintf(url, sizeof url, "%.200s:%u", req->ip, req->port);
+    addr_join(bytes_str(req->ip), req->port, url);
     n = topology_find_node(&m->topology, bytes_str(url));
     v = topology_find(&m->topology, req->volume_id);
     r = n != NULL && v != NULL ? topo_volume_replica(v, n) : NULL;
