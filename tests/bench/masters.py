@@ -6,6 +6,7 @@ import argparse
 import os
 import random
 import re
+import signal
 import statistics
 import subprocess
 import time
@@ -37,21 +38,16 @@ def spread(values, unit, digits=2):
     return f'{statistics.median(values):.{digits}f} {unit} ({min(values):.{digits}f} .. {max(values):.{digits}f})'
 
 
-def takeover_s(w, orderly):
+def takeover_s(w, sent):
     """From the signal until another node leads, has handed out an id, and that is written to."""
     leader = w.g.start().settled()
     time.sleep(random.uniform(0.3, 0.6))  # anywhere between two heartbeats
     others, began = w.g.others(leader), time.monotonic()
-    if orderly:
-        leader.process.p.terminate()
-    else:
-        leader.kill()
+    leader.process.p.send_signal(sent)
     until(lambda: any(n.status().get('IsLeader') for n in others))
     until(lambda: 'fid' in (a := w.assign(others[0])) and w.put(a) in WRITTEN)
     took = time.monotonic() - began
-    if orderly:
-        leader.process.p.wait(rig.PATIENCE_S)
-        leader.end()
+    leader.end()
     return took
 
 
@@ -59,11 +55,17 @@ def takeover_rows(dfs, rounds):
     with Cluster(dfs, 3, 'server').start() as g, Witness(g) as w:
         g.settled()
         w.use()
-        killed, stopped = ([takeover_s(w, orderly) for _ in range(rounds)] for orderly in (False, True))
+        killed, stopped = ([takeover_s(w, sent) for _ in range(rounds)] for sent in (signal.SIGKILL, signal.SIGTERM))
+    with Cluster(dfs, 3).start() as g, Witness(g) as w:
+        g.volume_server()
+        w.use()
+        silent = [takeover_s(w, signal.SIGSTOP) for _ in range(rounds)]
     return [Row(f'leader of three `dfs server` killed {rounds} times: until an id is handed out and written to, median', 1,
                 statistics.median(killed), unit=' s', detail=spread(killed, 's')),
             Row('the same, at most', 2, max(killed), unit=' s'),
-            Row('the same, stopped in good order, at most', 0.3, max(stopped), unit=' s', detail=spread(stopped, 's', 3), digits=3)]
+            Row('the same, stopped in good order, at most', 0.3, max(stopped), unit=' s', detail=spread(stopped, 's', 3), digits=3),
+            Row('the same for a `dfs master` that falls silent and closes no connection, median', None, statistics.median(silent),
+                unit=' s', detail=spread(silent, 's'))]
 
 
 def benchmark_row(dfs, kind):
