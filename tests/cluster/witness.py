@@ -24,7 +24,7 @@ class Witness:
 
     def __init__(self, cluster):
         self.g, self.history = cluster, History()
-        self.watched = set()
+        self.watched = {}  # {node: length of its log when the watch began}
         self.files = {}  # {volume server: Ledger}
         self.threads, self.errors, self.over = [], [], threading.Event()
 
@@ -54,8 +54,10 @@ class Witness:
 
     def watch(self):
         """Notes what the masters say from now on.  Not where a log is lost, for then terms and indexes come again."""
+        self.watched = {n: len(n.log_text()) for n in self.g.nodes}
+
         def look():
-            self.watched.update(self.g.nodes)
+            self.watched = {**dict.fromkeys(self.g.nodes, 0), **self.watched}
             self.history.statuses += [s for n in self.g.awake() if (s := self.status_of(n))]
         self.every(WATCH_S, look)
         return self
@@ -126,8 +128,9 @@ class Witness:
                 self.history.calls.append(Call(server.volume, int(term), known[cluster], True))
 
     def read_leaders(self):
-        for n in self.watched:
-            self.history.logged_leaders += [(int(term), n.name) for term in re.findall(r'this master leads in term (\d+)', n.log_text())]
+        for n, began in self.watched.items():
+            terms = re.findall(r'this master leads in term (\d+)', n.log_text()[began:])
+            self.history.logged_leaders += [(int(term), n.name) for term in terms]
 
     def unreadable(self):
         return [x for server, ledger in list(self.files.items()) for x in ledger.wrong(server, 1)][:5]

@@ -101,9 +101,9 @@ def told_to_found_without_one(c):
 
 def joins_with_deaths(c, who, flush):
     """Whether somebody came as far as that flush."""
-    with Cluster(o.dfs, 1, 'server') as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 1, 'server') as g, Witness(g) as w:
         if who != 'all':
-            w.use('before', [g[0].start()])
+            w.watch().use('before', [g[0].start()])
             g[0].kill()
         g.add(kind='master')
         g.add(kind='master')
@@ -120,6 +120,8 @@ def joins_with_deaths(c, who, flush):
                     raise
                 for n in dead:
                     n.process = n.env = None
+        if who == 'all':
+            w.watch()  # a founder that dies before its log is on the disk leaves no cluster, and the next one counts terms anew
         spared = [n for n in victims if n.env]
         for n in spared:
             n.process.kill()
