@@ -386,32 +386,27 @@ static uint32_t count_jobs(const struct job_list *list)
     return n;
 }
 
-static int put_layout_gauge(struct volume_layout *l, void *arg)
+static int put_layout_gauge(struct metric_text *t, const struct volume_layout *l, const char *what, uint32_t value)
 {
-    struct metric_text *t = arg;
     char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1];
 
     if (l->volume_count == 0)
         return 0;
     replica_placement_format(l->placement, rp);
     ttl_format(l->ttl, ttl);
-    metric_text_printf(t, "SeaweedFS_master_volume_layout_writable{collection=\"%s\",disk=\"hdd\",rp=\"%s\",ttl=\"%s\"} %u\n",
-                       metric_label_escape(bytes_str(l->collection), name, sizeof name), rp, ttl, l->writable_count);
+    metric_text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"hdd\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
+                       metric_label_escape(bytes_str(l->collection), name, sizeof name), rp, ttl, value);
     return 0;
 }
 
-static int put_crowded_gauge(struct volume_layout *l, void *arg)
+static int put_writable_gauge(struct volume_layout *l, void *text)
 {
-    struct metric_text *t = arg;
-    char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1];
+    return put_layout_gauge(text, l, "writable", l->writable_count);
+}
 
-    if (l->volume_count == 0)
-        return 0;
-    replica_placement_format(l->placement, rp);
-    ttl_format(l->ttl, ttl);
-    metric_text_printf(t, "SeaweedFS_master_volume_layout_crowded{collection=\"%s\",disk=\"hdd\",rp=\"%s\",ttl=\"%s\"} %u\n",
-                       metric_label_escape(bytes_str(l->collection), name, sizeof name), rp, ttl, l->nearly_full_count);
-    return 0;
+static int put_crowded_gauge(struct volume_layout *l, void *text)
+{
+    return put_layout_gauge(text, l, "crowded", l->nearly_full_count);
 }
 
 static void collect(struct metric_text *t, void *arg)
@@ -431,7 +426,7 @@ static void collect(struct metric_text *t, void *arg)
                        (unsigned long long)c[COUNT_BEAT_FULL], (unsigned long long)c[COUNT_BEAT_ERROR],
                        (unsigned long long)c[COUNT_BEAT_DELTA], (unsigned long long)c[COUNT_BEAT]);
     metric_text_printf(t, "# TYPE SeaweedFS_master_volume_layout_writable gauge\n");
-    volume_layout_each(&m->topology, put_layout_gauge, t);
+    volume_layout_each(&m->topology, put_writable_gauge, t);
     metric_text_printf(t, "# TYPE SeaweedFS_master_volume_layout_crowded gauge\n");
     volume_layout_each(&m->topology, put_crowded_gauge, t);
     metric_text_printf(t,
