@@ -319,7 +319,7 @@ static void give_message(struct grpc_call *call, struct bytes message)
 /* Returns what is not read yet, because of a pause. */
 static struct bytes read_messages(struct grpc_call *call, struct bytes in)
 {
-    while (listens(call) && !call->paused) {
+    while (listens(call) && call->flow != CALL_PAUSED) {
         struct bytes message;
         int rc = grpc_reader_next(&call->reader, &in, &message);
         if (rc == DFS_ESHORT)
@@ -372,12 +372,18 @@ static bool holds(const struct grpc_call *call)
     return call->held_n > call->held_off;
 }
 
+/* Whether what comes now has to wait for the user. */
+static bool is_behind(const struct grpc_call *call)
+{
+    return call->flow == CALL_PAUSED || holds(call);
+}
+
 void call_data(struct grpc_call *call, struct bytes data)
 {
     struct bytes rest = data;
     if (!call->server && !call->headers_seen)
         rest = BYTES_NONE; /* nghttp2 refuses this already */
-    else if (!call->paused && !holds(call))
+    else if (!is_behind(call))
         rest = read_messages(call, data);
     give_window_back(call, data.n - rest.n);
     if (rest.n > 0 && listens(call))
@@ -394,9 +400,9 @@ static void after_last_message(struct grpc_call *call)
             client_stream_closed(call, NGHTTP2_NO_ERROR);
         return;
     }
-    if (!listens(call) || call->end_told)
+    if (!listens(call) || call->input == INPUT_END_TOLD)
         return;
-    call->end_told = true;
+    call->input = INPUT_END_TOLD;
     if (grpc_reader_partial(&call->reader))
         grpc_call_finish(call, GRPC_INTERNAL, "the last message was cut short");
     else if (call->ops->on_half_close != NULL)
@@ -407,8 +413,9 @@ static void after_last_message(struct grpc_call *call)
 
 void call_peer_ended(struct grpc_call *call)
 {
-    call->peer_ended = true;
-    if (!call->paused && !holds(call))
+    if (call->input == INPUT_OPEN)
+        call->input = INPUT_ENDED;
+    if (!is_behind(call))
         after_last_message(call);
 }
 
@@ -416,7 +423,7 @@ void call_stream_closed(struct grpc_call *call, uint32_t code)
 {
     call->stream_id = 0;
     if (!call->server) {
-        if (code == NGHTTP2_NO_ERROR && (call->paused || holds(call)))
+        if (code == NGHTTP2_NO_ERROR && is_behind(call))
             call->stream_ended = true;
         else
             client_stream_closed(call, code);
@@ -441,14 +448,14 @@ static void run_held(struct grpc_call *call)
     if (!holds(call))
         held_drop(call);
     count_received(call);
-    if (!call->closed && !call->paused && !holds(call) && (call->peer_ended || call->stream_ended))
+    if (!call->closed && !is_behind(call) && (call->input != INPUT_OPEN || call->stream_ended))
         after_last_message(call);
 }
 
 void call_run_ready(struct grpc_call *call)
 {
-    if (call->resumed && !call->paused) {
-        call->resumed = false;
+    if (call->flow == CALL_RESUMED) {
+        call->flow = CALL_FLOWING;
         run_held(call);
     }
     if (call->writable_due && !call->closed) {
@@ -460,15 +467,14 @@ void call_run_ready(struct grpc_call *call)
 
 void grpc_call_pause(struct grpc_call *call)
 {
-    call->paused = true;
+    call->flow = CALL_PAUSED;
 }
 
 void grpc_call_resume(struct grpc_call *call)
 {
-    if (!call->paused)
+    if (call->flow != CALL_PAUSED)
         return;
-    call->paused = false;
-    call->resumed = true;
+    call->flow = CALL_RESUMED;
     conn_call_ready(call);
 }
 

@@ -294,7 +294,7 @@ void client_headers(struct grpc_call *call)
 
 void client_stream_closed(struct grpc_call *call, uint32_t code)
 {
-    if (call->status_seen && (code == NGHTTP2_NO_ERROR || call->peer_ended)) {
+    if (call->status_seen && (code == NGHTTP2_NO_ERROR || call->input != INPUT_OPEN)) {
         if (call->status == GRPC_OK && grpc_reader_partial(&call->reader))
             conn_close_call(call, GRPC_INTERNAL, BYTES_LIT("the last message was cut short"));
         else

@@ -27,6 +27,20 @@ struct grpc_out {
     uint8_t p[];
 };
 
+/* Whether the user takes messages.  FLOWING -> PAUSED <-> RESUMED -> FLOWING */
+enum call_flow {
+    CALL_FLOWING,
+    CALL_PAUSED,
+    CALL_RESUMED, /* held bytes are due */
+};
+
+/* The other end's half of the stream.  It only moves forward. */
+enum call_input {
+    INPUT_OPEN,
+    INPUT_ENDED,
+    INPUT_END_TOLD, /* server: to the user, after the last message */
+};
+
 struct grpc_call {
     TAILQ_ENTRY(grpc_call) entry;
     TAILQ_ENTRY(grpc_call) ready_entry;
@@ -38,10 +52,8 @@ struct grpc_call {
 
     /* receiving */
     bool headers_seen; /* the first block of them is complete */
-    bool paused;
-    bool resumed; /* held bytes are due */
-    bool peer_ended;   /* the peer sends no more; told to the user once everything before is */
-    bool end_told;
+    enum call_flow flow;
+    enum call_input input;
     bool stream_ended; /* client: the stream is over, but a paused user has messages to come */
     bool any_message;
     struct grpc_reader reader;

@@ -108,7 +108,8 @@ static bool skip_identity(struct http_conn *c, struct http_exchange *x)
     c->more = false;
     x->body.skipped += (uint64_t)n;
     x->body.left -= (uint64_t)n;
-    x->body.done = x->body.left == 0;
+    if (x->body.left == 0)
+        x->body.phase = BODY_HERE;
     return true;
 }
 

@@ -184,7 +184,7 @@ static bool wants_read(const struct http_conn *c)
         return false;
     if (x == NULL || c->lingering)
         return true;
-    return !x->body.done && !x->body.paused && !(x->req.replied && x->close_after);
+    return x->body.phase == BODY_COMING && !x->body.paused && !(x->req.replied && x->close_after);
 }
 
 /* Bytes of a head to come. */
@@ -339,7 +339,7 @@ static enum wait_queue queue_of(const struct http_conn *c)
 static bool set_waits(struct http_conn *c)
 {
     const struct http_exchange *x = c->x;
-    bool want_write = x != NULL && !conn_is_gone(c) && x->req.replied && !x->out.sent && !x->out.source_waits;
+    bool want_write = x != NULL && !conn_is_gone(c) && x->req.replied && !x->out.sent && x->out.source_phase != SOURCE_WAITS;
     return sock_wait_send(&c->sock, want_write) && (!wants_read(c) || sock_wait_recv(&c->sock, true));
 }
 

@@ -140,17 +140,34 @@ struct http_conn {
     struct sock sock; /* closed: dead */
 };
 
+/* It only moves forward. */
+enum body_phase {
+    BODY_COMING,
+    BODY_HERE, /* every byte of it, or there is none */
+    BODY_TOLD, /* on_end was called */
+};
+
 /* The request's body. */
 struct exchange_body {
-    bool done;      /* every byte is here (or there is none) */
+    enum body_phase phase;
     bool paused;    /* the handler said DFS_EAGAIN */
     bool resumed;   /* http_req_resume() while on_body was running */
     bool unwanted;  /* read and dropped */
     bool continued; /* 100 was sent */
-    bool ended;     /* on_end was called */
     uint64_t left;  /* identity: bytes to come */
     uint64_t skipped;
     struct http_chunked chunked;
+};
+
+/* How the client finds the end of a reply. */
+enum reply_end { END_BY_LENGTH, END_BY_LAST_CHUNK, END_BY_CLOSE };
+
+/* ASKED -> WAITS -> READY <-> ASKED;  ASKED, READY -> ENDED */
+enum source_phase {
+    SOURCE_ASKED, /* for a piece, whenever one is needed */
+    SOURCE_WAITS, /* it said DFS_EAGAIN */
+    SOURCE_READY, /* http_source_ready() came, perhaps inside next() */
+    SOURCE_ENDED,
 };
 
 /* The reply on its way out. */
@@ -158,7 +175,7 @@ struct exchange_out {
     bool begun;
     bool sent;           /* all of it is in the socket */
     bool started;        /* some of it is */
-    bool close_delimited;
+    enum reply_end end;
     char *text;          /* head, later chunk framing; text_inline or malloc */
     uint32_t text_len, text_cap, text_off;
     char *rest;          /* copy of what the first send left over */
@@ -167,7 +184,8 @@ struct exchange_out {
     struct http_source *source;
     uint64_t source_left; /* HTTP_LENGTH_UNKNOWN */
     struct http_piece piece;
-    bool has_piece, framed, source_ended, source_waits, source_ready, chunked;
+    enum source_phase source_phase;
+    bool has_piece, framed;
 };
 
 struct arena_block {

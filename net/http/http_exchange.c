@@ -27,7 +27,7 @@ static void init_exchange(struct http_conn *c, struct http_exchange *x)
     x->close_after = !r->head.keep_alive || c->lane->draining;
     x->head_buf = NULL;
     x->body = (struct exchange_body){.left = r->head.content_length};
-    x->body.done = !r->head.chunked && r->head.content_length == 0;
+    x->body.phase = r->head.chunked || r->head.content_length != 0 ? BODY_COMING : BODY_HERE;
     if (r->head.chunked)
         http_chunked_init(&x->body.chunked);
     x->out = (struct exchange_out){.text = x->text_inline, .text_cap = REPLY_HEAD_INLINE};
@@ -103,7 +103,7 @@ void exchange_fed(struct http_conn *c, struct http_exchange *x, enum feed f)
     case FEED_PAUSED:
         break;
     case FEED_DONE:
-        x->body.done = true;
+        x->body.phase = BODY_HERE;
         break;
     case FEED_BAD:
         STAT_ADD(c->lane, bad_requests, 1);
@@ -127,7 +127,7 @@ static enum step step_body(struct http_conn *c, struct http_exchange *x)
         return STEP_AGAIN;
     }
     if (!x->req.head.chunked && x->body.left == 0) { /* the handler took the last bytes, but wanted to be asked again */
-        x->body.done = true;
+        x->body.phase = BODY_HERE;
         return STEP_AGAIN;
     }
     if (conn_buffered(c) > 0) {
@@ -161,7 +161,7 @@ static enum step answer_forgotten(struct http_conn *c, struct http_exchange *x)
 
 static enum step step_end(struct http_conn *c, struct http_exchange *x)
 {
-    x->body.ended = true;
+    x->body.phase = BODY_TOLD;
     if (!x->req.replied)
         c->lane->server->opts.handler->on_end(&x->req);
     return STEP_AGAIN;
@@ -170,9 +170,9 @@ static enum step step_end(struct http_conn *c, struct http_exchange *x)
 /* The reply is in the socket. */
 static enum step step_sent(struct http_conn *c, struct http_exchange *x)
 {
-    if (x->holds > 0 || (!x->body.done && !x->close_after))
+    if (x->holds > 0 || (x->body.phase == BODY_COMING && !x->close_after))
         return STEP_WAIT;
-    bool close_now = x->close_after, unread_body = !x->body.done;
+    bool close_now = x->close_after, unread_body = x->body.phase == BODY_COMING;
     end_exchange(c);
     if (close_now && c->sock.fd != -1)
         conn_close(c, unread_body);
@@ -204,11 +204,11 @@ enum step exchange_step(struct http_conn *c)
         end_exchange(c);
         return STEP_AGAIN;
     }
-    if (!x->body.done) {
+    if (x->body.phase == BODY_COMING) {
         enum step s = step_body(c, x);
         if (s != STEP_WAIT)
             return s;
-    } else if (!x->body.ended) {
+    } else if (x->body.phase == BODY_HERE) {
         return step_end(c, x);
     }
     if (x->req.replied && !x->out.sent)
@@ -216,7 +216,7 @@ enum step exchange_step(struct http_conn *c)
     if (x->out.sent)
         return step_sent(c, x);
     /* Not replied: its body is on its way, or its handler holds it, or has forgotten it. */
-    if (x->body.ended && x->holds == 0)
+    if (x->body.phase == BODY_TOLD && x->holds == 0)
         return answer_forgotten(c, x);
     return STEP_WAIT;
 }

@@ -163,12 +163,12 @@ static enum flush end_source(struct http_conn *c, struct exchange_out *o, int rc
 {
     bool whole = rc == 1 && (o->source_left == 0 || o->source_left == HTTP_LENGTH_UNKNOWN);
     free_source(o);
-    o->source_ended = true;
+    o->source_phase = SOURCE_ENDED;
     if (!whole) {
         conn_kill(c, true);
         return FLUSH_FAILED;
     }
-    if (o->chunked)
+    if (o->end == END_BY_LAST_CHUNK)
         frame_chunk(o, 0);
     return FLUSH_DONE;
 }
@@ -177,13 +177,15 @@ static enum flush end_source(struct http_conn *c, struct exchange_out *o, int rc
 static enum flush next_piece(struct http_conn *c, struct http_exchange *x)
 {
     struct exchange_out *o = &x->out;
-    o->source_waits = o->source_ready = false;
+    o->source_phase = SOURCE_ASKED;
     int rc = o->source->next(o->source, &o->piece);
     if (x->req.dead)
         return FLUSH_FAILED;
     if (rc == DFS_EAGAIN) {
-        o->source_waits = !o->source_ready;
-        return o->source_waits ? FLUSH_WAIT : FLUSH_YIELD;
+        if (o->source_phase == SOURCE_READY)
+            return FLUSH_YIELD;
+        o->source_phase = SOURCE_WAITS;
+        return FLUSH_WAIT;
     }
     if (rc != 0 && rc != 1 && !o->started) {
         char why[SOURCE_WHY_MAX];
@@ -203,7 +205,7 @@ static enum flush next_piece(struct http_conn *c, struct http_exchange *x)
         o->source_left -= n;
     }
     o->has_piece = true;
-    if (o->chunked)
+    if (o->end == END_BY_LAST_CHUNK)
         frame_chunk(o, n);
     return FLUSH_DONE;
 }
@@ -236,7 +238,7 @@ static void give_back(struct exchange_out *o, int err)
     struct http_source *s = o->source;
     uint64_t left = o->piece.bytes;
 
-    if (s == NULL || s->unsent == NULL || (err == 0 && o->chunked)) /* a chunk's length has been said */
+    if (s == NULL || s->unsent == NULL || (err == 0 && o->end == END_BY_LAST_CHUNK)) /* a chunk's length has been said */
         return;
     if (o->source_left != HTTP_LENGTH_UNKNOWN)
         o->source_left += left;
@@ -271,7 +273,7 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
     struct exchange_out *o = &x->out;
     size_t budget = SEND_BYTES_MAX;
     for (;;) {
-        if (!o->has_piece && !o->source_ended) {
+        if (!o->has_piece && o->source_phase != SOURCE_ENDED) {
             enum flush f = next_piece(c, x);
             if (f != FLUSH_DONE)
                 return f;
@@ -283,7 +285,7 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
             return FLUSH_FAILED;
         if (s == SENT_PART)
             return budget > 0 ? FLUSH_WAIT : FLUSH_YIELD;
-        if (o->source_ended)
+        if (o->source_phase == SOURCE_ENDED)
             return FLUSH_DONE;
         o->has_piece = false;
         if (budget == 0)
@@ -294,7 +296,7 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
 enum flush out_flush(struct http_conn *c, struct http_exchange *x)
 {
     struct exchange_out *o = &x->out;
-    if (o->source_waits)
+    if (o->source_phase == SOURCE_WAITS)
         return FLUSH_WAIT;
     return o->rest != NULL ? flush_rest(c, x) : flush_source(c, x);
 }
@@ -302,8 +304,8 @@ enum flush out_flush(struct http_conn *c, struct http_exchange *x)
 void http_source_ready(struct http_req *r)
 {
     struct exchange_out *o = &exchange_of(r)->out;
-    o->source_ready = true;
-    o->source_waits = false;
+    if (o->source_phase != SOURCE_ENDED)
+        o->source_phase = SOURCE_READY;
     conn_run(r->conn);
 }
 

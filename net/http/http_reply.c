@@ -163,7 +163,7 @@ static void settle_body(struct http_exchange *x)
 {
     const struct http_conn *c = x->req.conn;
     struct exchange_body *b = &x->body;
-    if (b->done)
+    if (b->phase != BODY_COMING)
         return;
     bool none_yet = x->req.body_bytes == 0 && c->buf_pos == c->buf_len;
     bool unasked = x->req.head.expect_continue && !b->continued && none_yet;
@@ -181,7 +181,7 @@ static bool end_head(struct http_exchange *x, uint64_t length)
     char digits[24];
     bool framed = r->status != 204 && r->status != 304;
     settle_body(x);
-    x->close_after |= r->conn->lane->draining || x->out.close_delimited;
+    x->close_after |= r->conn->lane->draining || x->out.end == END_BY_CLOSE;
     if (!reserve(x, REPLY_TAIL_ROOM - CHUNK_FRAME_MAX)) {
         conn_kill(r->conn, true);
         return false;
@@ -190,7 +190,7 @@ static bool end_head(struct http_exchange *x, uint64_t length)
         put(&x->out, BYTES_LIT("Content-Length: "));
         put(&x->out, decimal(digits, length));
         put(&x->out, BYTES_LIT("\r\n"));
-    } else if (framed && x->out.chunked) {
+    } else if (framed && x->out.end == END_BY_LAST_CHUNK) {
         put(&x->out, BYTES_LIT("Transfer-Encoding: chunked\r\n"));
     }
     if (x->close_after)
@@ -237,8 +237,8 @@ void http_reply_source(struct http_req *r, struct http_source *src, uint64_t len
     if (r->dead)
         return;
     CHECK(src != NULL || !body);
-    x->out.chunked = body && length == HTTP_LENGTH_UNKNOWN && r->head.minor > 0;
-    x->out.close_delimited = body && length == HTTP_LENGTH_UNKNOWN && r->head.minor == 0;
+    if (body && length == HTTP_LENGTH_UNKNOWN)
+        x->out.end = r->head.minor > 0 ? END_BY_LAST_CHUNK : END_BY_CLOSE;
     x->out.source = src;
     x->out.source_left = length;
     if (end_head(x, length) && body && !reserve(x, CHUNK_FRAME_MAX))
@@ -251,7 +251,7 @@ void http_reply_source(struct http_req *r, struct http_source *src, uint64_t len
 void reply_restart(struct http_exchange *x, int rc, const char *why)
 {
     x->req.replied = false;
-    x->out.chunked = x->out.close_delimited = false;
+    x->out.end = END_BY_LENGTH;
     http_reply_error(&x->req, http_status_from_err(rc), "cannot read the body: %s", why);
 }
 

@@ -33,7 +33,7 @@ bool http_req_is_lost(const struct http_req *r)
     if (r->dead || c->sock.fd == -1)
         return true;
     enum sock_peer peer = sock_peer(&c->sock);
-    if (peer != SOCK_PEER_ENDED || x->body.done)
+    if (peer != SOCK_PEER_ENDED || x->body.phase != BODY_COMING)
         return peer != SOCK_PEER_SENDS;
     ssize_t unread = sock_unread(&c->sock);
     if (r->head.chunked || unread == -1)
