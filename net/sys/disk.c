@@ -10,6 +10,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/eintr.h"
 
 /* Zeros are written from one piece of them, many times in a vector. */
 #define ZEROS_BYTES ((size_t)64 << 10)
@@ -46,15 +47,6 @@ static int done_or_failed(int result)
 {
     return result == -1 ? failed() : 0;
 }
-
-#define RETRY_EINTR(call)                       \
-    ({                                          \
-        __typeof__(call) result_;               \
-        do                                      \
-            result_ = (call);                   \
-        while (result_ == -1 && errno == EINTR); \
-        result_;                                \
-    })
 
 /* ---- open, read, write ---- */
 

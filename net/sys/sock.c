@@ -10,6 +10,8 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
+#include "net/sys/eintr.h"
+
 /* Of a file that cannot be sent from where it is. */
 #define COPY_BYTES ((size_t)64 << 10)
 
@@ -22,15 +24,6 @@ void sock_set_ops(const struct sock_ops *ops)
 }
 
 #define CALL(name, ...) (__builtin_expect(replaced == NULL, 1) ? name(__VA_ARGS__) : replaced->name(__VA_ARGS__))
-
-#define RETRY_EINTR(call)                        \
-    ({                                           \
-        __typeof__(call) result_;                \
-        do                                       \
-            result_ = (call);                    \
-        while (result_ == -1 && errno == EINTR); \
-        result_;                                 \
-    })
 
 static void set_option(int fd, int level, int name, int value)
 {
