@@ -12,7 +12,7 @@ import select
 import shutil
 import socket
 
-from kit import raw, run, seed_of
+from kit import metric, raw, run, seed_of
 from rig import PATIENCE_S, Checks, arguments
 
 from cluster.nemesis import fill_until_felt
@@ -227,6 +227,7 @@ def bad_bytes_at_the_raft_port(c):
             counted = n.status(PATIENCE_S)['Group']['RefusedConnections']
             c.ok(f'{n} closes each connection', all(raw(f'{n.host}:{n.raft}', x)[1] for x in bad))
             g.wait('the count of them', lambda: n.group().get('RefusedConnections', 0) >= counted + len(bad))
+            c.ok(f'{n} has them in its metrics', metric(n.master, 'dfs_master_raft_refused_total') >= len(bad))
         with contextlib.ExitStack() as silent:
             for n in g.others(away) * 150:
                 silent.enter_context(socket.create_connection((n.host, n.raft)))

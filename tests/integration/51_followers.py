@@ -26,6 +26,10 @@ def peer_of(node):
     return Peer(f'{node.host}:{node.grpc}')
 
 
+def alarms(node):
+    return [metric(node.master, 'dfs_master_' + x) for x in ('has_leader', 'members_up', 'losses_left')]
+
+
 def hand_over(g, to):
     g.wait(f'{to} as the leader', lambda: g.leader() is to or g.command('transfer', to.master)[0] == 0)
     return g.leader()
@@ -179,6 +183,8 @@ def commands():
     c.equal('status -json', json.loads(steady.command('status', '-json')[1])['Leader'], leader.full)
     c.ok('the page', f'{leader.master} leads'.encode() in ask(steady.followers()[0].master, '/')[2])
     c.equal('metrics', [metric(n.master, 'SeaweedFS_master_is_leader') for n in steady.nodes], [n is leader for n in steady.nodes])
+    c.ok('they say that one may fail', steady.wait('all to be heard', lambda: all(alarms(n) == [1, 3, 1] for n in steady.nodes)))
+    c.ok('and count the changes of leader', metric(leader.master, 'SeaweedFS_master_leader_changes') > 1)
     for words, want in ((['state'], 2), (['remove'], 2), (['remove', 'x'], 2), (['remove', volume.volume], 1),
                         (['transfer', volume.volume], 1)):
         status, text = steady.command(*words)
@@ -273,6 +279,9 @@ def leader_freezes_then_none():
             c.equal('all else is to come again', {(s, h.get('retry-after'), b'no leader' in b) for s, h, b in (x.result() for x in by_http)},
                     {(503, '1', True)})
             c.equal('by gRPC, too', {(x.code(), 'try again' in x.details()) for x in by_grpc}, {(Code.UNAVAILABLE, True)})
+        c.ok('the metrics say that the majority is lost', g.wait('both to be missed', lambda: alarms(last) == [0, 1, -1]))
+        c.ok('and count who was refused', metric(last.master, 'dfs_master_passed_on_failed_total') >= 2)
+        c.ok('and still know the volumes', g.wait('a writable one', lambda: metric(last.master, 'SeaweedFS_master_volume_layout_writable')))
         waiting = pool.submit(ask, last.master, '/dir/assign')
         g.wait('it to wait', lambda: waiting.done() or metric(last.master, 'dfs_master_passing_on'))
         c.equal('a stop answers what waits', (g.end(), waiting.result()[0], v.end()), ({}, 503, 0))

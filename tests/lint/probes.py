@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Lint fails when a wall is broken.  Closes with one line: N passed, N failed.
+"""Lint fails when a wall is broken, and make refuses an unfit C-Raft.  Closes with one line: N passed, N failed.
 
 Each probe adds a few lines to a small tree that lint passes, and lint then has to fail with the message of that wall.
 """
+import os
 import pathlib
 import shutil
 import subprocess
@@ -72,6 +73,15 @@ def make_sound_tree(tree):
                'volume/extra.h': include('volume/engine/store.h'), 'net/sys/clock.c': function('now', 'clock_gettime')})
 
 
+def make_judges_raft(folder, version, fits):
+    pathlib.Path(folder, 'raft.pc').write_text(f'Name: raft\nDescription: a probe\nVersion: {version}\n')
+    p = subprocess.run(['make', '-s', '-C', ROOT, 'raft-check', f'B={folder}/build'], capture_output=True, text=True,
+                       env={'PATH': os.environ['PATH'], 'PKG_CONFIG_PATH': folder})
+    good = p.returncode == 0 if fits else p.returncode != 0 and f'found {version}' in p.stderr
+    print(f'ok   C-Raft {version}' if good else f'FAIL C-Raft {version}: exit {p.returncode}\n{p.stderr}')
+    return good
+
+
 def main():
     results = []
     with tempfile.TemporaryDirectory() as tmp:
@@ -84,6 +94,7 @@ def main():
                                capture_output=True, text=True)
             results.append(p.returncode == (1 if files else 0) and message in p.stdout and not p.stderr)
             print(f'ok   {what}' if results[-1] else f'FAIL {what}: exit {p.returncode}, wanted {message!r}\n{p.stdout}{p.stderr}')
+        results += [make_judges_raft(tmp, version, version == '0.22.1') for version in ('0.15.0', '0.22.0', '0.22.1', '0.23.0')]
     print(f'{results.count(True)} passed, {results.count(False)} failed')
     return 0 if all(results) else 1
 
