@@ -24,6 +24,7 @@ struct reception {
     struct loop_timer turn;
 };
 
+/* Nobody stands in line.  loop is borrowed. */
 void reception_init(struct reception *r, struct loop *loop);
 /* After all calls have been closed.  Zeroed memory is allowed. */
 void reception_release(struct reception *r);

@@ -46,7 +46,7 @@ ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_
 FOLDER_MAY_INCLUDE = {
     'needle': set(),
     'conf': set(),
-    'net': {'net/sys'},
+    'net': {'net/sys', 'net/pb'},
     'net/sys': {'net/ascii.h'},
     'net/http': {'net', 'net/sys'},
     'net/grpc': {'net', 'net/sys', 'net/http'},
