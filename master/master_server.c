@@ -273,11 +273,12 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
         rc = start_http(m);
     if (rc == 0)
         rc = start_grpc(m);
-    if (rc == 0)
-        rc = group_start(m->group);
     if (rc != 0)
         goto fail;
-    leadership_update(m);
+    leadership_update(m); /* before the log's thread, so that a single master's first keys go into its first write */
+    rc = group_start(m->group);
+    if (rc != 0)
+        goto fail;
     m->swept_ms = loop_now_ms(loop);
     loop_timer_set(&m->sweep, MASTER_SWEEP_MS);
     if (m->options.vacuum_interval_s != 0)

@@ -178,13 +178,9 @@ static int set_log_aside(struct folder *f)
 static int replace_log(struct folder *f, struct bytes log)
 {
     char path[PATH_MAX];
-    int rc = disk_mkdir(path_of(f, "raft", path));
+    int rc = disk_replace_file(path_of(f, "raft/log", path), log.p, log.n);
 
     disk_close(&f->log_fd);
-    if (rc == 0)
-        rc = disk_sync_folder(f->dir);
-    if (rc == 0)
-        rc = disk_replace_file(path_of(f, "raft/log", path), log.p, log.n);
     f->log_bytes = log.n;
     return rc != 0 ? rc : disk_open(path, O_WRONLY, &f->log_fd);
 }
@@ -243,8 +239,12 @@ int folder_write(struct folder *f, struct folder_write *w)
     char path[PATH_MAX];
     int rc = w->log.rc;
 
-    if (rc == 0 && w->state[0] != '\0')
+    if (rc == 0 && w->whole)
+        rc = disk_mkdir(path_of(f, "raft", path));
+    if (rc == 0 && w->state[0] != '\0') /* syncs the folder, too */
         rc = disk_replace_file(path_of(f, "state", path), w->state, strlen(w->state));
+    else if (rc == 0 && w->whole)
+        rc = disk_sync_folder(f->dir);
     if (rc == 0 && w->set_aside)
         rc = set_log_aside(f);
     w->set_aside &= rc != 0;

@@ -235,8 +235,9 @@ static void meet_twin(struct node *n, const struct peer_status *self, const stru
     if (!has_counted_further(self, &p->status))
         begin_anew(n, p, "has another log of the same cluster, which knows all that this one does");
     else if (p->status.has_leader)
-        node_halt(n, NODE_HALTED, "master %.100s has another log of the same cluster: a folder was copied or put back.  This one "
-                  "has counted further, and hands out nothing: start it once with -recover, and the others join it", p->name);
+        node_halt(n, NODE_HALTED, "master %.100s has another log of the same cluster: a folder was lost, copied or put back.  "
+                  "This one has counted further, and hands out nothing.  Start it on an empty folder, and it joins; or once with "
+                  "-recover, if it is the other one that is out of date", p->name);
 }
 
 /* A follower may not have heard yet of the first volume. */

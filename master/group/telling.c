@@ -192,6 +192,15 @@ static enum group_role role_of(const struct node *n)
     return node_leads(n) ? GROUP_LEADER : n->removed ? GROUP_REMOVED : GROUP_FOLLOWER;
 }
 
+/* Kept from the view before: another process may be heard at its address meanwhile. */
+static uint64_t down_since_s(const struct telling *t, const struct member *m, const struct peer *p)
+{
+    for (uint32_t i = 0; i < t->view.member_count; i++)
+        if (t->view.members[i].id == m->id && !t->view.members[i].up)
+            return t->view.members[i].down_since_s;
+    return p != NULL && p->heard_s != 0 ? p->heard_s : t->started_s;
+}
+
 static void fill_member(const struct node *n, const struct telling *t, const struct peer_status *self, const struct member *m,
                         struct group_member *out)
 {
@@ -204,7 +213,7 @@ static void fill_member(const struct node *n, const struct telling *t, const str
     out->self = s == self;
     out->up = out->self || node_peer(n, m) != NULL;
     if (!out->up)
-        out->down_since_s = s != NULL && p != NULL ? p->heard_s : t->started_s;
+        out->down_since_s = down_since_s(t, m, p);
     if (s == NULL)
         return;
     out->cannot_write = s->cannot_write;
