@@ -220,10 +220,10 @@ soak-models: $(MODEL_BIN)
 	@for model in $^; do $$model long || exit 1; done
 
 soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
-	@python3 tests/integration/soak_group.py $* --seconds $(SOAK_SECONDS)
+	@python3 tests/cluster/soak_group.py $* --seconds $(SOAK_SECONDS)
 
 soak-assertions: $(B)/dfs-assertions
-	@python3 tests/integration/soak_group.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
+	@python3 tests/cluster/soak_group.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
 
 $(B)/dfs-assertions: $(B)/conf/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
 	@echo "  LD    $@"

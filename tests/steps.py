@@ -52,13 +52,13 @@ def integration_steps(root, dfs, prefix, env, scale):
     """Scripts that start real processes; each ends with `N passed, N failed`.  Its head may say `it waits` when it takes long and leaves
     the processor idle: those come first, so that none is left over at the end."""
     out, waiting = [], []
-    for path in sorted(glob.glob(os.path.join(root, 'tests/integration/[0-9][0-9]_*.py'))):
-        name = os.path.basename(path)[:-3]
+    for path in sorted(glob.glob(os.path.join(root, 'tests/*/[0-9][0-9]_*.py')), key=os.path.basename):
+        name = os.path.relpath(path, os.path.join(root, 'tests'))[:-3]
         with open(path) as f:
             head = f.read(2000)
         if scale != 'full' and f'scale: {scale}' not in head and 'scale: every' not in head:
             continue
-        step = Step(f'{prefix}integration/{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env)
+        step = Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env)
         (waiting if re.search(r'^it waits\b', head, re.M) else out).append(step)
     return waiting + out
 

@@ -416,7 +416,7 @@ def preload(name):
     """What LD_PRELOAD takes: NAME.c of this folder, compiled."""
     so = os.path.join(temp_folder(), name + '.so')
     subprocess.run(['gcc', '-shared', '-fPIC', '-D_GNU_SOURCE', '-O1', '-Wall', '-Wextra', '-Werror', '-o', so,
-                    os.path.join(os.path.dirname(os.path.abspath(__file__)), name + '.c'), '-ldl', '-pthread'], check=True)
+                    os.path.join(os.path.dirname(os.path.abspath(__file__)), '../preload', name + '.c'), '-ldl', '-pthread'], check=True)
     return so
 
 

@@ -354,8 +354,8 @@ def check_headers_speak(t):
 
 
 def check_sizes(t):
-    """no folder over FOLDER_FILES_MAX C files, no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
-    for folder, n in collections.Counter(os.path.dirname(path) for path in t.c_files()).items():
+    """no folder over FOLDER_FILES_MAX files beside its documents, no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
+    for folder, n in collections.Counter(os.path.dirname(p) for p in {*t.c_files(), *tracked_texts()} if p[-3:] != '.md').items():
         if n > FOLDER_FILES_MAX:
             yield f'{folder}: {n} files'
     for path in t.c_files():

@@ -1,5 +1,5 @@
 /* Preloaded into a server: the calls that the file FAIL_READS names ("preadv2", "sendfile") fail with EIO on files that end in .dat;
- * without that file all go through.  For tests/integration only. */
+ * without that file all go through.  For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>

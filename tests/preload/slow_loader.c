@@ -1,5 +1,5 @@
 /* Preloaded into a volume server: while the file that SLOW_LOADER names exists, threads named "loader" wait before they read, so that
- * the server goes on opening its volumes.  For tests/integration only. */
+ * the server goes on opening its volumes.  For the scripts only. */
 #include <dlfcn.h>
 #include <stdlib.h>
 #include <string.h>

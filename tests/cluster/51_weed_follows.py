@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 
+import beside  # noqa: F401
 from kit import ask, complete_and_failed, form, nodes_of
 from rig import PATIENCE_S, Checks, Process, arguments, free_port, temp_folder, weed_binary
 

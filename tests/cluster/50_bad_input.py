@@ -12,6 +12,7 @@ import select
 import shutil
 import socket
 
+import beside  # noqa: F401
 from kit import metric, raw, run, seed_of
 from rig import PATIENCE_S, Checks, arguments
 

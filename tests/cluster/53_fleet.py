@@ -4,6 +4,7 @@ scale: asan
 """
 import os
 
+import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, metric, run_case, wait_quiet
 from rig import Checks, arguments, get_json, wait_for
 from cluster.nodes import Cluster

@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 
+import beside  # noqa: F401
 from rig import PATIENCE_S, ROOT, Checks, arguments, temp_folder
 
 o = arguments(__doc__)

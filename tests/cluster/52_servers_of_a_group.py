@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 
+import beside  # noqa: F401
 from kit import VolumeServer, ask, benchmark, complete_and_failed, metric, run, run_case, volumes_of
 from peer_grpc import VOLUME, Code, Peer, message
 from rig import Checks, arguments, get_json, temp_folder

@@ -3,6 +3,7 @@
 Both mostly wait, so they run side by side."""
 import concurrent.futures
 
+import beside  # noqa: F401
 from kit import VolumeServer, ask, nodes_of, run_case, volumes_of
 from rig import Checks, Process, arguments, free_port, get_json, temp_folder, wait_for, weed_binary
 

@@ -1,6 +1,6 @@
 /* Preloaded into a server: the wall clock is ahead by as many seconds as the first 8 bytes of the file that SHIFT_CLOCK names say
  * (host byte order), now, so that a test need not wait for a time to live to pass.  The other clocks, and with them every
- * deadline and heartbeat, go on as they are.  For tests/integration only. */
+ * deadline and heartbeat, go on as they are.  For the scripts only. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <pthread.h>

@@ -9,6 +9,7 @@ import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+import beside  # noqa: F401
 from kit import VolumeServer, ask, form, metric, run, run_case, small_disk, volumes_of
 from peer_grpc import MASTER, Code, Peer, fields_of, message
 from rig import FIXTURES, PATIENCE_S, Checks, arguments, free_port, wait_for

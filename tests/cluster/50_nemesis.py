@@ -2,6 +2,7 @@
 """A minute of faults against three nodes under load (cluster/nemesis.py); a few of them under the sanitizers.
 scale: every
 it waits"""
+import beside  # noqa: F401
 from kit import seed_of
 from rig import Checks, arguments
 

@@ -4,6 +4,7 @@ scale: asan
 it waits"""
 import socket
 
+import beside  # noqa: F401
 from kit import ask, form
 from rig import Checks, arguments
 

@@ -4,6 +4,7 @@ both as they were, a file that cannot be fetched is not said to be gone, and all
 scale: full"""
 import random
 
+import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, seed_of, wait_quiet
 from link import Link
 from rig import PATIENCE_S, Checks, arguments, free_port

@@ -9,6 +9,7 @@ import shutil
 import signal
 import time
 
+import beside  # noqa: F401
 from kit import preload, seed_of
 from rig import FIXTURES, Checks, arguments
 

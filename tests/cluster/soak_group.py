@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 
+import beside  # noqa: F401
 from kit import VolumeServer, complete_and_failed, run, seed_of, sha256_of
 from rig import ROOT, Checks, temp_folder
 

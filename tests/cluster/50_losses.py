@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 
+import beside  # noqa: F401
 from rig import Checks, arguments, temp_folder
 
 from cluster.nodes import Cluster, side_by_side

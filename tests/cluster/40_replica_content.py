@@ -8,6 +8,7 @@ import json
 import os
 import random
 import shutil
+import beside  # noqa: F401
 from between import Between
 
 from kit import Master, VolumeServer, ask, form, seed_of, split_fid, volumes_of, wait_quiet

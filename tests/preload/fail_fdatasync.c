@@ -1,5 +1,5 @@
 /* Preloaded into a server: while the file that FAIL_FDATASYNC names exists and holds a number above 0, fdatasync(2) fails with
- * EIO and counts it down; further calls go through.  For tests/integration only. */
+ * EIO and counts it down; further calls go through.  For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>

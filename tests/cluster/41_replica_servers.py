@@ -9,6 +9,7 @@ import random
 import shutil
 import threading
 import time
+import beside  # noqa: F401
 from between import Between
 
 from kit import Client, Master, VolumeServer, ask, form, metric, run_case, seed_of, split_fid, wait_quiet
