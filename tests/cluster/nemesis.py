@@ -122,9 +122,10 @@ class Nemesis:
 
     def leave_follower_behind(self, leader, a, b):
         """So far that it needs a snapshot."""
-        far = self.g.wait('a status', leader.group)['LastIndex'] + SNAPSHOT_GAP
+        last = self.g.wait('a status', leader.group)['LastIndex']
         self.part(a, (leader, b), raft_only=True)
-        self.g.wait('a long log', lambda: move_log(self.w, leader, 200) and leader.group().get('LastIndex', 0) > far)
+        for index in range(last, last + SNAPSHOT_GAP + 1, 100):  # in steps, so that a slow machine only takes longer
+            self.g.wait('a longer log', lambda: move_log(self.w, leader, 50) and leader.group().get('LastIndex', 0) > index)
 
     def several_at_once(self, *nodes):
         """Nothing is waited for, and there may be no majority."""
