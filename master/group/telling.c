@@ -156,7 +156,7 @@ static void why_no_leader(const struct node *n, struct group_view *v)
     if (v->notice_count > 0)
         say(v->trouble, "; %s", v->notices[0]);
     else
-        say(v->trouble, "; if the majority's folders are lost for good, start the best survivor once with -recover");
+        say(v->trouble, "; if the majority's folders are lost for good, dfs cluster status says where to use -recover");
 }
 
 static void fill_trouble(const struct node *n, struct group_view *v)
