@@ -7,19 +7,19 @@
 
 #include "master/group/agreed.h"
 
-/* Keys go on so far behind the greatest one known: ids may be on their way to a server. */
+/* Keys go on so far above the greatest one known: ids may be on their way to a server. */
 #define CAUTION_KEY_SKIP 1000000u
 /* And not before where the clock says: so many for each second since 2024.  Nothing else keeps them apart from those that were
  * handed out before and are still on their way, also when it happens twice. */
 #define CAUTION_KEYS_A_SECOND (1u << 20)
-/* Volume ids go on so far behind the greatest one known: servers that are away may have greater ones. */
+/* Volume ids go on so far above the greatest one known: servers that are away may have greater ones. */
 #define CAUTION_VOLUME_SKIP 1000u
 /* Nobody knows how many servers there were: whoever comes in time is waited for. */
 #define CAUTION_SERVERS_UNKNOWN (UINT32_MAX - 1)
 
 /* For the log; takes the next key. */
 #define CAUTION_TEXT                                                                                                              \
-    "file ids go on at %" PRIu64 ", volume ids 1000 behind the greatest that volume servers report, and new volumes wait for 15 " \
+    "file ids go on at %" PRIu64 ", volume ids 1000 above the greatest that volume servers report, and new volumes wait for 15 " \
     "s, so that all servers can be heard"
 
 /* Moves the ids on; the next key is the new ceiling. */

@@ -258,6 +258,16 @@ static void log_trouble(const struct node *n, struct telling *t)
     }
 }
 
+static void log_members(const struct node *n, const struct group_view *before, const struct group_view *now)
+{
+    for (uint32_t i = 0; n->served && i < before->member_count && i < now->member_count; i++) {
+        const struct group_member *m = &now->members[i];
+
+        if (m->id == before->members[i].id && m->up != before->members[i].up)
+            log_at(m->up ? LOG_INFO : LOG_WARNING, "master %s is %s", m->address, m->up ? "up" : "down");
+    }
+}
+
 bool telling_view(struct node *n, struct telling *t)
 {
     const struct roster *r = &n->consensus.roster;
@@ -279,6 +289,7 @@ bool telling_view(struct node *n, struct telling *t)
         fill_member(n, t, &self, &r->members[v.member_count], &v.members[v.member_count]);
     fill_notices(n, &self, &v);
     fill_trouble(n, &v);
+    log_members(n, &t->view, &v);
     changed = !bytes_eq(bytes_of(&v, sizeof v), bytes_of(&t->view, sizeof v));
     memcpy(&t->view, &v, sizeof v);
     log_trouble(n, t);
