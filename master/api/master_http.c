@@ -35,8 +35,8 @@ static void run_dir_status(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
-/* The answer is made in one step of the loop: so many copies take a second, and 140 MB twice over. */
-#define VOL_STATUS_COPIES_MAX 500000u
+/* The answer is made in one step of the loop: so many copies would take two seconds, and then pass JSONW_BYTES_MAX. */
+#define VOL_STATUS_COPIES_MAX 990000u
 
 static void run_vol_status(struct master_req *q)
 {
