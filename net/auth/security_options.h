@@ -1,0 +1,45 @@
+/* What security.toml, the section [security] of dfs.ini and the WEED_* variables say about keys and certificates.  conf/security.c
+ * fills it at the start and anew at each SIGHUP, and wipes it after use: whoever needs a value later copies it.  Main thread. */
+#ifndef DFS_NET_AUTH_SECURITY_OPTIONS_H
+#define DFS_NET_AUTH_SECURITY_OPTIONS_H
+
+#include <stdint.h>
+
+struct setting {
+    const char *name;  /* "grpc.master.cert"; static */
+    const char *text;  /* "" when it is not set */
+    const char *where; /* "security.toml:12" or the name of a variable, for messages; "" when it is not set */
+    uint32_t number;   /* of seconds; 0 or 1 for a switch */
+};
+
+/* [jwt.signing] and [jwt.signing.read] */
+struct token_settings {
+    struct setting key;       /* signs and verifies */
+    struct setting other_key; /* only verifies: the next or the former key during an exchange */
+    struct setting expires_s; /* 0: never */
+};
+
+/* [grpc.master], [grpc.volume] and [grpc.client]; the last has only cert and key */
+struct grpc_tls_settings {
+    struct setting cert, key, client_cert, client_key; /* paths */
+    struct setting common_names;                       /* comma list */
+};
+
+/* [https.master], [https.volume] and [https.client] */
+struct https_settings {
+    struct setting cert, key, ca; /* paths */
+};
+
+struct security_options {
+    struct token_settings write, read;
+    struct setting access_ui;
+    struct setting white_list;
+    struct setting cluster_key_file;
+
+    struct setting grpc_ca, grpc_wildcard_domain;
+    struct grpc_tls_settings grpc_master, grpc_volume, grpc_client;
+    struct https_settings https_master, https_volume, https_client;
+    struct setting https_client_enabled, https_client_skip_verify;
+};
+
+#endif

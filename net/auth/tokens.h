@@ -1,0 +1,30 @@
+/* The signing keys of this process, and the tokens that it issues and checks with them.  There is one key for writes and deletes
+ * and one for reads; where one is not set, no token is needed and none is issued.  Any thread, unless said otherwise. */
+#ifndef DFS_NET_AUTH_TOKENS_H
+#define DFS_NET_AUTH_TOKENS_H
+
+#include <stdbool.h>
+
+#include "needle/bytes.h"
+#include "net/auth/jwt.h"
+#include "net/auth/security_options.h"
+#include "net/http/http_parse.h"
+
+enum token_use { TOKEN_WRITE, TOKEN_READ, TOKEN_USES };
+
+/* Takes the keys, in place of those before.  Main thread.  DFS_ENOMEM: nothing has changed. */
+int tokens_configure(const struct security_options *o);
+
+/* Whether there is a key for that use.  One load. */
+bool tokens_needed(enum token_use use);
+
+/* The token that a request carries: in ?jwt=, else in "Authorization: Bearer", else in the cookie AT.  Points into the head. */
+struct bytes token_of_request(const struct http_head *head);
+
+/* Whether the token lets its bearer do that with a file; JWT_GOOD also when no key is set.  file: a file id or a decoded request
+ * path in any spelling; the token of "3,01637037d6" is good for "3,01637037d6_1", too.  why, unless NULL, gets the sentence for a
+ * refusal, which tells nothing secret. */
+#define TOKEN_WHY_MAX 160u
+enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why);
+
+#endif
