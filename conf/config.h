@@ -31,6 +31,7 @@ struct common_options {
     const char *metrics_ip;
     const char *options_file;
     const char *conf_file;
+    const char *security_file;
     bool run_master, run_volume;
     uint32_t stop_timeout_s; /* SIGTERM: time for requests under way */
     bool read_redirect;      /* the older spelling of -readMode */

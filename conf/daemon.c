@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "conf/security.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -84,6 +85,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
     while (read(fd, &info, sizeof info) == (ssize_t)sizeof info) {
         if (info.ssi_signo == SIGHUP) {
             log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
+            security_reload(d->config);
             continue;
         }
         if (info.ssi_signo == SIGPIPE)

@@ -10,6 +10,7 @@
 #include "conf/dfs_server.h"
 #include "conf/help.h"
 #include "conf/option.h"
+#include "conf/security.h"
 #include "conf/version.h"
 #include "needle/check.h"
 #include "volume/read/image_worker.h"
@@ -82,7 +83,7 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     return EXIT_USAGE;
 }
 
-static int command_main(enum command_id cmd, int argc, char **argv)
+static int command_main(enum command_id cmd, const char *config_dir, int argc, char **argv)
 {
     struct config c;
     int rest = 0, rc;
@@ -100,6 +101,8 @@ static int command_main(enum command_id cmd, int argc, char **argv)
     rc = option_parse(&c, cmd, argc, argv, &rest);
     if (rc == 0)
         rc = config_finish(&c, cmd);
+    if (rc == 0)
+        rc = security_start(&c, cmd, config_dir);
     if (rc > 0) {
         help_command(stdout, cmd);
         rc = 0;
@@ -175,10 +178,14 @@ static int after_output(int status)
 static int run(int argc, char **argv)
 {
     int i = 1, cmd, words;
+    const char *config_dir = NULL;
     bool needs_value;
 
-    while (i < argc && argv[i][0] == '-' && is_global_flag(argv[i], &needs_value))
+    while (i < argc && argv[i][0] == '-' && is_global_flag(argv[i], &needs_value)) {
+        if (strncmp(argv[i] + strspn(argv[i], "-"), "config_dir", strlen("config_dir")) == 0)
+            config_dir = needs_value ? argv[i + 1] : strchr(argv[i], '=') + 1;
         i += needs_value ? 2 : 1;
+    }
     if (i >= argc) {
         help_overview(stderr);
         return EXIT_USAGE;
@@ -194,7 +201,7 @@ static int run(int argc, char **argv)
     cmd = command_find(argc - i, argv + i, &words);
     if (cmd < 0)
         return no_command("", argv[i]);
-    return command_main((enum command_id)cmd, argc - i - words, argv + i + words);
+    return command_main((enum command_id)cmd, config_dir, argc - i - words, argv + i + words);
 }
 
 int main(int argc, char **argv)

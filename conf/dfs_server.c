@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "conf/daemon.h"
-#include "conf/ini.h"
 #include "conf/version.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -138,11 +137,6 @@ static int start_volume(struct process *p)
 
 static void say_hello(const struct config *c, bool with_master, bool with_volume)
 {
-    char path[SECURITY_FILE_PATH_MAX];
-
-    if (security_file_find(path))
-        log_warning("'%s' is not read: requests need no signature here, connections are not encrypted, and a white_list belongs "
-                    "into -whiteList", path);
     if (with_master)
         log_info("dfs %s: master at %s:%u", version_text(), c->common.ip, c->master.port);
     if (with_volume)

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <ini.h>
+#include <sodium.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,10 +12,12 @@
 #include <unistd.h>
 
 #include "conf/config.h"
+#include "conf/security_settings.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
 
 #define LINE_MAX_BYTES 8192
+#define WALK_STACK_BYTES 65536u
 #define TOO_LONG "a line of more than 8190 bytes" /* and its end, and the zero behind it */
 
 struct text_file {
@@ -27,6 +30,7 @@ struct text_file {
 };
 
 struct ini_walk {
+    struct security_settings *security; /* either this, or config and cmd */
     struct config *config;
     enum command_id cmd;
     struct text_file in;
@@ -188,6 +192,25 @@ static int section_command(const char *section, enum command_id *out)
     return 0;
 }
 
+static bool can_be_read_again(const char *path)
+{
+    struct stat st;
+
+    return stat(path, &st) == 0 && S_ISREG(st.st_mode);
+}
+
+static int security_pair(struct ini_walk *w, const char *name, const char *value)
+{
+    char bare[LINE_MAX_BYTES];
+
+    if (w->security != NULL)
+        return security_settings_set(w->security, name, option_unquote(value, bare, sizeof bare), w->in.line);
+    if (can_be_read_again(w->in.path))
+        return 0;
+    fprintf(stderr, "dfs: %s:%u: [security] is read more than once, so it must be in a regular file\n", w->in.path, w->in.line);
+    return -1;
+}
+
 static int on_pair(void *user, const char *section, const char *name, const char *value)
 {
     struct ini_walk *w = user;
@@ -198,9 +221,15 @@ static int on_pair(void *user, const char *section, const char *name, const char
         return 0;
     if (!join(w, &value))
         return 1;
+    if (strcmp(section, "security") == 0) {
+        w->in.rc = security_pair(w, name, value);
+        return w->in.rc == 0;
+    }
+    if (w->security != NULL)
+        return 1;
     snprintf(where, sizeof where, "%s:%u", w->in.path, w->in.line);
     if (section_command(section, &in) != 0) {
-        fprintf(stderr, "dfs: %s: unknown section [%s]: there are [common], [master] and [volume]\n", where, section);
+        fprintf(stderr, "dfs: %s: unknown section [%s]: there are [common], [master], [volume] and [security]\n", where, section);
         w->in.rc = -1;
         return 0;
     }
@@ -209,37 +238,53 @@ static int on_pair(void *user, const char *section, const char *name, const char
     return w->in.rc == 0;
 }
 
-static const char *default_path(void)
+const char *ini_find(const char *path)
 {
     static const char *const places[] = {"dfs.ini", "/etc/dfs/dfs.ini"};
 
+    if (path[0] != '\0')
+        return path;
     for (size_t i = 0; i < ARRAY_LEN(places); i++)
         if (access(places[i], F_OK) == 0)
             return places[i];
     return NULL;
 }
 
+/* The file may hold keys, so what it has passed through is wiped: our buffers, and inih's on the stack. */
+static int walk_file(struct ini_walk *w)
+{
+    char buffer[BUFSIZ];
+    int bad, rc;
+
+    w->in.comments_behind = true;
+    w->in.file = open_file(w->in.path);
+    if (w->in.file == NULL)
+        return -1;
+    setvbuf(w->in.file, buffer, _IOFBF, sizeof buffer);
+    bad = ini_parse_stream(read_line, w, on_pair, w);
+    rc = close_file(w->in.file, w->in.path, w->in.rc);
+    if (rc == 0 && bad != 0) {
+        fprintf(stderr, "dfs: %s:%d: this is no `name = value`, no section and no comment\n", w->in.path, bad);
+        rc = -1;
+    }
+    explicit_bzero(buffer, sizeof buffer);
+    explicit_bzero(w, sizeof *w);
+    sodium_stackzero(WALK_STACK_BYTES);
+    return rc;
+}
+
 int ini_read(struct config *c, enum command_id cmd, const char *path)
 {
-    struct ini_walk w = {.config = c, .cmd = cmd, .in = {.path = path, .comments_behind = true}};
-    int bad;
+    struct ini_walk w = {.config = c, .cmd = cmd, .in.path = ini_find(path)};
 
-    if (cmd != CMD_SERVER && cmd != CMD_MASTER && cmd != CMD_VOLUME)
-        return 0;
-    if (path[0] == '\0')
-        w.in.path = default_path();
-    if (w.in.path == NULL)
-        return 0;
-    w.in.file = open_file(w.in.path);
-    if (w.in.file == NULL)
-        return -1;
-    bad = ini_parse_stream(read_line, &w, on_pair, &w);
-    w.in.rc = close_file(w.in.file, w.in.path, w.in.rc);
-    if (w.in.rc == 0 && bad != 0) {
-        fprintf(stderr, "dfs: %s:%d: this is no `name = value`, no section and no comment\n", w.in.path, bad);
-        return -1;
-    }
-    return w.in.rc;
+    return w.in.path != NULL && (cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME) ? walk_file(&w) : 0;
+}
+
+int ini_read_security(struct security_settings *s, const char *path)
+{
+    struct ini_walk w = {.security = s, .in.path = path};
+
+    return can_be_read_again(path) ? walk_file(&w) : 0;
 }
 
 static char *trim(char *p)
@@ -293,21 +338,6 @@ int options_file_read(struct config *c, enum command_id cmd, const char *path)
         t.rc = options_line(c, cmd, line, where);
     }
     return close_file(t.file, path, t.rc);
-}
-
-bool security_file_find(char path[SECURITY_FILE_PATH_MAX])
-{
-    static const char *const places[] = {"", "/.seaweedfs/", "/usr/local/etc/seaweedfs/", "/etc/seaweedfs/"};
-    const char *home = getenv("HOME");
-
-    for (size_t i = 0; i < ARRAY_LEN(places); i++) {
-        if (i == 1 && home == NULL)
-            continue;
-        (void)snprintf(path, SECURITY_FILE_PATH_MAX, "%s%ssecurity.toml", i == 1 ? home : "", places[i]);
-        if (access(path, F_OK) == 0)
-            return true;
-    }
-    return false;
 }
 
 int environment_read(struct config *c, enum command_id cmd)

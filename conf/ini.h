@@ -2,8 +2,6 @@
 #ifndef DFS_CONF_INI_H
 #define DFS_CONF_INI_H
 
-#include <stdbool.h>
-
 #include "conf/option.h"
 
 /* dfs.ini: sections [common], [master], [volume]; keys are the options' names in the daemon of the section.  path "" looks for
@@ -11,15 +9,19 @@
  * too, and then left alone.  0, or -1 after one line that names file and line, or the file that cannot be read. */
 int ini_read(struct config *c, enum command_id cmd, const char *path);
 
+/* The file that ini_read() takes for that path; NULL: none. */
+const char *ini_find(const char *path);
+
+/* Only the section [security], which ini_read() passes over; also for clients, and at SIGHUP.  0, or -1 with s->error, or after one
+ * line on standard error. */
+struct security_settings;
+int ini_read_security(struct security_settings *s, const char *path);
+
 /* SeaweedFS's -options file: lines `name=value`, `name value` or `name: value`; blank lines and lines that start with '#' skipped,
  * blanks around name and value and quotes around the value dropped. */
 int options_file_read(struct config *c, enum command_id cmd, const char *path);
 
 /* WEED_MASTER_VOLUME_GROWTH_COPY_1, _2, _3, _OTHER: how many volumes a growth makes. */
 int environment_read(struct config *c, enum command_id cmd);
-
-/* The security.toml that SeaweedFS would read in our place, and dfs does not: its path, or false when there is none. */
-#define SECURITY_FILE_PATH_MAX 4096u
-bool security_file_find(char path[SECURITY_FILE_PATH_MAX]);
 
 #endif

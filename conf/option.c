@@ -360,7 +360,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
 }
 
 /* systemd and compose files hand quotes over that were meant for a shell. */
-static const char *unquote(const char *value, char *buf, size_t cap)
+const char *option_unquote(const char *value, char *buf, size_t cap)
 {
     size_t n = strlen(value);
 
@@ -390,7 +390,7 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
                 o->help);
         return 0;
     }
-    value = unquote(value, bare, sizeof bare);
+    value = option_unquote(value, bare, sizeof bare);
     why = store_value(c, o, value, why_buf, sizeof why_buf);
     if (why != NULL)
         return complain(cmd, where, "value '%s' of option '-%s' %s", value, name, why);
@@ -424,7 +424,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */
     if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED)
         return 0;
-    value = unquote(value, bare, sizeof bare);
+    value = option_unquote(value, bare, sizeof bare);
     why = store_value(c, o, value, why_buf, sizeof why_buf);
     return why == NULL ? 0 : complain(section, where, "value '%s' of option '-%s' %s", value, name, why);
 }

@@ -130,6 +130,9 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
 int option_set_in_section(struct config *c, enum command_id cmd, enum command_id section, const char *name, const char *value,
                           const char *where);
 
+/* A value from a file without the quotes around it: in buf, or the value itself. */
+const char *option_unquote(const char *value, char *buf, size_t cap);
+
 /* The option's name as this command spells it ("volume.port" in server). */
 void option_spelling(const struct option *o, enum command_id cmd, char *out, size_t cap);
 

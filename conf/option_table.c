@@ -139,6 +139,8 @@ const struct option option_table[] = {
      "the least level that is logged", NULL},
     {"conf", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(conf_file), 0, 0, 0, NULL, "", "file",
      "read this dfs.ini; empty: ./dfs.ini or /etc/dfs/dfs.ini if there", NULL},
+    {"security", NULL, IN_DAEMONS | IN_BENCHMARK | IN_TOOLS | IN_MODES | IN_CLUSTER, OPTION_TEXT, COMMON(security_file), 0, 0, 0,
+     NULL, "", "file", "read this security.toml; empty: the first one in the folders that `man dfs.ini` names", NULL},
     {"options", NULL, IN_DAEMONS | IN_BENCHMARK | IN_TOOLS, OPTION_TEXT, COMMON(options_file), 0, 0, 0, NULL, "", "file",
      "read `name=value` lines from a file; the command line wins", NULL},
     {"master", NULL, IN_SERVER, OPTION_BOOL, COMMON(run_master), 0, 0, 0, NULL, "true", NULL, "run a master", NULL},
@@ -448,7 +450,7 @@ const struct option option_table[] = {
     REFUSED("mq.broker", IN_SERVER, "dfs has none"),
     REFUSED("mq.agent", IN_SERVER, "dfs has none"),
     REFUSED("disableHttp", IN_MASTER, "clients need HTTP"),
-    REFUSED("secure.secret", IN_DAEMONS | IN_BENCHMARK | IN_TOOLS, "signed requests are not built yet"),
+    REFUSED("secure.secret", IN_DAEMONS | IN_BENCHMARK | IN_TOOLS, "ps would show it: set jwt.signing.key in security.toml"),
 #undef REFUSED
 };
 const size_t option_count = ARRAY_LEN(option_table);

@@ -9,6 +9,7 @@
 #include "master/refusal.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 
 #define LOCATIONS_MAX 64
 
@@ -54,7 +55,7 @@ static void answer_assign(struct grpc_assign *g, int rc)
 {
     MasterPb__AssignResponse resp = MASTER_PB__ASSIGN_RESPONSE__INIT;
     MasterPb__Location storage[LOCATIONS_MAX], *list[LOCATIONS_MAX];
-    char fid[FID_TEXT_MAX];
+    char fid[FID_TEXT_MAX], token[JWT_TEXT_MAX];
 
     if (rc != 0) {
         struct refusal r = refusal_of(&g->assign, rc);
@@ -68,6 +69,8 @@ static void answer_assign(struct grpc_assign *g, int rc)
     }
     fid_format(&g->assign.fid, fid);
     resp.fid = fid;
+    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(fid), .count = g->assign.count}, token) != 0)
+        resp.auth = token;
     resp.count = g->assign.count;
     resp.n_replicas = describe_all(storage, list, g->assign.volume);
     if (g->assign.at < resp.n_replicas) {
@@ -188,7 +191,7 @@ static void on_assign_closed(struct grpc_call *call, enum grpc_status status, st
 struct lookup_storage {
     MasterPb__LookupVolumeResponse__VolumeIdLocation entry;
     MasterPb__Location locations[LOCATIONS_MAX], *list[LOCATIONS_MAX];
-    char error[RELAY_WHY_MAX + 32];
+    char error[RELAY_WHY_MAX + 32], token[JWT_TEXT_MAX];
 };
 
 static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest *req, size_t i, struct lookup_storage *s)
@@ -203,6 +206,8 @@ static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest 
     if (rc == 0) {
         s->entry.n_locations = describe_all(s->locations, s->list, v);
         s->entry.locations = s->list;
+        if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(text)}, s->token) != 0)
+            s->entry.auth = s->token;
         return 0;
     }
     if (rc == DFS_EINVAL)

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
 
@@ -28,13 +29,30 @@ static void put_locations(struct jsonw *w, const struct topo_volume *v)
     jsonw_array_end(w);
 }
 
+/* Clients of SeaweedFS look for the token in the header.  token: "" for none. */
+static void reply_with_token(struct master_req *q, int status, struct jsonw *w, const char *token)
+{
+    struct bytes text;
+
+    if (token[0] == '\0' || jsonw_done(w, &text) != 0) {
+        master_reply_json(q, status, w);
+        return;
+    }
+    http_reply_begin(q->http, status);
+    http_reply_header(q->http, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_header(q->http, "Cache-Control", BYTES_LIT("no-store"));
+    http_reply_headerf(q->http, "Authorization", "Bearer %s", token);
+    http_reply_bytes(q->http, text);
+    jsonw_release(w);
+}
+
 /* ---- /dir/assign ---- */
 
 static void reply_assign(struct master_req *q)
 {
     const struct assign *a = &q->assign;
     const struct data_node *n = a->volume->replicas[a->at].node;
-    char fid[FID_TEXT_MAX];
+    char fid[FID_TEXT_MAX], token[JWT_TEXT_MAX];
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
@@ -43,8 +61,10 @@ static void reply_assign(struct master_req *q)
     jsonw_put_str(&w, "url", n->url);
     jsonw_put_str(&w, "publicUrl", n->public_url);
     jsonw_put_u64(&w, "count", a->count);
+    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(fid), .count = a->count}, token) != 0)
+        jsonw_put_str(&w, "auth", token);
     jsonw_object_end(&w);
-    master_reply_json(q, 200, &w);
+    reply_with_token(q, 200, &w, token);
 }
 
 void master_reply_unassigned(struct master_req *q, int rc)
@@ -156,17 +176,20 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 
 void master_lookup(struct master_req *q)
 {
-    struct bytes text = http_params_get(&q->params, "volumeId");
+    struct bytes text = http_params_get(&q->params, "volumeId"), file = http_params_get(&q->params, "fileId");
+    bool to_read = bytes_eq(http_params_get(&q->params, "read"), BYTES_LIT("yes"));
+    char token[JWT_TEXT_MAX];
     struct jsonw w;
     int status;
 
     if (text.n == 0)
-        text = http_params_get(&q->params, "fileId");
+        text = file;
     if (passes_on(q, lookup_answered_by(q->master, text)))
         return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
-    master_reply_json(q, status, &w);
+    token_issue(&(struct token_grant){.use = to_read ? TOKEN_READ : TOKEN_WRITE, .file = status == 200 ? file : BYTES_NONE}, token);
+    reply_with_token(q, status, &w, token);
 }
 
 static void each_volume_id(struct master_req *q, void (*fn)(struct master_req *q, struct bytes text, void *arg), void *arg)

@@ -38,7 +38,7 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
 /* Nothing goes to the client before the body is whole, so the reply can be begun again after a setback. */
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
-    static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location"};
+    static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location", "Authorization"};
     struct http_errand *h = arg;
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
 

@@ -1,14 +1,19 @@
-/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HMAC, with the claims "fid" and "exp".  Pure; any thread. */
+/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Two claims of our
+ * own narrow a token, "count" and "read"; SeaweedFS ignores them.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_JWT_H
 #define DFS_NET_AUTH_JWT_H
 
+#include <sodium/crypto_auth_hmacsha256.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"
 #include "needle/fid.h"
 
-#define JWT_TEXT_MAX 192u /* of a token that we sign, with its closing zero */
+#define JWT_TEXT_MAX 256u   /* of a token that we sign, with its closing zero */
+#define JWT_TAKEN_MAX 4096u /* of one that we verify */
+#define JWT_NEVER UINT64_MAX
 
 enum jwt_verdict {
     JWT_GOOD,
@@ -19,6 +24,29 @@ enum jwt_verdict {
     JWT_EXPIRED,
     JWT_EARLY,
     JWT_OTHER_FILE,
+    JWT_READ_ONLY,
 };
+
+/* The HMAC after it has taken the secret, which saves two of five SHA-256 blocks a token.  As secret as the secret itself. */
+struct jwt_key {
+    crypto_auth_hmacsha256_state keyed;
+};
+void jwt_key_init(struct jwt_key *key, struct bytes secret);
+
+struct jwt_claims {
+    char fid[FID_TEXT_MAX]; /* as spelled, since SeaweedFS compares texts; "" when there is none, or it is too long */
+    uint64_t expires_s;     /* Unix time, or JWT_NEVER */
+    uint64_t not_before_s;  /* read, never written */
+    uint64_t count;         /* of the ids from fid on that it is for; 0: not said */
+    bool read_only;
+};
+
+/* Writes the token and a closing zero; returns its length.  claims->fid has nothing that JSON would escape. */
+size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX]);
+
+/* Whether one of the keys has signed the token, which may be any bytes, and it is valid at now_s.  *out is set with JWT_GOOD,
+ * JWT_EXPIRED and JWT_EARLY.  What the claims allow is for the caller to judge. */
+enum jwt_verdict jwt_verify(const struct jwt_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
+                            struct jwt_claims *out);
 
 #endif

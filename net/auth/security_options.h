@@ -19,7 +19,7 @@ struct token_settings {
     struct setting expires_s; /* 0: never */
 };
 
-/* [grpc.master], [grpc.volume] and [grpc.client]; the last has only cert and key */
+/* [grpc.master], [grpc.volume] and [grpc.client] */
 struct grpc_tls_settings {
     struct setting cert, key, client_cert, client_key; /* paths */
     struct setting common_names;                       /* comma list */

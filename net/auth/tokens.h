@@ -10,6 +10,9 @@
 #include "net/auth/security_options.h"
 #include "net/http/http_parse.h"
 
+#define TOKEN_LINE_START "Authorization: Bearer "
+#define TOKEN_LINE_MAX (sizeof TOKEN_LINE_START + JWT_TEXT_MAX + 2u)
+
 enum token_use { TOKEN_WRITE, TOKEN_READ, TOKEN_USES };
 
 /* Takes the keys, in place of those before.  Main thread.  DFS_ENOMEM: nothing has changed. */
@@ -17,6 +20,15 @@ int tokens_configure(const struct security_options *o);
 
 /* Whether there is a key for that use.  One load. */
 bool tokens_needed(enum token_use use);
+
+struct token_grant {
+    enum token_use use;
+    struct bytes file; /* begins with a file id; "_N", an extension, a name or a query may follow */
+    uint64_t count;    /* of the ids from that one on; 0: any "_N" */
+    uint32_t longer_s; /* than the settings say */
+};
+/* Writes a token and returns its length; "" when there is no key for that use, or no file id. */
+size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX]);
 
 /* The token that a request carries: in ?jwt=, else in "Authorization: Bearer", else in the cookie AT.  Points into the head. */
 struct bytes token_of_request(const struct http_head *head);

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
 
@@ -43,11 +44,12 @@ static void note_refusal(struct object_op *op, int rc, int call_rc)
 {
     static const char *const verbs[] = {"write", "overwrite", "read", "delete"};
     char fid[FID_TEXT_MAX], reason[CALL_REASON_TEXT_MAX];
+    bool lacks_key = op->status == 401 && !tokens_needed(op->req.kind == OBJECT_READ ? TOKEN_READ : TOKEN_WRITE);
 
     fid_format(&op->fid, fid);
     call_reason_text(&op->reason, call_rc, op->status, reason);
-    note(op, rc, "cannot %s %s at %.200s:%u: %s", op->req.verb != NULL ? op->req.verb : verbs[op->req.kind], fid, op->addr->host,
-         (unsigned)op->addr->port, reason);
+    note(op, rc, "cannot %s %s at %.200s:%u: %s%s", op->req.verb != NULL ? op->req.verb : verbs[op->req.kind], fid, op->addr->host,
+         (unsigned)op->addr->port, reason, lacks_key ? " (no signing key was found here: see -security)" : "");
 }
 
 /* ---- one try: a request to a server ---- */

@@ -3,8 +3,11 @@
 
 #include "needle/err.h"
 #include "net/ascii.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/number_text.h"
+
+#define TOKEN_WAIT_S 60u /* of a call without a deadline */
 
 static const char *const method_texts[] = {
     [HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST", [HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE",
@@ -45,6 +48,24 @@ static char *put(char *w, const char *s, size_t n)
     return w + n;
 }
 
+/* A process that has the key signs each of its requests for a file, unless their headers begin with a token.  The text is made
+ * once, so the token has to last while the call waits in line or is repeated. */
+static char *put_token(char *w, const struct http_call_request *req)
+{
+    struct token_grant grant = {
+        .use = req->method == HTTP_GET || req->method == HTTP_HEAD ? TOKEN_READ : TOKEN_WRITE,
+        .file = bytes_of(req->target.p + 1, req->target.n - 1),
+        .longer_s = req->deadline_ms != 0 ? req->deadline_ms / 1000 : TOKEN_WAIT_S,
+    };
+    struct bytes start = BYTES_LIT(TOKEN_LINE_START);
+    bool has_one = req->headers.n > start.n && memcmp(req->headers.p, start.p, start.n) == 0;
+    char token[JWT_TEXT_MAX];
+
+    if (has_one || token_issue(&grant, token) == 0)
+        return w;
+    return stpcpy(stpcpy(stpcpy(w, TOKEN_LINE_START), token), "\r\n");
+}
+
 static int build_text(struct http_call *call, const struct http_call_request *req, uint64_t body_bytes)
 {
     const char *method = method_texts[req->method];
@@ -52,6 +73,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     size_t need = strlen(method) + req->target.n + peer->host_n + req->headers.n + NUMBER_TEXT_MAX + 64;
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
 
+    need += TOKEN_LINE_MAX;
     if (need > call->text_cap) {
         size_t cap = need < 512 ? 512 : need;
         char *text = realloc(call->text, cap);
@@ -73,6 +95,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = put(w, "\r\n", 2);
     }
     w = put(w, req->headers.p, req->headers.n);
+    w = put_token(w, req);
     w = put(w, "\r\n", 2);
     call->text_n = (size_t)(w - call->text);
     call->send_bytes = call->text_n + body_bytes;

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
+#include "net/auth/tokens.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/read/answer_share.h"
@@ -206,7 +207,10 @@ static bool is_forwarded(const struct http_head *h, struct bytes name)
 
 static size_t forward_headers(char *out, size_t cap, const struct http_head *h)
 {
+    struct bytes token = token_of_request(h); /* it fits the path as the client has spelled it */
     size_t n = 0;
+    if (token.n != 0 && token.n < cap / 2)
+        n = (size_t)snprintf(out, cap, TOKEN_LINE_START "%.*s\r\n", (int)token.n, token.p);
     for (uint32_t i = 0; i < h->header_count; i++) {
         struct bytes name = h->headers[i].name, v = h->headers[i].value;
         if (is_forwarded(h, name) && name.n + v.n + 5 <= cap - n)

@@ -214,32 +214,6 @@ static void folders_are_those_that_are_meant(void **state)
     assert_int_equal(rmdir(made), 0);
 }
 
-/* Who had SeaweedFS guard the store by a security.toml is told that dfs does not. */
-static void the_peers_security_file_is_noticed(void **state)
-{
-    static const char *const names[] = {"/security.toml", "/.seaweedfs/security.toml"};
-    char dir[] = "/tmp/dfs-ini-XXXXXX", before[1024], folder[64], file[128], found[SECURITY_FILE_PATH_MAX];
-
-    (void)state;
-    assert_non_null(getcwd(before, sizeof before));
-    assert_non_null(mkdtemp(dir));
-    assert_int_equal(chdir(dir), 0);
-    setenv("HOME", dir, 1);
-    snprintf(folder, sizeof folder, "%s/.seaweedfs", dir);
-    assert_int_equal(mkdir(folder, 0700), 0);
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        snprintf(file, sizeof file, "%s%s", dir, names[i]);
-        close(creat(file, 0600));
-        assert_true(security_file_find(found));
-        assert_string_equal(found, i == 0 ? "security.toml" : file);
-        assert_int_equal(unlink(file), 0);
-        assert_false(security_file_find(found) && strstr(found, dir) != NULL);
-    }
-    assert_int_equal(chdir(before), 0);
-    assert_int_equal(rmdir(folder), 0);
-    assert_int_equal(rmdir(dir), 0);
-}
-
 static void what_cannot_be_read_is_no_empty_file(void **state)
 {
     (void)state;
@@ -262,7 +236,6 @@ int main(void)
         TEST(options_are_split_as_the_peer_does),
         TEST(files_are_as_people_save_them),
         TEST(folders_are_those_that_are_meant),
-        TEST(the_peers_security_file_is_noticed),
         TEST(what_cannot_be_read_is_no_empty_file),
     };
 

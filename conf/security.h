@@ -1,0 +1,16 @@
+/* Finds and reads the settings of security, and hands them to those who use them.  The WEED_* variables win over the section
+ * [security] of dfs.ini, and that wins over security.toml.  Main thread. */
+#ifndef DFS_CONF_SECURITY_H
+#define DFS_CONF_SECURITY_H
+
+#include "conf/config.h"
+#include "conf/option.h"
+
+/* After config_finish(), before the command runs; does nothing for a command without -security.  config_dir: where to look first,
+ * or NULL; borrowed for the life of the process.  0, or -1 after one line on standard error. */
+int security_start(struct config *c, enum command_id cmd, const char *config_dir);
+
+/* Reads all of it anew.  What is wrong, or would switch tokens off, is logged, and the keys stay as they were. */
+void security_reload(const struct config *c);
+
+#endif

@@ -1,0 +1,236 @@
+/* Names are compared without case, as SeaweedFS does.  Unlike there, an unknown one is an error: a misspelled key is an open store. */
+#include "conf/security_settings.h"
+
+#include <ctype.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "conf/option.h"
+#include "conf/toml.h"
+#include "needle/check.h"
+#include "net/ascii.h"
+
+enum kind { TEXT, SECRET, SECONDS, SWITCH };
+
+#define AT(field) offsetof(struct security_options, field)
+
+static const struct row {
+    const char *name;
+    size_t offset;
+    enum kind kind;
+    uint32_t dflt;
+} rows[] = {
+    {"jwt.signing.key", AT(write.key), SECRET, 0},
+    {"jwt.signing.other_key", AT(write.other_key), SECRET, 0},
+    {"jwt.signing.expires_after_seconds", AT(write.expires_s), SECONDS, 10},
+    {"jwt.signing.read.key", AT(read.key), SECRET, 0},
+    {"jwt.signing.read.other_key", AT(read.other_key), SECRET, 0},
+    {"jwt.signing.read.expires_after_seconds", AT(read.expires_s), SECONDS, 60},
+    {"access.ui", AT(access_ui), SWITCH, 0},
+    {"guard.white_list", AT(white_list), TEXT, 0},
+    {"cluster.key_file", AT(cluster_key_file), TEXT, 0},
+    {"grpc.ca", AT(grpc_ca), TEXT, 0},
+    {"grpc.allowed_wildcard_domain", AT(grpc_wildcard_domain), TEXT, 0},
+    {"grpc.master.cert", AT(grpc_master.cert), TEXT, 0},
+    {"grpc.master.key", AT(grpc_master.key), TEXT, 0},
+    {"grpc.master.client_cert", AT(grpc_master.client_cert), TEXT, 0},
+    {"grpc.master.client_key", AT(grpc_master.client_key), TEXT, 0},
+    {"grpc.master.allowed_commonNames", AT(grpc_master.common_names), TEXT, 0},
+    {"grpc.volume.cert", AT(grpc_volume.cert), TEXT, 0},
+    {"grpc.volume.key", AT(grpc_volume.key), TEXT, 0},
+    {"grpc.volume.client_cert", AT(grpc_volume.client_cert), TEXT, 0},
+    {"grpc.volume.client_key", AT(grpc_volume.client_key), TEXT, 0},
+    {"grpc.volume.allowed_commonNames", AT(grpc_volume.common_names), TEXT, 0},
+    {"grpc.client.cert", AT(grpc_client.cert), TEXT, 0},
+    {"grpc.client.key", AT(grpc_client.key), TEXT, 0},
+    {"grpc.client.client_cert", AT(grpc_client.client_cert), TEXT, 0},
+    {"grpc.client.client_key", AT(grpc_client.client_key), TEXT, 0},
+    {"grpc.client.allowed_commonNames", AT(grpc_client.common_names), TEXT, 0},
+    {"https.master.cert", AT(https_master.cert), TEXT, 0},
+    {"https.master.key", AT(https_master.key), TEXT, 0},
+    {"https.master.ca", AT(https_master.ca), TEXT, 0},
+    {"https.volume.cert", AT(https_volume.cert), TEXT, 0},
+    {"https.volume.key", AT(https_volume.key), TEXT, 0},
+    {"https.volume.ca", AT(https_volume.ca), TEXT, 0},
+    {"https.client.cert", AT(https_client.cert), TEXT, 0},
+    {"https.client.key", AT(https_client.key), TEXT, 0},
+    {"https.client.ca", AT(https_client.ca), TEXT, 0},
+    {"https.client.enabled", AT(https_client_enabled), SWITCH, 0},
+    {"https.client.insecure_skip_verify", AT(https_client_skip_verify), SWITCH, 0},
+};
+_Static_assert(ARRAY_LEN(rows) * sizeof(struct setting) == sizeof(struct security_options), "every setting has its row");
+_Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
+
+/* Sections for the other programs of SeaweedFS, which share the file.  Whatever they hold is passed over. */
+static const char *const of_others[] = {
+    "admin", "cors", "filer", "s3", "jwt.filer_signing", "https.admin", "https.filer", "https.s3",
+    "grpc.admin", "grpc.filer", "grpc.mq", "grpc.msg_agent", "grpc.msg_broker", "grpc.s3", "grpc.worker",
+};
+
+static struct setting *setting_of(struct security_settings *s, const struct row *r)
+{
+    return (void *)((char *)&s->options + r->offset);
+}
+
+void security_settings_init(struct security_settings *s)
+{
+    memset(s, 0, offsetof(struct security_settings, kept));
+    for (const struct row *r = rows; r < rows + ARRAY_LEN(rows); r++)
+        *setting_of(s, r) = (struct setting){r->name, "", "", r->dflt};
+}
+
+int security_settings_refuse(struct security_settings *s, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(s->error, sizeof s->error, fmt, ap);
+    va_end(ap);
+    for (char *p = s->error; *p != '\0'; p++) /* a name in quotes may have any */
+        if (ascii_is_control(*p))
+            *p = '?';
+    return -1;
+}
+
+/* ---- values ---- */
+
+static const char *keep(struct security_settings *s, const char *text)
+{
+    size_t n = strlen(text) + 1;
+
+    if (n > sizeof s->kept - s->kept_bytes)
+        return NULL;
+    s->kept_bytes += n;
+    return memcpy(s->kept + s->kept_bytes - n, text, n);
+}
+
+static bool parse_switch(const char *value, uint64_t *out)
+{
+    static const char *const words[] = {"false", "true", "0", "1", "f", "t"};
+
+    for (size_t i = 0; i < ARRAY_LEN(words); i++) {
+        if (strcasecmp(value, words[i]) == 0) {
+            *out = i % 2;
+            return true;
+        }
+    }
+    return false;
+}
+
+static int store(struct security_settings *s, const struct row *r, const char *value, const char *where)
+{
+    uint64_t number = 0;
+
+    if (value[0] == '\0')
+        return 0;
+    if (r->kind == SECONDS && (!bytes_u64(bytes_str(value), &number) || number > UINT32_MAX))
+        return security_settings_refuse(s, "%s: %s must be a number of seconds, or 0 for never", where, r->name);
+    if (r->kind == SWITCH && !parse_switch(value, &number))
+        return security_settings_refuse(s, "%s: %s must be true or false", where, r->name);
+    struct setting set = {r->name, keep(s, value), keep(s, where), (uint32_t)number};
+    if (set.text == NULL || set.where == NULL)
+        return security_settings_refuse(s, "%s: the settings have more than %zu bytes together", where, sizeof s->kept);
+    *setting_of(s, r) = set;
+    s->file_has_secret |= r->kind == SECRET;
+    return 0;
+}
+
+/* ---- names ---- */
+
+static bool is_within(const char *name, const char *section)
+{
+    size_t n = strlen(section);
+
+    return strncasecmp(name, section, n) == 0 && name[n] == '.';
+}
+
+static bool is_of_others(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_LEN(of_others); i++)
+        if (strcasecmp(name, of_others[i]) == 0 || is_within(name, of_others[i]))
+            return true;
+    return false;
+}
+
+static int check_section(struct security_settings *s, const char *name, unsigned line)
+{
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+        if (is_within(rows[i].name, name))
+            return 0;
+    if (is_of_others(name))
+        return 0;
+    return security_settings_refuse(s, "%s:%u: unknown section [%s]; `man dfs.ini` lists them", s->path, line, name);
+}
+
+/* The name is not repeated: a key in base64 that has slipped onto a line of its own looks like one. */
+static int refuse_name(struct security_settings *s, const char *name, const char *where)
+{
+    const char *nearest = rows[0].name;
+
+    for (size_t i = 1; i < ARRAY_LEN(rows); i++)
+        if (name_distance(name, rows[i].name) < name_distance(name, nearest))
+            nearest = rows[i].name;
+    return security_settings_refuse(s, "%s: unknown setting; the nearest is %s", where, nearest);
+}
+
+/* ---- sources ---- */
+
+void security_settings_begin(struct security_settings *s, const char *path)
+{
+    s->path = path;
+    s->file_has_secret = false;
+    memset(s->line_of, 0, sizeof s->line_of);
+}
+
+int security_settings_set(struct security_settings *s, const char *name, const char *value, unsigned line)
+{
+    char where[PATH_MAX];
+    size_t i = 0;
+
+    snprintf(where, sizeof where, "%s:%u", s->path, line);
+    while (i < ARRAY_LEN(rows) && strcasecmp(name, rows[i].name) != 0)
+        i++;
+    if (i == ARRAY_LEN(rows))
+        return is_of_others(name) ? 0 : refuse_name(s, name, where);
+    if (s->line_of[i] != 0)
+        return security_settings_refuse(s, "%s: %s is already set in line %u", where, rows[i].name, s->line_of[i]);
+    s->line_of[i] = line;
+    return store(s, &rows[i], value, where);
+}
+
+static const char *on_entry(void *arg, const char *name, const char *value, unsigned line)
+{
+    struct security_settings *s = arg;
+    int rc = value != NULL ? security_settings_set(s, name, value, line) : check_section(s, name, line);
+
+    return rc != 0 ? s->error : NULL;
+}
+
+int security_settings_from_toml(struct security_settings *s, struct bytes text)
+{
+    unsigned line;
+    const char *wrong = toml_parse(text, &line, on_entry, s);
+
+    if (wrong == NULL)
+        return 0;
+    return wrong == s->error ? -1 : security_settings_refuse(s, "%s:%u: %s", s->path, line, wrong);
+}
+
+int security_settings_from_environment(struct security_settings *s)
+{
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        char name[TOML_NAME_MAX];
+        const char *value;
+
+        snprintf(name, sizeof name, "WEED_%s", rows[i].name);
+        for (char *p = name; *p != '\0'; p++)
+            *p = (char)(*p == '.' ? '_' : toupper((unsigned char)*p));
+        value = getenv(name);
+        if (value != NULL && store(s, &rows[i], value, name) != 0)
+            return -1;
+    }
+    return 0;
+}

@@ -1,0 +1,306 @@
+/* Recursive descent.  The first error stays and uses up the input, so every loop ends without a test of its own. */
+#include "conf/toml.h"
+
+#include <string.h>
+
+#include "net/ascii.h"
+
+struct text {
+    char *p;
+    size_t n, cap;
+};
+
+struct parser {
+    struct bytes rest;
+    unsigned line;
+    const char *wrong;
+    struct text name, value;
+    toml_entry_cb *on_entry;
+    void *arg;
+};
+
+static void fail(struct parser *t, const char *why)
+{
+    if (t->wrong == NULL)
+        t->wrong = why;
+    t->rest.n = 0;
+}
+
+static char peek(const struct parser *t)
+{
+    return t->rest.n != 0 ? t->rest.p[0] : '\0';
+}
+
+static char next(struct parser *t)
+{
+    char c = peek(t);
+
+    if (t->rest.n != 0)
+        t->rest = bytes_of(t->rest.p + 1, t->rest.n - 1);
+    return c;
+}
+
+static bool is_at(const struct parser *t, const char *word)
+{
+    return t->rest.n >= strlen(word) && memcmp(t->rest.p, word, strlen(word)) == 0;
+}
+
+static bool take(struct parser *t, const char *word)
+{
+    if (!is_at(t, word))
+        return false;
+    t->rest = bytes_of(t->rest.p + strlen(word), t->rest.n - strlen(word));
+    return true;
+}
+
+/* What editors and web pages leave in a text is named, because it looks right on the screen. */
+static void unexpected(struct parser *t, const char *why)
+{
+    if (is_at(t, "\xc2\xa0") || is_at(t, "\xa0"))
+        why = "a no-break space: write a blank in its place";
+    else if (is_at(t, "\xe2\x80"))
+        why = "a typographic quote or an invisible character: write plain quotes and blanks";
+    else if (is_at(t, "\r") && !is_at(t, "\r\n"))
+        why = "a carriage return within a line: save the file with the line ends of Unix or Windows";
+    fail(t, why);
+}
+
+static void put(struct parser *t, struct text *to, char c)
+{
+    if (to->n + 1 < to->cap)
+        to->p[to->n++] = c;
+    else
+        fail(t, "the name or the value is too long");
+}
+
+static void skip_blanks(struct parser *t)
+{
+    while (ascii_is_blank(peek(t)))
+        next(t);
+}
+
+static bool take_newline(struct parser *t)
+{
+    bool found = take(t, "\n") || take(t, "\r\n");
+
+    t->line += found;
+    return found;
+}
+
+static void skip_comment(struct parser *t)
+{
+    skip_blanks(t);
+    if (take(t, "#"))
+        while (t->rest.n != 0 && peek(t) != '\n' && peek(t) != '\r')
+            next(t);
+}
+
+static void skip_empty_lines(struct parser *t)
+{
+    do
+        skip_comment(t);
+    while (take_newline(t));
+}
+
+/* ---- strings ---- */
+
+#define BAD_ESCAPE "a backslash that begins no escape: write it twice, or use 'single quotes'"
+
+static void read_code_point(struct parser *t, struct text *to, int digits)
+{
+    static const uint8_t first_byte[] = {0, 0xc0, 0xe0, 0xf0};
+    uint32_t c = 0;
+    int more;
+
+    for (; digits > 0 && ascii_hex(peek(t)) >= 0; digits--)
+        c = c << 4 | (uint32_t)ascii_hex(next(t));
+    if (digits > 0 || c == 0 || c > 0x10ffff || (c >= 0xd800 && c <= 0xdfff))
+        fail(t, BAD_ESCAPE);
+    more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+    put(t, to, (char)(first_byte[more] | c >> 6 * more));
+    while (more-- > 0)
+        put(t, to, (char)(0x80 | (c >> 6 * more & 0x3f)));
+}
+
+static void read_escape(struct parser *t, struct text *to, bool many_lines)
+{
+    static const char letters[] = "btnfr\"\\", meanings[] = "\b\t\n\f\r\"\\";
+    const char *letter = memchr(letters, peek(t), sizeof letters - 1);
+
+    if (letter != NULL) {
+        next(t);
+        put(t, to, meanings[letter - letters]);
+    } else if (ascii_lower(peek(t)) == 'u') {
+        read_code_point(t, to, next(t) == 'u' ? 4 : 8);
+    } else { /* at the end of a line it joins the next word on */
+        skip_blanks(t);
+        if (!many_lines || !take_newline(t))
+            fail(t, BAD_ESCAPE);
+        do
+            skip_blanks(t);
+        while (take_newline(t));
+    }
+}
+
+static bool is_quote(char c)
+{
+    return c == '"' || c == '\'';
+}
+
+static void read_string(struct parser *t, struct text *to)
+{
+    char quote = next(t);
+    const char three[] = {quote, quote, quote, '\0'}, *two = three + 1, *one = three + 2;
+    bool many_lines = take(t, two);
+    unsigned first_line = t->line;
+
+    if (many_lines)
+        take_newline(t);
+    while (t->wrong == NULL && !take(t, many_lines ? three : one)) {
+        if (t->rest.n == 0 || (!many_lines && (peek(t) == '\n' || peek(t) == '\r'))) {
+            t->line = first_line;
+            fail(t, "the closing quote is missing");
+        } else if (quote == '"' && take(t, "\\")) {
+            read_escape(t, to, many_lines);
+        } else {
+            t->line += peek(t) == '\n';
+            put(t, to, next(t));
+        }
+    }
+    for (int i = 0; many_lines && i < 2 && take(t, one); i++) /* the last three close it */
+        put(t, to, quote);
+}
+
+/* ---- names and values ---- */
+
+static bool is_of_name(char c)
+{
+    return ascii_is_alnum(c) || c == '_' || c == '-';
+}
+
+#define NO_ENTRY "this is no `name = value`, no [section] and no # comment"
+
+/* Appends to the name of the table that it stands in. */
+static void read_name(struct parser *t)
+{
+    do {
+        skip_blanks(t);
+        if (t->name.n != 0)
+            put(t, &t->name, '.');
+        size_t before = t->name.n;
+        if (is_quote(peek(t)))
+            read_string(t, &t->name);
+        else
+            while (is_of_name(peek(t)))
+                put(t, &t->name, next(t));
+        if (t->name.n == before)
+            unexpected(t, NO_ENTRY);
+        skip_blanks(t);
+    } while (take(t, "."));
+}
+
+#define NO_VALUE "a value is a text in \"quotes\", a whole number, true or false"
+
+static void read_scalar(struct parser *t)
+{
+    if (is_quote(peek(t))) {
+        read_string(t, &t->value);
+        return;
+    }
+    if (is_at(t, "true") || is_at(t, "false")) {
+        for (size_t n = strlen(peek(t) == 't' ? "true" : "false"); n > 0; n--)
+            put(t, &t->value, next(t));
+    } else {
+        if (!take(t, "+") && take(t, "-"))
+            put(t, &t->value, '-');
+        do {
+            if (!ascii_is_digit(peek(t)))
+                unexpected(t, NO_VALUE);
+            put(t, &t->value, next(t));
+        } while (take(t, "_") || ascii_is_digit(peek(t)));
+    }
+    if (is_of_name(peek(t)) || peek(t) == '.')
+        fail(t, NO_VALUE);
+}
+
+static void read_list(struct parser *t)
+{
+    for (skip_empty_lines(t); t->wrong == NULL && !take(t, "]"); skip_empty_lines(t)) {
+        if (t->value.n != 0)
+            put(t, &t->value, ',');
+        read_scalar(t);
+        skip_empty_lines(t);
+        if (!take(t, ",") && peek(t) != ']')
+            unexpected(t, "a comma or the closing ] is missing");
+    }
+}
+
+static void tell(struct parser *t, const char *value, unsigned line)
+{
+    const char *why;
+
+    t->name.p[t->name.n] = t->value.p[t->value.n] = '\0';
+    why = t->wrong == NULL ? t->on_entry(t->arg, t->name.p, value, line) : NULL;
+    if (why != NULL) {
+        t->line = line;
+        fail(t, why);
+    }
+}
+
+/* Each inline table makes the name longer, so TOML_NAME_MAX bounds the depth. */
+static void read_pair(struct parser *t)
+{
+    size_t table_n = t->name.n;
+    unsigned line = t->line;
+
+    read_name(t);
+    if (!take(t, "="))
+        unexpected(t, NO_ENTRY);
+    skip_blanks(t);
+    t->value.n = 0;
+    if (take(t, "{")) {
+        for (skip_blanks(t); t->wrong == NULL && !take(t, "}"); skip_blanks(t)) {
+            read_pair(t);
+            if (!take(t, ",") && peek(t) != '}')
+                unexpected(t, "a comma or the closing } is missing");
+        }
+    } else {
+        if (take(t, "["))
+            read_list(t);
+        else
+            read_scalar(t);
+        tell(t, t->value.p, line);
+    }
+    skip_blanks(t);
+    t->name.n = table_n;
+}
+
+static void read_table_head(struct parser *t)
+{
+    t->name.n = 0;
+    read_name(t);
+    if (!take(t, "]"))
+        unexpected(t, "the closing ] is missing");
+    tell(t, NULL, t->line);
+}
+
+const char *toml_parse(struct bytes text, unsigned *line, toml_entry_cb *on_entry, void *arg)
+{
+    char name[TOML_NAME_MAX], value[TOML_VALUE_MAX];
+    struct parser t = {bytes_skip_bom(text), 1, NULL, {name, 0, sizeof name}, {value, 0, sizeof value}, on_entry, arg};
+
+    if (text.n != 0 && memchr(text.p, '\0', text.n) != NULL)
+        fail(&t, "this is no text in UTF-8, but perhaps in UTF-16: save the file as UTF-8");
+    for (skip_empty_lines(&t); t.rest.n != 0; skip_empty_lines(&t)) {
+        if (take(&t, "["))
+            read_table_head(&t);
+        else
+            read_pair(&t);
+        skip_comment(&t);
+        if (t.rest.n != 0 && !take_newline(&t))
+            unexpected(&t, "only a # comment may follow on this line");
+    }
+    explicit_bzero(value, sizeof value);
+    *line = t.line;
+    return t.wrong;
+}

@@ -1,0 +1,18 @@
+/* As much of TOML 1.0 as files of settings use: tables, dotted and quoted names, the four kinds of strings, whole numbers, true and
+ * false, lists of these, inline tables.  The rest is refused.  Pure; allocates nothing; any bytes are fine. */
+#ifndef DFS_CONF_TOML_H
+#define DFS_CONF_TOML_H
+
+#include "needle/bytes.h"
+
+#define TOML_NAME_MAX 256u
+#define TOML_VALUE_MAX 16384u
+
+/* name: the whole dotted one.  value: as text, the items of a list with commas between them; NULL for the head of a table.  Both
+ * are valid until it returns.  NULL goes on; a sentence ends the parse. */
+typedef const char *toml_entry_cb(void *arg, const char *name, const char *value, unsigned line);
+
+/* NULL, or what is wrong at *line.  The parser's own sentences are static and quote nothing, since the text holds secrets. */
+const char *toml_parse(struct bytes text, unsigned *line, toml_entry_cb *on_entry, void *arg);
+
+#endif

@@ -1,0 +1,209 @@
+/* A token is checked for every request, so the form that masters write is taken apart in place.  Any other goes through the JSON
+ * library.  Claims are looked at only after the signature. */
+#include "net/auth/jwt.h"
+
+#include <jansson.h>
+#include <sodium.h>
+#include <string.h>
+
+#include "net/ascii.h"
+#include "net/number_text.h"
+
+#define USUAL_HEADER "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9" /* {"alg":"HS256","typ":"JWT"} */
+#define MAC_BYTES crypto_auth_hmacsha256_BYTES
+#define CLAIMS_MAX 128u
+#define BASE64URL sodium_base64_VARIANT_URLSAFE_NO_PADDING
+#define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* with one byte behind it */
+
+_Static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(MAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
+
+void jwt_key_init(struct jwt_key *key, struct bytes secret)
+{
+    crypto_auth_hmacsha256_init(&key->keyed, (const uint8_t *)secret.p, secret.n);
+}
+
+static void mac_of(const struct jwt_key *key, struct bytes text, uint8_t mac[MAC_BYTES])
+{
+    crypto_auth_hmacsha256_state state = key->keyed;
+
+    crypto_auth_hmacsha256_update(&state, (const uint8_t *)text.p, text.n);
+    crypto_auth_hmacsha256_final(&state, mac); /* wipes the state */
+}
+
+/* ---- signing ---- */
+
+static char *put_number(char *w, const char *name, uint64_t value)
+{
+    char text[NUMBER_TEXT_MAX];
+    size_t n = number_text_u64(value, text);
+
+    return mempcpy(stpcpy(w, name), text, n);
+}
+
+static char *put_part(char *w, const void *p, size_t n)
+{
+    *w++ = '.';
+    return w + strlen(sodium_bin2base64(w, ENCODED(n), p, n, BASE64URL));
+}
+
+size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX])
+{
+    char json[CLAIMS_MAX], *w = stpcpy(stpcpy(json, "{\"fid\":\""), claims->fid);
+    uint8_t mac[MAC_BYTES];
+
+    *w++ = '"';
+    if (claims->expires_s != JWT_NEVER)
+        w = put_number(w, ",\"exp\":", claims->expires_s);
+    if (claims->count != 0)
+        w = put_number(w, ",\"count\":", claims->count);
+    w = stpcpy(w, claims->read_only ? ",\"read\":true}" : "}");
+    w = put_part(stpcpy(out, USUAL_HEADER), json, (size_t)(w - json));
+    mac_of(key, bytes_of(out, (size_t)(w - out)), mac);
+    return (size_t)(put_part(w, mac, sizeof mac) - out);
+}
+
+/* ---- verifying ---- */
+
+/* base64url without padding, into at most text.n bytes.  By a table, because libsodium's decoder, which hides what it reads, would
+ * cost as much as the HMAC; whoever sent this text knows it. */
+static bool decode(struct bytes text, char *out, size_t *n)
+{
+    static const uint8_t value_plus_1[256] = {
+        ['A'] = 1,  2,  3,  4,  5,  6,  7,  8,  9,  10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
+        ['a'] = 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52,
+        ['0'] = 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, ['-'] = 63, ['_'] = 64,
+    };
+    uint32_t held = 0, bits = 0;
+    char *w = out;
+
+    for (size_t i = 0; i < text.n; i++) {
+        uint32_t v = value_plus_1[(uint8_t)text.p[i]];
+
+        if (v == 0)
+            return false;
+        held = held << 6 | (v - 1);
+        bits += 6;
+        if (bits >= 8) {
+            bits -= 8;
+            *w++ = (char)(held >> bits);
+        }
+    }
+    *n = (size_t)(w - out);
+    return bits < 6 && (held & ((1u << bits) - 1)) == 0;
+}
+
+static enum jwt_verdict judge_header(struct bytes encoded, char *scratch)
+{
+    enum jwt_verdict verdict = JWT_MALFORMED;
+    const char *algorithm;
+    json_t *header;
+    size_t n;
+
+    if (bytes_eq(encoded, BYTES_LIT(USUAL_HEADER)))
+        return JWT_GOOD;
+    if (!decode(encoded, scratch, &n))
+        return JWT_MALFORMED;
+    header = json_loadb(scratch, n, JSON_REJECT_DUPLICATES, NULL);
+    algorithm = json_string_value(json_object_get(header, "alg"));
+    if (algorithm != NULL && json_object_get(header, "crit") == NULL) /* RFC 7515: extensions that must be understood */
+        verdict = strcmp(algorithm, "HS256") == 0 ? JWT_GOOD : JWT_BAD_ALGORITHM;
+    json_decref(header);
+    return verdict;
+}
+
+static bool is_signed(const struct jwt_key *keys, size_t key_count, struct bytes text, struct bytes signature)
+{
+    uint8_t mac[MAC_BYTES];
+
+    for (size_t i = 0; i < key_count && signature.n == MAC_BYTES; i++) {
+        mac_of(&keys[i], text, mac);
+        if (crypto_verify_32(mac, (const uint8_t *)signature.p) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool take(struct bytes *rest, struct bytes word)
+{
+    if (rest->n < word.n || memcmp(rest->p, word.p, word.n) != 0)
+        return false;
+    *rest = bytes_of(rest->p + word.n, rest->n - word.n);
+    return true;
+}
+
+/* False when the name stands there without a number. */
+static bool take_number(struct bytes *rest, struct bytes name, uint64_t *out)
+{
+    struct bytes digits;
+
+    if (!take(rest, name))
+        return true;
+    digits = bytes_of(rest->p, 0);
+    while (digits.n < rest->n && ascii_is_digit(rest->p[digits.n]))
+        digits.n++;
+    return bytes_u64(digits, out) && take(rest, digits);
+}
+
+static bool read_usual_claims(struct bytes rest, struct jwt_claims *c)
+{
+    struct bytes fid;
+
+    *c = (struct jwt_claims){.expires_s = JWT_NEVER};
+    if (!take(&rest, BYTES_LIT("{\"fid\":\"")) || !bytes_split(&rest, '"', &fid) || fid.n >= sizeof c->fid ||
+        memchr(fid.p, '\\', fid.n) != NULL)
+        return false;
+    memcpy(c->fid, fid.p, fid.n);
+    if (!take_number(&rest, BYTES_LIT(",\"exp\":"), &c->expires_s) || !take_number(&rest, BYTES_LIT(",\"count\":"), &c->count))
+        return false;
+    c->read_only = take(&rest, BYTES_LIT(",\"read\":true"));
+    return bytes_eq(rest, BYTES_LIT("}"));
+}
+
+/* Times may have fractions.  False when the claim is there and is no number. */
+static bool read_number(const json_t *claims, const char *name, uint64_t *out)
+{
+    const json_t *claim = json_object_get(claims, name);
+    double v = json_number_value(claim);
+
+    if (!json_is_number(claim))
+        return claim == NULL || json_is_null(claim);
+    *out = v <= 0 ? 0 : v < 0x1p63 ? (uint64_t)v : INT64_MAX;
+    return true;
+}
+
+static bool read_any_claims(struct bytes text, struct jwt_claims *c)
+{
+    json_t *claims = json_loadb(text.p, text.n, JSON_REJECT_DUPLICATES, NULL);
+    struct bytes fid = bytes_str(json_string_value(json_object_get(claims, "fid")));
+    bool fine;
+
+    *c = (struct jwt_claims){.expires_s = JWT_NEVER, .read_only = json_is_true(json_object_get(claims, "read"))};
+    if (fid.n != 0 && fid.n < sizeof c->fid)
+        memcpy(c->fid, fid.p, fid.n);
+    fine = json_is_object(claims) && read_number(claims, "exp", &c->expires_s) && read_number(claims, "nbf", &c->not_before_s) &&
+           read_number(claims, "count", &c->count);
+    json_decref(claims);
+    return fine;
+}
+
+enum jwt_verdict jwt_verify(const struct jwt_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
+                            struct jwt_claims *out)
+{
+    struct bytes rest = token, header, claims;
+    enum jwt_verdict verdict;
+    char plain[JWT_TAKEN_MAX];
+    size_t n;
+
+    if (token.n == 0)
+        return JWT_MISSING;
+    if (token.n > sizeof plain || !bytes_split(&rest, '.', &header) || !bytes_split(&rest, '.', &claims) || rest.p == NULL)
+        return JWT_MALFORMED;
+    verdict = judge_header(header, plain);
+    if (verdict != JWT_GOOD)
+        return verdict;
+    if (!decode(rest, plain, &n) || !is_signed(keys, key_count, bytes_of(token.p, header.n + 1 + claims.n), bytes_of(plain, n)))
+        return JWT_BAD_SIGNATURE;
+    if (!decode(claims, plain, &n) || !(read_usual_claims(bytes_of(plain, n), out) || read_any_claims(bytes_of(plain, n), out)))
+        return JWT_MALFORMED;
+    return now_s >= out->expires_s ? JWT_EXPIRED : now_s < out->not_before_s ? JWT_EARLY : JWT_GOOD;
+}

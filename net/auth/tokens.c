@@ -1,0 +1,181 @@
+/* The keys lie in memory of libsodium's, which is not swapped, not dumped, and wiped when it is freed. */
+#include "net/auth/tokens.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <sodium.h>
+#include <stdatomic.h>
+#include <stdio.h>
+
+#include "needle/err.h"
+#include "net/ascii.h"
+#include "net/sys/clock.h"
+
+struct key_pair {
+    struct jwt_key keys[2]; /* the first signs */
+    uint32_t count;
+    uint32_t expires_s;
+};
+
+static pthread_rwlock_t lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+static struct key_pair *pairs; /* one for each use; never NULL once `needed` was set */
+static atomic_bool needed[TOKEN_USES];
+
+static void set_pair(enum token_use use, const struct token_settings *s)
+{
+    struct key_pair *p = &pairs[use];
+
+    jwt_key_init(&p->keys[0], bytes_str(s->key.text));
+    jwt_key_init(&p->keys[1], bytes_str(s->other_key.text));
+    p->count = s->key.text[0] == '\0' ? 0 : s->other_key.text[0] == '\0' ? 1 : 2;
+    p->expires_s = s->expires_s.number;
+    atomic_store(&needed[use], p->count != 0);
+}
+
+int tokens_configure(const struct security_options *o)
+{
+    if (pairs == NULL && o->write.key.text[0] == '\0' && o->read.key.text[0] == '\0')
+        return 0;
+    if (pairs == NULL && sodium_init() != -1)
+        pairs = sodium_allocarray(TOKEN_USES, sizeof *pairs);
+    if (pairs == NULL)
+        return DFS_ENOMEM;
+    pthread_rwlock_wrlock(&lock);
+    set_pair(TOKEN_WRITE, &o->write);
+    set_pair(TOKEN_READ, &o->read);
+    pthread_rwlock_unlock(&lock);
+    return 0;
+}
+
+bool tokens_needed(enum token_use use)
+{
+    return atomic_load(&needed[use]);
+}
+
+/* ---- issuing ---- */
+
+/* The id at the front of the text, without "_N" or whatever else follows it. */
+static bool name_file(struct bytes text, char out[FID_TEXT_MAX])
+{
+    struct fid fid;
+    size_t n = 0;
+
+    for (; n < text.n && strchr("_./?", text.p[n]) == NULL; n++) {
+        if (n == FID_TEXT_MAX - 1)
+            return false;
+        out[n] = text.p[n];
+    }
+    out[n] = '\0';
+    return fid_parse(bytes_of(out, n), &fid) == 0;
+}
+
+size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX])
+{
+    struct jwt_claims claims = {.count = g->count, .read_only = g->use == TOKEN_READ};
+    const struct key_pair *p;
+    size_t n;
+
+    out[0] = '\0';
+    if (!tokens_needed(g->use) || !name_file(g->file, claims.fid))
+        return 0;
+    pthread_rwlock_rdlock(&lock);
+    p = &pairs[g->use];
+    claims.expires_s = p->expires_s != 0 ? clock_wall_s() + p->expires_s + g->longer_s : JWT_NEVER;
+    n = jwt_sign(&p->keys[0], &claims, out);
+    pthread_rwlock_unlock(&lock);
+    return n;
+}
+
+/* ---- checking ---- */
+
+/* The value of the first item of a list that begins with `prefix`. */
+static struct bytes value_in(struct bytes list, char separator, struct bytes prefix)
+{
+    for (struct bytes item; bytes_split(&list, separator, &item);) {
+        item = bytes_trim(item);
+        if (item.n >= prefix.n && memcmp(item.p, prefix.p, prefix.n) == 0)
+            return bytes_of(item.p + prefix.n, item.n - prefix.n);
+    }
+    return BYTES_NONE;
+}
+
+static struct bytes cookie_of(const struct http_head *head)
+{
+    struct bytes v = BYTES_NONE;
+
+    for (uint32_t i = 0; i < head->header_count && v.n == 0; i++)
+        if (bytes_ieq(head->headers[i].name, BYTES_LIT("Cookie")))
+            v = value_in(head->headers[i].value, ';', BYTES_LIT("AT="));
+    return v.n >= 2 && v.p[0] == '"' && v.p[v.n - 1] == '"' ? bytes_of(v.p + 1, v.n - 2) : v;
+}
+
+struct bytes token_of_request(const struct http_head *head)
+{
+    struct bytes token = value_in(head->query, '&', BYTES_LIT("jwt=")), scheme;
+
+    if (token.n != 0)
+        return token;
+    token = http_header_get(head, "Authorization");
+    if (bytes_split(&token, ' ', &scheme) && token.n != 0 && bytes_ieq(scheme, BYTES_LIT("Bearer")))
+        return bytes_trim(token);
+    return cookie_of(head);
+}
+
+/* The file is parsed by the functions that the handlers use, so no spelling can mean one file here and another one there. */
+static bool covers(const struct jwt_claims *c, struct bytes file)
+{
+    struct fid_path asked;
+    struct fid first;
+
+    if (file.n == 0 || fid_parse(bytes_str(c->fid), &first) != 0 ||
+        (file.p[0] == '/' ? fid_parse_path(file, &asked) : fid_parse_spelled(file, &asked.fid)) != 0)
+        return false;
+    if (asked.fid.volume_id != first.volume_id || !cookie_eq(asked.fid.cookie, first.cookie) || asked.fid.key < first.key)
+        return false;
+    if (c->count != 0)
+        return asked.fid.key - first.key < c->count;
+    /* Without a count it is for its id with any "_N", as in SeaweedFS; but only for that one if it has an "_N" itself. */
+    return asked.fid.key == first.key || (memchr(file.p, '_', file.n) != NULL && strchr(c->fid, '_') == NULL);
+}
+
+static void explain(enum jwt_verdict verdict, const struct jwt_claims *c, uint64_t now_s, char why[TOKEN_WHY_MAX])
+{
+    static const char *const texts[] = {
+        [JWT_MISSING] = "the request has no token",
+        [JWT_MALFORMED] = "the token is no JSON Web Token",
+        [JWT_BAD_ALGORITHM] = "the token is not signed by HS256",
+        [JWT_BAD_SIGNATURE] = "the token is not signed with the key that this server has for such requests",
+        [JWT_OTHER_FILE] = "the token is for another file",
+        [JWT_READ_ONLY] = "the token is for reads only",
+    };
+
+    if (verdict == JWT_EXPIRED)
+        snprintf(why, TOKEN_WHY_MAX, "the token expired %" PRIu64 " s ago; if it is new, the clocks of its issuer and of this "
+                 "server differ", now_s - c->expires_s);
+    else if (verdict == JWT_EARLY)
+        snprintf(why, TOKEN_WHY_MAX, "the token will be valid in %" PRIu64 " s; perhaps the clocks of its issuer and of this "
+                 "server differ", c->not_before_s - now_s);
+    else
+        snprintf(why, TOKEN_WHY_MAX, "%s", texts[verdict]);
+}
+
+enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why)
+{
+    struct jwt_claims claims;
+    enum jwt_verdict verdict;
+    uint64_t now_s;
+
+    if (!tokens_needed(use))
+        return JWT_GOOD;
+    now_s = clock_wall_s();
+    pthread_rwlock_rdlock(&lock);
+    verdict = jwt_verify(pairs[use].keys, pairs[use].count, token, now_s, &claims);
+    pthread_rwlock_unlock(&lock);
+    if (verdict == JWT_GOOD && !covers(&claims, file))
+        verdict = JWT_OTHER_FILE;
+    if (verdict == JWT_GOOD && claims.read_only && use != TOKEN_READ) /* the two keys may be the same */
+        verdict = JWT_READ_ONLY;
+    if (verdict != JWT_GOOD && why != NULL)
+        explain(verdict, &claims, now_s, why);
+    return verdict;
+}
