@@ -53,7 +53,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 
 # What a bare Debian 12 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
-	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev
+	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
 	iproute2 nftables
 DEPS_SOAK := dpkg-dev autoconf automake libtool

@@ -32,6 +32,7 @@ struct common_options {
     const char *options_file;
     const char *conf_file;
     const char *security_file;
+    uint32_t cert_days;
     bool run_master, run_volume;
     uint32_t stop_timeout_s; /* SIGTERM: time for requests under way */
     bool read_redirect;      /* the older spelling of -readMode */

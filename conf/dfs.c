@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "conf/cert.h"
 #include "conf/config.h"
 #include "conf/dfs_server.h"
 #include "conf/help.h"
@@ -77,6 +78,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return tool_delete(&c->tool, argc, argv);
     case CMD_CLUSTER:
         return tool_cluster(&c->tool, argc, argv);
+    case CMD_CERT:
+        return cert_main(c->common.cert_days, argc, argv);
     case CMD_COUNT:
         break;
     }

@@ -47,6 +47,7 @@ enum option_scope {
     IN_AGENT = 1 << 12,  /* dfs benchmark agent */
     IN_PLOT = 1 << 13,   /* dfs benchmark plot */
     IN_CLUSTER = 1 << 14, /* dfs cluster */
+    IN_CERT = 1 << 17,
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
@@ -89,6 +90,7 @@ enum command_id {
     CMD_DOWNLOAD,
     CMD_DELETE,
     CMD_CLUSTER,
+    CMD_CERT,
     CMD_COUNT
 };
 

@@ -374,6 +374,9 @@ const struct option option_table[] = {
      "reach volume servers at their public address", NULL},
     {"timeout", NULL, IN_MODES, OPTION_DURATION, MODE(timeout_ms), 0, 0, 0, NULL, "60s", NULL, "bound of one request", NULL},
 
+    /* certificates */
+    {"days", NULL, IN_CERT, OPTION_U32, COMMON(cert_days), 0, 1, 3650, NULL, "825", "days", "how long they are valid", NULL},
+
     /* pictures of the benchmark */
     {"svg", NULL, IN_PLOT, OPTION_TEXT, PLOT(svg), 0, 0, 0, NULL, "", "file", "draw the runs there", NULL},
     {"png", NULL, IN_PLOT, OPTION_TEXT, PLOT(png), 0, 0, 0, NULL, "", "file", "the same as PNG, made by rsvg-convert", NULL},
@@ -486,4 +489,6 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_CLUSTER] = {"cluster", IN_CLUSTER, "status | remove MASTER | add MASTER | transfer [MASTER]",
                      "show the group of masters, change its members or its leader",
                      "dfs cluster status -master 127.0.0.1:9333,127.0.0.1:9334,127.0.0.1:9335", true},
+    [CMD_CERT] = {"cert", IN_CERT, "HOST[,HOST ...] ...", "make certificates for nodes, this machine first, and switch TLS on",
+                  "dfs cert 10.0.0.1 10.0.0.2 node3.example,10.0.0.3", true},
 };

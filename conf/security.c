@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "net/auth/tokens.h"
 #include "net/sys/log.h"
+#include "net/tls/setup.h"
 
 #define FILE_BYTES_MAX (128u * 1024u)
 
@@ -163,12 +164,22 @@ static int add_white_list(struct config *c, const struct setting *list)
     return c->common.white_list != NULL ? 0 : -1;
 }
 
+static int apply_tls(struct security_settings *s, const struct config *c)
+{
+    bool master = started.cmd == CMD_MASTER || (started.cmd == CMD_SERVER && c->common.run_master);
+    bool volume = started.cmd == CMD_VOLUME || (started.cmd == CMD_SERVER && c->common.run_volume);
+    const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL);
+
+    return why == NULL ? 0 : security_settings_refuse(s, "%s", why);
+}
+
 /* Not 0: s->error says why, or is empty when that has been said. */
 static int apply(struct security_settings *s, const struct config *c, bool again)
 {
     const struct security_options *o = &s->options;
 
-    (void)c;
+    if (apply_tls(s, c) != 0)
+        return -1;
     if (again && strcmp(o->white_list.text, started.white_list) != 0)
         log_warning("%s has changed: that takes a restart", o->white_list.name);
     return tokens_configure(o) == 0 ? 0 : security_settings_refuse(s, "out of memory");

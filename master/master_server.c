@@ -182,6 +182,7 @@ static int start_http(struct master_server *m)
     h.port = (uint16_t)o->port;
     h.handler = &master_http_handler;
     h.arg = m;
+    h.tls = TLS_HTTP_MASTER;
     h.server_header = DFS_NAME_AND_VERSION;
     h.max_connections = o->max_connections;
     h.idle_timeout_ms = o->idle_timeout_s * 1000;
@@ -212,6 +213,7 @@ static int start_grpc(struct master_server *m)
         .loop = m->loop,
         .host = m->options.ip_bind,
         .port = (uint16_t)m->options.port_grpc,
+        .tls = TLS_GRPC_MASTER,
         .methods = master_grpc_methods,
         .method_count = master_grpc_method_count,
         .max_connections = TOPOLOGY_NODES_MAX + GRPC_CLIENTS_MAX,

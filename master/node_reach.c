@@ -23,6 +23,7 @@ static void set_reach(struct data_node *n, const struct addr *to)
     bool moved = !n->reachable || n->reach.grpc_port != to->grpc_port || !addr_same_host(n->reach.host, to->host);
 
     n->reach = *to;
+    memcpy(n->reach.name, n->addr.host, sizeof n->reach.name);
     n->reachable = true;
     n->lookup_again_ms = 0;
     if (moved) /* last: what waited for the calls that end may call again at once, and then by the new address */

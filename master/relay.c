@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_client.h"
+#include "net/tls/tls.h"
 
 #define RETRY_MS 50u
 #define DAY_MS 86400000u
@@ -177,6 +178,7 @@ static void follow_view(struct relay *r)
         return;
     snprintf(r->leader, sizeof r->leader, "%s", leader);
     r->leader_at = r->view->leader_at;
+    r->leader_at.plain = tls_masters_are_plain();
     r->grpc = NULL;
     each(&r->sent, leave_with_former);
     grpc_channel_free(former);

@@ -108,9 +108,21 @@ bool addr_is_public(struct bytes text)
     return true;
 }
 
+const char *addr_name(const struct addr *a)
+{
+    return a->name[0] != '\0' ? a->name : a->host;
+}
+
+static const char *own_scheme = "http://";
+
+void addr_use_https(void)
+{
+    own_scheme = "https://";
+}
+
 const char *addr_scheme(const char *public_url)
 {
-    return scheme_length(bytes_str(public_url)) != 0 ? "" : "http://";
+    return scheme_length(bytes_str(public_url)) != 0 ? "" : own_scheme;
 }
 
 size_t addr_format(const struct addr *a, char out[ADDR_TEXT_MAX])
@@ -234,6 +246,7 @@ int addr_look_up(struct addr *a)
     freeaddrinfo(list);
     if (n == 0)
         return DFS_ENOTFOUND;
+    memcpy(a->name, a->host, sizeof a->name);
     memcpy(a->host, hosts, n);
     a->host[n] = '\0'; /* an address that did not fit may have left its first bytes */
     return 0;

@@ -23,6 +23,8 @@ struct addr {
     char host[ADDR_HOST_MAX + 1];
     uint16_t port;
     uint16_t grpc_port; /* as written behind the dot, else port + 10000, or 0 when that leaves 16 bits */
+    char name[ADDR_HOST_MAX + 1]; /* what host was before it was looked up; else "" */
+    bool plain;                   /* it speaks HTTP without TLS even where the other servers have it */
 };
 
 /* "host:port", "host:port.grpcPort", "[v6]:port".  Ports are 1 to 65535.  DFS_EINVAL. */
@@ -33,6 +35,10 @@ int addr_parse(struct bytes text, struct addr *out);
 bool addr_is_public(struct bytes text);
 /* What has to stand before such an address in a URL: "http://", or "" when it has a scheme itself. */
 const char *addr_scheme(const char *public_url);
+/* Makes that "https://".  Before any thread starts. */
+void addr_use_https(void);
+/* What the certificate of the server at a must name.  Points into a. */
+const char *addr_name(const struct addr *a);
 
 /* "host:port" and a closing zero; returns the length.  Of several addresses the first. */
 size_t addr_format(const struct addr *a, char out[ADDR_TEXT_MAX]);

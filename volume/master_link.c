@@ -102,8 +102,10 @@ static void open_stream(struct master_link *l)
     }
     if (rc == 0)
         rc = grpc_channel_new(l->work.loop, &l->resolved, &channel_ops, l, &l->channel);
-    if (rc == 0)
+    if (rc == 0) {
+        grpc_channel_set_tls(l->channel, TLS_GRPC_VOLUME_CLIENT);
         rc = grpc_call_start(l->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, l, 0, &l->call);
+    }
     if (rc != 0) {
         if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
             log_warning("cannot reach master %s:%u: %s", l->addr.host, l->addr.port, dfs_err_text(rc));

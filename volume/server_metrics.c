@@ -8,6 +8,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/tls/setup.h"
 #include "volume/handlers.h"
 
 /* The last slot takes every code that is not named. */
@@ -155,6 +156,8 @@ int server_metrics_init(struct server_metrics *m, struct volume_server *s)
         rc = metrics_counter(m->set, "SeaweedFS_volumeServer_bytes_out_total", "", "Bytes sent.", &m->bytes_out);
     if (rc == 0)
         rc = metrics_collector(m->set, collect, s);
+    if (rc == 0)
+        rc = metrics_collector(m->set, tls_metrics, NULL);
     return rc;
 }
 

@@ -776,6 +776,7 @@ int volume_grpc_new(struct volume_server *s, struct loop *control, struct volume
         .loop = control,
         .host = s->o.ip_bind,
         .port = s->o.port_grpc,
+        .tls = TLS_GRPC_VOLUME,
         .methods = table,
         .method_count = METHODS,
         .arg = g,

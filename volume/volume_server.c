@@ -119,6 +119,7 @@ static void find_self(struct volume_server *s)
     s->self_addr.port = o->port;
     s->self_addr.grpc_port = o->port_grpc;
     (void)addr_look_up(&s->self_addr); /* a name that nobody knows cannot be listened at either */
+    snprintf(s->self_addr.name, sizeof s->self_addr.name, "%s", o->ip);
     bool v6 = strchr(o->ip, ':') != NULL;
     snprintf(s->self_url, sizeof s->self_url, v6 ? "[%.255s]:%u" : "%.255s:%u", o->ip, o->port);
     if (o->public_url[0] != '\0')
@@ -322,6 +323,7 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     o.port = port;
     o.handler = &vs_http_handler;
     o.arg = door;
+    o.tls = TLS_HTTP_VOLUME;
     o.server_header = VS_SERVER_HEADER;
     o.cors = door->kind != VS_DOOR_METRICS;
     o.max_connections = s->o.max_connections;

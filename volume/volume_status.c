@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
+#include "net/tls/setup.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 
@@ -182,6 +183,7 @@ static int render_status(struct volume_server *s, struct page *p)
     put_disks(&w, s, false);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
     jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
+    tls_status(&w);
     heartbeat_status(s->heartbeat, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)

@@ -9,6 +9,7 @@
 #include "master/master.h"
 #include "master/relay.h"
 #include "needle/check.h"
+#include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */
 
@@ -89,6 +90,7 @@ void group_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_put_str(w, "Leader", v->leader);
     if (v->member_count > 1)
         put_peers(m, v, w);
+    tls_status(w);
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
     put_group(m, w);
@@ -123,7 +125,7 @@ void group_status_page(const struct master_server *m, struct metric_text *out)
     for (uint32_t i = 0; i < v->member_count; i++) {
         struct master_name name = master_name(v->members[i].address);
 
-        metric_text_printf(out, "<tr><td><a href=\"http://%s/\">%s</a></td><td>%s</td><td>%" PRIu64 "</td></tr>", name.text,
+        metric_text_printf(out, "<tr><td><a href=\"//%s/\">%s</a></td><td>%s</td><td>%" PRIu64 "</td></tr>", name.text,
                            name.text, member_state(v, &v->members[i]), v->members[i].last_index);
     }
     metric_text_printf(out, "</table>");

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/superblock.h"
 #include "net/sys/clock.h"
+#include "net/tls/setup.h"
 
 uint64_t master_resident_bytes(void)
 {
@@ -466,5 +467,7 @@ int master_metrics_init(struct master_server *m)
 {
     int rc = metrics_new(&m->metrics);
 
+    if (rc == 0 && m->options.more_metrics == NULL) /* else the volume server of this process shows them */
+        rc = metrics_collector(m->metrics, tls_metrics, NULL);
     return rc != 0 ? rc : metrics_collector(m->metrics, collect, m);
 }

@@ -19,6 +19,7 @@
 #include "net/addr.h"
 #include "net/mandate.h"
 #include "net/sys/loop.h"
+#include "net/tls/tls.h"
 
 enum grpc_status {
     GRPC_OK = 0, GRPC_CANCELLED = 1, GRPC_UNKNOWN = 2, GRPC_INVALID_ARGUMENT = 3, GRPC_DEADLINE_EXCEEDED = 4,
@@ -72,6 +73,7 @@ struct grpc_server_options {
     struct loop *loop; /* accepts and serves */
     const char *host;
     uint16_t port;
+    enum tls_use tls;
     const struct grpc_method *methods; /* borrowed for the server's life; unknown paths get UNIMPLEMENTED naming them */
     uint32_t method_count;
     uint32_t max_connections; /* 0 = GRPC_CONNECTIONS_DEFAULT */
@@ -100,6 +102,8 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
 void grpc_channel_free(struct grpc_channel *ch);
 /* Largest message that calls started from now on take. */
 void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes);
+/* Whose certificate it shows from its next connection on; at first TLS_GRPC_CLIENT. */
+void grpc_channel_set_tls(struct grpc_channel *ch, enum tls_use use);
 /* Calls started from now on show it; it is copied. */
 void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m);
 
@@ -127,6 +131,8 @@ bool grpc_call_has_peer_status(const struct grpc_call *call);
 const char *grpc_call_path(const struct grpc_call *call);
 /* "host:port" of the other side; valid as long as the call. */
 const char *grpc_call_peer(const struct grpc_call *call);
+/* The other end has shown a certificate of our authority, with a common name that is allowed. */
+bool grpc_call_certified(const struct grpc_call *call);
 size_t grpc_call_pending_bytes(const struct grpc_call *call);
 /* Server: what the caller shows, for mandate_parse(); empty when it shows none.  Valid as long as the call. */
 struct bytes grpc_call_mandate(const struct grpc_call *call);

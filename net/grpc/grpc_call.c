@@ -42,6 +42,11 @@ const char *grpc_call_path(const struct grpc_call *call)
     return call->method != NULL ? call->method->path : call->path;
 }
 
+bool grpc_call_certified(const struct grpc_call *call)
+{
+    return h2_is_certified(call->conn->h2);
+}
+
 const char *grpc_call_peer(const struct grpc_call *call)
 {
     return call->conn->peer;

@@ -20,6 +20,7 @@ struct grpc_channel {
     struct grpc_memory memory;
     size_t message_bytes_max;
     uint64_t dial_ms; /* of the last attempt; 0 = none */
+    enum tls_use tls;
     bool freed;
     char authority[ADDR_TEXT_MAX];
     char mandate[MANDATE_TEXT_MAX]; /* "" = none */
@@ -43,6 +44,7 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
     }
     ch->loop = loop;
     ch->addr = *addr;
+    ch->tls = TLS_GRPC_CLIENT;
     if (ops != NULL)
         ch->ops = *ops;
     ch->arg = arg;
@@ -53,6 +55,11 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
     TAILQ_INIT(&ch->conns);
     *out = ch;
     return 0;
+}
+
+void grpc_channel_set_tls(struct grpc_channel *ch, enum tls_use use)
+{
+    ch->tls = use;
 }
 
 void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes)
@@ -103,6 +110,7 @@ static int dial(struct grpc_channel *ch)
     if (ch->dial_ms != 0 && now_ms < ch->dial_ms + DIAL_INTERVAL_MS)
         delay_ms = ch->dial_ms + DIAL_INTERVAL_MS - now_ms;
     ch->dial_ms = now_ms + delay_ms;
+    h2_set_tls(conn->h2, ch->tls, addr_name(&ch->addr));
     h2_connect(conn->h2, &ch->to, (uint32_t)delay_ms);
     return 0;
 }
@@ -155,10 +163,11 @@ static int usable_conn(struct grpc_channel *ch, struct grpc_conn **out)
 static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t deadline_ms)
 {
     static const nghttp2_data_provider provider = {.read_callback = call_fill};
+    const char *scheme = tls_is_on(ch->tls) ? "https" : "http";
     char timeout[GRPC_TIMEOUT_TEXT_MAX];
     nghttp2_nv nv[10] = {
         GRPC_NV(":method", "POST"),
-        GRPC_NV(":scheme", "http"),
+        GRPC_NV_COPY(":scheme", scheme, strlen(scheme)),
         GRPC_NV_COPY(":path", call->path, strlen(call->path)),
         GRPC_NV_COPY(":authority", ch->authority, strlen(ch->authority)),
         GRPC_NV("te", "trailers"),

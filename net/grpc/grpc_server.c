@@ -284,6 +284,7 @@ static void on_accept(void *arg, struct loop *loop, int fd, const struct sockadd
     peer_text(peer, conn->peer);
     TAILQ_INSERT_TAIL(&s->conns, conn, entry);
     s->conn_count++;
+    h2_set_tls(conn->h2, s->opts.tls, "");
     h2_accept(conn->h2, fd);
 }
 

@@ -3,6 +3,7 @@
 #include "net/grpc/h2_internal.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/check.h"
@@ -36,6 +37,8 @@ static int rc_from_socket_errno(int err)
         return DFS_EUNAVAILABLE;
     case ETIMEDOUT:
         return DFS_ETIMEOUT;
+    case EPROTO:
+        return DFS_EPROTO;
     case ECONNRESET:
     case EPIPE:
         return DFS_ECLOSED;
@@ -296,6 +299,19 @@ static void socket_take(struct h2 *h, int fd)
 {
     sock_init(&h->sock, loop_base(h->loop), fd, on_readable, on_writable, h);
     sock_set_ack_timeout(&h->sock, h2_times.ping_wait_ms);
+    if (!(h->server ? tls_accept(&h->sock, h->tls) : tls_connect(&h->sock, h->tls, h->host)))
+        h2_fail(h, DFS_ENOMEM);
+}
+
+void h2_set_tls(struct h2 *h, enum tls_use use, const char *host)
+{
+    h->tls = use;
+    snprintf(h->host, sizeof h->host, "%s", host);
+}
+
+bool h2_is_certified(const struct h2 *h)
+{
+    return tls_is_certified(&h->sock);
 }
 
 void h2_accept(struct h2 *h, int fd)

@@ -17,6 +17,7 @@
 #include "needle/bytes.h"
 #include "net/addr.h"
 #include "net/sys/loop.h"
+#include "net/tls/tls.h"
 
 #define H2_WINDOW_BYTES (16 * 1024 * 1024)
 #define H2_HEADER_LIST_MAX (16u * 1024u)
@@ -76,6 +77,10 @@ struct h2_options {
 
 /* Makes the session; no socket yet.  DFS_ENOMEM. */
 int h2_new(const struct h2_options *o, struct h2 **out);
+/* Before h2_accept() or h2_connect().  host: what a client wants its server's certificate to name; copied. */
+void h2_set_tls(struct h2 *h, enum tls_use use, const char *host);
+/* As tls_is_certified(). */
+bool h2_is_certified(const struct h2 *h);
 /* Server: take a connected socket. */
 void h2_accept(struct h2 *h, int fd);
 /* Client: connect after delay_ms, to the first of the addresses that answers; failure is told by on_down, later. */

@@ -38,6 +38,8 @@ struct h2 {
     struct loop_timer tick;
     struct addr_sockets to;
     uint32_t tried; /* of those */
+    enum tls_use tls;
+    char host[ADDR_HOST_MAX + 1];
 };
 
 /* Begin to connect to what h->to names, now. */

@@ -236,6 +236,8 @@ static uint64_t tick(struct h2 *h, uint64_t now_ms)
         h2_dial(h);
         return 0;
     }
+    if (h->connecting && tls_is_under_way(&h->sock))
+        return 0;
     if (h->connecting || (h->server && !h->settings_seen)) {
         uint64_t limit_ms = h->connecting ? h2_times.connect_ms : h2_times.preface_ms;
         uint64_t age_ms = now_ms - h->started_ms;

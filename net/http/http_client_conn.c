@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
+#include "net/tls/tls.h"
 
 static void on_recv(evutil_socket_t fd, short what, void *arg);
 static void on_send(evutil_socket_t fd, short what, void *arg);
@@ -231,6 +232,8 @@ static int connect_to(struct client_conn *conn, const union addr_socket *to)
     if (fd == -1)
         return DFS_EUNAVAILABLE;
     sock_init(&conn->sock, loop_base(conn->client->o.loop), fd, on_recv, on_send, conn);
+    if (!tls_connect(&conn->sock, conn->peer->addr.plain ? TLS_NEVER : TLS_HTTP_CLIENT, addr_name(&conn->peer->addr)))
+        return DFS_ENOMEM;
     return sock_wait_send(&conn->sock, true) ? 0 : DFS_ENOMEM;
 }
 
@@ -323,7 +326,8 @@ static void on_timeout(struct wheel_node *node)
         client_conn_close(conn);
         break;
     case CONN_CONNECTING:
-        conn_connect_next(conn);
+        if (!tls_is_under_way(&conn->sock))
+            conn_connect_next(conn);
         break;
     case CONN_BUSY:
         check_stall(conn);

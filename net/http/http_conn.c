@@ -435,7 +435,9 @@ void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *pe
     copy_peer(c, peer);
     sock_init(&c->sock, loop_base(lane->loop), fd, on_readable, on_writable, c);
     lane_add(c);
-    if (refuse)
+    if (!tls_accept(&c->sock, lane->server->opts.tls))
+        conn_kill(c, true);
+    else if (refuse)
         conn_refuse(c, 503, "too many connections: unavailable now, try again");
     conn_run(c);
 }

@@ -41,6 +41,11 @@ bool http_req_is_lost(const struct http_req *r)
     return x->body.left > conn_buffered(c) + (uint64_t)unread;
 }
 
+bool http_req_certified(const struct http_req *r)
+{
+    return tls_is_certified(&r->conn->sock);
+}
+
 void http_req_resume(struct http_req *r)
 {
     struct exchange_body *b = &exchange_of(r)->body;

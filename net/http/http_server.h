@@ -28,6 +28,7 @@
 #include "needle/bytes.h"
 #include "net/http/http_parse.h"
 #include "net/sys/loop.h"
+#include "net/tls/tls.h"
 
 struct http_server;
 struct http_conn;
@@ -79,6 +80,7 @@ struct http_server_options {
     uint32_t loop_count;
     const char *host;
     uint16_t port;
+    enum tls_use tls;
     const struct http_handler *handler;
     void *arg;
     const char *server_header;  /* "dfs Volume 0.1"; borrowed */
@@ -140,6 +142,8 @@ struct bytes http_req_id(struct http_req *r);
 /* Peer address as text, without port. */
 const char *http_req_peer(struct http_req *r);
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r);
+/* Its client has shown a certificate of the authority of this port. */
+bool http_req_certified(const struct http_req *r);
 /* The body cannot be used: after the reply the connection closes. */
 void http_req_close_after(struct http_req *r);
 /* For a reply whose body is copied into the socket: it takes no more than about so many bytes ahead of what the client's window

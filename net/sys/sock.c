@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -47,6 +48,11 @@ int sock_new(int family)
 void sock_drop(int fd)
 {
     CALL(close, fd);
+}
+
+void sock_cut(int fd)
+{
+    shutdown(fd, SHUT_RDWR);
 }
 
 /* For a caller that wants to know why. */
@@ -96,6 +102,7 @@ int sock_name(int fd, struct sockaddr_storage *out)
 void sock_init(struct sock *s, struct event_base *base, int fd, event_callback_fn on_recv, event_callback_fn on_send, void *arg)
 {
     s->fd = fd;
+    s->layer = NULL;
     s->waits_recv = s->waits_send = false;
     event_assign(&s->recv_event, base, fd, EV_READ | EV_PERSIST, on_recv, arg);
     event_assign(&s->send_event, base, fd, EV_WRITE | EV_PERSIST, on_send, arg);
@@ -111,29 +118,33 @@ void sock_close(struct sock *s, bool reset)
         struct linger now = {.l_onoff = 1, .l_linger = 0};
         setsockopt(s->fd, SOL_SOCKET, SO_LINGER, &now, sizeof now);
     }
-    sock_drop(s->fd);
+    if (s->layer != NULL)
+        s->layer->ops->close(s->layer, reset);
+    else
+        sock_drop(s->fd);
+    s->layer = NULL;
     s->fd = -1;
     s->waits_recv = false;
 }
 
-static bool set_wait(struct event *ev, bool *waits, bool on)
+static bool set_wait(struct sock *s, struct event *ev, bool *waits, bool on)
 {
     if (*waits == on)
         return true;
-    if (on ? event_add(ev, NULL) == -1 : event_del(ev) == -1)
+    if (on ? s->layer == NULL && event_add(ev, NULL) == -1 : event_del(ev) == -1)
         return false;
     *waits = on;
-    return true;
+    return s->layer == NULL || s->layer->ops->waits_changed(s->layer);
 }
 
 bool sock_wait_recv(struct sock *s, bool on)
 {
-    return set_wait(&s->recv_event, &s->waits_recv, on);
+    return set_wait(s, &s->recv_event, &s->waits_recv, on);
 }
 
 bool sock_wait_send(struct sock *s, bool on)
 {
-    return set_wait(&s->send_event, &s->waits_send, on);
+    return set_wait(s, &s->send_event, &s->waits_send, on);
 }
 
 void sock_recv_soon(struct sock *s)
@@ -145,25 +156,43 @@ int sock_connect_error(struct sock *s)
 {
     int err = 0;
     socklen_t len = sizeof err;
+    if (s->layer != NULL)
+        return s->layer->ops->connect_error(s->layer);
     return CALL(getsockopt, s->fd, SOL_SOCKET, SO_ERROR, &err, &len) == -1 ? errno : err;
+}
+
+const char *sock_other_address(struct sock *s, char out[SOCK_ADDRESS_TEXT_MAX])
+{
+    struct sockaddr_storage other;
+    socklen_t len = sizeof other;
+    if (getpeername(s->fd, (struct sockaddr *)&other, &len) == -1)
+        return "?";
+    return getnameinfo((struct sockaddr *)&other, len, out, SOCK_ADDRESS_TEXT_MAX, NULL, 0, NI_NUMERICHOST) == 0 ? out : "?";
 }
 
 /* ---- receiving ---- */
 
+static ssize_t receive(struct sock *s, void *buf, size_t n, int flags)
+{
+    if (s->layer != NULL)
+        return s->layer->ops->recv(s->layer, buf, n, flags);
+    return RETRY_EINTR(CALL(recv, s->fd, buf, n, flags));
+}
+
 ssize_t sock_recv(struct sock *s, void *buf, size_t n)
 {
-    return RETRY_EINTR(CALL(recv, s->fd, buf, n, 0));
+    return receive(s, buf, n, 0);
 }
 
 ssize_t sock_discard(struct sock *s, size_t n)
 {
-    return RETRY_EINTR(CALL(recv, s->fd, NULL, n, MSG_TRUNC));
+    return receive(s, NULL, n, MSG_TRUNC);
 }
 
 ssize_t sock_peek(struct sock *s)
 {
     char byte;
-    return RETRY_EINTR(CALL(recv, s->fd, &byte, 1, MSG_PEEK));
+    return receive(s, &byte, 1, MSG_PEEK);
 }
 
 enum sock_peer sock_peer(struct sock *s)
@@ -177,7 +206,7 @@ enum sock_peer sock_peer(struct sock *s)
 ssize_t sock_unread(struct sock *s)
 {
     int bytes;
-    return ioctl(s->fd, FIONREAD, &bytes) == -1 ? -1 : bytes;
+    return s->layer != NULL || ioctl(s->fd, FIONREAD, &bytes) == -1 ? -1 : bytes;
 }
 
 ssize_t sock_under_way(struct sock *s)
@@ -188,15 +217,23 @@ ssize_t sock_under_way(struct sock *s)
 
 /* ---- sending ---- */
 
+static bool layer_sends(const struct sock *s)
+{
+    return s->layer != NULL && !s->layer->passes_sends;
+}
+
 ssize_t sock_send(struct sock *s, const void *p, size_t n)
 {
-    return RETRY_EINTR(CALL(send, s->fd, p, n, MSG_NOSIGNAL));
+    struct iovec iov = {(void *)(uintptr_t)p, n};
+    return sock_sendv(s, &iov, 1, false);
 }
 
 ssize_t sock_sendv(struct sock *s, struct iovec *iov, size_t count, bool more)
 {
     int flags = MSG_NOSIGNAL | (more ? MSG_MORE : 0);
     struct msghdr msg = {.msg_iov = iov, .msg_iovlen = count};
+    if (layer_sends(s))
+        return s->layer->ops->sendv(s->layer, iov, count, more);
     if (count == 1) /* costs less */
         return RETRY_EINTR(CALL(send, s->fd, iov->iov_base, iov->iov_len, flags));
     return RETRY_EINTR(CALL(sendmsg, s->fd, &msg, flags));
@@ -213,6 +250,8 @@ static ssize_t __attribute__((noinline)) send_copy(struct sock *s, int file, off
 ssize_t sock_send_file(struct sock *s, int file, uint64_t pos, size_t n)
 {
     off_t at = (off_t)pos;
+    if (layer_sends(s))
+        return send_copy(s, file, at, n);
     ssize_t sent = RETRY_EINTR(CALL(sendfile, s->fd, file, &at, n));
     /* Some file systems have no sendfile. */
     return sent == -1 && (errno == EINVAL || errno == ENOSYS) ? send_copy(s, file, (off_t)pos, n) : sent;
@@ -220,6 +259,8 @@ ssize_t sock_send_file(struct sock *s, int file, uint64_t pos, size_t n)
 
 int sock_end_sending(struct sock *s)
 {
+    if (s->layer != NULL && s->layer->ops->end_sending(s->layer) == -1)
+        return -1;
     return shutdown(s->fd, SHUT_WR);
 }
 

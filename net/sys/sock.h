@@ -11,11 +11,12 @@
  *
  * Results are those of the system calls: -1 and errno, never EINTR.  A struct sock belongs to the thread of its event base.
  *
- * TLS has its place in here, as a session in struct sock.  Owners need not know of it as long as they keep to this:
+ * TLS is a layer of a struct sock (net/tls/tls.h).  Owners need not know of it as long as they keep to this:
  * - They wait for a call, not for a direction: a send that has to receive first is waited for by sock_wait_send(), whatever the
  *   send event is then registered for.
  * - A callback is a reason to try again and no promise: the call may say EAGAIN once more.
  * - They need not empty the socket: what was decrypted and is not fetched makes on_recv() come again, as waiting bytes do.
+ * - Bytes that a send did not take are the next that they offer.  Other bytes may break the connection.
  * - sock_send_file() need not be sendfile(2). */
 #ifndef DFS_NET_SYS_SOCK_H
 #define DFS_NET_SYS_SOCK_H
@@ -58,12 +59,29 @@ int sock_connect(const struct sockaddr *to, socklen_t to_len);
 int sock_name(int fd, struct sockaddr_storage *out);
 /* Closes one that no struct sock has. */
 void sock_drop(int fd);
+/* Ends both directions and leaves the descriptor open: whoever waits for it wakes up. */
+void sock_cut(int fd);
 
 /* ---- on a loop ---- */
+
+/* What stands between an owner and its descriptor.  It does the waiting, and makes the owner's events active. */
+struct sock_layer {
+    const struct sock_layer_ops *ops;
+    bool passes_sends; /* they go straight to the descriptor */
+};
+struct sock_layer_ops {
+    bool (*waits_changed)(struct sock_layer *l);
+    int (*connect_error)(struct sock_layer *l);
+    ssize_t (*recv)(struct sock_layer *l, void *buf, size_t n, int flags); /* 0, MSG_TRUNC, or MSG_PEEK for one byte */
+    ssize_t (*sendv)(struct sock_layer *l, const struct iovec *iov, size_t count, bool more);
+    int (*end_sending)(struct sock_layer *l);        /* before the descriptor's own end */
+    void (*close)(struct sock_layer *l, bool reset); /* closes the descriptor and frees the layer */
+};
 
 struct sock {
     int fd; /* -1: closed */
     bool waits_recv, waits_send;
+    struct sock_layer *layer; /* NULL: none */
     struct event recv_event, send_event;
 };
 
@@ -80,6 +98,9 @@ void sock_recv_soon(struct sock *s);
 
 /* 0, or the errno of the connecting. */
 int sock_connect_error(struct sock *s);
+/* The other end in numbers, without its port, for messages: out, or "?". */
+#define SOCK_ADDRESS_TEXT_MAX 64
+const char *sock_other_address(struct sock *s, char out[SOCK_ADDRESS_TEXT_MAX]);
 
 /* 0: the other end sends no more. */
 ssize_t sock_recv(struct sock *s, void *buf, size_t n);

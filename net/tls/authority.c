@@ -1,0 +1,111 @@
+#include "net/tls/authority.h"
+
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/addr.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/rand.h"
+
+#define ALT_NAMES_BYTES 4096
+#define BACKDATED_DAYS 1 /* for clocks that are behind */
+
+void identity_release(struct identity *id)
+{
+    ossl.X509_free(id->cert);
+    ossl.EVP_PKEY_free(id->key);
+    *id = (struct identity){0};
+}
+
+static bool extend(X509 *cert, X509 *issuer, int nid, const char *value)
+{
+    X509V3_CTX context = {0};
+
+    ossl.X509V3_set_ctx(&context, issuer, cert, NULL, NULL, 0);
+    X509_EXTENSION *e = ossl.X509V3_EXT_nconf_nid(NULL, &context, nid, value);
+    bool ok = e != NULL && ossl.X509_add_ext(cert, e, -1) == 1;
+    ossl.X509_EXTENSION_free(e);
+    return ok;
+}
+
+static bool begin(struct identity *id, struct bytes name, uint32_t days)
+{
+    time_t now = (time_t)clock_wall_s();
+    int name_n = name.n < ub_common_name ? (int)name.n : ub_common_name;
+    X509 *c = id->cert = ossl.X509_new();
+
+    id->key = ossl.EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    return c != NULL && id->key != NULL && ossl.X509_set_version(c, X509_VERSION_3) == 1 && ossl.X509_set_pubkey(c, id->key) == 1 &&
+           ossl.ASN1_INTEGER_set_uint64(ossl.X509_get_serialNumber(c), rand_u64() | 1) == 1 &&
+           ossl.X509_time_adj_ex(ossl.X509_getm_notBefore(c), -BACKDATED_DAYS, 0, &now) != NULL &&
+           ossl.X509_time_adj_ex(ossl.X509_getm_notAfter(c), (int)days, 0, &now) != NULL &&
+           ossl.X509_NAME_add_entry_by_NID(ossl.X509_get_subject_name(c), NID_commonName, MBSTRING_UTF8, (const void *)name.p,
+                                           name_n, -1, 0) == 1;
+}
+
+static bool sign(X509 *cert, const struct identity *ca)
+{
+    return ossl.X509_set_issuer_name(cert, ossl.X509_get_subject_name(ca->cert)) == 1 &&
+           extend(cert, ca->cert, NID_subject_key_identifier, "hash") &&
+           extend(cert, ca->cert, NID_authority_key_identifier, "keyid:always") && ossl.X509_sign(cert, ca->key, ossl.EVP_sha256()) > 0;
+}
+
+bool authority_make(struct identity *ca, uint32_t days)
+{
+    return begin(ca, BYTES_LIT("dfs authority"), days) &&
+           extend(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
+           extend(ca->cert, ca->cert, NID_key_usage, "critical,keyCertSign") && sign(ca->cert, ca);
+}
+
+bool authority_read(struct identity *ca, const char *cert_path, const char *key_path)
+{
+    BIO *cert = ossl.BIO_new_file(cert_path, "r"), *key = ossl.BIO_new_file(key_path, "r");
+
+    if (cert != NULL && key != NULL) {
+        ca->cert = ossl.PEM_read_bio_X509(cert, NULL, NULL, NULL);
+        ca->key = ossl.PEM_read_bio_PrivateKey(key, NULL, NULL, NULL);
+    }
+    ossl.BIO_free(cert);
+    ossl.BIO_free(key);
+    return ca->cert != NULL && ca->key != NULL && ossl.X509_check_private_key(ca->cert, ca->key) == 1;
+}
+
+static int add_alt_name(struct bytes name, void *list)
+{
+    char host[ADDR_HOST_MAX + 1];
+    struct sockaddr_storage sa;
+    socklen_t len;
+    size_t used = strlen(list), room = ALT_NAMES_BYTES - used;
+
+    snprintf(host, sizeof host, "%.*s", (int)name.n, name.p);
+    int n = snprintf((char *)list + used, room, ",%s:%s", addr_numeric(host, 0, &sa, &len) == 0 ? "IP" : "DNS", host);
+    return (size_t)n < room ? 0 : DFS_ETOOBIG;
+}
+
+bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node)
+{
+    char alt_names[ALT_NAMES_BYTES] = "DNS:localhost,IP:127.0.0.1,IP:::1"; /* for clients on the node itself */
+
+    return addr_list_each(bytes_str(hosts), add_alt_name, alt_names) == 0 && begin(node, bytes_of(hosts, strcspn(hosts, ",")), days) &&
+           extend(node->cert, ca->cert, NID_basic_constraints, "critical,CA:FALSE") &&
+           extend(node->cert, ca->cert, NID_key_usage, "critical,digitalSignature") &&
+           extend(node->cert, ca->cert, NID_ext_key_usage, "serverAuth,clientAuth") &&
+           extend(node->cert, ca->cert, NID_subject_alt_name, alt_names) && sign(node->cert, ca);
+}
+
+int identity_write(const struct identity *id, bool key, const char *path)
+{
+    BIO *pem = ossl.BIO_new(ossl.BIO_s_secmem());
+    int rc = DFS_ENOMEM;
+    char *text;
+
+    if (pem == NULL)
+        return rc;
+    if ((key ? ossl.PEM_write_bio_PrivateKey(pem, id->key, NULL, NULL, 0, NULL, NULL) : ossl.PEM_write_bio_X509(pem, id->cert)) == 1) {
+        long n = ossl.BIO_get_mem_data(pem, &text);
+        rc = disk_replace_file(path, text, (size_t)n);
+    }
+    ossl.BIO_free(pem);
+    return rc;
+}

@@ -1,0 +1,26 @@
+/* A small certificate authority, for `dfs cert`: P-256 keys, no intermediates, no revocation.  After openssl_load(); main thread. */
+#ifndef DFS_NET_TLS_AUTHORITY_H
+#define DFS_NET_TLS_AUTHORITY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "net/tls/openssl.h"
+
+/* Zeroed at first, and released after a failure too.  Where a function says false, openssl_reason() says why. */
+struct identity {
+    X509 *cert;
+    EVP_PKEY *key;
+};
+void identity_release(struct identity *id);
+
+bool authority_make(struct identity *ca, uint32_t days);
+/* From two PEM files that belong together. */
+bool authority_read(struct identity *ca, const char *cert_path, const char *key_path);
+/* For a node, as server and as client.  hosts: comma list of its names and addresses; the first is also its common name. */
+bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node);
+
+/* The key or the certificate, as PEM; replaces the file whole, with the mode that the umask leaves.  0 or DFS_E*. */
+int identity_write(const struct identity *id, bool key, const char *path);
+
+#endif

@@ -1,0 +1,52 @@
+#include "net/tls/openssl.h"
+
+#include <dlfcn.h>
+#include <stdbool.h>
+#include <string.h>
+
+#include "needle/check.h"
+
+/* Address space that core dumps leave out, for private keys: those of the certificates, and one of 32 bytes for each connection. */
+#define SECURE_HEAP_BYTES ((size_t)16 << 20)
+#define SECURE_HEAP_UNIT 32
+
+struct openssl_calls ossl;
+
+const char *openssl_load(void)
+{
+    static const struct {
+        const char *name;
+        void *member;
+    } calls[] = {
+#define OPENSSL_ROW(name) {#name, &ossl.name},
+        OPENSSL_CALLS(OPENSSL_ROW)
+    };
+    static bool loaded;
+
+    if (loaded)
+        return NULL;
+    void *lib = dlopen("libssl.so.3", RTLD_NOW | RTLD_LOCAL);
+    if (lib == NULL)
+        return dlerror();
+    for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
+        void *at = dlsym(lib, calls[i].name);
+        if (at == NULL)
+            return dlerror();
+        memcpy(calls[i].member, &at, sizeof at);
+    }
+    /* No cleaning up at exit: other threads may still be inside the library. */
+    if (ossl.CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0 ||
+        ossl.OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1)
+        return "OpenSSL cannot be initialised";
+    loaded = true;
+    return NULL;
+}
+
+const char *openssl_reason(void)
+{
+    unsigned long first = ossl.ERR_peek_error();
+    const char *text = ERR_SYSTEM_ERROR(first) ? strerror(ERR_GET_REASON(first)) : ossl.ERR_reason_error_string(first);
+
+    ossl.ERR_clear_error();
+    return text != NULL ? text : "OpenSSL gives no reason";
+}

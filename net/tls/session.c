@@ -1,0 +1,471 @@
+/* One TLS connection, as a layer of its owner's struct sock.
+ *
+ * The session waits on the wire, drives the handshake itself, and wakes the owner by its events: no code of the owner runs inside.
+ * OpenSSL's queue of errors is empty between calls, as SSL_get_error() demands: whoever meets a failure empties it. */
+#include "net/tls/tls.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/tls/context.h"
+#include "net/tls/seats.h"
+#include "net/tls/setup.h"
+#include "net/tls/wire.h"
+
+#define RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
+#define SEND_BYTES_MAX (16 * RECORD_BYTES) /* of one call */
+#define SPARE_RECEIVES 2u                  /* of one call, beyond those that its bytes need */
+#define HANDSHAKE_MS 10000u
+#define SEAT_RETRY_MS 250u
+#define LOG_EVERY_MS 5000u
+
+enum phase {
+    AWAITING_WIRE, /* the client's first byte, or the end of connecting; costs no memory of OpenSSL's */
+    AWAITING_SEAT,
+    SHAKING_HANDS,
+    OPEN,
+    BROKEN,
+};
+
+enum direction { IN, OUT };
+
+/* A record that is encrypted and that the socket did not take whole.  Its bytes do not count as sent before it has, so nothing is
+ * lost by a close: the owner offers them again. */
+struct held_record {
+    size_t n, counted;
+    bool sent;
+    char bytes[];
+};
+
+struct session {
+    struct sock_layer layer;
+    struct sock *owner;
+    struct tls_wire wire;
+    struct event timer; /* before OPEN the time limit; then it wakes the owner for what the wire does not show */
+    struct seat seat;
+    struct tls_context *context;
+    SSL *ssl;
+    struct held_record *held;
+    uint64_t deadline_ms;
+    enum tls_use use;
+    enum phase phase;
+    enum direction handshake_needs, recv_needs, send_needs;
+    int error;     /* BROKEN: the errno of every call */
+    bool buffered; /* a receive may have a result although the socket is empty */
+    bool server, certified, said_goodbye;
+    char host[]; /* of a client's server */
+};
+
+static struct session *session_of(struct sock_layer *layer)
+{
+    return CONTAINER_OF(layer, struct session, layer);
+}
+
+static int fail(int err)
+{
+    errno = err;
+    return -1;
+}
+
+/* ---- waiting ---- */
+
+static bool set_timer(struct session *s, uint64_t ms)
+{
+    struct timeval in = {(time_t)(ms / 1000), (suseconds_t)(ms % 1000 * 1000)};
+    return event_add(&s->timer, &in) == 0;
+}
+
+static bool waits_for(const struct session *s, enum direction d)
+{
+    if (s->phase == OPEN)
+        return (s->owner->waits_recv && s->recv_needs == d) || (s->owner->waits_send && s->send_needs == d);
+    return (s->phase == AWAITING_WIRE || s->phase == SHAKING_HANDS) && s->handshake_needs == d;
+}
+
+static bool has_news(const struct session *s)
+{
+    return s->phase == BROKEN ? s->owner->waits_recv || s->owner->waits_send : s->buffered && s->owner->waits_recv;
+}
+
+/* News goes by the timer, not by an active event, so that the loop's other sockets have their turn first. */
+static bool set_waits(struct sock_layer *layer)
+{
+    struct session *s = session_of(layer);
+    return sock_wait_recv(&s->wire.sock, waits_for(s, IN)) && sock_wait_send(&s->wire.sock, waits_for(s, OUT)) &&
+           (!has_news(s) || set_timer(s, 0));
+}
+
+static void wake_owner(struct session *s, bool recv, bool send)
+{
+    if (recv && s->owner->waits_recv)
+        event_active(&s->owner->recv_event, EV_READ, 0);
+    if (send && s->owner->waits_send)
+        event_active(&s->owner->send_event, EV_WRITE, 0);
+}
+
+/* ---- failing ---- */
+
+static void set_broken(struct session *s, int err)
+{
+    if (s->phase == AWAITING_SEAT || s->phase == SHAKING_HANDS)
+        tls_count_handshake(TLS_FAILED);
+    s->phase = BROKEN;
+    s->error = err;
+    ossl.SSL_free(s->ssl);
+    s->ssl = NULL;
+    ossl.ERR_clear_error();
+    seat_leave(&s->seat);
+}
+
+static void keep_waiting(struct session *s)
+{
+    if (set_waits(&s->layer))
+        return;
+    set_broken(s, ENOMEM);
+    wake_owner(s, true, true);
+}
+
+static const char *failure_text(const struct session *s, int reason)
+{
+    if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST)
+        return "it does not speak TLS";
+    if (reason != SSL_R_CERTIFICATE_VERIFY_FAILED)
+        return openssl_reason();
+    long verdict = ossl.SSL_get_verify_result(s->ssl);
+    if (verdict == X509_V_ERR_APPLICATION_VERIFICATION)
+        return "the name in its certificate is not among allowed_commonNames";
+    return verdict == X509_V_ERR_HOSTNAME_MISMATCH ? "its certificate names another host" : ossl.X509_verify_cert_error_string(verdict);
+}
+
+static void tell_failure(struct session *s, int reason)
+{
+    static const char plain[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n"
+                                "this port speaks TLS: use https://\n";
+    static struct log_gate gates[TLS_USES];
+    char other[SOCK_ADDRESS_TEXT_MAX];
+    uint64_t swallowed;
+
+    if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))
+        log_warning("TLS with %s %s failed: %s", s->server ? "the client" : "the server",
+                    s->server ? sock_other_address(&s->wire.sock, other) : s->host, failure_text(s, reason));
+    if (reason == SSL_R_HTTP_REQUEST)
+        (void)sock_send(&s->wire.sock, plain, sizeof plain - 1);
+}
+
+/* A call of OpenSSL has returned rc without success.  True: it is to be repeated when the wire is ready for *needs. */
+static bool must_wait(struct session *s, int rc, enum direction *needs)
+{
+    int kind = ossl.SSL_get_error(s->ssl, rc);
+
+    if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE) {
+        *needs = kind == SSL_ERROR_WANT_READ ? IN : OUT;
+        return true;
+    }
+    bool refused = kind == SSL_ERROR_SSL && !s->wire.ended;
+    if (refused)
+        tell_failure(s, ERR_GET_REASON(ossl.ERR_peek_last_error()));
+    set_broken(s, refused ? EPROTO : ECONNRESET);
+    return false;
+}
+
+/* The end of an owner's call that has moved n bytes. */
+static ssize_t result(struct session *s, size_t n)
+{
+    keep_waiting(s);
+    return n > 0 ? (ssize_t)n : fail(s->phase == BROKEN ? s->error : EAGAIN);
+}
+
+/* ---- the handshake ---- */
+
+static void shake_hands(struct session *s)
+{
+    s->wire.receives_left = SPARE_RECEIVES;
+    int rc = ossl.SSL_do_handshake(s->ssl);
+    if (rc != 1) {
+        (void)must_wait(s, rc, &s->handshake_needs);
+        return;
+    }
+    ossl.ERR_clear_error();
+    seat_leave(&s->seat);
+    event_del(&s->timer);
+    s->phase = OPEN;
+    s->certified = s->context->verifies && ossl.SSL_get0_peer_certificate(s->ssl) != NULL;
+    s->buffered = ossl.SSL_has_pending(s->ssl) == 1;
+    s->layer.passes_sends = tls_wire_kernel_sends(s->ssl);
+    tls_count_handshake(s->layer.passes_sends ? TLS_BY_KERNEL : TLS_BY_LIBRARY);
+}
+
+/* 0, or an errno. */
+static int begin_handshake(struct session *s)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms >= s->deadline_ms)
+        return ETIMEDOUT;
+    if (s->server && !seat_take(&s->seat, s->wire.sock.fd)) {
+        s->phase = AWAITING_SEAT;
+        return set_timer(s, SEAT_RETRY_MS) ? 0 : ENOMEM;
+    }
+    s->phase = SHAKING_HANDS;
+    s->context = tls_context_take(s->use);
+    s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
+    if (s->ssl == NULL || !tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && tls_kernel_has_it()) ||
+        !set_timer(s, s->deadline_ms - now_ms))
+        return ENOMEM;
+    shake_hands(s);
+    return 0;
+}
+
+static void try_to_begin(struct session *s)
+{
+    int err = sock_connect_error(&s->wire.sock);
+
+    if (err == 0 && s->server && sock_peek(&s->wire.sock) == 0)
+        err = ECONNRESET; /* it has only looked whether the port is open */
+    if (err == 0)
+        err = begin_handshake(s);
+    if (err != 0)
+        set_broken(s, err);
+}
+
+static void on_wire(evutil_socket_t fd, short what, void *arg)
+{
+    struct session *s = arg;
+    enum direction d = (what & EV_READ) != 0 ? IN : OUT;
+
+    (void)fd;
+    if (s->phase == OPEN) {
+        wake_owner(s, s->recv_needs == d, s->send_needs == d);
+        return;
+    }
+    if (s->phase == AWAITING_WIRE)
+        try_to_begin(s);
+    else if (s->phase == SHAKING_HANDS)
+        shake_hands(s);
+    keep_waiting(s);
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *arg)
+{
+    struct session *s = arg;
+
+    (void)fd, (void)what;
+    if (s->phase == AWAITING_SEAT)
+        try_to_begin(s);
+    else if (s->phase < OPEN)
+        set_broken(s, ETIMEDOUT);
+    else if (has_news(s))
+        wake_owner(s, true, s->phase == BROKEN);
+    keep_waiting(s);
+}
+
+static int connect_error(struct sock_layer *layer)
+{
+    return session_of(layer)->error;
+}
+
+/* ---- receiving ---- */
+
+static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
+{
+    size_t got = 0;
+
+    s->wire.receives_left = n / RECORD_BYTES + SPARE_RECEIVES;
+    s->recv_needs = IN;
+    s->send_needs = OUT; /* what a send waited for may be taken off the wire now */
+    while (s->phase == OPEN && got < n && (s->buffered || s->wire.receives_left > 0)) {
+        size_t more;
+        if ((peek ? ossl.SSL_peek_ex(s->ssl, buf, n, &more) : ossl.SSL_read_ex(s->ssl, buf + got, n - got, &more)) == 1) {
+            got += more;
+            s->buffered = ossl.SSL_has_pending(s->ssl) == 1;
+        } else if (ossl.SSL_get_error(s->ssl, 0) == SSL_ERROR_ZERO_RETURN) {
+            s->buffered = true; /* as a socket at its end is always readable */
+            keep_waiting(s);
+            return (ssize_t)got;
+        } else {
+            s->buffered = false;
+            (void)must_wait(s, 0, &s->recv_needs);
+            break;
+        }
+    }
+    return result(s, got);
+}
+
+static ssize_t __attribute__((noinline)) discard(struct session *s, size_t n)
+{
+    char lost[RECORD_BYTES];
+    return decrypt(s, lost, n < sizeof lost ? n : sizeof lost, false);
+}
+
+static ssize_t session_recv(struct sock_layer *layer, void *buf, size_t n, int flags)
+{
+    struct session *s = session_of(layer);
+    return flags == MSG_TRUNC ? discard(s, n) : decrypt(s, buf, n, flags == MSG_PEEK);
+}
+
+/* ---- sending ---- */
+
+/* n bytes of the pieces, from `skip` on, in one place: where they are if one piece has them all, else in room. */
+static const char *gather(const struct iovec *iov, size_t skip, size_t n, char *room)
+{
+    for (; skip >= iov->iov_len; iov++)
+        skip -= iov->iov_len;
+    if (iov->iov_len - skip >= n)
+        return (const char *)iov->iov_base + skip;
+    for (size_t got = 0; got < n; iov++, skip = 0) {
+        size_t part = iov->iov_len - skip < n - got ? iov->iov_len - skip : n - got;
+        if (part > 0)
+            memcpy(room + got, (const char *)iov->iov_base + skip, part);
+        got += part;
+    }
+    return room;
+}
+
+static bool write_record(struct session *s, const char *p, size_t n, bool more)
+{
+    size_t written;
+
+    s->send_needs = OUT;
+    s->wire.receives_left = SPARE_RECEIVES;
+    s->wire.more = more;
+    int rc = ossl.SSL_write_ex(s->ssl, p, n, &written);
+    s->wire.more = false;
+    if (rc != 1)
+        (void)must_wait(s, rc, &s->send_needs);
+    if (s->phase == OPEN && s->wire.receives_left != SPARE_RECEIVES)
+        s->buffered = true;
+    return rc == 1;
+}
+
+static bool send_new(struct session *s, const char *p, size_t n, bool more)
+{
+    if (write_record(s, p, n, more))
+        return true;
+    if (s->phase != OPEN)
+        return false;
+    s->held = malloc(sizeof *s->held + n);
+    if (s->held == NULL) {
+        set_broken(s, ENOMEM);
+        return false;
+    }
+    *s->held = (struct held_record){.n = n};
+    memcpy(s->held->bytes, p, n);
+    return false;
+}
+
+/* OpenSSL wants the very same call again, while the owner may offer the bytes in other portions. */
+static bool send_held(struct session *s, const char *p, size_t n)
+{
+    struct held_record *h = s->held;
+
+    if (memcmp(h->bytes + h->counted, p, n) != 0) {
+        set_broken(s, EPROTO);
+        return false;
+    }
+    h->sent = h->sent || write_record(s, h->bytes, h->n, false);
+    if (!h->sent)
+        return false;
+    h->counted += n;
+    if (h->counted == h->n) {
+        free(h);
+        s->held = NULL;
+    }
+    return true;
+}
+
+static ssize_t session_sendv(struct sock_layer *layer, const struct iovec *iov, size_t count, bool more)
+{
+    struct session *s = session_of(layer);
+    char room[RECORD_BYTES];
+    size_t total = 0, done = 0;
+
+    for (size_t i = 0; i < count; i++)
+        total += iov[i].iov_len;
+    if (total == 0)
+        return 0;
+    total = total < SEND_BYTES_MAX ? total : SEND_BYTES_MAX;
+    while (s->phase == OPEN && done < total) {
+        size_t n = s->held != NULL ? s->held->n - s->held->counted : RECORD_BYTES;
+        n = n < total - done ? n : total - done;
+        const char *p = gather(iov, done, n, room);
+        if (!(s->held != NULL ? send_held(s, p, n) : send_new(s, p, n, more || done + n < total)))
+            break;
+        if (s->wire.send_errno != 0)
+            return fail(s->wire.send_errno);
+        done += n;
+    }
+    return result(s, done);
+}
+
+/* ---- beginning and ending ---- */
+
+/* Said once and not waited for: with a full socket the other end sees the end of TCP alone. */
+static int say_goodbye(struct sock_layer *layer)
+{
+    struct session *s = session_of(layer);
+
+    if (s->phase != OPEN)
+        return fail(ENOTCONN);
+    if (!s->said_goodbye && s->held == NULL && ossl.SSL_shutdown(s->ssl) < 0)
+        ossl.ERR_clear_error();
+    s->said_goodbye = true;
+    return 0;
+}
+
+static void session_close(struct sock_layer *layer, bool reset)
+{
+    struct session *s = session_of(layer);
+
+    if (!reset)
+        (void)say_goodbye(layer);
+    set_broken(s, EBADF);
+    tls_context_give_back(s->context);
+    event_del(&s->timer);
+    sock_close(&s->wire.sock, reset);
+    free(s->held);
+    free(s);
+}
+
+static bool session_new(struct sock *owner, enum tls_use use, bool server, const char *host)
+{
+    static const struct sock_layer_ops ops = {set_waits, connect_error, session_recv, session_sendv, say_goodbye, session_close};
+    struct event_base *base = event_get_base(&owner->recv_event);
+    size_t host_bytes = strlen(host) + 1;
+    struct session *s = malloc(sizeof *s + host_bytes);
+
+    if (s == NULL)
+        return false;
+    *s = (struct session){
+        .layer.ops = &ops, .owner = owner, .use = use, .server = server, .deadline_ms = clock_mono_ms() + HANDSHAKE_MS,
+        .handshake_needs = server ? IN : OUT, .recv_needs = IN, .send_needs = OUT,
+    };
+    memcpy(s->host, host, host_bytes);
+    sock_init(&s->wire.sock, base, owner->fd, on_wire, on_wire, s);
+    event_assign(&s->timer, base, -1, 0, on_timer, s);
+    owner->layer = &s->layer;
+    return set_timer(s, HANDSHAKE_MS) && set_waits(&s->layer);
+}
+
+bool tls_accept(struct sock *s, enum tls_use use)
+{
+    return !tls_is_on(use) || session_new(s, use, true, "");
+}
+
+bool tls_connect(struct sock *s, enum tls_use use, const char *host)
+{
+    return !tls_is_on(use) || session_new(s, use, false, host);
+}
+
+bool tls_is_under_way(const struct sock *s)
+{
+    return s->layer != NULL && session_of(s->layer)->phase != AWAITING_WIRE;
+}
+
+bool tls_is_certified(const struct sock *s)
+{
+    return s->layer != NULL && session_of(s->layer)->certified;
+}

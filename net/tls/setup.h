@@ -1,0 +1,29 @@
+/* The certificates of this process: read at the start and at each SIGHUP, shown in status and metrics. */
+#ifndef DFS_NET_TLS_SETUP_H
+#define DFS_NET_TLS_SETUP_H
+
+#include "net/auth/security_options.h"
+#include "net/jsonw.h"
+#include "net/metrics.h"
+#include "net/tls/tls.h"
+
+/* master_host, volume_host: by what the others call these servers; NULL for one that is not in this process, so both in a tool.
+ * The first call, before any thread, settles which uses are on; later ones replace their certificates, for new connections.
+ * All or nothing: returns NULL, or one line that says why not, valid until the next call.  Reads files.  Main thread. */
+const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host);
+
+/* All below: any thread. */
+
+/* The member "Tls" of a status, and a collector for metrics_collector().  Both add nothing without TLS. */
+void tls_status(struct jsonw *w);
+void tls_metrics(struct metric_text *out, void *unused);
+
+/* For sessions.  The context of a use that is on; it outlives a reload until it is given back (NULL is allowed there). */
+struct tls_context *tls_context_take(enum tls_use use);
+void tls_context_give_back(struct tls_context *c);
+/* Whether the kernel could encrypt when the process started. */
+bool tls_kernel_has_it(void);
+enum tls_outcome { TLS_BY_LIBRARY, TLS_BY_KERNEL, TLS_FAILED, TLS_OUTCOMES };
+void tls_count_handshake(enum tls_outcome outcome);
+
+#endif
