@@ -190,6 +190,7 @@ static int finish_volume(struct config *c, int cmd)
 
     v->ip = c->common.ip;
     v->ip_bind = c->common.ip_bind;
+    v->ip_bind_cluster = c->common.ip_bind_cluster;
     v->data_center = c->common.data_center;
     v->rack = c->common.rack;
     v->white_list = c->common.white_list;
@@ -218,6 +219,7 @@ static int finish_master(struct config *c, int cmd)
 
     m->ip = c->common.ip;
     m->ip_bind = c->common.ip_bind;
+    m->ip_bind_cluster = c->common.ip_bind_cluster;
     m->white_list = c->common.white_list;
     m->idle_timeout_s = c->common.idle_timeout_s;
     m->pulse_s = c->common.pulse_s;

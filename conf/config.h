@@ -14,7 +14,7 @@
 
 /* Options that both daemons share. */
 struct common_options {
-    const char *ip, *ip_bind;
+    const char *ip, *ip_bind, *ip_bind_cluster;
     const char *dir;         /* comma list of data folders */
     const char *max;         /* comma list */
     const char *min_free;    /* percent, or bytes with a unit */
@@ -24,6 +24,7 @@ struct common_options {
     const char *white_list;
     uint32_t pulse_s;
     const char *cpuprofile;
+    const char *key_file; /* of `dfs key` */
     const char *pid_file;
     const char *log_file;
     int log_level;

@@ -10,6 +10,7 @@
 #include "conf/config.h"
 #include "conf/dfs_server.h"
 #include "conf/help.h"
+#include "conf/key_file.h"
 #include "conf/option.h"
 #include "conf/security.h"
 #include "conf/version.h"
@@ -76,6 +77,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return tool_download(&c->tool, argc, argv);
     case CMD_DELETE:
         return tool_delete(&c->tool, argc, argv);
+    case CMD_KEY:
+        return key_command(c->common.key_file, argc, argv);
     case CMD_CLUSTER:
         return tool_cluster(&c->tool, argc, argv);
     case CMD_CERT:

@@ -480,6 +480,12 @@ static void word_last(int argc, char **argv, int i)
     argv[argc - 1] = word;
 }
 
+/* The last n bytes of a word, so that ps does not show them. */
+static void hide_value(char *word, size_t n)
+{
+    memset(word + strlen(word) - n, 'x', n);
+}
+
 /* Walks the words.  only: apply just this option (finding -options and -conf first), or NULL for all but those. */
 static int walk(struct config *c, enum command_id cmd, int argc, char **argv, const char *only, int *rest)
 {
@@ -522,6 +528,8 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             continue;
         if (set_row(c, cmd, o, name, value, NULL) != 0)
             return -1;
+        if (o->offset == offsetof(struct config, master.key))
+            hide_value(argv[i], strlen(value));
     }
     *rest = i;
     return 0;

@@ -47,7 +47,8 @@ enum option_scope {
     IN_AGENT = 1 << 12,  /* dfs benchmark agent */
     IN_PLOT = 1 << 13,   /* dfs benchmark plot */
     IN_CLUSTER = 1 << 14, /* dfs cluster */
-    IN_CERT = 1 << 17,
+    IN_CERT = 1 << 15,    /* dfs cert */
+    IN_KEY = 1 << 16,     /* dfs key */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
@@ -91,6 +92,7 @@ enum command_id {
     CMD_DELETE,
     CMD_CLUSTER,
     CMD_CERT,
+    CMD_KEY,
     CMD_COUNT
 };
 

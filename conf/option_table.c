@@ -112,6 +112,8 @@ const struct option option_table[] = {
      "the address that others are told to reach this node at; 0.0.0.0 and :: are refused", check_announced},
     {"ip.bind", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind), 0, 0, 0, NULL, "", "address",
      "the address to listen on; empty: that of -ip", NULL},
+    {"ip.bind.cluster", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",
+     "the address of the gRPC and Raft ports, which other servers dial at -ip; empty: that of -ip.bind", NULL},
     {"dataCenter", NULL, SHARED | IN_VOLUME, OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name",
      "the data center this node stands in", check_collection},
     {"rack", NULL, SHARED | IN_VOLUME, OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
@@ -150,6 +152,10 @@ const struct option option_table[] = {
     {"port", NULL, IN_MASTER, OPTION_U32, MASTER(port), 0, 1, 65535, NULL, "9333", "port", "HTTP port", NULL},
     {"port.grpc", NULL, IN_MASTER, OPTION_U32, MASTER(port_grpc), 0, 0, 65535, NULL, "0", "port",
      "gRPC port; 0: the HTTP port plus 10000", NULL},
+    {"port.admin", NULL, IN_MASTER, OPTION_U16, MASTER(port_admin), 0, 0, 65535, NULL, "0", "port",
+     "serve /vol/grow, /vol/vacuum and /col/delete only here; 0: at the HTTP port", NULL},
+    {"ip.admin", NULL, IN_MASTER, OPTION_TEXT, MASTER(ip_admin), 0, 0, 0, NULL, "127.0.0.1", "address",
+     "the address of port.admin; empty: that of -ip.bind", NULL},
     {"dir", "mdir", IN_MASTER, OPTION_TEXT, MASTER(dir), 0, 0, 0, NULL, "", "folder",
      "folder of the master's state; empty: ./data, in `dfs server` the first of -dir", NULL},
     {"peers", NULL, IN_MASTER, OPTION_TEXT, MASTER(peers), 0, 0, 0, NULL, "", "host:port[,host:port]",
@@ -157,7 +163,7 @@ const struct option option_table[] = {
     {"raftPort", "port.raft", IN_MASTER, OPTION_U32, MASTER(port_raft), 0, 0, 65535, NULL, "0", "port",
      "where the masters talk, as far from the HTTP port on every one; 0: the HTTP port plus 20000", NULL},
     {"key", NULL, IN_MASTER, OPTION_TEXT, MASTER(key), 0, 0, 0, NULL, "", "text",
-     "secret by which the masters know each other; long, random, and in dfs.ini, where ps does not show it", NULL},
+     "secret by which the masters know each other where there is no key file; long, random, and best in dfs.ini", NULL},
     {"electionTimeout", NULL, IN_MASTER, OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
      "a leader that is silent for once to twice as long is replaced; kept within 100ms and 60s", NULL},
     {"found", NULL, IN_MASTER, OPTION_U32, MASTER(found), 0, 0, 9, NULL, "0", "masters",
@@ -407,6 +413,7 @@ const struct option option_table[] = {
     {"timeout", NULL, IN_CLUSTER, OPTION_DURATION, TOOL(status_timeout_ms), 0, 0, 0, NULL, "5s", NULL,
      "how long to wait for the masters to tell their status", NULL},
     {"json", NULL, IN_CLUSTER, OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL, "print JSON instead of sentences", NULL},
+    {"file", NULL, IN_KEY, OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "the key file", NULL},
 
     /* what deployments of SeaweedFS pass and dfs does not need */
 #define IGNORED_AS(name, alias, scope, why) {name, alias, scope, OPTION_IGNORED, 0, 0, 0, 0, NULL, NULL, NULL, why, NULL}
@@ -491,4 +498,6 @@ const struct command command_table[CMD_COUNT] = {
                      "dfs cluster status -master 127.0.0.1:9333,127.0.0.1:9334,127.0.0.1:9335", true},
     [CMD_CERT] = {"cert", IN_CERT, "HOST[,HOST ...] ...", "make certificates for nodes, this machine first, and switch TLS on",
                   "dfs cert 10.0.0.1 10.0.0.2 node3.example,10.0.0.3", true},
+    [CMD_KEY] = {"key", IN_KEY, "new | add | drop", "make the key between the servers, or exchange it",
+                 "dfs key new -file /etc/dfs/cluster.key", true},
 };

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "conf/gate_setup.h"
 #include "conf/ini.h"
 #include "conf/security_settings.h"
 #include "needle/check.h"
@@ -178,7 +179,7 @@ static int apply(struct security_settings *s, const struct config *c, bool again
 {
     const struct security_options *o = &s->options;
 
-    if (apply_tls(s, c) != 0)
+    if (apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
     if (again && strcmp(o->white_list.text, started.white_list) != 0)
         log_warning("%s has changed: that takes a restart", o->white_list.name);

@@ -32,6 +32,7 @@ static const struct row {
     {"access.ui", AT(access_ui), SWITCH, 0},
     {"guard.white_list", AT(white_list), TEXT, 0},
     {"cluster.key_file", AT(cluster_key_file), TEXT, 0},
+    {"cluster.replicate_by_token", AT(replicate_by_token), SWITCH, 0},
     {"grpc.ca", AT(grpc_ca), TEXT, 0},
     {"grpc.allowed_wildcard_domain", AT(grpc_wildcard_domain), TEXT, 0},
     {"grpc.master.cert", AT(grpc_master.cert), TEXT, 0},

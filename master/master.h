@@ -13,6 +13,7 @@
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
 #include "master/volume_growth.h"
+#include "net/auth/gate.h"
 #include "net/chunkq.h"
 #include "net/http/http_client.h"
 #include "net/http/http_server.h"
@@ -21,7 +22,6 @@
 #include "net/metrics.h"
 #include "net/sys/work.h"
 #include "net/version.h"
-#include "net/whitelist.h"
 
 struct location_news;
 struct subscriber;
@@ -70,11 +70,11 @@ struct master_server {
     struct topology topology;
     struct jobs jobs;
     struct grower grower;
-    struct http_server *http, *http_metrics;
+    struct http_server *http, *http_admin, *http_metrics;
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */
     struct relay *relay;
-    struct whitelist white_list;
+    struct gate gate;
     struct chunk_pool *chunks; /* bodies of /submit */
     uint64_t submit_bytes;     /* admitted and not yet answered */
     struct metrics *metrics;

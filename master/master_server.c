@@ -43,6 +43,8 @@ void master_options_init(struct master_options *o)
         .idle_timeout_s = 30,
         .max_connections = 65536,
         .white_list = "",
+        .ip_bind_cluster = "",
+        .ip_admin = "127.0.0.1",
     };
 }
 
@@ -90,7 +92,7 @@ static struct group_options group_options_of(const struct master_options *o)
     struct group_options g = {
         .dir = o->dir,
         .self = {.port = (uint16_t)o->port, .grpc_port = (uint16_t)o->port_grpc},
-        .ip_bind = o->ip_bind,
+        .ip_bind = o->ip_bind_cluster,
         .raft_port = o->port_raft,
         .peers = o->peers,
         .key = o->key,
@@ -127,7 +129,6 @@ static int open_group(struct master_server *m)
 static int parse_options(struct master_server *m)
 {
     struct master_options *o = &m->options;
-    struct bytes bad;
 
     if (o->port_grpc == 0)
         o->port_grpc = o->port + ADDR_GRPC_PORT_STEP;
@@ -137,18 +138,22 @@ static int parse_options(struct master_server *m)
     }
     if (o->ip_bind[0] == '\0')
         o->ip_bind = o->ip;
+    if (o->ip_bind_cluster[0] == '\0')
+        o->ip_bind_cluster = o->ip_bind;
     snprintf(m->self, sizeof m->self, "%s:%u", o->ip, o->port);
     snprintf(m->self_grpc, sizeof m->self_grpc, "%s:%u.%u", o->ip, o->port, o->port_grpc);
     if (replica_placement_parse(bytes_str(o->default_replication), &m->default_placement) != 0) {
         log_error("default replication '%s' is none", o->default_replication);
         return DFS_EINVAL;
     }
-    whitelist_init(&m->white_list);
-    if (whitelist_add(&m->white_list, bytes_str(o->white_list), &bad) != 0) {
-        log_error("white list: '%.*s' is no address or network", (int)bad.n, bad.p);
-        return DFS_EINVAL;
-    }
-    return 0;
+    struct gate_options gate = {
+        .of_master = true,
+        .white_list = o->white_list,
+        .http_exposed = !addr_text_is_loopback(o->ip_bind),
+        .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
+        .has_admin_port = o->port_admin != 0,
+    };
+    return gate_init(&m->gate, &gate);
 }
 
 static void init_grower(struct master_server *m)
@@ -191,6 +196,13 @@ static int start_http(struct master_server *m)
         log_error("cannot listen at %s:%u (-master.port): %s", o->ip_bind, o->port, listener_error_text(rc));
         return rc;
     }
+    h.host = o->ip_admin[0] != '\0' ? o->ip_admin : o->ip_bind;
+    h.port = o->port_admin;
+    rc = h.port != 0 ? http_server_new(&h, &m->http_admin) : 0;
+    if (rc != 0) {
+        log_error("cannot listen at %s:%u (-master.port.admin): %s", h.host, h.port, listener_error_text(rc));
+        return rc;
+    }
     if (o->metrics_port == 0)
         return 0;
     h.host = o->metrics_ip[0] != '\0' ? o->metrics_ip : o->ip_bind;
@@ -207,15 +219,23 @@ static int start_http(struct master_server *m)
     return 0;
 }
 
+static bool admits(struct grpc_call *call)
+{
+    struct master_server *m = grpc_call_server_arg(call);
+
+    return gate_admits_call(&m->gate, call);
+}
+
 static int start_grpc(struct master_server *m)
 {
     struct grpc_server_options g = {
         .loop = m->loop,
-        .host = m->options.ip_bind,
+        .host = m->options.ip_bind_cluster,
         .port = (uint16_t)m->options.port_grpc,
         .tls = TLS_GRPC_MASTER,
         .methods = master_grpc_methods,
         .method_count = master_grpc_method_count,
+        .admits = admits,
         .max_connections = TOPOLOGY_NODES_MAX + GRPC_CLIENTS_MAX,
         .arg = m,
     };
@@ -317,8 +337,9 @@ static void on_drain_timer(void *arg)
 {
     struct master_server *m = arg;
     void (*done)(void *) = m->drain_done;
+    uint32_t open = http_server_connections(m->http) + (m->http_admin != NULL ? http_server_connections(m->http_admin) : 0);
 
-    if ((http_server_connections(m->http) > 0 || m->relay->count > 0) && loop_now_ms(m->loop) < m->drain_until_ms) {
+    if ((open > 0 || m->relay->count > 0) && loop_now_ms(m->loop) < m->drain_until_ms) {
         loop_timer_set(&m->drain_timer, 20);
         return;
     }
@@ -335,6 +356,8 @@ void master_server_drain(struct master_server *m, uint32_t timeout_ms, void (*do
     m->drain_until_ms = loop_now_ms(m->loop) + timeout_ms;
     loop_timer_cancel(&m->vacuum_timer);
     http_server_drain(m->http);
+    if (m->http_admin != NULL)
+        http_server_drain(m->http_admin);
     if (m->http_metrics != NULL)
         http_server_drain(m->http_metrics);
     grpc_server_drain(m->grpc);
@@ -363,6 +386,7 @@ void master_server_free(struct master_server *m)
     jobs_release(&m->jobs);
     work_pool_free(m->metrics_pool);
     http_server_free(m->http);
+    http_server_free(m->http_admin);
     http_server_free(m->http_metrics);
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
@@ -374,7 +398,7 @@ void master_server_free(struct master_server *m)
     relay_free(m->relay);
     metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
-    whitelist_release(&m->white_list);
+    gate_release(&m->gate);
     loop_timer_release(&m->sweep);
     loop_timer_release(&m->vacuum_timer);
     loop_timer_release(&m->hand_over_timer);

@@ -46,6 +46,9 @@ struct master_options {
     uint32_t idle_timeout_s;
     uint32_t max_connections;
     const char *white_list;
+    const char *ip_bind_cluster; /* of the gRPC and Raft ports; "" = ip_bind */
+    const char *ip_admin;
+    uint16_t port_admin; /* 0 = none */
 };
 
 /* Defaults; no pointer is left NULL. */

@@ -75,6 +75,8 @@ int addr_resolve(const struct addr *a, bool grpc, struct sockaddr_storage *out, 
 bool addr_is_any(const struct sockaddr *a);
 /* The same of a text, numeric in any spelling, with brackets or without; false for a name.  Never blocks. */
 bool addr_text_is_any(const char *host);
+/* Whether only this machine reaches it: a loopback address in numbers, or "localhost".  Never blocks. */
+bool addr_text_is_loopback(const char *host);
 
 /* Comma list of entries; blanks around them dropped, empty entries skipped.  Calls fn for each; its non-zero return ends
  * the walk and is returned. */

@@ -259,9 +259,3 @@ void vs_reply_write_failed(struct http_req *r, uint32_t volume_id, int rc, uint6
     server_metrics_event(&vs_of(r)->metrics, refused ? EVENT_WRITE_REFUSED : EVENT_WRITE_LOCAL);
     refuse(r, status, reason, last_ns, text);
 }
-
-void vs_reply_denied(struct http_req *r)
-{
-    server_metrics_event(&vs_of(r)->metrics, EVENT_DENIED);
-    vs_reply_refused(r, 401, "whitelist", "%s is not on the -whiteList of this server", http_req_peer(r));
-}

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "needle/fid.h"
+#include "net/auth/gate.h"
 #include "net/http/cluster_key.h"
 #include "net/http/http_client.h"
 #include "net/http/http_server.h"
@@ -18,7 +19,6 @@
 #include "net/metrics.h"
 #include "net/sys/work.h"
 #include "net/version.h"
-#include "net/whitelist.h"
 #include "volume/engine/needle_io.h"
 #include "volume/in_flight.h"
 #include "volume/replica/replica_suspects.h"
@@ -37,11 +37,9 @@ struct answer_share;
 struct text_length;
 
 /* ---- the server ---- */
-enum vs_door_kind { VS_DOOR_MAIN, VS_DOOR_PUBLIC, VS_DOOR_METRICS };
-
 struct vs_door {
     struct volume_server *server;
-    enum vs_door_kind kind;
+    enum gate_port kind;
     struct http_server *http;
 };
 
@@ -85,7 +83,7 @@ struct volume_server {
     struct volume_lookup *control_lookup; /* of the control loop */
     struct fid_turns *turns;
     struct volume_grpc *grpc;
-    struct whitelist white_list;
+    struct gate gate;
     struct cluster_key cluster_key;
     struct work_pool *pool; /* inflating, compressing, resolving names, rendering status */
     struct work_pool *images; /* waiting for the processes that scale pictures */
@@ -159,8 +157,6 @@ void vs_reply_error(struct http_req *r, int status, const char *fmt, ...) __attr
 /* The same with an X-Dfs-Reason, so that a client can tell "look up again" from "gone". */
 void vs_reply_refused(struct http_req *r, int status, const char *reason, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-/* 401, for a client that is not on the white list. */
-void vs_reply_denied(struct http_req *r);
 /* What a failed write is answered with: status, reason, text, and for a full disk the path and the bytes free.  last_ns: the newest
  * version time of the needle, for a first server that asks; 0 = not told. */
 void vs_reply_write_failed(struct http_req *r, uint32_t volume_id, int rc, uint64_t last_ns);
@@ -174,6 +170,5 @@ void vs_read_loop_release(struct vs_loop *l);
 void vs_write_request(struct http_req *r, struct bytes path);                /* handlers_write.c */
 void vs_delete_request(struct http_req *r, struct bytes path);               /* handlers_delete.c */
 void vs_batch_delete_request(struct http_req *r);                            /* handlers_delete.c */
-bool vs_fixed_request(struct http_req *r, struct bytes path);                /* volume_status.c: false when it is no fixed path */
 
 #endif

@@ -1,22 +1,15 @@
-/* Hands each HTTP request of the volume server to the file that answers it. */
+/* The volume server's HTTP routes: what each needs, at which ports it is, and who answers it. */
+#include "needle/check.h"
 #include "net/ascii.h"
+#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "volume/handlers.h"
-
-static bool allowed(struct http_req *r)
-{
-    struct volume_server *s = vs_of(r);
-    if (whitelist_allows(&s->white_list, (const struct sockaddr *)http_req_peer_addr(r)) ||
-        cluster_key_allows(&s->cluster_key, &r->head))
-        return true;
-    vs_reply_denied(r);
-    return false;
-}
+#include "volume/volume_status.h"
 
 static void reply_options(struct http_req *r)
 {
     vs_reply_begin(r, 200);
-    bool read_only = vs_door_of(r)->kind != VS_DOOR_MAIN;
+    bool read_only = vs_door_of(r)->kind != PORT_MAIN;
     http_reply_header(r, "Allow", read_only ? BYTES_LIT("GET, HEAD, OPTIONS") : BYTES_LIT("PUT, POST, GET, HEAD, DELETE, OPTIONS"));
     http_reply_header(r, "Access-Control-Allow-Methods",
                       read_only ? BYTES_LIT("GET, OPTIONS") : BYTES_LIT("PUT, POST, GET, DELETE, OPTIONS"));
@@ -36,15 +29,122 @@ static bool refused_as_write(struct http_req *r)
     return true;
 }
 
-/* "/3..." can only be a file id: the common case is decided by one byte. */
-static bool looks_like_fid(struct bytes path)
+static void write_file(struct http_req *r, struct bytes path)
 {
-    return path.n > 1 && ascii_is_digit(path.p[1]);
+    if (!refused_as_write(r))
+        vs_write_request(r, path);
+}
+
+static void delete_file(struct http_req *r, struct bytes path)
+{
+    if (!refused_as_write(r))
+        vs_delete_request(r, path);
+}
+
+/* What others of this kind of server have and this one does not. */
+static void reply_no_admin(struct http_req *r, struct bytes path)
+{
+    vs_reply_error(r, 501, "'%.*s' is not built: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
+}
+
+static void reply_no_query(struct http_req *r)
+{
+    vs_reply_error(r, 501, "'/query' is not built: objects are read whole or in ranges, not searched");
+}
+
+/* ---- routes ---- */
+
+enum { MAIN = 1 << PORT_MAIN, PUBLIC = 1 << PORT_PUBLIC, METRICS = 1 << PORT_METRICS };
+enum {
+    READS = 1 << HTTP_GET | 1 << HTTP_HEAD,
+    WRITES = 1 << HTTP_POST | 1 << HTTP_PUT,
+    DELETES = 1 << HTTP_DELETE,
+    ANY = READS | WRITES | DELETES | 1 << HTTP_OTHER, /* SeaweedFS looks at no method there, and there are probes that POST */
+};
+
+struct route {
+    const char *path;
+    enum need need;
+    unsigned ports, methods;
+    void (*run)(struct http_req *r);                          /* for that very path, or */
+    void (*run_below)(struct http_req *r, struct bytes path); /* for all that begin so */
+};
+
+/* The first row that fits is taken.  Those for files come last. */
+static const struct route routes[] = {
+    {"/healthz", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_health, NULL},
+    {"/readyz", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_ready, NULL},
+    {"/favicon.ico", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_favicon, NULL},
+    {"/metrics", NEED_LOOK, MAIN | METRICS, ANY, vs_page_metrics, NULL},
+    {"/status", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_status, NULL},
+    {"/stats/disk", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_disk_stats, NULL},
+    {"/stats/counter", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_counter_stats, NULL},
+    {"/stats/memory", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_memory_stats, NULL},
+    {"/stats/health", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_health_stats, NULL},
+    {"/ui/index.html", NEED_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
+    {"/delete", NEED_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), vs_batch_delete_request, NULL},
+    {"/query", NEED_NOTHING, MAIN, ANY, reply_no_query, NULL},
+    {"/admin/", NEED_NOTHING, MAIN, ANY, NULL, reply_no_admin},
+    {"", NEED_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},
+    {"", NEED_WRITE, MAIN, WRITES, NULL, write_file},
+    {"", NEED_WRITE, MAIN, DELETES, NULL, delete_file},
+};
+#define FILE_ROUTES 3u
+
+static bool has_path(const struct route *route, struct bytes path)
+{
+    struct bytes own = bytes_str(route->path);
+    return bytes_eq(own, route->run != NULL ? path : bytes_of(path.p, min_u64(path.n, own.n)));
+}
+
+static const struct route *find_route(const struct http_req *r, struct bytes path)
+{
+    /* "/3..." can only be a file id: the common case is decided by one byte. */
+    bool is_file = path.n > 1 && ascii_is_digit(path.p[1]);
+    unsigned port = 1u << vs_door_of(r)->kind, method = 1u << r->head.method;
+    for (size_t i = is_file ? ARRAY_LEN(routes) - FILE_ROUTES : 0; i < ARRAY_LEN(routes); i++)
+        if ((routes[i].ports & port) != 0 && (routes[i].methods & method) != 0 && (is_file || has_path(&routes[i], path)))
+            return &routes[i];
+    return NULL;
+}
+
+static void reply_no_route(struct http_req *r)
+{
+    if (r->head.method == HTTP_OPTIONS)
+        reply_options(r);
+    else if (vs_door_of(r)->kind == PORT_METRICS)
+        vs_reply_error(r, 404, "only /metrics is here");
+    else if (vs_door_of(r)->kind == PORT_PUBLIC)
+        http_reply_not_allowed(r, "GET, HEAD, OPTIONS", "this port only reads");
+    else
+        vs_reply_error(r, 400, "unsupported method %.*s", BYTES_SHOWN(r->head.method_text, 64));
+}
+
+/* ---- steps of a request ---- */
+
+/* False: the request has been answered. */
+static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
+{
+    struct volume_server *s = vs_of(r);
+    struct gate_question q = {.need = route->need, .port = vs_door_of(r)->kind, .file = path};
+    struct http_params *params = NULL;
+    if (q.need == NEED_WRITE && keyring_count() == 0)
+        q.has_told_key = s->gate.white_list.n != 0 && cluster_key_allows(&s->cluster_key, &r->head);
+    else if (q.need == NEED_WRITE && vs_params(r, &params) != 0) /* parsed as the handlers do, so no spelling slips by */
+        return false;
+    if (params != NULL) {
+        if (bytes_eq(http_params_get(params, "type"), BYTES_LIT("replicate")))
+            q.need = NEED_REPLICA;
+        http_params_release(params);
+    }
+    if (gate_admits(&s->gate, r, &q))
+        return true;
+    server_metrics_event(&s->metrics, EVENT_DENIED);
+    return false;
 }
 
 static void on_request(struct http_req *r)
 {
-    struct vs_door *door = vs_door_of(r);
     struct bytes path;
     r->user = NULL;
     if (r->head.expect_other) {
@@ -53,42 +153,17 @@ static void on_request(struct http_req *r)
     }
     if (vs_path(r, &path) != 0)
         return;
-    bool reads = r->head.method == HTTP_GET || r->head.method == HTTP_HEAD;
-    if (reads && door->kind != VS_DOOR_METRICS && looks_like_fid(path)) {
-        vs_read_request(r, path);
+    const struct route *route = find_route(r, path);
+    if (route == NULL) {
+        reply_no_route(r);
         return;
     }
-    if (r->head.method == HTTP_OPTIONS) {
-        reply_options(r);
+    if (!admitted(r, route, path))
         return;
-    }
-    if (vs_fixed_request(r, path))
-        return;
-    if (door->kind == VS_DOOR_METRICS) {
-        vs_reply_error(r, 404, "only /metrics is here");
-        return;
-    }
-    if (reads) {
-        vs_read_request(r, path);
-        return;
-    }
-    if (door->kind != VS_DOOR_MAIN) {
-        http_reply_not_allowed(r, "GET, HEAD, OPTIONS", "this port only reads");
-        return;
-    }
-    switch (r->head.method) {
-    case HTTP_POST:
-    case HTTP_PUT:
-        if (allowed(r) && !refused_as_write(r))
-            vs_write_request(r, path);
-        return;
-    case HTTP_DELETE:
-        if (allowed(r) && !refused_as_write(r))
-            vs_delete_request(r, path);
-        return;
-    default:
-        vs_reply_error(r, 400, "unsupported method %.*s", BYTES_SHOWN(r->head.method_text, 64));
-    }
+    if (route->run != NULL)
+        route->run(r);
+    else
+        route->run_below(r, path);
 }
 
 static int on_body(struct http_req *r, struct bytes in, size_t *taken)

@@ -129,6 +129,7 @@ static void collect(struct metric_text *out, void *arg)
     show_requests(out, &s->metrics);
     show_replication(out, &s->metrics);
     show_limits(out, s);
+    gate_metrics(&s->gate, out);
     store_metrics(s->store, out);
 }
 

@@ -62,6 +62,7 @@ struct job {
 
 struct method {
     const char *path;
+    enum need need;
     enum { LOOKS, CHANGES } effect;
     const ProtobufCMessageDescriptor *request;
     void (*run)(struct job *j);   /* worker: may block */
@@ -735,33 +736,48 @@ static void begin_needle_status(struct job *j)
 #define REQUEST(name) &volume_server_pb__##name##_request__descriptor
 
 static const struct method methods[] = {
-    {SERVICE "AllocateVolume", CHANGES, REQUEST(allocate_volume), run_allocate, NULL, reply_allocate, 0},
-    {SERVICE "DeleteCollection", CHANGES, REQUEST(delete_collection), run_delete_collection, NULL, reply_delete_collection, 0},
-    {SERVICE "VolumeMount", CHANGES, REQUEST(volume_mount), run_mount, NULL, reply_mount, 0},
-    {SERVICE "VolumeUnmount", CHANGES, REQUEST(volume_unmount), run_unmount, NULL, reply_unmount, 0},
-    {SERVICE "VolumeDelete", CHANGES, REQUEST(volume_delete), run_delete_volume, NULL, reply_delete_volume, 0},
-    {SERVICE "VolumeMarkReadonly", CHANGES, REQUEST(volume_mark_readonly), run_mark_readonly, NULL, reply_mark_readonly, 0},
-    {SERVICE "VolumeMarkWritable", CHANGES, REQUEST(volume_mark_writable), run_mark_writable, NULL, reply_mark_writable, 0},
-    {SERVICE "VolumeConfigure", CHANGES, REQUEST(volume_configure), run_configure, NULL, reply_configure, 0},
-    {SERVICE "VacuumVolumeCheck", LOOKS, REQUEST(vacuum_volume_check), run_vacuum_check, NULL, reply_vacuum_check, 0},
-    {SERVICE "VacuumVolumeCompact", CHANGES, REQUEST(vacuum_volume_compact), run_vacuum_compact, NULL, reply_vacuum_compact, 0},
-    {SERVICE "VacuumVolumeCommit", CHANGES, REQUEST(vacuum_volume_commit), run_vacuum_commit, NULL, reply_vacuum_commit, 0},
-    {SERVICE "VacuumVolumeCleanup", CHANGES, REQUEST(vacuum_volume_cleanup), run_vacuum_cleanup, NULL, reply_vacuum_cleanup, 0},
-    {SERVICE "VolumeStatus", LOOKS, REQUEST(volume_status), run_volume_status, NULL, reply_volume_status, 0},
-    {SERVICE "VolumeSyncStatus", LOOKS, REQUEST(volume_sync_status), run_sync_status, NULL, reply_sync_status, 0},
-    {SERVICE "ReadVolumeFileStatus", LOOKS, REQUEST(read_volume_file_status), run_file_status, NULL, reply_file_status, 0},
-    {SERVICE "VolumeServerStatus", LOOKS, REQUEST(volume_server_status), run_server_status, NULL, reply_server_status, 0},
-    {SERVICE "VolumeServerLeave", CHANGES, REQUEST(volume_server_leave), NULL, begin_leave, NULL, 0},
-    {SERVICE "GetState", LOOKS, REQUEST(get_state), NULL, begin_get_state, NULL, 0},
-    {SERVICE "SetState", CHANGES, REQUEST(set_state), NULL, begin_set_state, NULL, 0},
-    {SERVICE "Ping", LOOKS, REQUEST(ping), NULL, begin_ping, NULL, 0},
-    {SERVICE "BatchDelete", CHANGES, REQUEST(batch_delete), NULL, begin_batch_delete, NULL, BATCH_MESSAGE_MAX},
-    {SERVICE "ReadNeedleMeta", LOOKS, REQUEST(read_needle_meta), NULL, begin_needle_meta, reply_needle_meta, 0},
-    {SERVICE "VolumeNeedleStatus", LOOKS, REQUEST(volume_needle_status), NULL, begin_needle_status, reply_needle_status, 0},
+    {SERVICE "AllocateVolume", NEED_SERVER, CHANGES, REQUEST(allocate_volume), run_allocate, NULL, reply_allocate, 0},
+    {SERVICE "DeleteCollection", NEED_ADMIN, CHANGES, REQUEST(delete_collection),
+     run_delete_collection, NULL, reply_delete_collection, 0},
+    {SERVICE "VolumeMount", NEED_ADMIN, CHANGES, REQUEST(volume_mount), run_mount, NULL, reply_mount, 0},
+    {SERVICE "VolumeUnmount", NEED_ADMIN, CHANGES, REQUEST(volume_unmount), run_unmount, NULL, reply_unmount, 0},
+    {SERVICE "VolumeDelete", NEED_ADMIN, CHANGES, REQUEST(volume_delete), run_delete_volume, NULL, reply_delete_volume, 0},
+    {SERVICE "VolumeMarkReadonly", NEED_ADMIN, CHANGES, REQUEST(volume_mark_readonly),
+     run_mark_readonly, NULL, reply_mark_readonly, 0},
+    {SERVICE "VolumeMarkWritable", NEED_ADMIN, CHANGES, REQUEST(volume_mark_writable),
+     run_mark_writable, NULL, reply_mark_writable, 0},
+    {SERVICE "VolumeConfigure", NEED_ADMIN, CHANGES, REQUEST(volume_configure), run_configure, NULL, reply_configure, 0},
+    {SERVICE "VacuumVolumeCheck", NEED_ADMIN, LOOKS, REQUEST(vacuum_volume_check), run_vacuum_check, NULL, reply_vacuum_check, 0},
+    {SERVICE "VacuumVolumeCompact", NEED_ADMIN, CHANGES, REQUEST(vacuum_volume_compact),
+     run_vacuum_compact, NULL, reply_vacuum_compact, 0},
+    {SERVICE "VacuumVolumeCommit", NEED_ADMIN, CHANGES, REQUEST(vacuum_volume_commit),
+     run_vacuum_commit, NULL, reply_vacuum_commit, 0},
+    {SERVICE "VacuumVolumeCleanup", NEED_ADMIN, CHANGES, REQUEST(vacuum_volume_cleanup),
+     run_vacuum_cleanup, NULL, reply_vacuum_cleanup, 0},
+    {SERVICE "VolumeStatus", NEED_ADMIN, LOOKS, REQUEST(volume_status), run_volume_status, NULL, reply_volume_status, 0},
+    {SERVICE "VolumeSyncStatus", NEED_ADMIN, LOOKS, REQUEST(volume_sync_status), run_sync_status, NULL, reply_sync_status, 0},
+    {SERVICE "ReadVolumeFileStatus", NEED_ADMIN, LOOKS, REQUEST(read_volume_file_status),
+     run_file_status, NULL, reply_file_status, 0},
+    {SERVICE "VolumeServerStatus", NEED_ADMIN, LOOKS, REQUEST(volume_server_status),
+     run_server_status, NULL, reply_server_status, 0},
+    {SERVICE "VolumeServerLeave", NEED_ADMIN, CHANGES, REQUEST(volume_server_leave), NULL, begin_leave, NULL, 0},
+    {SERVICE "GetState", NEED_ADMIN, LOOKS, REQUEST(get_state), NULL, begin_get_state, NULL, 0},
+    {SERVICE "SetState", NEED_ADMIN, CHANGES, REQUEST(set_state), NULL, begin_set_state, NULL, 0},
+    {SERVICE "Ping", NEED_ADMIN, LOOKS, REQUEST(ping), NULL, begin_ping, NULL, 0},
+    {SERVICE "BatchDelete", NEED_BATCH, CHANGES, REQUEST(batch_delete), NULL, begin_batch_delete, NULL, BATCH_MESSAGE_MAX},
+    {SERVICE "ReadNeedleMeta", NEED_ADMIN, LOOKS, REQUEST(read_needle_meta), NULL, begin_needle_meta, reply_needle_meta, 0},
+    {SERVICE "VolumeNeedleStatus", NEED_ADMIN, LOOKS, REQUEST(volume_needle_status),
+     NULL, begin_needle_status, reply_needle_status, 0},
 };
 #define METHODS (ARRAY_LEN(methods))
 
 static struct grpc_method table[METHODS];
+
+static bool admits(struct grpc_call *call)
+{
+    struct volume_grpc *g = grpc_call_server_arg(call);
+    return gate_admits_call(&g->s->gate, call);
+}
 
 int volume_grpc_new(struct volume_server *s, struct loop *control, struct volume_grpc **out)
 {
@@ -771,14 +787,15 @@ int volume_grpc_new(struct volume_server *s, struct loop *control, struct volume
     g->s = s;
     g->control = control;
     for (size_t i = 0; i < METHODS; i++)
-        table[i] = (struct grpc_method){methods[i].path, &call_ops, methods[i].message_max};
+        table[i] = (struct grpc_method){methods[i].path, &call_ops, methods[i].message_max, methods[i].need};
     struct grpc_server_options o = {
         .loop = control,
-        .host = s->o.ip_bind,
+        .host = s->o.ip_bind_cluster,
         .port = s->o.port_grpc,
         .tls = TLS_GRPC_VOLUME,
         .methods = table,
         .method_count = METHODS,
+        .admits = admits,
         .arg = g,
     };
     int rc = grpc_server_new(&o, &g->server);

@@ -35,6 +35,7 @@ void volume_options_init(struct volume_options *o)
     memset(o, 0, sizeof *o);
     o->ip = "127.0.0.1";
     o->ip_bind = o->metrics_ip = o->public_url = o->id = o->data_center = o->rack = o->dir_idx = o->white_list = "";
+    o->ip_bind_cluster = "";
     o->port = VOLUME_PORT_DEFAULT;
     o->masters = VOLUME_MASTER_DEFAULT;
     o->pulse_s = VOLUME_PULSE_S_DEFAULT;
@@ -102,11 +103,14 @@ static int check_options(struct volume_server *s)
     }
     if (o->loops > VOLUME_LOOPS_MAX)
         o->loops = VOLUME_LOOPS_MAX;
-    struct bytes bad;
-    int rc = whitelist_add(&s->white_list, bytes_str(o->white_list), &bad);
-    if (rc != 0)
-        log_error("-whiteList: '%.*s' is no address or network", (int)bad.n, bad.p);
-    return rc;
+    if (o->ip_bind_cluster[0] == '\0')
+        o->ip_bind_cluster = o->ip_bind;
+    struct gate_options gate = {
+        .white_list = o->white_list,
+        .http_exposed = !addr_text_is_loopback(o->ip_bind),
+        .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
+    };
+    return gate_init(&s->gate, &gate);
 }
 
 /* Where this process reaches itself: the address bound to, or loopback when that is every address. */
@@ -188,16 +192,15 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     s->o = *o;
     s->accept_loop = accept_loop;
     s->start_s = clock_wall_s();
-    whitelist_init(&s->white_list);
     cluster_key_init(&s->cluster_key);
     int rc = check_options(s);
     uint32_t image_threads = s->o.loops < IMAGE_THREADS_MAX ? s->o.loops : IMAGE_THREADS_MAX;
     in_flight_init(&s->uploads, o->upload_limit_bytes, o->upload_wait_ms);
     in_flight_init(&s->downloads, o->download_limit_bytes, o->download_wait_ms);
     in_flight_init(&s->pictures, IMAGE_TURNS_PER_THREAD * image_threads, IMAGE_TURN_MS);
-    s->main_door = (struct vs_door){s, VS_DOOR_MAIN, NULL};
-    s->public_door = (struct vs_door){s, VS_DOOR_PUBLIC, NULL};
-    s->metrics_door = (struct vs_door){s, VS_DOOR_METRICS, NULL};
+    s->main_door = (struct vs_door){s, PORT_MAIN, NULL};
+    s->public_door = (struct vs_door){s, PORT_PUBLIC, NULL};
+    s->metrics_door = (struct vs_door){s, PORT_METRICS, NULL};
     if (rc == 0) {
         find_self(s);
         rc = open_store(s);
@@ -325,7 +328,7 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     o.arg = door;
     o.tls = TLS_HTTP_VOLUME;
     o.server_header = VS_SERVER_HEADER;
-    o.cors = door->kind != VS_DOOR_METRICS;
+    o.cors = door->kind != PORT_METRICS;
     o.max_connections = s->o.max_connections;
     o.gather_local = get_nprocs() <= FEW_CORES ? GATHER_LOCAL : 0;
     if (s->o.idle_timeout_s != 0) {
@@ -365,7 +368,7 @@ int volume_server_start(struct volume_server *s)
     const struct volume_options *o = &s->o;
     int rc = volume_grpc_new(s, s->control, &s->grpc); /* before its loop runs */
     if (rc != 0) {
-        log_error("cannot listen on %s:%u (-port.grpc): %s", o->ip_bind, o->port_grpc, listener_error_text(rc));
+        log_error("cannot listen on %s:%u (-port.grpc): %s", o->ip_bind_cluster, o->port_grpc, listener_error_text(rc));
         return rc;
     }
     rc = start_loops(s);
@@ -551,7 +554,7 @@ void volume_server_free(struct volume_server *s)
     free(s->loops);
     free(s->loop_list);
     server_metrics_release(&s->metrics);
-    whitelist_release(&s->white_list);
+    gate_release(&s->gate);
     cluster_key_release(&s->cluster_key);
     in_flight_release(&s->uploads);
     in_flight_release(&s->downloads);

@@ -83,6 +83,7 @@ struct volume_options {
 
     /* limits */
     const char *white_list;      /* -whiteList: comma list of addresses and networks for writes and deletes; "" = all */
+    const char *ip_bind_cluster; /* -ip.bind.cluster: of the gRPC port; "" = ip_bind */
     uint32_t loops;              /* -loops; 0 = min(cores, 8) */
     uint32_t max_connections;    /* -maxConnections */
     uint32_t idle_timeout_s;     /* -idleTimeout: of a connection without progress */

@@ -180,6 +180,7 @@ static int render_status(struct volume_server *s, struct page *p)
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
+    gate_status(&s->gate, &w);
     put_disks(&w, s, false);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
     jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
@@ -384,8 +385,43 @@ static void page_start(struct http_req *r, const char *type, int (*render)(struc
     work_submit(vs_of(r)->pool, &p->work);
 }
 
+void vs_page_status(struct http_req *r)
+{
+    page_start(r, "application/json", render_status);
+}
+
+void vs_page_disk_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_disk);
+}
+
+void vs_page_counter_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_counter);
+}
+
+void vs_page_memory_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_memory);
+}
+
+void vs_page_health_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_health);
+}
+
+void vs_page_ui(struct http_req *r)
+{
+    page_start(r, "text/html; charset=utf-8", render_ui);
+}
+
+void vs_page_metrics(struct http_req *r)
+{
+    page_start(r, "text/plain; version=0.0.4; charset=utf-8", render_metrics);
+}
+
 /* ---- health: this process and its disks, nothing else ---- */
-static void reply_health(struct http_req *r)
+void vs_page_health(struct http_req *r)
 {
     struct volume_server *s = vs_of(r);
     uint32_t online = 0, n = store_location_count(s->store);
@@ -398,96 +434,16 @@ static void reply_health(struct http_req *r)
     vs_reply_empty(r, atomic_load(&s->stopping) || online == 0 ? 503 : 200);
 }
 
-static void reply_ready(struct http_req *r)
+void vs_page_ready(struct http_req *r)
 {
     struct volume_server *s = vs_of(r);
     bool ready = !atomic_load(&s->stopping) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
     vs_reply_empty(r, ready ? 200 : 503);
 }
 
-static void reply_favicon(struct http_req *r)
+void vs_page_favicon(struct http_req *r)
 {
     vs_reply_begin(r, 204);
     http_reply_header(r, "Cache-Control", BYTES_LIT("max-age=86400"));
     http_reply_bytes(r, BYTES_NONE);
-}
-
-static bool is(struct bytes path, const char *text)
-{
-    return bytes_eq(path, bytes_str(text));
-}
-
-static bool starts(struct bytes path, const char *text)
-{
-    size_t n = strlen(text);
-    return path.n >= n && memcmp(path.p, text, n) == 0;
-}
-
-/* What others of this kind of server have and this one does not; none of it passes for a file id. */
-static bool reply_not_built(struct http_req *r, struct bytes path)
-{
-    const char *why = NULL;
-    if (starts(path, "/admin/"))
-        why = "volumes are managed over gRPC";
-    else if (is(path, "/query"))
-        why = "objects are read whole or in ranges, not searched";
-    if (why == NULL)
-        return false;
-    vs_reply_error(r, 501, "'%.*s' is not built: %s", BYTES_SHOWN(path, 100), why);
-    return true;
-}
-
-/* By any method: SeaweedFS looks at none, and there are probes that POST. */
-static bool reply_page(struct http_req *r, struct bytes path)
-{
-    static const struct {
-        const char *path, *type;
-        int (*render)(struct volume_server *s, struct page *p);
-    } pages[] = {
-        {"/status", "application/json", render_status},
-        {"/stats/disk", "application/json", render_disk},
-        {"/stats/counter", "application/json", render_counter},
-        {"/stats/memory", "application/json", render_memory},
-        {"/stats/health", "application/json", render_health},
-        {"/ui/index.html", "text/html; charset=utf-8", render_ui},
-    };
-    for (size_t i = 0; i < ARRAY_LEN(pages); i++)
-        if (is(path, pages[i].path)) {
-            page_start(r, pages[i].type, pages[i].render);
-            return true;
-        }
-    if (is(path, "/healthz"))
-        reply_health(r);
-    else if (is(path, "/readyz"))
-        reply_ready(r);
-    else if (is(path, "/favicon.ico"))
-        reply_favicon(r);
-    else
-        return false;
-    return true;
-}
-
-bool vs_fixed_request(struct http_req *r, struct bytes path)
-{
-    enum vs_door_kind door = vs_door_of(r)->kind;
-    if (door != VS_DOOR_PUBLIC && is(path, "/metrics")) {
-        page_start(r, "text/plain; version=0.0.4; charset=utf-8", render_metrics);
-        return true;
-    }
-    if (door == VS_DOOR_METRICS)
-        return false;
-    if (reply_page(r, path))
-        return true;
-    if (door != VS_DOOR_MAIN)
-        return false;
-    if (reply_not_built(r, path))
-        return true;
-    if (is(path, "/delete") && r->head.method != HTTP_HEAD) {
-        if (!whitelist_allows(&vs_of(r)->white_list, (const struct sockaddr *)http_req_peer_addr(r)))
-            vs_reply_denied(r);
-        else
-            vs_batch_delete_request(r);
-        return true;
-    }
-    return false;
 }

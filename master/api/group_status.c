@@ -94,6 +94,7 @@ void group_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
     put_group(m, w);
+    gate_status(&m->gate, w);
     jsonw_object_end(w);
 }
 

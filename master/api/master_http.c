@@ -17,11 +17,10 @@
 
 /* SeaweedFS looks at the method on few routes only, and its clients use any: DELETE for a vacuum, POST to assign. */
 enum route_flag {
-    ROUTE_GUARDED = 1 << 0, /* only for the white list */
-    ROUTE_CORS = 1 << 1,    /* browsers may ask from other origins */
-    ROUTE_GET = 1 << 2,     /* GET and HEAD alone */
-    ROUTE_SUBMIT = 1 << 3,  /* POST and PUT alone */
-    ROUTE_LOCAL = 1 << 4,   /* with local=true the master that is asked says what it knows itself */
+    ROUTE_CORS = 1 << 0,   /* browsers may ask from other origins */
+    ROUTE_GET = 1 << 1,    /* GET and HEAD alone */
+    ROUTE_SUBMIT = 1 << 2, /* POST and PUT alone */
+    ROUTE_LOCAL = 1 << 3,  /* with local=true the master that is asked says what it knows itself */
 };
 
 /* ---- status documents ---- */
@@ -336,30 +335,30 @@ static void run_collection_delete(struct master_req *q)
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
-    {"/dir/assign", ROUTE_GUARDED | ROUTE_CORS, BY_LEADER, master_assign},
-    {"/dir/lookup", ROUTE_GUARDED | ROUTE_CORS, BY_ANY, master_lookup},
-    {"/vol/lookup", ROUTE_GUARDED | ROUTE_CORS, BY_ANY, master_batch_lookup},
-    {"/dir/status", ROUTE_GUARDED | ROUTE_LOCAL, BY_LEADER, run_dir_status},
-    {"/vol/status", ROUTE_GUARDED | ROUTE_LOCAL, BY_LEADER, run_vol_status},
-    {"/vol/grow", ROUTE_GUARDED, BY_LEADER_ONCE, run_grow},
-    {"/vol/vacuum", ROUTE_GUARDED, BY_LEADER_LONG, run_vacuum},
-    {"/col/delete", ROUTE_GUARDED, BY_LEADER_ONCE, run_collection_delete},
-    {"/submit", ROUTE_GUARDED | ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
-    {"/delete", ROUTE_GUARDED, BY_LEADER_ONCE, batch_delete},
-    {"/collection/info", ROUTE_GUARDED, BY_LEADER, run_collection_info},
-    {"/cluster/status", 0, BY_ANY, run_cluster_status},
-    {"/cluster/healthz", 0, BY_ANY, run_cluster_healthz},
-    {"/healthz", 0, BY_ANY, run_healthz},
-    {"/readyz", 0, BY_ANY, run_readyz},
-    {"/stats/counter", ROUTE_GUARDED, BY_ANY, run_stats_counter},
-    {"/stats/memory", ROUTE_GUARDED, BY_ANY, run_stats_memory},
-    {"/stats/health", ROUTE_GUARDED, BY_ANY, run_stats_health},
-    {"/metrics", ROUTE_GET, BY_ANY, run_metrics},
-    {"/", 0, BY_ANY, run_page},
-    {"/ui/index.html", 0, BY_ANY, run_page},
+    {"/dir/assign", NEED_CLIENT, ROUTE_CORS, BY_LEADER, master_assign},
+    {"/dir/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_lookup},
+    {"/vol/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_batch_lookup},
+    {"/dir/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
+    {"/vol/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_status},
+    {"/vol/grow", NEED_ADMIN, 0, BY_LEADER_ONCE, run_grow},
+    {"/vol/vacuum", NEED_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
+    {"/col/delete", NEED_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
+    {"/submit", NEED_CLIENT, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
+    {"/delete", NEED_CLIENT, 0, BY_LEADER_ONCE, batch_delete},
+    {"/collection/info", NEED_CLIENT, 0, BY_LEADER, run_collection_info},
+    {"/cluster/status", NEED_LOOK, 0, BY_ANY, run_cluster_status},
+    {"/cluster/healthz", NEED_NOTHING, 0, BY_ANY, run_cluster_healthz},
+    {"/healthz", NEED_NOTHING, 0, BY_ANY, run_healthz},
+    {"/readyz", NEED_NOTHING, 0, BY_ANY, run_readyz},
+    {"/stats/counter", NEED_CLIENT, 0, BY_ANY, run_stats_counter},
+    {"/stats/memory", NEED_CLIENT, 0, BY_ANY, run_stats_memory},
+    {"/stats/health", NEED_CLIENT, 0, BY_ANY, run_stats_health},
+    {"/metrics", NEED_LOOK, ROUTE_GET, BY_ANY, run_metrics},
+    {"/", NEED_LOOK, 0, BY_ANY, run_page},
+    {"/ui/index.html", NEED_LOOK, 0, BY_ANY, run_page},
 };
 
-static const struct master_route file_route = {NULL, ROUTE_CORS, BY_ANY, master_redirect};
+static const struct master_route file_route = {NULL, NEED_NOTHING, ROUTE_CORS, BY_ANY, master_redirect};
 
 /* What SeaweedFS's master has and this one does not: these paths and all below them. */
 static const struct {
@@ -416,49 +415,28 @@ static void reply_options(struct http_req *r)
     http_reply_bytes(r, BYTES_NONE);
 }
 
-static bool reply_denied(struct http_req *r, const char *address)
+static bool admitted(struct http_req *r, const struct master_route *route)
 {
-    char text[128];
-    int n = snprintf(text, sizeof text, "%s is not on the -whiteList of this master", address);
+    struct master_server *m = r->server_arg;
+    struct gate_question q = {
+        .need = route->need,
+        .port = r->server == m->http_admin ? PORT_ADMIN : PORT_MAIN,
+        .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
+    };
 
-    http_reply_begin(r, 401);
-    http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("whitelist"));
-    http_reply_error_body(r, 401, bytes_of(text, (size_t)n));
-    return true;
-}
-
-/* Of a request that another master has passed on, the client counts, not that master. */
-static bool denied(const struct master_server *m, struct http_req *r)
-{
-    struct bytes client = http_header_get(&r->head, RELAY_CLIENT_HEADER);
-    struct sockaddr_storage at;
-    char text[INET6_ADDRSTRLEN];
-    socklen_t len;
-
-    if (client.p == NULL || !cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head)) {
-        if (!whitelist_allows(&m->white_list, (const struct sockaddr *)http_req_peer_addr(r)))
-            return reply_denied(r, http_req_peer(r));
-        if (client.p == NULL)
-            return false;
-    }
-    snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(client, sizeof text - 1));
-    if (addr_numeric(text, 1, &at, &len) != 0 || !whitelist_allows(&m->white_list, (const struct sockaddr *)&at))
-        return reply_denied(r, text);
-    return false;
+    q.has_told_key = q.client.p != NULL && cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head);
+    return gate_admits(&m->gate, r, &q);
 }
 
 static bool refused_at_once(struct http_req *r, const struct master_route *route)
 {
-    struct master_server *m = r->server_arg;
     const char *allowed;
 
     if (r->head.method == HTTP_OPTIONS) {
         reply_options(r);
         return true;
     }
-    if (route == NULL)
-        return false;
-    if ((route->flags & ROUTE_GUARDED) != 0 && m->options.white_list[0] != '\0' && denied(m, r))
+    if (!admitted(r, route))
         return true;
     allowed = methods_instead(route, r->head.method);
     if (allowed == NULL)
@@ -478,7 +456,7 @@ static void on_request(struct http_req *r)
     m->counts[COUNT_HTTP]++;
     /* All other paths are files.  A page of another origin follows a redirect to one only when the redirect allows it, too. */
     r->cors = route == NULL || (route->flags & ROUTE_CORS) != 0;
-    if (refused_at_once(r, route))
+    if (refused_at_once(r, route != NULL ? route : &file_route))
         return;
     q = http_req_alloc(r, sizeof *q);
     if (q == NULL) {

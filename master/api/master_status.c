@@ -423,6 +423,7 @@ static void collect(struct metric_text *t, void *arg)
     metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
                        (unsigned long long)m->start_s);
     group_status_metrics(m, t);
+    gate_metrics(&m->gate, t);
     metric_text_printf(t,
                        "# TYPE SeaweedFS_master_received_heartbeats counter\n"
                        "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"

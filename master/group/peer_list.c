@@ -30,7 +30,7 @@ bool peer_list_has(const struct peer_list *l, const struct addr *a)
 
 bool peer_is_loopback(const struct addr *a)
 {
-    return strncmp(a->host, "127.", 4) == 0 || strcmp(a->host, "::1") == 0 || strcasecmp(a->host, "localhost") == 0;
+    return addr_text_is_loopback(a->host);
 }
 
 uint16_t peer_raft_port(const struct group_options *o, const struct addr *a)

@@ -4,23 +4,56 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/keyring.h"
 #include "net/sys/rand.h"
 
 #define MAGIC "dfsraft1"
 #define NONCE_AT 8u
 #define PROOF_AT (NONCE_AT + SEAL_NONCE_BYTES)
+#define HALF (SEAL_KEY_BYTES / 2)
 #define LENGTH_BYTES 4u
 #define TAG_BYTES crypto_aead_chacha20poly1305_ABYTES
 
 enum side { ACCEPTER, DIALLER };
 
-/* letter: 'a' and 'd' for the proofs, 'f' for the frames. */
-static void derive(const struct seal *s, uint8_t letter, uint8_t out[SEAL_KEY_BYTES])
+/* letter: 'a' and 'd' for the proofs, 'f' for the frames.  key: which of the key file's, if there is one. */
+static void derive(const struct seal *s, uint32_t key, uint8_t letter, uint8_t out[SEAL_KEY_BYTES])
 {
     uint8_t text[1 + sizeof s->nonces] = {letter};
 
     memcpy(text + 1, s->nonces, sizeof s->nonces);
-    crypto_generichash(out, SEAL_KEY_BYTES, text, sizeof text, s->key, sizeof s->key);
+    if (keyring_count() != 0)
+        keyring_derive(key, bytes_of(text, sizeof text), out);
+    else
+        crypto_generichash(out, SEAL_KEY_BYTES, text, sizeof text, s->key, sizeof s->key);
+}
+
+static void prove(const struct seal *s, enum side side, uint8_t out[SEAL_KEY_BYTES])
+{
+    uint8_t second[SEAL_KEY_BYTES];
+
+    if (side == ACCEPTER) {
+        derive(s, s->shared, 'a', out);
+        return;
+    }
+    derive(s, 0, 'd', out);
+    derive(s, 1, 'd', second);
+    memcpy(out + HALF, second + HALF, HALF);
+}
+
+/* Whether that side's proof was made with one of our keys, which is s->shared then. */
+static bool find_shared(struct seal *s, enum side side, const uint8_t *proof)
+{
+    bool by_halves = side == DIALLER && keyring_count() != 0;
+    uint8_t own[SEAL_KEY_BYTES];
+
+    for (s->shared = 0; s->shared < KEYRING_KEYS_MAX; s->shared++) {
+        derive(s, s->shared, side == DIALLER ? 'd' : 'a', own);
+        int halves = (sodium_memcmp(own, proof, HALF) == 0) + (sodium_memcmp(own + HALF, proof + HALF, HALF) == 0);
+        if (halves >= (by_halves ? 1 : 2))
+            return true;
+    }
+    return false;
 }
 
 static void greet(const struct seal *s, enum side side, bool with_proof, struct codec *out)
@@ -29,7 +62,7 @@ static void greet(const struct seal *s, enum side side, bool with_proof, struct 
 
     memcpy(greeting + NONCE_AT, s->nonces[side], SEAL_NONCE_BYTES);
     if (with_proof)
-        derive(s, side == DIALLER ? 'd' : 'a', greeting + PROOF_AT);
+        prove(s, side, greeting + PROOF_AT);
     codec_append(out, bytes_of(greeting, sizeof greeting));
 }
 
@@ -54,13 +87,12 @@ static int take_greeting(struct seal *s, const uint8_t *greeting, struct codec *
         s->state = SEAL_PROVED;
         return 0;
     }
-    derive(s, accepted ? 'd' : 'a', derived);
-    right = sodium_memcmp(derived, greeting + PROOF_AT, sizeof derived) == 0;
+    right = find_shared(s, accepted ? DIALLER : ACCEPTER, greeting + PROOF_AT);
     if (accepted)
         greet(s, ACCEPTER, right, out);
     if (!right)
         return DFS_EDENIED;
-    derive(s, 'f', derived);
+    derive(s, s->shared, 'f', derived);
     memcpy(s->key, derived, sizeof s->key);
     s->state = accepted ? SEAL_RECEIVES : SEAL_SENDS;
     return 0;

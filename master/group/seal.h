@@ -7,7 +7,10 @@
  *   dialler    frames: 4 bytes of length, so many encrypted bytes, 16 bytes of tag
  *
  * Proofs and the frames' key are BLAKE2b, keyed, of a letter and both sides' random bytes.  The dialler proves first, so who only
- * reaches the port gets nothing to try keys on.  No socket in here; a seal belongs to one thread. */
+ * reaches the port gets nothing to try keys on.
+ *
+ * The keys of a key file (net/keyring.h) take the place of the text.  While there are two, the dialler makes one half of its proof
+ * with each, and the accepter goes on with one that it has, too.  No socket in here; a seal belongs to one thread. */
 #ifndef DFS_MASTER_GROUP_SEAL_H
 #define DFS_MASTER_GROUP_SEAL_H
 
@@ -31,6 +34,7 @@ struct seal {
     enum seal_state state;
     uint8_t key[SEAL_KEY_BYTES]; /* the group's; after the handshake the connection's */
     uint8_t nonces[2][SEAL_NONCE_BYTES];
+    uint32_t shared; /* number of the key that both have */
     uint64_t frames;
 };
 

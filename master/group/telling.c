@@ -55,7 +55,7 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
     unsigned port = peer_raft_port(&n->options, &p->addr);
 
     if (p->rc == DFS_EDENIED) {
-        say(text, "master %s has another key: give every master the same -master.key", p->name);
+        say(text, "master %s has another key: give every master the same -master.key or key file", p->name);
         return NOTICE_KEY;
     }
     if (p->rc == DFS_EPROTO) {

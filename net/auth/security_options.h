@@ -34,7 +34,7 @@ struct security_options {
     struct token_settings write, read;
     struct setting access_ui;
     struct setting white_list;
-    struct setting cluster_key_file;
+    struct setting cluster_key_file, replicate_by_token;
 
     struct setting grpc_ca, grpc_wildcard_domain;
     struct grpc_tls_settings grpc_master, grpc_volume, grpc_client;

@@ -18,6 +18,7 @@
 #include "needle/bytes.h"
 #include "net/addr.h"
 #include "net/mandate.h"
+#include "net/need.h"
 #include "net/sys/loop.h"
 #include "net/tls/tls.h"
 
@@ -68,6 +69,7 @@ struct grpc_method {
     const char *path; /* "/master_pb.Seaweed/Assign" */
     const struct grpc_call_ops *ops;
     size_t message_bytes_max; /* 0 = GRPC_MESSAGE_MAX_DEFAULT */
+    enum need need;
 };
 struct grpc_server_options {
     struct loop *loop; /* accepts and serves */
@@ -76,6 +78,8 @@ struct grpc_server_options {
     enum tls_use tls;
     const struct grpc_method *methods; /* borrowed for the server's life; unknown paths get UNIMPLEMENTED naming them */
     uint32_t method_count;
+    /* Asked before a method hears of its call; false: it has finished the call.  NULL: everybody gets in. */
+    bool (*admits)(struct grpc_call *call);
     uint32_t max_connections; /* 0 = GRPC_CONNECTIONS_DEFAULT */
     void *arg;
 };
@@ -136,6 +140,8 @@ bool grpc_call_certified(const struct grpc_call *call);
 size_t grpc_call_pending_bytes(const struct grpc_call *call);
 /* Server: what the caller shows, for mandate_parse(); empty when it shows none.  Valid as long as the call. */
 struct bytes grpc_call_mandate(const struct grpc_call *call);
+/* The same for proof_check(). */
+struct bytes grpc_call_proof(const struct grpc_call *call);
 
 /* Queue one message.  DFS_ETOOBIG beyond GRPC_SEND_BUFFER_MAX or GRPC_SEND_BUFFERS_MAX (the call is then reset), DFS_ECLOSED,
  * DFS_ENOMEM. */

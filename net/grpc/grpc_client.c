@@ -164,7 +164,7 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t dead
 {
     static const nghttp2_data_provider provider = {.read_callback = call_fill};
     const char *scheme = tls_is_on(ch->tls) ? "https" : "http";
-    char timeout[GRPC_TIMEOUT_TEXT_MAX];
+    char timeout[GRPC_TIMEOUT_TEXT_MAX], proof[PROOF_TEXT_MAX];
     nghttp2_nv nv[10] = {
         GRPC_NV(":method", "POST"),
         GRPC_NV_COPY(":scheme", scheme, strlen(scheme)),
@@ -179,6 +179,9 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t dead
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("grpc-timeout", timeout, grpc_timeout_format(deadline_ms, timeout));
     if (ch->mandate[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->mandate, strlen(ch->mandate));
+    size_t proof_n = proof_make(PROOF_GRPC, bytes_str(call->path), proof);
+    if (proof_n != 0)
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_HEADER, proof, proof_n);
     int32_t id = nghttp2_submit_request(h2_session(call->conn->h2), NULL, nv, n, &provider, call);
     if (id < 0)
         return id == NGHTTP2_ERR_NOMEM ? DFS_ENOMEM : DFS_ECLOSED;

@@ -62,6 +62,9 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         if (bytes_eq(name, BYTES_LIT("dfs-mandate"))) { /* one that is cut is still too long to be parsed */
             call->mandate_n = (uint8_t)(value.n < sizeof call->mandate ? value.n : sizeof call->mandate);
             memcpy(call->mandate, value.p, call->mandate_n);
+        } else if (bytes_eq(name, BYTES_LIT(PROOF_HEADER))) {
+            call->proof_n = (uint8_t)min_u64(value.n, sizeof call->proof);
+            memcpy(call->proof, value.p, call->proof_n);
         }
         return;
     case 12:
@@ -84,6 +87,17 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
 struct bytes grpc_call_mandate(const struct grpc_call *call)
 {
     return bytes_of(call->mandate, call->mandate_n);
+}
+
+struct bytes grpc_call_proof(const struct grpc_call *call)
+{
+    return bytes_of(call->proof, call->proof_n);
+}
+
+static bool is_admitted(struct grpc_call *call)
+{
+    const struct grpc_server *s = call->conn->server;
+    return s != NULL && (s->opts.admits == NULL || s->opts.admits(call));
 }
 
 /* Not gRPC at all: an answer that HTTP clients understand, too. */
@@ -113,7 +127,7 @@ void server_headers(struct grpc_call *call)
         refuse_request(call, "400", "malformed grpc-timeout");
     } else if (call->method == NULL) {
         grpc_call_finish(call, GRPC_UNIMPLEMENTED, "unknown method %s", call->path);
-    } else {
+    } else if (is_admitted(call)) {
         size_t max = call->method->message_bytes_max;
         grpc_reader_init(&call->reader, max != 0 ? max : GRPC_MESSAGE_MAX_DEFAULT);
         call->ops = call->method->ops;

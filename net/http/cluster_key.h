@@ -1,4 +1,4 @@
-/* How the servers of one cluster know each other over HTTP, where a white list keeps out everybody else.
+/* The told key: how the servers of a cluster without a key file (net/keyring.h) pass each other's white lists over HTTP.
  *
  * The master draws the key once, keeps it with its state and tells it in the answer to heartbeats, over gRPC, where whoever gets in
  * is obeyed anyway.  Requests of one server to another carry it in a header; an address would not do, because clients may run on

@@ -5,6 +5,7 @@
 #include "net/ascii.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
+#include "net/keyring.h"
 #include "net/number_text.h"
 
 #define TOKEN_WAIT_S 60u /* of a call without a deadline */
@@ -66,11 +67,22 @@ static char *put_token(char *w, const struct http_call_request *req)
     return stpcpy(stpcpy(stpcpy(w, TOKEN_LINE_START), token), "\r\n");
 }
 
+#define PROOF_LINE_MAX (sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX)
+
+static char *put_proof(char *w, const char *method, struct bytes target)
+{
+    static const char name[] = PROOF_HEADER ": ";
+
+    w = put(w, name, sizeof name - 1);
+    w += proof_make(bytes_str(method), target, w);
+    return put(w, "\r\n", 2);
+}
+
 static int build_text(struct http_call *call, const struct http_call_request *req, uint64_t body_bytes)
 {
     const char *method = method_texts[req->method];
     const struct client_peer *peer = call->peer;
-    size_t need = strlen(method) + req->target.n + peer->host_n + req->headers.n + NUMBER_TEXT_MAX + 64;
+    size_t need = strlen(method) + req->target.n + peer->host_n + req->headers.n + NUMBER_TEXT_MAX + PROOF_LINE_MAX + 64;
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
 
     need += TOKEN_LINE_MAX;
@@ -94,6 +106,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = put(w, number, number_text_u64(body_bytes, number));
         w = put(w, "\r\n", 2);
     }
+    if (keyring_count() != 0)
+        w = put_proof(w, method, req->target);
     w = put(w, req->headers.p, req->headers.n);
     w = put_token(w, req);
     w = put(w, "\r\n", 2);

@@ -432,13 +432,21 @@ static void undo_try(void *arg)
         undo_again(u);
 }
 
+/* How much of "/3,01637037d6?..." a log may show: the cookie would open the file to its readers. */
+static int before_cookie(struct bytes target)
+{
+    const char *query = memchr(target.p, '?', target.n);
+    size_t n = query != NULL ? (size_t)(query - target.p) : target.n;
+    return (int)(n - min_u64(n, 2 * sizeof(uint32_t)));
+}
+
 static void undo_again(struct undo *u)
 {
     struct volume_server *s = u->queue->l->server;
     if (u->tries >= UNDO_TRIES_MAX || atomic_load(&s->stopping)) {
         server_metrics_event(&s->metrics, EVENT_UNDO_LOST);
         log_error("replica at %s did not take back '%.*s': replicas differ until repaired", u->call.addr.host,
-                  (int)u->call.target_len, u->call.target);
+                  before_cookie(bytes_of(u->call.target, u->call.target_len)), u->call.target);
         undo_remove(u);
         return;
     }
@@ -497,5 +505,5 @@ void undo_queue_add(struct undo_queue *q, const struct addr *addr, struct bytes 
     return;
 lost:
     server_metrics_event(&q->l->server->metrics, EVENT_UNDO_LOST);
-    log_error("no room to remember the undo of '%.*s'", (int)target.n, target.p);
+    log_error("no room to remember the undo of '%.*s'", before_cookie(target), target.p);
 }

@@ -1,0 +1,13 @@
+/* Hands the cluster's key and the settings to the gate, and refuses settings that look closed and are open.  Main thread. */
+#ifndef DFS_CONF_GATE_SETUP_H
+#define DFS_CONF_GATE_SETUP_H
+
+#include "conf/config.h"
+#include "conf/option.h"
+#include "conf/security_settings.h"
+
+/* After tls_setup().  Only servers and `dfs cluster` take the key.  again: at SIGHUP.
+ * Not 0: s->error says why, and nothing has changed. */
+int gate_setup(struct security_settings *s, const struct config *c, enum command_id cmd, bool again);
+
+#endif

@@ -1,0 +1,201 @@
+#include "conf/key_file.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <sodium.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+#define FILE_BYTES_MAX 4096u
+#define KEY_DIGITS (2 * KEYRING_KEY_BYTES)
+
+__attribute__((format(printf, 2, 3)))
+static int fail(char why[KEY_FILE_WHY_MAX], const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(why, KEY_FILE_WHY_MAX, fmt, ap);
+    va_end(ap);
+    return DFS_EINVAL;
+}
+
+/* ---- reading ---- */
+
+/* NULL, or what is wrong with it. */
+static const char *take_line(struct bytes line, struct keyring *k)
+{
+    while (line.n > 0 && (line.p[line.n - 1] == '\r' || line.p[line.n - 1] == ' '))
+        line.n--;
+    if (line.n == 0 || line.p[0] == '#')
+        return NULL;
+    if (k->count == KEYRING_KEYS_MAX)
+        return "a third key: only the new and the old one may stand here";
+    if (line.n < KEY_DIGITS)
+        return "the key is too short: it must have 64 hex digits, as `dfs key new` writes them";
+    if (sodium_hex2bin(k->keys[k->count++], KEYRING_KEY_BYTES, line.p, line.n, NULL, NULL, NULL) != 0)
+        return "this is no key: it must have 64 hex digits, as `dfs key new` writes them";
+    return NULL;
+}
+
+static int parse(const char *path, struct bytes text, struct keyring *out, char why[KEY_FILE_WHY_MAX])
+{
+    for (size_t at = 0, number = 1; at < text.n; number++) {
+        const char *end = memchr(text.p + at, '\n', text.n - at);
+        size_t n = (end != NULL ? (size_t)(end - text.p) : text.n) - at;
+        const char *wrong = take_line(bytes_of(text.p + at, n), out);
+
+        if (wrong != NULL)
+            return fail(why, "%s:%zu: %s", path, number, wrong);
+        at += n + 1;
+    }
+    return out->count != 0 ? 0 : fail(why, "%s:1: no key in this file", path);
+}
+
+int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX])
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc;
+    char text[FILE_BYTES_MAX];
+    struct stat st;
+
+    out->count = 0;
+    if (fd == -1)
+        return fail(why, "cannot open the key file '%s': %m", path);
+    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)sizeof text)
+        rc = fail(why, "'%s' is no key file", path);
+    else if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+        rc = fail(why, "others have access to the key file (mode %04o): chmod 600 %s", st.st_mode & ALLPERMS, path);
+    else if (read(fd, text, sizeof text) != st.st_size)
+        rc = fail(why, "cannot read all of the key file '%s'", path);
+    else
+        rc = parse(path, bytes_of(text, (size_t)st.st_size), out, why);
+    sodium_memzero(text, sizeof text);
+    close(fd);
+    return rc;
+}
+
+/* ---- dfs key ---- */
+
+/* The file is there whole or not at all, with mode 0600.  One that is replaced keeps its owner, who is the daemon's user. */
+static int write_secret(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX])
+{
+    char aside[PATH_MAX + 8];
+    struct stat old;
+
+    snprintf(aside, sizeof aside, "%s.XXXXXX", path);
+    int fd = mkostemp(aside, O_CLOEXEC);
+    if (fd == -1)
+        return fail(why, "cannot write '%s': %m", path);
+    bool good = dprintf(fd, "%s", text) >= 0 && fsync(fd) == 0;
+    if (replace)
+        good = good && stat(path, &old) == 0 && fchown(fd, old.st_uid, (gid_t)-1) == 0 && rename(aside, path) == 0;
+    else
+        good = good && link(aside, path) == 0;
+    int rc = good ? 0 : fail(why, "cannot write '%s': %m", path);
+    unlink(aside);
+    close(fd);
+    return rc;
+}
+
+static int write_keys(const char *path, const struct keyring *k, bool replace, char why[KEY_FILE_WHY_MAX])
+{
+    char text[KEYRING_KEYS_MAX * (KEY_DIGITS + 1) + 1] = "", *line = text;
+
+    for (uint32_t i = 0; i < k->count; i++, line += KEY_DIGITS + 1) {
+        sodium_bin2hex(line, KEY_DIGITS + 1, k->keys[i], KEYRING_KEY_BYTES);
+        line[KEY_DIGITS] = '\n';
+    }
+    return write_secret(path, text, replace, why);
+}
+
+static const char *random_digits(char out[KEY_DIGITS + 1])
+{
+    uint8_t key[KEYRING_KEY_BYTES];
+
+    rand_bytes(key, sizeof key);
+    return sodium_bin2hex(out, KEY_DIGITS + 1, key, sizeof key);
+}
+
+/* A security.toml beside the key file.  One that is there is the site's own, and is left alone. */
+static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
+{
+    char whole[PATH_MAX], path[PATH_MAX + 16], text[PATH_MAX + 512], keys[2][KEY_DIGITS + 1];
+
+    if (realpath(key_path, whole) == NULL || strpbrk(whole, "\"\\\n") != NULL)
+        return fail(why, "cannot spell the path of '%s' for a security.toml: set cluster.key_file by hand", key_path);
+    snprintf(path, sizeof path, "%.*s/security.toml", (int)(strrchr(whole, '/') - whole), whole);
+    if (access(path, F_OK) == 0) {
+        printf("%s is left as it is; it needs these lines, and for tokens a key under [jwt.signing]:\n\n"
+               "[cluster]\nkey_file = \"%s\"\n\n", path, whole);
+        return 0;
+    }
+    snprintf(text, sizeof text, "[cluster]\nkey_file = \"%s\"\n\n[jwt.signing]\nkey = \"%s\"\n\n"
+             "# Without this section, whoever knows the id of a file can read it.\n[jwt.signing.read]\nkey = \"%s\"\n",
+             whole, random_digits(keys[0]), random_digits(keys[1]));
+    int rc = write_secret(path, text, false, why);
+    if (rc == 0)
+        printf("wrote %s, with keys for the tokens of writes and reads\n", path);
+    return rc;
+}
+
+static int make_new(const char *path, char why[KEY_FILE_WHY_MAX])
+{
+    struct keyring k = {.count = 1};
+
+    if (access(path, F_OK) == 0)
+        return fail(why, "'%s' is there already; `dfs key add` begins an exchange", path);
+    rand_bytes(k.keys[0], KEYRING_KEY_BYTES);
+    int rc = write_keys(path, &k, false, why);
+    if (rc != 0)
+        return rc;
+    printf("wrote %s, the key between the servers\n", path);
+    rc = write_settings(path, why);
+    if (rc == 0)
+        printf("Copy both files to the same folder of every server, then start the servers anew.\n");
+    return rc;
+}
+
+static int exchange(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
+{
+    struct keyring k = {0};
+    int rc = key_file_read(path, &k, why);
+
+    if (rc != 0)
+        return rc;
+    if (add && k.count == KEYRING_KEYS_MAX)
+        return fail(why, "'%s' has two keys already; `dfs key drop` ends that exchange", path);
+    if (!add && k.count == 1)
+        return fail(why, "'%s' has only one key; `dfs key add` begins an exchange", path);
+    if (add) {
+        memcpy(k.keys[1], k.keys[0], KEYRING_KEY_BYTES);
+        rand_bytes(k.keys[0], KEYRING_KEY_BYTES);
+    }
+    k.count = add ? 2 : 1;
+    rc = write_keys(path, &k, true, why);
+    if (rc == 0)
+        printf("%s has %s.  Copy it to every server and send each SIGHUP%s.\n", path,
+               add ? "a new key and the old one" : "only the new key", add ? "; after that, `dfs key drop`" : "");
+    return rc;
+}
+
+int key_command(const char *path, int argc, char **argv)
+{
+    const char *verb = argc == 1 ? argv[0] : "";
+    bool fresh = strcmp(verb, "new") == 0, add = strcmp(verb, "add") == 0;
+    char why[KEY_FILE_WHY_MAX] = "no source of randomness";
+
+    if (!fresh && !add && strcmp(verb, "drop") != 0) {
+        fprintf(stderr, "dfs key: say new, add or drop\n");
+        return 2;
+    }
+    if (rand_init() == 0 && (fresh ? make_new(path, why) : exchange(path, add, why)) == 0)
+        return 0;
+    fprintf(stderr, "dfs key: %s\n", why);
+    return 1;
+}

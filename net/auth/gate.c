@@ -1,0 +1,320 @@
+#include "net/auth/gate.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "net/auth/tokens.h"
+#include "net/grpc/grpc.h"
+#include "net/http/http_server.h"
+#include "net/jsonw.h"
+#include "net/keyring.h"
+#include "net/metrics.h"
+#include "net/sys/log.h"
+#include "net/tls/tls.h"
+
+#define WARNINGS_MAX 2u
+#define LOG_EVERY_MS 10000u
+
+static const char *const refusal_words[GATE_REFUSALS] = {
+    [REFUSED_WHITELIST] = "whitelist", [REFUSED_TOKEN] = "token", [REFUSED_KEY] = "key", [REFUSED_ADMIN] = "admin",
+    [REFUSED_CLOSED] = "closed",
+};
+
+static struct gate_settings settings;
+
+/* One request at the gate.  The functions that take it say whether it may go on, and note why not. */
+struct visit {
+    struct gate *gate;
+    enum proof_verdict proof;
+    enum gate_refusal refusal;
+    char why[256];
+};
+
+__attribute__((format(printf, 3, 4)))
+static bool refuse(struct visit *v, enum gate_refusal refusal, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(v->why, sizeof v->why, fmt, ap);
+    va_end(ap);
+    v->refusal = refusal;
+    return false;
+}
+
+static bool refuse_for_key(struct visit *v)
+{
+    if (v->proof == PROOF_STALE)
+        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is old, or the clocks are more than %d s apart", PROOF_GOOD_S);
+    if (v->proof == PROOF_WRONG)
+        return refuse(v, REFUSED_KEY, "the caller has another key than this cluster (cluster.key_file)");
+    return refuse(v, REFUSED_KEY, "this needs the cluster's key (cluster.key_file) or a client certificate");
+}
+
+static bool refuse_address(struct visit *v, const char *address)
+{
+    return refuse(v, REFUSED_WHITELIST, "%s is not on the -whiteList of this %s", address,
+                  v->gate->o.of_master ? "master" : "server");
+}
+
+static bool refuse_unsaid(struct visit *v)
+{
+    return refuse(v, REFUSED_CLOSED, "this route does not say who may use it");
+}
+
+/* A server that has tried with its key is told of that, not of what a client would need. */
+static void count_refusal(struct visit *v, const char *peer)
+{
+    static struct log_gate rate;
+    uint64_t before;
+
+    if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE)
+        refuse_for_key(v);
+    atomic_fetch_add_explicit(&v->gate->refused[v->refusal], 1, memory_order_relaxed);
+    if (v->refusal == REFUSED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
+        log_warning("refused %s (and %llu requests before): %s", peer, (unsigned long long)before, v->why);
+}
+
+static bool address_is_listed(struct visit *v, struct bytes address)
+{
+    char text[INET6_ADDRSTRLEN];
+    struct sockaddr_storage at;
+    socklen_t len;
+
+    snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, sizeof text - 1));
+    return (addr_numeric(text, 1, &at, &len) == 0 && whitelist_allows(&v->gate->white_list, (const struct sockaddr *)&at)) ||
+           refuse_address(v, text);
+}
+
+static bool has_key_file(void)
+{
+    return keyring_count() != 0;
+}
+
+/* ---- HTTP ---- */
+
+static bool told_key_counts(const struct gate_question *q)
+{
+    return q->has_told_key && !has_key_file();
+}
+
+/* Of a request that another master has passed on, the client counts, not that master. */
+static bool is_listed(struct visit *v, struct http_req *r, const struct gate_question *q)
+{
+    const struct whitelist *list = &v->gate->white_list;
+
+    if (list->n == 0)
+        return true;
+    if (!told_key_counts(q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
+        return refuse_address(v, http_req_peer(r));
+    return q->client.p == NULL || address_is_listed(v, q->client);
+}
+
+static bool has_token(struct visit *v, struct http_req *r, const struct gate_question *q, enum token_use use)
+{
+    char why[TOKEN_WHY_MAX];
+
+    return !tokens_needed(use) || token_check(use, token_of_request(&r->head), q->file, why) == JWT_GOOD ||
+           refuse(v, REFUSED_TOKEN, "wrong jwt: %s", why);
+}
+
+static bool may_write(struct visit *v, struct http_req *r, const struct gate_question *q)
+{
+    return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
+}
+
+static bool may_look(struct visit *v, struct http_req *r, const struct gate_question *q)
+{
+    if (!has_key_file())
+        return true;
+    return q->port == PORT_PUBLIC ? refuse(v, REFUSED_CLOSED, "this port only reads files") : is_listed(v, r, q);
+}
+
+/* In a store with keys an empty white list does not make everybody an administrator. */
+static bool may_administrate(struct visit *v, struct http_req *r, const struct gate_question *q)
+{
+    if (!is_listed(v, r, q))
+        return false;
+    if (told_key_counts(q))
+        return true;
+    if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
+        return refuse(v, REFUSED_ADMIN, "this is served only at -master.port.admin");
+    if (!has_key_file() && !tokens_needed(TOKEN_WRITE))
+        return true;
+    return v->gate->white_list.n != 0 || http_req_certified(r) ||
+           (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
+           refuse(v, REFUSED_ADMIN, "this needs a place on a -whiteList, a client certificate, or -master.port.admin on loopback");
+}
+
+static bool request_meets(struct visit *v, struct http_req *r, const struct gate_question *q)
+{
+    switch (q->need) {
+    case NEED_NOTHING:
+        return true;
+    case NEED_LOOK:
+        return may_look(v, r, q);
+    case NEED_UI:
+        if (tokens_needed(TOKEN_WRITE) && !settings.ui)
+            return refuse(v, REFUSED_CLOSED, "with jwt.signing this page needs access.ui");
+        return may_look(v, r, q);
+    case NEED_CLIENT:
+        return is_listed(v, r, q);
+    case NEED_READ:
+        return has_token(v, r, q, TOKEN_READ);
+    case NEED_WRITE:
+        return may_write(v, r, q);
+    case NEED_BATCH:
+        if (tokens_needed(TOKEN_WRITE))
+            return refuse(v, REFUSED_TOKEN, "wrong jwt: a token is for one file; use DELETE, or /delete of a master");
+        return is_listed(v, r, q);
+    case NEED_REPLICA:
+        if (has_key_file() && !settings.replicate_by_token && !http_req_certified(r))
+            return refuse(v, REFUSED_KEY, "type=replicate needs the cluster's key, a client certificate or "
+                                          "cluster.replicate_by_token");
+        return may_write(v, r, q);
+    case NEED_ADMIN:
+        return may_administrate(v, r, q);
+    case NEED_SERVER:
+        return !has_key_file() || refuse_for_key(v);
+    case NEED_UNSAID:
+        break;
+    }
+    return refuse_unsaid(v);
+}
+
+/* The proof is looked for last, so that it costs clients nothing. */
+bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q)
+{
+    const struct http_head *head = &r->head;
+    struct visit v;
+
+    v.gate = g;
+    v.proof = PROOF_MISSING;
+    if (request_meets(&v, r, q))
+        return true;
+    if (q->need != NEED_UNSAID)
+        v.proof = proof_check(http_header_get(head, PROOF_HEADER), head->method_text, head->path, head->query);
+    if (v.proof == PROOF_GOOD)
+        return true;
+    count_refusal(&v, http_req_peer(r));
+    http_reply_begin(r, 401);
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v.refusal]));
+    http_reply_error_body(r, 401, bytes_str(v.why));
+    return false;
+}
+
+/* ---- gRPC ---- */
+
+static bool call_meets(struct visit *v, struct grpc_call *call)
+{
+    const struct grpc_method *method = grpc_call_method(call);
+    struct addr peer;
+
+    if (method->need == NEED_UNSAID)
+        return refuse_unsaid(v);
+    if (!has_key_file() || grpc_call_certified(call))
+        return true;
+    v->proof = proof_check(grpc_call_proof(call), PROOF_GRPC, bytes_str(method->path), BYTES_NONE);
+    if (v->proof == PROOF_GOOD)
+        return true;
+    if (method->need != NEED_CLIENT || addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
+        return refuse_for_key(v);
+    return address_is_listed(v, bytes_str(peer.host));
+}
+
+bool gate_admits_call(struct gate *g, struct grpc_call *call)
+{
+    struct visit v = {.gate = g, .proof = PROOF_MISSING};
+
+    if (call_meets(&v, call))
+        return true;
+    count_refusal(&v, grpc_call_peer(call));
+    grpc_call_finish(call, v.refusal == REFUSED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v.why);
+    return false;
+}
+
+/* ---- what stays open ---- */
+
+static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
+{
+    bool certified = tls_is_on(g->o.of_master ? TLS_GRPC_MASTER : TLS_GRPC_VOLUME);
+    bool grpc_open = g->o.grpc_exposed && !certified, http_open = g->o.http_exposed && !settings.master_http_certified;
+    uint32_t n = 0;
+
+    if (!has_key_file() && grpc_open)
+        out[n++] = "no key between the servers: whoever reaches the gRPC port can delete volumes; `dfs key new` makes one";
+    else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
+        out[n++] = "no key between the servers: whoever may write a file can do so as a replica; `dfs key new` makes one";
+    if (g->white_list.n != 0)
+        return n;
+    if (g->o.of_master && (http_open || grpc_open) && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
+        out[n++] = "whoever reaches this master gets tokens: name its clients in -whiteList";
+    else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !tokens_needed(TOKEN_WRITE))
+        out[n++] = "whoever reaches this server can write files: set jwt.signing.key or -whiteList";
+    return n;
+}
+
+void gate_status(const struct gate *g, struct jsonw *w)
+{
+    const char *texts[WARNINGS_MAX];
+
+    jsonw_put_object(w, "Security");
+    jsonw_put_u64(w, "ClusterKeys", keyring_count());
+    jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
+    jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
+    jsonw_put_bool(w, "WhiteList", g->white_list.n != 0);
+    jsonw_put_array(w, "Warnings");
+    for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
+        jsonw_string(w, bytes_str(texts[i]));
+    jsonw_array_end(w);
+    jsonw_put_object(w, "Refused");
+    for (size_t i = 0; i < GATE_REFUSALS; i++)
+        jsonw_put_u64(w, refusal_words[i], g->refused[i]);
+    jsonw_object_end(w);
+    jsonw_object_end(w);
+}
+
+void gate_metrics(const struct gate *g, struct metric_text *out)
+{
+    const char *refused = g->o.of_master ? "dfs_master_gate_refused_total" : "dfs_volume_gate_refused_total";
+    const char *warned = g->o.of_master ? "dfs_master_gate_warnings" : "dfs_volume_gate_warnings";
+    const char *texts[WARNINGS_MAX];
+    char label[32];
+
+    metric_text_head(out, refused, "counter", "requests that were not let in");
+    for (size_t i = 0; i < GATE_REFUSALS; i++) {
+        snprintf(label, sizeof label, "reason=\"%s\"", refusal_words[i]);
+        metric_text_u64(out, refused, label, g->refused[i]);
+    }
+    metric_text_head(out, warned, "gauge", "things that the status names as open to everybody");
+    metric_text_u64(out, warned, "", warnings(g, texts));
+}
+
+/* ---- start and end ---- */
+
+void gate_configure(const struct gate_settings *s)
+{
+    settings = *s;
+}
+
+int gate_init(struct gate *g, const struct gate_options *o)
+{
+    const char *texts[WARNINGS_MAX];
+    struct bytes bad = BYTES_LIT("");
+
+    *g = (struct gate){.o = *o};
+    whitelist_init(&g->white_list);
+    int rc = whitelist_add(&g->white_list, bytes_str(o->white_list), &bad);
+    if (rc != 0) {
+        log_error("-whiteList: '%.*s' is no address or network", (int)bad.n, bad.p);
+        return rc;
+    }
+    for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
+        log_warning("%s: %s", o->of_master ? "master" : "volume server", texts[i]);
+    return 0;
+}
+
+void gate_release(struct gate *g)
+{
+    whitelist_release(&g->white_list);
+}

@@ -1,0 +1,68 @@
+/* The one place that decides whether a request gets in: HTTP and gRPC, master and volume server, every port.
+ *
+ * A route says what it needs (net/need.h).  The caller's address, token, certificate and proof of the cluster's key are answers to
+ * that; conf/SECURITY.md has them as a table.  The gate is asked once, when the head of a request is here, and answers refusals
+ * itself.  Any thread, unless said otherwise. */
+#ifndef DFS_NET_AUTH_GATE_H
+#define DFS_NET_AUTH_GATE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "needle/bytes.h"
+#include "net/need.h"
+#include "net/whitelist.h"
+
+struct grpc_call;
+struct http_req;
+struct jsonw;
+struct metric_text;
+
+enum gate_port { PORT_MAIN, PORT_PUBLIC, PORT_METRICS, PORT_ADMIN };
+enum gate_refusal { REFUSED_WHITELIST, REFUSED_TOKEN, REFUSED_KEY, REFUSED_ADMIN, REFUSED_CLOSED, GATE_REFUSALS };
+
+struct gate_options {
+    bool of_master;
+    const char *white_list;
+    bool http_exposed, grpc_exposed; /* other machines can reach that port */
+    bool has_admin_port;
+};
+
+/* One for each daemon. */
+struct gate {
+    struct gate_options o;
+    struct whitelist white_list;
+    _Atomic uint64_t refused[GATE_REFUSALS];
+};
+
+/* What the settings of security say, for all gates of the process. */
+struct gate_settings {
+    bool ui;                    /* access.ui */
+    bool replicate_by_token;    /* SeaweedFS's programs have no more to show for that */
+    bool master_http_certified; /* the port takes nobody without a certificate */
+};
+/* Main thread, before the first gate_init(). */
+void gate_configure(const struct gate_settings *s);
+
+/* Logs what stays open.  Fails as whitelist_add() does, after a line in the log. */
+int gate_init(struct gate *g, const struct gate_options *o);
+/* Also for a gate that is only zeroed. */
+void gate_release(struct gate *g);
+
+struct gate_question {
+    enum need need;
+    enum gate_port port;
+    struct bytes file;   /* the decoded path, where a token may be needed */
+    bool has_told_key;   /* net/http/cluster_key.h; counts only without a key file */
+    struct bytes client; /* the address for which a master says that it passes the request on, or none */
+};
+/* False: the request has been answered, and counted.  On the request's loop. */
+bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q);
+/* The same for a call, by the need of its method. */
+bool gate_admits_call(struct gate *g, struct grpc_call *call);
+
+/* The member "Security" of a status: what is on, what stays open, how many were refused. */
+void gate_status(const struct gate *g, struct jsonw *w);
+void gate_metrics(const struct gate *g, struct metric_text *out);
+
+#endif

@@ -1,0 +1,19 @@
+/* What a route asks of its caller.  Every row of a table of routes says it, and net/auth/gate.h decides who meets it. */
+#ifndef DFS_NET_NEED_H
+#define DFS_NET_NEED_H
+
+enum need {
+    NEED_UNSAID,  /* a row that has forgotten to say: nobody gets in */
+    NEED_NOTHING, /* health checks, redirects */
+    NEED_LOOK,    /* status and metrics */
+    NEED_UI,      /* the volume server's page for browsers */
+    NEED_CLIENT,  /* ids and places from a master, and with them tokens */
+    NEED_READ,    /* one file */
+    NEED_WRITE,   /* one file, also to delete it */
+    NEED_BATCH,   /* to delete many files, which no token covers */
+    NEED_REPLICA, /* type=replicate: a write past the rules for clients */
+    NEED_ADMIN,   /* to manage volumes and the cluster */
+    NEED_SERVER,  /* to be a server of this cluster */
+};
+
+#endif
