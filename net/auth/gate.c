@@ -45,7 +45,7 @@ static bool refuse(struct visit *v, enum gate_refusal refusal, const char *fmt, 
 static bool refuse_for_key(struct visit *v)
 {
     if (v->proof == PROOF_STALE)
-        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is old, or the clocks are more than %d s apart", PROOF_GOOD_S);
+        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is old, or the clocks are over %d s apart", PROOF_GOOD_S);
     if (v->proof == PROOF_WRONG)
         return refuse(v, REFUSED_KEY, "the caller has another key than this cluster (cluster.key_file)");
     return refuse(v, REFUSED_KEY, "this needs the cluster's key (cluster.key_file) or a client certificate");
@@ -217,7 +217,9 @@ static bool call_meets(struct visit *v, struct grpc_call *call)
     v->proof = proof_check(grpc_call_proof(call), PROOF_GRPC, bytes_str(method->path), BYTES_NONE);
     if (v->proof == PROOF_GOOD)
         return true;
-    if (method->need != NEED_CLIENT || addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
+    /* Who needs a certificate to get tokens over HTTP does not get them here without one. */
+    bool for_clients = method->need == NEED_CLIENT && !settings.master_http_certified;
+    if (!for_clients || addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
         return refuse_for_key(v);
     return address_is_listed(v, bytes_str(peer.host));
 }
@@ -238,7 +240,8 @@ bool gate_admits_call(struct gate *g, struct grpc_call *call)
 static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
 {
     bool certified = tls_is_on(g->o.of_master ? TLS_GRPC_MASTER : TLS_GRPC_VOLUME);
-    bool grpc_open = g->o.grpc_exposed && !certified, http_open = g->o.http_exposed && !settings.master_http_certified;
+    bool grpc_open = g->o.grpc_exposed && !certified;
+    bool serves_anybody = (g->o.http_exposed || grpc_open) && !settings.master_http_certified;
     uint32_t n = 0;
 
     if (!has_key_file() && grpc_open)
@@ -247,7 +250,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
         out[n++] = "no key between the servers: whoever may write a file can do so as a replica; `dfs key new` makes one";
     if (g->white_list.n != 0)
         return n;
-    if (g->o.of_master && (http_open || grpc_open) && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
+    if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
         out[n++] = "whoever reaches this master gets tokens: name its clients in -whiteList";
     else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !tokens_needed(TOKEN_WRITE))
         out[n++] = "whoever reaches this server can write files: set jwt.signing.key or -whiteList";

@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+"""The README's way to keys, tokens and TLS, word for word in a network of its own; then its three nodes with all of that on.
+scale: full"""
+import os
+import re
+
+from keys import write_private
+from kit import run
+from rig import PATIENCE_S, ROOT, Checks, arguments, temp_folder
+
+o = arguments(__doc__)
+c = Checks()
+folder = temp_folder()
+os.symlink(o.dfs, folder + '/dfs')
+
+
+def blocks(heading):
+    with open(os.path.join(ROOT, 'README.md')) as f:
+        return re.findall(r'```\n(.*?)```', re.search(rf'^## {heading}.*?^## ', f.read(), re.S | re.M)[0], re.S)
+
+
+def shell(script):
+    return run(['unshare', '--net', '--pid', '--kill-child', '--mount-proc', 'bash', '-c',
+                f'ip link set lo up\n{script}\nkill $(jobs -p); wait'], PATIENCE_S, folder)[1]
+
+
+def ready(scheme):
+    return f'until curl -ksf {scheme}://127.0.0.1:8080/readyz; do sleep 0.1; done\n'
+
+
+text = shell('./dfs server -dir ./data &\n' + ready('http') + 'echo from the open store > old.txt; ./dfs upload old.txt')
+old = re.search(r'"fid": ?"(.*?)"', text)[1]
+
+closing, using = blocks('Keys, tokens and TLS')
+c.equal('three commands', len(closing.splitlines()), 3)
+text = shell(closing + ready('https') + using + f'''./dfs download -dir kept {old}; cat kept/old.txt
+curl -sf http://127.0.0.1:9333/healthz || echo only TLS
+curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''')
+for what, words in (('a read without a token is refused', 'wrong jwt'), ('one with it is not', 'hello\n'),
+                    ('old files stay', 'from the open store'), ('no plain HTTP', 'only TLS'),
+                    ('all is on', '"ClusterKeys":1,"WriteTokens":true,"ReadTokens":true,"WhiteList":true,"Warnings":[]')):
+    c.ok(what, words in text, text)
+
+text = shell(blocks('Three nodes')[0] + 'cat back/h.txt')
+c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
+
+with open(folder + '/security.toml') as f:
+    write_private(folder + '/security.toml', re.sub('key_file.*', '', f.read()))
+text = shell('./dfs master -peers 127.0.0.1:9334,127.0.0.1:9335; echo status $?')
+c.ok('certificates without a key would leave the Raft port open', 'the Raft port' in text and 'status 2' in text, text)
+c.done()
