@@ -33,7 +33,7 @@ old = re.search(r'"fid": ?"(.*?)"', text)[1]
 
 closing, using = blocks('Keys, tokens and TLS')
 c.equal('three commands', len(closing.splitlines()), 3)
-text = shell(closing + ready('https') + using + f'''./dfs download -dir kept {old}; cat kept/old.txt
+text = shell(closing + ready('https') + using + f'''mkdir kept back; ./dfs download -dir kept {old}; cat kept/old.txt
 curl -sf http://127.0.0.1:9333/healthz || echo only TLS
 curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''')
 for what, words in (('a read without a token is refused', 'wrong jwt'), ('one with it is not', 'hello\n'),
