@@ -33,7 +33,7 @@ old = re.search(r'"fid": ?"(.*?)"', text)[1]
 
 closing, using = blocks('Keys, tokens and TLS')
 c.equal('three commands', len(closing.splitlines()), 3)
-text = shell(closing + ready('https') + using + f'''mkdir kept back; ./dfs download -dir kept {old}; cat kept/old.txt
+text = shell(closing + ready('https') + using + f'''mkdir kept; ./dfs download -dir kept {old}; cat kept/old.txt
 curl -sf http://127.0.0.1:9333/healthz || echo only TLS
 curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''')
 for what, words in (('a read without a token is refused', 'wrong jwt'), ('one with it is not', 'hello\n'),
@@ -41,7 +41,7 @@ for what, words in (('a read without a token is refused', 'wrong jwt'), ('one wi
                     ('all is on', '"ClusterKeys":1,"WriteTokens":true,"ReadTokens":true,"WhiteList":true,"Warnings":[]')):
     c.ok(what, words in text, text)
 
-text = shell(blocks('Three nodes')[0] + 'cat back/h.txt')
+text = shell(blocks('Three nodes')[0] + 'cat h.txt')
 c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
 
 with open(folder + '/security.toml') as f:
