@@ -23,7 +23,7 @@
 #include "net/sys/log.h"
 
 #define MISSED_BEATS_MAX 3u
-/* A server that talks only to the leader may wait here for an election so long.  Then it is to try the others: we may be cut off. */
+/* A server that talks only to the leader waits here so long for an election.  Then it tries the others: we may be cut off. */
 #define LEADERLESS_MS 5000u
 
 static struct master_server *master_of(struct grpc_call *call)
@@ -84,7 +84,7 @@ static int node_address(const MasterPb__Heartbeat *hb, struct addr *out)
 
     if (hb->port == 0 || hb->port > UINT16_MAX || hb->grpc_port > UINT16_MAX || strlen(hb->ip) > ADDR_HOST_MAX)
         return DFS_EINVAL;
-    snprintf(text, sizeof text, strchr(hb->ip, ':') != NULL ? "[%s]:%u" : "%s:%u", hb->ip, hb->port);
+    addr_join(bytes_str(hb->ip), hb->port, text);
     if (addr_parse(bytes_str(text), out) != 0)
         return DFS_EINVAL;
     if (hb->grpc_port != 0)
@@ -310,6 +310,15 @@ static void decay_ids(const struct master_server *m, struct data_node *n)
     topology_decay(n);
 }
 
+/* A server ignores the masters that a follower names while it has a leader, so it may not know ours when it loses its own. */
+static void help_to_leader(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    bool has_lost_it = hb->ip[0] == '\0' && hb->allegiance != NULL && hb->allegiance->leader[0] == '\0';
+
+    if (has_lost_it && !master_leads(m) && m->leader[0] != '\0')
+        greeting_send(m, n);
+}
+
 static void take_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
@@ -336,10 +345,11 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     if (hb->stands_for_list)
         check_list(m, n, hb->list_digest);
     membership_tell(m, n);
+    help_to_leader(m, n, hb);
     assign_retry(m);
 }
 
-static void on_message(struct grpc_call *call, struct bytes message)
+static void take_message(struct grpc_call *call, struct bytes message)
 {
     struct master_server *m = master_of(call);
     struct data_node *n = grpc_call_user(call);
@@ -359,6 +369,14 @@ static void on_message(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
 
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    if (grpc_call_user(call) != NULL)
+        take_message(call, message);
+    else
+        reception_add(&master_of(call)->reception, call, message, take_message);
+}
+
 static void on_half_close(struct grpc_call *call)
 {
     grpc_call_finish(call, GRPC_OK, NULL);
@@ -370,7 +388,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 
     (void)status;
     (void)message;
-    if (n != NULL && n->stream == call)
+    if (n == NULL)
+        reception_forget(&master_of(call)->reception, call);
+    else if (n->stream == call)
         node_down(master_of(call), n, "its heartbeat stream has ended");
 }
 
@@ -388,7 +408,7 @@ static void forgive_own_pause(struct master_server *m, uint64_t now_ms)
     m->swept_ms = now_ms;
     if (since_ms < 2 * MASTER_SWEEP_MS)
         return;
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
         if (n->up)
             n->last_beat_ms += since_ms - MASTER_SWEEP_MS;
 }
@@ -405,7 +425,7 @@ void heartbeat_tell_news(struct master_server *m)
 
 void heartbeat_take_over(struct master_server *m)
 {
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
         if (n->stream != NULL && review(m, n, NULL))
             data_node_allocation_worked(n); /* it may have refused us when we were deposed */
     membership_take_over(m);
@@ -431,7 +451,7 @@ void heartbeat_sweep(struct master_server *m)
         m->led_ms = now_ms;
     else
         membership_expect(m);
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         struct grpc_call *stream = n->stream;
 
         if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)

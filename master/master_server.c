@@ -101,9 +101,8 @@ static struct group_options group_options_of(const struct master_options *o)
         .found = o->found,
         .recover = o->recover,
     };
-    const char *host = o->ip + (o->ip[0] == '[');
 
-    snprintf(g.self.host, sizeof g.self.host, "%.*s", (int)strcspn(host, "]"), host);
+    snprintf(g.self.host, sizeof g.self.host, "%s", o->ip);
     return g;
 }
 
@@ -140,8 +139,9 @@ static int parse_options(struct master_server *m)
         o->ip_bind = o->ip;
     if (o->ip_bind_cluster[0] == '\0')
         o->ip_bind_cluster = o->ip_bind;
-    snprintf(m->self, sizeof m->self, "%s:%u", o->ip, o->port);
-    snprintf(m->self_grpc, sizeof m->self_grpc, "%s:%u.%u", o->ip, o->port, o->port_grpc);
+    size_t n = addr_join(bytes_str(o->ip), o->port, m->self);
+    memcpy(m->self_grpc, m->self, n);
+    snprintf(m->self_grpc + n, sizeof m->self_grpc - n, ".%u", o->port_grpc);
     if (replica_placement_parse(bytes_str(o->default_replication), &m->default_placement) != 0) {
         log_error("default replication '%s' is none", o->default_replication);
         return DFS_EINVAL;
@@ -268,6 +268,7 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     m->loop = loop;
     m->start_s = clock_wall_s();
     m->start_ms = clock_mono_ms();
+    reception_init(&m->reception, loop);
     loop_timer_init(&m->sweep, loop, on_sweep, m);
     loop_timer_init(&m->vacuum_timer, loop, on_vacuum_timer, m);
     rc = parse_options(m);
@@ -294,11 +295,12 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
         rc = start_http(m);
     if (rc == 0)
         rc = start_grpc(m);
-    if (rc == 0)
-        rc = group_start(m->group);
     if (rc != 0)
         goto fail;
-    leadership_update(m);
+    leadership_update(m); /* before the log's thread, so that a single master's first keys go into its first write */
+    rc = group_start(m->group);
+    if (rc != 0)
+        goto fail;
     m->swept_ms = loop_now_ms(loop);
     loop_timer_set(&m->sweep, MASTER_SWEEP_MS);
     if (m->options.vacuum_interval_s != 0)
@@ -399,6 +401,7 @@ void master_server_free(struct master_server *m)
     metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
     gate_release(&m->gate);
+    reception_release(&m->reception);
     loop_timer_release(&m->sweep);
     loop_timer_release(&m->vacuum_timer);
     loop_timer_release(&m->hand_over_timer);

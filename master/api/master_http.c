@@ -534,6 +534,8 @@ static void on_end(struct http_req *r)
         reply_unknown(r);
     else if (is_ours_to_answer(q))
         q->route->run(q);
+    else if (q->route->run == master_assign)
+        master_assign_pass_on(q);
     else
         master_req_pass_on(q, q->route->by);
 }

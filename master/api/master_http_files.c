@@ -48,23 +48,30 @@ static void reply_with_token(struct master_req *q, int status, struct jsonw *w, 
 
 /* ---- /dir/assign ---- */
 
-static void reply_assign(struct master_req *q)
+void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count)
 {
-    const struct assign *a = &q->assign;
-    const struct data_node *n = a->volume->replicas[a->at].node;
-    char fid[FID_TEXT_MAX], token[JWT_TEXT_MAX];
+    char token[JWT_TEXT_MAX];
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    jsonw_put_string(&w, "fid", bytes_of(fid, fid_format(&a->fid, fid)));
-    jsonw_put_str(&w, "url", n->url);
-    jsonw_put_str(&w, "publicUrl", n->public_url);
-    jsonw_put_u64(&w, "count", a->count);
-    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(fid), .count = a->count}, token) != 0)
+    jsonw_put_string(&w, "fid", fid);
+    jsonw_put_str(&w, "url", url);
+    jsonw_put_str(&w, "publicUrl", public_url);
+    jsonw_put_u64(&w, "count", count);
+    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count}, token) != 0)
         jsonw_put_str(&w, "auth", token);
     jsonw_object_end(&w);
     reply_with_token(q, 200, &w, token);
+}
+
+static void reply_assign(struct master_req *q)
+{
+    const struct assign *a = &q->assign;
+    const struct data_node *n = a->volume->replicas[a->at].node;
+    char fid[FID_TEXT_MAX];
+
+    master_reply_assigned(q, bytes_of(fid, fid_format(&a->fid, fid)), n->url, n->public_url, a->count);
 }
 
 void master_reply_unassigned(struct master_req *q, int rc)

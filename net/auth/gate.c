@@ -78,12 +78,9 @@ static void count_refusal(struct visit *v, const char *peer)
 static bool address_is_listed(struct visit *v, struct bytes address)
 {
     char text[INET6_ADDRSTRLEN];
-    struct sockaddr_storage at;
-    socklen_t len;
 
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, sizeof text - 1));
-    return (addr_numeric(text, 1, &at, &len) == 0 && whitelist_allows(&v->gate->white_list, (const struct sockaddr *)&at)) ||
-           refuse_address(v, text);
+    return whitelist_allows_host(&v->gate->white_list, text) || refuse_address(v, text);
 }
 
 static bool has_key_file(void)

@@ -46,7 +46,7 @@ ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_
 FOLDER_MAY_INCLUDE = {
     'needle': set(),
     'conf': set(),
-    'net': {'net/sys'},
+    'net': {'net/sys', 'net/pb'},
     'net/sys': {'net/ascii.h'},
     'net/tls': {'net', 'net/sys', 'net/auth/security_options.h'},
     'net/auth': {'net', 'net/sys', 'net/tls/tls.h', 'net/http', 'net/grpc/grpc.h'},
@@ -358,8 +358,8 @@ def check_headers_speak(t):
 
 
 def check_sizes(t):
-    """no folder over FOLDER_FILES_MAX C files, no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
-    for folder, n in collections.Counter(os.path.dirname(path) for path in t.c_files()).items():
+    """no folder over FOLDER_FILES_MAX files beside its documents, no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
+    for folder, n in collections.Counter(os.path.dirname(p) for p in {*t.c_files(), *tracked_texts()} if p[-3:] != '.md').items():
         if n > FOLDER_FILES_MAX:
             yield f'{folder}: {n} files'
     for path in t.c_files():

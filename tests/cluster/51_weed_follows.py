@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 
+import beside  # noqa: F401
 from kit import ask, complete_and_failed, form, nodes_of
 from rig import PATIENCE_S, Checks, Process, arguments, free_port, temp_folder, weed_binary
 
@@ -26,6 +27,8 @@ def shell(masters, script, *wanted):
     """An election may fail a command of the shell, which does not try again itself."""
     for _ in range(3):
         text = weed('shell', '-master=' + masters, stdin=script.replace('; ', '\n') + '\nexit\n')
+        # weed's own daemons ping only the masters that they were given
+        text = re.sub(rf'checking .* ({volume.addr}|{filer.addr})\S* to master .*unknown ping target.*', '', text)
         if good := all(w in text for w in wanted) and not re.search(r'^error|rpc error|panic', text, re.I | re.M):
             break
     c.ok('weed shell: ' + script, good, text[-2500:])

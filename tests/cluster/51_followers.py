@@ -5,12 +5,14 @@ import http.client
 import json
 import os
 import queue
+import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from kit import VolumeServer, ask, form, metric, run, run_case, volumes_of
+import beside  # noqa: F401
+from kit import VolumeServer, ask, form, metric, run, run_case, small_disk, volumes_of
 from peer_grpc import MASTER, Code, Peer, fields_of, message
-from rig import FIXTURES, PATIENCE_S, Checks, arguments
+from rig import FIXTURES, PATIENCE_S, Checks, arguments, free_port, wait_for
 
 from cluster.nodes import Cluster, json_of
 
@@ -25,6 +27,10 @@ def peer_of(node):
     return Peer(f'{node.host}:{node.grpc}')
 
 
+def alarms(node):
+    return [metric(node.master, 'dfs_master_' + x) for x in ('has_leader', 'members_up', 'losses_left')]
+
+
 def hand_over(g, to):
     g.wait(f'{to} as the leader', lambda: g.leader() is to or g.command('transfer', to.master)[0] == 0)
     return g.leader()
@@ -34,6 +40,17 @@ def put(g, node, query, data=b'x'):
     a = g.wait('an id', lambda: (a := node.assign(query)).get('fid') and a)
     assert ask(a['url'], '/' + a['fid'], 'PUT', data)[0] == 201
     return a['fid']
+
+
+def together(leader, follower, request, cases):
+    """The results of request(case), all of which are under way at the follower at the same time."""
+    leader.freeze()
+    asked = []
+    for case in cases:
+        asked.append(pool.submit(request, case))
+        wait_for('it to be passed on', lambda: metric(follower.master, 'dfs_master_passing_on') >= sum(not x.done() for x in asked))
+    leader.thaw()
+    return [x.result() for x in asked]
 
 
 def subscribe(peer):
@@ -74,14 +91,21 @@ def same_answers():
                     ['/vol/lookup?volumeId=1,999'], ['/999,01637037d6'], ['/999,01637037d6', 'PUT', b'body'], [f'/{fid}?a=b'],
                     ['/col/delete?collection=none'], ['/delete?fid=999,01637037d6'], ['/submit', 'POST', b'no form']):
         c.equal(f'as the leader: {request[:2]}', answer(follower, *request), answer(leader, *request))
+
+    def but_for_key(node, query):
+        return re.sub(rb',[0-9a-f]{9,}', b'', ask(node.master, '/dir/assign?collection=same&' + query)[2])
+    queries = ['', 'count=7&pretty=y', 'ttl=x', 'replication=9', 'disk=x', 'rack=x', 'dataCenter=x', 'dataNode=x', 'rack=' + 'x' * 2000]
+    c.equal('as the leader: assigns that share a connection', together(leader, follower, lambda q: but_for_key(follower, q), queries),
+            [but_for_key(leader, q) for q in queries])
     data = os.urandom(3 << 20)
     body, headers = form(data)
     stored = json_of(ask(follower.master, '/submit', 'POST', body, {**headers, 'Seaweed-Color': 'red'})[2])
     _, headers, body = ask(volume.volume, '/' + stored['fid'])
-    c.equal('a large /submit with a pair', (body == data, headers.get('seaweed-color')), (True, 'red'))
+    c.equal('a large /submit with a pair', (body == data, headers.get('color')), (True, 'red'))
     c.equal('one hop', ask(follower.master, '/dir/assign', headers={'X-Dfs-Passed-For': '127.0.0.1'})[1]['x-dfs-reason'], 'follower')
     with peer_of(leader) as at_leader, peer_of(follower) as p:
-        for method, request in (('Assign', message({2: '9'})), ('Assign', b'\xff'), ('LookupVolume', message({1: ['1', '999']})),
+        for method, request in (('Assign', message({2: '9'})), ('Assign', message({2: '9 '})), ('Assign', b'\xff'),
+                                ('LookupVolume', message({1: ['1', '999']})),
                                 ('CollectionList', b''), ('GetMasterConfiguration', b''), ('RaftListClusterServers', b''),
                                 ('VolumeGrow', message({1: 1, 3: 'grown'})), ('CollectionDelete', message({1: 'grown'})),
                                 ('RaftRemoveServer', message({1: leader.master})), ('Ping', message({1: 'x:1', 2: 'filer'}))):
@@ -124,6 +148,18 @@ def lock_and_subscribers_follow():
         c.equal('given back, it is free at the next leader', p.code(MASTER + 'LeaseAdminToken', yours), Code.OK)
 
 
+def server_without_leader():
+    """It may have lost one that is not the follower's, and know no other."""
+    leader, beats = steady.leader(), queue.Queue()
+    beats.put(message({1: '127.0.0.1', 2: free_port(), 1050: message({3: 'former'})}))
+    with peer_of(steady.followers()[0]) as p:
+        answers = p.stream(MASTER + 'SendHeartbeat', iter(beats.get, None))
+        next(answers)
+        beats.put(message({1050: b''}))
+        beats.put(None)
+        c.ok('a volume server that has lost its leader is told the masters again', any(leader.full.encode() in a for a in answers))
+
+
 def vacuum_moves():
     old, data = steady.leader(), os.urandom(600_000)
     fid = old.assign('collection=vacuumed&count=6')['fid']
@@ -135,7 +171,8 @@ def vacuum_moves():
     steady.wait('the vacuum', lambda: asked.done() or any('Volume' in j for j in old.get('/vol/status')['Jobs']))
     hand_over(steady, steady.followers()[0])
     status, _, body = asked.result()
-    c.ok('a vacuum is finished by the next leader', status == 200 and volumes_of(volume.volume)[vid]['CompactRevision'] == 1, body)
+    c.ok('a vacuum is finished by the next leader', status == 200 and volumes_of(volume.volume)[vid]['CompactRevision'] == 1,
+         json_of(body).get('Vacuum', body))
     c.equal('the old one keeps no job', old.get('/vol/status?local=true')['Jobs'], [])
     c.ok('and no file is lost', all(ask(volume.volume, f'/{fid}_{i}')[2] == data for i in range(2, 6)))
 
@@ -147,6 +184,8 @@ def commands():
     c.equal('status -json', json.loads(steady.command('status', '-json')[1])['Leader'], leader.full)
     c.ok('the page', f'{leader.master} leads'.encode() in ask(steady.followers()[0].master, '/')[2])
     c.equal('metrics', [metric(n.master, 'SeaweedFS_master_is_leader') for n in steady.nodes], [n is leader for n in steady.nodes])
+    c.ok('they say that one may fail', steady.wait('all to be heard', lambda: all(alarms(n) == [1, 3, 1] for n in steady.nodes)))
+    c.ok('and count the changes of leader', metric(leader.master, 'SeaweedFS_master_leader_changes') > 1)
     for words, want in ((['state'], 2), (['remove'], 2), (['remove', 'x'], 2), (['remove', volume.volume], 1),
                         (['transfer', volume.volume], 1)):
         status, text = steady.command(*words)
@@ -160,17 +199,25 @@ def commands():
 
 
 def leader_stops():
-    leader = steady.settled()
-    c.equal('SIGTERM to the leader', leader.end(), 0)
-    c.ok('another one leads without an election', steady.wait('a leader', steady.leader_now, 9))
+    for _ in range(3):  # a hand-over has a second, which a machine that stands still does not give it
+        leader = steady.start().settled()
+        with peer_of(leader) as p:
+            told, requests = subscribe(p)
+            next(told)
+            ended, heir = leader.end(), pool.submit(list, told)
+            heirs = [] if heir.exception() else heir.result()
+            requests.put(None)
+        if heirs:
+            break
+    c.equal('a leader that is stopped names the next one before it ends', (ended, heirs), (0, [steady.leader().full]))
     status, text = steady.command('status')
     c.ok('the status misses it', status == 3 and f'{leader.master} does not answer' in text, text)
 
 
 def white_list():
-    def status_from(source, node, headers=None):
+    def status_from(source, node, headers=None, path='/dir/status'):
         client = http.client.HTTPConnection(node.master, timeout=PATIENCE_S, source_address=(source, 0))
-        client.request('GET', '/dir/status', headers=headers or {})
+        client.request('GET', path, headers=headers or {})
         return client.getresponse().status
     with Cluster(o.dfs, 2, options=STEADY) as g:
         for n, own in zip(g.nodes, ('127.0.0.3', '127.0.0.4')):
@@ -179,7 +226,29 @@ def white_list():
         c.equal('a client must be on both lists, the masters on none', [status_from(f'127.0.0.{i}', follower) for i in (1, 2, 3, 4)],
                 [401, 200, 401, 401])
         c.equal('the mark of a master counts only with the key', status_from('127.0.0.1', leader, {'X-Dfs-Passed-For': '127.0.0.2'}), 401)
-        c.equal('both end', g.end(), {})
+        v = VolumeServer(o.dfs, g.masters, wait=False)
+        g.wait('an id', lambda: status_from('127.0.0.2', follower, path='/dir/assign') == 200)
+        c.equal('also for assigns that share a connection',
+                together(leader, follower, lambda i: status_from(f'127.0.0.{i}', follower, path='/dir/assign'), [2, 2, 3, 4]),
+                [200, 200, 401, 401])
+        c.equal('all three end', (v.end(), g.end()), (0, {}))
+
+
+def full_disk():
+    """What makes room must not need any."""
+    with small_disk('16m') as disk, Cluster(o.dfs, 1, 'server') as g:
+        g[0].mdir = disk + '/m'
+        node = g.start().settled()
+        ask(node.volume, '/' + put(g, node, 'collection=full'), 'DELETE')
+
+        def refused():
+            run(['dd', 'if=/dev/zero', f'of={disk}/filler', 'bs=64k', 'count=300', 'oflag=append', 'conv=notrunc'])
+            return 'error' in node.assign('collection=full&count=1000000')
+        g.wait('ids to be refused', refused)
+        with peer_of(node) as p:
+            c.equal('a single master with a full disk locks', p.code(MASTER + 'LeaseAdminToken', message({3: 'shell'})), Code.OK)
+        c.equal('vacuums', node.get('/vol/vacuum?garbageThreshold=0.01')['Vacuum']['Vacuumed'], 1)
+        c.equal('deletes a collection, and ends', (ask(node.master, '/col/delete?collection=full')[0], g.end()), (204, {}))
 
 
 def leader_freezes_then_none():
@@ -211,6 +280,9 @@ def leader_freezes_then_none():
             c.equal('all else is to come again', {(s, h.get('retry-after'), b'no leader' in b) for s, h, b in (x.result() for x in by_http)},
                     {(503, '1', True)})
             c.equal('by gRPC, too', {(x.code(), 'try again' in x.details()) for x in by_grpc}, {(Code.UNAVAILABLE, True)})
+        c.ok('the metrics say that the majority is lost', g.wait('both to be missed', lambda: alarms(last) == [0, 1, -1]))
+        c.ok('and count who was refused', metric(last.master, 'dfs_master_passed_on_failed_total') >= 2)
+        c.ok('and still know the volumes', g.wait('a writable one', lambda: metric(last.master, 'SeaweedFS_master_volume_layout_writable')))
         waiting = pool.submit(ask, last.master, '/dir/assign')
         g.wait('it to wait', lambda: waiting.done() or metric(last.master, 'dfs_master_passing_on'))
         c.equal('a stop answers what waits', (g.end(), waiting.result()[0], v.end()), ({}, 503, 0))
@@ -220,9 +292,11 @@ aside = pool.submit(run_case, c, leader_freezes_then_none)
 volume = None
 with Cluster(o.dfs, 3, options=STEADY).start() as steady:
     steady.settled()
-    for case in (waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, vacuum_moves, commands, leader_stops):
+    for case in (waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, server_without_leader, vacuum_moves,
+                 commands, leader_stops):
         run_case(c, case)
     c.equal('all end', (steady.end(), volume.end()), ({}, 0))
 run_case(c, white_list)
+run_case(c, full_disk)
 aside.result()
 c.done()
