@@ -1,4 +1,4 @@
-/* Names are compared without case, as SeaweedFS does.  Unlike there, an unknown one is an error: a misspelled key is an open store. */
+/* Names are compared without case, as SeaweedFS does.  An unknown one is an error: a misspelled key is an open store. */
 #include "conf/security_settings.h"
 
 #include <ctype.h>
@@ -65,9 +65,11 @@ static const struct row {
 _Static_assert(ARRAY_LEN(rows) * sizeof(struct setting) == sizeof(struct security_options), "every setting has its row");
 _Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
 
-/* Sections for the other programs of SeaweedFS, which share the file.  Whatever they hold is passed over. */
+/* For the other programs of SeaweedFS, which share the file: passed over, with the names right below them.  Two are single
+ * settings, because a [jwt.signing...] follows them in the usual file, and its key would slip in there if that line were lost. */
 static const char *const of_others[] = {
-    "admin", "cors", "filer", "s3", "jwt.filer_signing", "https.admin", "https.filer", "https.s3",
+    "cors.allowed_origins.values", "filer.expose_directory_metadata.enabled", "jwt.filer_signing", "jwt.filer_signing.read",
+    "admin", "admin.readonly", "s3.sse", "s3.trusted_proxies", "https.admin", "https.filer", "https.s3",
     "grpc.admin", "grpc.filer", "grpc.mq", "grpc.msg_agent", "grpc.msg_broker", "grpc.s3", "grpc.worker",
 };
 
@@ -151,7 +153,8 @@ static bool is_within(const char *name, const char *section)
 static bool is_of_others(const char *name)
 {
     for (size_t i = 0; i < ARRAY_LEN(of_others); i++)
-        if (strcasecmp(name, of_others[i]) == 0 || is_within(name, of_others[i]))
+        if (strcasecmp(name, of_others[i]) == 0 ||
+            (is_within(name, of_others[i]) && strrchr(name, '.') == name + strlen(of_others[i])))
             return true;
     return false;
 }
@@ -161,8 +164,9 @@ static int check_section(struct security_settings *s, const char *name, unsigned
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (is_within(rows[i].name, name))
             return 0;
-    if (is_of_others(name))
-        return 0;
+    for (size_t i = 0; i < ARRAY_LEN(of_others); i++)
+        if (strcasecmp(name, of_others[i]) == 0 || is_within(of_others[i], name))
+            return 0;
     return security_settings_refuse(s, "%s:%u: unknown section [%s]; `man dfs.ini` lists them", s->path, line, name);
 }
 

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Client libraries of others, as they are published, at a single master and at a follower.  One that cannot be installed is a failure.
+"""Client libraries of others, as they are published, at a single master, with tokens, and at a follower.  One that cannot be installed
+is a failure.
 scale: full"""
 import os
 import re
 
 from kit import run
-from rig import FIXTURES, ROOT, Checks, Server, arguments
+from rig import FIXTURES, ROOT, Checks, Server, arguments, temp_folder
+from signed import KEYS, cluster_key, write_toml
 
 from cluster.nodes import Cluster
 
@@ -27,6 +29,12 @@ def try_clients(master, env=None):
 s = Server(o.dfs, options=OPTIONS)
 try_clients(s.master)
 c.equal('SIGTERM', s.end(), 0)
+folder, hooks = temp_folder(), os.path.join(FIXTURES, 'clients', 'tokens')
+write_toml(folder, KEYS | cluster_key(folder))
+s = Server(o.dfs, folder, OPTIONS)
+c.equal('with keys, a write needs a token', s.put(b'x'), None)
+try_clients(s.master, {'TOKENS_FROM': s.master, 'PYTHONPATH': hooks, 'NODE_OPTIONS': f'--require "{hooks}/sign.js"'})
+c.equal('SIGTERM with keys', s.end(), 0)
 with Cluster(o.dfs, 3, 'server', [*OPTIONS, '-master.electionTimeout=10s']).start() as g:
     try_clients(g.others(g.settled())[0].master, {'AT_FOLLOWER': '1'})
     c.equal('SIGTERM to three', g.end(), {})

@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+"""Every route, with every kind of token, at every port: dfs beside SeaweedFS 4.48, both with the same security.toml.  The routes are
+taken from the tables in the sources.  VERBOSE=1 prints all rows.
+scale: full"""
+import json
+import os
+import re
+from pathlib import Path
+
+from kit import ask, form
+from peer_grpc import MASTER, VOLUME, Code, grpc, message, raw
+from rig import PATIENCE_S, ROOT, Checks, Server, arguments, free_port, temp_folder, wait_for, weed_binary
+from signed import (KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, certificates, claims_of, cluster_key, key_for, token,
+                    token_in, write_toml)
+
+from cluster.nodes import side_by_side
+
+o = arguments(__doc__)
+NO_FILE = '1,7f12345678'
+KINDS = {
+    'none': lambda key, fid: '',
+    'expired': lambda key, fid: token(key, fid, -5),
+    "another file's": lambda key, fid: token(key, fid.replace(',', ',7f')),
+    'wrong key': lambda key, fid: token(STRANGE_KEY, fid),
+    'right': token,
+}
+ODD_KINDS = {
+    'alg none': lambda key, fid: token(key, fid, alg='none'),
+    'HS512': lambda key, fid: token(key, fid, alg='HS512'),
+    'key of the other use': lambda key, fid: token(READ_KEY if key == WRITE_KEY else WRITE_KEY, fid),
+    "no file, as a filer's": lambda key, fid: token(key, None),
+    'another cookie': lambda key, fid: token(key, f'{fid[:-1]}{int(fid[-1], 16) ^ 1:x}'),
+    'no expiry': lambda key, fid: token(key, fid, None),
+    'expiry as text': lambda key, fid: token(key, fid, exp='never'),
+    'not yet valid': lambda key, fid: token(key, fid, nbf=1 << 33),
+    'more claims': lambda key, fid: token(key, fid, sub='me', iat=1.5),
+    'cut short': lambda key, fid: token(key, fid)[:-4],
+}
+CARRIERS = {
+    'header': lambda t: ('', bearer(t)),
+    'HEADER': lambda t: ('', {'authorization': 'BEARER ' + t}),
+    'query': lambda t: ('?a=b&jwt=' + t, {}),
+    'cookie': lambda t: ('', {'Cookie': f'CAT=x; AT={t}; b=c'}),
+}
+
+# Rows that differ: a pattern of their names, what dfs answers whatever the token, and why.
+DIFFERENCES = [
+]
+
+
+def names_in(source, pattern):
+    names = re.findall(pattern, Path(ROOT, source).read_text())
+    assert len(names) > 10, f'the table in {source} has changed its form'
+    return names
+
+
+class Store(Server):
+    def __init__(self, program, sections, *options):
+        folder, public = temp_folder(), free_port()
+        os.mkdir(folder + '/data')
+        write_toml(folder, sections)
+        self.public = f'127.0.0.1:{public}'
+        super().__init__(program, folder, ['-volume.max=30', '-master.volumeSizeLimitMB=64', f'-volume.port.public={public}', *options],
+                         {'TMPDIR': folder})
+        wait_for('an id', lambda: 'fid' in self.assign())
+
+    def new_file(self, suffix=''):
+        fid = self.assign('count=2')['fid']
+        assert ask_signed(self.volume, fid, 'POST', *form(b'as it was'), query=suffix)[0] == 201
+        return fid
+
+    def fate(self, fid, suffix=''):
+        status, _, body = ask_signed(self.volume, fid, query=suffix)
+        return '' if body == b'as it was' else {200: ' written', 404: ' deleted'}[status]
+
+    def file_cell(self, addr, method, path, make, carrier='header', more=None):
+        """The status, and what became of the file."""
+        suffix = '_1' if '_1' in path else ''
+        fid = self.new_file(suffix)
+        query, headers = CARRIERS[carrier](make(key_for(method), fid))
+        body, of_body = form(b'anew') if method in ('POST', 'PUT') and 'delete' not in path else (None, {})
+        status = ask(addr, path.format(*fid.split(',')) + query, method, body, headers | of_body | (more or {}))[0]
+        return f'{status}{self.fate(fid, suffix)}'
+
+    def file_rows(self):
+        def row(*where, **how):
+            return [self.file_cell(*where, make, **how) for make in KINDS.values()]
+        for port, addr in (('volume', self.volume), ('public', self.public)):
+            for method in ('GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'OPTIONS'):
+                for path in ('/{},{}', '/{},{}_1', '/{},{}.bin', '/{}/{}/a.bin', '/{},{}?type=replicate'):
+                    yield f'{port} {method} {path}', row(addr, method, path)
+            yield f'{port} GET of a range', row(addr, 'GET', '/{},{}', more={'Range': 'bytes=1-2'})
+            yield f'{port} POST /delete', row(addr, 'POST', '/delete?fid={},{}')
+        yield 'master GET /{},{}', row(self.master, 'GET', '/{},{}')
+        yield 'master POST /delete', row(self.master, 'POST', '/delete?fid={},{}')
+        for method in ('GET', 'POST', 'DELETE'):
+            for carrier in CARRIERS:
+                yield f'volume {method} by {carrier}', row(self.volume, method, '/{},{}', carrier=carrier)
+            for name, make in ODD_KINDS.items():
+                yield f'volume {method} with {name}', [self.file_cell(self.volume, method, '/{},{}', make)]
+
+    def page_cell(self, addr, path, make):
+        """The status, and what a token in the answer is good for."""
+        body, headers = form(b'submitted') if path == '/submit' else (None, {})
+        status, headers, _ = ask(addr, path, 'POST' if body else 'GET', body, headers | bearer(make(WRITE_KEY, NO_FILE)))
+        given = token_in(headers)
+        return str(status) + ''.join(f' to {method}' for method in ('GET', 'DELETE') if given and
+                                     ask(self.volume, '/' + claims_of(given)['fid'], method, headers=bearer(given))[0] != 401)
+
+    def page_rows(self):
+        fid = self.new_file()
+        queries = {'/dir/lookup': ['?fileId={}', '?fileId={}&read=yes', '?volumeId={}'], '/vol/grow': ['?count=1&collection=grown'],
+                   '/col/delete': ['?collection=none'], '/collection/info': ['?collection=grown']}
+        for port, addr, source in (('master', self.master, 'master/api/master_http.c'), ('volume', self.volume, 'volume/routes.c'),
+                                   ('public', self.public, 'volume/routes.c')):
+            for path in names_in(source, r'\{"(/[^"]*)", NEED_'):
+                for query in queries.get(path, ['']):
+                    yield f'{port} page {path}{query}', [self.page_cell(addr, path + query.format(fid), x) for x in KINDS.values()]
+
+    def call_cell(self, channel, path, make):
+        fid = self.new_file() if path.endswith('BatchDelete') else None
+        request = message({1: fid or 'none'}) if fid or path.endswith(('CollectionDelete', 'DeleteCollection')) else b''
+        shown = [(k.lower(), v) for k, v in bearer(make(WRITE_KEY, fid or NO_FILE)).items()]
+        call = channel.stream_stream(path, raw, raw)(iter([request]), timeout=PATIENCE_S, metadata=shown)
+        try:
+            next(call, None)
+            refused = False
+        except grpc.RpcError as e:
+            refused = e.code() in (Code.UNAUTHENTICATED, Code.PERMISSION_DENIED) or 'failed to connect' in e.details()
+        call.cancel()
+        return ('refused' if refused else 'let in') + (self.fate(fid) if fid else '')
+
+    def call_rows(self, name, connect):
+        """BatchDelete first, while the store is whole."""
+        for port, service, methods in ((self.vgrpc, VOLUME, names_in('volume/volume_grpc.c', r'\{SERVICE "(\w+)"')),
+                                       (self.mgrpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"'))):
+            with connect(f'127.0.0.1:{port}') as channel:
+                for method in sorted(methods, key=lambda x: x != 'BatchDelete'):
+                    yield f'{name} {service}{method}', [self.call_cell(channel, service + method, x) for x in KINDS.values()]
+
+
+def compare(c, sections, rows_of):
+    ours, theirs = Store(o.dfs, sections), Store(weed_binary(), sections, '-master.telemetry=false', '-master.peers=none')
+    rows, differing = list(zip(rows_of(ours), rows_of(theirs))), 0
+    for (name, got), (_, of_weed) in rows:
+        known = next((x for x in DIFFERENCES if re.search(x[0], name)), None) if got != of_weed else None
+        differing += got != of_weed
+        unused.discard(known)
+        if os.environ.get('VERBOSE'):
+            print('#', name, json.dumps(got), json.dumps(of_weed), known[2] if known else '')
+        c.equal(name, got, [known[1]] * len(got) if known else of_weed)
+    print(f'# {c.name}: {len(rows)} rows, {differing} differ')
+    theirs.kill()
+    c.equal('dfs ends', ours.end(), 0)
+
+
+def with_key_file(c):
+    compare(c, KEYS | cluster_key(temp_folder()), lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('plain', grpc.insecure_channel)])
+
+
+def with_certificates(c):
+    folder = temp_folder()
+
+    def showing(*files):
+        return lambda addr: grpc.secure_channel(addr, grpc.ssl_channel_credentials(*(Path(folder, x).read_bytes() for x in files)))
+    compare(c, KEYS | certificates(folder) | {'access': {'ui': True}},
+            lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('no certificate', showing('ca.crt')),
+                       *s.call_rows('certificate', showing('ca.crt', 'node.key', 'node.crt'))])
+
+
+checks, unused = Checks(), set(DIFFERENCES)
+side_by_side(checks, [with_key_file, with_certificates], at_once=1)
+checks.equal('every listed difference is one', unused, set())
+checks.done()
