@@ -118,7 +118,8 @@ void help_ini(FILE *out)
 {
     fputs("; dfs.ini: options of the dfs daemons; the command line wins over it.\n"
           "; Looked for as ./dfs.ini and /etc/dfs/dfs.ini, or named by -conf.\n"
-          "; For three nodes set ip in [common], and peers, key, dir and defaultReplication in [master]: see dfs.ini(5).\n",
+          "; For three nodes set ip in [common], and peers, key, dir and defaultReplication in [master]: see dfs.ini(5).\n"
+          "; That page also has the section [security], for keys and certificates.\n",
           out);
     ini_section(out, "common", CMD_SERVER, SHARED, 0);
     ini_section(out, "master", CMD_MASTER, IN_MASTER, SHARED);
