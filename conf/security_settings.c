@@ -69,7 +69,7 @@ _Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
  * settings, because a [jwt.signing...] follows them in the usual file, and its key would slip in there if that line were lost. */
 static const char *const of_others[] = {
     "cors.allowed_origins.values", "filer.expose_directory_metadata.enabled", "jwt.filer_signing", "jwt.filer_signing.read",
-    "admin", "admin.readonly", "s3.sse", "s3.trusted_proxies", "https.admin", "https.filer", "https.s3",
+    "admin", "admin.readonly", "s3.sse", "s3.sse.kek", "s3.trusted_proxies", "https.admin", "https.filer", "https.s3",
     "grpc.admin", "grpc.filer", "grpc.mq", "grpc.msg_agent", "grpc.msg_broker", "grpc.s3", "grpc.worker",
 };
 

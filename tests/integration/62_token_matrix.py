@@ -7,9 +7,9 @@ import os
 import re
 from pathlib import Path
 
-from kit import ask, form
+from kit import Master, VolumeServer, ask, form
 from peer_grpc import MASTER, VOLUME, Code, grpc, message, raw
-from rig import PATIENCE_S, ROOT, Checks, Server, arguments, free_port, temp_folder, wait_for, weed_binary
+from rig import PATIENCE_S, ROOT, Checks, arguments, free_port, temp_folder, wait_for, weed_binary
 from signed import (KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, certificates, claims_of, cluster_key, key_for, token,
                     token_in, write_toml)
 
@@ -54,14 +54,17 @@ def names_in(source, pattern):
     return names
 
 
-class Store(Server):
-    def __init__(self, program, sections, *options):
+class Store:
+    """A master and a volume server apart: `weed server` makes no volume with this white list."""
+
+    def __init__(self, program, sections, *master_options):
         folder, public = temp_folder(), free_port()
-        os.mkdir(folder + '/data')
+        os.mkdir(folder + '/volume')
         write_toml(folder, sections)
-        self.public = f'127.0.0.1:{public}'
-        super().__init__(program, folder, ['-volume.max=30', '-master.volumeSizeLimitMB=64', f'-volume.port.public={public}', *options],
-                         {'TMPDIR': folder})
+        m = Master(program, folder, ['-volumeSizeLimitMB=64', *master_options])
+        v = VolumeServer(program, m.full, folder, ['-max=30', f'-port.public={public}'])
+        self.daemons, self.assign, self.public = [v, m], m.assign, f'127.0.0.1:{public}'
+        self.master, self.mgrpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
         wait_for('an id', lambda: 'fid' in self.assign())
 
     def new_file(self, suffix=''):
@@ -140,7 +143,7 @@ class Store(Server):
 
 
 def compare(c, sections, rows_of):
-    ours, theirs = Store(o.dfs, sections), Store(weed_binary(), sections, '-master.telemetry=false', '-master.peers=none')
+    ours, theirs = Store(o.dfs, sections), Store(weed_binary(), sections, '-telemetry=false', '-peers=none')
     rows, differing = list(zip(rows_of(ours), rows_of(theirs))), 0
     for (name, got), (_, of_weed) in rows:
         known = next((x for x in DIFFERENCES if re.search(x[0], name)), None) if got != of_weed else None
@@ -150,8 +153,9 @@ def compare(c, sections, rows_of):
             print('#', name, json.dumps(got), json.dumps(of_weed), known[2] if known else '')
         c.equal(name, got, [known[1]] * len(got) if known else of_weed)
     print(f'# {c.name}: {len(rows)} rows, {differing} differ')
-    theirs.kill()
-    c.equal('dfs ends', ours.end(), 0)
+    for daemon in theirs.daemons:
+        daemon.kill()
+    c.equal('dfs ends', [daemon.end() for daemon in ours.daemons], [0, 0])
 
 
 def with_key_file(c):
@@ -169,6 +173,6 @@ def with_certificates(c):
 
 
 checks, unused = Checks(), set(DIFFERENCES)
-side_by_side(checks, [with_key_file, with_certificates], at_once=1)
+side_by_side(checks, [with_key_file, with_certificates])
 checks.equal('every listed difference is one', unused, set())
 checks.done()

@@ -69,7 +69,8 @@ def tools(c, s):
     text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=001', f'-list={s.folder}/list')
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
     data = os.urandom(1_200_000).hex()
-    text = s.weed('upload', s.masters, '-maxMB=1', write_private(s.folder + '/big', data), write_private(s.folder + '/small', 'small'))
+    text = s.weed('upload', '-master=' + s.g[1].full, '-maxMB=1', write_private(s.folder + '/big', data),
+                  write_private(s.folder + '/small', 'small'))
     c.ok('weed upload of two files, one in chunks',
          [s.file(s.g[0].volume, fid)[1] for fid in re.findall(r'"fid":"(.*?)"', text)] == [data.encode(), b'small'], text[-2000:])
     text = s.weed('shell', s.masters, stdin='volume.list\nlock\nvolume.vacuum\ncollection.delete -collection=benchmark -apply\nunlock\n')
@@ -85,7 +86,8 @@ def volume_server(c, s):
         one, other = (weed, *dfs) if first == 'weed' else (*dfs, weed)
         s.g.wait('a write at ' + first, lambda one=one, fid=fid: s.file(one, fid, 'POST', *form(b'twice'))[0] in (201, 204))
         c.equal(f'a write at {first} reaches the other replica', s.file(other, fid), (200, b'twice'))
-        c.equal(f'and a delete at {first}', (s.file(one, fid, 'DELETE')[0], s.file(other, fid)[0]), (202, 404))
+        if first == 'dfs' or s.tls:  # SeaweedFS passes the token of a delete on only over https
+            c.equal(f'and a delete at {first}', (s.file(one, fid, 'DELETE')[0], s.file(other, fid)[0]), (202, 404))
     fid = s.g.wait('/submit', lambda: s.at_master('/submit?collection=w&replication=000&rack=weed', 'POST', *form(b'there')).get('fid'))
     c.equal('/submit to it, and a read through dfs', s.file(s.g[0].volume, fid), (200, b'there'))
     s.at_master('/delete?fid=' + fid, 'POST')
