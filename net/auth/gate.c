@@ -125,7 +125,7 @@ static bool may_write(struct visit *v, struct http_req *r, const struct gate_que
 
 static bool may_look(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
-    if (!has_key_file())
+    if (!has_key_file() && !tokens_needed(TOKEN_WRITE) && !tokens_needed(TOKEN_READ))
         return true;
     return q->port == PORT_PUBLIC ? refuse(v, REFUSED_CLOSED, "this port only reads files") : is_listed(v, r, q);
 }

@@ -43,8 +43,20 @@ CARRIERS = {
     'cookie': lambda t: ('', {'Cookie': f'CAT=x; AT={t}; b=c'}),
 }
 
-# Rows that differ: a pattern of their names, what dfs answers whatever the token, and why.
+# Rows that differ: a pattern of their names, what dfs answers (one text: whatever the token), and why.
 DIFFERENCES = [
+    (r'volume (POST|PUT) .*/a.bin', ('401',) * 4 + ('201 written',), 'dfs takes a write under every path that it reads'),
+    (r'key_file: volume .*type=replicate', '401', 'with a key between the servers, a token does not make a client a server'),
+    (r'key_file: plain /(?!.*(Assign|LookupVolume|KeepConnected))', 'refused', 'SeaweedFS lets an address of the white list do everything over gRPC, BatchDelete too'),
+    (r'public (POST|PUT|DELETE)', '405', 'SeaweedFS does nothing either, but says 200'),
+    (r'with HS512', '401', 'dfs has one algorithm, the one that masters sign with'),
+    (r'volume POST /delete', '401', 'a route of release 0.76; no token covers many files'),
+    (r'master POST /delete', '202 deleted', 'a route of release 0.76, for those whom the master would give the tokens'),
+    (r'master page /delete', '202', 'the same'),
+    (r'(master|volume) page /(vol/lookup|stats/|metrics)', '200', '4.48 does not have them at this port; for the white list'),
+    (r'public page /(healthz|readyz)', '200', 'a load balancer has no token'),
+    (r'volume page /(query|admin/)', '501', 'not built; SeaweedFS takes them for file ids'),
+    (r'page /favicon.ico', '204', 'dfs has no icon'),
 ]
 
 
@@ -55,14 +67,14 @@ def names_in(source, pattern):
 
 
 class Store:
-    """A master and a volume server apart: `weed server` makes no volume with this white list."""
+    """A master and a volume server, of either program."""
 
     def __init__(self, program, sections, *master_options):
         folder, public = temp_folder(), free_port()
         os.mkdir(folder + '/volume')
         write_toml(folder, sections)
         m = Master(program, folder, ['-volumeSizeLimitMB=64', *master_options])
-        v = VolumeServer(program, m.full, folder, ['-max=30', f'-port.public={public}'])
+        v = VolumeServer(program, m.full, folder, ['-max=60', f'-port.public={public}'])
         self.daemons, self.assign, self.public = [v, m], m.assign, f'127.0.0.1:{public}'
         self.master, self.mgrpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
         wait_for('an id', lambda: 'fid' in self.assign())
@@ -120,38 +132,39 @@ class Store:
                 for query in queries.get(path, ['']):
                     yield f'{port} page {path}{query}', [self.page_cell(addr, path + query.format(fid), x) for x in KINDS.values()]
 
-    def call_cell(self, channel, path, make):
+    def call_cell(self, channel, path, make, refusal):
         fid = self.new_file() if path.endswith('BatchDelete') else None
-        request = message({1: fid or 'none'}) if fid or path.endswith(('CollectionDelete', 'DeleteCollection')) else b''
+        request = message({'BatchDelete': {1: fid}, 'CollectionDelete': {1: 'none'}, 'DeleteCollection': {1: 'none'},
+                           'RaftRemoveServer': {1: self.master, 2: 1}}.get(path.split('/')[-1], {}))
         shown = [(k.lower(), v) for k, v in bearer(make(WRITE_KEY, fid or NO_FILE)).items()]
         call = channel.stream_stream(path, raw, raw)(iter([request]), timeout=PATIENCE_S, metadata=shown)
         try:
             next(call, None)
             refused = False
         except grpc.RpcError as e:
-            refused = e.code() in (Code.UNAUTHENTICATED, Code.PERMISSION_DENIED) or 'failed to connect' in e.details()
+            refused = e.code() == refusal
         call.cancel()
         return ('refused' if refused else 'let in') + (self.fate(fid) if fid else '')
 
-    def call_rows(self, name, connect):
-        """BatchDelete first, while the store is whole."""
-        for port, service, methods in ((self.vgrpc, VOLUME, names_in('volume/volume_grpc.c', r'\{SERVICE "(\w+)"')),
-                                       (self.mgrpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"'))):
+    def call_rows(self, name, connect, refusal=Code.UNAUTHENTICATED):
+        """The master and BatchDelete come first, while the volume server has not left."""
+        for port, service, methods in ((self.mgrpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"')),
+                                       (self.vgrpc, VOLUME, names_in('volume/volume_grpc.c', r'\{SERVICE "(\w+)"'))):
             with connect(f'127.0.0.1:{port}') as channel:
                 for method in sorted(methods, key=lambda x: x != 'BatchDelete'):
-                    yield f'{name} {service}{method}', [self.call_cell(channel, service + method, x) for x in KINDS.values()]
+                    yield f'{name} {service}{method}', [self.call_cell(channel, service + method, x, refusal) for x in KINDS.values()]
 
 
 def compare(c, sections, rows_of):
     ours, theirs = Store(o.dfs, sections), Store(weed_binary(), sections, '-telemetry=false', '-peers=none')
     rows, differing = list(zip(rows_of(ours), rows_of(theirs))), 0
     for (name, got), (_, of_weed) in rows:
-        known = next((x for x in DIFFERENCES if re.search(x[0], name)), None) if got != of_weed else None
+        known = next((x for x in DIFFERENCES if re.search(x[0], f'{c.name}: {name}')), None) if got != of_weed else None
         differing += got != of_weed
         unused.discard(known)
         if os.environ.get('VERBOSE'):
             print('#', name, json.dumps(got), json.dumps(of_weed), known[2] if known else '')
-        c.equal(name, got, [known[1]] * len(got) if known else of_weed)
+        c.equal(name, got, of_weed if not known else [known[1]] * len(got) if isinstance(known[1], str) else list(known[1]))
     print(f'# {c.name}: {len(rows)} rows, {differing} differ')
     for daemon in theirs.daemons:
         daemon.kill()
@@ -168,7 +181,7 @@ def with_certificates(c):
     def showing(*files):
         return lambda addr: grpc.secure_channel(addr, grpc.ssl_channel_credentials(*(Path(folder, x).read_bytes() for x in files)))
     compare(c, KEYS | certificates(folder) | {'access': {'ui': True}},
-            lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('no certificate', showing('ca.crt')),
+            lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('no certificate', showing('ca.crt'), Code.UNAVAILABLE),
                        *s.call_rows('certificate', showing('ca.crt', 'node.key', 'node.crt'))])
 
 

@@ -5,6 +5,7 @@ it waits"""
 import http.client
 import os
 import re
+import signal
 import ssl
 import subprocess
 from pathlib import Path
@@ -21,11 +22,13 @@ FILER_KEYS = {'jwt.filer_signing': {'key': STRANGE_KEY}, 'jwt.filer_signing.read
 
 
 class Site:
-    """With https there is a key between the servers, too; SeaweedFS's programs then show their certificate in its place."""
+    """SeaweedFS does not know the key between the servers.  It writes replicas by its certificate, or without https by a token."""
 
     def __init__(self, https):
         self.folder, self.tls, self.daemons = temp_folder(), None, []
-        toml = write_toml(self.folder, KEYS | FILER_KEYS | certificates(self.folder, https) | (cluster_key(self.folder) if https else {}))
+        self.sections = KEYS | FILER_KEYS | certificates(self.folder, https) | cluster_key(self.folder)
+        self.sections['cluster']['replicate_by_token'] = not https
+        toml = write_toml(self.folder, self.sections | {'jwt.signing.read': {}})
         if https:
             self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             self.tls.load_verify_locations(self.folder + '/ca.crt')
@@ -65,9 +68,17 @@ class Site:
         return p
 
 
-def tools(c, s):
+def benchmark(c, s):
+    """It cannot read where there is a key for reads, from SeaweedFS either; so that key is added after it."""
     text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=001', f'-list={s.folder}/list')
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
+    write_toml(s.folder, s.sections)
+    for n in s.g.nodes:
+        n.process.p.send_signal(signal.SIGHUP)
+    c.ok('the key for reads is added', all(n.process.says('security settings read anew') for n in s.g.nodes))
+
+
+def tools(c, s):
     data = os.urandom(1_200_000).hex()
     text = s.weed('upload', '-master=' + s.g[1].full, '-maxMB=1', write_private(s.folder + '/big', data),
                   write_private(s.folder + '/small', 'small'))
@@ -128,6 +139,7 @@ def all_programs(c, scheme):
     s = Site(scheme == 'https')
     with s.g:
         s.g.wait('three volume servers', lambda: all(n.volume in str(s.at_master('/dir/status')) for n in s.g.nodes))
+        benchmark(c, s)
         tools(c, s)
         volume_server(c, s)
         gateways(c, s)
