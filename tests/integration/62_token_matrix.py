@@ -75,12 +75,15 @@ class Store:
         write_toml(folder, sections)
         m = Master(program, folder, ['-volumeSizeLimitMB=64', *master_options])
         v = VolumeServer(program, m.full, folder, ['-max=60', f'-port.public={public}'])
-        self.daemons, self.assign, self.public = [v, m], m.assign, f'127.0.0.1:{public}'
+        self.daemons, self.public = [v, m], f'127.0.0.1:{public}'
         self.master, self.mgrpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
-        wait_for('an id', lambda: 'fid' in self.assign())
+        wait_for('an id', lambda: 'fid' in m.assign())
+        # SeaweedFS stalls after hundreds of assigns to small volumes.  These keys go down, since masters go on above the highest one.
+        volume_id = m.assign()['fid'].split(',')[0]
+        self.ids = (f'{volume_id},{key:x}637037d6' for key in range(0xfff0, 0x1000, -2))
 
     def new_file(self, suffix=''):
-        fid = self.assign('count=2')['fid']
+        fid = next(self.ids)
         assert ask_signed(self.volume, fid, 'POST', *form(b'as it was'), query=suffix)[0] == 201
         return fid
 

@@ -137,7 +137,7 @@ def tools(c, g, folder):
     c.equal('dfs delete takes the chunks along', (tool('delete', fid)[0], {ask_signed(g[0].volume, x)[0] for x in chunks}), (0, {404}))
     status, out = tool('benchmark', '-n=100', '-c=4', '-replication=001', f'-list={folder}/list')
     c.equal('dfs benchmark', (status, complete_and_failed(out)), (0, [(100, 0), (100, 0)]))
-    for words in ('mix -rate 50 -runtime 1s', 'records -rw randread -bs 4k -size 64k -runtime 1s'):
+    for words in ('mix -n 20 -rate 50 -runtime 1s', 'records -rw randread -bs 4k -size 64k -runtime 1s'):
         status, out = tool('benchmark ' + words)
         c.ok('dfs benchmark ' + words, status == 0, out)
 
