@@ -55,7 +55,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
-	iproute2 nftables
+	iproute2 nftables openssl
 DEPS_SOAK := dpkg-dev autoconf automake libtool
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.
@@ -256,13 +256,18 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; writes bench/RESULTS.md (half an hour, nothing else running)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/bench.py --build $(B) --results bench/RESULTS.md --plot bench/cliff.svg
+	@python3 tests/bench/security.py --build $(B) --results bench/RESULTS.md
 	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
 
 bench-masters: deps-bench ## only its last section: takeovers, a single master beside the last release, a fleet of servers
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
 
-bench-quick: deps-bench ## all but that section in three minutes, one round, without slow disks; writes build/bench/RESULTS.md
+bench-security: deps-bench ## only its section on tokens, TLS and bad clients (two minutes)
+	@$(SUBMAKE) dfs
+	@python3 tests/bench/security.py --build $(B) --results bench/RESULTS.md
+
+bench-quick: deps-bench ## all but those sections in three minutes, one round, without slow disks; writes build/bench/RESULTS.md
 	@$(SUBMAKE) dfs $(BENCH_BIN)
 	@mkdir -p build/bench
 	@python3 tests/bench/bench.py --build $(B) --quick --results build/bench/RESULTS.md
@@ -312,6 +317,6 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: soak $(SOAKS) bench-masters
+.PHONY: soak $(SOAKS) bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -1,4 +1,4 @@
--- GET a random line of a list.  wrk -s get.lua URL -- LIST
+-- GET a random line of a list: a name, and perhaps a token behind it.  wrk -s get.lua URL -- LIST
 local requests, n, thread_count = {}, 0, 0
 function setup(thread)
   thread:set("number", thread_count)
@@ -9,7 +9,8 @@ function init(args)
   for line in io.lines(args[1]) do
     if line:sub(1, 1) ~= "#" then
       n = n + 1
-      requests[n] = wrk.format("GET", "/" .. line)
+      local name, token = line:match("^(%S+) (eyJ%S+)$")
+      requests[n] = wrk.format("GET", "/" .. (name or line), token and {Authorization = "Bearer " .. token})
     end
   end
 end

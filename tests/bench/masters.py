@@ -147,7 +147,7 @@ def main():
                       'program. Figures are medians, with the least and the greatest.', '', *report.table_of(rows), ''])
     print(text)
     if o.results:
-        report.write_masters(o.results, text)
+        report.write_section(o.results, text)
 
 
 if __name__ == '__main__':

@@ -316,35 +316,41 @@ def warm_line(r):
 
 # What stands between these two lines was written by hand, and stays when the page is written again.
 NOTE_BEGIN, NOTE_END = '<!-- A note by hand, kept when this page is written again. -->', '<!-- End of the note. -->'
-# The last section, which masters.py writes.
-MASTERS_HEADING = '## Masters'
+# The last sections, in their order, which security.py and masters.py write.
+SECURITY_HEADING, MASTERS_HEADING = OWN_SECTIONS = '## Security', '## Masters'
 
 
 def read_page(path):
-    """(the page without the section of the masters, that section); either may be empty."""
+    """(the page without those sections, {heading: section}); each may be empty."""
+    sections = dict.fromkeys(OWN_SECTIONS, '')
     try:
         with open(path) as f:
-            rest, heading, section = f.read().partition(f'\n{MASTERS_HEADING}\n')
+            rest = f.read()
     except FileNotFoundError:
-        return '', ''
-    return rest, heading + section
+        return '', sections
+    for heading in reversed(OWN_SECTIONS):
+        rest, line, text = rest.partition(f'\n{heading}\n')
+        sections[heading] = line + text
+    return rest, sections
 
 
-def write_masters(path, section):
-    rest, _ = read_page(path)
+def write_section(path, section):
+    """Its first line says which."""
+    rest, sections = read_page(path)
+    sections[section.partition('\n')[0]] = '\n' + section
     with open(path, 'w') as f:
-        f.write(f'{rest}\n{section}')
+        f.write(rest + ''.join(sections.values()))
 
 
 def write_page(path, text):
     """Writes a page of results in place of the one before, whose note is taken over, behind the line that names the machine."""
-    before, masters = read_page(path)
+    before, sections = read_page(path)
     note = re.search(re.escape(NOTE_BEGIN) + '.*?' + re.escape(NOTE_END), before, re.S)
     if note:
         head, machine_line, rest = text.split('\n\n', 2)
         text = '\n\n'.join((head, machine_line, note.group(0), rest))
     with open(path, 'w') as f:
-        f.write(text + masters)
+        f.write(text + ''.join(sections.values()))
 
 
 def make(path):

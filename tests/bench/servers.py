@@ -159,12 +159,14 @@ http {{
     open_file_cache max=100000 inactive=600s; open_file_cache_valid 600s; open_file_cache_min_uses 1;
     client_body_temp_path {folder}/body; proxy_temp_path {folder}/p; fastcgi_temp_path {folder}/f; uwsgi_temp_path {folder}/u;
     scgi_temp_path {folder}/s;
-    server {{ listen 127.0.0.1:{port} reuseport; root {folder}/www; }}
+    server {{ listen 127.0.0.1:{port} reuseport{tls}; root {folder}/www; }}
 }}
 '''
+NGINX_TLS = ''' ssl; ssl_certificate {0}/node.crt; ssl_certificate_key {0}/node.key; ssl_protocols TLSv1.3;
+    ssl_conf_command Ciphersuites TLS_AES_128_GCM_SHA256; ssl_conf_command Options KTLS'''
 
 
-def start_nginx(setup, size, count):
+def start_nginx(setup, size, count, certificates=None):
     """Static files of the sizes that the benchmark writes; their names are in list.txt."""
     setup.check_ports()
     folder = setup.folder()
@@ -177,11 +179,12 @@ def start_nginx(setup, size, count):
     conf = os.path.join(folder, 'nginx.conf')
     with open(conf, 'w') as f:
         f.write(NGINX_CONF.format(workers=os.cpu_count(), folder=folder, port=setup.other,
+                                  tls=NGINX_TLS.format(certificates) if certificates else '',
                                   user='user root;' if os.getuid() == 0 else ''))
     program = shutil.which('nginx') or '/usr/sbin/nginx'
     process = rig.Process([program, '-c', conf, '-p', folder, '-e', os.path.join(folder, 'error.log')], folder, 'nginx')
     wait_for_port(setup.other)
-    return Running('nginx', process, f'http://{IP}:{setup.other}')
+    return Running('nginx', process, f"{'https' if certificates else 'http'}://{IP}:{setup.other}")
 
 
 def start_floor(setup, body_bytes, threads=0):

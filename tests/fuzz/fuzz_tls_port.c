@@ -1,0 +1,78 @@
+/* The first bytes of a TLS port, in pieces whose size the input's first byte gives; its lowest bit picks HTTP or gRPC.  No input knows
+ * the keys of its connection, so the owner must never get a byte, and must hear of the end. */
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "conf/security_settings.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "net/sys/sock.h"
+#include "net/tls/authority.h"
+#include "net/tls/setup.h"
+
+#define LAST_STEPS_MAX 1000
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void set_up_certificates(void)
+{
+    static struct security_settings settings;
+    struct security_options *o = &settings.options;
+    char folder[] = P_tmpdir "/dfs-fuzz-XXXXXX", cert[PATH_MAX], key[PATH_MAX];
+    struct identity ca = {0}, node = {0};
+
+    CHECK(rand_init() == 0 && openssl_load() == NULL && mkdtemp(folder) != NULL);
+    snprintf(cert, sizeof cert, "%s/cert", folder);
+    snprintf(key, sizeof key, "%s/key", folder);
+    CHECK(authority_make(&ca, 100) && authority_issue(&ca, "node", 100, &node));
+    CHECK(identity_write(&node, false, cert) == 0 && identity_write(&node, true, key) == 0);
+    security_settings_init(&settings);
+    o->grpc_ca.text = o->https_client.ca.text = o->grpc_master.cert.text = o->https_master.cert.text = cert;
+    o->grpc_master.key.text = o->https_master.key.text = key;
+    o->https_client_enabled.number = 1;
+    CHECK(tls_setup(o, "node", NULL) == NULL);
+    CHECK(unlink(cert) == 0 && unlink(key) == 0 && rmdir(folder) == 0);
+    identity_release(&node);
+    identity_release(&ca);
+}
+
+static void on_recv(evutil_socket_t fd, short what, void *sock)
+{
+    char byte;
+
+    (void)fd, (void)what;
+    CHECK(sock_recv(sock, &byte, 1) == -1 && !tls_is_certified(sock));
+    if (errno != EAGAIN)
+        sock_close(sock, false);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct event_base *base;
+    struct sock s;
+    int ends[2];
+
+    if (size == 0)
+        return 0;
+    if (base == NULL) {
+        log_threshold = LOG_ERROR;
+        set_up_certificates();
+        base = event_base_new();
+    }
+    CHECK(base != NULL && socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);
+    sock_init(&s, base, ends[0], on_recv, NULL, &s);
+    CHECK(tls_accept(&s, (data[0] & 1) != 0 ? TLS_GRPC_MASTER : TLS_HTTP_MASTER) && sock_wait_recv(&s, true));
+    size_t piece = 1 + (size_t)data[0] * data[0] / 4;
+    for (size_t at = 1; at < size && s.fd != -1; at += piece) {
+        (void)send(ends[1], data + at, size - at < piece ? size - at : piece, MSG_NOSIGNAL);
+        event_base_loop(base, EVLOOP_NONBLOCK);
+    }
+    close(ends[1]);
+    for (int i = 0; i < LAST_STEPS_MAX && s.fd != -1; i++)
+        event_base_loop(base, EVLOOP_NONBLOCK);
+    CHECK(s.fd == -1 && ossl.ERR_peek_error() == 0);
+    return 0;
+}

@@ -1,0 +1,95 @@
+"""Six kinds of bad clients at once, at the TLS port of a volume server that the caller has started."""
+import collections
+import contextlib
+import gzip
+import random
+import resource
+import socket
+import threading
+
+from tls_kit import dial
+
+MB = 1 << 20
+Size = collections.namedtuple('Size', 'drips handshakes readers floods uploads file_mb gzip_mb pool_mb')
+FULL = Size(drips=10000, handshakes=2000, readers=100, floods=600, uploads=1000, file_mb=100, gzip_mb=256, pool_mb=128)
+SMALL = Size(drips=200, handshakes=1500, readers=10, floods=40, uploads=100, file_mb=12, gzip_mb=32, pool_mb=8)
+DRIP_EVERY_S = 5
+BOMBS = 4
+
+
+def bound_mb(size):
+    """As the README has it."""
+    connections = size.drips + size.readers + size.floods + size.uploads + 2 * BOMBS
+    return 200 + 2 * size.pool_mb + connections * 80 / 1024
+
+
+class BadClients:
+    """They have all come when `with` is entered, and keep their connections until it is left."""
+
+    def __init__(self, site, server, size):
+        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        self.site, self.server, self.size = site, server, size
+        self.held, self.dripping, self.stop = [], [], threading.Event()
+        self.noise = random.Random(65).randbytes(MB)
+        self.bomb = gzip.compress(bytes(size.gzip_mb * MB - 1024))
+        self.large = site.put(server.master, self.noise * size.file_mb)
+        self.stored_bomb = site.put(server.master, self.bomb, {'Content-Encoding': 'gzip'})
+        self.fid = site.assign(server.master, f'count={size.uploads + BOMBS + 1}&dataSize=1')['fid']
+        self.dripper = threading.Thread(target=self.drip, daemon=True)
+
+    def connect(self, n):
+        made = [self.site.connect(self.server.volume) for _ in range(n)]
+        self.held += made
+        return made
+
+    @staticmethod
+    def push(s, data):
+        """As much as the server takes now."""
+        s.setblocking(False)
+        with contextlib.suppress(OSError):
+            s.sendall(data)
+
+    def upload_head(self, i, length, more=''):
+        return f'PUT /{self.fid}_{i + 1} HTTP/1.1\r\nHost: x\r\n{more}Content-Length: {length}\r\n\r\n'.encode()
+
+    def stop_half_way(self):
+        hello = self.site.hello()
+        largest = b'\x16\x03\x01\x40\x00' + b'\x01\x02\x00\x00' + bytes(16380)  # the first record of a hello of 128 KB
+        kinds = (hello, hello[:100], largest)
+        for i in range(self.size.handshakes):
+            self.held.append(dial(self.server.volume))
+            self.push(self.held[-1], kinds[i % len(kinds)])
+
+    def drip(self):
+        parts = 100
+        for turn in range(1 << 20):
+            if self.stop.wait(DRIP_EVERY_S / parts):
+                return
+            for s in self.dripping[turn % parts::parts]:
+                self.push(s, b'a')
+
+    def __enter__(self):
+        size = self.size
+        # All connect before any begins: the server gives a head 20 s.
+        self.dripping, readers, floods, uploads, bombs = map(self.connect, (size.drips, size.readers + BOMBS, size.floods, size.uploads, BOMBS))
+        for i, s in enumerate(readers):
+            self.push(s, f'GET {self.stored_bomb if i < BOMBS else self.large} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+        for i, s in enumerate(bombs):
+            self.push(s, self.upload_head(size.uploads + i, len(self.bomb), 'Content-Encoding: gzip\r\n') + self.bomb)
+        for i, s in enumerate(uploads):
+            s.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 128 << 10)
+            self.push(s, self.upload_head(i, 4 * MB) + self.noise[:MB // 2])
+        for i, s in enumerate(floods):
+            self.push(s, b'GET /status HTTP/1.1\r\n' + (b'A: b\r\n' * 20000 if i % 4 == 0 else (b'A: ' + b'b' * 600 + b'\r\n') * 100))
+        for s in self.dripping:
+            self.push(s, b'GET /status HTTP/1.1\r\nHost: ')
+        self.stop_half_way()
+        self.dripper.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop.set()
+        self.dripper.join()
+        for s in self.held:
+            s.close()
