@@ -8,7 +8,6 @@ import contextlib
 import hmac
 import json
 import os
-import signal
 import statistics
 import subprocess
 import time
@@ -36,9 +35,17 @@ def write_list(folder, lines):
 
 
 def whole(result):
-    if result['failed'] or not result['n']:
+    if result['failed']:
         raise RuntimeError(f'wrk: {result}')
     return result
+
+
+def get_us(setup, server, names):
+    for seconds in (1, 10):  # a machine may stand still for the whole of a second
+        result = whole(clients.wrk(setup, server, 'get.lua', 16, seconds, [names]))
+        if result['n']:
+            return result['server_us']
+    raise RuntimeError(f'{server.kind} does not answer')
 
 
 def in_turns(setup, *servers_and_lists):
@@ -47,7 +54,7 @@ def in_turns(setup, *servers_and_lists):
     try:
         for i in range(ROUNDS):
             for server, names, figures in runs[::-1] if i % 2 else runs:
-                figures.append(whole(clients.wrk(setup, server, 'get.lua', 16, 1, [names]))['server_us'])
+                figures.append(get_us(setup, server, names))
     finally:
         for server, _, _ in runs:
             server.stop()
@@ -98,14 +105,11 @@ def tls_row(setup, size, name, target):
 
 @contextlib.contextmanager
 def honest_reader(site, server, names, results):
-    """Reads on two connections for as long as the block takes."""
+    """Reads on two connections for HOLD_S, beside the block, and adds its p99 to results."""
     env = clients.wrk_env(site.folder)
-    with subprocess.Popen(clients.wrk_argv('get.lua', f'https://{server.volume}', 2, 600, [names], threads=1), env={**os.environ, **env},
-                          stdout=subprocess.DEVNULL) as wrk:
-        try:
-            yield
-        finally:
-            wrk.send_signal(signal.SIGINT)
+    with subprocess.Popen(clients.wrk_argv('get.lua', f'https://{server.volume}', 2, HOLD_S, [names], threads=1), env={**os.environ, **env},
+                          stdout=subprocess.DEVNULL):
+        yield
     results.append(whole(clients.wrk_result(env))['p99'])
 
 
@@ -117,26 +121,25 @@ def timed_row(what, request):
 
 def bad_client_rows(dfs):
     site, p99 = Site(dfs), []
-    s = site.server('-idleTimeout=120')  # the first must not be closed before the last has come
+    s = site.server('-idleTimeout=600')  # the first must not be closed before the last has come
     paths, writer = [site.put(s.master, os.urandom(1024)) for _ in range(FILES)], site.client(s.volume)
     names, bad = write_list(site.folder, paths), BadClients(site, s, FULL)
     exchange(writer, paths[0])
     with honest_reader(site, s, names, p99):
-        time.sleep(HOLD_S)
+        pass
     with contextlib.ExitStack() as stack:
         with honest_reader(site, s, names, p99):
             stack.enter_context(bad)
         newcomer = timed_row('a new connection and a GET, behind the stopped handshakes', lambda: site.ask(s.volume, paths[0]))
         with honest_reader(site, s, names, p99):
-            time.sleep(HOLD_S)
-        held = len(os.listdir(f'/proc/{s.pid}/fd'))
+            held = len(os.listdir(f'/proc/{s.pid}/fd'))
         write = timed_row('a PUT of 1 KB, beside the stopped uploads', lambda: exchange(writer, paths[0], 'PUT', os.urandom(1024), BYTES))
         memory = s.rss_mb()
     s.end()
     quiet, arriving, holding = p99
-    return [Row('bad clients: most memory', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open at the end'),
-            *(Row(f"an honest reader's p99 while they {what} : quiet", 3, ms / quiet, detail=f'{ms:.3f} ms : {quiet:.3f} ms')
-              for what, ms in (('hold on', holding), ('connect, as fast as they can', arriving))), newcomer, write]
+    return [Row('bad clients: most memory', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open'),
+            *(Row(f"an honest reader's p99 while they {what} : quiet", 3, report.quotient(ms or None, quiet), detail=f'{ms:.3f} ms : {quiet:.3f} ms')
+              for what, ms in (('hold on', holding), ('shake hands, as fast as they can', arriving))), newcomer, write]
 
 
 def main():

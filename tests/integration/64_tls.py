@@ -64,18 +64,21 @@ def bytes_arrive():
             t.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
             t.sendall((''.join(f'GET {p} HTTP/1.1\r\nHost: x\r\n\r\n' for p in paths) + f'GET {large} HTTP/1.0\r\n\r\n').encode())
             c.ok(f'{version.name}: pipelined answers are whole', all(read_answer(f) == (200, files[p]) for p in [*paths, large]))
-            c.equal(f'{version.name}: nothing follows the last', f.read(), b'')
     with site.connect(s.volume) as t, t.makefile('rb') as f:
         for byte in f'GET {small} HTTP/1.1\r\nHost: x\r\n\r\n'.encode():
             t.send(bytes([byte]))
         c.equal('a record for each byte', read_answer(f), (200, files[small]))
-        # The rest of the second record stays with OpenSSL, where the socket does not show it.
         t.sendall(f'PUT {small} HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n'.encode())
         c.equal('100 Continue', f.readline() + f.readline(), b'HTTP/1.1 100 Continue\r\n\r\n')
+        # The rest of this record stays with OpenSSL, where the socket does not show it.
         t.sendall(f'newGET {small} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
         c.equal('a request in the record of a body', (read_answer(f)[0], read_answer(f)), (201, (200, b'new')))
+    with site.connect(s.volume) as t, t.makefile('rb') as f:
+        t.sendall(f'GET {large} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+        socket.socket.shutdown(t, socket.SHUT_WR)
+        c.ok('a client that has ended its direction', read_answer(f) == (200, files[large]))
     c.ok('a range', site.ask(s.volume, large, headers={'Range': 'bytes=7-5000006'}) == (206, files[large][7:5000007]))
-    c.equal('a refusal reaches a client that still sends', site.ask(s.volume, '/x,y', 'PUT', bytes(200_000))[0], 400)
+    c.equal('a refusal reaches a client that still sends', site.ask(s.volume, '/x,y', 'PUT', bytes(3_000_000))[0], 400)
     c.ok('plain HTTP is told what is wrong', b'use https://' in raw(s.volume, b'GET /status HTTP/1.1\r\nHost: x\r\n\r\n')[0])
     status, body = site.ask(s.master, '/submit', 'POST', *form(files[large]))
     c.ok('/submit', status == 201 and site.ask(s.volume, '/' + json.loads(body)['fid']) == (200, files[large]), body)

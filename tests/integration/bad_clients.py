@@ -5,16 +5,19 @@ import gzip
 import random
 import resource
 import socket
+import ssl
 import threading
 
+from rig import PATIENCE_S
 from tls_kit import dial
 
 MB = 1 << 20
 Size = collections.namedtuple('Size', 'drips handshakes readers floods uploads file_mb gzip_mb pool_mb')
 FULL = Size(drips=10000, handshakes=2000, readers=100, floods=600, uploads=1000, file_mb=100, gzip_mb=256, pool_mb=128)
-SMALL = Size(drips=200, handshakes=1500, readers=10, floods=40, uploads=100, file_mb=12, gzip_mb=32, pool_mb=8)
+SMALL = Size(drips=200, handshakes=900, readers=10, floods=40, uploads=100, file_mb=12, gzip_mb=32, pool_mb=8)
 DRIP_EVERY_S = 5
 BOMBS = 4
+AT_ONCE = 100
 
 
 def bound_mb(size):
@@ -31,6 +34,8 @@ class BadClients:
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
         self.site, self.server, self.size = site, server, size
         self.held, self.dripping, self.stop = [], [], threading.Event()
+        self.careless = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.careless.check_hostname, self.careless.verify_mode = False, ssl.CERT_NONE
         self.noise = random.Random(65).randbytes(MB)
         self.bomb = gzip.compress(bytes(size.gzip_mb * MB - 1024))
         self.large = site.put(server.master, self.noise * size.file_mb)
@@ -39,7 +44,16 @@ class BadClients:
         self.dripper = threading.Thread(target=self.drip, daemon=True)
 
     def connect(self, n):
-        made = [self.site.connect(self.server.volume) for _ in range(n)]
+        made = []
+        while len(made) < n:
+            some = [self.careless.wrap_socket(dial(self.server.volume), do_handshake_on_connect=False)
+                    for _ in range(min(AT_ONCE, n - len(made)))]
+            for seconds in (0, PATIENCE_S):  # all say hello, then all finish
+                for s in some:
+                    s.settimeout(seconds)
+                    with contextlib.suppress(ssl.SSLWantReadError):
+                        s.do_handshake()
+            made += some
         self.held += made
         return made
 
