@@ -77,6 +77,9 @@ def bytes_arrive():
         t.sendall(f'GET {large} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
         socket.socket.shutdown(t, socket.SHUT_WR)
         c.ok('a client that has ended its direction', read_answer(f) == (200, files[large]))
+    with site.connect(s.volume) as t, t.makefile('rb') as f:
+        t.sendall(f'GET {small} HTTP/1.0\r\n\r\n'.encode())
+        c.equal('the end is said in TLS', (read_answer(f), f.read()), ((200, b'new'), b''))
     c.ok('a range', site.ask(s.volume, large, headers={'Range': 'bytes=7-5000006'}) == (206, files[large][7:5000007]))
     c.equal('a refusal reaches a client that still sends', site.ask(s.volume, '/x,y', 'PUT', bytes(3_000_000))[0], 400)
     c.ok('plain HTTP is told what is wrong', b'use https://' in raw(s.volume, b'GET /status HTTP/1.1\r\nHost: x\r\n\r\n')[0])
