@@ -14,6 +14,7 @@ struct identity {
 };
 void identity_release(struct identity *id);
 
+/* A new key, and a certificate that it signs itself. */
 bool authority_make(struct identity *ca, uint32_t days);
 /* From two PEM files that belong together. */
 bool authority_read(struct identity *ca, const char *cert_path, const char *key_path);

@@ -1,9 +1,11 @@
 #include "net/tls/context.h"
 
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/err.h"
 #include "net/addr.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
@@ -117,10 +119,8 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
 
 static bool set_rules(struct tls_context *c, bool server)
 {
-    static char no_passphrase[] = ""; /* else OpenSSL would ask the terminal for one */
     struct bytes ours = protocols(c);
 
-    ossl.SSL_CTX_set_default_passwd_cb_userdata(c->ssl, no_passphrase);
     ossl.SSL_CTX_set_mode(c->ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
     ossl.SSL_CTX_set_read_ahead(c->ssl, 1);
     /* No session is resumed: every connection is checked by the rules of the day. */
@@ -211,6 +211,21 @@ static bool check_chain(struct tls_context *c, const struct tls_plan *p, X509 *c
                       ossl.X509_verify_cert_error_string(err));
 }
 
+static bool load_key(struct tls_context *c, const struct tls_plan *p)
+{
+    int fd, rc = disk_open(p->key->text, O_RDONLY, &fd);
+
+    if (rc != 0)
+        return tls_refuse(p->key, "cannot be read: %s", dfs_err_text(rc));
+    EVP_PKEY *key = openssl_read_key(fd);
+    disk_close(&fd);
+    if (key == NULL)
+        return tls_refuse(p->key, "is no key in PEM form without a passphrase: %s", openssl_reason());
+    bool fits = ossl.SSL_CTX_use_PrivateKey(c->ssl, key) == 1 && ossl.SSL_CTX_check_private_key(c->ssl) == 1;
+    ossl.EVP_PKEY_free(key);
+    return fits || tls_refuse(p->key, "is not the key of '%s': %s", p->cert->text, openssl_reason());
+}
+
 static bool load_identity(struct tls_context *c, const struct tls_plan *p)
 {
     if (p->cert->text[0] == '\0')
@@ -219,8 +234,8 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p)
         return false;
     if (ossl.SSL_CTX_use_certificate_chain_file(c->ssl, p->cert->text) != 1)
         return tls_refuse(p->cert, "cannot be used as a certificate in PEM form: %s", openssl_reason());
-    if (ossl.SSL_CTX_use_PrivateKey_file(c->ssl, p->key->text, SSL_FILETYPE_PEM) != 1 || ossl.SSL_CTX_check_private_key(c->ssl) != 1)
-        return tls_refuse(p->key, "is not the key of '%s' in PEM form without a passphrase: %s", p->cert->text, openssl_reason());
+    if (!load_key(c, p))
+        return false;
     X509 *cert = ossl.SSL_CTX_get0_certificate(c->ssl);
     if (p->host != NULL && !names_host(c, cert, p->host))
         return tls_refuse(p->cert, "names another host than '%s', by which the others call this server (-ip)", p->host);

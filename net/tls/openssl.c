@@ -1,6 +1,7 @@
 #include "net/tls/openssl.h"
 
 #include <dlfcn.h>
+#include <malloc.h>
 #include <stdbool.h>
 #include <string.h>
 
@@ -11,6 +12,29 @@
 #define SECURE_HEAP_UNIT 32
 
 struct openssl_calls ossl;
+
+/* OpenSSL's decoders free their copies of a key as they are. */
+static _Thread_local bool wiping;
+
+static void free_wiped(void *p, const char *file, int line)
+{
+    (void)file, (void)line;
+    if (wiping && p != NULL)
+        explicit_bzero(p, malloc_usable_size(p));
+    free(p);
+}
+
+EVP_PKEY *openssl_read_key(int fd)
+{
+    static char no_passphrase[] = ""; /* else OpenSSL would ask the terminal for one */
+    BIO *file = ossl.BIO_new_fd(fd, BIO_NOCLOSE);
+
+    wiping = true;
+    EVP_PKEY *key = file != NULL ? ossl.PEM_read_bio_PrivateKey(file, NULL, NULL, no_passphrase) : NULL;
+    wiping = false;
+    ossl.BIO_free(file);
+    return key;
+}
 
 const char *openssl_load(void)
 {
@@ -34,6 +58,7 @@ const char *openssl_load(void)
             return dlerror();
         memcpy(calls[i].member, &at, sizeof at);
     }
+    (void)ossl.CRYPTO_set_mem_functions(NULL, NULL, free_wiped); /* too late only where another library uses OpenSSL */
     /* No cleaning up at exit: other threads may still be inside the library. */
     if (ossl.CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0 ||
         ossl.OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1)

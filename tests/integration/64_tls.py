@@ -227,6 +227,7 @@ def bad_input():
             ('another key', lambda x: shutil.copy(other.path('tls/node.key'), x.path('tls')), 'is not the key of'),
             ('another authority', lambda x: shutil.copy(other.path('tls/ca.crt'), x.path('tls')), 'does not pass grpc.ca'),
             ('half a certificate', lambda x: os.truncate(x.path('tls/node.crt'), 200), 'PEM'),
+            ('half a key', lambda x: os.truncate(x.path('tls/node.key'), 100), 'is no key'),
             ('an empty authority', lambda x: os.truncate(x.path('tls/ca.crt'), 0), 'cannot be used'),
             ('no file', lambda x: os.unlink(x.path('tls/node.crt')), 'No such file'),
             ('no authority', lambda x: edit(x, r'\[grpc\][^[]*', ''), 'add ca = "FILE" to [grpc]'),
