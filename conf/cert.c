@@ -70,7 +70,8 @@ static bool get_authority(struct identity *ca)
     struct stat st;
 
     if (disk_stat(FOLDER "/ca.crt", &st) != DFS_ENOTFOUND || disk_stat(FOLDER "/ca.key", &st) != DFS_ENOTFOUND)
-        return authority_read(ca, FOLDER "/ca.crt", FOLDER "/ca.key") || cannot("use ca.crt and ca.key in", FOLDER, openssl_reason());
+        return authority_read(ca, FOLDER "/ca.crt", FOLDER "/ca.key") ||
+               cannot("use ca.crt and ca.key in", FOLDER, openssl_reason());
     if (!authority_make(ca, AUTHORITY_DAYS))
         return cannot("make", FOLDER "/ca.crt", openssl_reason());
     if (!save(ca, FOLDER, "ca.key") || !save(ca, FOLDER, "ca.crt"))

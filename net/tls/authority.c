@@ -48,7 +48,8 @@ static bool sign(X509 *cert, const struct identity *ca)
 {
     return ossl.X509_set_issuer_name(cert, ossl.X509_get_subject_name(ca->cert)) == 1 &&
            extend(cert, ca->cert, NID_subject_key_identifier, "hash") &&
-           extend(cert, ca->cert, NID_authority_key_identifier, "keyid:always") && ossl.X509_sign(cert, ca->key, ossl.EVP_sha256()) > 0;
+           extend(cert, ca->cert, NID_authority_key_identifier, "keyid:always") &&
+           ossl.X509_sign(cert, ca->key, ossl.EVP_sha256()) > 0;
 }
 
 bool authority_make(struct identity *ca, uint32_t days)
@@ -87,7 +88,8 @@ bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days
 {
     char alt_names[ALT_NAMES_BYTES] = "DNS:localhost,IP:127.0.0.1,IP:::1"; /* for clients on the node itself */
 
-    return addr_list_each(bytes_str(hosts), add_alt_name, alt_names) == 0 && begin(node, bytes_of(hosts, strcspn(hosts, ",")), days) &&
+    return addr_list_each(bytes_str(hosts), add_alt_name, alt_names) == 0 &&
+           begin(node, bytes_of(hosts, strcspn(hosts, ",")), days) &&
            extend(node->cert, ca->cert, NID_basic_constraints, "critical,CA:FALSE") &&
            extend(node->cert, ca->cert, NID_key_usage, "critical,digitalSignature") &&
            extend(node->cert, ca->cert, NID_ext_key_usage, "serverAuth,clientAuth") &&
@@ -102,7 +104,8 @@ int identity_write(const struct identity *id, bool key, const char *path)
 
     if (pem == NULL)
         return rc;
-    if ((key ? ossl.PEM_write_bio_PrivateKey(pem, id->key, NULL, NULL, 0, NULL, NULL) : ossl.PEM_write_bio_X509(pem, id->cert)) == 1) {
+    int ok = key ? ossl.PEM_write_bio_PrivateKey(pem, id->key, NULL, NULL, 0, NULL, NULL) : ossl.PEM_write_bio_X509(pem, id->cert);
+    if (ok == 1) {
         long n = ossl.BIO_get_mem_data(pem, &text);
         rc = disk_replace_file(path, text, (size_t)n);
     }

@@ -43,7 +43,7 @@ static bool is_numeric(const char *host)
     return addr_numeric(host, 0, &sa, &len) == 0;
 }
 
-/* SeaweedFS checks no host name in gRPC, so its sites have certificates with nothing but a common name: those name no other host. */
+/* SeaweedFS checks no host name in gRPC, so its sites have certificates with only a common name: those name no other host. */
 static bool names_host(const struct tls_context *c, X509 *cert, const char *host)
 {
     if (c->grpc && ossl.X509_get_ext_by_NID(cert, NID_subject_alt_name, -1) < 0)

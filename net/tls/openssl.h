@@ -1,4 +1,4 @@
-/* OpenSSL 3, loaded when the first certificate is needed.  Linked in the ordinary way it costs every process 2 MB and 2 ms, with TLS
+/* OpenSSL 3, loaded when the first certificate is needed.  Linked as usual it costs every process 2 MB and 2 ms, with TLS
  * or without.  Calls are written ossl.SSL_new(...); that also works for the library's macros that stand for one call. */
 #ifndef DFS_NET_TLS_OPENSSL_H
 #define DFS_NET_TLS_OPENSSL_H

@@ -1,4 +1,4 @@
-/* A handshake takes up to 256 KB before anything is known of the client, so a process has a fixed number of seats for them.  When all
+/* A handshake takes up to 256 KB before anything is known of the client, so a process has only so many seats for them.  When all
  * are taken, the client that has sat longest is cut off, once it has had a fair time.  Any thread. */
 #ifndef DFS_NET_TLS_SEATS_H
 #define DFS_NET_TLS_SEATS_H

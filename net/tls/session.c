@@ -138,7 +138,9 @@ static const char *failure_text(const struct session *s, int reason)
     long verdict = ossl.SSL_get_verify_result(s->ssl);
     if (verdict == X509_V_ERR_APPLICATION_VERIFICATION)
         return "the name in its certificate is not among allowed_commonNames";
-    return verdict == X509_V_ERR_HOSTNAME_MISMATCH ? "its certificate names another host" : ossl.X509_verify_cert_error_string(verdict);
+    if (verdict == X509_V_ERR_HOSTNAME_MISMATCH)
+        return "its certificate names another host";
+    return ossl.X509_verify_cert_error_string(verdict);
 }
 
 static void tell_failure(struct session *s, int reason)

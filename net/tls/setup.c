@@ -176,7 +176,8 @@ static bool plan_grpc_client(const struct security_options *o, const struct grpc
            needs(&s->cert, &o->grpc_ca);
 }
 
-static bool plan_grpc_server(const struct security_options *o, const struct grpc_tls_settings *s, const char *host, struct tls_plan *p)
+static bool plan_grpc_server(const struct security_options *o, const struct grpc_tls_settings *s, const char *host,
+                             struct tls_plan *p)
 {
     *p = (struct tls_plan){
         .on = is_set(&s->cert), .server = true, .grpc = true, .cert = &s->cert, .key = &s->key, .ca = &o->grpc_ca, .host = host,
@@ -229,7 +230,8 @@ static bool plan_all(const struct security_options *o, const char *master_host, 
         return false;
     if (master_host == NULL && volume_host == NULL)
         return plan_grpc_client(o, &o->grpc_client, &plans[TLS_GRPC_CLIENT]);
-    return (master_host == NULL || plan_master(o, master_host, plans)) && (volume_host == NULL || plan_volume(o, volume_host, plans));
+    return (master_host == NULL || plan_master(o, master_host, plans)) &&
+           (volume_host == NULL || plan_volume(o, volume_host, plans));
 }
 
 /* ---- from plans to contexts ---- */

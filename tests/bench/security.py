@@ -138,7 +138,8 @@ def bad_client_rows(dfs):
     s.end()
     quiet, arriving, holding = p99
     return [Row('bad clients: most memory', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open'),
-            *(Row(f"an honest reader's p99 while they {what} : quiet", 3, report.quotient(ms or None, quiet), detail=f'{ms:.3f} ms : {quiet:.3f} ms')
+            *(Row(f"an honest reader's p99 while they {what} : quiet", 3, report.quotient(ms or None, quiet),
+                  detail=f'{ms:.3f} ms : {quiet:.3f} ms')
               for what, ms in (('hold on', holding), ('shake hands, as fast as they can', arriving))), newcomer, write]
 
 
