@@ -4,6 +4,7 @@ scale: full"""
 import os
 import re
 
+import beside  # noqa: F401
 from keys import write_private
 from kit import run
 from rig import PATIENCE_S, ROOT, Checks, arguments, temp_folder

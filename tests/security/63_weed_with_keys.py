@@ -10,6 +10,7 @@ import ssl
 import subprocess
 from pathlib import Path
 
+import beside  # noqa: F401
 from kit import complete_and_failed, form, run
 from rig import PATIENCE_S, Checks, Process, Server, arguments, free_port, temp_folder, wait_for, weed_binary
 from signed import KEYS, STRANGE_KEY, bearer, certificates, cluster_key, key_for, token, write_private, write_toml

@@ -7,6 +7,7 @@ import os
 import re
 from pathlib import Path
 
+import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, form
 from peer_grpc import MASTER, VOLUME, Code, grpc, message, raw
 from rig import PATIENCE_S, ROOT, Checks, arguments, free_port, temp_folder, wait_for, weed_binary

@@ -5,6 +5,7 @@ scale: asan
 """
 import os
 
+import beside  # noqa: F401
 from bad_clients import SMALL, BadClients, bound_mb
 from kit import wait_quiet
 from rig import Checks, arguments

@@ -15,6 +15,7 @@ import ssl
 import struct
 import threading
 
+import beside  # noqa: F401
 from kit import Master, VolumeServer, form, preload, raw, run, run_case, wait_quiet
 from rig import PATIENCE_S, Checks, Server, arguments, free_port
 from tls_kit import BYTES, Site, exchange

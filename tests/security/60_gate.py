@@ -9,6 +9,7 @@ import re
 import signal
 import socket
 
+import beside  # noqa: F401
 from keys import Keys, keys_in, proof, write_private
 from kit import Master, ask, form, metric, run, run_case
 from peer_grpc import MASTER, VOLUME, Code, Peer

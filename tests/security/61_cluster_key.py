@@ -4,6 +4,7 @@ scale: every"""
 import shutil
 import signal
 
+import beside  # noqa: F401
 from keys import Keys, keys_in, proof, write_private
 from kit import VolumeServer, ask, form, metric, nodes_of
 from rig import Checks, arguments, free_port

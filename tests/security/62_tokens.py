@@ -6,6 +6,7 @@ import os
 import re
 import signal
 
+import beside  # noqa: F401
 from kit import ask, complete_and_failed, form, nodes_of, run
 from peer_grpc import MASTER, Peer, fields_of, grpc, message
 from rig import Checks, Server, arguments, free_port, temp_folder, wait_for
