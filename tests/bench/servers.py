@@ -10,6 +10,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'integration'))
+sys.path.append(os.path.join(ROOT, 'tests', 'security'))
 import commands  # noqa: E402
 import rig  # noqa: E402
 
