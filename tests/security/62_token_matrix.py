@@ -139,13 +139,15 @@ class Store:
     def call_cell(self, channel, path, make, refusal):
         fid = self.new_file() if path.endswith('BatchDelete') else None
         request = message({'BatchDelete': {1: fid}, 'CollectionDelete': {1: 'none'}, 'DeleteCollection': {1: 'none'},
-                           'RaftRemoveServer': {1: self.master, 2: 1}}.get(path.split('/')[-1], {}))
+                           'VacuumVolume': {2: 9999}, 'RaftAddServer': {1: f'{self.master}.{self.mgrpc}', 2: f'127.0.0.1:{self.mgrpc}'},
+                           'RaftRemoveServer': {1: self.volume, 2: 1}}.get(path.split('/')[-1], {}))
         shown = [(k.lower(), v) for k, v in bearer(make(WRITE_KEY, fid or NO_FILE)).items()]
         call = channel.stream_stream(path, raw, raw)(iter([request]), timeout=PATIENCE_S, metadata=shown)
         try:
             next(call, None)
             refused = False
         except grpc.RpcError as e:
+            assert e.code() != Code.DEADLINE_EXCEEDED, path
             refused = e.code() == refusal
         call.cancel()
         return ('refused' if refused else 'let in') + (self.fate(fid) if fid else '')
