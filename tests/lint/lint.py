@@ -122,7 +122,8 @@ DOORS = {
     'conf/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
     'conf/key_file.c': (FILE_CALLS, 'the key file, whose mode and owner matter'),
     'conf/dfs.c': (['open'], '/dev/null in place of standard files that are closed'),
-    'conf/ini.c': (['fopen', 'access', 'fstat'], 'dfs.ini and -options files'),
+    'conf/ini.c': (['fopen', 'access', 'fstat', 'stat'], 'dfs.ini and -options files'),
+    'conf/security.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml'),
     'bench/*': (FILE_CALLS, 'files that a client reads, writes and lists'),
 }
 

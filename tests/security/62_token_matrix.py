@@ -48,7 +48,8 @@ CARRIERS = {
 DIFFERENCES = [
     (r'volume (POST|PUT) .*/a.bin', ('401',) * 4 + ('201 written',), 'dfs takes a write under every path that it reads'),
     (r'key_file: volume .*type=replicate', '401', 'with a key between the servers, a token does not make a client a server'),
-    (r'key_file: plain /(?!.*(Assign|LookupVolume|KeepConnected))', 'refused', 'SeaweedFS lets an address of the white list do everything over gRPC, BatchDelete too'),
+    (r'key_file: plain /(?!.*(Assign|LookupVolume|KeepConnected))', 'refused',
+     'SeaweedFS lets an address of the white list do everything over gRPC, BatchDelete too'),
     (r'public (POST|PUT|DELETE)', '405', 'SeaweedFS does nothing either, but says 200'),
     (r'with HS512', '401', 'dfs has one algorithm, the one that masters sign with'),
     (r'volume POST /delete', '401', 'a route of release 0.76; no token covers many files'),
