@@ -111,9 +111,9 @@ def administration():
     m = Master(o.dfs, options=[k.option, '-ip.bind.cluster=127.0.0.3'])
     c.equal('with keys, an empty white list makes no administrators', [ask(m.master, p)[0] for p in ADMIN], 3 * [401])
     c.equal('counted', metric(m.master, 'dfs_master_gate_refused_total', {'reason': 'admin'}), 3)
-    with Peer(f'127.0.0.3:{m.grpc}') as peer, socket.socket() as beside:
+    with Peer(f'127.0.0.3:{m.grpc}') as peer, socket.socket() as other:
         c.equal('gRPC bound apart serves clients', peer.code(MASTER + 'GetMasterConfiguration'), Code.OK)
-        c.ok('and is not at the address of HTTP', beside.connect_ex(('127.0.0.1', m.grpc)) != 0)
+        c.ok('and is not at the address of HTTP', other.connect_ex(('127.0.0.1', m.grpc)) != 0)
     c.equal('it ends', m.end(), 0)
 
 
