@@ -11,6 +11,16 @@
 #define SECURE_HEAP_BYTES ((size_t)16 << 20)
 #define SECURE_HEAP_UNIT 32
 
+/* LeakSanitizer does not look in there, and would take all that is held from there for lost. */
+#ifndef __has_feature
+#define __has_feature(x) 0
+#endif
+#if defined(__SANITIZE_ADDRESS__) || __has_feature(address_sanitizer)
+#define HAS_SECURE_HEAP false
+#else
+#define HAS_SECURE_HEAP true
+#endif
+
 struct openssl_calls ossl;
 
 /* OpenSSL's decoders free their copies of a key as they are. */
@@ -60,7 +70,7 @@ const char *openssl_load(void)
     }
     (void)ossl.CRYPTO_set_mem_functions(NULL, NULL, free_wiped); /* too late only where another library uses OpenSSL */
     /* No cleaning up at exit: other threads may still be inside the library. */
-    if (ossl.CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0 ||
+    if ((HAS_SECURE_HEAP && ossl.CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0) ||
         ossl.OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1)
         return "OpenSSL cannot be initialised";
     loaded = true;

@@ -21,7 +21,7 @@ static void set_up_certificates(void)
 {
     static struct security_settings settings;
     struct security_options *o = &settings.options;
-    char folder[] = P_tmpdir "/dfs-fuzz-XXXXXX", cert[PATH_MAX], key[PATH_MAX];
+    static char folder[] = P_tmpdir "/dfs-fuzz-XXXXXX", cert[PATH_MAX], key[PATH_MAX];
     struct identity ca = {0}, node = {0};
 
     CHECK(rand_init() == 0 && openssl_load() == NULL && mkdtemp(folder) != NULL);
