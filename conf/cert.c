@@ -51,17 +51,22 @@ static bool check_node(const char *hosts)
 
 /* ---- keys and certificates ---- */
 
+/* A file that is replaced keeps its owner: root renews what the daemon's user reads. */
 static bool save(const struct identity *id, const char *folder, const char *name)
 {
     bool key = strstr(name, ".key") != NULL;
     char path[PATH_MAX];
+    struct stat old;
     int rc = disk_mkdir(folder);
     mode_t before = umask(key ? 077 : 022);
 
     snprintf(path, sizeof path, "%s/%s", folder, name);
+    bool hand_over = geteuid() == 0 && disk_stat(path, &old) == 0;
     if (rc == 0)
         rc = identity_write(id, key, path);
     umask(before);
+    if (rc == 0 && hand_over && lchown(path, old.st_uid, old.st_gid) != 0)
+        return cannot("keep the owner of", path, strerror(errno));
     return rc == 0 || cannot("write", path, dfs_err_text(rc));
 }
 
@@ -72,6 +77,8 @@ static bool get_authority(struct identity *ca)
     if (disk_stat(FOLDER "/ca.crt", &st) != DFS_ENOTFOUND || disk_stat(FOLDER "/ca.key", &st) != DFS_ENOTFOUND)
         return authority_read(ca, FOLDER "/ca.crt", FOLDER "/ca.key") ||
                cannot("use ca.crt and ca.key in", FOLDER, openssl_reason());
+    if (disk_stat(OWN "/ca.crt", &st) == 0)
+        return cannot("find", FOLDER "/ca.key", "run this where '" OWN "' was made, or move '" OWN "' away for a new authority");
     if (!authority_make(ca, AUTHORITY_DAYS))
         return cannot("make", FOLDER "/ca.crt", openssl_reason());
     if (!save(ca, FOLDER, "ca.key") || !save(ca, FOLDER, "ca.crt"))

@@ -45,6 +45,10 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     m->group = json_object_get(m->status, "Group");
     if (rc == DFS_EUNAVAILABLE)
         m->error = "no connection";
+    else if (status == 400)
+        m->error = "it is no master, or wants TLS: see -security";
+    else if (status == 401)
+        m->error = "it wants the cluster's key or an address on its white list";
     else if (m->status == NULL)
         m->error = rc == 0 ? "what listens there is no master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);
     if (--m->survey->pending == 0)

@@ -42,6 +42,16 @@ for what, words in (('a read without a token is refused', 'wrong jwt'), ('one wi
                     ('all is on', '"ClusterKeys":1,"WriteTokens":true,"ReadTokens":true,"WhiteList":true,"Warnings":[]')):
     c.ok(what, words in text, text)
 
+text = shell(closing.splitlines()[-1] + '\n' + ready('https') + f'''cd kept
+../dfs upload old.txt; ../dfs download {old}; ../dfs cluster status''')
+for tool in ('upload', 'download', 'cluster'):
+    c.ok(f'{tool} without the settings says what it lacks', re.search(f'dfs {tool}: .*TLS.*-security', text) is not None, text)
+
+text = shell('cp -rL tls kept; cd kept; ../dfs cert 127.0.0.1; echo status $?')
+c.ok('another node makes no second authority', 'status 1' in text and not os.path.exists(folder + '/kept/certs'), text)
+text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*')
+c.ok('renewed files keep their owner', text.count('owner 1:2') == 3, text)
+
 text = shell(blocks('Three nodes')[0] + 'cat h.txt')
 c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
 
