@@ -123,9 +123,8 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
 
     if (req == NULL)
         return;
-    if (req->http_client[0] != '\0' && !whitelist_allows_host(&master_of_call(call)->gate.white_list, req->http_client)) {
+    if (!gate_admits_passed_on(&master_of_call(call)->gate, call, req->http_client)) {
         grpc_request_free(req);
-        grpc_call_finish(call, GRPC_PERMISSION_DENIED, "the client is not on the -whiteList of this master");
         return;
     }
     g = calloc(1, sizeof *g + message.n);

@@ -221,15 +221,26 @@ static bool call_meets(struct visit *v, struct grpc_call *call)
     return address_is_listed(v, bytes_str(peer.host));
 }
 
+static bool turn_call_away(struct visit *v, struct grpc_call *call)
+{
+    count_refusal(v, grpc_call_peer(call));
+    grpc_call_finish(call, v->refusal == REFUSED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
+    return false;
+}
+
 bool gate_admits_call(struct gate *g, struct grpc_call *call)
 {
     struct visit v = {.gate = g, .proof = PROOF_MISSING};
 
-    if (call_meets(&v, call))
-        return true;
-    count_refusal(&v, grpc_call_peer(call));
-    grpc_call_finish(call, v.refusal == REFUSED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v.why);
-    return false;
+    return call_meets(&v, call) || turn_call_away(&v, call);
+}
+
+/* With a key file the caller has shown its own right to the call, and answers for its clients. */
+bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *client)
+{
+    struct visit v = {.gate = g, .proof = PROOF_MISSING};
+
+    return client[0] == '\0' || has_key_file() || address_is_listed(&v, bytes_str(client)) || turn_call_away(&v, call);
 }
 
 /* ---- what stays open ---- */

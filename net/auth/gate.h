@@ -60,6 +60,8 @@ struct gate_question {
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q);
 /* The same for a call, by the need of its method. */
 bool gate_admits_call(struct gate *g, struct grpc_call *call);
+/* And for a message of that call which a master passes on for a client at that address; "" for any other. */
+bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *client);
 
 /* The member "Security" of a status: what is on, what stays open, how many were refused. */
 void gate_status(const struct gate *g, struct jsonw *w);
