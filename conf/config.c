@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <limits.h>
 #include <pwd.h>
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,12 +36,24 @@ const char *config_keep(struct config *c, const char *text, size_t n)
     return copy;
 }
 
+const char *config_keep_secret(struct config *c, const char *text)
+{
+    size_t n = strlen(text) + 1;
+
+    if (text[0] == '\0')
+        return "";
+    sodium_free(c->secret);
+    c->secret = sodium_init() != -1 ? sodium_malloc(n) : NULL;
+    return c->secret != NULL ? memcpy(c->secret, text, n) : NULL;
+}
+
 void config_release(struct config *c)
 {
     for (uint32_t i = 0; i < c->owned_count; i++)
         free(c->owned[i]);
     free(c->owned);
     free(c->given);
+    sodium_free(c->secret);
     memset(c, 0, sizeof *c);
 }
 

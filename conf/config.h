@@ -53,11 +53,14 @@ struct config {
     /* text that the values point into */
     char **owned;
     uint32_t owned_count, owned_cap;
+    char *secret;
     uint8_t *given; /* one byte per table row: set by the user */
 };
 
 /* Copies a text and keeps it until config_release(); NULL when out of memory. */
 const char *config_keep(struct config *c, const char *text, size_t n);
+/* The same for the one secret among the options, in place of the one before, in memory that no core dump has. */
+const char *config_keep_secret(struct config *c, const char *text);
 void config_release(struct config *c);
 
 /* Spreads the shared options over the daemons' own, splits lists, and checks what one row cannot see (lists of unequal length,

@@ -1,6 +1,7 @@
 /* main: finds the command, reads its options, runs it. */
 #include <errno.h>
 #include <fcntl.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,7 @@
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
+#define SETTINGS_STACK_BYTES 65536u
 
 /* SeaweedFS's global flags, which stand before the command; dfs logs to standard error whatever they say. */
 static bool is_global_flag(const char *word, bool *needs_value)
@@ -109,6 +111,7 @@ static int command_main(enum command_id cmd, const char *config_dir, int argc, c
         rc = config_finish(&c, cmd);
     if (rc == 0)
         rc = security_start(&c, cmd, config_dir);
+    sodium_stackzero(SETTINGS_STACK_BYTES); /* keys have passed through it */
     if (rc > 0) {
         help_command(stdout, cmd);
         rc = 0;

@@ -329,10 +329,11 @@ static int options_line(struct config *c, enum command_id cmd, char *line, const
 int options_file_read(struct config *c, enum command_id cmd, const char *path)
 {
     struct text_file t = {.file = open_file(path), .path = path};
-    char where[LINE_MAX_BYTES], *line;
+    char buffer[BUFSIZ], where[LINE_MAX_BYTES], *line;
 
     if (t.file == NULL)
         return -1;
+    setvbuf(t.file, buffer, _IOFBF, sizeof buffer); /* no copy of a key on the heap; the stack is wiped before a command runs */
     while (t.rc == 0 && (line = next_line(&t)) != NULL) {
         snprintf(where, sizeof where, "%s:%u", path, t.line);
         t.rc = options_line(c, cmd, line, where);

@@ -298,6 +298,11 @@ static const char *store_count(const struct option *o, void *at, uint64_t u)
     return NULL;
 }
 
+static bool is_secret(const struct option *o)
+{
+    return o->offset == offsetof(struct config, master.key);
+}
+
 /* Stores a value; NULL or why not (static, or in buf). */
 static const char *store_value(struct config *c, const struct option *o, const char *text, char *buf, size_t cap)
 {
@@ -342,7 +347,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
         *(uint32_t *)at = ms;
         return NULL;
     case OPTION_TEXT:
-        *(const char **)at = config_keep(c, text, strlen(text));
+        *(const char **)at = is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
         return *(const char **)at != NULL ? NULL : "out of memory";
     case OPTION_CHOICE:
         choice = choice_index(o->choices, text);
@@ -371,6 +376,14 @@ const char *option_unquote(const char *value, char *buf, size_t cap)
     return buf;
 }
 
+/* value: NULL for one that must not be shown. */
+static int complain_value(enum command_id cmd, const char *where, const char *name, const char *value, const char *why)
+{
+    if (value == NULL)
+        return complain(cmd, where, "the value of option '-%s' %s", name, why);
+    return complain(cmd, where, "value '%s' of option '-%s' %s", value, name, why);
+}
+
 static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                    const char *where)
 {
@@ -393,7 +406,7 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
     value = option_unquote(value, bare, sizeof bare);
     why = store_value(c, o, value, why_buf, sizeof why_buf);
     if (why != NULL)
-        return complain(cmd, where, "value '%s' of option '-%s' %s", value, name, why);
+        return complain_value(cmd, where, name, is_secret(o) ? NULL : value, why);
     if (c->given != NULL)
         c->given[o - option_table] = 1;
     return 0;
@@ -426,7 +439,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
         return 0;
     value = option_unquote(value, bare, sizeof bare);
     why = store_value(c, o, value, why_buf, sizeof why_buf);
-    return why == NULL ? 0 : complain(section, where, "value '%s' of option '-%s' %s", value, name, why);
+    return why == NULL ? 0 : complain_value(section, where, name, is_secret(o) ? NULL : value, why);
 }
 
 int option_defaults(struct config *c)
@@ -528,7 +541,7 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             continue;
         if (set_row(c, cmd, o, name, value, NULL) != 0)
             return -1;
-        if (o->offset == offsetof(struct config, master.key))
+        if (is_secret(o))
             hide_value(argv[i], strlen(value));
     }
     *rest = i;

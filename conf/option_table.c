@@ -26,6 +26,13 @@ static const char *check_replication(const char *value)
     return replica_placement_parse(bytes_str(value), &rp) == 0 ? NULL : "is no replica placement such as 000, 001 or 110";
 }
 
+static const char *check_key(const char *value)
+{
+    bool fine = value[0] == '\0' || strlen(value) >= 16;
+
+    return fine ? NULL : "is too short: it needs 16 bytes or more, such as `openssl rand -hex 24` prints";
+}
+
 static const char *check_ttl(const char *value)
 {
     struct ttl ttl;
@@ -163,7 +170,7 @@ const struct option option_table[] = {
     {"raftPort", "port.raft", IN_MASTER, OPTION_U32, MASTER(port_raft), 0, 0, 65535, NULL, "0", "port",
      "where the masters talk, as far from the HTTP port on every one; 0: the HTTP port plus 20000", NULL},
     {"key", NULL, IN_MASTER, OPTION_TEXT, MASTER(key), 0, 0, 0, NULL, "", "text",
-     "secret by which the masters know each other where there is no key file; long, random, and best in dfs.ini", NULL},
+     "secret by which the masters know each other where there is no key file; long, random, and best in dfs.ini", check_key},
     {"electionTimeout", NULL, IN_MASTER, OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
      "a leader that is silent for once to twice as long is replaced; kept within 100ms and 60s", NULL},
     {"found", NULL, IN_MASTER, OPTION_U32, MASTER(found), 0, 0, 9, NULL, "0", "masters",

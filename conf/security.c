@@ -73,10 +73,10 @@ static int check_mode(struct security_settings *s, const char *path)
 {
     struct stat st;
 
-    if (!is_server() || !s->file_has_secret || stat(path, &st) != 0 || (st.st_mode & (S_IROTH | S_IWOTH)) == 0)
+    if (!is_server() || s->secret_line == 0 || stat(path, &st) != 0 || (st.st_mode & (S_IROTH | S_IWOTH)) == 0)
         return 0;
-    return security_settings_refuse(s, "%s: it holds a signing key and is open to all users (mode %04o): chmod o-rw %s", path,
-                                    st.st_mode & ACCESSPERMS, path);
+    return security_settings_refuse(s, "%s:%u: a signing key in a file that is open to all users (mode %04o): chmod o-rw %s", path,
+                                    s->secret_line, st.st_mode & ACCESSPERMS, path);
 }
 
 static int read_toml(struct reading *r, const char *path)

@@ -137,7 +137,6 @@ static int store(struct security_settings *s, const struct row *r, const char *v
     if (set.text == NULL || set.where == NULL)
         return security_settings_refuse(s, "%s: the settings have more than %zu bytes together", where, sizeof s->kept);
     *setting_of(s, r) = set;
-    s->file_has_secret |= r->kind == SECRET;
     return 0;
 }
 
@@ -186,7 +185,7 @@ static int refuse_name(struct security_settings *s, const char *name, const char
 void security_settings_begin(struct security_settings *s, const char *path)
 {
     s->path = path;
-    s->file_has_secret = false;
+    s->secret_line = 0;
     memset(s->line_of, 0, sizeof s->line_of);
 }
 
@@ -203,6 +202,8 @@ int security_settings_set(struct security_settings *s, const char *name, const c
     if (s->line_of[i] != 0)
         return security_settings_refuse(s, "%s: %s is already set in line %u", where, rows[i].name, s->line_of[i]);
     s->line_of[i] = line;
+    if (rows[i].kind == SECRET && value[0] != '\0')
+        s->secret_line = line;
     return store(s, &rows[i], value, where);
 }
 

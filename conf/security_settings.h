@@ -14,8 +14,8 @@
 
 struct security_settings {
     struct security_options options;
-    bool file_has_secret;
-    char error[1024]; /* after a call that returned -1: one line with the place, and with no value */
+    unsigned secret_line; /* of a signing key in the file that was read last; 0: none */
+    char error[1024];     /* after a call that returned -1: one line with the place, and with no value */
 
     /* private */
     const char *path;

@@ -23,7 +23,7 @@ struct link_ops {
     void (*on_ended)(void *arg, struct link *l, int rc);
 };
 
-/* Takes fd, which may still be connecting.  NULL without memory. */
+/* Takes fd, which may still be connecting, and borrows key.  NULL without memory. */
 struct link *link_new(struct loop *loop, int fd, bool dialled, const char *key, const struct link_ops *ops, void *arg);
 /* No callback follows; NULL is fine. */
 void link_free(struct link *l);

@@ -12,6 +12,7 @@
 #define PROOF_AT (NONCE_AT + SEAL_NONCE_BYTES)
 #define HALF (SEAL_KEY_BYTES / 2)
 #define LENGTH_BYTES 4u
+#define HASH_STACK_BYTES 8192u
 #define TAG_BYTES crypto_aead_chacha20poly1305_ABYTES
 
 enum side { ACCEPTER, DIALLER };
@@ -19,13 +20,17 @@ enum side { ACCEPTER, DIALLER };
 /* letter: 'a' and 'd' for the proofs, 'f' for the frames.  key: which of the key file's, if there is one. */
 static void derive(const struct seal *s, uint32_t key, uint8_t letter, uint8_t out[SEAL_KEY_BYTES])
 {
-    uint8_t text[1 + sizeof s->nonces] = {letter};
+    uint8_t text[1 + sizeof s->nonces] = {letter}, of_text[SEAL_KEY_BYTES];
 
     memcpy(text + 1, s->nonces, sizeof s->nonces);
-    if (keyring_count() != 0)
+    if (keyring_count() != 0) {
         keyring_derive(key, bytes_of(text, sizeof text), out);
-    else
-        crypto_generichash(out, SEAL_KEY_BYTES, text, sizeof text, s->key, sizeof s->key);
+    } else {
+        crypto_generichash(of_text, sizeof of_text, (const uint8_t *)s->key_text, strlen(s->key_text), NULL, 0);
+        crypto_generichash(out, SEAL_KEY_BYTES, text, sizeof text, of_text, sizeof of_text);
+        sodium_memzero(of_text, sizeof of_text);
+    }
+    sodium_stackzero(HASH_STACK_BYTES);
 }
 
 static void prove(const struct seal *s, enum side side, uint8_t out[SEAL_KEY_BYTES])
@@ -68,8 +73,7 @@ static void greet(const struct seal *s, enum side side, bool with_proof, struct 
 
 void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec *out)
 {
-    *s = (struct seal){.state = dialled ? SEAL_DIALLED : SEAL_ACCEPTED};
-    crypto_generichash(s->key, sizeof s->key, (const uint8_t *)key_text, strlen(key_text), NULL, 0);
+    *s = (struct seal){.state = dialled ? SEAL_DIALLED : SEAL_ACCEPTED, .key_text = key_text};
     rand_bytes(s->nonces[dialled ? DIALLER : ACCEPTER], SEAL_NONCE_BYTES);
     if (!dialled)
         greet(s, ACCEPTER, false, out);
@@ -78,7 +82,6 @@ void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec 
 static int take_greeting(struct seal *s, const uint8_t *greeting, struct codec *out)
 {
     bool accepted = s->state == SEAL_ACCEPTED, right;
-    uint8_t derived[SEAL_KEY_BYTES];
 
     if (s->state != SEAL_PROVED)
         memcpy(s->nonces[accepted ? DIALLER : ACCEPTER], greeting + NONCE_AT, SEAL_NONCE_BYTES);
@@ -92,8 +95,7 @@ static int take_greeting(struct seal *s, const uint8_t *greeting, struct codec *
         greet(s, ACCEPTER, right, out);
     if (!right)
         return DFS_EDENIED;
-    derive(s, s->shared, 'f', derived);
-    memcpy(s->key, derived, sizeof s->key);
+    derive(s, s->shared, 'f', s->key);
     s->state = accepted ? SEAL_RECEIVES : SEAL_SENDS;
     return 0;
 }

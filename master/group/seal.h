@@ -34,13 +34,14 @@ enum seal_state {
 
 struct seal {
     enum seal_state state;
-    uint8_t key[SEAL_KEY_BYTES]; /* the group's; after the handshake the connection's */
+    const char *key_text;        /* the group's; borrowed, so that no copy is in a core dump */
+    uint8_t key[SEAL_KEY_BYTES]; /* the connection's, after the handshake */
     uint8_t nonces[2][SEAL_NONCE_BYTES];
     uint32_t shared; /* number of the key that both have */
     uint64_t frames;
 };
 
-/* What is to be sent is appended to `out`, here and below. */
+/* key_text must outlive the seal.  What is to be sent is appended to `out`, here and below. */
 void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec *out);
 /* Takes one greeting or frame from the front of in[0 .. n); *used tells how long it was.  A frame is decrypted in its place, and
  * *frame points to it; it is empty after a greeting.  DFS_ESHORT: more bytes first; DFS_EDENIED: the other end has another key;

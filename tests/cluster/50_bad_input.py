@@ -60,11 +60,11 @@ def bad_lists(c, kind):
 
 
 def one_is_unlike(c, how):
-    with Cluster(o.dfs, 3, 'server', ['-master.key=secret-one']) as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server', ['-master.key=secret-one-of-the-group']) as g, Witness(g).watch() as w:
         odd = g[2]
         if how == 'list':
             odd.peers = odd.peers[1:]
-        odd.start(*['-key=secret-two'] * (how == 'key'))
+        odd.start(*['-key=secret-two-of-the-odd'] * (how == 'key'))
         g.start()
         for n in (g[1], odd):
             tells(c, g, n, f'the other {how}', 'key' if how == 'key' else 'list')
@@ -211,7 +211,7 @@ def overheard(g, listener):
 def bad_bytes_at_the_raft_port(c):
     rng = random.Random(SEED)
     # So long a timeout that no election comes of a busy machine: any change is the bytes' doing.
-    with Cluster(o.dfs, 3, 'server', ['-master.key=ours', '-master.electionTimeout=10s']).start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server', ['-master.key=key-of-our-group', '-master.electionTimeout=10s']).start() as g, Witness(g).watch() as w:
         g.settled()
         w.use()
         away = next(n for n in g.followers() if n is not g[0]).kill()
@@ -238,7 +238,7 @@ def bad_bytes_at_the_raft_port(c):
             strangers[0].peers = g[0].peers
             strangers[0].options = ['-ip.bind=127.0.0.2']
             counted = g[0].status(PATIENCE_S)['Group']['RefusedConnections']
-            strangers[0].start('-key=theirs', '-found=1')
+            strangers[0].start('-key=the-key-of-strangers', '-found=1')
             g.wait('the refusal of a stranger', lambda: g[0].group().get('RefusedConnections', 0) > counted)
             c.equal('nobody connects to the address that a stranger names', select.select([named], [], [], 1.5)[0], [])
         c.equal('leader, term and members are as before', standing(), before)

@@ -2,6 +2,7 @@
 """Every route says what it needs, and gets it; ports; warnings; bad keys and half-open settings; no secret shows anywhere.
 scale: every"""
 import contextlib
+import hashlib
 import http.client
 import json
 import os
@@ -12,8 +13,11 @@ import socket
 import beside  # noqa: F401
 from keys import Keys, keys_in, proof, write_private
 from kit import Master, ask, form, metric, run, run_case
-from peer_grpc import MASTER, VOLUME, Code, Peer
+from peer_grpc import MASTER, VOLUME, Code, Peer, message
 from rig import PATIENCE_S, ROOT, Checks, Process, Server, arguments, free_port, temp_folder, wait_for
+from tls_kit import Site
+
+from cluster.nodes import Cluster
 
 o = arguments(__doc__)
 c = Checks()
@@ -135,8 +139,45 @@ def leaks():
     for name, text in places.items():
         c.equal(f'no secret in {name}', re.findall(f"^.*(?:{'|'.join([*keys, *tokens, MASTER_KEY, fid[-8:]])}).*", text, re.M), [])
     if o.scale == 'full':  # sanitizers map terabytes
-        sought = [k.toml.encode(), bytes.fromhex(k.key), *(x.encode() for x in keys)]
+        sought = [k.toml.encode(), bytes.fromhex(k.key), *(x.encode() for x in [*keys, MASTER_KEY])]
         c.equal('a core dump has the options, and no key', {x for part in dumped_memory(s.pid) for x in sought if x in part}, {sought[0]})
+
+
+def other_keys_in_core_dumps():
+    """The ends of the keys are sought, because free() writes over the beginning."""
+    def found(pid, sought):
+        return {name for part in dumped_memory(pid) for name, x in sought.items() if x[-16:] in part}
+
+    site = Site(o.dfs)
+    text = run(['openssl', 'pkey', '-text', '-in', site.path('tls/node.key')])[1]
+    number = bytes.fromhex(re.search('priv:(.*)pub:', text, re.S)[1].replace(':', ''))
+    one = site.server()
+    one.p.send_signal(signal.SIGHUP)
+    c.ok('certificates are read anew, and used', one.says('read anew') and site.put(one.master, b'x'))
+    sought = {'folder': site.folder.encode(), 'key': number, 'as a number': number[::-1], 'as PEM': text.splitlines()[1].encode()}
+    c.equal('the key of a certificate', (found(one.pid, sought), one.end()), ({'folder'}, 0))
+
+    key = os.urandom(24).hex()
+    write_private(site.path('ini'), f'[master]\nkey = "{key}"\n')
+    write_private(site.path('options'), f'key="{key}"\n')
+    with Cluster(o.dfs, 3) as g:
+        for n, option in zip(g.nodes, ('-conf=' + site.path('ini'), '-options=' + site.path('options'), f'-key="{key}"')):
+            n.start(option)
+        g.settled()
+        for n in g.nodes:
+            sought = {'folder': n.folder.encode(), 'key': key.encode(), 'its hash': hashlib.blake2b(key.encode(), digest_size=32).digest()}
+            c.equal(f'-key of {n}', found(n.process.pid, sought), {'folder'})
+        c.equal('all end', g.end(), {})
+
+
+def passed_on_assigns():
+    """The replication is none, so an assign that gets in does not wait for a volume server."""
+    for options, refused in (([], 1), ([k.option], 0)):
+        m = Master(o.dfs, options=['-whiteList=127.0.0.1', *options])
+        with Peer(f'127.0.0.1:{m.grpc}') as peer:
+            codes = [peer.code(MASTER + 'Assign', message({2: 'none', 1071: client})) for client in ('127.0.0.1', '127.0.0.9')]
+        c.equal("the leader's list counts only without a key file", [x == Code.PERMISSION_DENIED for x in codes], [False, refused == 1])
+        c.equal('counted', (metric(m.master, 'dfs_master_gate_refused_total', {'reason': 'whitelist'}), m.end()), (refused, 0))
 
 
 def warnings():
@@ -169,6 +210,11 @@ def bad_input():
             status, said = run([o.dfs, command, f'-port={s.mport}'], cwd=folder)
             c.ok(f'{command}: {want}', status == 2 and said.count('\n') == 1 and want in said and 'security.toml:2' in said and
                  '5a5a5a5a' not in said and not os.path.exists(folder + '/data'), said)
+    for page in ('conf/CLUSTER.md', 'conf/dfs.ini.5'):
+        with open(os.path.join(ROOT, page)) as f:
+            write_private(folder + '/dfs.ini', '[master]\n' + re.search('^key = .*\n', f.read(), re.M)[0])
+        status, said = run([o.dfs, 'master', f'-port={s.mport}'], cwd=folder)
+        c.ok(f'the example key of {page}', status == 2 and re.search('dfs.ini:2: .*too short', said) and '...' not in said, said)
     c.equal('`dfs key` loses no key', ([k.command(v)[0] for v in ('new', 'drop', 'old')], keys_in(k.file)), ([1, 1, 2], [k.key]))
     c.equal('its files are private', [os.stat(p).st_mode & 0o777 for p in (k.file, k.toml)], 2 * [0o600])
 
@@ -182,7 +228,9 @@ wait_for('the server', lambda: ask(s.volume, '/readyz')[0] == 200 and call(LISTE
 _, _, write, assigned = call(LISTED, s.master, '/dir/assign')
 fid = json.loads(assigned)['fid']
 c.equal('a listed client writes with its token', call(LISTED, s.volume, '/' + fid, 'PUT', b'kept', write)[0], 201)
-for case in (http_routes, grpc_routes, files, replicas_of_seaweedfs, administration, leaks, warnings, bad_input):
+for case in (http_routes, grpc_routes, files, replicas_of_seaweedfs, administration, passed_on_assigns, leaks, warnings, bad_input):
     run_case(c, case)
+if o.scale == 'full':
+    run_case(c, other_keys_in_core_dumps)
 c.equal('the server ends', s.end(), 0)
 c.done()
