@@ -1,6 +1,7 @@
 /* The volume server's HTTP routes: what each needs, at which ports it is, and who answers it. */
 #include "needle/check.h"
 #include "net/ascii.h"
+#include "net/auth/tokens.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "volume/handlers.h"
@@ -130,11 +131,13 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
     struct http_params *params = NULL;
     if (q.need == NEED_WRITE && keyring_count() == 0)
         q.has_told_key = s->gate.white_list.n != 0 && cluster_key_allows(&s->cluster_key, &r->head);
-    else if (q.need == NEED_WRITE && vs_params(r, &params) != 0) /* parsed as the handlers do, so no spelling slips by */
+    /* Parsed as the handlers do, so no spelling slips by. */
+    if (q.need == NEED_WRITE && (keyring_count() != 0 || tokens_needed(TOKEN_WRITE)) && vs_params(r, &params) != 0)
         return false;
     if (params != NULL) {
         if (bytes_eq(http_params_get(params, "type"), BYTES_LIT("replicate")))
             q.need = NEED_REPLICA;
+        q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
     if (gate_admits(&s->gate, r, &q))

@@ -29,6 +29,13 @@ static void put_locations(struct jsonw *w, const struct topo_volume *v)
     jsonw_array_end(w);
 }
 
+/* With cm=false a client asks for a token that it can hand to a stranger.  A value that is unclear gets that one, too. */
+static size_t issue(const struct master_req *q, struct token_grant grant, char token[JWT_TEXT_MAX])
+{
+    grant.no_manifest = http_params_get(&q->params, "cm").p != NULL && !http_params_bool(&q->params, "cm", false);
+    return token_issue(&grant, token);
+}
+
 /* Clients of SeaweedFS look for the token in the header.  token: "" for none. */
 static void reply_with_token(struct master_req *q, int status, struct jsonw *w, const char *token)
 {
@@ -59,7 +66,7 @@ void master_reply_assigned(struct master_req *q, struct bytes fid, const char *u
     jsonw_put_str(&w, "url", url);
     jsonw_put_str(&w, "publicUrl", public_url);
     jsonw_put_u64(&w, "count", count);
-    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count}, token) != 0)
+    if (issue(q, (struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count}, token) != 0)
         jsonw_put_str(&w, "auth", token);
     jsonw_object_end(&w);
     reply_with_token(q, 200, &w, token);
@@ -195,7 +202,7 @@ void master_lookup(struct master_req *q)
         return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
-    token_issue(&(struct token_grant){.use = to_read ? TOKEN_READ : TOKEN_WRITE, .file = status == 200 ? file : BYTES_NONE}, token);
+    issue(q, (struct token_grant){.use = to_read ? TOKEN_READ : TOKEN_WRITE, .file = status == 200 ? file : BYTES_NONE}, token);
     reply_with_token(q, status, &w, token);
 }
 

@@ -111,8 +111,11 @@ static bool has_token(struct visit *v, struct http_req *r, const struct gate_que
 {
     char why[TOKEN_WHY_MAX];
 
-    return !tokens_needed(use) || token_check(use, token_of_request(&r->head), q->file, why) == JWT_GOOD ||
-           refuse(v, REFUSED_TOKEN, "wrong jwt: %s", why);
+    if (!tokens_needed(use))
+        return true;
+    struct bytes token = token_of_request(&r->head);
+    enum jwt_verdict verdict = q->as_manifest ? token_check_manifest(token, q->file, why) : token_check(use, token, q->file, why);
+    return verdict == JWT_GOOD || refuse(v, REFUSED_TOKEN, "wrong jwt: %s", why);
 }
 
 static bool may_write(struct visit *v, struct http_req *r, const struct gate_question *q)

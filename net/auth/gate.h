@@ -53,6 +53,7 @@ struct gate_question {
     enum need need;
     enum gate_port port;
     struct bytes file;   /* the decoded path, where a token may be needed */
+    bool as_manifest;    /* that file is to be written as a chunk manifest */
     bool has_told_key;   /* net/http/cluster_key.h; counts only without a key file */
     struct bytes client; /* the address for which a master says that it passes the request on, or none */
 };

@@ -56,6 +56,8 @@ size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char
         w = put_number(w, ",\"exp\":", claims->expires_s);
     if (claims->count != 0)
         w = put_number(w, ",\"count\":", claims->count);
+    if (claims->no_manifest)
+        w = stpcpy(w, ",\"cm\":false");
     w = stpcpy(w, claims->read_only ? ",\"read\":true}" : "}");
     w = put_part(stpcpy(out, USUAL_HEADER), json, (size_t)(w - json));
     mac_of(key, bytes_of(out, (size_t)(w - out)), mac);
@@ -155,6 +157,7 @@ static bool read_usual_claims(struct bytes rest, struct jwt_claims *c)
     memcpy(c->fid, fid.p, fid.n);
     if (!take_number(&rest, BYTES_LIT(",\"exp\":"), &c->expires_s) || !take_number(&rest, BYTES_LIT(",\"count\":"), &c->count))
         return false;
+    c->no_manifest = take(&rest, BYTES_LIT(",\"cm\":false"));
     c->read_only = take(&rest, BYTES_LIT(",\"read\":true"));
     return bytes_eq(rest, BYTES_LIT("}"));
 }
@@ -178,6 +181,7 @@ static bool read_any_claims(struct bytes text, struct jwt_claims *c)
     bool fine;
 
     *c = (struct jwt_claims){.expires_s = JWT_NEVER, .read_only = json_is_true(json_object_get(claims, "read"))};
+    c->no_manifest = json_is_false(json_object_get(claims, "cm"));
     if (fid.n != 0 && fid.n < sizeof c->fid)
         memcpy(c->fid, fid.p, fid.n);
     fine = json_is_object(claims) && read_number(claims, "exp", &c->expires_s) && read_number(claims, "nbf", &c->not_before_s) &&

@@ -1,5 +1,5 @@
-/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Two claims of our
- * own narrow a token, "count" and "read"; SeaweedFS ignores them.  Pure; any thread. */
+/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Three claims of our
+ * own narrow a token, "count", "read" and "cm"; SeaweedFS ignores them.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_JWT_H
 #define DFS_NET_AUTH_JWT_H
 
@@ -25,6 +25,7 @@ enum jwt_verdict {
     JWT_EARLY,
     JWT_OTHER_FILE,
     JWT_READ_ONLY,
+    JWT_NO_MANIFEST,
 };
 
 /* The HMAC after it has taken the secret, which saves two of five SHA-256 blocks a token.  As secret as the secret itself. */
@@ -39,6 +40,7 @@ struct jwt_claims {
     uint64_t not_before_s;  /* read, never written */
     uint64_t count;         /* of the ids from fid on that it is for; 0: not said */
     bool read_only;
+    bool no_manifest; /* "cm":false */
 };
 
 /* Writes the token and a closing zero; returns its length.  claims->fid has nothing that JSON would escape. */

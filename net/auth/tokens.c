@@ -11,6 +11,9 @@
 #include "net/ascii.h"
 #include "net/sys/clock.h"
 
+/* No assign gives more ids.  Masters go on above the highest key that is stored, so a write to any "_N" could use up all keys. */
+#define COUNT_MAX UINT32_MAX
+
 struct key_pair {
     struct jwt_key keys[2]; /* the first signs */
     uint32_t count;
@@ -71,7 +74,7 @@ static bool name_file(struct bytes text, char out[FID_TEXT_MAX])
 
 size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX])
 {
-    struct jwt_claims claims = {.count = g->count, .read_only = g->use == TOKEN_READ};
+    struct jwt_claims claims = {.count = g->count, .read_only = g->use == TOKEN_READ, .no_manifest = g->no_manifest};
     const struct key_pair *p;
     size_t n;
 
@@ -134,7 +137,9 @@ static bool covers(const struct jwt_claims *c, struct bytes file)
         return false;
     if (c->count != 0)
         return asked.fid.key - first.key < c->count;
-    /* Without a count it is for its id with any "_N", as in SeaweedFS; but only for that one if it has an "_N" itself. */
+    if (asked.fid.key - first.key >= COUNT_MAX)
+        return false;
+    /* Without a count it is for its id with an "_N", as in SeaweedFS; but only for that one if it has an "_N" itself. */
     return asked.fid.key == first.key || (memchr(file.p, '_', file.n) != NULL && strchr(c->fid, '_') == NULL);
 }
 
@@ -147,6 +152,7 @@ static void explain(enum jwt_verdict verdict, const struct jwt_claims *c, uint64
         [JWT_BAD_SIGNATURE] = "the token is not signed with the key that this server has for such requests",
         [JWT_OTHER_FILE] = "the token is for another file",
         [JWT_READ_ONLY] = "the token is for reads only",
+        [JWT_NO_MANIFEST] = "the token writes no chunk manifest",
     };
 
     if (verdict == JWT_EXPIRED)
@@ -159,7 +165,7 @@ static void explain(enum jwt_verdict verdict, const struct jwt_claims *c, uint64
         snprintf(why, TOKEN_WHY_MAX, "%s", texts[verdict]);
 }
 
-enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why)
+static enum jwt_verdict judge(enum token_use use, bool manifest, struct bytes token, struct bytes file, char *why)
 {
     struct jwt_claims claims;
     enum jwt_verdict verdict;
@@ -175,7 +181,19 @@ enum jwt_verdict token_check(enum token_use use, struct bytes token, struct byte
         verdict = JWT_OTHER_FILE;
     if (verdict == JWT_GOOD && claims.read_only && use != TOKEN_READ) /* the two keys may be the same */
         verdict = JWT_READ_ONLY;
+    if (verdict == JWT_GOOD && claims.no_manifest && manifest)
+        verdict = JWT_NO_MANIFEST;
     if (verdict != JWT_GOOD && why != NULL)
         explain(verdict, &claims, now_s, why);
     return verdict;
+}
+
+enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why)
+{
+    return judge(use, false, token, file, why);
+}
+
+enum jwt_verdict token_check_manifest(struct bytes token, struct bytes file, char *why)
+{
+    return judge(TOKEN_WRITE, true, token, file, why);
 }

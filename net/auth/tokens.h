@@ -24,8 +24,9 @@ bool tokens_needed(enum token_use use);
 struct token_grant {
     enum token_use use;
     struct bytes file; /* begins with a file id; "_N", an extension, a name or a query may follow */
-    uint64_t count;    /* of the ids from that one on; 0: any "_N" */
+    uint64_t count;    /* of the ids from that one on; 0: any "_N" that an assign can give */
     uint32_t longer_s; /* than the settings say */
+    bool no_manifest;  /* it writes no chunk manifest */
 };
 /* Writes a token and returns its length; "" when there is no key for that use, or no file id. */
 size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX]);
@@ -38,5 +39,7 @@ struct bytes token_of_request(const struct http_head *head);
  * refusal, which tells nothing secret. */
 #define TOKEN_WHY_MAX 160u
 enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why);
+/* The same for writing the file as a chunk manifest, through which the files that it names can be read and deleted. */
+enum jwt_verdict token_check_manifest(struct bytes token, struct bytes file, char *why);
 
 #endif

@@ -23,14 +23,16 @@ static void as_claims(struct bytes claims)
     CHECK(token_check(TOKEN_WRITE, bytes_str(token), BYTES_LIT("/3,01637037d6_1"), why) != JWT_BAD_SIGNATURE);
 }
 
-/* What is issued for a file is good for it. */
+/* What is issued for a file is good for it, unless its "_N" is greater than any assign gives. */
 static void as_file(struct bytes file)
 {
     char token[JWT_TEXT_MAX];
     size_t n = token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = file}, token);
-    struct fid fid;
+    struct bytes rest = file, id;
+    struct fid fid, first;
 
-    CHECK(token_check(TOKEN_WRITE, bytes_of(token, n), file, NULL) == JWT_GOOD || n == 0 || fid_parse(file, &fid) != 0);
+    if (n != 0 && fid_parse(file, &fid) == 0 && bytes_split(&rest, '_', &id) && fid_parse(id, &first) == 0)
+        CHECK((token_check(TOKEN_WRITE, bytes_of(token, n), file, NULL) == JWT_GOOD) == (fid.key - first.key < UINT32_MAX));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -121,6 +121,23 @@ def issuing(c, g, n):
     c.equal(f'{n}: /delete', {ask_signed(x.volume, fid)[0] for x in g.nodes}, {404})
 
 
+def for_strangers(c, g, n):
+    def issued(target):
+        return g.wait('a token', lambda: token_in(ask(n.master, target)[1]))
+
+    def put(target, text):
+        return ask(url, target, 'PUT', json.dumps({'name': os.urandom(8).hex(), 'chunks': []}).encode(), bearer(text))[0]
+    assigned = issued('/dir/assign?replication=001&cm=false')
+    fid = claims_of(assigned)['fid']
+    lookup = '/dir/lookup?fileId=' + fid
+    url = g.wait('its place', lambda: json.loads(ask(n.master, lookup)[2]).get('locations'))[0]['url']
+    for what, text in (('assigned', assigned), ('looked up', issued(lookup + '&cm=no')), ('signed', token(WRITE_KEY, fid, cm=False))):
+        c.equal(f'{n}: {what} with cm=false, it writes no manifest',
+                [put(f'/{fid}?{x}', text) for x in ('cm=true', '%63m=T', 'cm=false', '')], [401, 401, 201, 201])
+    c.equal(f'{n}: the usual token does', put(f'/{fid}?cm=true', issued(lookup)), 201)
+    c.equal(f'{n}: but it cannot use up the keys', put(f'/{fid}_{1 << 60}', issued(lookup)), 401)
+
+
 def tools(c, g, folder):
     def tool(words, *more, cwd=folder):
         return run([o.dfs, *words.split(), '-master=' + g.masters, *more], cwd=cwd)
@@ -149,8 +166,9 @@ def three_nodes(c):
     with Cluster(o.dfs, 3, 'server', [*SMALL, '-security=' + toml, '-master.electionTimeout=10s']).start() as g:
         leader = g.settled()
         g.wait('three volume servers', lambda: len(nodes_of(leader.master)) == 3)
-        issuing(c, g, leader)
-        issuing(c, g, g.others(leader)[0])
+        for n in (leader, g.others(leader)[0]):
+            issuing(c, g, n)
+            for_strangers(c, g, n)
         write_toml(client := temp_folder(), KEYS)  # the cluster's key would open all without a token
         tools(c, g, client)
         c.equal('all end', g.end(), {})

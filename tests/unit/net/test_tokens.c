@@ -26,7 +26,7 @@ static enum jwt_verdict verdict_of(struct bytes token, uint64_t now_s)
 
 static void signs_as_others_do(void **state)
 {
-    struct jwt_claims longest = {"4294967295,ffffffffffffffffffffffff", UINT64_MAX - 1, 0, UINT64_MAX, true};
+    struct jwt_claims longest = {"4294967295,ffffffffffffffffffffffff", UINT64_MAX - 1, 0, UINT64_MAX, true, true};
     char token[JWT_TEXT_MAX];
     struct jwt_key key;
 
@@ -75,6 +75,7 @@ static void is_bound_to_its_files(void **state)
         {"/3,05637037d6_1", 2, true},   {"/3,06637037d6", 2, true},       {"/3,05637037d6_2", 2, false},
         {"/3,06637037d6", 0, false},    {"/3,03637037d6_1", 0, false},    {"/4,05637037d6", 0, false},
         {"/3,05637037d7", 0, false},    {"/3,0511111111/3,05637037d6", 0, false},
+        {"/3,05637037d6_4294967294", 0, true}, {"/3,05637037d6_4294967295", 0, false}, {"/3,7f00000000637037d6/_", 0, false},
         {"/3,05637037d6_18446744073709551615", 0, false}, {"/", 0, false}, {"", 0, false},
     };
     char token[JWT_TEXT_MAX];
