@@ -88,6 +88,11 @@ static bool has_key_file(void)
     return keyring_count() != 0;
 }
 
+static bool has_any_key(void)
+{
+    return has_key_file() || tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ);
+}
+
 /* ---- HTTP ---- */
 
 static bool told_key_counts(const struct gate_question *q)
@@ -96,6 +101,11 @@ static bool told_key_counts(const struct gate_question *q)
 }
 
 /* Of a request that another master has passed on, the client counts, not that master. */
+static bool client_is_listed(struct visit *v, const struct gate_question *q)
+{
+    return q->client.p == NULL || v->gate->white_list.n == 0 || address_is_listed(v, q->client);
+}
+
 static bool is_listed(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
     const struct whitelist *list = &v->gate->white_list;
@@ -104,7 +114,7 @@ static bool is_listed(struct visit *v, struct http_req *r, const struct gate_que
         return true;
     if (!told_key_counts(q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
         return refuse_address(v, http_req_peer(r));
-    return q->client.p == NULL || address_is_listed(v, q->client);
+    return client_is_listed(v, q);
 }
 
 static bool has_token(struct visit *v, struct http_req *r, const struct gate_question *q, enum token_use use)
@@ -125,7 +135,7 @@ static bool may_write(struct visit *v, struct http_req *r, const struct gate_que
 
 static bool may_look(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
-    if (!has_key_file() && !tokens_needed(TOKEN_WRITE) && !tokens_needed(TOKEN_READ))
+    if (!has_any_key())
         return true;
     return q->port == PORT_PUBLIC ? refuse(v, REFUSED_CLOSED, "this port only reads files") : is_listed(v, r, q);
 }
@@ -139,7 +149,7 @@ static bool may_administrate(struct visit *v, struct http_req *r, const struct g
         return true;
     if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
         return refuse(v, REFUSED_ADMIN, "this is served only at -master.port.admin");
-    if (!has_key_file() && !tokens_needed(TOKEN_WRITE))
+    if (!has_any_key())
         return true;
     return v->gate->white_list.n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
@@ -194,7 +204,7 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question 
         return true;
     if (q->need != NEED_UNSAID)
         v.proof = proof_check(http_header_get(head, PROOF_HEADER), head->method_text, head->path, head->query);
-    if (v.proof == PROOF_GOOD)
+    if (v.proof == PROOF_GOOD && client_is_listed(&v, q))
         return true;
     count_refusal(&v, http_req_peer(r));
     http_reply_begin(r, 401);

@@ -65,6 +65,9 @@ def http_routes():
     c.equal('the metrics port', [call(who, metrics, p)[0] for who in (STRANGER, LISTED) for p in ('/metrics', '/' + fid)],
             [401, 404, 200, 404])
     c.equal('a stranger cannot name a client', call(STRANGER, s.master, '/dir/assign', headers={'X-Dfs-Passed-For': LISTED})[0], 401)
+    passed = [{**proof(k.key, 'GET', '/dir/status'), 'X-Dfs-Passed-For': who} for who in (STRANGER, LISTED)]
+    c.equal('of what a master passes on, the client counts', [call(STRANGER, s.master, '/dir/status', headers=h)[0] for h in passed],
+            [401, 200])
 
 
 def grpc_routes():
