@@ -5,23 +5,26 @@
 #include "conf/key_file.h"
 #include "net/addr.h"
 #include "net/auth/gate.h"
+#include "net/sys/log.h"
 #include "net/tls/tls.h"
 
 #define LINE_TO_ADD "run `dfs key new`, and add key_file = \"/path/of/cluster.key\" under [cluster] in security.toml"
+
+static struct gate_settings at_start;
 
 static bool is_set(const struct setting *s)
 {
     return s->text[0] != '\0';
 }
 
-static int take_keys(struct security_settings *s)
+static int read_keys(struct security_settings *s, bool take)
 {
     const struct setting *file = &s->options.cluster_key_file;
     char why[KEY_FILE_WHY_MAX] = "out of memory";
     struct keyring k;
     int rc = key_file_read(file->text, &k, why);
 
-    if (rc == 0)
+    if (rc == 0 && take)
         rc = keyring_set(&k);
     sodium_memzero(&k, sizeof k);
     return rc == 0 ? 0 : security_settings_refuse(s, "%s: %s", file->where, why);
@@ -41,8 +44,6 @@ static int check_without_key(struct security_settings *s, const struct master_op
     const struct security_options *o = &s->options;
     const struct setting *closing = is_set(&o->write.key) ? &o->write.key : &o->read.key;
 
-    if (keyring_count() != 0)
-        return security_settings_refuse(s, "%s is gone: only a restart switches the key off", o->cluster_key_file.name);
     if (is_set(closing) && ((master != NULL && !tls_is_on(TLS_GRPC_MASTER)) || (volume && !tls_is_on(TLS_GRPC_VOLUME))))
         return security_settings_refuse(s, "%s: %s is set, but the gRPC port would obey everybody: " LINE_TO_ADD, closing->where,
                                         closing->name);
@@ -54,6 +55,23 @@ static int check_without_key(struct security_settings *s, const struct master_op
     return 0;
 }
 
+/* A key that came with a rotation of the log would cut this server off from the others. */
+int gate_check_reload(struct security_settings *s)
+{
+    const struct setting *file = &s->options.cluster_key_file;
+
+    if (is_set(file) != (keyring_count() != 0))
+        return security_settings_refuse(s, "%s is %s: only a restart switches the key on or off", file->name,
+                                        is_set(file) ? "new" : "gone");
+    return is_set(file) ? read_keys(s, false) : 0;
+}
+
+static void warn_of_change(const struct setting *s, bool was_on)
+{
+    if ((s->number != 0) != was_on)
+        log_warning("%s has changed: that takes a restart", s->name);
+}
+
 int gate_setup(struct security_settings *s, const struct config *c, enum command_id cmd, bool again)
 {
     const struct security_options *o = &s->options;
@@ -63,12 +81,14 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
     if (!master && !volume && cmd != CMD_CLUSTER)
         return 0;
     if (!again) {
-        struct gate_settings gate = {
+        at_start = (struct gate_settings){
             .ui = o->access_ui.number != 0,
             .replicate_by_token = o->replicate_by_token.number != 0,
             .master_http_certified = is_set(&o->https_master.ca) && is_set(&o->https_master.cert),
         };
-        gate_configure(&gate);
+        gate_configure(&at_start);
     }
-    return is_set(&o->cluster_key_file) ? take_keys(s) : check_without_key(s, master ? &c->master : NULL, volume);
+    warn_of_change(&o->access_ui, at_start.ui);
+    warn_of_change(&o->replicate_by_token, at_start.replicate_by_token);
+    return is_set(&o->cluster_key_file) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);
 }

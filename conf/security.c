@@ -169,8 +169,11 @@ static int apply_tls(struct security_settings *s, const struct config *c)
 {
     bool master = started.cmd == CMD_MASTER || (started.cmd == CMD_SERVER && c->common.run_master);
     bool volume = started.cmd == CMD_VOLUME || (started.cmd == CMD_SERVER && c->common.run_volume);
-    const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL);
+    struct grpc_tls_settings *grpc = &s->options.grpc_client;
 
+    if (started.cmd != CMD_CLUSTER) /* no other tool speaks gRPC, and its user may have no right to these files */
+        grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
+    const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL);
     return why == NULL ? 0 : security_settings_refuse(s, "%s", why);
 }
 
@@ -179,7 +182,7 @@ static int apply(struct security_settings *s, const struct config *c, bool again
 {
     const struct security_options *o = &s->options;
 
-    if (apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
+    if ((again && gate_check_reload(s) != 0) || apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
     if (again && strcmp(o->white_list.text, started.white_list) != 0)
         log_warning("%s has changed: that takes a restart", o->white_list.name);

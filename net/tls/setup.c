@@ -236,12 +236,29 @@ static bool plan_all(const struct security_options *o, const char *master_host, 
 
 /* ---- from plans to contexts ---- */
 
-static bool make_context(const struct tls_plan *p, bool was_on, struct tls_context **out)
+static bool limits_names(const char *names, const char *domain)
 {
-    if (settled && p->on != was_on)
+    return names[0] != '\0' || domain[0] != '\0';
+}
+
+/* A file that is half written must not open a port. */
+static bool checks_clients_as_before(const struct tls_plan *p, const struct tls_context *before)
+{
+    if (is_set(p->ca) != before->verifies)
+        return tls_refuse(p->ca, "is not taken: only a restart switches client certificates on or off");
+    if (p->grpc && limits_names(before->names, before->domain) && !limits_names(p->names, p->domain))
+        return tls_refuse(p->cert, "is not taken: the allowed names are gone, and only a restart lets every name in");
+    return true;
+}
+
+static bool make_context(const struct tls_plan *p, const struct tls_context *before, struct tls_context **out)
+{
+    if (settled && p->on != (before != NULL))
         return tls_refuse(p->cert, "is not taken: only a restart switches TLS on or off");
     if (!p->on)
         return true;
+    if (before != NULL && p->server && !checks_clients_as_before(p, before))
+        return false;
     const char *why = openssl_load();
     if (why != NULL)
         return tls_refuse(p->cert, "needs OpenSSL 3: %s", why);
@@ -299,7 +316,7 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
     bool ok = plan_all(o, master_host, volume_host, plans);
 
     for (int use = 0; use < TLS_USES && ok; use++)
-        ok = make_context(&plans[use], on[use], &contexts[use]);
+        ok = make_context(&plans[use], current[use], &contexts[use]); /* no other thread writes current[] */
     if (ok) {
         swap_with_current(contexts);
         warn_of_expiries();

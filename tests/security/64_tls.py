@@ -108,6 +108,12 @@ def strangers():
     edit(site, r'\[grpc\]', r'\g<0>\nallowed_wildcard_domain = ".site.example"')
     edit(site, r'\[https\.volume\]', r'\g<0>\nca = "tls/ca.crt"')
     s = site.server()
+    for lost, words in ((r'allowed_.*', 'allowed names are gone'), (r'\nca = "tls/ca.crt"', 'switches client certificates')):
+        shutil.copy(site.path('security.toml'), site.path('whole'))
+        edit(site, lost, '')
+        s.p.send_signal(signal.SIGHUP)
+        c.ok(f'a file that has lost lines opens nothing: {words}', s.says(words))
+        os.rename(site.path('whole'), site.path('security.toml'))
     for name, port in (('master', s.mgrpc), ('volume', s.vgrpc)):
         for who, shows, want in (('a name that is not listed', 'certs/friends', False), ('a listed name', 'certs/friend', True),
                                  ('a name in the domain', 'certs/a.site.example', True), ('no certificate', None, False),
@@ -118,6 +124,7 @@ def strangers():
     c.equal('https.volume.ca: none, foreign, ours',
             [site.ask(s.volume, '/healthz', context=site.context(x))[0] for x in (None, other.path('tls'), 'tls')], [0, 0, 200])
     c.equal('our client shows its certificate', upload(site, s.master)[0], 0)
+    c.equal('and needs none for gRPC', upload(site, s.master, env={'WEED_GRPC_CLIENT_KEY': 'none'})[0], 0)
     status, text = run([o.dfs, 'cluster', 'status', f'-master={s.master}', '-timeout=60s'], cwd=other.folder)
     c.ok('our client refuses another authority', status != 0 and 'unable to get local issuer' in text, text)
     ends_well(s)
@@ -205,6 +212,9 @@ def reload():
             c.ok('every port shows the new certificate', len(second) == 1 and second != first)
             shutil.copy(site.path('certs/client/node.key'), site.path('tls/node.key'))
             hang_up('is not the key of')
+            site.cert('127.0.0.1')
+            edit(site, r'\Z', '[cluster]\nkey_file = "none"\n')
+            hang_up('only a restart switches the key')
             edit(site, r'(?s).+', '')
             hang_up('only a restart switches TLS')
             c.equal('what is refused changes nothing', set(serials()), second)
