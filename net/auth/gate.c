@@ -103,7 +103,7 @@ static bool told_key_counts(const struct gate_question *q)
 /* Of a request that another master has passed on, the client counts, not that master. */
 static bool client_is_listed(struct visit *v, const struct gate_question *q)
 {
-    return q->client.p == NULL || v->gate->white_list.n == 0 || address_is_listed(v, q->client);
+    return q->client.p == NULL || address_is_listed(v, q->client);
 }
 
 static bool is_listed(struct visit *v, struct http_req *r, const struct gate_question *q)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tokens: where keys come from, what is refused at the start, an exchange of keys, and every way to a file in a store of three nodes.
 scale: every"""
+import concurrent.futures
 import json
 import os
 import re
@@ -138,6 +139,17 @@ def for_strangers(c, g, n):
     c.equal(f'{n}: but it cannot use up the keys', put(f'/{fid}_{1 << 60}', issued(lookup)), 401)
 
 
+def many_at_a_follower(c, g, n):
+    """Assigns that meet there go on by gRPC, and the follower signs."""
+    def assign(count):
+        text = g.wait('a token', lambda: token_in(ask(n.master, f'/dir/assign?replication=001&cm=false&count={count}')[1]))
+        claims = claims_of(text)
+        written = [ask(x.volume, '/' + claims['fid'], 'PUT', b'x', bearer(text))[0] for x in g.nodes]
+        return claims['count'], claims.get('cm'), 201 in written
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        c.equal('each of many assigns has its own token', list(pool.map(assign, range(1, 49))), [(x, False, True) for x in range(1, 49)])
+
+
 def tools(c, g, folder):
     def tool(words, *more, cwd=folder):
         return run([o.dfs, *words.split(), '-master=' + g.masters, *more], cwd=cwd)
@@ -169,6 +181,7 @@ def three_nodes(c):
         for n in (leader, g.others(leader)[0]):
             issuing(c, g, n)
             for_strangers(c, g, n)
+        many_at_a_follower(c, g, g.others(leader)[0])
         write_toml(client := temp_folder(), KEYS)  # the cluster's key would open all without a token
         tools(c, g, client)
         c.equal('all end', g.end(), {})
