@@ -1,5 +1,5 @@
-/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Three claims of our
- * own narrow a token, "count", "read" and "cm"; SeaweedFS ignores them.  Pure; any thread. */
+/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Three claims of
+ * our own narrow a token, "count", "read" and "cm"; SeaweedFS ignores them.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_JWT_H
 #define DFS_NET_AUTH_JWT_H
 
