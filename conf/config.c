@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <limits.h>
 #include <pwd.h>
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,12 +36,24 @@ const char *config_keep(struct config *c, const char *text, size_t n)
     return copy;
 }
 
+const char *config_keep_secret(struct config *c, const char *text)
+{
+    size_t n = strlen(text) + 1;
+
+    if (text[0] == '\0')
+        return "";
+    sodium_free(c->secret);
+    c->secret = sodium_init() != -1 ? sodium_malloc(n) : NULL;
+    return c->secret != NULL ? memcpy(c->secret, text, n) : NULL;
+}
+
 void config_release(struct config *c)
 {
     for (uint32_t i = 0; i < c->owned_count; i++)
         free(c->owned[i]);
     free(c->owned);
     free(c->given);
+    sodium_free(c->secret);
     memset(c, 0, sizeof *c);
 }
 
@@ -190,6 +203,7 @@ static int finish_volume(struct config *c, int cmd)
 
     v->ip = c->common.ip;
     v->ip_bind = c->common.ip_bind;
+    v->ip_bind_cluster = c->common.ip_bind_cluster;
     v->data_center = c->common.data_center;
     v->rack = c->common.rack;
     v->white_list = c->common.white_list;
@@ -218,6 +232,7 @@ static int finish_master(struct config *c, int cmd)
 
     m->ip = c->common.ip;
     m->ip_bind = c->common.ip_bind;
+    m->ip_bind_cluster = c->common.ip_bind_cluster;
     m->white_list = c->common.white_list;
     m->idle_timeout_s = c->common.idle_timeout_s;
     m->pulse_s = c->common.pulse_s;

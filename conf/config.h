@@ -14,7 +14,7 @@
 
 /* Options that both daemons share. */
 struct common_options {
-    const char *ip, *ip_bind;
+    const char *ip, *ip_bind, *ip_bind_cluster;
     const char *dir;         /* comma list of data folders */
     const char *max;         /* comma list */
     const char *min_free;    /* percent, or bytes with a unit */
@@ -24,6 +24,7 @@ struct common_options {
     const char *white_list;
     uint32_t pulse_s;
     const char *cpuprofile;
+    const char *key_file; /* of `dfs key` */
     const char *pid_file;
     const char *log_file;
     int log_level;
@@ -31,6 +32,8 @@ struct common_options {
     const char *metrics_ip;
     const char *options_file;
     const char *conf_file;
+    const char *security_file;
+    uint32_t cert_days;
     bool run_master, run_volume;
     uint32_t stop_timeout_s; /* SIGTERM: time for requests under way */
     bool read_redirect;      /* the older spelling of -readMode */
@@ -50,11 +53,14 @@ struct config {
     /* text that the values point into */
     char **owned;
     uint32_t owned_count, owned_cap;
+    char *secret;
     uint8_t *given; /* one byte per table row: set by the user */
 };
 
 /* Copies a text and keeps it until config_release(); NULL when out of memory. */
 const char *config_keep(struct config *c, const char *text, size_t n);
+/* The same for the one secret among the options, in place of the one before, in memory that no core dump has. */
+const char *config_keep_secret(struct config *c, const char *text);
 void config_release(struct config *c);
 
 /* Spreads the shared options over the daemons' own, splits lists, and checks what one row cannot see (lists of unequal length,

@@ -298,6 +298,11 @@ static const char *store_count(const struct option *o, void *at, uint64_t u)
     return NULL;
 }
 
+static bool is_secret(const struct option *o)
+{
+    return o->offset == offsetof(struct config, master.key);
+}
+
 /* Stores a value; NULL or why not (static, or in buf). */
 static const char *store_value(struct config *c, const struct option *o, const char *text, char *buf, size_t cap)
 {
@@ -342,7 +347,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
         *(uint32_t *)at = ms;
         return NULL;
     case OPTION_TEXT:
-        *(const char **)at = config_keep(c, text, strlen(text));
+        *(const char **)at = is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
         return *(const char **)at != NULL ? NULL : "out of memory";
     case OPTION_CHOICE:
         choice = choice_index(o->choices, text);
@@ -360,7 +365,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
 }
 
 /* systemd and compose files hand quotes over that were meant for a shell. */
-static const char *unquote(const char *value, char *buf, size_t cap)
+const char *option_unquote(const char *value, char *buf, size_t cap)
 {
     size_t n = strlen(value);
 
@@ -369,6 +374,14 @@ static const char *unquote(const char *value, char *buf, size_t cap)
     memcpy(buf, value + 1, n - 2);
     buf[n - 2] = '\0';
     return buf;
+}
+
+/* value: NULL for one that must not be shown. */
+static int complain_value(enum command_id cmd, const char *where, const char *name, const char *value, const char *why)
+{
+    if (value == NULL)
+        return complain(cmd, where, "the value of option '-%s' %s", name, why);
+    return complain(cmd, where, "value '%s' of option '-%s' %s", value, name, why);
 }
 
 static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
@@ -390,10 +403,10 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
                 o->help);
         return 0;
     }
-    value = unquote(value, bare, sizeof bare);
+    value = option_unquote(value, bare, sizeof bare);
     why = store_value(c, o, value, why_buf, sizeof why_buf);
     if (why != NULL)
-        return complain(cmd, where, "value '%s' of option '-%s' %s", value, name, why);
+        return complain_value(cmd, where, name, is_secret(o) ? NULL : value, why);
     if (c->given != NULL)
         c->given[o - option_table] = 1;
     return 0;
@@ -424,9 +437,9 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */
     if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED)
         return 0;
-    value = unquote(value, bare, sizeof bare);
+    value = option_unquote(value, bare, sizeof bare);
     why = store_value(c, o, value, why_buf, sizeof why_buf);
-    return why == NULL ? 0 : complain(section, where, "value '%s' of option '-%s' %s", value, name, why);
+    return why == NULL ? 0 : complain_value(section, where, name, is_secret(o) ? NULL : value, why);
 }
 
 int option_defaults(struct config *c)
@@ -480,6 +493,12 @@ static void word_last(int argc, char **argv, int i)
     argv[argc - 1] = word;
 }
 
+/* The last n bytes of a word, so that ps does not show them. */
+static void hide_value(char *word, size_t n)
+{
+    memset(word + strlen(word) - n, 'x', n);
+}
+
 /* Walks the words.  only: apply just this option (finding -options and -conf first), or NULL for all but those. */
 static int walk(struct config *c, enum command_id cmd, int argc, char **argv, const char *only, int *rest)
 {
@@ -522,6 +541,8 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             continue;
         if (set_row(c, cmd, o, name, value, NULL) != 0)
             return -1;
+        if (is_secret(o))
+            hide_value(argv[i], strlen(value));
     }
     *rest = i;
     return 0;

@@ -47,6 +47,8 @@ enum option_scope {
     IN_AGENT = 1 << 12,  /* dfs benchmark agent */
     IN_PLOT = 1 << 13,   /* dfs benchmark plot */
     IN_CLUSTER = 1 << 14, /* dfs cluster */
+    IN_CERT = 1 << 15,    /* dfs cert */
+    IN_KEY = 1 << 16,     /* dfs key */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
@@ -89,6 +91,8 @@ enum command_id {
     CMD_DOWNLOAD,
     CMD_DELETE,
     CMD_CLUSTER,
+    CMD_CERT,
+    CMD_KEY,
     CMD_COUNT
 };
 
@@ -129,6 +133,9 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
 /* The same for a section of dfs.ini: the name is looked up as `section` spells it, checked, and set only when `cmd` has it. */
 int option_set_in_section(struct config *c, enum command_id cmd, enum command_id section, const char *name, const char *value,
                           const char *where);
+
+/* A value from a file without the quotes around it: in buf, or the value itself. */
+const char *option_unquote(const char *value, char *buf, size_t cap);
 
 /* The option's name as this command spells it ("volume.port" in server). */
 void option_spelling(const struct option *o, enum command_id cmd, char *out, size_t cap);

@@ -43,6 +43,8 @@ void master_options_init(struct master_options *o)
         .idle_timeout_s = 30,
         .max_connections = 65536,
         .white_list = "",
+        .ip_bind_cluster = "",
+        .ip_admin = "127.0.0.1",
     };
 }
 
@@ -90,7 +92,7 @@ static struct group_options group_options_of(const struct master_options *o)
     struct group_options g = {
         .dir = o->dir,
         .self = {.port = (uint16_t)o->port, .grpc_port = (uint16_t)o->port_grpc},
-        .ip_bind = o->ip_bind,
+        .ip_bind = o->ip_bind_cluster,
         .raft_port = o->port_raft,
         .peers = o->peers,
         .key = o->key,
@@ -126,7 +128,6 @@ static int open_group(struct master_server *m)
 static int parse_options(struct master_server *m)
 {
     struct master_options *o = &m->options;
-    struct bytes bad;
 
     if (o->port_grpc == 0)
         o->port_grpc = o->port + ADDR_GRPC_PORT_STEP;
@@ -136,6 +137,8 @@ static int parse_options(struct master_server *m)
     }
     if (o->ip_bind[0] == '\0')
         o->ip_bind = o->ip;
+    if (o->ip_bind_cluster[0] == '\0')
+        o->ip_bind_cluster = o->ip_bind;
     size_t n = addr_join(bytes_str(o->ip), o->port, m->self);
     memcpy(m->self_grpc, m->self, n);
     snprintf(m->self_grpc + n, sizeof m->self_grpc - n, ".%u", o->port_grpc);
@@ -143,12 +146,14 @@ static int parse_options(struct master_server *m)
         log_error("default replication '%s' is none", o->default_replication);
         return DFS_EINVAL;
     }
-    whitelist_init(&m->white_list);
-    if (whitelist_add(&m->white_list, bytes_str(o->white_list), &bad) != 0) {
-        log_error("white list: '%.*s' is no address or network", (int)bad.n, bad.p);
-        return DFS_EINVAL;
-    }
-    return 0;
+    struct gate_options gate = {
+        .of_master = true,
+        .white_list = o->white_list,
+        .http_exposed = !addr_text_is_loopback(o->ip_bind),
+        .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
+        .has_admin_port = o->port_admin != 0,
+    };
+    return gate_init(&m->gate, &gate);
 }
 
 static void init_grower(struct master_server *m)
@@ -182,12 +187,20 @@ static int start_http(struct master_server *m)
     h.port = (uint16_t)o->port;
     h.handler = &master_http_handler;
     h.arg = m;
+    h.tls = TLS_HTTP_MASTER;
     h.server_header = DFS_NAME_AND_VERSION;
     h.max_connections = o->max_connections;
     h.idle_timeout_ms = o->idle_timeout_s * 1000;
     rc = http_server_new(&h, &m->http);
     if (rc != 0) {
         log_error("cannot listen at %s:%u (-master.port): %s", o->ip_bind, o->port, listener_error_text(rc));
+        return rc;
+    }
+    h.host = o->ip_admin[0] != '\0' ? o->ip_admin : o->ip_bind;
+    h.port = o->port_admin;
+    rc = h.port != 0 ? http_server_new(&h, &m->http_admin) : 0;
+    if (rc != 0) {
+        log_error("cannot listen at %s:%u (-master.port.admin): %s", h.host, h.port, listener_error_text(rc));
         return rc;
     }
     if (o->metrics_port == 0)
@@ -206,14 +219,23 @@ static int start_http(struct master_server *m)
     return 0;
 }
 
+static bool admits(struct grpc_call *call)
+{
+    struct master_server *m = grpc_call_server_arg(call);
+
+    return gate_admits_call(&m->gate, call);
+}
+
 static int start_grpc(struct master_server *m)
 {
     struct grpc_server_options g = {
         .loop = m->loop,
-        .host = m->options.ip_bind,
+        .host = m->options.ip_bind_cluster,
         .port = (uint16_t)m->options.port_grpc,
+        .tls = TLS_GRPC_MASTER,
         .methods = master_grpc_methods,
         .method_count = master_grpc_method_count,
+        .admits = admits,
         .max_connections = TOPOLOGY_NODES_MAX + GRPC_CLIENTS_MAX,
         .arg = m,
     };
@@ -317,8 +339,9 @@ static void on_drain_timer(void *arg)
 {
     struct master_server *m = arg;
     void (*done)(void *) = m->drain_done;
+    uint32_t open = http_server_connections(m->http) + (m->http_admin != NULL ? http_server_connections(m->http_admin) : 0);
 
-    if ((http_server_connections(m->http) > 0 || m->relay->count > 0) && loop_now_ms(m->loop) < m->drain_until_ms) {
+    if ((open > 0 || m->relay->count > 0) && loop_now_ms(m->loop) < m->drain_until_ms) {
         loop_timer_set(&m->drain_timer, 20);
         return;
     }
@@ -335,6 +358,8 @@ void master_server_drain(struct master_server *m, uint32_t timeout_ms, void (*do
     m->drain_until_ms = loop_now_ms(m->loop) + timeout_ms;
     loop_timer_cancel(&m->vacuum_timer);
     http_server_drain(m->http);
+    if (m->http_admin != NULL)
+        http_server_drain(m->http_admin);
     if (m->http_metrics != NULL)
         http_server_drain(m->http_metrics);
     grpc_server_drain(m->grpc);
@@ -363,6 +388,7 @@ void master_server_free(struct master_server *m)
     jobs_release(&m->jobs);
     work_pool_free(m->metrics_pool);
     http_server_free(m->http);
+    http_server_free(m->http_admin);
     http_server_free(m->http_metrics);
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
@@ -374,7 +400,7 @@ void master_server_free(struct master_server *m)
     relay_free(m->relay);
     metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
-    whitelist_release(&m->white_list);
+    gate_release(&m->gate);
     reception_release(&m->reception);
     loop_timer_release(&m->sweep);
     loop_timer_release(&m->vacuum_timer);

@@ -108,9 +108,21 @@ bool addr_is_public(struct bytes text)
     return true;
 }
 
+const char *addr_name(const struct addr *a)
+{
+    return a->name[0] != '\0' ? a->name : a->host;
+}
+
+static const char *own_scheme = "http://";
+
+void addr_use_https(void)
+{
+    own_scheme = "https://";
+}
+
 const char *addr_scheme(const char *public_url)
 {
-    return scheme_length(bytes_str(public_url)) != 0 ? "" : "http://";
+    return scheme_length(bytes_str(public_url)) != 0 ? "" : own_scheme;
 }
 
 size_t addr_join(struct bytes host, uint32_t port, char out[ADDR_TEXT_MAX])
@@ -238,6 +250,7 @@ int addr_look_up(struct addr *a)
     freeaddrinfo(list);
     if (n == 0)
         return DFS_ENOTFOUND;
+    memcpy(a->name, a->host, sizeof a->name);
     memcpy(a->host, hosts, n);
     a->host[n] = '\0'; /* an address that did not fit may have left its first bytes */
     return 0;
@@ -262,6 +275,18 @@ bool addr_is_any(const struct sockaddr *a)
     if (a->sa_family == AF_INET)
         return ((const struct sockaddr_in *)(const void *)a)->sin_addr.s_addr == INADDR_ANY;
     return memcmp(v6, &zero, sizeof zero) == 0 || (IN6_IS_ADDR_V4MAPPED(v6) && memcmp(&v6->s6_addr[12], &zero, 4) == 0);
+}
+
+bool addr_text_is_loopback(const char *host)
+{
+    struct in_addr v4;
+    struct in6_addr v6;
+
+    if (inet_pton(AF_INET, host, &v4) == 1)
+        return ntohl(v4.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+    if (inet_pton(AF_INET6, host, &v6) == 1)
+        return IN6_IS_ADDR_LOOPBACK(&v6) || (IN6_IS_ADDR_V4MAPPED(&v6) && v6.s6_addr[12] == IN_LOOPBACKNET);
+    return strcasecmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0;
 }
 
 bool addr_text_is_any(const char *host)

@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/http/http_client.h"
+#include "net/tls/tls.h"
 
 /* The leader knows who is down, so the others are not waited for much longer. */
 #define AFTER_LEADER_MS 1000u
@@ -44,6 +45,10 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     m->group = json_object_get(m->status, "Group");
     if (rc == DFS_EUNAVAILABLE)
         m->error = "no connection";
+    else if (status == 400)
+        m->error = "it is no master, or wants TLS: see -security";
+    else if (status == 401)
+        m->error = "it wants the cluster's key or an address on its white list";
     else if (m->status == NULL)
         m->error = rc == 0 ? "what listens there is no master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);
     if (--m->survey->pending == 0)
@@ -71,6 +76,7 @@ static int add_master(struct bytes entry, void *arg)
     if (addr_parse(entry, &m->at) != 0)
         return DFS_EINVAL;
     addr_format(&m->at, m->name);
+    m->at.plain = tls_masters_are_plain();
     if (addr_look_up(&m->at) != 0)
         m->error = "its name is not known";
     return 0;

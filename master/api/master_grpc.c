@@ -9,6 +9,7 @@
 #include "master/refusal.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 
 #define LOCATIONS_MAX 64
 
@@ -54,7 +55,7 @@ static void answer_assign(struct grpc_assign *g, int rc)
 {
     MasterPb__AssignResponse resp = MASTER_PB__ASSIGN_RESPONSE__INIT;
     MasterPb__Location storage[LOCATIONS_MAX], *list[LOCATIONS_MAX];
-    char fid[FID_TEXT_MAX];
+    char fid[FID_TEXT_MAX], token[JWT_TEXT_MAX];
 
     if (rc != 0) {
         struct refusal r = refusal_of(&g->assign, rc);
@@ -68,6 +69,8 @@ static void answer_assign(struct grpc_assign *g, int rc)
     }
     fid_format(&g->assign.fid, fid);
     resp.fid = fid;
+    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(fid), .count = g->assign.count}, token) != 0)
+        resp.auth = token;
     resp.count = g->assign.count;
     resp.n_replicas = describe_all(storage, list, g->assign.volume);
     if (g->assign.at < resp.n_replicas) {
@@ -120,9 +123,8 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
 
     if (req == NULL)
         return;
-    if (req->http_client[0] != '\0' && !whitelist_allows_host(&master_of_call(call)->white_list, req->http_client)) {
+    if (!gate_admits_passed_on(&master_of_call(call)->gate, call, req->http_client)) {
         grpc_request_free(req);
-        grpc_call_finish(call, GRPC_PERMISSION_DENIED, "the client is not on the -whiteList of this master");
         return;
     }
     g = calloc(1, sizeof *g + message.n);
@@ -193,7 +195,7 @@ static void on_assign_closed(struct grpc_call *call, enum grpc_status status, st
 struct lookup_storage {
     MasterPb__LookupVolumeResponse__VolumeIdLocation entry;
     MasterPb__Location locations[LOCATIONS_MAX], *list[LOCATIONS_MAX];
-    char error[RELAY_WHY_MAX + 32];
+    char error[RELAY_WHY_MAX + 32], token[JWT_TEXT_MAX];
 };
 
 static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest *req, size_t i, struct lookup_storage *s)
@@ -208,6 +210,8 @@ static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest 
     if (rc == 0) {
         s->entry.n_locations = describe_all(s->locations, s->list, v);
         s->entry.locations = s->list;
+        if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(text)}, s->token) != 0)
+            s->entry.auth = s->token;
         return 0;
     }
     if (rc == DFS_EINVAL)
@@ -314,30 +318,30 @@ static const struct grpc_call_ops configuration_ops = {.on_message = on_configur
 #define LEADER(ops, by) LEADER_OPS(ops, by, NULL)
 
 const struct grpc_method master_grpc_methods[] = {
-    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX},
-    {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0},
-    {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0},
-    {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0},
-    {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0},
-    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0},
-    {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/Statistics", LEADER(statistics_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/CollectionList", LEADER(collection_list_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0},
-    {"/master_pb.Seaweed/CollectionStatistics", LEADER(collection_statistics_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/VolumeList", LEADER(volume_list_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0},
-    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0},
-    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0},
-    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0},
-    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0},
-    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0},
-    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0},
-    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0},
+    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, NEED_SERVER},
+    {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/Statistics", LEADER(statistics_ops, BY_LEADER), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/CollectionList", LEADER(collection_list_ops, BY_LEADER), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/CollectionStatistics", LEADER(collection_statistics_ops, BY_LEADER), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/VolumeList", LEADER(volume_list_ops, BY_LEADER), 0, NEED_CLIENT},
+    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0, NEED_SERVER},
 };
 const uint32_t master_grpc_method_count = ARRAY_LEN(master_grpc_methods);

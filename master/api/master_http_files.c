@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
 
@@ -28,10 +29,35 @@ static void put_locations(struct jsonw *w, const struct topo_volume *v)
     jsonw_array_end(w);
 }
 
+/* With cm=false a client asks for a token that it can hand to a stranger.  A value that is unclear gets that one, too. */
+static size_t issue(const struct master_req *q, struct token_grant grant, char token[JWT_TEXT_MAX])
+{
+    grant.no_manifest = http_params_get(&q->params, "cm").p != NULL && !http_params_bool(&q->params, "cm", false);
+    return token_issue(&grant, token);
+}
+
+/* Clients of SeaweedFS look for the token in the header.  token: "" for none. */
+static void reply_with_token(struct master_req *q, int status, struct jsonw *w, const char *token)
+{
+    struct bytes text;
+
+    if (token[0] == '\0' || jsonw_done(w, &text) != 0) {
+        master_reply_json(q, status, w);
+        return;
+    }
+    http_reply_begin(q->http, status);
+    http_reply_header(q->http, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_header(q->http, "Cache-Control", BYTES_LIT("no-store"));
+    http_reply_headerf(q->http, "Authorization", "Bearer %s", token);
+    http_reply_bytes(q->http, text);
+    jsonw_release(w);
+}
+
 /* ---- /dir/assign ---- */
 
 void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count)
 {
+    char token[JWT_TEXT_MAX];
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
@@ -40,8 +66,10 @@ void master_reply_assigned(struct master_req *q, struct bytes fid, const char *u
     jsonw_put_str(&w, "url", url);
     jsonw_put_str(&w, "publicUrl", public_url);
     jsonw_put_u64(&w, "count", count);
+    if (issue(q, (struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count}, token) != 0)
+        jsonw_put_str(&w, "auth", token);
     jsonw_object_end(&w);
-    master_reply_json(q, 200, &w);
+    reply_with_token(q, 200, &w, token);
 }
 
 static void reply_assign(struct master_req *q)
@@ -162,17 +190,20 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 
 void master_lookup(struct master_req *q)
 {
-    struct bytes text = http_params_get(&q->params, "volumeId");
+    struct bytes text = http_params_get(&q->params, "volumeId"), file = http_params_get(&q->params, "fileId");
+    bool to_read = bytes_eq(http_params_get(&q->params, "read"), BYTES_LIT("yes"));
+    char token[JWT_TEXT_MAX];
     struct jsonw w;
     int status;
 
     if (text.n == 0)
-        text = http_params_get(&q->params, "fileId");
+        text = file;
     if (passes_on(q, lookup_answered_by(q->master, text)))
         return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
-    master_reply_json(q, status, &w);
+    issue(q, (struct token_grant){.use = to_read ? TOKEN_READ : TOKEN_WRITE, .file = status == 200 ? file : BYTES_NONE}, token);
+    reply_with_token(q, status, &w, token);
 }
 
 static void each_volume_id(struct master_req *q, void (*fn)(struct master_req *q, struct bytes text, void *arg), void *arg)

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/superblock.h"
 #include "net/sys/clock.h"
+#include "net/tls/setup.h"
 
 uint64_t master_resident_bytes(void)
 {
@@ -417,6 +418,7 @@ static void collect(struct metric_text *t, void *arg)
     metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
                        (unsigned long long)m->start_s);
     group_status_metrics(m, t);
+    gate_metrics(&m->gate, t);
     metric_text_printf(t,
                        "# TYPE SeaweedFS_master_received_heartbeats counter\n"
                        "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"
@@ -461,5 +463,7 @@ int master_metrics_init(struct master_server *m)
 {
     int rc = metrics_new(&m->metrics);
 
+    if (rc == 0 && m->options.more_metrics == NULL) /* else the volume server of this process shows them */
+        rc = metrics_collector(m->metrics, tls_metrics, NULL);
     return rc != 0 ? rc : metrics_collector(m->metrics, collect, m);
 }

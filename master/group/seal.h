@@ -7,7 +7,10 @@
  *   dialler    frames: 4 bytes of length, so many encrypted bytes, 16 bytes of tag
  *
  * Proofs and the frames' key are BLAKE2b, keyed, of a letter and both sides' random bytes.  The dialler proves first, so who only
- * reaches the port gets nothing to try keys on.  No socket in here; a seal belongs to one thread. */
+ * reaches the port gets nothing to try keys on.
+ *
+ * The keys of a key file (net/keyring.h) take the place of the text.  While there are two, the dialler makes one half of its proof
+ * with each, and the accepter goes on with one that it has, too.  No socket in here; a seal belongs to one thread. */
 #ifndef DFS_MASTER_GROUP_SEAL_H
 #define DFS_MASTER_GROUP_SEAL_H
 
@@ -31,12 +34,14 @@ enum seal_state {
 
 struct seal {
     enum seal_state state;
-    uint8_t key[SEAL_KEY_BYTES]; /* the group's; after the handshake the connection's */
+    const char *key_text;        /* the group's; borrowed, so that no copy is in a core dump */
+    uint8_t key[SEAL_KEY_BYTES]; /* the connection's, after the handshake */
     uint8_t nonces[2][SEAL_NONCE_BYTES];
+    uint32_t shared; /* number of the key that both have */
     uint64_t frames;
 };
 
-/* What is to be sent is appended to `out`, here and below. */
+/* key_text must outlive the seal.  What is to be sent is appended to `out`, here and below. */
 void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec *out);
 /* Takes one greeting or frame from the front of in[0 .. n); *used tells how long it was.  A frame is decrypted in its place, and
  * *frame points to it; it is empty after a greeting.  DFS_ESHORT: more bytes first; DFS_EDENIED: the other end has another key;

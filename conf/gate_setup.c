@@ -1,0 +1,94 @@
+#include "conf/gate_setup.h"
+
+#include <sodium.h>
+
+#include "conf/key_file.h"
+#include "net/addr.h"
+#include "net/auth/gate.h"
+#include "net/sys/log.h"
+#include "net/tls/tls.h"
+
+#define LINE_TO_ADD "run `dfs key new`, and add key_file = \"/path/of/cluster.key\" under [cluster] in security.toml"
+
+static struct gate_settings at_start;
+
+static bool is_set(const struct setting *s)
+{
+    return s->text[0] != '\0';
+}
+
+static int read_keys(struct security_settings *s, bool take)
+{
+    const struct setting *file = &s->options.cluster_key_file;
+    char why[KEY_FILE_WHY_MAX] = "out of memory";
+    struct keyring k;
+    int rc = key_file_read(file->text, &k, why);
+
+    if (rc == 0 && take)
+        rc = keyring_set(&k);
+    sodium_memzero(&k, sizeof k);
+    return rc == 0 ? 0 : security_settings_refuse(s, "%s: %s", file->where, why);
+}
+
+static int is_other_master(struct bytes entry, void *arg)
+{
+    const struct master_options *const *own = arg;
+    struct addr a;
+
+    return addr_parse(entry, &a) == 0 && (a.port != (*own)->port || strcmp(a.host, (*own)->ip) != 0);
+}
+
+/* Without a key file, certificates can close the gRPC ports, and -master.key the Raft port. */
+static int check_without_key(struct security_settings *s, const struct master_options *master, bool volume)
+{
+    const struct security_options *o = &s->options;
+    const struct setting *closing = is_set(&o->write.key) ? &o->write.key : &o->read.key;
+
+    if (is_set(closing) && ((master != NULL && !tls_is_on(TLS_GRPC_MASTER)) || (volume && !tls_is_on(TLS_GRPC_VOLUME))))
+        return security_settings_refuse(s, "%s: %s is set, but the gRPC port would obey everybody: " LINE_TO_ADD, closing->where,
+                                        closing->name);
+    if (master != NULL && tls_is_on(TLS_GRPC_MASTER) && master->key[0] == '\0' &&
+        addr_list_each(bytes_str(master->peers), is_other_master, (void *)&master) != 0)
+        return security_settings_refuse(s, "%s: %s is set, but the Raft port would take everybody for a master: add key = SECRET "
+                                        "under [master] in dfs.ini, or " LINE_TO_ADD, o->grpc_master.cert.where,
+                                        o->grpc_master.cert.name);
+    return 0;
+}
+
+/* A key that came with a rotation of the log would cut this server off from the others. */
+int gate_check_reload(struct security_settings *s)
+{
+    const struct setting *file = &s->options.cluster_key_file;
+
+    if (is_set(file) != (keyring_count() != 0))
+        return security_settings_refuse(s, "%s is %s: only a restart switches the key on or off", file->name,
+                                        is_set(file) ? "new" : "gone");
+    return is_set(file) ? read_keys(s, false) : 0;
+}
+
+static void warn_of_change(const struct setting *s, bool was_on)
+{
+    if ((s->number != 0) != was_on)
+        log_warning("%s has changed: that takes a restart", s->name);
+}
+
+int gate_setup(struct security_settings *s, const struct config *c, enum command_id cmd, bool again)
+{
+    const struct security_options *o = &s->options;
+    bool master = cmd == CMD_MASTER || (cmd == CMD_SERVER && c->common.run_master);
+    bool volume = cmd == CMD_VOLUME || (cmd == CMD_SERVER && c->common.run_volume);
+
+    if (!master && !volume && cmd != CMD_CLUSTER)
+        return 0;
+    if (!again) {
+        at_start = (struct gate_settings){
+            .ui = o->access_ui.number != 0,
+            .replicate_by_token = o->replicate_by_token.number != 0,
+            .master_http_certified = is_set(&o->https_master.ca) && is_set(&o->https_master.cert),
+        };
+        gate_configure(&at_start);
+    }
+    warn_of_change(&o->access_ui, at_start.ui);
+    warn_of_change(&o->replicate_by_token, at_start.replicate_by_token);
+    return is_set(&o->cluster_key_file) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);
+}
