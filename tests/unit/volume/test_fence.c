@@ -15,8 +15,8 @@
 #include "tests/support/volume_rig.h"
 
 #define OURS "0b6c1d8e-5f0a-4c39-9d27-3e1f00018c90"
-#define RECOVERED "0b6c1d8e-5f0a-4c39-9d27-3e1f0002aaaa"
-#define RECOVERED_TOO "0b6c1d8e-5f0a-4c39-9d27-3e1f0002bbbb"
+#define RECOVERED "0b6c1d8e-5f0a-8c39-9d27-3e1f0002aaaa"
+#define RECOVERED_EARLIER "0b6c1d8e-5f0a-8c39-9d27-3e1f00029999"
 #define OTHER "77777777-5f0a-4c39-9d27-3e1f00098c90"
 
 static char *dir;
@@ -115,7 +115,7 @@ static void test_changes_over_and_never_back(void **state)
     restart(NULL);
     assert_string_equal(fence_known(fence).cluster_id, RECOVERED);
     assert_false(admits(OURS " 51"));
-    assert_false(admits(RECOVERED_TOO " 51"));
+    assert_false(admits(RECOVERED_EARLIER " 51"));
     assert_false(admits(RECOVERED " 1"));
 }
 
