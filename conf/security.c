@@ -52,14 +52,17 @@ static bool is_found(const char *folder, const char *path, bool folder_is_for_it
 }
 
 /* Where SeaweedFS looks, in its order, and then beside dfs.ini. */
-static const char *find_toml(char path[PATH_MAX])
+static const char *find_toml(const char *conf_file, char path[PATH_MAX])
 {
+    const char *slash = strrchr(conf_file, '/');
+    char conf_dir[PATH_MAX];
     const char *const places[][2] = {{started.config_dir, ""}, {".", ""}, {getenv("HOME"), "/.seaweedfs"},
-                                     {"/usr/local/etc", "/seaweedfs"}, {"/etc", "/seaweedfs"}, {"/etc/dfs", ""}};
+                                     {"/usr/local/etc", "/seaweedfs"}, {"/etc", "/seaweedfs"}, {conf_dir, ""}, {"/etc/dfs", ""}};
     char folder[PATH_MAX - sizeof "/security.toml"];
 
+    snprintf(conf_dir, sizeof conf_dir, "%.*s", slash != NULL ? (int)(slash - conf_file) : 0, conf_file);
     for (size_t i = 0; i < ARRAY_LEN(places); i++) {
-        if (places[i][0] == NULL)
+        if (places[i][0] == NULL || places[i][0][0] == '\0')
             continue;
         snprintf(folder, sizeof folder, "%s%s", places[i][0], places[i][1]);
         snprintf(path, PATH_MAX, "%s/security.toml", folder);
@@ -130,8 +133,8 @@ static int check_keys(struct security_settings *s, const struct token_settings *
 static int read_all(struct reading *r, const struct config *c)
 {
     struct security_settings *s = &r->settings;
-    const char *toml = c->common.security_file[0] != '\0' ? c->common.security_file : find_toml(r->toml_path);
-    const char *ini = ini_find(c->common.conf_file);
+    const char *ini = ini_find(c->common.conf_file), *named = c->common.security_file;
+    const char *toml = named[0] != '\0' ? named : find_toml(ini != NULL ? ini : "", r->toml_path);
 
     security_settings_init(s);
     if ((toml != NULL && read_toml(r, toml) != 0) || (ini != NULL && read_ini(s, ini) != 0) ||
