@@ -181,12 +181,13 @@ static void on_copy_made(void *arg, enum grpc_status status, struct bytes messag
 static bool make_missing_copies(struct plan *p, struct topo_volume *v)
 {
     struct data_node *nodes[AGREED_COPIES_MAX];
+    const uint32_t count = p->count;
 
-    for (uint32_t i = 0; i < p->count; i++)
+    for (uint32_t i = 0; i < count; i++)
         if ((nodes[i] = server_of(&p->copies[i])) == NULL)
             return false;
     log_info("volume %u was left unfinished: its other copies are made", p->volume_id);
-    for (uint32_t i = 0; i < p->count; i++)
+    for (uint32_t i = 0; i < count; i++)
         if (topo_volume_replica(v, nodes[i]) == NULL && !nodes[i]->maintenance)
             p->pending += copy_make(nodes[i], p->plans->loop, p->volume_id, v->layout, 0, on_copy_made, p) == 0;
     return true;

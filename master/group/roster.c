@@ -20,6 +20,8 @@ void master_addr_format(const struct addr *a, char out[ADDR_TEXT_MAX])
 
 void master_addr_code(struct codec *c, struct addr *a)
 {
+    if (c->reads)
+        *a = (struct addr){0};
     codec_text(c, a->host, sizeof a->host);
     codec_u16(c, &a->port);
     codec_u16(c, &a->grpc_port);

@@ -12,7 +12,7 @@ static void on_change(void *arg)
 
 int lone_master_open(struct lone_master *m)
 {
-    struct group_options o = {.dir = m->dir, .self = {"127.0.0.1", 1, 2}, .peers = "", .key = "", .election_timeout_ms = 500};
+    struct group_options o = {.dir = m->dir, .self = {.host = "127.0.0.1", .port = 1}, .peers = "", .key = "", .election_timeout_ms = 500};
     int rc;
 
     CHECK(loop_new("test", &m->loop) == 0);
