@@ -473,6 +473,23 @@ static void a_transfer_takes_no_time(void **state)
     assert_true(consensus_serves(at(B)));
 }
 
+static void an_entry_of_a_newer_program_is_never_skipped(void **state)
+{
+    uint64_t applied;
+
+    (void)state;
+    make_group(1, NO_SNAPSHOTS);
+    applied = at(A)->applied;
+    assert_int_equal(consensus_propose(at(A), &(struct entry){.op = ENTRY_LEVEL + 100}), 0);
+    assert_int_equal(propose(A), 0);
+    journal_take(&sim.m[A].journal, &sim.m[A].write);
+    journal_written(&sim.m[A].journal, true);
+    consensus_written(at(A));
+    assert_int_equal(at(A)->rc, DFS_EVERSION);
+    assert_int_equal(at(A)->applied, applied);
+    assert_false(consensus_serves(at(A)));
+}
+
 /* ---- drawn ---- */
 
 static void lead_somehow(int i, int k)
@@ -557,6 +574,7 @@ int main(void)
         TEST(a_late_pre_vote_deposes_nobody),
         TEST(a_leader_that_is_gone_is_replaced_before_the_timeout),
         TEST(a_transfer_takes_no_time),
+        TEST(an_entry_of_a_newer_program_is_never_skipped),
         TEST(anything_in_any_order),
     };
 
