@@ -161,10 +161,10 @@ def other_keys_in_core_dumps():
     c.equal('the key of a certificate', (found(one.pid, sought), one.end()), ({'folder'}, 0))
 
     key = os.urandom(24).hex()
-    write_private(site.path('ini'), f'[master]\nkey = "{key}"\n')
+    ini = write_private(temp_folder() + '/ini', f'[master]\nkey = "{key}"\n')  # not beside the site's security.toml
     write_private(site.path('options'), f'key="{key}"\n')
     with Cluster(o.dfs, 3) as g:
-        for n, option in zip(g.nodes, ('-conf=' + site.path('ini'), '-options=' + site.path('options'), f'-key="{key}"')):
+        for n, option in zip(g.nodes, ('-conf=' + ini, '-options=' + site.path('options'), f'-key="{key}"')):
             n.start(option)
         g.settled()
         for n in g.nodes:
