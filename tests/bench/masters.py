@@ -146,7 +146,8 @@ def main():
             follower_row(dfs, rounds // 2), *([] if o.no_fleet else fleet.rows(o.build, o.quick))]
     text = '\n'.join([report.MASTERS_HEADING, '', report.machine_text(report.machine(rig.temp_folder())), '',
                       f'Command: `make bench-masters`; all on loopback. "Before" is the last release, commit {COMMIT}, run in turns with this '
-                      'program. Figures are medians, with the least and the greatest.', '', *report.table_of(rows), ''])
+                      'program. Figures are medians, with the least and the greatest; a ratio is the median of those of the rounds.',
+                      '', *report.table_of(rows), ''])
     print(text)
     if o.results:
         report.write_section(o.results, text)
