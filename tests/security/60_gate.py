@@ -161,7 +161,8 @@ def other_keys_in_core_dumps():
     c.equal('the key of a certificate', (found(one.pid, sought), one.end()), ({'folder'}, 0))
 
     key = os.urandom(24).hex()
-    ini = write_private(temp_folder() + '/ini', f'[master]\nkey = "{key}"\n')  # not beside the site's security.toml
+    ini = os.path.join(temp_folder(), 'ini')  # not beside the site's security.toml
+    write_private(ini, f'[master]\nkey = "{key}"\n')
     write_private(site.path('options'), f'key="{key}"\n')
     with Cluster(o.dfs, 3) as g:
         for n, option in zip(g.nodes, ('-conf=' + ini, '-options=' + site.path('options'), f'-key="{key}"')):
