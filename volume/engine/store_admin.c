@@ -1,6 +1,7 @@
 /* What the master and operators ask of the store: new volumes, volumes that go, marks.  Blocks: admin threads only. */
 #include <errno.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -43,27 +44,49 @@ static struct disk_location *pick_location(struct store *s, const bool *tried)
     return best;
 }
 
-static int allocate_in(struct disk_location *loc, const struct allocation *a)
+/* Puts the volume into the table, which takes its slot, before any file is made: two requests must not both get one id, or the last
+ * slot.  *loc is NULL when there is none.  *out comes with a reference. */
+static int take_slot(struct store *s, const struct allocation *a, const bool *tried, struct disk_location **loc,
+                     struct volume **out)
 {
-    struct volume *v;
-    int rc = volume_new(loc, a->id, a->collection, &v);
+    static pthread_mutex_t choosing = PTHREAD_MUTEX_INITIALIZER; /* before the store's lock */
+    struct volume *v = NULL;
+    int rc;
 
-    if (rc != 0)
-        return rc;
-    v->offset_width = disk_location_offset_width(loc);
-    v->sb = a->sb; /* before a heartbeat may tell of it */
-    /* The name first: two requests for one id must not both make files. */
-    rc = store_table_add(loc->store, v);
-    if (rc != 0) {
-        volume_unref(v);
-        return rc;
+    pthread_mutex_lock(&choosing);
+    *loc = pick_location(s, tried);
+    rc = *loc != NULL ? volume_new(*loc, a->id, a->collection, &v) : DFS_ENOSPC;
+    if (rc == 0) {
+        v->offset_width = disk_location_offset_width(*loc);
+        v->sb = a->sb; /* before a heartbeat may tell of it */
+        rc = store_table_add(s, v);
+        if (rc == 0) {
+            volume_ref(v);
+            *out = v;
+        } else {
+            volume_unref(v);
+        }
     }
-    volume_ref(v);
-    rc = volume_create(v, &a->sb, a->preallocate_bytes);
-    if (rc != 0)
-        store_table_remove(loc->store, v);
-    volume_unref(v);
+    pthread_mutex_unlock(&choosing);
     return rc;
+}
+
+/* Where it has tried, and in *rc how that went; NULL, and *rc as it was, when no slot is left. */
+static struct disk_location *try_allocation(struct store *s, const struct allocation *a, const bool *tried, int *rc)
+{
+    struct disk_location *loc;
+    struct volume *v = NULL;
+    int slot_rc = take_slot(s, a, tried, &loc, &v);
+
+    if (loc != NULL)
+        *rc = slot_rc;
+    if (slot_rc != 0)
+        return loc;
+    *rc = volume_create(v, &a->sb, a->preallocate_bytes);
+    if (*rc != 0)
+        store_table_remove(s, v);
+    volume_unref(v);
+    return loc;
 }
 
 static void explain_no_slot(struct store *s, char reason[256])
@@ -133,8 +156,7 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
         return rc;
     rc = DFS_ENOSPC;
     explain_no_slot(s, reason);
-    while ((loc = pick_location(s, tried)) != NULL) {
-        rc = allocate_in(loc, &a);
+    while ((loc = try_allocation(s, &a, tried, &rc)) != NULL) {
         if (rc == 0) {
             reason[0] = '\0';
             log_info("volume %" PRIu32 " of collection '%.*s' created in '%s'", volume_id, (int)collection.n, collection.p,
