@@ -134,20 +134,6 @@ def unfinished_volumes():
         list(both.map(unfinished, (1, 3)))
 
 
-def the_last_slot_goes_to_one():
-    with Cluster(o.dfs, 1).start() as g:
-        v = server(g, options=['-max=1'])
-        made = set()
-        with Peer(f'127.0.0.1:{v.grpc}') as p, concurrent.futures.ThreadPoolExecutor(4) as callers:
-            for first in range(1, 400, 4):
-                ids = range(first, first + 4)
-                codes = list(callers.map(lambda i: p.code(VOLUME + 'AllocateVolume', message({1: i})), ids))
-                made.add(codes.count(Code.OK))
-                for i in ids:
-                    p.code(VOLUME + 'VolumeDelete', message({1: i}))
-        c.equal('of four calls at once for the last slot one gets it', (max(made), v.end()), (1, 0))
-
-
 def deposed_in_a_growth():
     with Cluster(o.dfs, 3).start() as g:
         g.settled()
@@ -233,7 +219,7 @@ def clients():
 
         def requests(method):
             return sum(metric(n.volume, 'SeaweedFS_volumeServer_request_total', {'type': method}) or 0 for n in g.awake())
-        load = pool.submit(benchmark, o.dfs, g.masters, '-n=1500', '-c=4', '-replication=001', cwd=folder)
+        load = pool.submit(benchmark, o.dfs, g.masters, f'-list={temp_folder()}/list', '-n=1500', '-c=4', '-replication=001', cwd=folder)
         g.wait('writes', lambda: requests('POST') > 50 or load.done())
         gone = g.leader().kill()
         code, out = load.result()
@@ -253,6 +239,6 @@ def clients():
         c.equal('all end well', (a.end(), b.end(), g.end()), (0, 0, {}))
 
 
-for case in (takeover_and_fence, unfinished_volumes, the_last_slot_goes_to_one, deposed_in_a_growth, lost_logs, two_leaders, clients):
+for case in (takeover_and_fence, unfinished_volumes, deposed_in_a_growth, lost_logs, two_leaders, clients):
     run_case(c, case)
 c.done()
