@@ -112,7 +112,7 @@ static int open_port(struct node *n)
     if (n->list.count == 1 && n->consensus.roster.count <= 1 &&
         (!node_has_log(n) || roster_votes(&n->consensus.roster, n->journal.self_id)))
         return 0;
-    if (n->options.key[0] == '\0' && keyring_count() == 0 && !peer_is_loopback(&n->options.self))
+    if (n->options.key[0] == '\0' && keyring_count() == 0 && !addr_text_is_loopback(n->options.self.host))
         log_warning("no -master.key is set: whoever reaches port %u can pass for a master.  Give every master the same key in "
                     "dfs.ini", peer_raft_port(&n->options, &n->options.self));
     if (n->list.count == 2)

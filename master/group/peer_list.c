@@ -28,11 +28,6 @@ bool peer_list_has(const struct peer_list *l, const struct addr *a)
     return false;
 }
 
-bool peer_is_loopback(const struct addr *a)
-{
-    return addr_text_is_loopback(a->host);
-}
-
 uint16_t peer_raft_port(const struct group_options *o, const struct addr *a)
 {
     int64_t port = a->port + (o->raft_port != 0 ? (int64_t)o->raft_port - o->self.port : GROUP_PORT_STEP);
@@ -153,7 +148,7 @@ static int check_master(const struct group_options *o, const struct addr *a, cha
     if (peer_raft_port(o, a) == 0)
         return refuse(why, "the port of master %s:%u leaves no room for its Raft port: give -master.raftPort, at the same distance "
                            "from the HTTP port on every master", a->host, a->port);
-    if (peer_is_loopback(&o->self) && !peer_is_loopback(a) && addr_sockets(a, false, &sockets) == 0)
+    if (addr_text_is_loopback(o->self.host) && !addr_text_is_loopback(a->host) && addr_sockets(a, false, &sockets) == 0)
         return refuse(why, "-ip is %s, which master %s:%u cannot reach: give -ip the address that this machine has in "
                            "-master.peers", o->self.host, a->host, a->port);
     return 0;

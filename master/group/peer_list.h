@@ -17,8 +17,6 @@ struct peer_list {
 int peer_list_parse(const struct group_options *o, struct peer_list *out, char why[GROUP_TEXT_MAX]);
 /* By master_addr_equal(). */
 bool peer_list_has(const struct peer_list *l, const struct addr *a);
-/* Whether only this machine reaches it, going by its spelling. */
-bool peer_is_loopback(const struct addr *a);
 /* Where that master listens for the others; 0 when that leaves 16 bits. */
 uint16_t peer_raft_port(const struct group_options *o, const struct addr *a);
 

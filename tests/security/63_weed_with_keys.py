@@ -14,6 +14,7 @@ import beside  # noqa: F401
 from kit import complete_and_failed, form, run
 from rig import PATIENCE_S, Checks, Process, Server, arguments, free_port, temp_folder, wait_for, weed_binary
 from signed import KEYS, STRANGE_KEY, bearer, certificates, cluster_key, key_for, token, write_private, write_toml
+from tls_kit import exchange
 
 from cluster.nodes import Cluster, json_of, side_by_side
 
@@ -43,11 +44,7 @@ class Site:
         link = (http.client.HTTPSConnection(addr, timeout=PATIENCE_S, context=self.tls) if self.tls and not plain else
                 http.client.HTTPConnection(addr, timeout=PATIENCE_S))
         try:
-            link.request(method, path, body, headers or {})
-            answer = link.getresponse()
-            return answer.status, answer.read()
-        except (OSError, http.client.HTTPException):
-            return 0, b''
+            return exchange(link, path, method, body, headers)
         finally:
             link.close()
 
