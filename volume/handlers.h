@@ -82,6 +82,8 @@ struct volume_server {
     struct volume_lookup_asker *asker;
     struct volume_lookup *control_lookup; /* of the control loop */
     struct fid_turns *turns;
+    struct sets *sets;
+    struct budget *budget;
     struct volume_grpc *grpc;
     struct gate gate;
     struct cluster_key cluster_key;

@@ -37,9 +37,13 @@ MAY_INCLUDE = {
     'conf': set(MODULES),
 }
 # The two halves of volume/, and the headers through which the first uses the second.
-SERVER = {'volume', 'volume/read', 'volume/replica'}
+SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'mend', 'read', 'replica', 'sets'))}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'location', 'map', 'open', 'read', 'vacuum'))}
-ENGINE_FACE = {'volume/engine/store.h', 'volume/engine/needle_io.h', 'volume/engine/stage.h'}
+ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
+    'store', 'needle_io', 'stage',
+    'store_copy',
+    'mistakes',
+)}
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.

@@ -78,6 +78,7 @@ struct needle_undo {
     uint64_t stamps_ns[NEEDLE_UNDO_STAMPS_MAX];
     uint32_t count; /* 0: no undo */
     bool of_delete; /* what is taken back was a delete */
+    uint64_t before_ns; /* in a set: time of the live version that is put back, 0 = none; due only where the write replaced that */
 };
 
 struct needle_write {
@@ -90,6 +91,7 @@ struct needle_write {
     struct stage *stage;     /* data, finished; NULL = empty or delete */
     enum durability durability; /* raised to the store's own mode when lower */
     uint64_t append_at_ns;   /* given by the first server; 0 = stamp here */
+    uint32_t generation;     /* of the set that the first server went by; 0 = none: see below */
     bool explicit_ts;        /* last_modified_s was asked for: counts as a change */
     bool skip_cookie;        /* deletes only */
     bool privileged;         /* replica write, undo */
@@ -134,7 +136,11 @@ struct needle_write {
  * cannot be compared).
  *
  * Only the last record may pass a volume's size limit: it has to begin below it.  The first server has decided that for its
- * replicas: their volumes, whose lengths may differ a little, take a replica write up to a sixteenth of the limit beyond. */
+ * replicas: their volumes, whose lengths may differ a little, take a replica write up to a sixteenth of the limit beyond.
+ *
+ * In a strict set (store_copy.h) a write that names an older generation, or none, is DFS_EVERSION.  Times count for each needle:
+ * DFS_ESTALE when the time is closed or the needle has a later version, and last_ns is then a time to pass.  A delete that finds
+ * nothing leaves a tombstone all the same, and is DFS_ENOTFOUND when that is stored. */
 int needle_write_start(struct needle_write *w);
 
 #endif

@@ -1,0 +1,4 @@
+/* See mistakes.h. */
+#include "volume/engine/mistakes.h"
+
+enum mistake mistake_for_tests;

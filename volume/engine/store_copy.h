@@ -1,0 +1,84 @@
+/* A volume as one copy among several: which writes it refuses, its digest, and versions that come from a sister.
+ *
+ * A version of a needle is a record or a tombstone, known by its append time.  The digest is the sum modulo 2^64 of a hash of each
+ * live needle (key, cookie, Size, checksum, append time), so order, dead bytes and tombstones leave no trace in it.  A cut is a
+ * time; the digest as of a cut leaves out what versions with later times have changed.
+ *
+ * Calls block unless they say otherwise, and may bring DFS_ENOVOLUME, DFS_ELOADING, DFS_EUNAVAILABLE, DFS_EIO and DFS_ENOMEM. */
+#ifndef DFS_VOLUME_ENGINE_STORE_COPY_H
+#define DFS_VOLUME_ENGINE_STORE_COPY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+
+struct store;
+
+/* ---- which writes it takes ---- */
+struct copy_guard {
+    uint32_t generation; /* writes that name an older one, or none, are refused; 0 = it is in no strict set */
+    bool filling;        /* it takes no undos: it cannot know what a write has replaced */
+    bool awaits;         /* vacuum keeps the tombstones from behind the cut that was agreed on when this began */
+};
+/* Holds for all that the writer takes from now on; also for a volume that is still loading, and across unmount and mount.  It is
+ * not kept on the disk.  Any thread; does not block. */
+int store_copy_guard(struct store *s, uint32_t volume_id, struct copy_guard guard);
+
+/* ---- the digest ---- */
+#define COPY_CUT_STEP_NS (1ull << 28)
+#define COPY_CUT_STEPS 128u
+#define COPY_BUCKETS 512u
+
+/* Keys are handed out in order, so neighbours lie near each other in the file: they share a bucket. */
+static inline uint32_t copy_bucket_of(uint64_t key)
+{
+    return (uint32_t)(((key >> 6) * 0x9e3779b97f4a7c15ull) >> 55);
+}
+
+struct copy_facts {
+    bool summed;        /* the digest is known; else store_copy_sum() */
+    uint64_t digest;    /* of all that is published */
+    uint64_t opening;   /* differs each time that the volume is opened */
+    uint64_t changes;   /* rises with each version that is stored */
+    uint64_t newest_ns; /* no version here is later */
+    uint64_t closed_ns; /* writes and undos up to this time are refused; an opening closes the time before it */
+    uint64_t agreed_ns; /* all members had the same as of this cut; 0 = never */
+    uint64_t forgot_ns; /* every tombstone with a later time is still on record */
+};
+/* Any thread; does not block. */
+int store_copy_facts(struct store *s, uint32_t volume_id, struct copy_facts *out);
+
+/* Closes the cut, waits for what the writer has accepted, and tells the digest as of the cut (digest may be NULL).  That can be had
+ * for any cut from newest_ns on, and for multiples of COPY_CUT_STEP_NS up to COPY_CUT_STEPS before it but not from before the
+ * opening: else DFS_ESTALE.  DFS_ENOTFOUND: not summed.  The cut is closed in both cases. */
+int store_copy_close(struct store *s, uint32_t volume_id, uint64_t cut_ns, uint64_t *digest);
+/* The digest of each bucket as it is now.  DFS_ENOTFOUND: not summed. */
+int store_copy_buckets(struct store *s, uint32_t volume_id, uint64_t out[COPY_BUCKETS]);
+/* Notes an agreed cut.  It is on the disk with the next checkpoint, and before vacuum drops a tombstone for it.  DFS_ESTALE: the
+ * guard has another generation. */
+int store_copy_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t cut_ns);
+/* Computes the digest from the files while writes go on, and keeps that one.  pace() is told the bytes read, may sleep, and ends
+ * the work by an error.  *differed: there was another one before. */
+int store_copy_sum(struct store *s, uint32_t volume_id, int (*pace)(void *arg, uint64_t bytes), void *arg, bool *differed);
+
+/* ---- versions from a sister ---- */
+struct copy_version {
+    uint64_t key;
+    struct bytes record; /* as it stands in the sister's .dat; empty: a tombstone */
+    uint64_t time_ns;    /* of a tombstone */
+    bool as_it_is;       /* stored although its data do not verify: no copy is sound */
+    int rc;              /* out: 0 stored; DFS_EEXIST: what is here is the same, or wins; DFS_ECORRUPT */
+};
+struct copy_terms {
+    uint32_t generation; /* these two as they were before the versions were fetched */
+    uint64_t agreed_ns;
+    /* What is here gives way if its time is up to this: the cut, for a filling member; else 0.  Behind that the later time wins, of
+     * equal ones the greater checksum. */
+    uint64_t yields_ns;
+};
+/* Verifies the records and appends those that win, byte for byte; they are on the disk when it returns.  Closed cuts, cookies, a
+ * seal and an operator's mark do not hold them back.  DFS_ESTALE: the terms have changed; DFS_ENOSPC; DFS_EREADONLY. */
+int store_copy_merge(struct store *s, uint32_t volume_id, const struct copy_terms *terms, struct copy_version *v, uint32_t count);
+
+#endif
