@@ -29,6 +29,11 @@ def json_of(body):
     return {}
 
 
+def empty_folder(path):
+    for entry in os.scandir(path):
+        (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
+
+
 def side_by_side(checks, cases, at_once=4):
     """Runs cases, each a function or (function, arguments ...), that mostly wait for timers; each is first given its own checks.  ONLY
     in the environment chooses by a part of the name."""
@@ -126,9 +131,7 @@ class Node:
 
     def wipe(self):
         """Kills it and empties the master's folder, which may be a mount; volumes stay."""
-        self.kill()
-        for entry in os.scandir(self.mdir):
-            (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
+        empty_folder(self.kill().mdir)
         return self
 
     def must_live(self):
@@ -174,11 +177,14 @@ class Cluster:
         return self
 
     def __exit__(self, *_):
-        for process in [n.process for n in self.nodes if n.process] + self.stores:
+        for process in [n.process for n in self.everybody() if n.process] + self.stores:
             process.kill()
 
     def __getitem__(self, i):
         return self.nodes[i]
+
+    def everybody(self):
+        return self.nodes
 
     def add(self, host='127.0.0.1', kind=None):
         """One more node, not started; all get the longer list at their next start."""
@@ -212,14 +218,14 @@ class Cluster:
 
     def start(self):
         """All that do not run; does not wait."""
-        for n in self.nodes:
+        for n in self.everybody():
             if not n.process:
                 n.start()
         return self
 
     def end(self):
         """SIGTERM to all at once; {name: exit status} of those that ended badly."""
-        running = [n for n in self.nodes if n.process]
+        running = [n for n in self.everybody() if n.process]
         for n in running:
             n.thaw().process.p.terminate()
         for n in running:
@@ -234,14 +240,14 @@ class Cluster:
 
     def describe(self):
         """For the reader of a failure."""
-        return '\n'.join(f'{n} {n.full} {n.status() if n in self.awake() else "is down or frozen"}\n    ' +
-                         '\n    '.join(n.log_text().splitlines()[-8:]) for n in self.nodes)
+        return '\n'.join(f'{n} {n.full} {str(n.status())[:3000] if n.process and not n.frozen else "is down or frozen"}\n    ' +
+                         '\n    '.join(n.log_text().splitlines()[-8:]) for n in self.everybody())
 
     def wait(self, what, test, seconds=PATIENCE_S):
         """The first true value of test(); an error at once when a node ends by itself."""
         end = time.monotonic() + seconds
         while not (value := test()):
-            for n in self.nodes:
+            for n in self.everybody():
                 n.must_live()
             if time.monotonic() > end:
                 raise RuntimeError(f'{what} did not come within {seconds} s\n{self.describe()}')

@@ -1,0 +1,64 @@
+"""Reads volumes of version 3 as needle/FORMAT.md describes them, with no code of dfs."""
+import collections
+import pathlib
+import struct
+
+HEADER, TRAILER = struct.Struct('>IQI'), struct.Struct('>IQ')
+SUPERBLOCK_BYTES = 8
+EMPTY_FILE_PADDING = b'\xf1' * 4
+
+
+class Record(collections.namedtuple('Record', 'offset key cookie body checksum time_ns deletes')):
+    @property
+    def data(self):
+        return self.body[4:4 + int.from_bytes(self.body[:4], 'big')]
+
+    @property
+    def version(self):
+        """What must be equal on all copies."""
+        return self._replace(offset=0)
+
+    def __repr__(self):
+        what = 'tombstone' if self.deletes else f'{len(self.data)} bytes {self.data[:32]!r}'
+        return f'<{self.key:x} at {self.offset}, time {self.time_ns}, checksum {self.checksum:08x}: {what}>'
+
+
+def volume_of(fid):
+    return int(fid.lstrip('/').split(',')[0])
+
+
+def key_of(fid):
+    return int(fid.split(',')[1][:-8], 16)
+
+
+def records(path):
+    """In the order of the file, without dead bytes; up to the zeros or the half record at the end of one that is being written."""
+    dat, at = pathlib.Path(path).read_bytes(), SUPERBLOCK_BYTES
+    while at + HEADER.size <= len(dat):
+        cookie, key, size = HEADER.unpack_from(dat, at)
+        trailer = at + HEADER.size + size
+        padding = trailer + TRAILER.size
+        end = padding + 8 - padding % 8
+        if end > len(dat) or not any(dat[at:end]):
+            return
+        if key:
+            yield Record(at, key, cookie, dat[trailer - size:trailer], *TRAILER.unpack_from(dat, trailer),
+                         size == 0 and dat[padding:end] != EMPTY_FILE_PADDING)
+        at = end
+
+
+def last_records(path):
+    """{key: its last record}, tombstones too."""
+    return {r.key: r for r in records(path)}
+
+
+def content(path):
+    """{key: version} of the live needles: equal for copies that agree."""
+    return {key: r.version for key, r in last_records(path).items() if not r.deletes}
+
+
+def flip_bit(path, record):
+    """In the middle of its data; the server may be running."""
+    with open(path, 'r+b', buffering=0) as f:
+        f.seek(record.offset + HEADER.size + 4 + len(record.data) // 2)
+        f.write(bytes([record.data[len(record.data) // 2] ^ 0x10]))
