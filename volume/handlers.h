@@ -84,6 +84,8 @@ struct volume_server {
     struct fid_turns *turns;
     struct sets *sets;
     struct budget *budget;
+    struct scrub *scrub;
+    struct sweeper *sweeper;
     struct volume_grpc *grpc;
     struct gate gate;
     struct cluster_key cluster_key;

@@ -12,6 +12,7 @@
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/care/budget.h"
 #include "volume/fence.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
@@ -53,6 +54,8 @@ void volume_options_init(struct volume_options *o)
     o->compress = VOLUME_COMPRESS_OFF;
     o->read_mode = VOLUME_READ_PROXY;
     o->vacuum_bytes_per_s = so.vacuum_bytes_per_s;
+    o->scrub_days = VOLUME_SCRUB_DAYS_DEFAULT;
+    o->aside_hours = VOLUME_ASIDE_HOURS_DEFAULT;
     o->max_connections = VOLUME_MAX_CONNECTIONS_DEFAULT;
     o->idle_timeout_s = VOLUME_IDLE_TIMEOUT_S_DEFAULT;
     o->pre_stop_s = VOLUME_PRE_STOP_S_DEFAULT;
@@ -203,6 +206,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         find_self(s);
         rc = open_store(s);
     }
+    if (rc == 0)
+        rc = budget_new(s->store, o->background_bytes_per_s, &s->budget);
     if (rc == 0)
         rc = new_loops(s);
     if (rc == 0)
@@ -519,6 +524,7 @@ void volume_server_free(struct volume_server *s)
     if (s == NULL)
         return;
     atomic_store(&s->stopping, true);
+    budget_stop(s->budget);
     in_flight_close(&s->uploads);
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
@@ -557,6 +563,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->uploads);
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
+    budget_free(s->budget);
     fence_free(s->fence);
     free(s);
 }

@@ -22,6 +22,8 @@
 #define VOLUME_PRE_STOP_S_DEFAULT 10u
 #define VOLUME_IN_FLIGHT_WAIT_MS_DEFAULT 60000u
 #define VOLUME_MAX_CONNECTIONS_DEFAULT 65536u
+#define VOLUME_SCRUB_DAYS_DEFAULT 14
+#define VOLUME_ASIDE_HOURS_DEFAULT 24
 #define VOLUME_LOOPS_MAX 64u
 
 /* What a read does when the volume is not on this server. */
@@ -79,7 +81,10 @@ struct volume_options {
     bool read_check_always;      /* -readCheck always */
 
     /* maintenance */
-    uint64_t vacuum_bytes_per_s; /* -compactionMBps; 0 = unbounded */
+    uint64_t vacuum_bytes_per_s;     /* -compactionMBps; 0 = no bound of its own */
+    uint64_t background_bytes_per_s; /* -backgroundMBps, each disk; 0 = automatic */
+    double scrub_days;               /* -scrubDays; 0 = never */
+    double aside_hours;              /* -asideHours: how long a copy that is not needed any more is kept */
 
     /* limits */
     const char *white_list;      /* -whiteList: comma list of addresses and networks for writes and deletes; "" = all */

@@ -4,7 +4,18 @@
 
 #include <stdint.h>
 
+#define BUDGET_FIRST_BYTES_PER_S (128ull << 20)
+#define BUDGET_LEAST_BYTES_PER_S (5ull << 20)
+
 struct budget;
+struct store;
+
+/* One budget for each disk of the store, which is borrowed.  bytes_per_s 0 = automatic: the rate halves after a second in which
+ * clients had to wait for the disk, and else grows by an eighth.  DFS_ENOMEM. */
+int budget_new(struct store *store, uint64_t bytes_per_s, struct budget **out);
+/* Ends all waiting, now and later.  NULL is fine for both. */
+void budget_stop(struct budget *b);
+void budget_free(struct budget *b);
 
 /* Who goes first when several wait. */
 enum budget_use { BUDGET_COPY, BUDGET_VACUUM, BUDGET_SCRUB };

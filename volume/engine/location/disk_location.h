@@ -69,6 +69,7 @@ struct disk_location {
     atomic_bool no_room_told;       /* "no room to preallocate" is said once */
     uint32_t identity_cursor;       /* next volume whose file is looked at */
     _Atomic uint64_t loaded, to_load;
+    _Atomic uint64_t slow_reads;    /* of clients, since start: background work gives way to them */
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 

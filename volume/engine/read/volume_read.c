@@ -20,6 +20,7 @@
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */
 #define META_WHOLE_MAX (64u * 1024u)
 #define LOG_INTERVAL_MS 1000u
+#define SLOW_READ_MS 20u
 
 /* ---- what went wrong ---- */
 
@@ -191,6 +192,7 @@ static void run_fetch(struct needle_read *r)
 static void run_step(struct work *work)
 {
     struct needle_read *r = CONTAINER_OF(work, struct needle_read, work);
+    uint64_t began_ms = clock_mono_ms();
 
     switch ((enum needle_read_step)r->step) {
     case NEEDLE_READ_FETCH:
@@ -205,6 +207,8 @@ static void run_step(struct work *work)
     case NEEDLE_READ_READY:
         break;
     }
+    if (clock_mono_ms() - began_ms > SLOW_READ_MS)
+        atomic_fetch_add_explicit(&r->volume->location->slow_reads, 1, memory_order_relaxed);
 }
 
 static void on_step(struct work *work)

@@ -1,0 +1,31 @@
+/* Folders by their disks: see store_care.h. */
+#include "volume/engine/store_care.h"
+
+#include "needle/check.h"
+#include "volume/engine/store_internal.h"
+
+uint32_t store_disk_of(const struct store *s, uint32_t folder)
+{
+    uint32_t first = 0;
+
+    CHECK(folder < s->location_count);
+    while (s->locations[first]->dev != s->locations[folder]->dev)
+        first++;
+    return first;
+}
+
+uint64_t store_disk_hold_ups(struct store *s, uint32_t disk)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = disk; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
+        struct writeback_stats wb;
+
+        if (loc->dev != s->locations[disk]->dev || loc->writeback == NULL)
+            continue;
+        writeback_stats(loc->writeback, &wb);
+        sum += wb.paced_ns + atomic_load_explicit(&loc->slow_reads, memory_order_relaxed);
+    }
+    return sum;
+}
