@@ -31,7 +31,7 @@
 
 struct fence;
 struct heartbeat;
-struct volume_grpc;
+struct rpc_server;
 struct read_op;
 struct answer_share;
 struct text_length;
@@ -69,7 +69,7 @@ struct vs_loop {
 struct volume_server {
     struct volume_options o;
     struct loop *accept_loop;
-    struct loop *control; /* heartbeat, look-ups, gRPC */
+    struct loop *control; /* heartbeat, look-ups */
     struct vs_loop *loops;
     struct loop **loop_list;
     uint32_t loop_count;
@@ -86,7 +86,8 @@ struct volume_server {
     struct budget *budget;
     struct scrub *scrub;
     struct sweeper *sweeper;
-    struct volume_grpc *grpc;
+    struct rpc_server *grpc;
+    struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
     struct gate gate;
     struct cluster_key cluster_key;
     struct work_pool *pool; /* inflating, compressing, resolving names, rendering status */

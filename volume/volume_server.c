@@ -9,17 +9,18 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/grpc_caller.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/care/budget.h"
 #include "volume/fence.h"
+#include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 #include "volume/read/image_answer.h"
 #include "volume/read/relay.h"
 #include "volume/replica/replicate.h"
-#include "volume/volume_grpc.h"
 
 #define WORK_THREADS_MIN 2u
 #define DELETE_READ_BYTES 4096u /* answers of a line */
@@ -369,12 +370,16 @@ static void start_control(struct volume_server *s)
 int volume_server_start(struct volume_server *s)
 {
     const struct volume_options *o = &s->o;
-    int rc = volume_grpc_new(s, s->control, &s->grpc); /* before its loop runs */
+    int rc = rpc_server_new(s, volume_grpc_tables, &s->grpc);
     if (rc != 0) {
         log_error("cannot listen on %s:%u (-port.grpc): %s", o->ip_bind_cluster, o->port_grpc, listener_error_text(rc));
         return rc;
     }
-    rc = start_loops(s);
+    rc = grpc_caller_new(TLS_GRPC_VOLUME_CLIENT, &s->caller);
+    if (rc == 0)
+        rc = start_loops(s);
+    if (rc == 0)
+        rc = rpc_server_start(s->grpc);
     if (rc != 0) {
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
@@ -430,7 +435,7 @@ static void on_control_stop(struct loop_msg *msg)
 {
     struct control_stop *c = CONTAINER_OF(msg, struct control_stop, msg);
     heartbeat_stop(c->s->heartbeat);
-    volume_grpc_drain(c->s->grpc);
+    rpc_server_drain(c->s->grpc);
     loop_timer_cancel(&c->s->maintain_timer);
     free(c);
 }
@@ -528,14 +533,16 @@ void volume_server_free(struct volume_server *s)
     in_flight_close(&s->uploads);
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
+    grpc_caller_stop(s->caller);
+    rpc_server_stop(s->grpc);
     stop_loops(s);
     close_doors(s);
     if (s->control != NULL)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
-    volume_grpc_free(s->grpc);
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
     heartbeat_free(s->heartbeat);
+    rpc_server_free(s->grpc);
     volume_lookup_free(s->control_lookup);
     volume_lookup_asker_free(s->asker);
     fid_turns_free(s->turns);
@@ -565,5 +572,6 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->pictures);
     budget_free(s->budget);
     fence_free(s->fence);
+    grpc_caller_free(s->caller);
     free(s);
 }

@@ -3,9 +3,15 @@
 #define DFS_NET_SYS_THREAD_H
 
 #include <pthread.h>
+#include <stdint.h>
 
 /* Starts a thread with all signals blocked except those of a fault of its own (SIGSEGV and the like): if these were blocked, the
  * process would end before the handler of a debugger or a sanitizer can say where it was.  DFS_ENOTHREAD. */
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg);
+
+/* The moment so many ms from now, for thread_wait(). */
+struct timespec thread_deadline(uint64_t ms);
+/* pthread_cond_wait() until that moment at most, whatever happens to the wall clock.  DFS_ETIMEOUT. */
+int thread_wait(pthread_cond_t *cond, pthread_mutex_t *lock, const struct timespec *deadline);
 
 #endif

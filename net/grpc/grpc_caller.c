@@ -1,0 +1,382 @@
+/* A stream has two sides: its reader, which waits, and the loop, which has the call.  The reader asks for everything by one
+ * message, the poke, and the loop then looks at what is due: to start, to go on, or to end.  The loop frees the stream. */
+#include "net/grpc/grpc_caller.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/grpc/grpc_parcel.h"
+#include "net/sys/thread.h"
+
+#define SILENCE_MS_DEFAULT 60000u
+#define UNREAD_BYTES_MAX (2u << 20)
+#define IDLE_LINES_MAX 256u
+
+/* A channel, and where it leads. */
+struct line {
+    TAILQ_ENTRY(line) entry;
+    struct addr to;
+    struct grpc_channel *channel;
+    uint32_t calls;
+};
+
+struct grpc_caller {
+    enum tls_use tls;
+    TAILQ_HEAD(, line) lines; /* the loop's; the one that was used last comes first */
+
+    pthread_mutex_t lock; /* of what follows, and of the shared part of every stream */
+    pthread_cond_t news;
+    struct loop *loop; /* NULL before the first call */
+    bool stopped;
+};
+
+struct grpc_stream {
+    struct grpc_caller *caller;
+    struct addr to;
+    char path[GRPC_PATH_MAX + 1];
+    uint32_t deadline_ms;
+    size_t message_max;
+
+    /* the reader's */
+    struct grpc_ask *ask;
+    ProtobufCMessage *current;
+
+    /* the loop's */
+    struct grpc_parcel *request; /* NULL once the call is started */
+    struct grpc_call *call;
+    struct line *line;
+
+    /* shared */
+    struct loop_msg poke;
+    struct grpc_parcels unread;
+    bool poked, paused, ended, abandoned;
+    enum grpc_status status;
+    char why[GRPC_WHY_MAX];
+};
+
+/* ---- on the loop ---- */
+
+static void line_free(struct grpc_caller *c, struct line *l)
+{
+    TAILQ_REMOVE(&c->lines, l, entry);
+    grpc_channel_free(l->channel);
+    free(l);
+}
+
+static int line_for(struct grpc_caller *c, const struct addr *to, struct line **out)
+{
+    struct line *l, *idlest = NULL;
+    uint32_t idle = 0;
+    TAILQ_FOREACH(l, &c->lines, entry) {
+        if (l->to.grpc_port == to->grpc_port && addr_same_host(l->to.host, to->host) && strcmp(l->to.name, to->name) == 0)
+            break;
+        if (l->calls == 0 && ++idle >= IDLE_LINES_MAX)
+            idlest = l;
+    }
+    if (l != NULL) {
+        TAILQ_REMOVE(&c->lines, l, entry);
+    } else {
+        l = calloc(1, sizeof *l);
+        int rc = l == NULL ? DFS_ENOMEM : grpc_channel_new(c->loop, to, NULL, NULL, &l->channel);
+        if (rc != 0) {
+            free(l);
+            return rc;
+        }
+        l->to = *to;
+        grpc_channel_set_tls(l->channel, c->tls);
+    }
+    TAILQ_INSERT_HEAD(&c->lines, l, entry);
+    if (idlest != NULL)
+        line_free(c, idlest);
+    *out = l;
+    return 0;
+}
+
+static void stream_free(struct grpc_stream *st)
+{
+    grpc_parcels_clear(&st->unread);
+    free(st->request);
+    free(st);
+}
+
+static void stream_end(struct grpc_stream *st, enum grpc_status status, struct bytes why)
+{
+    pthread_mutex_lock(&st->caller->lock);
+    st->ended = true;
+    st->status = status;
+    snprintf(st->why, sizeof st->why, "%.*s", (int)why.n, why.n > 0 ? (const char *)why.p : "");
+    bool unused = st->abandoned && !st->poked;
+    pthread_cond_broadcast(&st->caller->news);
+    pthread_mutex_unlock(&st->caller->lock);
+    if (unused)
+        stream_free(st);
+}
+
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    struct grpc_stream *st = grpc_call_user(call);
+    struct grpc_parcel *p = grpc_parcel_copy(message);
+    if (p == NULL) {
+        grpc_call_cancel(call);
+        return;
+    }
+    pthread_mutex_lock(&st->caller->lock);
+    grpc_parcels_push(&st->unread, p);
+    if (st->unread.bytes > UNREAD_BYTES_MAX) {
+        st->paused = true;
+        grpc_call_pause(call);
+    }
+    pthread_cond_broadcast(&st->caller->news);
+    pthread_mutex_unlock(&st->caller->lock);
+}
+
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct grpc_stream *st = grpc_call_user(call);
+    st->call = NULL;
+    st->line->calls--;
+    stream_end(st, status, message);
+}
+
+static void stream_start(struct grpc_stream *st)
+{
+    static const struct grpc_call_ops ops = {.on_message = on_message, .on_closed = on_closed};
+    struct grpc_parcel *request = st->request;
+    st->request = NULL;
+    int rc = line_for(st->caller, &st->to, &st->line);
+    if (rc == 0) {
+        grpc_channel_set_message_max(st->line->channel, st->message_max);
+        rc = grpc_call_start(st->line->channel, st->path, &ops, st, st->deadline_ms, &st->call);
+    }
+    if (rc != 0) {
+        stream_end(st, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)));
+    } else {
+        st->line->calls++;
+        if (grpc_call_send_raw(st->call, bytes_of(request->p, request->n)) == 0)
+            grpc_call_half_close(st->call);
+        else
+            grpc_call_cancel(st->call);
+    }
+    free(request);
+}
+
+static void on_poke(struct loop_msg *msg)
+{
+    struct grpc_stream *st = CONTAINER_OF(msg, struct grpc_stream, poke);
+    pthread_mutex_lock(&st->caller->lock);
+    st->poked = false;
+    bool abandoned = st->abandoned;
+    pthread_mutex_unlock(&st->caller->lock);
+    if (abandoned && st->call == NULL)
+        stream_free(st);
+    else if (abandoned)
+        grpc_call_cancel(st->call);
+    else if (st->request != NULL)
+        stream_start(st);
+    else if (st->call != NULL)
+        grpc_call_resume(st->call);
+}
+
+/* ---- the reader ---- */
+
+static void poke_locked(struct grpc_stream *st)
+{
+    if (!st->poked)
+        loop_post(st->caller->loop, &st->poke);
+    st->poked = true;
+}
+
+static int fail(struct grpc_ask *ask, int rc)
+{
+    ask->status = rc == DFS_EUNAVAILABLE ? GRPC_UNAVAILABLE : grpc_status_from_err(rc);
+    snprintf(ask->why, sizeof ask->why, "%s", dfs_err_text(rc));
+    return rc;
+}
+
+static int need_loop_locked(struct grpc_caller *c)
+{
+    if (c->stopped)
+        return DFS_ECANCELLED;
+    if (c->loop != NULL)
+        return 0;
+    int rc = loop_new("dfs-caller", &c->loop);
+    if (rc == 0)
+        rc = loop_start(c->loop);
+    if (rc != 0) {
+        loop_free(c->loop);
+        c->loop = NULL;
+    }
+    return rc;
+}
+
+int grpc_stream_open(struct grpc_caller *c, struct grpc_ask *ask, struct grpc_stream **out)
+{
+    CHECK(loop_current() == NULL && strlen(ask->path) <= GRPC_PATH_MAX);
+    ask->status = GRPC_OK;
+    ask->why[0] = '\0';
+    struct grpc_stream *st = malloc(sizeof *st);
+    if (st == NULL)
+        return fail(ask, DFS_ENOMEM);
+    *st = (struct grpc_stream){.caller = c, .to = *ask->to, .deadline_ms = ask->deadline_ms, .ask = ask, .poke.run = on_poke};
+    snprintf(st->path, sizeof st->path, "%s", ask->path);
+    st->message_max = ask->message_max != 0 ? ask->message_max : GRPC_RESPONSE_MAX_DEFAULT;
+    st->request = grpc_parcel_pack(ask->request);
+    int rc = st->request == NULL ? DFS_ENOMEM : addr_look_up(&st->to) != 0 ? DFS_EUNAVAILABLE : 0;
+
+    pthread_mutex_lock(&c->lock);
+    if (rc == 0)
+        rc = need_loop_locked(c);
+    if (rc == 0)
+        poke_locked(st);
+    pthread_mutex_unlock(&c->lock);
+    if (rc != 0) {
+        stream_free(st);
+        return fail(ask, rc);
+    }
+    *out = st;
+    return 0;
+}
+
+/* Until there is a message, or the end. */
+static int wait_locked(struct grpc_stream *st)
+{
+    struct grpc_caller *c = st->caller;
+    struct timespec until = thread_deadline(st->ask->silence_ms != 0 ? st->ask->silence_ms : SILENCE_MS_DEFAULT);
+    for (bool late = false; !c->stopped; late = thread_wait(&c->news, &c->lock, &until) != 0) {
+        if (st->unread.first != NULL || st->ended)
+            return 0;
+        if (late)
+            return DFS_ETIMEOUT;
+    }
+    return DFS_ECANCELLED;
+}
+
+static void drop_current(struct grpc_stream *st)
+{
+    if (st->current != NULL)
+        protobuf_c_message_free_unpacked(st->current, NULL);
+    st->current = NULL;
+}
+
+int grpc_stream_next(struct grpc_stream *st, const ProtobufCMessage **message)
+{
+    drop_current(st);
+    *message = NULL;
+    pthread_mutex_lock(&st->caller->lock);
+    int rc = wait_locked(st);
+    struct grpc_parcel *p = rc == 0 ? grpc_parcels_pop(&st->unread) : NULL;
+    if (st->paused && st->unread.bytes <= UNREAD_BYTES_MAX / 2) {
+        st->paused = false;
+        poke_locked(st);
+    }
+    pthread_mutex_unlock(&st->caller->lock);
+    if (rc != 0)
+        return fail(st->ask, rc);
+    if (p == NULL) {
+        st->ask->status = st->status;
+        memcpy(st->ask->why, st->why, sizeof st->why);
+        return grpc_err_from_status(st->status);
+    }
+    *message = st->current = grpc_unpack(st->ask->response_type, bytes_of(p->p, p->n));
+    free(p);
+    return st->current != NULL ? 0 : fail(st->ask, DFS_EPROTO);
+}
+
+void grpc_stream_close(struct grpc_stream *st)
+{
+    if (st == NULL)
+        return;
+    struct grpc_caller *c = st->caller;
+    drop_current(st);
+    pthread_mutex_lock(&c->lock);
+    st->abandoned = true;
+    poke_locked(st);
+    pthread_mutex_unlock(&c->lock);
+}
+
+int grpc_caller_each(struct grpc_caller *c, struct grpc_ask *ask, int (*take)(void *arg, const ProtobufCMessage *message),
+                     void *arg)
+{
+    struct grpc_stream *st = NULL;
+    int rc = grpc_stream_open(c, ask, &st);
+    while (rc == 0) {
+        const ProtobufCMessage *m;
+        rc = grpc_stream_next(st, &m);
+        if (m == NULL)
+            break;
+        rc = take(arg, m);
+        if (rc != 0)
+            fail(ask, rc);
+    }
+    grpc_stream_close(st);
+    return rc;
+}
+
+int grpc_caller_ask(struct grpc_caller *c, struct grpc_ask *ask, ProtobufCMessage **response)
+{
+    struct grpc_stream *st = NULL;
+    const ProtobufCMessage *m;
+    int rc = grpc_stream_open(c, ask, &st);
+    if (rc != 0)
+        return rc;
+    rc = grpc_stream_next(st, &m);
+    ProtobufCMessage *first = st->current;
+    st->current = NULL;
+    if (rc == 0)
+        rc = grpc_stream_next(st, &m);
+    if (rc == 0 && (first == NULL || m != NULL))
+        rc = fail(ask, DFS_EPROTO);
+    grpc_stream_close(st);
+    if (rc == 0 && response != NULL)
+        *response = first;
+    else if (first != NULL)
+        protobuf_c_message_free_unpacked(first, NULL);
+    return rc;
+}
+
+/* ---- life ---- */
+
+int grpc_caller_new(enum tls_use tls, struct grpc_caller **out)
+{
+    struct grpc_caller *c = calloc(1, sizeof *c);
+    if (c == NULL)
+        return DFS_ENOMEM;
+    c->tls = tls;
+    TAILQ_INIT(&c->lines);
+    pthread_mutex_init(&c->lock, NULL);
+    pthread_cond_init(&c->news, NULL);
+    *out = c;
+    return 0;
+}
+
+void grpc_caller_stop(struct grpc_caller *c)
+{
+    if (c == NULL)
+        return;
+    pthread_mutex_lock(&c->lock);
+    c->stopped = true;
+    pthread_cond_broadcast(&c->news);
+    pthread_mutex_unlock(&c->lock);
+}
+
+void grpc_caller_free(struct grpc_caller *c)
+{
+    if (c == NULL)
+        return;
+    if (c->loop != NULL) {
+        loop_stop(c->loop);
+        loop_join(c->loop);
+    }
+    for (struct line *l = TAILQ_FIRST(&c->lines), *next; l != NULL; l = next) {
+        next = TAILQ_NEXT(l, entry);
+        line_free(c, l);
+    }
+    loop_free(c->loop);
+    pthread_cond_destroy(&c->news);
+    pthread_mutex_destroy(&c->lock);
+    free(c);
+}

@@ -1,0 +1,52 @@
+/* gRPC calls that block, for threads that run no loop: unary calls and streams from the server.
+ *
+ * A caller keeps one channel for each address, on a loop of its own that starts with the first call.  Messages are packed and
+ * unpacked on the calling thread.  Calls show the cluster's key and certificate as those of any channel do.  Any thread. */
+#ifndef DFS_NET_GRPC_GRPC_CALLER_H
+#define DFS_NET_GRPC_GRPC_CALLER_H
+
+#include "net/grpc/grpc.h"
+
+#define GRPC_WHY_MAX 256u
+
+struct grpc_caller;
+struct grpc_stream;
+
+/* One call.  It and what it points to are borrowed until the call has ended. */
+struct grpc_ask {
+    const struct addr *to; /* its gRPC port is used; a name is looked up */
+    const char *path;
+    const ProtobufCMessage *request;
+    const ProtobufCMessageDescriptor *response_type;
+    uint32_t deadline_ms; /* of the whole call; 0 = none */
+    uint32_t silence_ms;  /* the longest wait for one message; 0 = a minute */
+    size_t message_max;   /* 0 = GRPC_RESPONSE_MAX_DEFAULT */
+
+    /* After a failure. */
+    enum grpc_status status;
+    char why[GRPC_WHY_MAX];
+};
+
+/* tls: whose certificate it shows.  DFS_ENOMEM. */
+int grpc_caller_new(enum tls_use tls, struct grpc_caller **out);
+/* Every call that waits, and every later one, fails with DFS_ECANCELLED.  NULL is allowed. */
+void grpc_caller_stop(struct grpc_caller *c);
+/* When no thread uses it any more.  NULL is allowed. */
+void grpc_caller_free(struct grpc_caller *c);
+
+/* A unary call.  Free *response with protobuf_c_message_free_unpacked(m, NULL); response may be NULL.  Errors: what
+ * grpc_err_from_status() makes of the status, DFS_ETIMEOUT, DFS_EPROTO, DFS_ECANCELLED, DFS_EUNAVAILABLE (unknown name). */
+int grpc_caller_ask(struct grpc_caller *c, struct grpc_ask *ask, ProtobufCMessage **response);
+
+/* Begins a call whose answer is a stream.  The server is held back while the reader is slow.  Errors as above. */
+int grpc_stream_open(struct grpc_caller *c, struct grpc_ask *ask, struct grpc_stream **out);
+/* Waits for the next message, which is valid until the next call on this stream.  0 with NULL: the stream has ended well. */
+int grpc_stream_next(struct grpc_stream *st, const ProtobufCMessage **message);
+/* Cancels the call if it has not ended.  NULL is allowed. */
+void grpc_stream_close(struct grpc_stream *st);
+
+/* The three in one: take() gets each message, and a code other than 0 from it ends the call and is returned. */
+int grpc_caller_each(struct grpc_caller *c, struct grpc_ask *ask, int (*take)(void *arg, const ProtobufCMessage *message),
+                     void *arg);
+
+#endif

@@ -1,0 +1,397 @@
+/* A job goes from the gRPC loop to the place of its method, and from there over the control loop back.  So what a method has
+ * changed is on its way to the master before the caller hears of it.  Only the gRPC loop touches the call and frees the job. */
+#include "volume/grpc/rpc.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/grpc/grpc_parcel.h"
+#include "net/sys/thread.h"
+#include "volume/fence.h"
+#include "volume/handlers.h"
+
+#define METHODS_MAX 96u
+#define UNSENT_BYTES_MAX (1u << 20) /* in the job, and as much in the call: from there on it promises on_writable */
+#define UNREAD_MS_MAX 600000u
+
+struct rpc_server {
+    struct volume_server *s;
+    struct loop *loop;
+    struct grpc_server *server;
+    struct grpc_method rows[METHODS_MAX];
+    const struct rpc_method *methods[METHODS_MAX];
+    struct loop_msg drain, stop;
+    uint32_t threads;
+    bool started;
+};
+
+struct job {
+    struct rpc rpc;
+    struct rpc_server *g;
+    const struct rpc_method *method;
+    ProtobufCMessage *request;
+    struct grpc_call *call; /* NULL once the caller is gone */
+    struct work work;
+    struct loop_msg step, flush;
+    pthread_t thread;
+    bool has_thread;
+    bool fenced; /* it changes something, and its caller shows this: */
+    struct mandate mandate;
+    int rc;
+
+    pthread_mutex_t lock;
+    pthread_cond_t news;
+    struct grpc_parcels unsent;
+    bool flush_posted, gone;
+};
+
+static struct job *job_of(struct rpc *c)
+{
+    return CONTAINER_OF(c, struct job, rpc);
+}
+
+static void job_post(struct job *j, struct loop *loop, void (*run)(struct loop_msg *msg))
+{
+    j->step.run = run;
+    loop_post(loop, &j->step);
+}
+
+/* ---- the answer, on the gRPC loop ---- */
+
+static void flush(struct job *j, size_t pending_max)
+{
+    pthread_mutex_lock(&j->lock);
+    while (j->call != NULL && j->unsent.first != NULL && grpc_call_pending_bytes(j->call) <= pending_max) {
+        struct grpc_parcel *p = grpc_parcels_pop(&j->unsent);
+        if (grpc_call_send_raw(j->call, bytes_of(p->p, p->n)) != 0)
+            grpc_call_cancel(j->call); /* a stream with a hole must not end well */
+        free(p);
+    }
+    pthread_cond_broadcast(&j->news);
+    pthread_mutex_unlock(&j->lock);
+}
+
+static void on_flush(struct loop_msg *msg)
+{
+    struct job *j = CONTAINER_OF(msg, struct job, flush);
+    pthread_mutex_lock(&j->lock);
+    j->flush_posted = false;
+    pthread_mutex_unlock(&j->lock);
+    flush(j, UNSENT_BYTES_MAX);
+}
+
+static void stop_when_idle(struct rpc_server *g)
+{
+    if (g->server == NULL && g->threads == 0)
+        loop_stop(g->loop);
+}
+
+/* The last message of a job: its flushes were posted before. */
+static void on_ended(struct loop_msg *msg)
+{
+    struct job *j = CONTAINER_OF(msg, struct job, step);
+    const struct rpc *c = &j->rpc;
+    if (j->has_thread) {
+        pthread_join(j->thread, NULL);
+        j->g->threads--;
+        stop_when_idle(j->g);
+    }
+    flush(j, SIZE_MAX);
+    if (j->call != NULL) {
+        grpc_call_set_user(j->call, NULL);
+        if (j->rc == 0)
+            grpc_call_finish(j->call, GRPC_OK, NULL);
+        else
+            grpc_call_finish(j->call, c->status != GRPC_OK ? c->status : grpc_status_from_err(j->rc), "%s",
+                             c->error[0] != '\0' ? c->error : dfs_err_text(j->rc));
+    }
+    protobuf_c_message_free_unpacked(j->request, NULL);
+    grpc_parcels_clear(&j->unsent);
+    pthread_cond_destroy(&j->news);
+    pthread_mutex_destroy(&j->lock);
+    free(j);
+}
+
+/* ---- for methods ---- */
+
+static void on_passed_control(struct loop_msg *msg)
+{
+    struct job *j = CONTAINER_OF(msg, struct job, step);
+    job_post(j, j->g->loop, on_ended);
+}
+
+void rpc_end(struct rpc *c, int rc)
+{
+    job_of(c)->rc = rc;
+    job_post(job_of(c), c->s->control, on_passed_control);
+}
+
+int rpc_send(struct rpc *c, const ProtobufCMessage *message)
+{
+    struct job *j = job_of(c);
+    struct grpc_parcel *p = message != NULL ? grpc_parcel_pack(message) : grpc_parcel_copy(BYTES_NONE);
+    struct timespec until = thread_deadline(UNREAD_MS_MAX);
+    int rc = p == NULL ? DFS_ENOMEM : 0;
+    pthread_mutex_lock(&j->lock);
+    while (rc == 0 && !j->gone && j->unsent.bytes > UNSENT_BYTES_MAX && loop_current() == NULL)
+        rc = thread_wait(&j->news, &j->lock, &until);
+    if (j->gone)
+        rc = DFS_ECANCELLED;
+    if (rc == 0) {
+        grpc_parcels_push(&j->unsent, p);
+        if (!j->flush_posted)
+            loop_post(j->g->loop, &j->flush);
+        j->flush_posted = true;
+    } else {
+        free(p);
+    }
+    pthread_mutex_unlock(&j->lock);
+    return rc;
+}
+
+int rpc_fail(struct rpc *c, int rc, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(c->error, sizeof c->error, fmt, ap);
+    va_end(ap);
+    return rc;
+}
+
+bool rpc_gone(struct rpc *c)
+{
+    struct job *j = job_of(c);
+    pthread_mutex_lock(&j->lock);
+    bool gone = j->gone;
+    pthread_mutex_unlock(&j->lock);
+    return gone;
+}
+
+int rpc_sleep(struct rpc *c, uint32_t ms)
+{
+    struct job *j = job_of(c);
+    struct timespec until = thread_deadline(ms);
+    pthread_mutex_lock(&j->lock);
+    while (!j->gone && thread_wait(&j->news, &j->lock, &until) == 0) {
+    }
+    pthread_mutex_unlock(&j->lock);
+    return rpc_gone(c) ? DFS_ECANCELLED : 0;
+}
+
+/* ---- at the method's place ---- */
+
+/* A new term is on the disk before anything is done in it.  The call is judged last: it may have waited for long. */
+static int pass_fence(struct job *j)
+{
+    struct rpc *c = &j->rpc;
+    if (j->method->place != RPC_ON_CONTROL && fence_hear(c->s->fence, &j->mandate))
+        fence_keep_term(c->s->fence);
+    int rc = fence_admit(c->s->fence, &j->mandate, strrchr(j->method->path, '/') + 1, c->error, sizeof c->error);
+    if (rc != 0)
+        metric_add(&c->s->metrics.fenced_calls, 1);
+    return rc;
+}
+
+static void job_run(struct job *j)
+{
+    struct rpc *c = &j->rpc;
+    int rc = j->fenced ? pass_fence(j) : 0;
+    if (rc == 0 && j->method->effect == RPC_WRITES && atomic_load(&c->s->maintenance))
+        rc = rpc_fail(c, DFS_EREADONLY, "volume server %s is in maintenance mode", c->s->self_url);
+    if (rc == 0)
+        rc = j->method->run(c);
+    if (rc != RPC_LATER)
+        rpc_end(c, rc);
+}
+
+static void run_on_store(struct work *w)
+{
+    job_run(CONTAINER_OF(w, struct job, work));
+}
+
+static void run_on_control(struct loop_msg *msg)
+{
+    job_run(CONTAINER_OF(msg, struct job, step));
+}
+
+static void *run_on_thread(void *arg)
+{
+    pthread_setname_np(pthread_self(), "dfs-call");
+    job_run(arg);
+    return NULL;
+}
+
+/* ---- the request, on the gRPC loop ---- */
+
+static int job_start(struct job *j)
+{
+    struct rpc_server *g = j->g;
+    struct bytes mandate = grpc_call_mandate(j->call);
+    j->fenced = j->method->effect != RPC_LOOKS && mandate.n > 0;
+    if (j->fenced && mandate_parse(mandate, &j->mandate) != 0)
+        return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate is not the id of a cluster and a term");
+    switch (j->method->place) {
+    case RPC_ON_STORE:
+        j->work = (struct work){.privileged = true, .run = run_on_store};
+        work_submit(store_pool(g->s->store), &j->work);
+        break;
+    case RPC_ON_CONTROL:
+        job_post(j, g->s->control, run_on_control);
+        break;
+    case RPC_ON_THREAD:
+        if (g->threads == RPC_THREADS_MAX)
+            return rpc_fail(&j->rpc, DFS_EBUSY, "%u long calls are under way: try again later", g->threads);
+        if (thread_start(&j->thread, run_on_thread, j) != 0)
+            return DFS_ENOTHREAD;
+        j->has_thread = true;
+        g->threads++;
+        break;
+    }
+    return 0;
+}
+
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    struct rpc_server *g = grpc_call_server_arg(call);
+    const struct rpc_method *m = g->methods[grpc_call_method(call) - g->rows];
+    if (grpc_call_user(call) != NULL) {
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "one message was expected");
+        return;
+    }
+    struct job *j = malloc(sizeof *j);
+    ProtobufCMessage *q = j != NULL ? grpc_unpack(m->request, message) : NULL;
+    if (q == NULL) {
+        free(j);
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "not a %s", m->request->name);
+        return;
+    }
+    *j = (struct job){.rpc = {.s = g->s, .request = q}, .g = g, .method = m, .request = q, .call = call, .flush.run = on_flush};
+    pthread_mutex_init(&j->lock, NULL);
+    pthread_cond_init(&j->news, NULL);
+    grpc_call_set_user(call, j);
+    int rc = job_start(j);
+    if (rc != 0)
+        rpc_end(&j->rpc, rc);
+}
+
+static void on_writable(struct grpc_call *call)
+{
+    if (grpc_call_user(call) != NULL)
+        flush(grpc_call_user(call), UNSENT_BYTES_MAX);
+}
+
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct job *j = grpc_call_user(call);
+    (void)status;
+    (void)message;
+    if (j == NULL)
+        return;
+    j->call = NULL;
+    pthread_mutex_lock(&j->lock);
+    j->gone = true;
+    pthread_cond_broadcast(&j->news);
+    pthread_mutex_unlock(&j->lock);
+}
+
+static bool admits(struct grpc_call *call)
+{
+    struct rpc_server *g = grpc_call_server_arg(call);
+    return gate_admits_call(&g->s->gate, call);
+}
+
+/* ---- life ---- */
+
+static uint32_t list_methods(struct rpc_server *g, const struct rpc_method *const *tables)
+{
+    static const struct grpc_call_ops ops = {.on_message = on_message, .on_writable = on_writable, .on_closed = on_closed};
+    uint32_t n = 0;
+    for (; *tables != NULL; tables++)
+        for (const struct rpc_method *m = *tables; m->path != NULL; m++) {
+            CHECK(n < METHODS_MAX);
+            g->methods[n] = m;
+            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, m->need};
+        }
+    return n;
+}
+
+int rpc_server_new(struct volume_server *s, const struct rpc_method *const *tables, struct rpc_server **out)
+{
+    struct rpc_server *g = calloc(1, sizeof *g);
+    if (g == NULL)
+        return DFS_ENOMEM;
+    g->s = s;
+    int rc = loop_new("dfs-grpc", &g->loop);
+    struct grpc_server_options o = {
+        .loop = g->loop,
+        .host = s->o.ip_bind_cluster,
+        .port = s->o.port_grpc,
+        .tls = TLS_GRPC_VOLUME,
+        .methods = g->rows,
+        .method_count = list_methods(g, tables),
+        .admits = admits,
+        .arg = g,
+    };
+    if (rc == 0)
+        rc = grpc_server_new(&o, &g->server);
+    if (rc == 0)
+        *out = g;
+    else
+        rpc_server_free(g);
+    return rc;
+}
+
+int rpc_server_start(struct rpc_server *g)
+{
+    int rc = loop_start(g->loop);
+    g->started = rc == 0;
+    return rc;
+}
+
+static void on_drain(struct loop_msg *msg)
+{
+    struct rpc_server *g = CONTAINER_OF(msg, struct rpc_server, drain);
+    if (g->server != NULL)
+        grpc_server_drain(g->server);
+}
+
+void rpc_server_drain(struct rpc_server *g)
+{
+    if (g->drain.run != NULL)
+        return;
+    g->drain.run = on_drain;
+    loop_post(g->loop, &g->drain);
+}
+
+static void on_stop(struct loop_msg *msg)
+{
+    struct rpc_server *g = CONTAINER_OF(msg, struct rpc_server, stop);
+    grpc_server_free(g->server);
+    g->server = NULL;
+    stop_when_idle(g);
+}
+
+void rpc_server_stop(struct rpc_server *g)
+{
+    if (g == NULL || !g->started)
+        return;
+    g->stop.run = on_stop;
+    loop_post(g->loop, &g->stop);
+    loop_join(g->loop);
+}
+
+void rpc_server_free(struct rpc_server *g)
+{
+    if (g == NULL)
+        return;
+    loop_run_posted(g->s->control);
+    if (g->loop != NULL)
+        loop_run_posted(g->loop);
+    grpc_server_free(g->server);
+    loop_free(g->loop);
+    free(g);
+}

@@ -1,0 +1,134 @@
+/* Calls about the server as a whole. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/grpc/calls.h"
+#include "volume/handlers.h"
+#include "volume/heartbeat.h"
+#include "volume/volume_status.h"
+
+static int server_status(struct rpc *c)
+{
+    struct location_info locations[STORE_LOCATIONS_MAX];
+    uint32_t location_count = store_location_count(c->s->store);
+    for (uint32_t i = 0; i < location_count; i++)
+        store_location_info(c->s->store, i, &locations[i]);
+    VolumeServerPb__VolumeServerStatusResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_STATUS_RESPONSE__INIT;
+    VolumeServerPb__DiskStatus disk[STORE_LOCATIONS_MAX], *disks[STORE_LOCATIONS_MAX];
+    VolumeServerPb__MemStatus mem = VOLUME_SERVER_PB__MEM_STATUS__INIT;
+    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
+    struct server_memory sm;
+    for (uint32_t i = 0; i < location_count; i++) {
+        const struct location_info *loc = &locations[i];
+        volume_server_pb__disk_status__init(&disk[i]);
+        disk[i].dir = (char *)(uintptr_t)loc->dir;
+        disk[i].all = loc->total_bytes;
+        disk[i].free = loc->free_bytes;
+        disk[i].used = loc->total_bytes - loc->free_bytes;
+        if (loc->total_bytes > 0) {
+            disk[i].percent_free = (float)(100.0 * (double)loc->free_bytes / (double)loc->total_bytes);
+            disk[i].percent_used = 100.0f - disk[i].percent_free;
+        }
+        disks[i] = &disk[i];
+    }
+    m.disk_statuses = disks;
+    m.n_disk_statuses = location_count;
+    server_memory(&sm);
+    mem.goroutines = (int32_t)c->s->loop_count + 1;
+    mem.all = sm.all_bytes;
+    mem.free = sm.free_bytes;
+    mem.used = sm.all_bytes - sm.free_bytes;
+    mem.self = sm.self_bytes;
+    mem.heap = sm.heap_bytes;
+    m.memory_status = &mem;
+    m.version = (char *)(uintptr_t)DFS_NAME_AND_VERSION;
+    m.data_center = (char *)(uintptr_t)c->s->o.data_center;
+    m.rack = (char *)(uintptr_t)c->s->o.rack;
+    state.maintenance = atomic_load(&c->s->maintenance);
+    state.version = atomic_load(&c->s->state_version);
+    m.state = &state;
+    return rpc_send(c, &m.base);
+}
+
+static int get_state(struct rpc *c)
+{
+    VolumeServerPb__GetStateResponse m = VOLUME_SERVER_PB__GET_STATE_RESPONSE__INIT;
+    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
+    state.maintenance = atomic_load(&c->s->maintenance);
+    state.version = atomic_load(&c->s->state_version);
+    m.state = &state;
+    return rpc_send(c, &m.base);
+}
+
+static int set_state(struct rpc *c)
+{
+    const VolumeServerPb__SetStateRequest *q = c->request;
+    VolumeServerPb__SetStateResponse m = VOLUME_SERVER_PB__SET_STATE_RESPONSE__INIT;
+    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
+    if (q->state != NULL && q->state->version != 0 && q->state->version != atomic_load(&c->s->state_version))
+        return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&c->s->state_version),
+                 q->state->version);
+    if (q->state != NULL && q->state->maintenance != atomic_load(&c->s->maintenance)) {
+        atomic_store(&c->s->maintenance, q->state->maintenance);
+        atomic_fetch_add(&c->s->state_version, 1);
+        log_info("maintenance is %s", q->state->maintenance ? "on: no new data is taken" : "off");
+    }
+    state.maintenance = atomic_load(&c->s->maintenance);
+    state.version = atomic_load(&c->s->state_version);
+    m.state = &state;
+    return rpc_send(c, &m.base);
+}
+
+struct ping {
+    struct rpc *call;
+    int64_t began_ns;
+};
+
+static void on_pinged(void *arg, int rc, int64_t remote_ns)
+{
+    struct ping *p = arg;
+    VolumeServerPb__PingResponse m = VOLUME_SERVER_PB__PING_RESPONSE__INIT;
+    m.start_time_ns = p->began_ns;
+    m.remote_time_ns = remote_ns;
+    m.stop_time_ns = (int64_t)clock_wall_ns();
+    rpc_end(p->call, rc != 0 ? rc : rpc_send(p->call, &m.base));
+    free(p);
+}
+
+/* Nobody is dialled for being named in a request: the master is asked over the channel that there is. */
+static int ping(struct rpc *c)
+{
+    const VolumeServerPb__PingRequest *q = c->request;
+    struct ping *p = malloc(sizeof *p);
+    if (p == NULL)
+        return DFS_ENOMEM;
+    *p = (struct ping){c, (int64_t)clock_wall_ns()};
+    if (q->target[0] == '\0' || strcmp(q->target, c->s->self_url) == 0) {
+        on_pinged(p, 0, p->began_ns);
+        return RPC_LATER;
+    }
+    if (strcmp(q->target_type, "master") == 0 && heartbeat_ping(c->s->heartbeat, q->target, on_pinged, p) == 0)
+        return RPC_LATER;
+    free(p);
+    return rpc_fail(c, DFS_EINVAL, "unknown ping target %.100s of type %.20s", q->target, q->target_type);
+}
+
+static int leave(struct rpc *c)
+{
+    VolumeServerPb__VolumeServerLeaveResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_LEAVE_RESPONSE__INIT;
+    log_info("told to leave the cluster");
+    heartbeat_stop(c->s->heartbeat);
+    return rpc_send(c, &m.base);
+}
+
+const struct rpc_method server_calls[] = {
+    {SERVICE "VolumeServerStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_server_status), server_status, 0},
+    {SERVICE "GetState", NEED_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(get_state), get_state, 0},
+    {SERVICE "SetState", NEED_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(set_state), set_state, 0},
+    {SERVICE "Ping", NEED_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(ping), ping, 0},
+    {SERVICE "VolumeServerLeave", NEED_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(volume_server_leave), leave, 0},
+    {0},
+};

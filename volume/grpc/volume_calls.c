@@ -1,0 +1,176 @@
+/* Calls about one volume: to make, mount, mark and delete it, and its numbers. */
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/grpc/calls.h"
+#include "volume/handlers.h"
+
+static int allocate(struct rpc *c)
+{
+    const VolumeServerPb__AllocateVolumeRequest *q = c->request;
+    struct replica_placement rp;
+    struct ttl ttl;
+    uint8_t version = q->version == 0 ? NEEDLE_V3 : (uint8_t)q->version;
+    if (replica_placement_parse(bytes_str(q->replication), &rp) != 0 || ttl_parse(bytes_str(q->ttl), &ttl) != 0)
+        return rpc_fail(c, DFS_EINVAL, "bad replication '%.32s' or ttl '%.32s'", q->replication, q->ttl);
+    if (q->version > NEEDLE_V3 || (q->disk_type[0] != '\0' && strcmp(q->disk_type, "hdd") != 0))
+        return rpc_fail(c, DFS_EINVAL, "no disk of type '%.32s', or unknown version %u", q->disk_type, q->version);
+    uint64_t preallocate = q->preallocate > 0 ? (uint64_t)q->preallocate : 0;
+    if (preallocate == 0 && store_preallocates(c->s->store))
+        preallocate = store_size_limit(c->s->store);
+    int rc = store_allocate(c->s->store, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate, c->error);
+    if (rc != 0)
+        log_warning("cannot make volume %u: %s", q->volume_id, c->error[0] != '\0' ? c->error : dfs_err_text(rc));
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int delete_collection(struct rpc *c)
+{
+    const VolumeServerPb__DeleteCollectionRequest *q = c->request;
+    uint32_t n = 0;
+    if (q->collection[0] == '\0')
+        return rpc_fail(c, DFS_EINVAL, "the default collection is not deleted as a whole");
+    int rc = store_delete_collection(c->s->store, bytes_str(q->collection), &n);
+    if (rc == DFS_ENOTFOUND)
+        rc = 0; /* nothing of it here */
+    log_info("deleted collection '%s': %u volumes", q->collection, n);
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int mount(struct rpc *c)
+{
+    const VolumeServerPb__VolumeMountRequest *q = c->request;
+    int rc = store_mount(c->s->store, q->volume_id);
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int unmount(struct rpc *c)
+{
+    const VolumeServerPb__VolumeUnmountRequest *q = c->request;
+    int rc = store_unmount(c->s->store, q->volume_id);
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int delete_volume(struct rpc *c)
+{
+    const VolumeServerPb__VolumeDeleteRequest *q = c->request;
+    int rc = store_delete_volume(c->s->store, q->volume_id, q->only_empty || q->only_garbage);
+    if (rc == DFS_EBUSY)
+        rpc_fail(c, rc, "volume %u is not empty", q->volume_id);
+    else if (rc == 0)
+        log_info("deleted volume %u", q->volume_id);
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int mark_readonly(struct rpc *c)
+{
+    const VolumeServerPb__VolumeMarkReadonlyRequest *q = c->request;
+    int rc = store_mark(c->s->store, q->volume_id, q->can_delete ? VOLUME_MARK_DELETES_ONLY : VOLUME_MARK_READONLY, q->persist);
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int mark_writable(struct rpc *c)
+{
+    const VolumeServerPb__VolumeMarkWritableRequest *q = c->request;
+    int rc = store_mark(c->s->store, q->volume_id, VOLUME_MARK_NONE, true);
+    return rc != 0 ? rc : rpc_send(c, NULL);
+}
+
+static int configure(struct rpc *c)
+{
+    const VolumeServerPb__VolumeConfigureRequest *q = c->request;
+    struct replica_placement rp;
+    int rc = replica_placement_parse(bytes_str(q->replication), &rp);
+    if (rc == 0)
+        rc = store_configure(c->s->store, q->volume_id, rp);
+    if (rc != 0) /* told in the answer, as SeaweedFS does */
+        rpc_fail(c, rc, "cannot set replication '%.32s' of volume %u: %s", q->replication, q->volume_id,
+                 dfs_err_text(rc));
+    VolumeServerPb__VolumeConfigureResponse m = VOLUME_SERVER_PB__VOLUME_CONFIGURE_RESPONSE__INIT;
+    m.error = c->error;
+    return rpc_send(c, &m.base);
+}
+
+static int look_at_volume(struct rpc *c, uint32_t volume_id, struct volume_info *info, struct volume_files *files)
+{
+    if (store_volume_info(c->s->store, volume_id, info) && store_volume_files(c->s->store, volume_id, files))
+        return 0;
+    rpc_fail(c, DFS_ENOTFOUND, "not found volume id %u", volume_id);
+    return DFS_ENOTFOUND;
+}
+
+static int volume_status(struct rpc *c)
+{
+    const VolumeServerPb__VolumeStatusRequest *q = c->request;
+    struct volume_info info;
+    struct volume_files files;
+    int rc = look_at_volume(c, q->volume_id, &info, &files);
+    if (rc != 0)
+        return rc;
+    VolumeServerPb__VolumeStatusResponse m = VOLUME_SERVER_PB__VOLUME_STATUS_RESPONSE__INIT;
+    m.is_read_only = info.no_write != 0;
+    m.volume_size = info.dat_bytes;
+    m.file_count = info.file_count;
+    m.file_deleted_count = info.delete_count;
+    return rpc_send(c, &m.base);
+}
+
+static int sync_status(struct rpc *c)
+{
+    const VolumeServerPb__VolumeSyncStatusRequest *q = c->request;
+    struct volume_info info;
+    struct volume_files files;
+    int rc = look_at_volume(c, q->volume_id, &info, &files);
+    if (rc != 0)
+        return rc;
+    VolumeServerPb__VolumeSyncStatusResponse m = VOLUME_SERVER_PB__VOLUME_SYNC_STATUS_RESPONSE__INIT;
+    char rp[4], ttl[TTL_TEXT_MAX];
+    replica_placement_format(info.placement, rp);
+    ttl_format(info.ttl, ttl);
+    m.volume_id = info.id;
+    m.collection = info.collection;
+    m.replication = rp;
+    m.ttl = ttl;
+    m.tail_offset = info.dat_bytes;
+    m.compact_revision = info.compact_revision;
+    m.idx_file_size = files.idx_bytes;
+    m.version = info.version;
+    return rpc_send(c, &m.base);
+}
+
+static int file_status(struct rpc *c)
+{
+    const VolumeServerPb__ReadVolumeFileStatusRequest *q = c->request;
+    struct volume_info info;
+    struct volume_files files;
+    int rc = look_at_volume(c, q->volume_id, &info, &files);
+    if (rc != 0)
+        return rc;
+    VolumeServerPb__ReadVolumeFileStatusResponse m = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_RESPONSE__INIT;
+    m.volume_id = info.id;
+    m.idx_file_timestamp_seconds = files.idx_modified_s;
+    m.idx_file_size = files.idx_bytes;
+    m.dat_file_timestamp_seconds = files.dat_modified_s;
+    m.dat_file_size = info.dat_bytes;
+    m.file_count = info.file_count;
+    m.compaction_revision = info.compact_revision;
+    m.collection = info.collection;
+    m.version = info.version;
+    return rpc_send(c, &m.base);
+}
+
+const struct rpc_method volume_calls[] = {
+    {SERVICE "AllocateVolume", NEED_SERVER, RPC_CHANGES, RPC_ON_STORE, REQUEST(allocate_volume), allocate, 0},
+    {SERVICE "DeleteCollection", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(delete_collection), delete_collection, 0},
+    {SERVICE "VolumeMount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mount), mount, 0},
+    {SERVICE "VolumeUnmount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
+    {SERVICE "VolumeDelete", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
+    {SERVICE "VolumeMarkReadonly", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
+    {SERVICE "VolumeMarkWritable", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
+    {SERVICE "VolumeConfigure", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
+    {SERVICE "VolumeStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
+    {SERVICE "VolumeSyncStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_sync_status), sync_status, 0},
+    {SERVICE "ReadVolumeFileStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(read_volume_file_status), file_status, 0},
+    {0},
+};

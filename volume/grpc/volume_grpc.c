@@ -1,0 +1,12 @@
+/* One line for each file that has methods. */
+#include "volume/grpc/volume_grpc.h"
+
+#include "volume/grpc/calls.h"
+
+const struct rpc_method *const volume_grpc_tables[] = {
+    needle_calls,
+    server_calls,
+    vacuum_calls,
+    volume_calls,
+    NULL,
+};
