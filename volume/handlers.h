@@ -84,6 +84,7 @@ struct volume_server {
     struct fid_turns *turns;
     struct sets *sets;
     struct budget *budget;
+    struct mend *mend;
     struct scrub *scrub;
     struct sweeper *sweeper;
     struct rpc_server *grpc;
