@@ -122,9 +122,12 @@ struct needle_write {
         bool looked, live;     /* looked: as seen on the loop */
         bool same;             /* content compared and equal */
         uint32_t cookie;
-        uint32_t checksum;     /* deletes */
-        uint64_t append_at_ns; /* same */
+        uint32_t checksum;
+        uint64_t append_at_ns;
+        bool damaged;          /* those three may not be what was written */
+        uint16_t revision;     /* of the .dat that it was read in */
     } old;
+    struct merged *merged;     /* it is a sister's version: copy/copy_rules.h */
     int rc;
     bool retried;
 };

@@ -21,9 +21,11 @@ struct copy_guard {
     bool filling;        /* it takes no undos: it cannot know what a write has replaced */
     bool awaits;         /* vacuum keeps the tombstones from behind the cut that was agreed on when this began */
 };
-/* Holds for all that the writer takes from now on; also for a volume that is still loading, and across unmount and mount.  It is
- * not kept on the disk.  Any thread; does not block. */
+/* Holds for all that the writer takes from now on; also for a volume that is still loading or not here yet, and across unmount
+ * and mount.  It is not kept on the disk.  Any thread; does not block. */
 int store_copy_guard(struct store *s, uint32_t volume_id, struct copy_guard guard);
+/* Closes the time up to time_ns for all that the writer takes from now on.  Any thread; does not block. */
+void store_copy_shut(struct store *s, uint32_t volume_id, uint64_t time_ns);
 
 /* ---- the digest ---- */
 #define COPY_CUT_STEP_NS (1ull << 28)
@@ -66,7 +68,7 @@ int store_copy_sum(struct store *s, uint32_t volume_id, int (*pace)(void *arg, u
 struct copy_version {
     uint64_t key;
     struct bytes record; /* as it stands in the sister's .dat; empty: a tombstone */
-    uint64_t time_ns;    /* of a tombstone */
+    uint64_t time_ns;    /* of a tombstone; 0: the sister has no record of the key */
     bool as_it_is;       /* stored although its data do not verify: no copy is sound */
     int rc;              /* out: 0 stored; DFS_EEXIST: what is here is the same, or wins; DFS_ECORRUPT */
 };
@@ -74,11 +76,13 @@ struct copy_terms {
     uint32_t generation; /* these two as they were before the versions were fetched */
     uint64_t agreed_ns;
     /* What is here gives way if its time is up to this: the cut, for a filling member; else 0.  Behind that the later time wins, of
-     * equal ones the greater checksum. */
+     * equal ones the greater checksum, and a record beats a tombstone.  Where records have no times (versions 1 and 2), all gives
+     * way but what was written behind this cut or, with 0, behind the closed one. */
     uint64_t yields_ns;
 };
 /* Verifies the records and appends those that win, byte for byte; they are on the disk when it returns.  Closed cuts, cookies, a
- * seal and an operator's mark do not hold them back.  DFS_ESTALE: the terms have changed; DFS_ENOSPC; DFS_EREADONLY. */
+ * seal and an operator's mark do not hold them back.  Of several versions of a key the last one counts.  A record here that does
+ * not verify gives way to a sound one of the same time.  DFS_ESTALE: the terms have changed; DFS_ENOSPC; DFS_EREADONLY. */
 int store_copy_merge(struct store *s, uint32_t volume_id, const struct copy_terms *terms, struct copy_version *v, uint32_t count);
 
 #endif

@@ -91,6 +91,7 @@ struct volume {
     char collection[COLLECTION_NAME_MAX + 1]; /* as text: needle/collection.h */
     struct disk_location *location;
     struct store_shared *shared;
+    struct ledger *ledger; /* copy/ledger.h */
     char base[VOLUME_PATH_MAX]; /* "<dir>/<collection>_<id>", the name as its bytes are: add ".dat" and so on */
 
     /* set by the loader before publication, then by the writer only */

@@ -1,0 +1,49 @@
+/* A volume's rows and records, read beside its writer.  While a view is open no vacuum begins or commits (DFS_EBUSY), so rows keep
+ * their numbers.  Internal to the engine.  Calls block: not for loops or the writer, and one thread at a time for a view. */
+#ifndef DFS_VOLUME_ENGINE_COPY_COPY_VIEW_H
+#define DFS_VOLUME_ENGINE_COPY_COPY_VIEW_H
+
+#include <stdint.h>
+
+#include "volume/engine/copy/time_marks.h"
+#include "volume/engine/copy/version_id.h"
+#include "volume/engine/volume.h"
+
+struct copy_view {
+    struct volume *volume;
+    struct volume_gen *gen;
+    int idx_fd;
+    uint64_t rows;           /* of the .idx: all that the writer had accepted when the view was opened */
+    struct time_marks marks; /* of those */
+    struct version_reader reader;
+
+    /* private */
+    struct epoch_slot *epoch;
+};
+
+/* The errors of store_copy.h; DFS_EBUSY: rows wait for the .idx.  After an error there is nothing to close. */
+int copy_view_open(struct store *s, uint32_t volume_id, struct copy_view *view);
+void copy_view_close(struct copy_view *view);
+/* Keeps vacuum away for so long from now on, also when the view is closed: for a reader that will come again.  Row numbers hold as
+ * long as gen->revision and the opening (copy_facts) are the same. */
+void copy_view_hold(struct copy_view *view, uint32_t hold_ms);
+
+/* All versions later than time_ns have this row or one behind it. */
+static inline uint64_t copy_view_row_after(const struct copy_view *view, uint64_t time_ns)
+{
+    return time_marks_row_after(&view->marks, time_ns);
+}
+/* Calls fn for the rows [from, to).  What it returns other than 0 ends the walk, and is returned. */
+int copy_view_each_row(struct copy_view *view, uint64_t from, uint64_t to, int (*fn)(void *arg, const struct idx_row *row),
+                       void *arg);
+/* The row of the key's live record, as it is now.  DFS_ENOTFOUND, DFS_ELOADING. */
+int copy_view_find(struct copy_view *view, uint64_t key, struct idx_row *out);
+
+struct key_time {
+    uint64_t key, time_ns;
+};
+/* Sets the time of each key's last tombstone, if that is later than after_ns; else 0.  It means nothing for a key that is live.
+ * The keys rise strictly.  Costs one walk over the rows after that time, so ask for many at once. */
+int copy_view_tombstones(struct copy_view *view, uint64_t after_ns, struct key_time *keys, uint32_t count);
+
+#endif
