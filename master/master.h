@@ -71,6 +71,7 @@ struct master_server {
     struct topology topology;
     struct reception reception;
     struct jobs jobs;
+    struct keeper *keeper;
     struct grower grower;
     struct http_server *http, *http_admin, *http_metrics;
     struct grpc_server *grpc;

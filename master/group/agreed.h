@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "master/group/agreed_sets.h"
 #include "master/group/codec.h"
 #include "net/addr.h"
 #include "net/http/cluster_key.h"
@@ -80,6 +81,7 @@ struct agreed {
     struct agreed_place *places; /* [number - 1] */
     struct agreed_plan *plans;   /* those that are neither made nor given up, by rising volume id */
     struct agreed_lock *locks;
+    struct agreed_sets sets;
     uint32_t place_count, plan_count, lock_count;
     uint32_t place_cap, plan_cap, lock_cap;
 };

@@ -74,6 +74,9 @@ struct data_node {
     uint32_t unnamed_count;
     char no_room[400];             /* why folders take no new volumes though they have slots; "" = they do */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
+    const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
+    bool keeps_sets;               /* it names generations */
+    struct attendant *attendant;   /* master/sets; or NULL */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
     uint64_t disk_total_bytes, disk_free_bytes;

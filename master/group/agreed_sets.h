@@ -1,0 +1,96 @@
+/* The replica sets in the masters' log: for each volume a generation and its members.  Part of agreed.h, and as pure.
+ *
+ *   OFFSET  SIZE  A CHANGE (big endian); the body of a SETS entry is a row of them
+ *   0       4     the generation that it replaces, 0 = no set; with another one in the log it changes nothing
+ *   4       4     volume id
+ *   8       4     generation, a greater one; 0 = the set is erased
+ *   12      8     collection
+ *   20      1     replication
+ *   21      1     flags
+ *   22      1     members
+ *   23      4     each: role (2 bits), part (6), place (24) */
+#ifndef DFS_MASTER_GROUP_AGREED_SETS_H
+#define DFS_MASTER_GROUP_AGREED_SETS_H
+
+#include "master/group/codec.h"
+#include "master/group/id_table.h"
+
+#define AGREED_MEMBERS_MAX 32u
+#define SET_CHANGE_BYTES(members) (23u + 4u * (members))
+/* Of the body of one entry. */
+#define SET_CHANGES_BYTES_MAX 8000u
+/* Of all sets in a snapshot, which is one frame between masters: four million volumes of two copies. */
+#define AGREED_SETS_BYTES_MAX (128u << 20)
+
+enum copy_role {
+    ROLE_FULL,
+    ROLE_FILLING,
+    ROLE_AWAITED, /* it went OUT, and is filled when it comes back */
+    ROLE_OUTSIDE, /* never in the log */
+};
+
+struct set_member {
+    uint32_t place : 24;
+    uint32_t part : 6; /* 0 = all of the volume */
+    uint32_t role : 2; /* enum copy_role */
+};
+
+enum set_flag {
+    SET_IS_LOOSE = 1,    /* copies are only counted: there is one, or a member names no generations */
+    SET_IS_TOLD = 2,     /* servers keep it */
+    SET_WAS_STRICT = 4,  /* now or ever: a copy that is no member may have missed something */
+    SET_IS_UNSURE = 8,   /* a log was lost: a member that has not reported yet may have a newer one */
+    SET_IS_DELETED = 16, /* on purpose; the members are those that may still have files */
+    SET_IS_DROPPED = 32, /* deleted with its collection */
+    SET_EXPIRES = 64,    /* the volume has a ttl */
+    SET_FLAGS = 127,
+};
+
+struct agreed_set {
+    uint32_t volume_id, generation;
+    uint64_t collection; /* agreed_collection() */
+    uint8_t replication; /* replica_placement_to_byte() */
+    uint8_t flags;
+    uint8_t count;
+    struct set_member members[AGREED_MEMBERS_MAX];
+};
+
+/* before or after has generation 0 when there was or is no set.  It may read the state, but not change it. */
+typedef void set_watch_fn(void *arg, const struct agreed_set *before, const struct agreed_set *after);
+
+/* Zeroed, it is empty.  A set of up to three members takes 32 bytes. */
+struct agreed_sets {
+    struct id_table rows;
+    uint64_t bytes;      /* in a snapshot */
+    set_watch_fn *watch; /* called after each change; may be NULL */
+    void *watch_arg;
+};
+
+/* What stands for a collection's name (needle/collection.h) in the log: 64 bits of its BLAKE2b. */
+uint64_t agreed_collection(const char *name);
+/* ROLE_OUTSIDE when the set does not name the place. */
+enum copy_role agreed_set_role(const struct agreed_set *set, uint32_t place);
+/* How many members have that role. */
+uint32_t agreed_set_count(const struct agreed_set *set, enum copy_role role);
+/* Adds the place, changes its role, or with ROLE_OUTSIDE takes it out.  False: the set has no room. */
+bool agreed_set_put(struct agreed_set *set, uint32_t place, enum copy_role role);
+
+/* False: there is none, and *out is an empty set of generation 0. */
+bool agreed_sets_find(const struct agreed_sets *s, uint32_t volume_id, struct agreed_set *out);
+/* The one with the least volume id above that; false: none. */
+bool agreed_sets_next(const struct agreed_sets *s, uint32_t volume_id, struct agreed_set *out);
+/* Whether the state stays within AGREED_SETS_BYTES_MAX with that change. */
+bool agreed_sets_have_room(const struct agreed_sets *s, const struct agreed_set *before, const struct agreed_set *after);
+
+/* One change.  A reader fails on a set that breaks a rule: a place twice, no full member, a filling one in a loose set. */
+void set_change_code(struct codec *c, uint32_t *replaces, struct agreed_set *set);
+/* Changes that have been read once without failure.  One that names a place above place_count changes nothing.  DFS_ENOMEM. */
+int agreed_sets_change(struct agreed_sets *s, struct bytes changes, uint32_t place_count);
+/* Marks all sets of the collection as deleted and dropped.  Takes time by the number of all sets, as does the next. */
+void agreed_sets_drop(struct agreed_sets *s, uint64_t collection);
+/* Marks all strict sets as unsure: the end of the log may have been lost. */
+void agreed_sets_doubt(struct agreed_sets *s);
+/* It is zeroed again. */
+void agreed_sets_release(struct agreed_sets *s);
+
+#endif

@@ -1,0 +1,58 @@
+/* All that the leader knows of one volume at one moment: its set, and each copy, member or not.  Pointers in it are good for the
+ * present step of the master's loop. */
+#ifndef DFS_MASTER_SETS_SURVEY_H
+#define DFS_MASTER_SETS_SURVEY_H
+
+#include "master/group/agreed_sets.h"
+#include "master/topology/topology.h"
+#include "net/pb/sets.pb-c.h"
+
+#define SURVEY_COPIES_MAX (AGREED_MEMBERS_MAX + 16u)
+#define REPORT_KEYS_MAX 8u
+
+struct keeper;
+
+/* The last CopyReport of a copy (net/pb/sets.proto). */
+struct copy_report {
+    uint32_t generation;
+    DfsPb__CopyState state;
+    uint32_t corrupt, mended;
+    uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
+    char *why;              /* or NULL */
+    uint64_t *corrupt_keys; /* REPORT_KEYS_MAX of them, 0 = none; or NULL */
+};
+
+struct surveyed_copy {
+    uint32_t place;
+    enum copy_role role;
+    const char *url;                  /* of its server, or where that was last */
+    struct data_node *node;           /* that has the folder and is up; or NULL */
+    const struct replica *replica;    /* what heartbeats say of the copy; NULL: they do not name it */
+    const struct copy_report *report; /* never NULL; zeros when its server has said nothing, or is away */
+    uint64_t away_ms;                 /* loop time since which its server is not heard, the takeover at the earliest; 0 = heard */
+    bool heard;                       /* its server is up, answers, has told all its sets, and is not about to stop */
+    bool foreign;                     /* its server is up and names no generations */
+    bool missing;                     /* its server has named all its volumes, and not this one */
+    bool folder_gone;                 /* a server is up at its address, without that folder */
+    bool draining;
+    bool retiring;                    /* keeper_retire() is under way */
+    bool brought;                     /* by an operator's VolumeCopy */
+    bool reported;
+    bool forfeit;                     /* its server is lost or stops, and no lease covers it any more */
+};
+
+struct survey {
+    struct agreed_set set;      /* generation 0: the log has none */
+    struct topo_volume *volume; /* NULL: no heartbeat names it */
+    uint32_t wanted;            /* copies, by its replication */
+    bool changing;              /* a change of the set is on its way into the log */
+    bool partial;               /* a copy is left out: its folder is not known yet */
+    uint32_t count;
+    struct surveyed_copy copies[SURVEY_COPIES_MAX]; /* set.members in their order, then those outside */
+};
+
+/* Only while keeper_rules().  False: the volume has no set, or was deleted; *out is filled all the same.  To meet all volumes, go
+ * through the log with agreed_sets_next(). */
+bool survey_take(struct keeper *k, uint32_t volume_id, struct survey *out);
+
+#endif
