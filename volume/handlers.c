@@ -7,29 +7,9 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/sys/clock.h"
 #include "volume/replica/replica_body.h"
 
 #define ERROR_TEXT_MAX 1024u
-
-uint64_t vs_stamp(struct volume_server *s)
-{
-    uint64_t now = clock_wall_ns();
-    uint64_t last = atomic_load_explicit(&s->last_stamp_ns, memory_order_relaxed);
-    uint64_t next;
-    do {
-        next = now > last ? now : last + 1;
-    } while (!atomic_compare_exchange_weak_explicit(&s->last_stamp_ns, &last, next, memory_order_relaxed, memory_order_relaxed));
-    return next;
-}
-
-void vs_stamp_seen(struct volume_server *s, uint64_t ns)
-{
-    uint64_t last = atomic_load_explicit(&s->last_stamp_ns, memory_order_relaxed);
-    while (last < ns &&
-           !atomic_compare_exchange_weak_explicit(&s->last_stamp_ns, &last, ns, memory_order_relaxed, memory_order_relaxed)) {
-    }
-}
 
 struct bytes vs_keep(struct http_req *r, struct bytes b)
 {

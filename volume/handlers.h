@@ -22,6 +22,7 @@
 #include "volume/engine/needle_io.h"
 #include "volume/in_flight.h"
 #include "volume/replica/replica_suspects.h"
+#include "volume/replica/stamps.h"
 #include "volume/server_metrics.h"
 #include "volume/volume_lookup.h"
 #include "volume/volume_server.h"
@@ -61,6 +62,7 @@ struct vs_loop {
     struct text_length *text_lengths;            /* of larger ones that were inflated here: gunzip.c */
     struct answer_share *slow_first, *slow_last; /* answers whose clients have a piece to take */
     struct undo_queue *undos;
+    struct sister_watch *watch;
     struct replica_suspects suspects;
     uint64_t bare_replicas[BARE_REPLICAS_MAX]; /* replica_call.c: hashes of their addresses */
     bool started;
@@ -106,7 +108,7 @@ struct volume_server {
     struct in_flight uploads, downloads;
     struct in_flight pictures;        /* that are fetched and scaled; each counts as one */
     _Atomic uint64_t answer_bytes;    /* shares taken: answer_share.h */
-    _Atomic uint64_t last_stamp_ns;   /* newest version time given or seen */
+    struct stamps stamps;
 
     struct loop_timer drain_timer;
     uint64_t drain_until_ms;
@@ -131,9 +133,19 @@ static inline struct vs_loop *vs_loop_of(const struct http_req *r)
     return &vs_of(r)->loops[loop_index(r->loop)];
 }
 
-/* A version time above all that this process has given or seen.  Any thread. */
-uint64_t vs_stamp(struct volume_server *s);
-void vs_stamp_seen(struct volume_server *s, uint64_t ns);
+/* The server's clock for versions: stamps.h. */
+static inline uint64_t vs_stamp(struct volume_server *s)
+{
+    return stamps_next(&s->stamps);
+}
+static inline void vs_stamp_seen(struct volume_server *s, uint64_t ns)
+{
+    stamps_seen(&s->stamps, ns);
+}
+static inline uint64_t vs_oldest_write_ns(struct volume_server *s, uint32_t volume_id)
+{
+    return stamps_oldest(&s->stamps, volume_id);
+}
 
 /* ---- requests (handlers.c) ---- */
 struct vs_request {

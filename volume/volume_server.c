@@ -195,6 +195,7 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     s->accept_loop = accept_loop;
     s->start_s = clock_wall_s();
     cluster_key_init(&s->cluster_key);
+    stamps_init(&s->stamps);
     int rc = check_options(s);
     uint32_t image_threads = s->o.loops < IMAGE_THREADS_MAX ? s->o.loops : IMAGE_THREADS_MAX;
     in_flight_init(&s->uploads, o->upload_limit_bytes, o->upload_wait_ms);
@@ -567,6 +568,7 @@ void volume_server_free(struct volume_server *s)
     server_metrics_release(&s->metrics);
     gate_release(&s->gate);
     cluster_key_release(&s->cluster_key);
+    stamps_release(&s->stamps);
     in_flight_release(&s->uploads);
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);

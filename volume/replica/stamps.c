@@ -1,0 +1,79 @@
+/* See stamps.h. */
+#include "volume/replica/stamps.h"
+
+#include "needle/bytes.h"
+#include "net/sys/clock.h"
+
+void stamps_init(struct stamps *s)
+{
+    *s = (struct stamps){0};
+    pthread_mutex_init(&s->lock, NULL);
+}
+
+void stamps_release(struct stamps *s)
+{
+    pthread_mutex_destroy(&s->lock);
+}
+
+static uint64_t raise_to(_Atomic uint64_t *v, uint64_t least, uint64_t step)
+{
+    uint64_t was = atomic_load_explicit(v, memory_order_relaxed), next;
+    do {
+        next = was + step > least ? was + step : least;
+    } while (next != was && !atomic_compare_exchange_weak_explicit(v, &was, next, memory_order_relaxed, memory_order_relaxed));
+    return next;
+}
+
+/* Sets the clock to ns unless it is further, and reads it. */
+static uint64_t run_from(struct stamps *s, uint64_t ns)
+{
+    uint64_t slowed = clock_mono_ns() / 16 * 15;
+    return raise_to(&s->base_ns, ns - min_u64(ns, slowed), 0) + slowed;
+}
+
+uint64_t stamps_next(struct stamps *s)
+{
+    return raise_to(&s->last_ns, run_from(s, clock_wall_ns()), 1);
+}
+
+void stamps_seen(struct stamps *s, uint64_t ns)
+{
+    if (ns > atomic_load_explicit(&s->last_ns, memory_order_relaxed) && ns <= STAMP_MAX_NS)
+        raise_to(&s->last_ns, run_from(s, ns), 0);
+}
+
+void stamps_hold(struct stamps *s, struct stamp_hold *h, uint32_t volume_id, uint64_t stamp_ns, uint64_t bytes)
+{
+    stamps_let_go(s, h);
+    if (bytes <= STAMP_HOLD_BYTES || stamp_ns == 0)
+        return;
+    pthread_mutex_lock(&s->lock);
+    *h = (struct stamp_hold){.next = s->holds, .link = &s->holds, .volume_id = volume_id, .stamp_ns = stamp_ns};
+    if (h->next != NULL)
+        h->next->link = &h->next;
+    s->holds = h;
+    pthread_mutex_unlock(&s->lock);
+}
+
+void stamps_let_go(struct stamps *s, struct stamp_hold *h)
+{
+    if (h->stamp_ns == 0)
+        return;
+    pthread_mutex_lock(&s->lock);
+    *h->link = h->next;
+    if (h->next != NULL)
+        h->next->link = h->link;
+    pthread_mutex_unlock(&s->lock);
+    h->stamp_ns = 0;
+}
+
+uint64_t stamps_oldest(struct stamps *s, uint32_t volume_id)
+{
+    uint64_t oldest = UINT64_MAX;
+    pthread_mutex_lock(&s->lock);
+    for (const struct stamp_hold *h = s->holds; h != NULL; h = h->next)
+        if (h->volume_id == volume_id)
+            oldest = min_u64(oldest, h->stamp_ns);
+    pthread_mutex_unlock(&s->lock);
+    return oldest;
+}
