@@ -83,6 +83,12 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return key_command(c->common.key_file, argc, argv);
     case CMD_CLUSTER:
         return tool_cluster(&c->tool, argc, argv);
+    case CMD_BALANCE:
+        return tool_balance(&c->tool);
+    case CMD_DRAIN:
+        return tool_drain(&c->tool, argc, argv);
+    case CMD_ACCEPT:
+        return tool_accept(&c->tool, argc, argv);
     case CMD_CERT:
         return cert_main(c->common.cert_days, argc, argv);
     case CMD_COUNT:

@@ -49,9 +49,13 @@ enum option_scope {
     IN_CLUSTER = 1 << 14, /* dfs cluster */
     IN_CERT = 1 << 15,    /* dfs cert */
     IN_KEY = 1 << 16,     /* dfs key */
+    IN_BALANCE = 1 << 17, /* dfs balance */
+    IN_DRAIN = 1 << 18,   /* dfs volume drain */
+    IN_ACCEPT = 1 << 19,  /* dfs volume accept */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
+#define IN_ORDERS (IN_CLUSTER | IN_BALANCE | IN_DRAIN | IN_ACCEPT)
 /* The modes of the benchmark that put load on a store, those that keep a list of it, and all. */
 #define IN_LOADS (IN_OBJECTS | IN_MIX | IN_RECORDS)
 #define IN_LISTED (IN_OBJECTS | IN_MIX | IN_CLEANUP)
@@ -91,6 +95,9 @@ enum command_id {
     CMD_DOWNLOAD,
     CMD_DELETE,
     CMD_CLUSTER,
+    CMD_BALANCE,
+    CMD_DRAIN,
+    CMD_ACCEPT,
     CMD_CERT,
     CMD_KEY,
     CMD_COUNT

@@ -264,6 +264,10 @@ static void take_capacity(struct master_server *m, struct data_node *n, const Ma
         n->disk_free_bytes = 0;
     for (size_t i = 0; i < hb->n_disk_free_bytes; i++)
         n->disk_free_bytes += hb->disk_free_bytes[i]->bytes;
+    for (size_t i = 0; i < hb->n_location_room_bytes && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++)
+        for (uint32_t k = 0; k < n->uuid_count; k++)
+            if (strcmp(n->uuids[k].text, hb->location_uuids[i]) == 0)
+                n->uuids[k].room_bytes = hb->location_room_bytes[i];
 }
 
 /* What SetState told it.  A beat without a state says nothing of it. */

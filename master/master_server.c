@@ -38,6 +38,7 @@ void master_options_init(struct master_options *o)
         .default_replication = "000",
         .garbage_threshold = 0.3,
         .vacuum_interval_s = 840,
+        .repair_delay_ms = 300000,
         .pulse_s = 5,
         .file_size_limit_bytes = 256ull << 20,
         .idle_timeout_s = 30,

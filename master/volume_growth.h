@@ -17,10 +17,11 @@
 #include "master/job.h"
 #include "master/plans.h"
 #include "master/sequencer.h"
+#include "master/topology/placement.h"
 #include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 
-#define GROWTH_COPIES_MAX 28 /* 1 + 9 + 9 + 9 */
+#define GROWTH_COPIES_MAX PLACEMENT_COPIES_MAX
 /* Volumes of one growth, whatever was asked for. */
 #define GROWTH_VOLUMES_MAX 4096u
 /* After a growth that made nothing, no other one is hoped for during GROWTH_HOPELESS_MS; nor is anything hoped for from one that

@@ -20,63 +20,18 @@ struct placing {
     uint32_t count;
 };
 
-static bool chosen_already(const struct placing *p, const struct data_node *n)
-{
-    for (uint32_t i = 0; i < p->count; i++)
-        if (p->chosen[i] == n)
-            return true;
-    return false;
-}
-
-static bool host_taken(const struct placing *p, const struct data_node *n)
-{
-    for (uint32_t i = 0; i < p->count; i++)
-        if (strcmp(p->chosen[i]->addr.host, n->addr.host) == 0)
-            return true;
-    return false;
-}
-
 static bool usable(const struct placing *p, const struct data_node *n)
 {
-    return data_node_free_slots(n) > 0 && n->reachable && n->backoff_until_ms <= p->now_ms && !chosen_already(p, n) &&
+    return data_node_free_slots(n) > 0 && n->reachable && n->backoff_until_ms <= p->now_ms &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
 }
 
-enum place_rule { MAIN_SERVER, SAME_RACK, OTHER_RACK, OTHER_DATA_CENTER };
-
-static bool same_data_center(const struct data_node *a, const struct data_node *b)
+/* The first is the main server. */
+static bool allowed(const struct placing *p, const struct data_node *n, struct replica_placement rp)
 {
-    return strcmp(a->data_center, b->data_center) == 0;
-}
-
-static bool same_rack(const struct data_node *a, const struct data_node *b)
-{
-    return same_data_center(a, b) && strcmp(a->rack, b->rack) == 0;
-}
-
-/* Each copy that goes to another rack or data center needs one that no other copy is in. */
-static bool allowed(const struct placing *p, const struct data_node *n, enum place_rule rule)
-{
-    const struct data_node *first = p->chosen[0];
-
-    CHECK(rule == MAIN_SERVER || p->count > 0);
-    switch (rule) {
-    case MAIN_SERVER:
+    if (p->count == 0)
         return !n->barred && place_filter_match(p->filter, n);
-    case SAME_RACK:
-        return same_rack(first, n);
-    case OTHER_RACK:
-        for (uint32_t i = 0; i < p->count; i++)
-            if (same_rack(p->chosen[i], n))
-                return false;
-        return same_data_center(first, n);
-    case OTHER_DATA_CENTER:
-        for (uint32_t i = 0; i < p->count; i++)
-            if (same_data_center(p->chosen[i], n))
-                return false;
-        return true;
-    }
-    return false;
+    return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
 }
 
 /* What speaks for a server; smaller is better, in this order. */
@@ -90,7 +45,8 @@ static struct merit merit_of(const struct placing *p, const struct data_node *n)
 {
     uint64_t free_slots = data_node_free_slots(n);
 
-    return (struct merit){host_taken(p, n), n->load, (double)(n->max_volumes - free_slots + 1) / (double)n->max_volumes};
+    return (struct merit){placement_has_host(p->chosen, p->count, n), n->load,
+                          (double)(n->max_volumes - free_slots + 1) / (double)n->max_volumes};
 }
 
 static int compare(const struct merit *a, const struct merit *b)
@@ -102,8 +58,8 @@ static int compare(const struct merit *a, const struct merit *b)
     return (a->slots_used > b->slots_used) - (a->slots_used < b->slots_used);
 }
 
-/* The best server by the rule; among equals a random one. */
-static bool choose(struct placing *p, enum place_rule rule)
+/* The best server that may have the next copy; among equals a random one. */
+static bool choose(struct placing *p, struct replica_placement rp)
 {
     struct data_node *pick = NULL;
     struct merit best = {0};
@@ -113,7 +69,7 @@ static bool choose(struct placing *p, enum place_rule rule)
         struct merit m;
         int cmp;
 
-        if (!usable(p, n) || !allowed(p, n, rule))
+        if (!usable(p, n) || !allowed(p, n, rp))
             continue;
         m = merit_of(p, n);
         cmp = pick == NULL ? -1 : compare(&m, &best);
@@ -129,36 +85,54 @@ static bool choose(struct placing *p, enum place_rule rule)
     return true;
 }
 
+/* Those in the rack first, which have the fewest hosts to choose from. */
 static bool choose_others(struct placing *p, struct replica_placement rp)
 {
-    for (unsigned i = 0; i < rp.same_rack; i++)
-        if (!choose(p, SAME_RACK))
-            return false;
-    for (unsigned i = 0; i < rp.other_racks; i++)
-        if (!choose(p, OTHER_RACK))
-            return false;
-    for (unsigned i = 0; i < rp.other_data_centers; i++)
-        if (!choose(p, OTHER_DATA_CENTER))
+    const struct replica_placement steps[] = {{0, 0, rp.same_rack}, {0, rp.other_racks, rp.same_rack}, rp};
+
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+        while (p->count < replica_placement_copies(steps[i]))
+            if (!choose(p, steps[i]))
+                return false;
+    return true;
+}
+
+/* Whether no choice can be on more hosts than this one. */
+static bool uses_all_hosts(const struct placing *p)
+{
+    if (placement_hosts(p->chosen, p->count) == p->count)
+        return true;
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
+        if (usable(p, n) && !placement_has_host(p->chosen, p->count, n))
             return false;
     return true;
 }
 
-/* From where the best main server stands, the other copies may have no place to go.  That is true of its whole rack then, and the
- * best server of another rack is tried. */
+/* From where the best main server stands, the other copies may have no place to go, or none on other hosts.  That is true of its
+ * whole rack then, and the best server of another rack is tried. */
 static bool choose_all(struct placing *p, struct replica_placement rp)
 {
+    struct placement best = {0};
+
     TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
         n->barred = false;
-    for (unsigned racks = 0; racks < RACKS_TRIED_MAX; racks++) {
+    for (unsigned racks = 0; racks < (best.count == 0 ? RACKS_TRIED_MAX : PLACEMENT_RACKS_MAX); racks++) {
         p->count = 0;
-        if (!choose(p, MAIN_SERVER))
-            return false;
-        if (choose_others(p, rp))
-            return true;
+        if (!choose(p, rp))
+            break;
+        if (choose_others(p, rp) && placement_hosts(p->chosen, p->count) > best.hosts) {
+            if (uses_all_hosts(p))
+                return true;
+            best.count = p->count;
+            best.hosts = placement_hosts(p->chosen, p->count);
+            memcpy(best.nodes, p->chosen, p->count * sizeof *p->chosen);
+        }
         TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
-            n->barred |= same_rack(p->chosen[0], n);
+            n->barred |= placement_same_rack(p->chosen[0], n);
     }
-    return false;
+    p->count = best.count;
+    memcpy(p->chosen, best.nodes, best.count * sizeof *p->chosen);
+    return best.count > 0;
 }
 
 /* Different places among servers, counted as far as a placement can ask for. */
@@ -170,7 +144,7 @@ struct place_count {
 static void count_place(struct place_count *c, const struct data_node *n, bool by_rack)
 {
     for (uint32_t i = 0; i < c->count; i++)
-        if (strcmp(c->seen[i]->data_center, n->data_center) == 0 && (!by_rack || strcmp(c->seen[i]->rack, n->rack) == 0))
+        if (by_rack ? placement_same_rack(c->seen[i], n) : placement_same_data_center(c->seen[i], n))
             return;
     if (c->count < GROWTH_COPIES_MAX)
         c->seen[c->count++] = n;

@@ -196,6 +196,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
+    uint64_t room[STORE_LOCATIONS_MAX];
     fill_node(&m, s);
     m.has_no_ec_shards = true;
     m.max_file_key = store_max_key(s->store);
@@ -206,14 +207,17 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         store_location_info(s->store, i, &loc);
         total.bytes += loc.total_bytes;
         free_bytes.bytes += loc.free_bytes;
-        if (loc.uuid != NULL)
+        if (loc.uuid != NULL) {
             uuids[m.n_location_uuids++] = text(loc.uuid);
+            room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
+        }
         store_cluster(s->store, i, &marks[i]);
         clusters[m.n_cluster_ids++] = marks[i].id;
         if (marks[i].volume_id > m.known_volume_id)
             m.known_volume_id = marks[i].volume_id;
     }
     m.location_uuids = uuids;
+    m.location_room_bytes = room;
     m.cluster_ids = clusters;
     m.allegiance = &allegiance;
     fill_room(&m, now, &slots_p);

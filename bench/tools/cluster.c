@@ -1,4 +1,4 @@
-/* dfs cluster: the status of the group of masters in the words of the one that knows best, and changes to the group. */
+/* dfs cluster: the status of masters and copies in the words of the one that knows best, and changes to the group. */
 #include <stdio.h>
 #include <string.h>
 
@@ -20,14 +20,6 @@ struct order {
     int status;
 };
 
-/* Takes the document. */
-static void print_json(json_t *document)
-{
-    json_dumpf(document, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(document);
-}
-
 /* ---- status ---- */
 
 /* What one master adds to the words of the best. */
@@ -47,12 +39,6 @@ static void add_remarks(json_t *remarks, const struct surveyed *m, const struct 
         json_array_append_new(remarks, json_sprintf("%s says: %s", m->name, trouble));
     for (size_t i = 0; json_is_string(json_array_get(notices, i)); i++)
         json_array_append_new(remarks, json_sprintf("%s says: %s", m->name, json_string_value(json_array_get(notices, i))));
-}
-
-static void print_lines(const json_t *texts)
-{
-    for (size_t i = 0; json_is_string(json_array_get(texts, i)); i++)
-        puts(json_string_value(json_array_get(texts, i)));
 }
 
 static void print_members(const struct surveyed *best)
@@ -76,22 +62,35 @@ static void print_members(const struct surveyed *best)
            json_integer_value(json_object_get(best->group, "Term")), best->name);
 }
 
+static void print_copies(const json_t *copies)
+{
+    const json_t *history = json_object_get(copies, "History");
+
+    survey_print_lines(json_object_get(copies, "Story"));
+    if (json_array_size(history) > 0)
+        puts("\nWhat happened:");
+    survey_print_lines(history);
+}
+
 static int run_status(struct order *o)
 {
     const char *health = survey_text(o->best->group, "Health");
+    const json_t *copies = json_object_get(o->best->status, "Copies");
     json_t *remarks = json_array();
     bool well;
 
     for (uint32_t i = 0; i < o->survey->count; i++)
         if (strcmp(o->survey->masters[i].name, o->best->name) != 0)
             add_remarks(remarks, &o->survey->masters[i], o->best);
-    well = strcmp(health, "good") == 0 && json_array_size(remarks) == 0;
+    well = strcmp(health, "good") == 0 && json_array_size(remarks) == 0 &&
+           !json_is_true(json_object_get(copies, "NeedsOperator"));
     if (o->options->json) {
         json_object_set(o->best->status, "Remarks", remarks);
-        print_json(json_incref(o->best->status));
+        survey_print_json(json_incref(o->best->status));
     } else {
-        print_lines(json_object_get(o->best->group, "Summary"));
-        print_lines(remarks);
+        survey_print_lines(json_object_get(o->best->group, "Summary"));
+        survey_print_lines(remarks);
+        print_copies(copies);
         print_members(o->best);
     }
     json_decref(remarks);
@@ -108,13 +107,13 @@ static void print_done(const struct order *o, const ProtobufCMessage *response)
         const MasterPb__RaftLeadershipTransferResponse *r = (const MasterPb__RaftLeadershipTransferResponse *)response;
 
         if (o->options->json)
-            print_json(json_pack("{ssss}", "PreviousLeader", r->previous_leader, "Leader", r->new_leader));
+            survey_print_json(json_pack("{ssss}", "PreviousLeader", r->previous_leader, "Leader", r->new_leader));
         else if (strcmp(r->previous_leader, r->new_leader) == 0)
             printf("%s leads already.\n", r->new_leader);
         else
             printf("%s has handed over to %s.\n", r->previous_leader, r->new_leader);
     } else if (o->options->json) {
-        print_json(json_pack("{ss}", removed ? "Removed" : "Added", o->master));
+        survey_print_json(json_pack("{ss}", removed ? "Removed" : "Added", o->master));
     } else if (removed) {
         printf("%s is removed. Stop it, and take it out of the lists of masters.\n", o->master);
     } else {
@@ -182,22 +181,14 @@ static int run_transfer(struct order *o)
 
 static int survey_and_run(struct order *o, int (*run)(struct order *o))
 {
-    struct survey *s = NULL;
-    int status, rc = survey_take(o->options->server, o->options->status_timeout_ms, &s);
+    struct survey *s;
+    int status = survey_group("cluster", o->options, &s);
 
-    if (rc == DFS_EINVAL || rc == DFS_ETOOBIG)
-        return tool_usage("cluster", "-master takes 1 to 16 masters as host:port");
-    if (rc != 0)
-        return tool_complain("cluster", "cannot ask the masters: %s", dfs_err_text(rc));
+    if (status != 0)
+        return status;
     o->survey = s;
     o->best = survey_best(s);
-    if (o->best == NULL)
-        status = tool_complain("cluster", "no master answers (%s: %s): start them, or name them with -master", s->masters[0].name,
-                               s->masters[0].error);
-    else if (o->best->group == NULL)
-        status = tool_complain("cluster", "%s tells of no group: it is a master of SeaweedFS, or of an older dfs", o->best->name);
-    else
-        status = run(o);
+    status = run(o);
     survey_free(s);
     return status;
 }
@@ -211,6 +202,8 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     } verbs[] = {
         {"status", 1, 1, run_status}, {"remove", 2, 2, run_remove}, {"add", 2, 2, run_add}, {"transfer", 1, 2, run_transfer}};
 
+    if (argc == 1 && strcmp(argv[0], "repair") == 0)
+        return tool_repair(o);
     for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
         struct order order = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
         struct addr a;
@@ -221,5 +214,5 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
             return tool_usage("cluster", "name the master as host:port, as `dfs cluster status` does");
         return survey_and_run(&order, verbs[i].run);
     }
-    return tool_usage("cluster", "say status, remove MASTER, add MASTER or transfer [MASTER]");
+    return tool_usage("cluster", "say status, repair -now, remove MASTER, add MASTER or transfer [MASTER]");
 }

@@ -1,9 +1,11 @@
 /* Asking all masters for their status. */
 #include "bench/tools/survey.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/tools/tool_run.h"
 #include "needle/err.h"
 #include "net/http/http_client.h"
 #include "net/tls/tls.h"
@@ -16,6 +18,19 @@ const char *survey_text(const json_t *object, const char *key)
     const char *text = json_string_value(json_object_get(object, key));
 
     return text != NULL ? text : "";
+}
+
+void survey_print_json(json_t *document)
+{
+    json_dumpf(document, stdout, JSON_INDENT(2));
+    putchar('\n');
+    json_decref(document);
+}
+
+void survey_print_lines(const json_t *texts)
+{
+    for (size_t i = 0; json_is_string(json_array_get(texts, i)); i++)
+        puts(json_string_value(json_array_get(texts, i)));
 }
 
 static bool leads(const struct surveyed *m)
@@ -95,7 +110,26 @@ static void ask(struct surveyed *m, uint32_t timeout_ms)
         m->error = dfs_err_text(rc);
 }
 
-int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
+/* Only the leader knows of the copies.  One that cannot be reached from here is left out again. */
+static void ask_leader(struct survey *s, uint32_t timeout_ms)
+{
+    const struct surveyed *best = survey_best(s);
+    struct surveyed *leader = &s->masters[s->count];
+    bool is_new;
+
+    if (best == NULL || best->group == NULL || leads(best) || s->count == SURVEY_MASTERS_MAX)
+        return;
+    is_new = add_master(bytes_str(survey_text(best->status, "Leader")), s) == 0 && leader->error == NULL;
+    for (const struct surveyed *m = s->masters; m < leader; m++)
+        is_new &= strcmp(m->name, leader->name) != 0;
+    if (is_new)
+        ask(leader, timeout_ms);
+    if (s->pending != 0)
+        loop_run(s->loop);
+    s->count -= leader->status == NULL;
+}
+
+static int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
 {
     struct survey *s = calloc(1, sizeof *s);
     struct http_client_options o;
@@ -120,9 +154,34 @@ int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
             ask(&s->masters[i], timeout_ms);
     if (s->pending != 0)
         loop_run(s->loop);
+    ask_leader(s, timeout_ms);
     loop_timer_release(&s->enough);
     *out = s;
     return 0;
+}
+
+int survey_group(const char *tool, const struct tool_options *o, struct survey **out)
+{
+    struct survey *s = NULL;
+    const struct surveyed *best;
+    int rc = survey_take(o->server, o->status_timeout_ms, &s);
+
+    if (rc == DFS_EINVAL || rc == DFS_ETOOBIG)
+        return tool_usage(tool, "-master takes 1 to 16 masters as host:port");
+    if (rc != 0)
+        return tool_complain(tool, "cannot ask the masters: %s", dfs_err_text(rc));
+    best = survey_best(s);
+    if (best != NULL && best->group != NULL) {
+        *out = s;
+        return 0;
+    }
+    if (best == NULL)
+        tool_complain(tool, "no master answers (%s: %s): start them, or name them with -master", s->masters[0].name,
+                      s->masters[0].error);
+    else
+        tool_complain(tool, "%s tells of no group: it is a master of SeaweedFS, or of an older dfs", best->name);
+    survey_free(s);
+    return 1;
 }
 
 void survey_free(struct survey *s)

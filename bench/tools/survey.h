@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "bench/tools/tool.h"
 #include "net/addr.h"
 #include "net/sys/loop.h"
 
@@ -29,14 +30,17 @@ struct survey {
     struct surveyed masters[SURVEY_MASTERS_MAX];
 };
 
-/* Blocks for timeout_ms at most, and not for long once a leader has answered.  Masters that are silent are no error.  DFS_EINVAL,
- * DFS_ETOOBIG: the list; DFS_ENOMEM. */
-int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out);
+/* Asks o->server, and the leader that those name.  Blocks for o->status_timeout_ms at most for each of the two, and not for long
+ * once a leader has answered.  0 when survey_best() is a master of a group; else an exit status and a line from `tool`. */
+int survey_group(const char *tool, const struct tool_options *o, struct survey **out);
 void survey_free(struct survey *s);
 
 /* Whom to believe: a member before others, then the greater term, then the leader, then who knows of one.  NULL: none answered. */
 const struct surveyed *survey_best(const struct survey *s);
 /* A text in an object, which may be NULL; "" when there is none. */
 const char *survey_text(const json_t *object, const char *key);
+/* To standard output: a document, which is taken; the texts of an array, which may be NULL. */
+void survey_print_json(json_t *document);
+void survey_print_lines(const json_t *texts);
 
 #endif

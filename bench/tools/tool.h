@@ -1,4 +1,4 @@
-/* `dfs upload`, `dfs download`, `dfs delete`, `dfs cluster`: small clients of a running store.  Used by conf only. */
+/* `dfs upload`, `dfs download`, `dfs delete`, `dfs cluster` and their like: small clients of a running store.  Used by conf only. */
 #ifndef DFS_BENCH_TOOLS_TOOL_H
 #define DFS_BENCH_TOOLS_TOOL_H
 
@@ -15,8 +15,8 @@ struct tool_options {
     bool use_public_url;
     bool fsync;
     uint32_t timeout_ms;
-    uint32_t status_timeout_ms; /* cluster */
-    bool json;                  /* cluster */
+    uint32_t status_timeout_ms; /* from here on: cluster, balance, volume drain, volume accept */
+    bool json, now, apply, cancel, wait, dry_run;
 };
 
 /* Defaults.  The texts are static. */
@@ -27,7 +27,13 @@ void tool_options_init(struct tool_options *o);
 int tool_upload(const struct tool_options *o, int argc, char **argv);
 int tool_download(const struct tool_options *o, int argc, char **argv);
 int tool_delete(const struct tool_options *o, int argc, char **argv);
-/* argv: "status", "remove", "add" or "transfer", and a master.  The status of a group that works but needs an operator is 3. */
+/* argv: "status", "repair", or "remove", "add" or "transfer" and a master.  The status of a cluster that works but needs an
+ * operator is 3. */
 int tool_cluster(const struct tool_options *o, int argc, char **argv);
+/* Orders about copies; they print the leader's words.  argv: a server (drain); a volume and a server (accept). */
+int tool_balance(const struct tool_options *o);
+int tool_repair(const struct tool_options *o);
+int tool_drain(const struct tool_options *o, int argc, char **argv);
+int tool_accept(const struct tool_options *o, int argc, char **argv);
 
 #endif

@@ -47,6 +47,7 @@ typedef int data_node_mandate_fn(const void *arg, struct mandate *out);
 struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
     struct data_node *node;
+    uint64_t room_bytes; /* for a new copy; told by servers that keep sets */
 };
 
 struct data_node {
@@ -77,6 +78,7 @@ struct data_node {
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool keeps_sets;               /* it names generations */
     struct attendant *attendant;   /* master/sets; or NULL */
+    struct depot *depot;           /* what master/repair notes of it, and owns; or NULL */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
     uint64_t disk_total_bytes, disk_free_bytes;

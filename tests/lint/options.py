@@ -18,7 +18,8 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\n)', re.M | re.S)
 INI = 'conf/dfs.ini'
 COMMANDS = ('server', 'master', 'volume', 'benchmark', 'benchmark objects', 'benchmark cleanup', 'benchmark mix',
-            'benchmark records', 'benchmark agent', 'benchmark plot', 'upload', 'download', 'delete', 'cluster', 'key', 'cert')
+            'benchmark records', 'benchmark agent', 'benchmark plot', 'upload', 'download', 'delete', 'cluster', 'key', 'cert',
+            'balance', 'volume drain', 'volume accept')
 
 
 def pages():

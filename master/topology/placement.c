@@ -1,0 +1,139 @@
+/* Once the main rack is fixed, taking each server that is admitted gives as many copies as there can be, and the earliest servers:
+ * no choice stands in the way of more than one other. */
+#include "master/topology/placement.h"
+
+#include <string.h>
+
+#include "needle/check.h"
+
+bool placement_same_data_center(const struct data_node *a, const struct data_node *b)
+{
+    return strcmp(a->data_center, b->data_center) == 0;
+}
+
+bool placement_same_rack(const struct data_node *a, const struct data_node *b)
+{
+    return strcmp(a->rack, b->rack) == 0 && placement_same_data_center(a, b);
+}
+
+static bool same_host(const struct data_node *a, const struct data_node *b)
+{
+    return strcmp(a->addr.host, b->addr.host) == 0;
+}
+
+static bool same_server(const struct data_node *a, const struct data_node *b)
+{
+    return a == b;
+}
+
+static uint32_t count_alike(struct data_node *const *nodes, uint32_t count, const struct data_node *n,
+                            bool (*alike)(const struct data_node *a, const struct data_node *b))
+{
+    uint32_t found = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        found += alike(nodes[i], n);
+    return found;
+}
+
+bool placement_has(struct data_node *const *nodes, uint32_t count, const struct data_node *n)
+{
+    return count_alike(nodes, count, n, same_server) > 0;
+}
+
+bool placement_has_host(struct data_node *const *nodes, uint32_t count, const struct data_node *n)
+{
+    return count_alike(nodes, count, n, same_host) > 0;
+}
+
+uint32_t placement_hosts(struct data_node *const *nodes, uint32_t count)
+{
+    uint32_t hosts = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        hosts += !placement_has_host(nodes, i, nodes[i]);
+    return hosts;
+}
+
+bool placement_admits(struct replica_placement rp, const struct data_node *anchor, struct data_node *const *nodes, uint32_t count,
+                      const struct data_node *n)
+{
+    if (!placement_same_data_center(anchor, n))
+        return rp.other_data_centers > 0 && count_alike(nodes, count, n, placement_same_data_center) == 0 &&
+               count - count_alike(nodes, count, anchor, placement_same_data_center) < rp.other_data_centers;
+    if (!placement_same_rack(anchor, n))
+        return rp.other_racks > 0 && count_alike(nodes, count, n, placement_same_rack) == 0 &&
+               count_alike(nodes, count, anchor, placement_same_data_center) <
+                   count_alike(nodes, count, anchor, placement_same_rack) + rp.other_racks;
+    return !placement_has(nodes, count, n) && count_alike(nodes, count, anchor, placement_same_rack) <= rp.same_rack;
+}
+
+bool placement_safer(const struct placement *a, const struct placement *b)
+{
+    return a->count != b->count ? a->count > b->count : a->hosts > b->hosts;
+}
+
+/* ---- the best choice ---- */
+
+struct search {
+    struct replica_placement rp;
+    struct data_node *const *nodes;
+    uint32_t count, members;
+};
+
+/* Puts a server of another host in the place of p->nodes[at], if that one shares its host. */
+static bool exchange(const struct search *s, const struct data_node *anchor, struct placement *p, uint32_t at)
+{
+    struct placement rest = *p;
+
+    rest.nodes[at] = rest.nodes[--rest.count];
+    if (!placement_has_host(rest.nodes, rest.count, p->nodes[at]))
+        return false;
+    for (uint32_t i = 0; i < s->count; i++) {
+        if (!placement_has_host(rest.nodes, rest.count, s->nodes[i]) &&
+            placement_admits(s->rp, anchor, rest.nodes, rest.count, s->nodes[i])) {
+            p->nodes[at] = s->nodes[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct placement best_around(const struct search *s, const struct data_node *anchor)
+{
+    uint32_t copies = replica_placement_copies(s->rp);
+    struct placement p = {0};
+
+    CHECK(copies <= PLACEMENT_COPIES_MAX);
+    for (uint32_t i = 0; i < s->count && p.count < copies; i++)
+        if (placement_admits(s->rp, anchor, p.nodes, p.count, s->nodes[i]))
+            p.nodes[p.count++] = s->nodes[i];
+    for (uint32_t at = p.count; at > 0;) /* each exchange gains a host, so this ends */
+        at = exchange(s, anchor, &p, at - 1) ? p.count : at - 1;
+    p.hosts = placement_hosts(p.nodes, p.count);
+    for (uint32_t i = 0; i < p.count; i++)
+        p.kept += placement_has(s->nodes, s->members, p.nodes[i]);
+    return p;
+}
+
+struct placement placement_best(struct replica_placement rp, struct data_node *const *nodes, uint32_t count, uint32_t members)
+{
+    const struct search s = {rp, nodes, count, members};
+    uint32_t copies = replica_placement_copies(rp), racks = 0;
+    struct data_node *tried[PLACEMENT_RACKS_MAX];
+    struct placement best = {0};
+
+    for (uint32_t i = 0; i < count && racks < PLACEMENT_RACKS_MAX; i++) {
+        struct placement p;
+
+        if (count_alike(tried, racks, nodes[i], placement_same_rack) > 0)
+            continue;
+        tried[racks++] = nodes[i];
+        p = best_around(&s, nodes[i]);
+        if (placement_safer(&p, &best) || (!placement_safer(&best, &p) && p.kept > best.kept))
+            best = p;
+        if (best.hosts == copies && (best.kept == members || best.kept == copies))
+            break;
+    }
+    return best;
+}
