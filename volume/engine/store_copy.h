@@ -60,8 +60,11 @@ int store_copy_buckets(struct store *s, uint32_t volume_id, uint64_t out[COPY_BU
 /* Notes an agreed cut.  It is on the disk with the next checkpoint, and before vacuum drops a tombstone for it.  DFS_ESTALE: the
  * guard has another generation. */
 int store_copy_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t cut_ns);
+/* Raises forgot_ns, on the disk too: a copy lacks the tombstones that its source had dropped. */
+int store_copy_forget(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Computes the digest from the files while writes go on, and keeps that one.  pace() is told the bytes read, may sleep, and ends
- * the work by an error.  *differed: there was another one before. */
+ * the work by an error.  *differed: there was another one before.  DFS_ESTALE: a damaged record was replaced meanwhile;
+ * DFS_ECORRUPT: the files lack needles of the map. */
 int store_copy_sum(struct store *s, uint32_t volume_id, int (*pace)(void *arg, uint64_t bytes), void *arg, bool *differed);
 
 /* ---- versions from a sister ---- */
@@ -82,7 +85,8 @@ struct copy_terms {
 };
 /* Verifies the records and appends those that win, byte for byte; they are on the disk when it returns.  Closed cuts, cookies, a
  * seal and an operator's mark do not hold them back.  Of several versions of a key the last one counts.  A record here that does
- * not verify gives way to a sound one of the same time.  DFS_ESTALE: the terms have changed; DFS_ENOSPC; DFS_EREADONLY. */
+ * not verify gives way to a sound one of the same time.  DFS_ESTALE: the terms have changed; DFS_ENOSPC; DFS_EREADONLY;
+ * DFS_EBUSY: try again.  After an error some may be stored. */
 int store_copy_merge(struct store *s, uint32_t volume_id, const struct copy_terms *terms, struct copy_version *v, uint32_t count);
 
 #endif

@@ -87,29 +87,6 @@ struct look {
     uint8_t trail[NEEDLE_TRAILER_MAX];
 };
 
-/* The needle that the row names, without its data.  DFS_ECORRUPT when it is not there. */
-static int read_needle(struct look *l, const struct idx_row *row, struct needle *n)
-{
-    uint64_t pos = needle_offset_bytes(row->offset), bytes = needle_record_bytes(l->gen->version, row->size), trail_at;
-    uint8_t head[NEEDLE_HEADER_BYTES + 4];
-    struct bytes in = bytes_of((const char *)head, sizeof head);
-    uint32_t data_bytes;
-    int rc = volume_gen_read(l->gen, head, sizeof head, pos);
-
-    if (rc == 0)
-        rc = needle_data_bytes(l->gen->version, in, &data_bytes);
-    if (rc != 0)
-        return rc;
-    trail_at = needle_trail_offset(l->gen->version, row->size, data_bytes);
-    if (be32_get(head + 12) != row->size || be64_get(head + 4) != row->key || trail_at >= bytes ||
-        bytes - trail_at > sizeof l->trail)
-        return DFS_ECORRUPT;
-    rc = volume_gen_read(l->gen, l->trail, (size_t)(bytes - trail_at), pos + trail_at);
-    if (rc != 0)
-        return rc;
-    return needle_decode_split(l->gen->version, in, bytes_of((const char *)l->trail, (size_t)(bytes - trail_at)), n);
-}
-
 /* The rows in front of *left, newest first, LOOK_ROWS at most.  What no GET can read has no say; a disk that fails keeps the
  * volume where it is. */
 static int look_at_rows(struct look *l, uint64_t *left)
@@ -125,7 +102,7 @@ static int look_at_rows(struct look *l, uint64_t *left)
         idx_row_decode(l->width, raw + at, &row);
         if (idx_row_deletes(&row))
             continue;
-        rc = read_needle(l, &row, &needle);
+        rc = volume_gen_read_needle(l->gen, &row, l->trail, &needle);
         if (rc == 0)
             lives_until(l->v, end_of_life(l->gen->version, &needle, l->v->sb.ttl));
         if (rc == DFS_ECORRUPT || rc == DFS_ESHORT)

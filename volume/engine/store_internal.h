@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
+#include "volume/engine/copy/key_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_shared.h"
@@ -35,6 +36,7 @@ struct store {
     bool load_started, stopped;
     struct taken_id *taken; /* taken_ids.h */
     uint32_t taken_count;
+    struct key_table guards; /* volume id to its packed guard: store_copy.h */
     uint32_t sweep_next; /* maintenance: the volume whose known records are looked at next */
     uint32_t checkpoint_next; /* and the one that is the first to get a checkpoint */
     _Atomic uint64_t map_rebuilds; /* since start */

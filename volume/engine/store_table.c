@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/store_internal.h"
 
 #define TABLE_SLOTS_MIN 64u
@@ -115,6 +116,7 @@ void store_table_release(struct store *s)
             volume_unref(v);
     }
     free(t);
+    key_table_clear(&s->guards);
     atomic_store_explicit(&s->table, NULL, memory_order_relaxed);
 }
 
@@ -125,6 +127,7 @@ int store_table_add(struct store *s, struct volume *v)
     pthread_mutex_lock(&s->lock);
     rc = table_get(table_of(s), v->id, NULL) != NULL ? DFS_EEXIST : make_room_locked(s);
     if (rc == 0) {
+        ledger_set_guard(v->ledger, key_table_get(&s->guards, v->id));
         table_put(table_of(s), v);
         atomic_fetch_add_explicit(&v->location->volume_count, 1, memory_order_relaxed);
     }

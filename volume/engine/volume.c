@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 
@@ -175,6 +176,11 @@ int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, 
         free(v);
         return DFS_ETOOBIG;
     }
+    v->ledger = ledger_new();
+    if (v->ledger == NULL) {
+        free(v);
+        return DFS_ENOMEM;
+    }
     pthread_mutex_init(&v->lock, NULL);
     atomic_init(&v->refs, 1);
     atomic_init(&v->no_write, VOLUME_LOADING);
@@ -204,6 +210,7 @@ void volume_unref(struct volume *v)
     disk_close(&v->idx_fd);
     free(v->idx_pending);
     free(v->recent_deletes);
+    ledger_free(v->ledger);
     pthread_mutex_destroy(&v->lock);
     free(v);
 }

@@ -42,6 +42,8 @@
 #include "volume/engine/volume_info.h"
 
 struct disk_location;
+struct ledger_file;
+struct ledger_heir;
 
 #define VOLUME_PATH_MAX 4096
 /* Room kept behind a base path for ".cut-18446744073709551615.tmp" and its like. */
@@ -109,7 +111,7 @@ struct volume {
 
     /* writer only */
     uint64_t append_pos;
-    uint64_t last_append_ns; /* strictly rising */
+    uint64_t last_append_ns; /* times that are stamped here are above it */
     int idx_fd;
     uint64_t idx_bytes;      /* written to the .idx */
     uint32_t idx_crc;        /* of the first idx_crc_bytes of it */
@@ -227,8 +229,15 @@ int volume_index_add(struct volume *v, const struct idx_row *row);
 void volume_index_flush(struct volume *v);
 /* fsync of .idx, then a side file with its length and the .dat position covered: rows before it need no check when loading. */
 int volume_index_checkpoint(struct volume *v);
+/* The same for the sake of the ledger, also beside a vacuum that is not exchanging the files.  heir may be NULL. */
+int volume_index_save_ledger(struct volume *v, const struct ledger_heir *heir);
+/* What binds a stored ledger to the .dat: the CRC of the bytes just before dat_bytes.  Any thread that may block. */
+int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out);
 /* Reads B.ckp.  DFS_ENOTFOUND; DFS_ECORRUPT when it is not one. */
 int volume_checkpoint_read(const char *base, struct volume_checkpoint *out);
+/* The same with the ledger behind it; DFS_ECORRUPT also when there is none. */
+int volume_checkpoint_read_ledger(const char *base, struct volume_checkpoint *out, struct ledger_file *ledger);
+/* Writes one without a ledger. */
 int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp);
 /* The .idx is another file now (loading, vacuum): rows go on at its end; crc is that of its bytes. */
 void volume_index_attach(struct volume *v, int idx_fd, uint64_t idx_bytes, uint32_t idx_crc);

@@ -1,6 +1,6 @@
 /* Rows of the .idx behind the writer, and the checkpoint that says how far it is known to be good.
  *
- * B.ckp, 64 bytes, big endian, replaced whole:
+ * B.ckp, big endian, replaced whole:
  *   OFFSET SIZE MEANING
  *        0    8 "DFSCKP01"
  *        8    8 bytes of the .idx that are on the disk
@@ -13,6 +13,7 @@
  *       40    4 flags: 1 = damage in front was left as it was
  *       44   16 zero
  *       60    4 CRC-32C of bytes 0..59
+ *       64      the ledger as of these rows (copy/ledger_file.c); absent for a new volume and in the files of older programs
  * Nothing depends on it: one that does not fit the files is ignored, and the rows are checked like any others. */
 #include <errno.h>
 #include <inttypes.h>
@@ -23,10 +24,13 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/gen_read.h"
 
 #define CHECKPOINT_BYTES 64u
+#define CHECKPOINT_FILE_MAX (CHECKPOINT_BYTES + LEDGER_FILE_BYTES)
 #define CHECKPOINT_DAMAGED 1u
 #define PENDING_MIN 64u
 #define CRC_PIECE (1u << 20)
@@ -143,7 +147,7 @@ static void checkpoint_encode(const struct volume_checkpoint *c, uint8_t out[CHE
 
 static int checkpoint_decode(struct bytes in, struct volume_checkpoint *out)
 {
-    if (in.n != CHECKPOINT_BYTES || memcmp(in.p, checkpoint_magic, sizeof checkpoint_magic) != 0 ||
+    if (in.n < CHECKPOINT_BYTES || memcmp(in.p, checkpoint_magic, sizeof checkpoint_magic) != 0 ||
         be32_get(in.p + 60) != crc32c(0, in.p, 60))
         return DFS_ECORRUPT;
     *out = (struct volume_checkpoint){
@@ -159,7 +163,7 @@ static int checkpoint_decode(struct bytes in, struct volume_checkpoint *out)
     return out->offset_width == 4 || out->offset_width == 5 ? 0 : DFS_ECORRUPT;
 }
 
-int volume_checkpoint_read(const char *base, struct volume_checkpoint *out)
+int volume_checkpoint_read_ledger(const char *base, struct volume_checkpoint *out, struct ledger_file *ledger)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     char *text = NULL;
@@ -167,23 +171,63 @@ int volume_checkpoint_read(const char *base, struct volume_checkpoint *out)
     int rc;
 
     (void)snprintf(path, sizeof path, "%s" VOLUME_CHECKPOINT_SUFFIX, base);
-    rc = disk_read_file(path, CHECKPOINT_BYTES, &text, &n);
+    rc = disk_read_file(path, CHECKPOINT_FILE_MAX, &text, &n);
     if (rc == DFS_ETOOBIG)
         rc = DFS_ECORRUPT;
     if (rc == 0)
         rc = checkpoint_decode(bytes_of(text, n), out);
+    if (rc == 0 && ledger != NULL)
+        rc = ledger_file_decode(bytes_of(text + CHECKPOINT_BYTES, n - CHECKPOINT_BYTES),
+                                out->idx_bytes / idx_row_bytes(out->offset_width), ledger);
     free(text);
     return rc;
 }
 
-int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp)
+int volume_checkpoint_read(const char *base, struct volume_checkpoint *out)
+{
+    return volume_checkpoint_read_ledger(base, out, NULL);
+}
+
+static int write_file(const char *base, const struct volume_checkpoint *ckp, const struct ledger_file *ledger)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    uint8_t buf[CHECKPOINT_BYTES];
+    uint8_t buf[CHECKPOINT_FILE_MAX];
 
     (void)snprintf(path, sizeof path, "%s" VOLUME_CHECKPOINT_SUFFIX, base);
     checkpoint_encode(ckp, buf);
-    return disk_replace_file(path, buf, sizeof buf);
+    if (ledger != NULL)
+        ledger_file_encode(ledger, buf + CHECKPOINT_BYTES);
+    return disk_replace_file(path, buf, ledger != NULL ? sizeof buf : CHECKPOINT_BYTES);
+}
+
+int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp)
+{
+    return write_file(base, ckp, NULL);
+}
+
+int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out)
+{
+    uint8_t end[NEEDLE_CHECKSUM_BYTES + NEEDLE_TIME_BYTES + NEEDLE_ALIGN] = {0};
+    int rc = 0;
+
+    if (dat_bytes >= SUPERBLOCK_BYTES + sizeof end)
+        rc = volume_gen_read(g, end, sizeof end, dat_bytes - sizeof end);
+    *out = crc32c(0, end, sizeof end);
+    return rc;
+}
+
+static int write_with_ledger(const struct volume_gen *g, const struct volume_checkpoint *ckp, const struct ledger_heir *heir)
+{
+    const struct ledger *l = g->volume->ledger;
+    struct ledger_file f = {.kept = l->kept, .closed_ns = atomic_load(&l->closed_ns)};
+    struct needle_map_stats stats;
+
+    needle_map_stats(g->map, &stats);
+    f.live_count = stats.live_count;
+    if (heir != NULL)
+        f.heir = *heir;
+    (void)volume_end_crc(g, ckp->dat_bytes, &f.end_crc); /* a wrong one costs the ledger, not the checkpoint */
+    return write_file(g->volume->base, ckp, &f);
 }
 
 /* The .idx was exchanged behind our back (vacuum): read it once to know its checksum. */
@@ -214,9 +258,11 @@ static int learn_idx_crc(struct volume *v)
     return rc;
 }
 
-/* Was something appended since the last one? */
+/* Was something appended, or has the ledger changed, since the last one? */
 static bool checkpoint_due(const struct volume *v)
 {
+    if (atomic_load(&v->ledger->unsaved) && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0)
+        return true;
     return v->idx_bytes != v->ckp.idx_bytes || v->append_pos != v->ckp.dat_bytes || v->sb.compact_revision != v->ckp.revision;
 }
 
@@ -234,7 +280,7 @@ static struct volume_checkpoint checkpoint_now(const struct volume *v, uint16_t 
     };
 }
 
-int volume_index_checkpoint(struct volume *v)
+static int checkpoint(struct volume *v, bool beside_vacuum, const struct ledger_heir *heir)
 {
     struct volume_gen *g = volume_gen_peek(v); /* the writer is the one that exchanges it */
     struct volume_checkpoint now;
@@ -246,7 +292,7 @@ int volume_index_checkpoint(struct volume *v)
     if (v->location->read_only)
         return 0; /* nothing has changed, and nothing may */
     volume_index_flush(v);
-    if (v->idx_behind || v->vacuum != NULL || v->appends.flight != NULL)
+    if (v->idx_behind || (v->vacuum != NULL && !beside_vacuum) || v->appends.flight != NULL)
         return DFS_EBUSY;
     if ((atomic_load(&v->no_write) & (VOLUME_FLUSH_FAILED | VOLUME_OFFLINE)) != 0)
         return DFS_EIO; /* what is on the disk is not known */
@@ -269,12 +315,27 @@ int volume_index_checkpoint(struct volume *v)
     if (rc != 0)
         volume_flush_failed(v, "cannot sync '%s.idx': %s", v->base, dfs_err_text(rc));
     else
-        rc = volume_checkpoint_write(v->base, &now);
+        rc = write_with_ledger(g, &now, heir);
     if (rc != 0) {
         log_error("cannot checkpoint '%s.idx': %s", v->base, strerror(errno));
         return rc;
     }
     v->ckp = now;
+    atomic_store(&v->ledger->unsaved, false);
     atomic_store_explicit(&v->ckp_dat_bytes, now.dat_bytes, memory_order_relaxed);
     return 0;
+}
+
+int volume_index_checkpoint(struct volume *v)
+{
+    return checkpoint(v, false, NULL);
+}
+
+int volume_index_save_ledger(struct volume *v, const struct ledger_heir *heir)
+{
+    int rc;
+
+    atomic_store(&v->ledger->unsaved, true);
+    rc = checkpoint(v, true, heir);
+    return rc == 0 && atomic_load(&v->ledger->unsaved) ? DFS_EREADONLY : rc;
 }

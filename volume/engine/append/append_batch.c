@@ -2,8 +2,8 @@
  *
  * INVARIANTS
  *   1. Nothing of the volume changes before append_batch_finish(): a batch that fails leaves it as it found it.
- *   2. Places rise by exactly the record's length, times strictly, both in the order of the batch; but a late replica write
- *      keeps the time that it was given.
+ *   2. Places rise by exactly the record's length, times strictly, both in the order of the batch; but a late replica write,
+ *      one in a strict set and a sister's version keep the time that they were given.
  *   3. A key stands in a batch once: what comes for it later waits for the next batch and sees what this one made of it. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -15,6 +15,8 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/copy/copy_rules.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
@@ -33,13 +35,14 @@ _Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into 
 
 bool append_publish_early_for_tests;
 
-int append_batch_new(struct append_queue *q, struct append_batch **out)
+int append_batch_new(struct append_queue *q, struct undo_log *undos, struct append_batch **out)
 {
     struct append_batch *b = calloc(1, sizeof *b);
 
     if (b == NULL)
         return DFS_ENOMEM;
     b->queue = q;
+    b->undos = undos;
     b->records = malloc(APPEND_BATCH_RECORDS_MAX * sizeof *b->records);
     b->iov = malloc(APPEND_IOV_MAX * sizeof *b->iov);
     b->buf = malloc(BUF_BYTES);
@@ -79,15 +82,15 @@ static int settle_old(const struct append_batch *b, struct needle_write *w)
 
     if (rc != 0 && rc != DFS_ENOTFOUND)
         return rc;
-    if (w->old.looked && live == w->old.live && (!live || value.offset.units8 == w->old.value.offset.units8))
-        return w->is_delete && !live ? DFS_ENOTFOUND : 0;
-    w->old.looked = true;
-    w->old.live = w->old.same = false;
-    if (!live)
-        return w->is_delete ? DFS_ENOTFOUND : 0;
+    if (!live) {
+        w->old = (struct needle_old){.looked = true};
+        return 0;
+    }
+    if (w->old.looked && w->old.live && value.offset.units8 == w->old.value.offset.units8 && w->old.revision == b->gen->revision)
+        return 0;
     rc = needle_write_read_old(w, b->gen, &value, false);
-    if (rc == DFS_ECORRUPT && w->privileged) {
-        w->old.value = value;
+    w->old.looked = true;
+    if ((rc == DFS_ECORRUPT && w->privileged) || (rc == DFS_EIO && w->merged != NULL)) {
         w->old.live = true;
         return 0;
     }
@@ -103,6 +106,12 @@ static void seal(struct volume *v, uint64_t pos)
                         v->size_limit_bytes);
 }
 
+/* A copy that fills has the garbage of its past beside all that the others have. */
+static bool may_pass_limit(const struct needle_write *w)
+{
+    return w->undo.count > 0 || w->is_delete || w->merged != NULL || ledger_guard(w->volume->ledger).filling;
+}
+
 /* A put of n bytes: begun before the volume's end, so that it goes at most one record past that, and leaving room in the
  * addressable part for a tombstone of each live needle. */
 static int check_limit(struct append_batch *b, const struct needle_write *w, uint64_t n)
@@ -115,7 +124,7 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
         stop += stop / REPLICA_SLACK_SHARE;
     needle_map_stats(b->gen->map, &stats);
     reserve = (stats.live_count + b->count + 1) * NEEDLE_TOMBSTONE_MAX;
-    if (b->end_pos >= stop && w->undo.count == 0)
+    if (b->end_pos >= stop && !may_pass_limit(w))
         seal(v, b->end_pos);
     else if (end + reserve > idx_addressable_end(v->offset_width))
         volume_set_no_write(v, VOLUME_SEALED, "%" PRIu64 " bytes: its offsets of %u bytes end at %" PRIu64
@@ -126,50 +135,26 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
     return DFS_EFULL;
 }
 
-static int assign_time(struct append_batch *b, struct needle_write *w, uint64_t now_ns)
+static void assign_time(struct append_batch *b, struct needle_write *w, uint64_t now_ns)
 {
-    uint64_t at = w->append_at_ns;
+    w->stamped_ns = w->append_at_ns != 0 || w->merged != NULL ? w->append_at_ns : time_later(now_ns, b->end_ns + 1);
+    b->end_ns = time_later(b->end_ns, w->stamped_ns);
+}
 
-    if (at == 0)
-        at = now_ns > b->end_ns ? now_ns : b->end_ns + 1;
-    else if (at <= b->end_ns && !w->late)
-        return DFS_ESTALE;
-    if (at > b->end_ns)
-        b->end_ns = at;
-    w->stamped_ns = at;
-    return 0;
+/* A sister's record is written from where it is. */
+static bool is_ready_made(const struct needle_write *w)
+{
+    return w->merged != NULL && !w->is_delete;
 }
 
 /* Bytes of the batch's buffer that a record takes. */
 static size_t buf_bytes(uint64_t record_bytes, const struct needle_write *w)
 {
+    if (is_ready_made(w))
+        return 0;
     if (record_bytes <= APPEND_COPY_MAX)
         return (size_t)record_bytes;
     return (size_t)(record_bytes - w->meta.data_bytes);
-}
-
-/* Append time of the live record that w takes the place of; 0 where records have none. */
-static int old_time(const struct append_batch *b, const struct needle_write *w, uint64_t *at_ns)
-{
-    uint8_t time[NEEDLE_TIME_BYTES];
-    uint64_t pos = needle_offset_bytes(w->old.value.offset) + NEEDLE_HEADER_BYTES + w->old.value.size + NEEDLE_CHECKSUM_BYTES;
-    int rc;
-
-    *at_ns = 0;
-    if (!w->old.live || b->gen->version != NEEDLE_V3)
-        return 0;
-    rc = volume_gen_read(b->gen, time, sizeof time, pos);
-    if (rc == 0)
-        *at_ns = be64_get(time);
-    return rc;
-}
-
-static bool is_stamp_of(const struct needle_undo *u, uint64_t at_ns)
-{
-    for (uint32_t i = 0; i < u->count; i++)
-        if (u->stamps_ns[i] == at_ns)
-            return true;
-    return false;
 }
 
 /* An undo may only remove the version that it names: a newer one has been acknowledged to its writer. */
@@ -178,21 +163,20 @@ static bool undo_is_due(const struct append_batch *b, const struct needle_write 
     uint64_t deleted_ns;
 
     if (w->old.live)
-        return old_ns == 0 || (!w->undo.of_delete && is_stamp_of(&w->undo, old_ns));
+        return old_ns == 0 || (!w->undo.of_delete && needle_undo_names(&w->undo, old_ns));
     deleted_ns = recent_deletes_at(b->volume->recent_deletes, w->fid.key);
-    return w->undo.of_delete && (deleted_ns == 0 || is_stamp_of(&w->undo, deleted_ns));
+    return w->undo.of_delete && (deleted_ns == 0 || needle_undo_names(&w->undo, deleted_ns));
 }
 
 /* Has something newer come since w got its time?  A late write was looked at before it came here. */
 static int check_order(const struct append_batch *b, struct needle_write *w)
 {
-    uint64_t old_ns = 0;
-    int rc = w->late || w->want_replaced || w->undo.count > 0 ? old_time(b, w, &old_ns) : 0;
+    uint64_t old_ns = w->old.append_at_ns;
 
-    if (rc != 0)
-        return rc;
     w->replaced_ns = old_ns;
     if (w->undo.count > 0 && !undo_is_due(b, w, old_ns))
+        return DFS_ESTALE;
+    if (!w->late && w->append_at_ns != 0 && w->append_at_ns <= b->end_ns)
         return DFS_ESTALE;
     if (w->late && old_ns != 0 && old_ns >= w->append_at_ns)
         return DFS_ESTALE;
@@ -239,6 +223,11 @@ static int encode(struct append_batch *b, struct append_record *r)
     bool copied = r->record_bytes <= APPEND_COPY_MAX;
     char *p = b->buf + b->buf_used;
 
+    if (is_ready_made(r->w)) {
+        r->head = r->w->merged->version->record.p;
+        r->head_bytes = (uint32_t)r->record_bytes;
+        return 0;
+    }
     r->head = p;
     r->head_bytes = (uint32_t)needle_encode_head(version, &r->n, (uint8_t *)p);
     p += r->head_bytes;
@@ -284,13 +273,14 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     *r = (struct append_record){.w = w, .pos = b->end_pos, .record_bytes = record_bytes_of(b, w)};
     if (b->end_pos + r->record_bytes > idx_addressable_end(b->volume->offset_width))
         return DFS_EFULL;
-    rc = w->is_delete ? 0 : check_limit(b, w, r->record_bytes);
-    if (rc == 0)
-        rc = assign_time(b, w, now_ns);
+    rc = w->is_delete && w->old.live ? 0 : check_limit(b, w, r->record_bytes);
     if (rc != 0)
         return rc;
+    assign_time(b, w, now_ns);
     if (w->is_delete)
-        r->n = (struct needle){.cookie = w->old.cookie, .key = w->fid.key,
+        w->old_body_bytes = w->old.value.size;
+    if (w->is_delete)
+        r->n = (struct needle){.cookie = w->old.live ? w->old.cookie : NEEDLE_COOKIE_CATCH_UP, .key = w->fid.key,
                                .checksum = needle_tombstone_checksum(w->old.checksum)};
     else
         r->n = w->meta;
@@ -306,18 +296,58 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     return 0;
 }
 
-/* The same content is there.  It may not be on the disk yet, if it was written in a weaker mode. */
-static bool answer_unchanged(struct append_batch *b, struct needle_write *w)
+/* The answer to a write that has not failed. */
+static int outcome_of(const struct needle_write *w)
+{
+    return w->is_delete && !w->old.live && w->merged == NULL ? DFS_ENOTFOUND : 0;
+}
+
+/* The same is there.  It may not be on the disk yet, if it was written in a weaker mode. */
+static void take_unchanged(struct append_batch *b, struct needle_write *w, uint64_t time_ns)
 {
     uint64_t end = needle_offset_bytes(w->old.value.offset) + needle_record_bytes(b->gen->version, w->old.value.size);
 
     w->unchanged = true;
-    w->stamped_ns = w->old.append_at_ns;
-    if (durability_of(w) != DURABILITY_GROUP || end <= b->volume->appends.synced_pos)
-        return true;
+    w->stamped_ns = time_ns;
+    if (durability_of(w) != DURABILITY_GROUP || (w->old.live ? end : b->start_pos) <= b->volume->appends.synced_pos) {
+        append_queue_answer(b->queue, w, outcome_of(w));
+        return;
+    }
     b->records[b->count++] = (struct append_record){.w = w};
     b->sync = true;
-    return false;
+}
+
+static int take_loose(struct append_batch *b, struct needle_write *w, uint64_t now_ns)
+{
+    int rc = settle_old(b, w);
+
+    if (rc != 0)
+        return rc;
+    if (w->old.same) {
+        take_unchanged(b, w, w->meta.body_bytes > 0 ? w->old.append_at_ns : 0);
+        return 0;
+    }
+    rc = w->is_delete && !w->old.live ? DFS_ENOTFOUND : check_order(b, w);
+    if (rc == 0)
+        rc = place(b, w, now_ns);
+    if (w->is_delete && w->append_at_ns != 0 && (rc == 0 || rc == DFS_ENOTFOUND))
+        remember_delete(b, w);
+    return rc;
+}
+
+static int take_strict(struct append_batch *b, struct needle_write *w, uint64_t now_ns)
+{
+    int rc = copy_rules_admit(w);
+
+    if (rc == 0)
+        rc = settle_old(b, w);
+    if (rc == 0)
+        rc = copy_rules_judge(w, b->undos);
+    if (rc == DFS_EEXIST && w->merged == NULL) {
+        take_unchanged(b, w, w->append_at_ns != 0 ? w->append_at_ns : w->old.append_at_ns);
+        return 0;
+    }
+    return rc != 0 ? rc : place(b, w, time_later(now_ns, copy_rules_time_to_pass(b->volume) + 1));
 }
 
 /* Into the batch, or answered. */
@@ -326,20 +356,7 @@ static void take(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     int rc = needle_write_refusal(w, true);
 
     if (rc == 0)
-        rc = settle_old(b, w);
-    if (rc == 0 && w->is_delete)
-        w->old_body_bytes = w->old.value.size;
-    if (rc == 0 && w->old.same) {
-        if (answer_unchanged(b, w))
-            append_queue_answer(b->queue, w, 0);
-        return;
-    }
-    if (rc == 0)
-        rc = check_order(b, w);
-    if (rc == 0)
-        rc = place(b, w, now_ns);
-    if (w->is_delete && w->append_at_ns != 0 && (rc == 0 || rc == DFS_ENOTFOUND))
-        remember_delete(b, w);
+        rc = copy_rules_apply(w) ? take_strict(b, w, now_ns) : take_loose(b, w, now_ns);
     if (rc != 0)
         append_queue_answer(b->queue, w, rc);
 }
@@ -453,10 +470,23 @@ static int add_body(struct append_batch *b, struct call *c, const struct append_
     return 0;
 }
 
+static void add_ready_made(struct append_batch *b, struct call *c, const struct append_record *r)
+{
+    size_t left = (size_t)(r->record_bytes - b->at_off), n = bytes_to_cut(b, c);
+
+    add_piece(b, c, r->head + b->at_off, left < n ? left : n);
+    b->at_off = left <= n ? 0 : b->at_off + n;
+    b->at += left <= n;
+}
+
 static int add_long(struct append_batch *b, struct call *c, const struct append_record *r)
 {
     uint64_t data_end = (uint64_t)r->head_bytes + r->n.data_bytes;
 
+    if (is_ready_made(r->w)) {
+        add_ready_made(b, c, r);
+        return 0;
+    }
     if (b->at_off == 0) {
         add_piece(b, c, r->head, r->head_bytes);
         b->at_off = r->head_bytes;
@@ -637,16 +667,19 @@ static int publish_record(struct append_batch *b, struct append_record *r)
     bool had = false;
     int rc;
 
+    copy_rules_stored(w, &r->n, b->undos);
     if (w->is_delete) {
         row.size = IDX_SIZE_TOMBSTONE;
-        rc = needle_map_delete(b->gen->map, row.key, &old);
+        rc = w->old.live ? needle_map_delete(b->gen->map, row.key, &old) : outcome_of(w);
     } else {
         rc = needle_map_put(b->gen->map, row.key, row.offset, row.size, &old, &had);
         w->replaced = had && !old.deleted;
         expiry_note_put(b->volume, b->gen->version, &r->n);
-        if (needle_read_is_large(r->record_bytes))
+        if (needle_read_is_large(r->record_bytes) && (w->merged == NULL || w->merged->sound))
             known_records_add(&b->gen->known, r->pos, r->record_bytes);
     }
+    if (rc == DFS_ENOMEM) /* the map and the ledger have parted */
+        b->volume->ledger->kept.summed = false;
     /* A row in any case: the record is on the disk, and the index has to cover it.  There is room, see begin_writing(). */
     CHECK(volume_index_add(b->volume, &row) == 0);
     return settle_map(b, rc);
@@ -683,11 +716,12 @@ void append_batch_publish(struct append_batch *b)
     needle_map_begin(map);
     for (uint32_t i = 0; i < b->count; i++) {
         struct append_record *r = &b->records[i];
-        r->w->rc = r->record_bytes > 0 ? publish_record(b, r) : 0;
+        r->w->rc = r->record_bytes > 0 ? publish_record(b, r) : outcome_of(r->w);
     }
     rc = settle_map(b, needle_map_commit(map, &ckp));
     if (rc != 0)
         volume_set_no_write(v, VOLUME_DAMAGED, "cannot write the needle map of '%s': %s", v->base, dfs_err_text(rc));
+    ledger_show(v->ledger);
     volume_index_flush(v);
 }
 

@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
 #include "volume/engine/append/volume_append.h"
+#include "volume/engine/copy/copy_rules.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
 #define BATCHES_MAX 32u
@@ -67,6 +68,7 @@ struct append_queue {
     struct key_slot keys[KEY_SLOTS];
     uint64_t key_round;
     uint32_t rounds;
+    struct undo_log undos;
 
     /* what other threads write */
     _Alignas(64) struct writer_cmd cleaner_cmd; /* "less is dirty" */
@@ -90,6 +92,17 @@ void append_queue_write(struct append_queue *q, struct needle_write *w)
         writer_post_after_step(q->inbox, &w->cmd);
     else
         writer_post(q->inbox, &w->cmd);
+}
+
+void append_queue_write_next(struct needle_write *w)
+{
+    struct volume_appends *a = &w->volume->appends;
+
+    volume_ref(w->volume);
+    w->cmd = (struct writer_cmd){.next = a->head, .run = append_queue_run_write, .volume = w->volume};
+    if (a->head == NULL)
+        a->tail = &w->cmd;
+    a->head = &w->cmd;
 }
 
 /* ---- out ---- */
@@ -124,8 +137,13 @@ void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc)
 
     w->rc = rc;
     w->next = NULL;
-    w->last_ns = w->volume->last_append_ns;
+    w->last_ns = copy_rules_apply(w) ? copy_rules_time_to_pass(w->volume) : w->volume->last_append_ns;
     volume_unref(w->volume);
+    if (w->merged != NULL) {
+        if (--w->merged->call->unanswered == 0)
+            sem_post(&w->merged->call->answered);
+        return;
+    }
     while (c < q->chains + q->chain_count && c->loop != w->loop)
         c++;
     if (c < q->chains + q->chain_count) {
@@ -239,7 +257,7 @@ static struct append_batch *get_batch(struct append_queue *q)
     if (b != NULL) {
         q->free = b->next_free;
         q->kept--;
-    } else if (q->batches == BATCHES_MAX || append_batch_new(q, &b) != 0) {
+    } else if (q->batches == BATCHES_MAX || append_batch_new(q, &q->undos, &b) != 0) {
         return NULL;
     } else {
         q->batches++;
@@ -611,6 +629,7 @@ void append_queue_free(struct append_queue *q)
         q->free = b->next_free;
         append_batch_free(b);
     }
+    undo_log_release(&q->undos);
     free(q->bounce);
     free(q);
 }

@@ -15,7 +15,7 @@ static inline bool needle_write_is_replica(const struct needle_write *w)
 {
     return w->privileged && w->append_at_ns != 0;
 }
-/* Reads what is needed of the old record at `value`: its cookie, and for deletes its checksum.  cached: DFS_EAGAIN rather than
+/* Reads what is needed of the old record at `value`: its cookie, checksum and time.  cached: DFS_EAGAIN rather than
  * wait for the disk.  DFS_ECORRUPT when another record (or none) stands there. */
 int needle_write_read_old(struct needle_write *w, const struct volume_gen *g, const struct needle_value *value, bool cached);
 /* Whether w may replace or delete the old record that was read. */
@@ -23,6 +23,8 @@ int needle_write_check_cookie(const struct needle_write *w);
 
 /* ---- append_queue.c ---- */
 void append_queue_write(struct append_queue *q, struct needle_write *w); /* any thread */
+/* From a command of w's volume: in front of all that waits.  Takes a reference of the volume. */
+void append_queue_write_next(struct needle_write *w);
 
 #define APPEND_BATCH_RECORDS_MAX 1024u
 #define APPEND_BATCH_BYTES_MAX (16u << 20)
@@ -43,7 +45,7 @@ struct append_record {
     struct needle_write *w;
     struct needle n;
     uint64_t pos, record_bytes; /* record_bytes 0: nothing to write, only to be answered after a sync */
-    char *head, *trail;         /* head: the whole record when it was copied */
+    const char *head, *trail;   /* head: the whole record when it was copied, or is a sister's */
     uint32_t head_bytes, trail_bytes;
 };
 
@@ -51,6 +53,7 @@ struct append_record {
 struct append_batch {
     struct append_batch *next_free;
     struct append_queue *queue;
+    struct undo_log *undos; /* the queue's */
     struct volume *volume;
     struct volume_gen *gen; /* the writer's own: it is the only one that could exchange it */
     uint64_t start_pos, end_pos, written_pos;
@@ -76,7 +79,7 @@ struct append_batch {
 };
 
 /* ---- append_batch.c; writer thread ---- */
-int append_batch_new(struct append_queue *q, struct append_batch **out);
+int append_batch_new(struct append_queue *q, struct undo_log *undos, struct append_batch **out);
 void append_batch_free(struct append_batch *b);
 /* Takes from the volume's waiting writes as many as fit and may go together, assigns places and times; those that are refused
  * are answered.  False when nothing is left to do for it. */

@@ -20,6 +20,8 @@ int needle_write_refusal(const struct needle_write *w, bool queued)
 
     if (queued)
         bits &= ~(unsigned)VOLUME_CLOSING;
+    if (w->merged != NULL)
+        bits &= ~(unsigned)(VOLUME_MARKED | VOLUME_MARKED_PUTS | VOLUME_SEALED);
     if (bits == 0)
         return 0;
     if ((bits & VOLUME_UNMOUNTED) != 0)
@@ -71,38 +73,49 @@ static int fill_meta(struct needle_write *w, uint8_t version)
 
 /* ---- the record before ---- */
 
+static int read_old_stamp(struct needle_old *old, const struct volume_gen *g, bool cached)
+{
+    uint8_t trail[NEEDLE_CHECKSUM_BYTES + NEEDLE_TIME_BYTES] = {0};
+    uint64_t pos = needle_offset_bytes(old->value.offset) + NEEDLE_HEADER_BYTES + old->value.size;
+    int rc = volume_gen_read_either(g, trail, g->version == NEEDLE_V3 ? sizeof trail : NEEDLE_CHECKSUM_BYTES, pos, cached);
+
+    if (rc != 0)
+        return rc;
+    old->checksum = be32_get(trail);
+    old->append_at_ns = be64_get(trail + NEEDLE_CHECKSUM_BYTES);
+    return 0;
+}
+
 int needle_write_read_old(struct needle_write *w, const struct volume_gen *g, const struct needle_value *value, bool cached)
 {
-    uint8_t head[NEEDLE_HEADER_BYTES], checksum[NEEDLE_CHECKSUM_BYTES];
+    uint8_t head[NEEDLE_HEADER_BYTES];
     uint64_t pos = needle_offset_bytes(value->offset);
     uint64_t end = atomic_load_explicit(&g->end, memory_order_acquire);
+    bool needs_stamp = w->is_delete || w->append_at_ns != 0 || w->want_replaced || w->undo.count > 0;
     struct needle_header h;
     int rc;
 
+    w->old = (struct needle_old){.value = *value, .revision = g->revision, .damaged = true};
     if (pos + needle_record_bytes(g->version, value->size) > end)
         return DFS_ECORRUPT;
     rc = volume_gen_read_either(g, head, sizeof head, pos, cached);
     if (rc != 0)
         return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
+    rc = read_old_stamp(&w->old, g, cached);
+    if (rc != 0 && (rc != DFS_EIO || needs_stamp)) /* a plain overwrite loses only the digest by it */
+        return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
     needle_header_decode(head, &h);
     if (h.key != w->fid.key || h.size != value->size)
         return DFS_ECORRUPT;
-    if (w->is_delete) {
-        pos += NEEDLE_HEADER_BYTES + value->size;
-        rc = volume_gen_read_either(g, checksum, sizeof checksum, pos, cached);
-        if (rc != 0)
-            return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
-        w->old.checksum = be32_get(checksum);
-    }
     w->old.cookie = h.cookie;
-    w->old.value = *value;
+    w->old.damaged = rc != 0;
     w->old.live = true;
     return 0;
 }
 
 int needle_write_check_cookie(const struct needle_write *w)
 {
-    if (!w->old.live || (w->is_delete && w->skip_cookie))
+    if (!w->old.live || w->merged != NULL || (w->is_delete && w->skip_cookie))
         return 0;
     return cookie_eq(w->old.cookie, w->fid.cookie) ? 0 : DFS_ECOOKIE;
 }
@@ -114,6 +127,8 @@ static bool may_be_same(const struct needle_write *w, const struct needle_value 
 {
     if (w->is_delete || old->size != w->meta.body_bytes || !ttl_is_none(w->volume->sb.ttl))
         return false; /* where there is a ttl, a file lives from its last write on */
+    if (w->generation != 0 && w->append_at_ns != 0)
+        return false; /* the writer tells by the time */
     if (w->meta.body_bytes == 0)
         return true;
     return !w->explicit_ts && (w->meta.flags & NEEDLE_HAS_TTL) == 0;
@@ -149,7 +164,7 @@ static int read_old_trail(const struct needle_write *w, uint8_t version, uint64_
 }
 
 /* Reader pool.  Any doubt, an error too, is "not the same": then the record is appended, which is never wrong. */
-static bool is_same(const struct needle_write *w, uint64_t pos, uint64_t *append_at_ns)
+static bool is_same(const struct needle_write *w, uint64_t pos)
 {
     uint8_t version = w->gen->version, trail[SAME_TRAIL_MAX];
     struct needle old;
@@ -178,7 +193,6 @@ static bool is_same(const struct needle_write *w, uint64_t pos, uint64_t *append
             break;
     }
     free(a);
-    *append_at_ns = old.append_at_ns;
     return same;
 }
 
@@ -209,7 +223,7 @@ static void run_old(struct work *work)
     if (rc == 0)
         rc = needle_write_check_cookie(w);
     if (rc == 0 && may_be_same(w, &value))
-        w->old.same = is_same(w, needle_offset_bytes(value.offset), &w->old.append_at_ns);
+        w->old.same = is_same(w, needle_offset_bytes(value.offset));
     volume_gen_unref(w->gen);
     w->gen = NULL;
     if (rc == 0) {

@@ -16,14 +16,17 @@ struct copy_view {
     uint64_t rows;           /* of the .idx: all that the writer had accepted when the view was opened */
     struct time_marks marks; /* of those */
     struct version_reader reader;
-
-    /* private */
-    struct epoch_slot *epoch;
+    struct epoch_slot *epoch; /* online only while a map is asked */
 };
+
+/* Why the volume cannot be looked at, as an error of store_copy.h; 0 when it can.  Any thread; does not block. */
+int copy_refusal(struct volume *v);
 
 /* The errors of store_copy.h; DFS_EBUSY: rows wait for the .idx.  After an error there is nothing to close. */
 int copy_view_open(struct store *s, uint32_t volume_id, struct copy_view *view);
 void copy_view_close(struct copy_view *view);
+/* Takes in the rows that have come since.  This one is for a command on the writer thread. */
+int copy_view_advance(struct copy_view *view);
 /* Keeps vacuum away for so long from now on, also when the view is closed: for a reader that will come again.  Row numbers hold as
  * long as gen->revision and the opening (copy_facts) are the same. */
 void copy_view_hold(struct copy_view *view, uint32_t hold_ms);
@@ -42,6 +45,8 @@ int copy_view_find(struct copy_view *view, uint64_t key, struct idx_row *out);
 struct key_time {
     uint64_t key, time_ns;
 };
+/* By key, for qsort() and bsearch(). */
+int key_time_compare(const void *a, const void *b);
 /* Sets the time of each key's last tombstone, if that is later than after_ns; else 0.  It means nothing for a key that is live.
  * The keys rise strictly.  Costs one walk over the rows after that time, so ask for many at once. */
 int copy_view_tombstones(struct copy_view *view, uint64_t after_ns, struct key_time *keys, uint32_t count);

@@ -120,3 +120,26 @@ int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint
         doubt_absent(g, pos, n, NULL);
     return judged(g, disk_read_cached(g->fd, buf, n, pos), true);
 }
+
+int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
+                           struct needle *n)
+{
+    uint64_t pos = needle_offset_bytes(row->offset), bytes = needle_record_bytes(g->version, row->size), trail_at;
+    uint8_t head[NEEDLE_HEADER_BYTES + 4];
+    struct bytes in = bytes_of((const char *)head, sizeof head);
+    uint32_t data_bytes;
+    int rc = volume_gen_read(g, head, sizeof head, pos);
+
+    if (rc == 0)
+        rc = needle_data_bytes(g->version, in, &data_bytes);
+    if (rc != 0)
+        return rc;
+    trail_at = needle_trail_offset(g->version, row->size, data_bytes);
+    if (be32_get(head + 12) != row->size || be64_get(head + 4) != row->key || trail_at >= bytes ||
+        bytes - trail_at > NEEDLE_TRAILER_MAX)
+        return DFS_ECORRUPT;
+    rc = volume_gen_read(g, trail, (size_t)(bytes - trail_at), pos + trail_at);
+    if (rc != 0)
+        return rc;
+    return needle_decode_split(g->version, in, bytes_of((const char *)trail, (size_t)(bytes - trail_at)), n);
+}

@@ -29,6 +29,9 @@ static inline int volume_gen_read_either(const struct volume_gen *g, void *buf, 
 {
     return cached ? volume_gen_read_cached(g, buf, n, pos) : volume_gen_read(g, buf, n, pos);
 }
+/* The needle that the row names, without its data; its views point into `trail`.  DFS_ECORRUPT when it is not there. */
+int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
+                           struct needle *n);
 /* Before the file is written to, or cut, at pos: where that is inside a page, the kernel reads the rest of the page from the
  * disk. */
 void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos);

@@ -16,6 +16,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store.h"
@@ -83,6 +84,7 @@ static int look(struct vacuum *r)
     r->idx_end = v->idx_bytes;
     r->dat_end_before = r->dat_end;
     r->dat_end = v->append_pos;
+    r->newest_ns = v->ledger->kept.newest_ns;
     return 0;
 }
 
@@ -130,6 +132,8 @@ static void run_start(struct writer_cmd *cmd)
         return;
     }
     c->rc = look(c->run);
+    if (c->rc == 0)
+        c->rc = vacuum_ledger_start(c->run);
     if (c->rc != 0)
         return;
     c->run->sb = v->sb;
@@ -175,8 +179,17 @@ static void run_hold(struct writer_cmd *cmd)
     struct vacuum_call *c = call_of(cmd);
 
     c->rc = volume_gen_peek(c->volume) == c->run->gen ? look(c->run) : DFS_ECANCELLED;
+    if (c->rc == 0 && ledger_bars_vacuum(c->volume->ledger))
+        c->rc = DFS_EBUSY;
     if (c->rc == 0)
         append_queue_hold(c->volume);
+}
+
+static void run_save_ledger(struct writer_cmd *cmd)
+{
+    struct vacuum_call *c = call_of(cmd);
+
+    c->rc = vacuum_ledger_save(c->run);
 }
 
 static void run_detach(struct writer_cmd *cmd)
@@ -228,6 +241,7 @@ static void run_publish(struct writer_cmd *cmd)
     disk_close(&v->idx_fd);
     volume_index_attach(v, r->idx_fd, r->idx_bytes, r->idx_crc);
     expiry_moved(v, r->idx_bytes);
+    vacuum_ledger_publish(r);
     r->idx_fd = r->dat_fd = -1;
     /* The rest of it stays what it was, and loops look at that. */
     pthread_mutex_lock(&v->lock);
@@ -415,6 +429,8 @@ static int swap_held(struct vacuum *r, struct vacuum_call *c)
     pthread_mutex_unlock(&r->volume->lock);
     if (rc == 0)
         rc = vacuum_copy_superblock(r, &sb);
+    if (rc == 0)
+        rc = on_writer_at_once(c, run_save_ledger);
     if (rc == 0)
         rc = volume_gen_new(r->volume, r->dat_fd, r->map, r->sb.compact_revision, r->dat_bytes, &c->gen);
     if (rc == 0) {

@@ -14,6 +14,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
@@ -257,8 +258,30 @@ static void report_corrupt(struct vacuum *r, const struct idx_row *row, const ch
               r->volume->base, row->key, needle_offset_bytes(row->offset), what);
 }
 
+/* Whether a tombstone or an expired needle with that time in its record is left out.  One that the other members may lack has to
+ * stay, or the version before it would come back from them. */
+static bool let_go(struct vacuum *r, uint64_t time_ns)
+{
+    if (r->gen->version != NEEDLE_V3 || time_ns > r->rows_ns)
+        time_ns = r->rows_ns;
+    if (time_ns > r->keep_after_ns)
+        return false;
+    r->forgot_ns = time_later(r->forgot_ns, time_ns);
+    return true;
+}
+
+static bool let_expire(struct vacuum *r, const struct needle *n)
+{
+    struct version_id id = version_id_of(r->gen->version, n);
+
+    if (!needle_expired(r->gen->version, n, clock_wall_s()) || !let_go(r, id.time_ns))
+        return false;
+    r->expired[copy_bucket_of(id.key)] += version_hash(&id);
+    return true;
+}
+
 /* A record that is whole in memory. */
-static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes rec, bool *expired)
+static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes rec, bool may_expire, bool *expired)
 {
     struct needle n;
     struct bytes data;
@@ -269,7 +292,7 @@ static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes
     else if (needle_verify(&n, data) != 0)
         report_corrupt(r, row, "checksum");
     else
-        *expired = needle_expired(r->gen->version, &n, clock_wall_s());
+        *expired = may_expire && let_expire(r, &n);
     return 0;
 }
 
@@ -280,10 +303,9 @@ static int copy_small(struct vacuum *r, const struct idx_row *row, size_t n, boo
 
     *expired = false;
     if (rc == 0 && !idx_row_deletes(row))
-        rc = judge_small(r, row, bytes_of(p, n), expired);
+        rc = judge_small(r, row, bytes_of(p, n), may_expire, expired);
     if (rc != 0)
         return rc;
-    *expired = *expired && may_expire;
     return *expired ? 0 : put_bytes(r, p, n);
 }
 
@@ -340,7 +362,7 @@ static int copy_large(struct vacuum *r, const struct idx_row *row, uint64_t n, b
     *expired = false;
     if (rc != 0)
         return rc;
-    if (data_bytes != 0 && may_expire && needle_expired(r->gen->version, &needle, clock_wall_s())) {
+    if (data_bytes != 0 && may_expire && let_expire(r, &needle)) {
         *expired = true;
         return 0;
     }
@@ -388,8 +410,10 @@ static int read_rows(struct vacuum *r, uint64_t *pos, uint64_t to, uint32_t *cou
     return 0;
 }
 
-/* Leaves of the rows just read those whose needle is still live where they say. */
-static int keep_live(struct vacuum *r, uint32_t *count)
+enum { PICK_LIVE = 1, PICK_TOMBSTONES = 2 };
+
+/* Leaves of the rows just read those whose needle is still live where they say, or the tombstones of keys that are not live. */
+static int pick_rows(struct vacuum *r, unsigned what, uint32_t *count)
 {
     uint32_t kept = 0;
     int rc = 0;
@@ -398,10 +422,13 @@ static int keep_live(struct vacuum *r, uint32_t *count)
     for (uint32_t i = 0; i < *count && rc == 0; i++) {
         const struct idx_row *row = &r->rows[i];
         struct needle_value value;
-        if (idx_row_deletes(row))
+        bool live;
+
+        if ((what & (idx_row_deletes(row) ? PICK_TOMBSTONES : PICK_LIVE)) == 0)
             continue;
         rc = volume_gen_find(r->gen, row->key, &value);
-        if (rc == 0 && !value.deleted && value.offset.units8 == row->offset.units8 && value.size == row->size)
+        live = rc == 0 && !value.deleted;
+        if (idx_row_deletes(row) ? !live : live && value.offset.units8 == row->offset.units8 && value.size == row->size)
             r->rows[kept++] = *row;
         if (rc == DFS_ENOTFOUND)
             rc = 0;
@@ -409,6 +436,19 @@ static int keep_live(struct vacuum *r, uint32_t *count)
     epoch_offline(r->epoch);
     *count = kept;
     return rc;
+}
+
+/* One that has nothing to delete in the copy.  Its record is read only where the marks do not say that it may go. */
+static int copy_tombstone(struct vacuum *r, const struct idx_row *row)
+{
+    struct version_id id;
+    bool expired;
+    int rc;
+
+    if (let_go(r, r->rows_ns) || row->offset.units8 == 0)
+        return 0;
+    rc = version_read(&r->reader, row, &id);
+    return rc != 0 || let_go(r, id.time_ns) ? rc : copy_record(r, row, false, &expired);
 }
 
 static int copy_live_row(struct vacuum *r, const struct idx_row *row)
@@ -424,17 +464,37 @@ static int copy_live_row(struct vacuum *r, const struct idx_row *row)
     rc = copy_record(r, row, true, &expired);
     if (rc != 0)
         return rc;
-    return needle_map_put(expired ? r->dropped : r->map, row->key, at, row->size, NULL, NULL);
+    return needle_map_put(expired ? r->dropped : r->map, row->key, expired ? row->offset : at, row->size, NULL, NULL);
 }
 
-static int copy_live_rows(struct vacuum *r, uint32_t count)
+/* Those of the bytes [pos, to) of the .idx. */
+static int copy_rows(struct vacuum *r, unsigned what, uint64_t pos, uint64_t to)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        int rc = copy_live_row(r, &r->rows[i]);
-        if (rc != 0)
-            return rc;
+    uint32_t count;
+    int rc = 0;
+
+    while (rc == 0 && (rc = read_rows(r, &pos, to, &count)) == 0 && count > 0) {
+        rc = pick_rows(r, what, &count);
+        for (const struct idx_row *row = r->rows; row < r->rows + count && rc == 0; row++)
+            rc = idx_row_deletes(row) ? copy_tombstone(r, row) : copy_live_row(r, row);
     }
-    return 0;
+    return rc;
+}
+
+static int copy_mark_by_mark(struct vacuum *r)
+{
+    uint64_t from = 0;
+    int rc = 0;
+
+    for (struct time_mark *m = r->marks.at; m < r->marks.at + r->marks.count && rc == 0; m++) {
+        uint64_t to = m->row * idx_row_bytes(r->volume->offset_width);
+
+        r->rows_ns = m->time_ns;
+        rc = copy_rows(r, PICK_LIVE | PICK_TOMBSTONES, from, to);
+        m->row = vacuum_copy_rows(r);
+        from = to;
+    }
+    return rc;
 }
 
 /* Whether the rows stand in the order of the .dat.  Those of an index that another tool rebuilt may stand in that of the keys. */
@@ -476,7 +536,7 @@ static int copy_live_sorted(struct vacuum *r)
     if (all == NULL)
         return DFS_ENOMEM;
     while ((rc = read_rows(r, &pos, r->idx_end, &count)) == 0 && count > 0) {
-        rc = keep_live(r, &count);
+        rc = pick_rows(r, PICK_LIVE, &count);
         if (rc != 0)
             break;
         if (count > stats.live_count - n)
@@ -484,32 +544,42 @@ static int copy_live_sorted(struct vacuum *r)
         memcpy(all + n, r->rows, count * sizeof *all);
         n += count;
     }
+    r->marks.count = 0;
+    r->rows_ns = r->newest_ns;
     qsort(all, (size_t)n, sizeof *all, by_offset);
     for (uint64_t i = 0; i < n && rc == 0; i++)
         rc = copy_live_row(r, &all[i]);
     free(all);
-    return rc;
+    return rc != 0 ? rc : copy_rows(r, PICK_TOMBSTONES, 0, r->idx_end);
 }
 
 int vacuum_copy_live(struct vacuum *r)
 {
-    uint64_t pos = 0;
-    uint32_t count;
     bool sorted;
     int rc = rows_sorted(r, &sorted);
 
-    if (rc == 0 && !sorted)
-        rc = copy_live_sorted(r);
-    else
-        while (rc == 0 && (rc = read_rows(r, &pos, r->idx_end, &count)) == 0 && count > 0)
-            if ((rc = keep_live(r, &count)) == 0)
-                rc = copy_live_rows(r, count);
+    if (rc == 0)
+        rc = sorted ? copy_mark_by_mark(r) : copy_live_sorted(r);
     if (rc == 0)
         r->idx_done = r->idx_end;
     return rc;
 }
 
 /* ---- the tail ---- */
+
+/* If the key was left out as expired: the writer has taken that version off the digest by now. */
+static int undrop(struct vacuum *r, uint64_t key)
+{
+    struct needle_value old;
+    struct version_id id;
+    int rc;
+
+    if (needle_map_delete(r->dropped, key, &old) != 0)
+        return 0;
+    rc = version_read(&r->reader, &(struct idx_row){key, old.offset, old.size}, &id);
+    r->expired[copy_bucket_of(key)] -= version_hash(&id);
+    return rc;
+}
 
 static int copy_tail_row(struct vacuum *r, const struct idx_row *row)
 {
@@ -521,10 +591,12 @@ static int copy_tail_row(struct vacuum *r, const struct idx_row *row)
     if (rc != 0 && rc != DFS_ENOTFOUND)
         return rc;
     have = rc == 0 && !value.deleted;
-    (void)needle_map_delete(r->dropped, row->key, NULL);
+    rc = undrop(r, row->key);
+    if (rc != 0)
+        return rc;
     if (idx_row_deletes(row)) {
         if (!have)
-            return 0; /* nothing to delete in the copy */
+            return copy_tombstone(r, row);
         rc = copy_record(r, row, false, &expired);
         return rc == 0 ? needle_map_delete(r->map, row->key, NULL) : rc;
     }
@@ -538,6 +610,7 @@ int vacuum_copy_tail(struct vacuum *r)
     uint32_t count;
     int rc = 0;
 
+    r->rows_ns = r->newest_ns;
     r->window_n = 0; /* its end may have been short */
     while (rc == 0 && (rc = read_rows(r, &pos, r->idx_end, &count)) == 0 && count > 0)
         for (uint32_t i = 0; i < count && rc == 0; i++)

@@ -50,6 +50,7 @@ void vacuum_run_free(struct vacuum *r)
     if (r->epoch != NULL)
         epoch_unregister(v->shared->epoch, r->epoch);
     volume_gen_unref(r->gen);
+    version_reader_release(&r->reader);
     free(r->rows_raw);
     free(r->rows);
     free(r->window);

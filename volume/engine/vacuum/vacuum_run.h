@@ -9,7 +9,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "volume/engine/copy/time_marks.h"
+#include "volume/engine/copy/version_id.h"
 #include "volume/engine/epoch.h"
+#include "volume/engine/store_copy.h"
 #include "volume/engine/volume.h"
 
 /* A run goes through these in order, and may be given up in any of them. */
@@ -34,7 +37,7 @@ struct vacuum {
 
     /* as of the last look at the volume on its writer */
     uint64_t idx_end, dat_end, dat_end_before;
-    uint64_t last_ns;
+    uint64_t newest_ns;
 
     /* the volume's files, read */
     int idx_in;
@@ -56,14 +59,35 @@ struct vacuum {
     size_t idx_buf_n;
     struct needle_map *map;
     bool map_in_folder; /* leveldb, in the folder that the volume does not use */
-    struct needle_map *dropped; /* expired ones that the old map still has */
+    struct needle_map *dropped; /* expired ones that the old map still has, with their old places */
     uint64_t corrupt;
+
+    /* for the ledger */
+    struct version_reader reader;
+    uint64_t keep_after_ns;  /* later tombstones and expired needles stay */
+    uint64_t forgot_ns;      /* none that was left out is later */
+    struct time_marks marks; /* the volume's at the start; each becomes the copy's when its rows are copied */
+    uint64_t rows_ns;        /* none of the rows that are being copied is later */
+    uint64_t expired[COPY_BUCKETS]; /* the digest of `dropped` */
 
     int (*progress)(void *arg, uint64_t bytes);
     void *progress_arg;
     uint64_t bytes_per_s, paced_from_ns, paced_bytes;
     bool hurry; /* writes are held: no pacing, no progress */
 };
+
+static inline uint64_t vacuum_copy_rows(const struct vacuum *r)
+{
+    return r->idx_bytes / idx_row_bytes(r->volume->offset_width);
+}
+
+/* ---- vacuum_ledger.c; writer thread ---- */
+/* DFS_EBUSY: the volume is being read or filled. */
+int vacuum_ledger_start(struct vacuum *r);
+/* Before the swap, when the copy is whole.  DFS_EBUSY: it lacks what has to stay by now; the errors of a checkpoint. */
+int vacuum_ledger_save(struct vacuum *r);
+/* After the swap. */
+void vacuum_ledger_publish(const struct vacuum *r);
 
 /* ---- vacuum_run.c ---- */
 /* Takes a reference of v.  DFS_ENOMEM, or the error of epoch_register(). */
@@ -75,7 +99,7 @@ void vacuum_wait_for_old(struct volume *v);
 
 /* ---- vacuum_copy.c ---- */
 int vacuum_copy_open(struct vacuum *r);
-/* All that is live up to idx_end. */
+/* All that is live up to idx_end, and the tombstones that stay. */
 int vacuum_copy_live(struct vacuum *r);
 /* What was appended between idx_done and idx_end. */
 int vacuum_copy_tail(struct vacuum *r);

@@ -1,0 +1,209 @@
+#include "volume/engine/copy/copy_rules.h"
+
+#include "needle/err.h"
+#include "volume/engine/copy/ledger.h"
+#include "volume/engine/copy/version_id.h"
+#include "volume/engine/mistakes.h"
+#include "volume/engine/volume.h"
+
+/* ---- what is there ---- */
+
+static bool has_times(const struct needle_write *w)
+{
+    return w->volume->sb.version == NEEDLE_V3;
+}
+
+/* Of the key's present version, live or not; 0: there is none, or it is not known any more. */
+static uint64_t time_here(const struct needle_write *w)
+{
+    const struct ledger *l = w->volume->ledger;
+
+    if (!w->old.live || !has_times(w))
+        return key_table_get(&l->recent, w->fid.key);
+    /* No checksum covers the time.  One that cannot be must not make its record win for ever. */
+    return w->old.append_at_ns <= l->kept.newest_ns ? w->old.append_at_ns : 0;
+}
+
+/* But for the time. */
+static bool is_alike(const struct needle_write *w)
+{
+    if (w->is_delete || !w->old.live)
+        return w->is_delete && !w->old.live;
+    return w->old.cookie == w->meta.cookie && w->old.value.size == w->meta.body_bytes && w->old.checksum == w->meta.checksum;
+}
+
+/* ---- writes ---- */
+
+bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns)
+{
+    for (uint32_t i = 0; i < u->count; i++)
+        if (u->stamps_ns[i] == time_ns)
+            return true;
+    return false;
+}
+
+/* A write that was sent in several rounds may have replaced itself: what counts is what the first of them found here. */
+static bool undo_is_due(const struct needle_write *w, const struct undo_log *undos, uint64_t time_ns)
+{
+    const struct ledger *l = w->volume->ledger;
+    const struct undo_entry *e = NULL;
+
+    if (ledger_guard(l).filling || w->old.live == w->undo.of_delete)
+        return false;
+    for (uint32_t round = 0; round < w->undo.count && needle_undo_names(&w->undo, time_ns); round++) {
+        e = undo_log_find(undos, atomic_load(&l->era), w->fid.key, time_ns);
+        if (e == NULL)
+            return false;
+        time_ns = e->old_ns;
+    }
+    if (e == NULL || e->old_live == w->is_delete)
+        return false;
+    if (!e->old_live)
+        return w->undo.before_ns == 0;
+    return has_times(w) ? e->old_ns == w->undo.before_ns : e->old_checksum == w->meta.checksum;
+}
+
+static int judge_write(struct needle_write *w, const struct undo_log *undos)
+{
+    const struct ledger *l = w->volume->ledger;
+    uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
+
+    if (at_ns == 0 && w->old.same)
+        return DFS_EEXIST;
+    if (at_ns != 0) {
+        if (at_ns <= atomic_load(&l->closed_ns) || at_ns < here_ns || (here_ns == 0 && at_ns <= l->recent_from_ns))
+            return DFS_ESTALE;
+        if (at_ns == here_ns)
+            return is_alike(w) && !w->old.damaged ? DFS_EEXIST : DFS_ESTALE;
+    }
+    w->replaced_ns = w->old.live && has_times(w) ? here_ns : 0;
+    return w->undo.count == 0 || undo_is_due(w, undos, here_ns) ? 0 : DFS_ESTALE;
+}
+
+/* ---- a sister's versions ---- */
+
+static bool gives_way(const struct needle_write *w, uint64_t here_ns)
+{
+    const struct copy_terms *terms = &w->merged->call->terms;
+
+    if (has_times(w) || terms->yields_ns != 0)
+        return here_ns <= terms->yields_ns;
+    return terms->generation != 0 && here_ns <= atomic_load(&w->volume->ledger->closed_ns);
+}
+
+/* The record here stays if it verifies. */
+static int judge_as_spare(struct needle_write *w)
+{
+    const struct merged *m = w->merged;
+
+    if (!m->sound)
+        return DFS_EEXIST;
+    if (w->old.damaged)
+        return 0;
+    if (!m->looked_at_old || m->old_offset.units8 != w->old.value.offset.units8 || m->old_revision != w->old.revision)
+        return DFS_EAGAIN;
+    if (m->old_sound)
+        return DFS_EEXIST;
+    w->old.damaged = !is_alike(w);
+    return 0;
+}
+
+static int judge_against_record(struct needle_write *w)
+{
+    uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
+    bool rival = !w->is_delete && (has_times(w) ? at_ns == w->old.append_at_ns : w->old.value.size == w->meta.body_bytes);
+
+    if (rival && is_alike(w))
+        return judge_as_spare(w);
+    if (gives_way(w, here_ns) || (has_times(w) && at_ns > here_ns))
+        return 0;
+    if (!rival)
+        return DFS_EEXIST;
+    return has_times(w) && w->merged->sound && w->meta.checksum > w->old.checksum ? 0 : judge_as_spare(w);
+}
+
+static int judge_against_tombstone(const struct needle_write *w)
+{
+    const struct ledger *l = w->volume->ledger;
+    struct merged *m = w->merged;
+    uint64_t here_ns = time_here(w);
+
+    if (w->is_delete && w->append_at_ns == COPY_TIME_MIN_NS)
+        return DFS_EEXIST;
+    if (!has_times(w))
+        return gives_way(w, here_ns) ? 0 : DFS_EEXIST;
+    m->after_ns = w->is_delete ? w->append_at_ns - 1 : time_later(w->append_at_ns, m->call->terms.yields_ns);
+    if (here_ns != 0 || l->recent_from_ns <= m->after_ns)
+        return here_ns > m->after_ns ? DFS_EEXIST : 0;
+    if (m->tombstone_ns > m->after_ns)
+        return DFS_EEXIST;
+    if (m->looked_for_tombstone && m->recent_drops == l->recent_drops)
+        return 0;
+    m->recent_drops = l->recent_drops;
+    return DFS_EAGAIN;
+}
+
+/* ---- both ---- */
+
+bool copy_rules_apply(const struct needle_write *w)
+{
+    return w->generation != 0 || w->merged != NULL || ledger_guard(w->volume->ledger).generation != 0;
+}
+
+int copy_rules_check_terms(const struct volume *v, const struct copy_terms *terms)
+{
+    const struct ledger *l = v->ledger;
+
+    return terms->generation == ledger_guard(l).generation && terms->agreed_ns == l->kept.agreed_ns ? 0 : DFS_ESTALE;
+}
+
+int copy_rules_admit(const struct needle_write *w)
+{
+    if (w->merged != NULL)
+        return copy_rules_check_terms(w->volume, &w->merged->call->terms);
+    if (mistake_for_tests == MISTAKE_NO_GENERATION_CHECK)
+        return 0;
+    return w->generation >= ledger_guard(w->volume->ledger).generation ? 0 : DFS_EVERSION;
+}
+
+int copy_rules_judge(struct needle_write *w, const struct undo_log *undos)
+{
+    if (w->merged == NULL)
+        return judge_write(w, undos);
+    return w->old.live ? judge_against_record(w) : judge_against_tombstone(w);
+}
+
+uint64_t copy_rules_time_to_pass(const struct volume *v)
+{
+    return time_later(v->ledger->kept.newest_ns, atomic_load(&v->ledger->closed_ns));
+}
+
+static uint64_t change_of_digest(const struct needle_write *w, const struct needle *n)
+{
+    struct version_id new = version_id_of(w->volume->sb.version, n);
+    struct version_id old = {w->fid.key, w->old.append_at_ns, w->old.cookie, w->old.value.size, w->old.checksum};
+
+    if (w->is_delete)
+        return w->old.live ? -version_hash(&old) : 0;
+    return version_hash(&new) - (w->old.live && mistake_for_tests != MISTAKE_DIGEST_BLIND ? version_hash(&old) : 0);
+}
+
+void copy_rules_stored(const struct needle_write *w, const struct needle *n, struct undo_log *undos)
+{
+    struct ledger *l = w->volume->ledger;
+    uint64_t old_ns = time_here(w);
+
+    if (w->generation != 0 && w->undo.count == 0)
+        undo_log_add(undos, &(struct undo_entry){atomic_load(&l->era), n->key, n->append_at_ns, old_ns, w->old.checksum,
+                                                 w->old.live});
+    /* A later version has given way: what it had changed is still in the ring, and cannot be taken off any more. */
+    if (old_ns > n->append_at_ns)
+        l->steps_from_ns = time_later(l->steps_from_ns, old_ns);
+    else if (w->merged != NULL && old_ns == 0 && w->merged->call->terms.yields_ns > n->append_at_ns)
+        l->steps_from_ns = time_later(l->steps_from_ns, l->recent_from_ns);
+    if (w->old.live)
+        ledger_replace(l, n->key, &w->old.value, !w->old.damaged);
+    ledger_add(l, n->key, n->append_at_ns, change_of_digest(w, n));
+    if (has_times(w) ? w->is_delete : w->merged == NULL)
+        ledger_remember(l, n->key, n->append_at_ns, ledger_guard(l).generation != 0 || w->generation != 0);
+}
