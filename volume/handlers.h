@@ -110,6 +110,7 @@ struct volume_server {
     _Atomic uint64_t answer_bytes;    /* shares taken: answer_share.h */
     struct stamps stamps;
 
+    struct loop_msg leave_msg; /* to the control loop and back */
     struct loop_timer drain_timer;
     uint64_t drain_until_ms;
     void (*drained)(void *arg);

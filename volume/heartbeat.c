@@ -14,6 +14,7 @@
 #include "volume/handlers.h"
 #include "volume/heartbeat_message.h"
 #include "volume/master_link.h"
+#include "volume/sets/sets_life.h"
 
 /* An address of a master. */
 struct master {
@@ -27,6 +28,7 @@ struct master {
         bool takes_updates;   /* it needs no full list each pulse */
         bool taken;           /* it has accepted this server */
         bool member;          /* of a cluster: its answers to look-ups mean something */
+        bool keeps_sets;      /* it can tell a half-filled copy from a whole one */
         bool names_other;     /* as the leader */
         bool leads;           /* so it says, with this mandate: */
         struct mandate mandate;
@@ -48,6 +50,7 @@ struct heartbeat {
     uint32_t next_turn, untried, backoff_ms;
     struct master *leader;
     struct heartbeat_allegiance allegiance; /* as the masters were told */
+    bool sets_known; /* the master that greeted last keeps sets */
     bool stopped;
     atomic_bool connected;
 
@@ -168,6 +171,15 @@ static bool send_less(struct master *m, const struct heartbeat_report *now, bool
     return !pulse && heartbeat_send_changes(m->link.call, m->h->last, now);
 }
 
+/* Not before a master has said that it keeps sets, and not while one listens that does not. */
+static bool may_name_partial_copies(const struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->masters[i]->stream.taken && !h->masters[i]->stream.keeps_sets)
+            return false;
+    return h->sets_known;
+}
+
 static void beat(struct heartbeat *h, bool pulse)
 {
     struct heartbeat_report *now = NULL;
@@ -175,7 +187,7 @@ static void beat(struct heartbeat *h, bool pulse)
         struct master *m = h->masters[i];
         if (m->link.state != LINK_UP)
             continue;
-        if (now == NULL && heartbeat_report_new(h->s, &now) != 0)
+        if (now == NULL && heartbeat_report_new(h->s, may_name_partial_copies(h), &now) != 0)
             return; /* next pulse */
         now->allegiance = &h->allegiance;
         if (m->stream.needs_full || !send_less(m, now, pulse))
@@ -278,6 +290,7 @@ static void take_stock(struct heartbeat *h)
     tell_allegiance(h);
     keep_news(h);
     show(h);
+    sets_follow(h->s->sets, h->leader != NULL ? h->leader->link.channel : NULL, h->leader != NULL && h->leader->stream.keeps_sets);
 }
 
 static void on_pulse(void *arg)
@@ -387,6 +400,7 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
         log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
                  r->volume_size_limit >> 20);
     st->taken = true;
+    st->keeps_sets = m->h->sets_known = r->keeps_sets;
     st->member = g == NULL || g->member;
     m->backoff_ms = 0;
     if (g == NULL)
@@ -411,7 +425,10 @@ static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse
 static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r)
 {
     struct heartbeat *h = m->h;
+    bool named_partial = may_name_partial_copies(h);
     take_role(m, r);
+    if (may_name_partial_copies(h) != named_partial && h->last != NULL && h->last->partial > 0)
+        beat(h, true);
     choose_leader(h);
     if (may_lead(m))
         fence_join(h->s->fence, r->cluster_id, r->known_volume_id);
@@ -614,6 +631,7 @@ void heartbeat_start(struct heartbeat *h)
 void heartbeat_stop(struct heartbeat *h)
 {
     h->stopped = true;
+    sets_follow(h->s->sets, NULL, false);
     loop_timer_cancel(&h->pulse_timer);
     for (uint32_t i = 0; i < h->count; i++) {
         master_link_hang_up(&h->masters[i]->link);

@@ -10,6 +10,7 @@
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 #include "volume/handlers.h"
+#include "volume/sets/sets_life.h"
 
 static int by_id(const void *a, const void *b)
 {
@@ -29,6 +30,17 @@ static int drop_unknown(struct heartbeat_report *r)
     r->n = kept;
     r->unknown = all - kept;
     return rc;
+}
+
+static void count_partial(struct heartbeat_report *r, bool keep)
+{
+    for (uint32_t i = r->n; i-- > 0;) {
+        if (!sets_is_partial(r->s->sets, r->v[i].id))
+            continue;
+        r->partial++;
+        if (!keep)
+            r->v[i] = r->v[--r->n];
+    }
 }
 
 static char *text(const char *s)
@@ -77,7 +89,7 @@ static int sort_and_digest(struct heartbeat_report *r)
     return 0;
 }
 
-int heartbeat_report_new(struct volume_server *s, struct heartbeat_report **out)
+int heartbeat_report_new(struct volume_server *s, bool with_partial, struct heartbeat_report **out)
 {
     struct heartbeat_report *r = calloc(1, sizeof *r);
     if (r == NULL)
@@ -86,6 +98,7 @@ int heartbeat_report_new(struct volume_server *s, struct heartbeat_report **out)
     r->limit_bytes = store_size_limit(s->store);
     r->loading = store_loading(s->store); /* before the list: what is opened meanwhile is told twice, not never */
     int rc = store_snapshot(s->store, &r->v, &r->n);
+    count_partial(r, with_partial);
     if (rc == 0)
         rc = drop_unknown(r);
     if (rc == 0)
@@ -199,6 +212,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     uint64_t room[STORE_LOCATIONS_MAX];
     fill_node(&m, s);
     m.has_no_ec_shards = true;
+    m.keeps_sets = true;
     m.max_file_key = store_max_key(s->store);
     m.max_volume_id = store_max_volume_id(s->store);
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {

@@ -26,14 +26,15 @@ struct heartbeat_report {
     uint64_t limit_bytes;
     uint32_t n;
     uint32_t unknown; /* loading or broken: not in v */
+    uint32_t partial; /* half-filled, in v or not */
     bool loading;     /* some volumes are still being opened */
     struct heartbeat_unnamed unnamed;
     uint32_t slots;
     char no_room[HEARTBEAT_NO_ROOM_MAX];
 };
 
-/* Remembers nothing yet, so the first message is a full one.  DFS_ENOMEM. */
-int heartbeat_report_new(struct volume_server *s, struct heartbeat_report **out);
+/* Remembers nothing yet, so the first message is a full one.  with_partial: half-filled copies are named.  DFS_ENOMEM. */
+int heartbeat_report_new(struct volume_server *s, bool with_partial, struct heartbeat_report **out);
 void heartbeat_report_free(struct heartbeat_report *r); /* NULL is fine */
 /* All of it. */
 void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *now);

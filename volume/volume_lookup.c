@@ -127,6 +127,7 @@ static bool recall(struct ask *q)
     struct volume_locations *copy = known_count(q) > 0 ? locations_copy(known_place(q)->locations) : NULL;
     if (copy == NULL)
         return false;
+    copy->no_such_volume = q->found != NULL && q->found->no_such_volume;
     free(q->found);
     q->found = copy;
     q->old = true;
@@ -215,6 +216,7 @@ static void take_reply(struct ask *q, const MasterPb__LookupVolumeResponse__Volu
     }
     q->found->count = 0;
     q->found->fewer = false;
+    q->found->no_such_volume = n == 0 && strstr(at->error, "unavailable") == NULL;
     bool numeric = true;
     for (size_t i = 0; i < n; i++)
         numeric &= add_location(q->found, at->locations[i]);

@@ -36,6 +36,7 @@ struct volume_location {
 struct volume_locations {
     uint32_t count;
     bool fewer; /* a master that has just begun to listen names fewer than these */
+    bool no_such_volume; /* so the master says; of one whose servers are only away it does not */
     struct volume_location v[];
 };
 

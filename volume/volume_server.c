@@ -21,6 +21,8 @@
 #include "volume/read/image_answer.h"
 #include "volume/read/relay.h"
 #include "volume/replica/replicate.h"
+#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_read.h"
 
 #define WORK_THREADS_MIN 2u
 #define DELETE_READ_BYTES 4096u /* answers of a line */
@@ -223,6 +225,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = heartbeat_new(s, s->control, &s->heartbeat);
     if (rc == 0)
+        rc = sets_new(s, master_channel, s->heartbeat, &s->sets);
+    if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
     if (rc == 0)
         rc = volume_lookup_new(s->control, s->asker, &s->control_lookup);
@@ -352,6 +356,7 @@ static void on_control_start(struct loop_msg *msg)
 {
     struct volume_server *s = (CONTAINER_OF(msg, struct attach, msg))->s;
     sem_t *ready = (CONTAINER_OF(msg, struct attach, msg))->ready;
+    sets_start(s->sets);
     heartbeat_start(s->heartbeat);
     loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
     sem_post(ready);
@@ -464,7 +469,7 @@ static void on_drain(void *arg)
     s->drained(s->drained_arg);
 }
 
-void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg)
+static void close_ports(struct volume_server *s)
 {
     struct control_stop *c = calloc(1, sizeof *c);
     struct vs_door *doors[] = {&s->main_door, &s->public_door, &s->metrics_door};
@@ -481,12 +486,39 @@ void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void 
     for (size_t i = 0; i < ARRAY_LEN(doors); i++)
         if (doors[i]->http != NULL)
             http_server_drain(doors[i]->http);
-    s->drained = done;
-    s->drained_arg = arg;
     s->drain_until_ms = clock_mono_ms() + 1000ull * s->o.pre_stop_s;
     loop_timer_release(&s->drain_timer);
     loop_timer_init(&s->drain_timer, s->accept_loop, on_drain, s);
     loop_timer_set(&s->drain_timer, 0);
+}
+
+static void on_leader_knows(struct loop_msg *msg)
+{
+    close_ports(CONTAINER_OF(msg, struct volume_server, leave_msg));
+}
+
+static void on_left(void *arg)
+{
+    struct volume_server *s = arg;
+    s->leave_msg.run = on_leader_knows;
+    loop_post(s->accept_loop, &s->leave_msg);
+}
+
+static void on_leave(struct loop_msg *msg)
+{
+    struct volume_server *s = CONTAINER_OF(msg, struct volume_server, leave_msg);
+    sets_leave(s->sets, on_left, s);
+}
+
+void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg)
+{
+    s->drained = done;
+    s->drained_arg = arg;
+    s->leave_msg.run = on_leave;
+    if (heartbeat_connected(s->heartbeat) && sets_in_force(s->sets))
+        loop_post(s->control, &s->leave_msg);
+    else
+        close_ports(s);
 }
 
 /* ---- free ---- */
@@ -537,6 +569,7 @@ void volume_server_free(struct volume_server *s)
     grpc_caller_stop(s->caller);
     rpc_server_stop(s->grpc);
     stop_loops(s);
+    sets_stop(s->sets);
     close_doors(s);
     if (s->control != NULL)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
@@ -573,6 +606,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
     budget_free(s->budget);
+    sets_free(s->sets);
     fence_free(s->fence);
     grpc_caller_free(s->caller);
     free(s);

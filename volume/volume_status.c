@@ -15,6 +15,7 @@
 #include "net/tls/setup.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
+#include "volume/sets/sets_life.h"
 
 /* A page that is rendered on the work pool: a thousand volumes take longer than a step of a loop may. */
 struct page {
@@ -191,6 +192,7 @@ static int render_status(struct volume_server *s, struct page *p)
         put_volume(&w, &v[i]);
     jsonw_array_end(&w);
     free(v);
+    sets_status(s, &w);
     rc = put_taken(&w, s);
     jsonw_object_end(&w);
     int json_rc = take_json(p, &w);

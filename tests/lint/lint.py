@@ -42,6 +42,7 @@ ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'car
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_care',
+    'store_aside',
     'store_copy',
     'mistakes',
 )}

@@ -10,6 +10,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/store_aside.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
@@ -128,21 +129,18 @@ static int check_untaken(struct store *s, uint32_t id, char reason[256])
     return rc;
 }
 
-int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
-                   uint8_t version, uint64_t preallocate_bytes, char reason[256])
+/* In one of the locations that do not count as tried. */
+static int allocate(struct store *s, struct allocation a, bool *tried, char reason[256])
 {
-    struct allocation a = {
-        .id = volume_id,
-        .collection = collection,
-        .sb = {.version = version == 0 ? NEEDLE_V3 : version, .placement = rp, .ttl = ttl},
-        .preallocate_bytes = preallocate_bytes,
-    };
-    bool tried[STORE_LOCATIONS_MAX] = {false};
+    uint32_t volume_id = a.id;
+    struct bytes collection = a.collection;
     char text[COLLECTION_NAME_MAX + 1];
     struct disk_location *loc;
     int rc;
 
     reason[0] = '\0';
+    if (a.sb.version == 0)
+        a.sb.version = NEEDLE_V3;
     /* Which names new collections may have is the master's to say. */
     if (volume_id == 0 || collection_name_text(collection, text) != 0 || a.sb.version > NEEDLE_V3) {
         (void)snprintf(reason, 256, "not a volume id, collection name or version");
@@ -172,6 +170,26 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
         tried[loc->index] = true;
     }
     return rc;
+}
+
+int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
+                   uint8_t version, uint64_t preallocate_bytes, char reason[256])
+{
+    struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, preallocate_bytes};
+    bool tried[STORE_LOCATIONS_MAX] = {false};
+
+    return allocate(s, a, tried, reason);
+}
+
+int store_allocate_in(struct store *s, uint32_t folder, uint32_t volume_id, struct bytes collection, struct replica_placement rp,
+                      struct ttl ttl, uint8_t version, char reason[256])
+{
+    struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, 0};
+    bool tried[STORE_LOCATIONS_MAX];
+
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        tried[i] = i != folder;
+    return allocate(s, a, tried, reason);
 }
 
 /* ---- closing one ---- */
@@ -258,7 +276,25 @@ static int wait_for_generations(struct volume *v)
     return 0;
 }
 
+int store_close_for_good(struct volume *v)
+{
+    struct closing closing = {.remove = false};
+    int rc = begin_closing(v);
+
+    if (rc == 0)
+        rc = volume_on_writer(v, close_if, &closing);
+    if (rc == 0)
+        (void)wait_for_generations(v); /* a slow reader keeps its descriptor, whatever becomes of the name */
+    return rc;
+}
+
 /* ---- delete ---- */
+
+void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id), void *arg)
+{
+    s->on_delete = fn;
+    s->on_delete_arg = arg;
+}
 
 /* An older copy in another folder would be served at the next start, with all that was deleted. */
 static int set_copies_aside(const struct volume *v)
@@ -289,6 +325,7 @@ static int set_copies_aside(const struct volume *v)
 
 static int delete_closed(struct volume *v)
 {
+    struct store *s = v->location->store;
     int rc = set_copies_aside(v);
 
     if (rc == 0)
@@ -299,7 +336,9 @@ static int delete_closed(struct volume *v)
             volume_clear_no_write(v, VOLUME_CLOSING);
         return rc;
     }
-    store_table_remove(v->location->store, v);
+    if (s->on_delete != NULL)
+        s->on_delete(s->on_delete_arg, v->id);
+    store_table_remove(s, v);
     log_info("volume %" PRIu32 " of collection '%s' deleted", v->id, v->collection);
     shared_changed(v->shared);
     return 0;

@@ -40,6 +40,8 @@ struct store {
     uint32_t sweep_next; /* maintenance: the volume whose known records are looked at next */
     uint32_t checkpoint_next; /* and the one that is the first to get a checkpoint */
     _Atomic uint64_t map_rebuilds; /* since start */
+    void (*on_delete)(void *arg, uint32_t volume_id);
+    void *on_delete_arg;
 };
 
 /* ---- store_table.c: volume id to volume ---- */
@@ -57,6 +59,8 @@ void store_volumes_free(struct volume **list, uint32_t count);
 /* Writes down what read errors have made of the volume, so that a restart does not forget it; again with the next call, where the
  * disk does not let us now.  Maintenance, and whoever closes the volume, before it does. */
 void store_keep_read_failed(struct volume *v);
+/* Closes it; the caller takes it out of the table.  DFS_ELOADING; DFS_EBUSY: somebody else closes it. */
+int store_close_for_good(struct volume *v);
 /* store_delete_volume(), if may(v, arg) says so on the writer thread when nothing is under way to the volume any more; else
  * DFS_EBUSY, and it goes on as it was.  One that is not open stays.  may NULL: whatever it holds. */
 int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volume *v, void *arg), void *arg);

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/store_aside.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_vif.h"
 
@@ -176,15 +177,26 @@ int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count)
     return 0;
 }
 
-bool store_has_shards(struct store *s, uint32_t id)
+static bool is_taken(struct store *s, uint32_t id, enum kind least)
 {
     bool has = false;
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < s->taken_count; i++)
-        has |= s->taken[i].id == id && s->taken[i].what == texts[SHARDS];
+        for (size_t kind = least; kind < ARRAY_LEN(texts); kind++)
+            has |= s->taken[i].id == id && s->taken[i].what == texts[kind];
     pthread_mutex_unlock(&s->lock);
     return has;
+}
+
+bool store_has_shards(struct store *s, uint32_t id)
+{
+    return is_taken(s, id, SHARDS);
+}
+
+bool store_has_unserved(struct store *s, uint32_t volume_id)
+{
+    return is_taken(s, volume_id, REMOTE);
 }
 
 uint32_t store_max_volume_id(struct store *s)

@@ -2,10 +2,12 @@
 #include "volume/grpc/volume_grpc.h"
 
 #include "volume/grpc/calls.h"
+#include "volume/sets/sets_life.h"
 
 const struct rpc_method *const volume_grpc_tables[] = {
     needle_calls,
     server_calls,
+    sets_calls,
     vacuum_calls,
     volume_calls,
     NULL,

@@ -11,9 +11,11 @@
 #include "net/ascii.h"
 #include "volume/manifest_load.h"
 #include "volume/read/image_answer.h"
+#include "volume/sets/sets_read.h"
 
 static void on_read(struct needle_read *nr, int rc);
 static void finish(struct read_op *op, int rc);
+static void not_here(struct read_op *op);
 
 /* ---- life ---- */
 static struct read_op *op_new(struct vs_loop *l)
@@ -97,7 +99,7 @@ void vs_read_loop_release(struct vs_loop *l)
 }
 
 /* ---- the request ---- */
-static int start(struct read_op *op)
+static void start(struct read_op *op)
 {
     op->nr.store = op->l->server->store;
     op->nr.loop = op->l->loop;
@@ -106,7 +108,10 @@ static int start(struct read_op *op)
     op->lasts = false;
     int rc = needle_read_start(&op->nr);
     op->pending = rc == DFS_EAGAIN;
-    return rc;
+    if (op->pending)
+        read_op_hold(op);
+    else
+        finish(op, rc);
 }
 
 /* A HEAD reads no data, and a large record is read a piece at a time.  When the answer turns out to depend on all of the data, the
@@ -120,27 +125,62 @@ static void restart_with_data(struct read_op *op, uint32_t whole_bytes)
     op->nr.fid = fid;
     op->nr.read_deleted = read_deleted;
     op->nr.whole_bytes = whole_bytes;
-    int rc = start(op);
-    if (rc == DFS_EAGAIN) {
-        read_op_hold(op);
-        return;
-    }
-    finish(op, rc);
+    start(op);
 }
 
-void vs_read_request(struct http_req *r, struct bytes path)
+static void reply_in_doubt(struct read_op *op)
+{
+    struct http_req *r = op->r;
+    uint32_t volume_id = op->nr.fid.volume_id;
+    read_op_release(op);
+    vs_reply_refused(r, 503, "behind", "this copy of volume %" PRIu32 " may have missed writes, and no other one answers for it: "
+                     "try again", volume_id);
+}
+
+static void go_by_verdict(struct read_op *op, int verdict)
+{
+    uint32_t volume_id = op->nr.fid.volume_id;
+    op->stale = verdict == COPY_ANSWERS_STALE;
+    if (verdict == COPY_RELAYS)
+        proxy_answer(op, volume_id, PROXY_IN_DOUBT);
+    else if (verdict == COPY_REFUSES || (op->stale && sets_hides(op->l->server->sets, volume_id)))
+        reply_in_doubt(op);
+    else
+        start(op);
+}
+
+static void on_verdict(void *arg, enum copy_verdict verdict)
+{
+    read_op_arrived(arg, (int)verdict, go_by_verdict);
+}
+
+static void ask_for_right(struct read_op *op)
+{
+    struct read_right *x = http_req_alloc(op->r, sizeof *x);
+    if (x == NULL) {
+        finish(op, DFS_ENOMEM);
+        return;
+    }
+    *x = (struct read_right){.sets = op->l->server->sets, .relayed = op->relayed, .done = on_verdict, .arg = op};
+    op->pending = true;
+    read_op_hold(op);
+    read_right_ask(x, op->l->loop, op->nr.fid.volume_id);
+}
+
+/* NULL: the request has been answered. */
+static struct read_op *op_of_request(struct http_req *r, struct bytes path)
 {
     struct fid_path fp;
     if (fid_parse_path(path, &fp) != 0) {
         vs_reply_error(r, 400, "not a file id: '%.*s'%s", BYTES_SHOWN(path, 200),
                        path.n <= 1 ? "; the page for people is /ui/index.html" : "");
-        return;
+        return NULL;
     }
     needle_prefetch(vs_of(r)->store, &fp.fid);
     struct read_op *op = op_new(vs_loop_of(r));
     if (op == NULL) {
         vs_reply_error(r, 503, "out of memory");
-        return;
+        return NULL;
     }
     op->r = r;
     op->head = r->head.method == HTTP_HEAD;
@@ -152,18 +192,38 @@ void vs_read_request(struct http_req *r, struct bytes path)
     if (r->head.query.n != 0) {
         if (vs_params(r, &op->params) != 0) {
             read_op_release(op);
-            return;
+            return NULL;
         }
+        op->relayed = http_params_get(op->params, "proxied").p != NULL;
         op->nr.read_deleted = http_params_bool(op->params, "readDeleted", false);
         op->raw_manifest = !http_params_bool(op->params, "cm", true);
         op->attachment = http_params_bool(op->params, "dl", false);
     }
-    int rc = start(op);
-    if (rc == DFS_EAGAIN) {
-        read_op_hold(op);
+    return op;
+}
+
+void vs_read_request(struct http_req *r, struct bytes path)
+{
+    struct volume_server *s = vs_of(r);
+    struct read_op *op = op_of_request(r, path);
+    if (op == NULL)
         return;
-    }
-    finish(op, rc);
+    if (read_right_at_once(s->sets, op->nr.fid.volume_id))
+        start(op);
+    else if (store_volume_facts(s->store, op->nr.fid.volume_id, NULL))
+        ask_for_right(op);
+    else
+        not_here(op);
+}
+
+void read_stale(struct http_req *r)
+{
+    struct bytes path;
+    struct read_op *op = vs_path(r, &path) == 0 ? op_of_request(r, path) : NULL;
+    if (op != NULL && !loop_is_current(op->l->loop)) /* the server has stopped */
+        reply_in_doubt(op);
+    else if (op != NULL)
+        go_by_verdict(op, read_right_at_once(vs_of(r)->sets, op->nr.fid.volume_id) ? COPY_ANSWERS : COPY_ANSWERS_STALE);
 }
 
 void read_op_arrived(struct read_op *op, int rc, void (*next)(struct read_op *op, int rc))
@@ -203,13 +263,10 @@ static void not_here(struct read_op *op)
 {
     struct volume_server *s = op->l->server;
     struct fid fid = op->nr.fid;
-    bool proxied = op->params != NULL && http_params_get(op->params, "proxied").p != NULL;
-    if (s->o.read_mode == VOLUME_READ_LOCAL || proxied) {
+    if (s->o.read_mode == VOLUME_READ_LOCAL || op->relayed) {
         reply_missing(op, "volume");
         return;
     }
-    needle_read_release(&op->nr);
-    op->started = false;
     if (s->o.read_mode == VOLUME_READ_REDIRECT)
         redirect_answer(op, &fid);
     else
@@ -236,7 +293,7 @@ static void broken(struct read_op *op, int rc)
 static void loading(struct read_op *op)
 {
     struct http_req *r = op->r;
-    if (op->params == NULL || http_params_get(op->params, "proxied").p == NULL) {
+    if (!op->relayed && !op->stale) {
         proxy_answer(op, op->nr.fid.volume_id, PROXY_LOADING);
         return;
     }
@@ -255,7 +312,10 @@ static void finish(struct read_op *op, int rc)
         return;
     case DFS_ENOTFOUND:
     case DFS_ECOOKIE:
-        reply_missing(op, "needle");
+        if (op->stale || !read_right_lasts(op->l->server->sets, op->nr.fid.volume_id))
+            reply_in_doubt(op);
+        else
+            reply_missing(op, "needle");
         return;
     case DFS_ELOADING:
         loading(op);

@@ -95,7 +95,9 @@ static void on_head(struct relay *y, const struct http_head *head)
     const struct manifest_chunk *c = &g->m.chunks[g->chunk];
     bool whole = g->pos == c->offset && g->end == c->offset + c->bytes;
     bool fits = head->status == (whole ? 200 : 206) && (!head->has_length || head->content_length == g->end - g->pos);
-    if (!fits) {
+    if (!g->op->stale && http_header_get(head, STALE_HEADER).n > 0) {
+        relay_refuse(y); /* it is too late to mark the answer */
+    } else if (!fits) {
         g->wrong = head->status < 300 || head->status == 416;
         g->gone = head->status == 404 && !bytes_eq(http_header_get(head, "X-Dfs-Reason"), BYTES_LIT("volume"));
         relay_refuse(y);

@@ -1,5 +1,5 @@
-/* A read whose volume is on another server, or whose record here is broken: fetched from a server that the master names, or the
- * client is sent there.  It is sent there as well when slow readers hold all the memory that fetching takes. */
+/* A read that this server cannot answer itself: fetched from a full member of the set or from a server that the master names, or
+ * the client is sent there.  It is sent there as well when slow readers hold all the memory that fetching takes. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -15,8 +15,12 @@
 #include "net/sys/rand.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/relay.h"
+#include "volume/sets/sets_read.h"
 
 #define PROXY_HEADERS_MAX 4096u
+
+/* Where the servers to try come from, in this order. */
+enum proxy_source { FROM_SET, FROM_CACHE, FROM_MASTER, FROM_NOWHERE };
 
 struct proxy {
     struct http_source src;
@@ -31,9 +35,15 @@ struct proxy {
     struct addr *left; /* servers not tried yet */
     uint32_t left_count;
     uint32_t in_doubt; /* servers that were tried and have not said that the volume is not there */
+    enum proxy_source next_source;
+    bool has_share;
+    bool may_exist;          /* volumes move here, and no master has just said that there is no such volume */
+    enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* an answer with that mark is the last choice */
+    struct addr stale_at;
 };
 
 static void try_next(struct proxy *p);
+static void next_source(struct proxy *p);
 
 static void on_client_ended(struct http_req *r)
 {
@@ -53,7 +63,7 @@ static void proxy_free(struct proxy *p)
 static void reply_nowhere(struct proxy *p)
 {
     struct http_req *r = p->r;
-    if (p->in_doubt > 0 || (p->unknown && !store_has_shards(p->l->server->store, p->fid.volume_id))) {
+    if (p->in_doubt > 0 || ((p->unknown || p->may_exist) && !store_has_shards(p->l->server->store, p->fid.volume_id))) {
         vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " is not here, and %s: try again", p->fid.volume_id,
                          p->unknown ? "no master says where it is" : "no server that has it answers");
         return;
@@ -76,7 +86,8 @@ static void reply_for(struct proxy *p)
     case PROXY_LOADING:
         vs_reply_refused(p->r, 503, "loading", "the volume is still loading");
         return;
-    case PROXY_BUSY: /* it waits for its turn here */
+    case PROXY_BUSY: /* these are answered here after all */
+    case PROXY_IN_DOUBT:
         return;
     }
 }
@@ -84,13 +95,15 @@ static void reply_for(struct proxy *p)
 static void give_up(struct proxy *p)
 {
     struct http_req *r = p->r;
-    bool waits = p->why == PROXY_BUSY && !r->dead;
-    if (!r->dead && !waits)
+    bool waits = p->why == PROXY_BUSY && !r->dead, stale = p->why == PROXY_IN_DOUBT && !r->dead;
+    if (!r->dead)
         reply_for(p);
     bool held = p->held;
     proxy_free(p);
     if (waits)
         read_turn_wait(r);
+    if (stale)
+        read_stale(r);
     if (held)
         http_req_drop(r);
 }
@@ -145,10 +158,24 @@ static bool passes(struct bytes name)
 static bool is_of_no_use(const struct proxy *p, const struct http_head *head)
 {
     bool busy = head->status >= 500 || head->status == 429;
+    struct bytes reason = http_header_get(head, "X-Dfs-Reason");
+    if (p->why == PROXY_IN_DOUBT) /* SeaweedFS has the same 404 for a file and for a volume */
+        return busy || (head->status == 404 && !bytes_eq(reason, BYTES_LIT("needle")));
     if (p->why != PROXY_NOT_HERE) /* the file is here: a replica that knows nothing of it is no proof that it is gone */
         return busy || head->status == 404;
-    return (busy && p->left_count > 0) ||
-           (head->status == 404 && bytes_eq(http_header_get(head, "X-Dfs-Reason"), BYTES_LIT("volume")));
+    return (busy && (p->left_count > 0 || p->stale == STALE_PUT_OFF || bytes_eq(reason, BYTES_LIT("behind")))) ||
+           (head->status == 404 && bytes_eq(reason, BYTES_LIT("volume")));
+}
+
+static bool puts_off_stale(struct proxy *p, const struct http_head *head)
+{
+    if (p->stale == STALE_TAKEN || http_header_get(head, STALE_HEADER).n == 0)
+        return false;
+    if (p->why == PROXY_BUSY) /* the answer from here is no worse */
+        return true;
+    p->stale = STALE_PUT_OFF;
+    p->stale_at = p->left[p->left_count];
+    return p->left_count > 0 || p->next_source != FROM_NOWHERE;
 }
 
 static void on_relay_head(struct relay *y, const struct http_head *head)
@@ -156,7 +183,7 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
     struct http_req *r = p->r;
     p->in_doubt -= head->status == 404;
-    if (r->dead || is_of_no_use(p, head)) {
+    if (r->dead || is_of_no_use(p, head) || puts_off_stale(p, head)) {
         relay_refuse(y);
         return;
     }
@@ -186,9 +213,10 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
 static void on_relay_failed(struct relay *y, int rc)
 {
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
-    (void)rc;
+    if (rc == DFS_ETIMEOUT) /* the master would name the same server again */
+        p->next_source = FROM_NOWHERE;
     volume_lookup_forget(p->l->lookup, p->fid.volume_id);
-    if (p->r->dead)
+    if (p->r->dead || !loop_is_current(p->l->loop))
         give_up(p);
     else
         try_next(p);
@@ -237,7 +265,7 @@ static void try_next(struct proxy *p)
         if (relay_start(&p->relay, p->l->relays, &addr, bytes_of(target, (size_t)len), bytes_of(headers, n)) == 0)
             return;
     }
-    give_up(p);
+    next_source(p);
 }
 
 /* ---- where to ---- */
@@ -267,13 +295,15 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
 static void fetch_away(struct proxy *p, const struct volume_locations *at)
 {
     struct volume_server *s = p->l->server;
+    free(p->left);
+    p->left_count = 0;
     p->left = calloc(at->count, sizeof *p->left);
     if (p->left == NULL) {
         give_up(p);
         return;
     }
     for (uint32_t i = 0; i < at->count; i++) {
-        if (strcmp(at->v[i].url, s->self_url) == 0)
+        if (strcmp(at->v[i].url, s->self_url) == 0 || (p->why == PROXY_IN_DOUBT && sets_is_silent(s->sets, at->v[i].url)))
             continue;
         uint32_t j = rand_below(p->left_count + 1); /* a shuffle on the way in */
         p->left[p->left_count++] = p->left[j];
@@ -282,25 +312,81 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
     try_next(p);
 }
 
+static bool has_share(struct proxy *p)
+{
+    p->has_share = p->has_share || answer_share_take(&p->share, p->l, p->r, RELAY_PIECE_BYTES) == 0;
+    return p->has_share;
+}
+
 static void on_locations(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
 {
     struct proxy *p = w->arg;
     p->unknown = rc != 0;
-    if (p->r->dead || rc != 0 || at->count == 0)
+    p->may_exist = sets_in_force(p->l->server->sets) && (rc != 0 || !at->no_such_volume);
+    if (rc != 0)
+        p->next_source = FROM_NOWHERE;
+    if (p->r->dead)
         give_up(p);
+    else if (rc != 0 || at->count == 0)
+        next_source(p);
     else if (p->redirect)
         send_away(p, 301, at);
-    else if (answer_share_take(&p->share, p->l, p->r, RELAY_PIECE_BYTES) != 0)
+    else if (!has_share(p))
         send_away(p, 307, at);
     else
         fetch_away(p, at);
+}
+
+/* This needs no master.  One knows better only where this server is no member and may not have heard of changes. */
+static void try_full_members(struct proxy *p)
+{
+    struct set_view v;
+    sets_view(p->l->server->sets, p->fid.volume_id, &v);
+    struct volume_locations *at = v.role != SET_LOOSE ? calloc(1, sizeof *at + v.full * sizeof at->v[0]) : NULL;
+    p->next_source = v.role == SET_FULL ? FROM_NOWHERE : FROM_CACHE;
+    if (at == NULL) {
+        next_source(p);
+        return;
+    }
+    for (; at->count < v.full; at->count++)
+        at->v[at->count] = v.sisters[at->count]->at;
+    on_locations(&p->wait, 0, at);
+    free(at);
+}
+
+/* Where volumes move, the cache neither sends a client away nor has the last word. */
+static void look_up(struct proxy *p)
+{
+    const struct volume_locations *at = NULL;
+    bool moves = sets_in_force(p->l->server->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
+    if (anew)
+        volume_lookup_forget(p->l->lookup, p->fid.volume_id);
+    p->next_source = moves && !anew ? FROM_MASTER : FROM_NOWHERE;
+    int rc = volume_lookup_get(p->l->lookup, p->fid.volume_id, &p->wait, &at);
+    if (rc != DFS_EAGAIN)
+        on_locations(&p->wait, rc, at);
+}
+
+static void next_source(struct proxy *p)
+{
+    if (p->next_source == FROM_SET) {
+        try_full_members(p);
+    } else if (p->next_source != FROM_NOWHERE && loop_is_current(p->l->loop)) {
+        look_up(p);
+    } else if (p->stale == STALE_PUT_OFF) {
+        p->stale = STALE_TAKEN;
+        p->left[0] = p->stale_at;
+        p->left_count = 1;
+        try_next(p);
+    } else {
+        give_up(p);
+    }
 }
 
 static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why, bool redirect)
 {
     struct http_req *r = op->r;
     struct proxy *p = calloc(1, sizeof *p);
-    const struct volume_locations *at;
     if (p == NULL) {
         read_op_release(op);
         vs_reply_error(r, 503, "out of memory");
@@ -321,11 +407,8 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     r->client_ended_arg = p;
     p->wait.done = on_locations;
     p->wait.arg = p;
-    int rc = volume_lookup_get(p->l->lookup, fid->volume_id, &p->wait, &at);
-    if (rc == 0)
-        on_locations(&p->wait, 0, at);
-    else if (rc != DFS_EAGAIN)
-        give_up(p);
+    p->next_source = why == PROXY_NOT_HERE ? FROM_CACHE : FROM_SET;
+    next_source(p);
 }
 
 void proxy_answer(struct read_op *op, uint32_t volume_id, enum proxy_reason why)
@@ -338,8 +421,7 @@ void proxy_answer(struct read_op *op, uint32_t volume_id, enum proxy_reason why)
 bool proxy_to_replica(struct read_op *op, enum proxy_reason why)
 {
     struct volume_facts v;
-    bool proxied = op->params != NULL && http_params_get(op->params, "proxied").p != NULL;
-    if (proxied || !store_volume_facts(op->l->server->store, op->nr.fid.volume_id, &v) || v.copies < 2)
+    if (op->relayed || op->stale || !store_volume_facts(op->l->server->store, op->nr.fid.volume_id, &v) || v.copies < 2)
         return false;
     proxy_answer(op, op->nr.fid.volume_id, why);
     return true;

@@ -108,6 +108,8 @@ static void add_validators(struct read_op *op, bool gzip)
 {
     struct http_req *r = op->r;
     char etag[READ_ETAG_MAX], date[HTTP_DATE_BYTES + 1];
+    if (op->stale)
+        http_reply_header(r, STALE_HEADER, BYTES_LIT("true"));
     http_reply_header(r, "ETag", read_etag(op, gzip, etag));
     if (op->nr.needle.last_modified_s != 0) {
         http_date_format(read_modified_s(op), date);

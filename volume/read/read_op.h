@@ -8,6 +8,7 @@
 
 #include "net/sys/rand.h"
 #include "volume/handlers.h"
+#include "volume/read/read_right.h"
 
 #define READ_SPARES_MAX 64u
 /* Text up to this is inflated on the loop, into vs_loop.text. */
@@ -39,6 +40,8 @@ struct read_op {
     struct http_params *params; /* NULL without a query */
     struct bytes url_name, ext; /* from the path */
     bool head, raw_manifest, attachment;
+    bool relayed; /* by another server: it goes no further */
+    bool stale;   /* the copy may have missed something: a file is marked, and one that is not there is no 404 */
     bool started; /* nr holds something */
     bool pending; /* the engine or a worker has it */
     bool held;    /* so is the request */
@@ -78,6 +81,9 @@ void read_op_abandon(struct read_op *op);
 void read_op_arrived(struct read_op *op, int rc, void (*next)(struct read_op *op, int rc));
 /* Keeps the request while the op waits, until read_op_arrived() or the op's release. */
 void read_op_hold(struct read_op *op);
+
+/* No full member has answered in its place: the request is answered from this copy, as stale. */
+void read_stale(struct http_req *r);
 
 /* ---- read_wants.c ---- */
 
@@ -132,8 +138,8 @@ bool read_turn_take(struct read_op *op, uint64_t bytes);
 void read_turn_wait(struct http_req *r);
 
 /* proxy.c: the needle is elsewhere, or cannot be had here.  Takes op.  Where no other server has an answer, it is that of
- * `why`; with PROXY_BUSY, read_turn_wait(). */
-enum proxy_reason { PROXY_NOT_HERE, PROXY_BROKEN, PROXY_LOADING, PROXY_BUSY };
+ * `why`; with PROXY_BUSY, read_turn_wait(); with PROXY_IN_DOUBT, read_stale(). */
+enum proxy_reason { PROXY_NOT_HERE, PROXY_BROKEN, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT };
 void proxy_answer(struct read_op *op, uint32_t volume_id, enum proxy_reason why);
 /* The same when the volume has other replicas and the request comes from no server that sends it on; else false, and op stays. */
 bool proxy_to_replica(struct read_op *op, enum proxy_reason why);

@@ -1,0 +1,223 @@
+/* The files of copies that are set aside: see store_aside.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/location/location_names.h"
+#include "volume/engine/store_aside.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/volume_remove.h"
+
+#define MARK ".aside-"
+#define SECOND_DIGITS_MAX 18u
+#define PATH_BYTES (2 * VOLUME_PATH_MAX)
+
+int store_folder_writable(struct store *s, uint32_t folder)
+{
+    return s->locations[folder]->read_only ? DFS_EREADONLY : disk_location_verify(s->locations[folder]);
+}
+
+bool store_folder_make_room(struct store *s, uint32_t folder)
+{
+    return location_ballast_release(s->locations[folder]);
+}
+
+/* ---- setting aside ---- */
+struct move {
+    struct disk_location *loc;
+    uint32_t volume_id;
+    uint64_t second;
+};
+
+/* Never over another file. */
+static int move_file(struct move *m, struct bytes base, const char *suffix)
+{
+    char from[PATH_BYTES], to[PATH_BYTES];
+    struct stat st;
+    int rc;
+
+    (void)snprintf(from, sizeof from, "%s/%.*s%s", m->loc->dir, (int)base.n, base.p, suffix);
+    rc = disk_stat(from, &st);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (S_ISDIR(st.st_mode)) /* a leveldb map, which is only a cache */
+        return volume_remove_folder(from);
+    for (;; m->second++) {
+        (void)snprintf(to, sizeof to, "%s/%.*s" MARK "%" PRIu64 "-%s", m->loc->dir, (int)base.n, base.p, m->second, suffix + 1);
+        rc = disk_stat(to, &st);
+        if (rc != 0)
+            return rc == DFS_ENOTFOUND ? disk_rename(from, to) : rc;
+    }
+}
+
+static int move_leftover(const char *name, void *arg)
+{
+    struct move *m = arg;
+    struct bytes suffix;
+
+    if (volume_name_id(bytes_str(name), &suffix) != m->volume_id || bytes_eq(suffix, BYTES_LIT(".dat")))
+        return 0;
+    return move_file(m, bytes_of(name, (size_t)(suffix.p - name)), suffix.p);
+}
+
+static int move_leftovers(struct store *s, struct move m)
+{
+    struct volume_info info;
+    struct taken_id *taken = NULL;
+    uint32_t count = 0;
+    int rc;
+
+    taken_ids_look(s, m.volume_id);
+    if (store_volume_info(s, m.volume_id, &info) || store_has_unserved(s, m.volume_id))
+        return 0;
+    rc = store_taken_ids(s, &taken, &count);
+    for (uint32_t i = 0; rc == 0 && i < count; i++) {
+        if (taken[i].id != m.volume_id)
+            continue;
+        m.loc = s->locations[taken[i].location_index];
+        rc = disk_list(m.loc->dir, move_leftover, &m);
+        if (rc == 0)
+            rc = disk_sync_folder(m.loc->dir);
+        taken_ids_look(s, m.volume_id);
+    }
+    free(taken);
+    return rc;
+}
+
+int store_set_leftovers_aside(struct store *s, uint32_t volume_id)
+{
+    return move_leftovers(s, (struct move){.volume_id = volume_id, .second = clock_wall_s()});
+}
+
+static int move_volume(struct move *m, const struct volume *v)
+{
+    static const char *const others[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_LDB_SUFFIX, NULL};
+    struct bytes base = bytes_str(v->base + strlen(m->loc->dir) + 1);
+    int rc = move_file(m, base, ".dat");
+
+    if (rc == 0)
+        rc = disk_sync_folder(m->loc->dir);
+    for (const char *const *suffix = others; rc == 0 && *suffix != NULL && !store_has_shards(m->loc->store, v->id); suffix++)
+        rc = move_file(m, base, *suffix);
+    if (rc == 0)
+        log_info("volume %" PRIu32 " is set aside as '%s" MARK "%" PRIu64 "-*'", v->id, v->base, m->second);
+    return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
+}
+
+int store_set_aside(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct move m = {.volume_id = volume_id, .second = clock_wall_s()};
+    int rc;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    m.loc = v->location;
+    rc = store_folder_writable(s, m.loc->index);
+    if (rc == 0)
+        rc = store_close_for_good(v);
+    if (rc == 0) {
+        rc = move_volume(&m, v);
+        store_table_remove(s, v);
+        (void)move_leftovers(s, m); /* else they only keep the id */
+        shared_changed(&s->shared);
+    }
+    volume_unref(v);
+    return rc;
+}
+
+/* ---- what is aside ---- */
+static bool parse_name(const char *name, struct aside *out)
+{
+    const char *id = strrchr(name, '_'), *mark = strstr(id != NULL ? id : name, MARK);
+    struct bytes collection;
+
+    if (mark == NULL || volume_base_parse(bytes_of(name, (size_t)(mark - name)), &collection, &out->volume_id) != 0)
+        return false;
+    const char *second = mark + strlen(MARK);
+    size_t digits = strspn(second, "0123456789");
+
+    if (digits == 0 || digits > SECOND_DIGITS_MAX || second[digits] != '-')
+        return false;
+    out->since_s = strtoull(second, NULL, 10);
+    (void)snprintf(out->prefix, sizeof out->prefix, "%.*s", (int)(second + digits + 1 - name), name);
+    return true;
+}
+
+struct listing {
+    struct disk_location *loc;
+    struct aside *v;
+    uint32_t count, cap;
+};
+
+/* Names come in order, so those of one copy follow one another. */
+static int list_file(const char *name, void *arg)
+{
+    struct listing *l = arg;
+    struct aside a = {.folder = l->loc->index};
+    char path[VOLUME_PATH_MAX];
+    struct stat st;
+
+    if (!parse_name(name, &a) || disk_location_path(l->loc, name, path) != 0 || disk_stat(path, &st) != 0)
+        return 0;
+    if (l->count == l->cap) {
+        struct aside *more = realloc(l->v, (2 * l->cap + 1) * sizeof *more);
+
+        if (more == NULL)
+            return DFS_ENOMEM;
+        l->v = more;
+        l->cap = 2 * l->cap + 1;
+    }
+    if (l->count == 0 || l->v[l->count - 1].folder != a.folder || strcmp(l->v[l->count - 1].prefix, a.prefix) != 0)
+        l->v[l->count++] = a;
+    l->v[l->count - 1].bytes += (uint64_t)st.st_size;
+    return 0;
+}
+
+int store_list_aside(struct store *s, struct aside **out, uint32_t *count)
+{
+    struct listing l = {.v = NULL};
+
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        l.loc = s->locations[i];
+        if (disk_list(l.loc->dir, list_file, &l) == DFS_ENOMEM) {
+            free(l.v);
+            return DFS_ENOMEM;
+        }
+    }
+    *out = l.v;
+    *count = l.count;
+    return 0;
+}
+
+struct removal {
+    struct disk_location *loc;
+    const char *prefix;
+};
+
+static int remove_file(const char *name, void *arg)
+{
+    const struct removal *r = arg;
+    char path[VOLUME_PATH_MAX];
+    struct aside a;
+
+    if (!parse_name(name, &a) || strcmp(a.prefix, r->prefix) != 0 || disk_location_path(r->loc, name, path) != 0)
+        return 0;
+    return disk_unlink(path);
+}
+
+void store_remove_aside(struct store *s, const struct aside *a)
+{
+    struct removal r = {s->locations[a->folder], a->prefix};
+    int rc = store_folder_writable(s, a->folder);
+
+    if (rc == 0)
+        rc = disk_list(r.loc->dir, remove_file, &r);
+    if (rc == 0)
+        log_info("removed '%s/%s*', a copy that was set aside", r.loc->dir, a->prefix);
+    else
+        log_warning("cannot remove '%s/%s*': %s", r.loc->dir, a->prefix, dfs_err_text(rc));
+}

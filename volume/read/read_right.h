@@ -1,0 +1,42 @@
+/* Whether this server's copy may answer a read.
+ *
+ *   THE COPY IS                             A CLIENT'S READ IS              A READ THAT ANOTHER SERVER RELAYS IS
+ *   in no strict set                        answered                        answered
+ *   full, checked, with a lease             answered                        answered
+ *   the same without a lease, and no other
+ *   member knows a newer generation         answered                        answered
+ *   full otherwise, or of an unknown set    relayed, else answered as stale answered as stale
+ *   filling or outside                      relayed, else answered as stale refused
+ *
+ * Loop thread. */
+#ifndef DFS_VOLUME_READ_READ_RIGHT_H
+#define DFS_VOLUME_READ_READ_RIGHT_H
+
+#include "volume/sets/sets.h"
+
+#define STALE_HEADER "X-Dfs-Stale"
+
+enum copy_verdict { COPY_ANSWERS, COPY_ANSWERS_STALE, COPY_RELAYS, COPY_REFUSES };
+
+/* Begins zeroed but for the first four, and stays until done. */
+struct read_right {
+    struct sets *sets;
+    bool relayed;
+    void (*done)(void *arg, enum copy_verdict verdict); /* once, never inside */
+    void *arg;
+
+    /* private */
+    struct set_wait wait;
+    uint32_t asked, confirmed; /* generations */
+    uint32_t polls;
+    bool settled;
+};
+
+/* The first two rows.  No lock, no system call, no write to shared memory. */
+bool read_right_at_once(struct sets *sets, uint32_t volume_id);
+/* Finds out the rest. */
+void read_right_ask(struct read_right *x, struct loop *loop, uint32_t volume_id);
+/* Whether a copy that was allowed to answer is still no empty one in its place: asked before a 404. */
+bool read_right_lasts(struct sets *sets, uint32_t volume_id);
+
+#endif

@@ -1,0 +1,463 @@
+/* The table of copies and its rules: see copies.h.
+ *
+ *   - A generation never goes back.
+ *   - The guard has a generation before a view shows it.
+ *   - A member of a strict set that asks for its OUT is shown as outside first, and stays so for that generation. */
+#include "volume/sets/copies.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/store_copy.h"
+
+#define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED)
+#define STATE(name) DFS_PB__COPY_STATE__COPY_##name
+
+_Static_assert(STORE_LOCATIONS_MAX <= 64, "a bit for each folder");
+
+/* ---- what follows from an entry ---- */
+static bool is_full(const struct members *m)
+{
+    return m != NULL && members_ours(m) < m->full;
+}
+
+static bool is_filling(const struct members *m)
+{
+    return members_ours(m) != NOT_OURS && !is_full(m);
+}
+
+static bool is_strict_member(const struct members *m)
+{
+    return is_filling(m) || (is_full(m) && !m->loose);
+}
+
+uint32_t copy_generation(const struct copy *c)
+{
+    return c->set != NULL ? c->set->generation : 0;
+}
+
+uint32_t copy_home(const struct copy *c, const struct members *m)
+{
+    uint32_t i = members_ours(m);
+    return i != NOT_OURS && (is_strict_member(m) || !c->present) ? m->v[i]->folder : c->folder;
+}
+
+static bool is_at_home(const struct copy *c, const struct members *m)
+{
+    return c->present && c->folder == copy_home(c, m);
+}
+
+bool copy_is_partial(const struct copy *c, const struct members *m)
+{
+    return is_filling(m) || (c->partial && !is_full(m));
+}
+
+bool copy_needs_making(const struct copy *c, const struct members *m)
+{
+    return is_filling(m) && (!is_at_home(c, m) || c->broken || c->chore != CHORE_NONE);
+}
+
+/* The last full member serves what it can. */
+static bool is_of_no_use(const struct copy *c)
+{
+    bool last = c->set == NULL || (is_full(c->set) && c->set->full == 1);
+    return (c->broken && !c->open) || ((c->broken || c->unsaved) && !last);
+}
+
+static DfsPb__CopyState state_of(const struct copy *c)
+{
+    if (c->chore == CHORE_MAKE)
+        return STATE(FILLING);
+    if (c->said == STATE(STUCK))
+        return c->said;
+    if (!is_at_home(c, c->set))
+        return c->deleted ? STATE(DELETED) : STATE(ABSENT);
+    if (is_of_no_use(c) || c->said == STATE(BROKEN))
+        return STATE(BROKEN);
+    if (c->resigned)
+        return STATE(RESIGNED);
+    if (c->brought)
+        return STATE(BROUGHT);
+    if (is_filling(c->set))
+        return c->said == STATE(FILLED) ? c->said : STATE(FILLING);
+    if (!c->open || (is_strict_member(c->set) && c->set->full > 1 && !c->checked))
+        return STATE(UNCHECKED);
+    return c->said;
+}
+
+static enum set_role role_without_set(const struct copies *t, const struct copy *c)
+{
+    bool may_have_had_one = (t->incomplete >> c->folder & 1) != 0 || c->agreed_ns != 0 ||
+                            (c->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
+    bool waits = (c->replicated && t->in_force) || (may_have_had_one && !c->vouched);
+    return c->present && waits ? SET_UNKNOWN : SET_LOOSE;
+}
+
+static enum set_role role_of(const struct copies *t, const struct copy *c)
+{
+    if (t->masters == MASTERS_KEEP_NONE)
+        return c->partial ? SET_OUTSIDE : SET_LOOSE;
+    if (c->chore != CHORE_NONE)
+        return c->chore == CHORE_MAKE ? SET_UNKNOWN : SET_OUTSIDE;
+    if (c->set == NULL)
+        return role_without_set(t, c);
+    if (c->resigned || members_ours(c->set) == NOT_OURS)
+        return SET_OUTSIDE;
+    return is_filling(c->set) ? SET_FILLING : c->set->loose ? SET_LOOSE : SET_FULL;
+}
+
+static int set_guard(struct copies *t, const struct copy *c, enum set_role role)
+{
+    struct copy_guard g = {.generation = 0};
+    if (c->set == NULL)
+        return 0;
+    if (role != SET_LOOSE)
+        g = (struct copy_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, c->set->awaits};
+    return store_copy_guard(t->store, c->id, g);
+}
+
+/* Returns whether the view is another.  One that stays is not written: readers keep its cache line. */
+static bool show(const struct copies *t, struct copy *c, enum set_role role, bool anew)
+{
+    const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
+    uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
+    bool checked = role == SET_FULL && (c->checked || (m != NULL && m->full == 1));
+    bool decided = c->set != NULL || c->open || c->broken;
+    if (!anew && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
+        c->shown.vouched == c->vouched && c->shown.decided == decided)
+        return false;
+    c->shown.serial++;
+    for (uint32_t i = 0; m != NULL && i < m->count; i++)
+        if (i != ours)
+            c->shown.others[count++] = m->v[i];
+    c->shown.count = count;
+    c->shown.full = m != NULL ? m->full - is_full(m) : 0;
+    c->shown.rank = is_full(m) ? ours : 0;
+    c->shown.role = role;
+    c->shown.generation = generation;
+    c->shown.checked = checked;
+    c->shown.vouched = c->vouched;
+    c->shown.decided = decided;
+    c->shown.serial++;
+    return true;
+}
+
+static void settle(struct copies *t, struct copy *c, bool anew)
+{
+    if (is_strict_member(c->set) && c->chore != CHORE_MAKE && (!is_at_home(c, c->set) || is_of_no_use(c)))
+        c->resigned = true;
+    if (is_full(c->set) && c->set->full == 1 && c->open && c->vouched)
+        c->checked = true; /* members that come later are filled from this one */
+    enum set_role role = role_of(t, c);
+    DfsPb__CopyState state = state_of(c);
+    CHECK(role != SET_FULL || (!c->partial && is_at_home(c, c->set)));
+    if (set_guard(t, c, role) != 0)
+        role = SET_UNKNOWN; /* until the next survey */
+    bool news = show(t, c, role, anew) || state != c->state;
+    c->untold |= anew || state != c->state;
+    c->state = state;
+    if (news)
+        t->changed(t);
+}
+
+void copy_settle(struct copies *t, struct copy *c)
+{
+    settle(t, c, false);
+}
+
+void copies_settle_all(struct copies *t)
+{
+    for (struct copy *c = NULL; (c = copies_next(t, c)) != NULL;)
+        copy_settle(t, c);
+}
+
+/* ---- what changes an entry ---- */
+static void needs_vouching(struct copy *c)
+{
+    c->vouched = false;
+    c->first_beat = 0;
+    c->untold = true;
+}
+
+void copies_vouch(struct copies *t, uint64_t beat, bool in_force, uint64_t lease_until_ms)
+{
+    bool all = t->in_force != in_force, was_leased = clock_mono_ms() < t->lease_until_ms;
+    t->in_force = in_force;
+    t->answered = beat;
+    for (struct copy *c = NULL; (c = copies_next(t, c)) != NULL;) {
+        bool due = !c->vouched && c->first_beat != 0 && c->first_beat <= beat;
+        c->vouched |= due;
+        if (due || all)
+            copy_settle(t, c);
+    }
+    t->dirty |= t->incomplete;
+    t->incomplete = 0;
+    t->lease_until_ms = in_force ? lease_until_ms : 0;
+    if (in_force && !was_leased)
+        t->changed(t);
+}
+
+static void begin_generation(struct copy *c, const struct members *m)
+{
+    if (c->resigned) /* the OUT that it has asked for may still be on its way */
+        needs_vouching(c);
+    /* A set from the disk, which no leader has vouched for, may be a backup's: then the wrong sisters were compared with. */
+    if (!is_full(m) || m->loose || (c->set != NULL ? !c->vouched : m->generation > 1))
+        c->checked = false;
+    c->chore = (c->kind != NULL || c->chore == CHORE_MAKE) && copy_needs_making(c, m) ? CHORE_MAKE : CHORE_NONE;
+    c->partial = copy_is_partial(c, m);
+    c->brought &= members_ours(m) == NOT_OURS;
+    c->deleted &= !is_filling(m);
+    c->resigned = false;
+    c->said = STATE(SOUND);
+    c->done_bytes = c->total_bytes = 0;
+    c->since_ms = clock_mono_ms();
+    if (!c->broken)
+        c->why[0] = '\0';
+}
+
+void copy_install(struct copies *t, struct copy *c)
+{
+    CHECK(c->coming->generation >= copy_generation(c));
+    if (c->set == NULL || !members_equal(c->set, c->coming))
+        begin_generation(c, c->coming);
+    free(c->set);
+    c->set = c->coming;
+    c->coming = NULL;
+    settle(t, c, true);
+}
+
+void copy_say(struct copies *t, struct copy *c, DfsPb__CopyState state, const char *why)
+{
+    if (c->resigned)
+        return;
+    c->resigned = members_ours(c->set) != NOT_OURS && (state == STATE(RESIGNED) || state == STATE(BROKEN));
+    c->checked |= state == STATE(FILLED);
+    c->said = state;
+    c->untold = true;
+    snprintf(c->why, sizeof c->why, "%s", why);
+    if (c->resigned)
+        log_info("volume %" PRIu32 " resigns from generation %" PRIu32 " of its set: %s", c->id, copy_generation(c), why);
+    copy_settle(t, c);
+}
+
+static void went(struct copy *c)
+{
+    c->present = c->open = c->broken = c->checked = c->brought = false;
+    c->since_ms = clock_mono_ms();
+}
+
+void copy_deleted(struct copies *t, struct copy *c)
+{
+    went(c);
+    c->deleted = true;
+    c->partial = is_filling(c->set);
+    if (c->set != NULL)
+        t->dirty |= 1ull << copy_home(c, c->set);
+    copy_settle(t, c);
+}
+
+static void came(struct copies *t, struct copy *c, uint32_t folder)
+{
+    c->present = true;
+    c->folder = folder;
+    c->since_ms = clock_mono_ms();
+    c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
+    if (c->deleted && c->set != NULL)
+        t->dirty |= 1ull << copy_home(c, c->set);
+    c->deleted = false;
+    needs_vouching(c);
+}
+
+static void opened(struct copy *c, const struct volume_info *v, const struct copy_facts *facts)
+{
+    c->checked &= !c->open && v->file_count == 0;
+    c->open = true;
+    c->opening = facts->opening;
+    c->agreed_ns = facts->agreed_ns;
+    c->since_ms = clock_mono_ms();
+    if (c->said == STATE(FILLED))
+        c->said = STATE(FILLING);
+}
+
+static void look(struct copies *t, struct copy *c)
+{
+    struct volume_info v;
+    struct copy_facts facts;
+    if (!store_volume_info(t->store, c->id, &v)) {
+        if (c->present)
+            went(c);
+    } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* else it is not known yet what becomes of it */
+        if (!c->present || c->folder != v.location_index)
+            came(t, c, v.location_index);
+        if ((v.no_write & VOLUME_LOADING) == 0 && store_copy_facts(t->store, c->id, &facts) == 0 &&
+            (!c->open || facts.opening != c->opening))
+            opened(c, &v, &facts);
+        c->replicated = replica_placement_copies(v.placement) > 1;
+        c->broken = (v.no_write & OF_NO_USE) != 0;
+        if (c->broken)
+            snprintf(c->why, sizeof c->why, "%s", v.reason);
+    }
+    copy_settle(t, c);
+}
+
+/* ---- the table ---- */
+static struct copy *in_chain(struct copies *t, uint32_t of_id, uint32_t id)
+{
+    struct copy *c = t->chains[of_id % COPIES_CHAINS];
+    while (c != NULL && c->id != id)
+        c = c->chain;
+    return c;
+}
+
+struct copy *copies_find(struct copies *t, uint32_t volume_id)
+{
+    return volume_id != 0 ? in_chain(t, volume_id, volume_id) : NULL;
+}
+
+struct copy *copies_next(struct copies *t, struct copy *c)
+{
+    c = c != NULL ? c->next : t->first;
+    while (c != NULL && c->id == 0)
+        c = c->next;
+    return c;
+}
+
+static struct copy *add(struct copies *t, uint32_t volume_id)
+{
+    struct copy *c = in_chain(t, volume_id, 0);
+    if (c == NULL) {
+        c = t->count < COPIES_MAX ? calloc(1, sizeof *c) : NULL;
+        if (c == NULL)
+            return NULL;
+        c->chain = t->chains[volume_id % COPIES_CHAINS];
+        c->next = t->first;
+        t->chains[volume_id % COPIES_CHAINS] = c;
+        t->first = c;
+        t->count++;
+    }
+    c->id = volume_id;
+    return c;
+}
+
+struct copy *copies_get(struct copies *t, uint32_t volume_id)
+{
+    struct copy *c = copies_find(t, volume_id);
+    if (c == NULL && volume_id != 0)
+        c = add(t, volume_id);
+    if (c != NULL)
+        look(t, c);
+    return c;
+}
+
+static void clear(struct copy *c)
+{
+    free(c->set);
+    free(c->coming);
+    free(c->kind);
+    memset((char *)c + offsetof(struct copy, set), 0, sizeof *c - offsetof(struct copy, set));
+}
+
+void copy_forget(struct copies *t, struct copy *c)
+{
+    CHECK(!c->present);
+    if (c->set != NULL)
+        t->dirty |= 1ull << copy_home(c, c->set);
+    (void)set_guard(t, c, SET_LOOSE);
+    clear(c);
+    show(t, c, SET_LOOSE, true);
+    c->id = 0;
+}
+
+void copies_survey(struct copies *t)
+{
+    struct volume_info *v = NULL;
+    uint32_t count = 0;
+    (void)store_snapshot(t->store, &v, &count); /* a volume that is missed gets its entry with the first request */
+    pthread_mutex_lock(&t->lock);
+    for (struct copy *c = NULL; (c = copies_next(t, c)) != NULL;)
+        look(t, c);
+    for (uint32_t i = 0; i < count; i++)
+        if (copies_find(t, v[i].id) == NULL)
+            (void)copies_get(t, v[i].id);
+    t->started = true;
+    pthread_mutex_unlock(&t->lock);
+    free(v);
+}
+
+/* ---- views ---- */
+static void read_shown(struct copy *c, struct set_view *out)
+{
+    out->role = (enum set_role)c->shown.role;
+    out->generation = c->shown.generation;
+    out->leased = c->shown.vouched;
+    out->checked = c->shown.checked;
+    out->rank = c->shown.rank;
+    out->full = c->shown.full;
+    out->count = c->shown.count;
+    for (uint32_t i = 0; i < out->count; i++) {
+        struct place *p = c->shown.others[i];
+        out->sisters[i] = &atomic_load(&p->contact)->sister;
+    }
+}
+
+static bool view_at_once(struct copies *t, uint32_t volume_id, struct set_view *out)
+{
+    struct copy *c = copies_find(t, volume_id);
+    if (c == NULL)
+        return false;
+    uint32_t serial = c->shown.serial;
+    read_shown(c, out);
+    return serial % 2 == 0 && c->shown.decided && c->id == volume_id && c->shown.serial == serial;
+}
+
+/* For an entry that is being changed, and for a volume that has come since the last survey. */
+static void view_with_lock(struct copies *t, uint32_t volume_id, struct set_view *out)
+{
+    struct volume_info v;
+    bool here = store_volume_info(t->store, volume_id, &v);
+    *out = (struct set_view){.role = here && volume_id != 0 ? SET_UNKNOWN : SET_LOOSE};
+    pthread_mutex_lock(&t->lock);
+    struct copy *c = here ? copies_get(t, volume_id) : copies_find(t, volume_id);
+    if (c != NULL)
+        read_shown(c, out);
+    pthread_mutex_unlock(&t->lock);
+}
+
+void copies_view(struct copies *t, uint32_t volume_id, struct set_view *out)
+{
+    uint64_t until_ms = t->lease_until_ms; /* first: a newer lease must not count for an older role */
+    if (!view_at_once(t, volume_id, out))
+        view_with_lock(t, volume_id, out);
+    /* Not the time that the loop keeps for its step: the process may have been stopped since. */
+    out->leased = out->leased && out->generation != 0 && clock_mono_ms() < until_ms;
+}
+
+/* ---- life ---- */
+void copies_init(struct copies *t, struct store *store, void (*changed)(struct copies *t))
+{
+    t->store = store;
+    t->changed = changed;
+    pthread_mutex_init(&t->lock, NULL);
+    for (uint32_t i = 0; i < store_location_count(store); i++) {
+        struct cluster_mark mark;
+        store_cluster(store, i, &mark);
+        t->had_log |= mark.term > 0;
+    }
+}
+
+void copies_release(struct copies *t)
+{
+    for (struct copy *c = t->first, *next; c != NULL; c = next) {
+        next = c->next;
+        clear(c);
+        free(c);
+    }
+    places_release(&t->places);
+    pthread_mutex_destroy(&t->lock);
+}

@@ -1,0 +1,126 @@
+/* One entry for each volume that is here or has a set: what is known of it, and the role and the report that follow from that.
+ * Internal to volume/sets.
+ *
+ * Whoever changes an entry holds the lock, which comes before those of the store and is never held over a file call, and then calls
+ * copy_settle().  Readers of copies_view() take no lock: an entry is never freed, only used again for another volume, and `serial`
+ * tells them when to read it anew. */
+#ifndef DFS_VOLUME_SETS_COPIES_H
+#define DFS_VOLUME_SETS_COPIES_H
+
+#include <pthread.h>
+
+#include "volume/engine/store.h"
+#include "volume/sets/places.h"
+
+#define COPIES_CHAINS 4096u
+#define COPIES_MAX (1u << 20)
+#define COPY_WHY_MAX 256u
+
+enum chore { CHORE_NONE, CHORE_MAKE, CHORE_SET_ASIDE, CHORE_DROP };
+
+/* What it takes to make an empty copy. */
+struct copy_kind {
+    struct replica_placement placement;
+    struct ttl ttl;
+    uint8_t version;
+    char collection[];
+};
+
+struct copy {
+    struct copy *chain, *next; /* of those with the same hash; of all */
+    _Atomic uint32_t id;       /* 0 = free */
+    struct {
+        _Atomic uint32_t serial; /* odd while it changes */
+        _Atomic uint32_t role, generation, rank, full, count;
+        atomic_bool decided, vouched, checked;
+        _Atomic(struct place *) others[SET_MEMBERS_MAX];
+    } shown;
+
+    /* From here on all is zeroed when the entry is freed. */
+    struct members *set;    /* in force; NULL = none */
+    struct members *coming; /* on its way to the disk */
+    struct copy_kind *kind;
+    bool partial; /* it began to fill, and has not been a full member since */
+    bool unsaved; /* its set could not be written: it takes no writes */
+    enum chore chore;
+
+    /* the volume, as the store has it */
+    bool present, open, broken, replicated, deleted, brought;
+    uint32_t folder;
+    uint64_t opening, agreed_ns;
+    uint64_t since_ms; /* when it came, went, was opened or got its set */
+
+    /* in this generation */
+    bool resigned, checked;
+    DfsPb__CopyState said;
+    char why[COPY_WHY_MAX];
+    uint64_t done_bytes, total_bytes;
+    struct scrub_report scrub;
+
+    /* towards the leader */
+    DfsPb__CopyState state;
+    bool untold, tell_set;
+    uint64_t first_beat, last_beat; /* that reported it; first_beat is 0 until one has since it appeared */
+    bool vouched;                   /* first_beat was answered */
+};
+
+enum masters { MASTERS_UNHEARD, MASTERS_KEEP_SETS, MASTERS_KEEP_NONE };
+
+struct copies {
+    _Atomic(struct copy *) chains[COPIES_CHAINS];
+    _Atomic uint64_t lease_until_ms;
+    atomic_bool in_force; /* the masters' log keeps sets */
+    struct store *store;
+    void (*changed)(struct copies *t); /* a view or a report has; must not block or lock */
+
+    pthread_mutex_t lock;
+    struct copy *first;
+    uint32_t count;
+    struct places places;
+    enum masters masters;
+    bool started;        /* the volumes that were found at the start have their entries */
+    bool had_log;        /* the folders have served masters with a log */
+    uint64_t answered;   /* the last beat that was */
+    uint64_t incomplete; /* a bit for each folder whose file was lost */
+    uint64_t dirty;      /* the same: whose file is to be written */
+};
+
+/* t is zeroed. */
+void copies_init(struct copies *t, struct store *store, void (*changed)(struct copies *t));
+void copies_release(struct copies *t);
+
+/* ---- without the lock ---- */
+void copies_view(struct copies *t, uint32_t volume_id, struct set_view *out);
+/* Looks at all volumes of the store. */
+void copies_survey(struct copies *t);
+
+/* ---- with it ---- */
+/* The entry in use after c, or the first for NULL. */
+struct copy *copies_next(struct copies *t, struct copy *c);
+/* NULL: there is none. */
+struct copy *copies_find(struct copies *t, uint32_t volume_id);
+/* Makes the entry if need be, and looks at its volume.  NULL: out of memory. */
+struct copy *copies_get(struct copies *t, uint32_t volume_id);
+void copies_settle_all(struct copies *t);
+/* The leader has answered this beat, and what it sent before is in force. */
+void copies_vouch(struct copies *t, uint64_t beat, bool in_force, uint64_t lease_until_ms);
+
+/* Brings guard, view and report in line with the entry. */
+void copy_settle(struct copies *t, struct copy *c);
+/* Puts `coming` in force. */
+void copy_install(struct copies *t, struct copy *c);
+/* What has become of it in this generation. */
+void copy_say(struct copies *t, struct copy *c, DfsPb__CopyState state, const char *why);
+/* Its files have been removed or set aside on purpose. */
+void copy_deleted(struct copies *t, struct copy *c);
+void copy_forget(struct copies *t, struct copy *c);
+
+/* 0 without a set. */
+uint32_t copy_generation(const struct copy *c);
+/* With that set, which may be NULL: the folder that keeps the set and is reported; whether the copy is `partial`; whether it is
+ * to fill and has no volume to do so. */
+uint32_t copy_home(const struct copy *c, const struct members *m);
+bool copy_is_partial(const struct copy *c, const struct members *m);
+bool copy_needs_making(const struct copy *c, const struct members *m);
+
+#endif

@@ -1,0 +1,32 @@
+/* Asking masters and sisters for a set (GetSets), and those who wait for the answers.  Internal to volume/sets; control loop. */
+#ifndef DFS_VOLUME_SETS_QUESTIONS_H
+#define DFS_VOLUME_SETS_QUESTIONS_H
+
+#include "volume/sets/keeper.h"
+
+#define GET_SETS_PATH "/dfs_pb.Sets/GetSets"
+#define GET_SETS_MAX 1024u /* volumes in one call */
+
+/* Begins zeroed; all private. */
+struct questions {
+    struct keeper *keeper;
+    struct loop *loop;
+    volume_lookup_channel_fn *master;
+    void *master_arg;
+    struct set_wait *awaiting;
+    struct poll *polls;
+    struct loop_timer timer;
+    bool stopped;
+};
+
+void questions_init(struct questions *q, struct keeper *keeper, struct loop *control, volume_lookup_channel_fn *master, void *arg);
+/* Ends all waits.  After the loop has ended. */
+void questions_stop(struct questions *q);
+
+/* As sets_await() and sets_confirm(). */
+void questions_await(struct questions *q, struct set_wait *w);
+void questions_confirm(struct questions *q, struct set_wait *w);
+/* A view has changed. */
+void questions_wake(struct questions *q);
+
+#endif

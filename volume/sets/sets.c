@@ -1,0 +1,346 @@
+/* The parts of volume/sets put together, behind sets.h, sets_read.h and sets_life.h. */
+#include "volume/sets/sets.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/store_aside.h"
+#include "volume/handlers.h"
+#include "volume/sets/attend.h"
+#include "volume/sets/chores.h"
+#include "volume/sets/questions.h"
+#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_read.h"
+
+#define HOUR_S 3600
+
+struct sets {
+    struct copies table;
+    struct keeper keeper;
+    struct chores chores;
+    struct attend attend;
+    struct questions questions;
+
+    struct loop *control;
+    struct loop_msg wake;
+    atomic_bool woken; /* `wake` is posted, or must not be */
+    atomic_bool stopped;
+    void (*listener)(void *arg);
+    void *listener_arg;
+};
+
+/* ---- changes ---- */
+static void on_wake(struct loop_msg *msg)
+{
+    struct sets *s = CONTAINER_OF(msg, struct sets, wake);
+    if (s->stopped)
+        return;
+    s->woken = false;
+    questions_wake(&s->questions);
+    attend_wake(&s->attend);
+    keeper_wake(&s->keeper);
+    chores_wake(&s->chores);
+    if (s->listener != NULL)
+        s->listener(s->listener_arg);
+}
+
+static void on_table_change(struct copies *t)
+{
+    struct sets *s = CONTAINER_OF(t, struct sets, table);
+    if (!atomic_exchange(&s->woken, true))
+        loop_post(s->control, &s->wake);
+}
+
+static void on_store_change(void *arg)
+{
+    struct sets *s = arg;
+    if (s->stopped)
+        return;
+    copies_survey(&s->table);
+    on_table_change(&s->table); /* a chore or a fill may wait for a volume to be open */
+}
+
+void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg)
+{
+    s->listener = fn;
+    s->listener_arg = arg;
+}
+
+/* ---- views ---- */
+/* Locks the table, also when there is no such entry. */
+static struct copy *lock_copy(struct sets *s, uint32_t volume_id)
+{
+    pthread_mutex_lock(&s->table.lock);
+    return copies_find(&s->table, volume_id);
+}
+
+static void unlock(struct sets *s)
+{
+    pthread_mutex_unlock(&s->table.lock);
+}
+
+void sets_view(struct sets *s, uint32_t volume_id, struct set_view *out)
+{
+    copies_view(&s->table, volume_id, out);
+}
+
+int sets_list(struct sets *s, uint32_t **out, uint32_t *count)
+{
+    uint32_t n = 0;
+    pthread_mutex_lock(&s->table.lock);
+    uint32_t *ids = calloc(s->table.count + 1, sizeof *ids);
+    for (struct copy *c = NULL; ids != NULL && (c = copies_next(&s->table, c)) != NULL;)
+        if (!c->deleted && (c->set != NULL || c->shown.role == SET_UNKNOWN))
+            ids[n++] = c->id;
+    unlock(s);
+    if (ids == NULL)
+        return DFS_ENOMEM;
+    *out = ids;
+    *count = n;
+    return 0;
+}
+
+bool sets_in_force(struct sets *s)
+{
+    return s->table.in_force;
+}
+
+bool sets_is_partial(struct sets *s, uint32_t volume_id)
+{
+    const struct copy *c = lock_copy(s, volume_id);
+    bool partial = c != NULL && c->partial;
+    unlock(s);
+    return partial;
+}
+
+bool sets_hides(struct sets *s, uint32_t volume_id)
+{
+    const struct copy *c = lock_copy(s, volume_id);
+    bool hidden = c != NULL && c->partial && s->table.masters != MASTERS_KEEP_SETS;
+    unlock(s);
+    return hidden;
+}
+
+bool sets_is_silent(struct sets *s, const char *url)
+{
+    for (struct contact *c = s->table.places.contacts; c != NULL; c = c->next)
+        if (c->silent && strcmp(c->sister.at.url, url) == 0)
+            return true;
+    return false;
+}
+
+/* ---- waits ---- */
+static void on_await(struct loop_msg *msg)
+{
+    struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
+    questions_await(&w->sets->questions, w);
+}
+
+static void on_confirm(struct loop_msg *msg)
+{
+    struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
+    questions_confirm(&w->sets->questions, w);
+}
+
+/* After the stop the control loop's mailbox is emptied later than those of the waiters. */
+static void post_wait(struct sets *s, struct set_wait *w, void (*run)(struct loop_msg *msg))
+{
+    w->sets = s;
+    w->msg.run = run;
+    if (s->stopped)
+        run(&w->msg);
+    else
+        loop_post(s->control, &w->msg);
+}
+
+void sets_await(struct sets *s, struct set_wait *w)
+{
+    w->for_check = false;
+    w->until_ms = clock_mono_ms() + w->deadline_ms;
+    post_wait(s, w, on_await);
+}
+
+void sets_await_settled(struct sets *s, struct set_wait *w)
+{
+    const struct copy *c = lock_copy(s, w->volume_id);
+    w->for_check = true;
+    w->until_ms = c != NULL ? c->since_ms + SETS_SETTLE_MS : 0;
+    unlock(s);
+    post_wait(s, w, on_await);
+}
+
+void sets_confirm(struct sets *s, struct set_wait *w)
+{
+    post_wait(s, w, on_confirm);
+}
+
+/* ---- reports ---- */
+void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why)
+{
+    struct copy *c = lock_copy(s, volume_id);
+    if (c != NULL && copy_generation(c) == generation)
+        copy_say(&s->table, c, state, why != NULL ? why : "");
+    unlock(s);
+}
+
+void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes)
+{
+    struct copy *c = lock_copy(s, volume_id);
+    if (c != NULL) {
+        c->done_bytes = done_bytes;
+        c->total_bytes = total_bytes;
+        c->untold = true;
+    }
+    unlock(s);
+}
+
+void sets_report_brought(struct sets *s, uint32_t volume_id)
+{
+    pthread_mutex_lock(&s->table.lock);
+    struct copy *c = copies_get(&s->table, volume_id);
+    if (c != NULL) {
+        c->brought = members_ours(c->set) == NOT_OURS || c->resigned;
+        c->checked = false;
+        copy_settle(&s->table, c);
+    }
+    unlock(s);
+}
+
+void sets_report_checked(struct sets *s, uint32_t volume_id, uint64_t opening)
+{
+    pthread_mutex_lock(&s->table.lock);
+    struct copy *c = copies_get(&s->table, volume_id);
+    if (c != NULL && c->open && c->opening == opening) {
+        c->checked = true;
+        copy_settle(&s->table, c);
+    }
+    unlock(s);
+}
+
+void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r)
+{
+    pthread_mutex_lock(&s->table.lock);
+    struct copy *c = copies_get(&s->table, volume_id);
+    if (c != NULL) {
+        c->scrub = *r;
+        c->untold = true;
+    }
+    unlock(s);
+}
+
+void sets_report_silent(struct sets *s, const char *url)
+{
+    attend_tell_silent(&s->attend, url);
+}
+
+static void on_deleted(void *arg, uint32_t volume_id)
+{
+    struct sets *s = arg;
+    struct copy *c = lock_copy(s, volume_id);
+    if (c != NULL)
+        copy_deleted(&s->table, c);
+    unlock(s);
+}
+
+/* ---- what sisters ask ---- */
+static int get_sets(struct rpc *call)
+{
+    const DfsPb__GetSetsRequest *q = call->request;
+    struct sets *s = call->s->sets;
+    struct set_list list = {.failed = false};
+    if (q->n_volume_ids > GET_SETS_MAX)
+        return rpc_fail(call, DFS_ETOOBIG, "at most %u volumes in one call", GET_SETS_MAX);
+    for (size_t i = 0; i < q->n_volume_ids; i++) {
+        const struct copy *c = lock_copy(s, q->volume_ids[i]);
+        if (c != NULL && c->set != NULL)
+            set_list_add(&list, c->id, c->set);
+        unlock(s);
+    }
+    DfsPb__SetNews m = set_list_news(&list);
+    m.folders = s->keeper.uuids;
+    m.n_folders = store_location_count(s->table.store);
+    int rc = list.failed ? DFS_ENOMEM : rpc_send(call, &m.base);
+    set_list_release(&list);
+    return rc;
+}
+
+const struct rpc_method sets_calls[] = {
+    {GET_SETS_PATH, NEED_SERVER, RPC_LOOKS, RPC_ON_CONTROL, &dfs_pb__get_sets_request__descriptor, get_sets, 0},
+    {0},
+};
+
+/* ---- life ---- */
+void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets)
+{
+    enum masters masters = keeps_sets ? MASTERS_KEEP_SETS : MASTERS_KEEP_NONE;
+    if (s->stopped)
+        return;
+    pthread_mutex_lock(&s->table.lock);
+    if (leader != NULL && s->table.masters != masters) {
+        s->table.masters = masters;
+        s->table.in_force = s->table.in_force && keeps_sets;
+        copies_settle_all(&s->table);
+    }
+    unlock(s);
+    attend_follow(&s->attend, keeps_sets ? leader : NULL);
+}
+
+void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)
+{
+    attend_leave(&s->attend, left, arg);
+}
+
+int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, void *arg, struct sets **out)
+{
+    DfsPb__Place self = DFS_PB__PLACE__INIT;
+    struct sets *s = calloc(1, sizeof *s);
+    if (s == NULL)
+        return DFS_ENOMEM;
+    *out = s;
+    s->control = server->control;
+    s->wake.run = on_wake;
+    s->woken = true;
+    self.url = server->self_url;
+    self.public_url = server->public_url;
+    self.grpc_port = server->o.port_grpc;
+    copies_init(&s->table, server->store, on_table_change);
+    int rc = keeper_init(&s->keeper, &s->table, s->control, self);
+    attend_init(&s->attend, server, &s->keeper);
+    questions_init(&s->questions, &s->keeper, s->control, master, arg);
+    copies_survey(&s->table);
+    store_on_delete(server->store, on_deleted, s);
+    return rc != 0 ? rc : chores_init(&s->chores, &s->table, s->control, (uint64_t)(server->o.aside_hours * HOUR_S));
+}
+
+void sets_start(struct sets *s)
+{
+    s->woken = false;
+    store_on_change(s->table.store, s->control, on_store_change, s);
+    on_store_change(s);
+    keeper_start(&s->keeper);
+    chores_start(&s->chores);
+}
+
+void sets_stop(struct sets *s)
+{
+    if (s == NULL)
+        return;
+    s->stopped = true;
+    s->woken = true;
+    attend_stop(&s->attend);
+    chores_stop(&s->chores);
+    keeper_stop(&s->keeper);
+    questions_stop(&s->questions);
+}
+
+void sets_free(struct sets *s)
+{
+    if (s == NULL)
+        return;
+    keeper_release(&s->keeper);
+    copies_release(&s->table);
+    free(s);
+}

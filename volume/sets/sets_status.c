@@ -1,0 +1,63 @@
+/* The sets in /status. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "volume/engine/store_aside.h"
+#include "volume/engine/store_copy.h"
+#include "volume/handlers.h"
+#include "volume/sets/sets_life.h"
+
+static void put_set(struct volume_server *server, uint32_t volume_id, struct jsonw *w)
+{
+    static const char *const roles[] = {
+        [SET_LOOSE] = "loose", [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside", [SET_FILLING] = "filling", [SET_FULL] = "full",
+    };
+    struct copy_facts facts = {.summed = false};
+    struct set_view v;
+    sets_view(server->sets, volume_id, &v);
+    jsonw_object(w);
+    jsonw_put_u64(w, "Id", volume_id);
+    jsonw_put_u64(w, "Generation", v.generation);
+    jsonw_put_str(w, "Role", roles[v.role]);
+    jsonw_put_bool(w, "Leased", v.leased);
+    jsonw_put_bool(w, "Checked", v.checked);
+    if (store_copy_facts(server->store, volume_id, &facts) == 0 && facts.summed)
+        jsonw_put_printf(w, "Digest", "%016" PRIx64, facts.digest);
+    else
+        jsonw_put_str(w, "Digest", "");
+    jsonw_put_printf(w, "AgreedNs", "%" PRIu64, facts.agreed_ns);
+    jsonw_object_end(w);
+}
+
+static void put_aside(struct volume_server *server, const struct aside *a, struct jsonw *w)
+{
+    struct location_info folder;
+    store_location_info(server->store, a->folder, &folder);
+    jsonw_object(w);
+    jsonw_put_u64(w, "Id", a->volume_id);
+    jsonw_put_str(w, "Dir", folder.dir_as_given);
+    jsonw_put_printf(w, "Files", "%s*", a->prefix);
+    jsonw_put_u64(w, "Size", a->bytes);
+    jsonw_put_u64(w, "SinceSecond", a->since_s);
+    jsonw_object_end(w);
+}
+
+void sets_status(struct volume_server *server, struct jsonw *w)
+{
+    struct aside *aside;
+    uint32_t *ids, count;
+    if (sets_list(server->sets, &ids, &count) == 0) {
+        jsonw_put_array(w, "Sets");
+        for (uint32_t i = count; i-- > 0;)
+            put_set(server, ids[i], w);
+        jsonw_array_end(w);
+        free(ids);
+    }
+    if (store_list_aside(server->store, &aside, &count) == 0) {
+        jsonw_put_array(w, "SetAside");
+        for (uint32_t i = 0; i < count; i++)
+            put_aside(server, &aside[i], w);
+        jsonw_array_end(w);
+        free(aside);
+    }
+}
