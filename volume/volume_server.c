@@ -18,6 +18,7 @@
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
+#include "volume/mend/mend.h"
 #include "volume/read/image_answer.h"
 #include "volume/read/relay.h"
 #include "volume/replica/replicate.h"
@@ -226,6 +227,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         rc = heartbeat_new(s, s->control, &s->heartbeat);
     if (rc == 0)
         rc = sets_new(s, master_channel, s->heartbeat, &s->sets);
+    if (rc == 0)
+        rc = mend_new(s, &s->mend);
     if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
     if (rc == 0)
@@ -567,6 +570,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
     grpc_caller_stop(s->caller);
+    mend_stop(s->mend);
     rpc_server_stop(s->grpc);
     stop_loops(s);
     sets_stop(s->sets);
@@ -605,6 +609,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->uploads);
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
+    mend_free(s->mend);
     budget_free(s->budget);
     sets_free(s->sets);
     fence_free(s->fence);

@@ -44,6 +44,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store_care',
     'store_aside',
     'store_copy',
+    'store_rows',
     'mistakes',
 )}
 # Plain values, which those three include.

@@ -1,0 +1,203 @@
+/* See sweep.h. */
+#include "volume/mend/sweep.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/mend/pull.h"
+
+/* Of the records of one Take, unless a single one is larger. */
+#define TAKE_BYTES (4u << 20)
+#define TAKE_BYTES_PER_MS_MIN 100u
+
+struct sweep {
+    struct pair *pair;
+    struct verdict_rules *rules;
+    struct row_walk walk;
+    uint32_t count; /* of this page */
+    struct copy_row mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
+    uint64_t keys[WIRE_ROWS_MAX];
+};
+
+static int after_reading(struct pair *p, struct row_page *page, int rc)
+{
+    if (rc != 0)
+        return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : rc, "cannot read this copy: %s", dfs_err_text(rc));
+    return pair_pace(p, mend_count_read(p->mend, page));
+}
+
+/* ---- the sister's rows ---- */
+
+/* A walk that does not go forward would never end. */
+static int take_page(struct sweep *s, const DfsPb__CopyAnswer *answer)
+{
+    struct row_walk now;
+
+    if (wire_walk_unpack(answer->walk, &now) != 0 || wire_rows_unpack(answer->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
+        now.files == 0 || (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
+        return pair_garbage(s->pair);
+    s->walk.files = now.files;
+    s->walk.next = now.next;
+    s->walk.end = now.end;
+    s->pair->walking = now.next < now.end;
+    return 0;
+}
+
+static int list_theirs(struct sweep *s)
+{
+    DfsPb__RowWalk walk = wire_walk_pack(&s->walk);
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    const DfsPb__CopyAnswer *answer;
+    struct pair_call call;
+
+    request.walk = &walk;
+    int rc = pair_call(s->pair, SISTER_SERVICE "List", &request, &call, &answer);
+    if (rc == 0)
+        rc = take_page(s, answer);
+    pair_call_end(&call);
+    return rc;
+}
+
+/* All that this copy has from before the agreed cut is older than a tombstone from behind it, and the writer knows the rest. */
+static bool only_missed_deletes(const struct sweep *s)
+{
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->theirs[i].kind != ROW_TOMBSTONE || s->theirs[i].time_ns <= s->pair->mine.agreed_ns)
+            return false;
+    return s->rules->filling;
+}
+
+static int their_page(struct sweep *s)
+{
+    struct pair *p = s->pair;
+    uint32_t count = 0;
+    int rc = list_theirs(s);
+
+    if (rc != 0)
+        return rc;
+    struct row_page page = {.volume_id = p->id, .count = s->count, .rows = s->mine};
+    for (uint32_t i = 0; i < s->count; i++)
+        s->mine[i] = (struct copy_row){.key = s->theirs[i].key};
+    rc = after_reading(p, &page, only_missed_deletes(s) ? 0 : store_rows_find(p->store, s->walk.keys_only, &page));
+    for (uint32_t i = 0; i < s->count && rc == 0; i++)
+        if (verdict_of(s->rules, &s->mine[i], &s->theirs[i]) == VERDICT_PULL)
+            s->chosen[count++] = s->theirs[i];
+    return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
+}
+
+/* ---- this copy's rows ---- */
+
+static int find_theirs(struct sweep *s)
+{
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    const DfsPb__CopyAnswer *answer;
+    struct pair_call call;
+    uint32_t count;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        s->keys[i] = s->mine[i].key;
+    request.keys = s->keys;
+    request.n_keys = s->count;
+    int rc = pair_call(s->pair, SISTER_SERVICE "Find", &request, &call, &answer);
+    if (rc == 0 && (wire_rows_of_keys(&request, answer, s->theirs, &count) != 0 || count != s->count))
+        rc = pair_garbage(s->pair);
+    pair_call_end(&call);
+    return rc;
+}
+
+static void note_taken(struct sweep *s, const DfsPb__CopyAnswer *answer)
+{
+    struct pair *p = s->pair;
+
+    p->given += answer->taken;
+    if (s->rules->filling && answer->taken > answer->expired && s->rules->vouched_ns != UINT64_MAX) {
+        log_warning("volume %u: %s has lost versions that all copies once had, as a restored backup would; they go back to it",
+                    p->id, pair_url(p));
+        s->rules->vouched_ns = UINT64_MAX;
+    }
+}
+
+static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
+{
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    const DfsPb__CopyAnswer *answer;
+    struct pair_call call = {0};
+    uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
+
+    s->pair->paced_bytes += bytes; /* they are booked when the sister fetches them */
+    request.cut_ns = s->pair->cut_ns;
+    int rc = pair_pace(s->pair, 0);
+    if (rc == 0)
+        rc = wire_rows_pack(s->chosen, count, &request.rows);
+    if (rc == 0)
+        rc = pair_call_begin(s->pair, SISTER_SERVICE "Take", &request, deadline_ms, &call);
+    if (rc == 0)
+        rc = pair_call_wait(s->pair, &call, &answer);
+    if (rc == 0)
+        note_taken(s, answer);
+    pair_call_end(&call);
+    free(request.rows.data);
+    return rc;
+}
+
+static int give(struct sweep *s)
+{
+    uint32_t count = 0;
+    uint64_t bytes = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < s->count && rc == 0; i++) {
+        if (verdict_of(s->rules, &s->mine[i], &s->theirs[i]) == VERDICT_GIVE) {
+            s->chosen[count++] = s->mine[i];
+            bytes += s->mine[i].size;
+        }
+        if (count > 0 && (bytes >= TAKE_BYTES || i + 1 == s->count)) {
+            rc = give_rows(s, count, bytes);
+            bytes = count = 0;
+        }
+    }
+    return rc;
+}
+
+/* Giving comes first: it may show that the source cannot be yielded to. */
+static int my_page(struct sweep *s)
+{
+    struct pair *p = s->pair;
+    struct row_page page = {.volume_id = p->id, .count = WIRE_ROWS_MAX, .rows = s->mine};
+    uint32_t count = 0;
+    int rc = after_reading(p, &page, store_rows_list(p->store, &s->walk, &page));
+
+    s->count = page.count;
+    if (rc == 0 && s->count > 0)
+        rc = find_theirs(s);
+    uint64_t vouched_ns = s->rules->vouched_ns;
+    if (rc == 0)
+        rc = give(s);
+    if (rc == 0 && s->rules->vouched_ns != vouched_ns && (rc = find_theirs(s)) == 0)
+        rc = give(s);
+    for (uint32_t i = 0; i < s->count && rc == 0; i++) {
+        enum verdict verdict = verdict_of(s->rules, &s->mine[i], &s->theirs[i]);
+
+        if (verdict == VERDICT_PULL || verdict == VERDICT_YIELD)
+            s->chosen[count++] = s->theirs[i];
+    }
+    return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
+}
+
+int sweep(struct pair *p, struct verdict_rules *rules, enum sweep_side side, struct row_walk walk)
+{
+    struct sweep *s = malloc(sizeof *s); /* not zeroed: most walks touch little of it */
+    int rc;
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    s->pair = p;
+    s->rules = rules;
+    s->walk = walk;
+    do
+        rc = side == SWEEP_MINE ? my_page(s) : their_page(s);
+    while (rc == 0 && s->walk.next < s->walk.end);
+    free(s);
+    return rc;
+}

@@ -1,0 +1,17 @@
+/* One walk over the rows of one copy of a pair: each is held against the other copy's, and the verdict is carried out. */
+#ifndef DFS_VOLUME_MEND_SWEEP_H
+#define DFS_VOLUME_MEND_SWEEP_H
+
+#include "volume/mend/pair.h"
+#include "volume/mend/verdict.h"
+
+enum sweep_side {
+    SWEEP_THEIRS, /* only pulls */
+    SWEEP_MINE,   /* also gives and yields */
+};
+
+/* A source that turns out to have lost versions is not believed any more where it lacks one: rules->vouched_ns gets no end.
+ * Errors: pair.h. */
+int sweep(struct pair *p, struct verdict_rules *rules, enum sweep_side side, struct row_walk walk);
+
+#endif
