@@ -114,6 +114,9 @@ static void refuse(struct http_req *r, int status, const char *reason, uint64_t 
     vs_reply_begin(r, status);
     if (reason != NULL)
         http_reply_header(r, "X-Dfs-Reason", bytes_str(reason));
+    /* 500 as from SeaweedFS, so that clients ask for another volume; but it passes when the copy is back or made again. */
+    if (status == 500 && reason != NULL && strcmp(reason, "replicas") == 0)
+        http_reply_header(r, "Retry-After", BYTES_LIT("5"));
     if (last_ns != 0)
         http_reply_headerf(r, "X-Dfs-Last-Ns", "%" PRIu64, last_ns);
     http_reply_error_body(r, status, bytes_str(text));
@@ -168,6 +171,9 @@ int vs_write_status(int rc, const char **reason)
     case DFS_ESTALE:
         *reason = "stale";
         return 409;
+    case DFS_EVERSION:
+        *reason = "generation";
+        return 503;
     case DFS_EFULL:
         *reason = "full";
         return 507;
@@ -223,6 +229,9 @@ void vs_write_failed_text(struct volume_server *s, uint32_t volume_id, int rc, c
         return;
     case DFS_ESTALE:
         snprintf(out, cap, "volume %u has a newer version of this file", volume_id);
+        return;
+    case DFS_EVERSION:
+        snprintf(out, cap, "volume %u is in a replica set of which the sender does not know", volume_id);
         return;
     default:
         snprintf(out, cap, "failed to write to local disk: %s", dfs_err_text(rc));

@@ -9,10 +9,11 @@
 #include "net/http/http_form.h"
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
+#include "volume/batch_delete.h"
 #include "volume/chunk_delete.h"
 #include "volume/manifest_load.h"
 #include "volume/replica/late_write.h"
-#include "volume/replica/replica_call.h"
+#include "volume/replica/replica_entry.h"
 #include "volume/replica/replicate.h"
 
 struct delete_op {
@@ -20,10 +21,8 @@ struct delete_op {
     struct http_req *r;
     struct vs_loop *l;
     struct fid fid;
-    bool replicate, plain; /* plain: cm=false, the manifest alone */
-    enum durability durability;
-    uint64_t ts_ns, ts_s;
-    struct needle_undo undo;
+    bool replicate;
+    struct replica_terms terms;
     struct needle_read look;
     bool looking;
     bool was_manifest;
@@ -35,7 +34,7 @@ struct delete_op {
     struct replicated_write all;
 };
 
-static void remove_needle(struct delete_op *op);
+static void remove_everywhere(struct delete_op *op);
 
 static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t last_ns)
 {
@@ -50,7 +49,7 @@ static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t l
     http_reply_bytes(r, bytes_of(json, (size_t)n));
 }
 
-static void reply(struct delete_op *op, int rc, uint32_t body_bytes, const char *error, uint64_t last_ns)
+static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char *error, uint64_t last_ns)
 {
     struct http_req *r = op->r;
     struct volume_server *s = vs_of(r);
@@ -98,7 +97,11 @@ static void on_local(struct late_write *late, int rc)
     struct needle_write *w = &late->w;
     struct http_req *r = op->r;
     vs_stamp_seen(vs_of(r), w->last_ns);
-    if (!r->dead)
+    if (r->dead)
+        ;
+    else if (rc == DFS_EVERSION && !op->replicate)
+        remove_everywhere(op);
+    else
         reply(op, rc, w->old_body_bytes, NULL, op->replicate ? w->last_ns : 0);
     http_req_drop(r);
 }
@@ -108,7 +111,7 @@ static void on_all(struct replicated_write *w, int rc)
     struct delete_op *op = CONTAINER_OF(w, struct delete_op, all);
     struct http_req *r = op->r;
     if (!r->dead)
-        reply(op, rc, w->old_body_bytes, w->error, 0);
+        reply(op, rc, w->old_body_bytes, w->error, op->replicate ? w->local.w.last_ns : 0);
     http_req_drop(r);
 }
 
@@ -119,46 +122,33 @@ static void remove_here(struct delete_op *op)
     w->loop = op->l->loop;
     w->fid = op->fid;
     w->is_delete = true;
-    w->durability = op->durability;
-    w->append_at_ns = op->ts_ns;
     w->privileged = op->replicate;
-    w->undo = op->undo;
+    replica_terms_apply(&op->terms, w);
     op->local.done = on_local;
     http_req_hold(op->r);
     int rc = late_write_start(&op->local);
-    if (rc != 0) {
-        reply(op, rc, 0, NULL, 0);
-        http_req_drop(op->r);
-    }
+    if (rc != 0)
+        on_local(&op->local, rc);
 }
 
-static void remove_everywhere(struct delete_op *op, unsigned copies)
+static void remove_everywhere(struct delete_op *op)
 {
     struct replicated_write *w = &op->all;
     w->l = op->l;
     w->fid = op->fid;
     w->is_delete = true;
-    w->durability = op->durability;
+    w->asked = op->terms;
     w->done = on_all;
     http_req_hold(op->r);
-    int rc = replicated_write_start(w, copies);
-    if (rc != 0) {
-        reply(op, rc, 0, NULL, 0);
-        http_req_drop(op->r);
-    }
+    replicated_write_start(w);
 }
 
 static void remove_needle(struct delete_op *op)
 {
-    struct volume_facts v;
-    if (!store_volume_facts(op->l->server->store, op->fid.volume_id, &v)) {
-        reply(op, DFS_ENOVOLUME, 0, NULL, 0);
-        return;
-    }
-    if (op->replicate || v.copies == 1)
+    if (op->replicate ? !op->terms.relayed : replica_is_alone(op->l->server, op->fid.volume_id))
         remove_here(op);
     else
-        remove_everywhere(op, v.copies);
+        remove_everywhere(op);
 }
 
 /* ---- manifests: the chunks go first, so that a failure leaves something that names them ---- */
@@ -314,16 +304,40 @@ static void on_close(struct http_req *r)
         needle_read_release(&op->look);
 }
 
-static void on_end(struct http_req *r)
+static void begin(struct http_req *r)
 {
     struct delete_op *op = r->user;
-    if (op->replicate || op->plain) {
+    struct set_view set;
+    sets_view(vs_of(r)->sets, op->fid.volume_id, &set);
+    /* Only a copy that is up to date knows which chunks a file has. */
+    if (!op->terms.with_chunks || set.role == SET_OUTSIDE || set.role == SET_FILLING) {
         remove_needle(op);
         return;
     }
     int rc = look(op, true);
     if (rc != DFS_EAGAIN)
         looked(op, rc);
+}
+
+static void on_end(struct http_req *r)
+{
+    struct delete_op *op = r->user;
+    if (!op->replicate || replica_enter(r, op->fid.volume_id, &op->terms, begin) == 0)
+        begin(r);
+}
+
+/* NULL, or what is wrong with it. */
+static const char *parse_query(struct delete_op *op, const struct http_params *p)
+{
+    uint64_t ts_s;
+    if (p == NULL) {
+        op->terms.with_chunks = true;
+        return NULL;
+    }
+    op->replicate = bytes_eq(http_params_get(p, "type"), BYTES_LIT("replicate"));
+    const char *wrong = replica_terms_parse(p, op->replicate, &op->terms);
+    op->terms.with_chunks |= !op->replicate && http_params_bool(p, "cm", true);
+    return http_params_u64(p, "ts", 0, &ts_s) != 0 ? "ts is not a time" : wrong;
 }
 
 void vs_delete_request(struct http_req *r, struct bytes path)
@@ -337,21 +351,11 @@ void vs_delete_request(struct http_req *r, struct bytes path)
     if (vs_params(r, &p) != 0)
         return;
     struct delete_op *op = http_req_alloc(r, sizeof *op);
-    int rc = op == NULL ? DFS_ENOMEM : 0;
-    if (rc == 0 && p != NULL) {
-        op->replicate = bytes_eq(http_params_get(p, "type"), BYTES_LIT("replicate"));
-        op->durability = replica_durability_parse(p);
-        op->plain = !http_params_bool(p, "cm", true);
-        rc = http_params_u64(p, "ts", 0, &op->ts_s);
-        if (rc == 0 && op->replicate)
-            rc = http_params_u64(p, "ts_ns", 0, &op->ts_ns);
-        if (rc == 0 && op->replicate)
-            rc = replica_undo_parse(p, &op->undo);
-    }
+    const char *wrong = op != NULL ? parse_query(op, p) : "out of memory";
     if (p != NULL)
         http_params_release(p);
-    if (rc != 0) {
-        vs_reply_error(r, rc == DFS_ENOMEM ? 503 : 400, "%s", rc == DFS_ENOMEM ? "out of memory" : "ts is not a time");
+    if (wrong != NULL) {
+        vs_reply_error(r, op == NULL ? 503 : 400, "%s", wrong);
         return;
     }
     op->q = (struct vs_request){NULL, on_end, on_close};

@@ -15,6 +15,7 @@
 #include "volume/body_check.h"
 #include "volume/manifest.h"
 #include "volume/replica/late_write.h"
+#include "volume/replica/replica_entry.h"
 #include "volume/replica/replicate.h"
 #include "volume/upload.h"
 
@@ -26,6 +27,8 @@ struct write_op {
     uint64_t original_bytes;
     struct late_write local;
     uint64_t started_ns;
+    struct stamp_hold hold; /* of a replica write */
+    bool ended;             /* before it began: the body is empty, and it waits for its set */
 
     /* compressing and checking, on the work pool */
     struct work work;
@@ -45,11 +48,13 @@ struct write_everywhere {
 
 static void body_complete(struct write_op *op);
 static void store_needle(struct write_op *op);
+static void store_everywhere(struct write_op *op);
 static void reply_failed(struct write_op *op, int rc);
 
 static void on_close(struct http_req *r)
 {
     struct write_op *op = r->user;
+    stamps_let_go(&vs_of(r)->stamps, &op->hold);
     body_check_release(&op->check);
     upload_release(&op->u);
     free(op->text);
@@ -89,7 +94,30 @@ static void finish_upload(struct upload *u)
 static void on_end(struct http_req *r)
 {
     struct write_op *op = r->user;
-    finish_upload(&op->u);
+    op->ended = op->u.stage == NULL;
+    if (!op->ended)
+        finish_upload(&op->u);
+}
+
+static bool begin(struct write_op *op)
+{
+    struct upload *u = &op->u;
+    if (upload_begin(u) != 0)
+        return false;
+    u->r->direct = &direct;
+    stamps_hold(&vs_of(u->r)->stamps, &op->hold, u->path.fid.volume_id, u->terms.stamp_ns, u->r->head.content_length);
+    return true;
+}
+
+static void on_entered(struct http_req *r)
+{
+    struct write_op *op = r->user;
+    if (!begin(op))
+        return;
+    if (op->ended)
+        finish_upload(&op->u);
+    else
+        http_req_resume(r);
 }
 
 void vs_write_request(struct http_req *r, struct bytes path)
@@ -102,8 +130,13 @@ void vs_write_request(struct http_req *r, struct bytes path)
     op->q = (struct vs_request){on_body, on_end, on_close};
     op->u.l = vs_loop_of(r);
     r->user = op;
-    if (upload_begin(&op->u, r, path) == 0)
-        r->direct = &direct;
+    int rc = upload_parse(&op->u, r, path);
+    if (rc == 0 && op->u.replicate)
+        rc = replica_enter(r, op->u.path.fid.volume_id, &op->u.terms, on_entered);
+    if (rc == 0)
+        begin(op);
+    else if (rc == DFS_EAGAIN)
+        http_req_pause(r);
 }
 
 /* ---- the work pool's part ---- */
@@ -441,6 +474,8 @@ static void on_local(struct late_write *late, int rc)
     if (!r->dead) {
         if (rc == 0)
             reply_stored(op, w->unchanged, w->data_crc);
+        else if (rc == DFS_EVERSION && !op->u.replicate)
+            store_everywhere(op);
         else
             reply_failed(op, rc);
     }
@@ -451,6 +486,7 @@ static void on_all(struct replicated_write *w, int rc)
 {
     struct write_op *op = (CONTAINER_OF(w, struct write_everywhere, w))->op;
     struct http_req *r = op->u.r;
+    op->local.w.last_ns = w->local.w.last_ns;
     if (r->dead)
         ;
     else if (rc == 0)
@@ -470,21 +506,16 @@ static void store_here(struct write_op *op)
     w->fid = op->u.path.fid;
     w->meta = op->meta;
     w->stage = stage_bytes(op->u.stage) > 0 ? op->u.stage : NULL;
-    w->durability = op->u.durability;
-    w->append_at_ns = op->u.ts_ns;
-    w->explicit_ts = op->u.explicit_ts;
     w->privileged = op->u.replicate;
-    w->undo = op->u.undo;
+    replica_terms_apply(&op->u.terms, w);
     op->local.done = on_local;
     http_req_hold(op->u.r);
     int rc = late_write_start(&op->local);
-    if (rc != 0) {
-        reply_failed(op, rc);
-        http_req_drop(op->u.r);
-    }
+    if (rc != 0)
+        on_local(&op->local, rc);
 }
 
-static void store_everywhere(struct write_op *op, unsigned copies)
+static void store_everywhere(struct write_op *op)
 {
     struct write_everywhere *all = http_req_alloc(op->u.r, sizeof *all);
     if (all == NULL) {
@@ -497,29 +528,19 @@ static void store_everywhere(struct write_op *op, unsigned copies)
     w->fid = op->u.path.fid;
     w->meta = op->meta;
     w->stage = stage_bytes(op->u.stage) > 0 ? op->u.stage : NULL;
-    w->durability = op->u.durability;
-    w->explicit_ts = op->u.explicit_ts;
+    w->asked = op->u.terms;
     w->text_bytes = op->original_bytes;
     w->done = on_all;
     http_req_hold(op->u.r);
-    int rc = replicated_write_start(w, copies);
-    if (rc != 0) {
-        reply_failed(op, rc);
-        http_req_drop(op->u.r);
-    }
+    replicated_write_start(w);
 }
 
 static void store_needle(struct write_op *op)
 {
     fill_meta(op);
     op->started_ns = clock_mono_ns();
-    struct volume_facts v;
-    if (!store_volume_facts(op->u.l->server->store, op->u.path.fid.volume_id, &v)) { /* gone since the head came */
-        reply_failed(op, DFS_ENOVOLUME);
-        return;
-    }
-    if (op->u.replicate || v.copies == 1)
+    if (op->u.replicate ? !op->u.terms.relayed : replica_is_alone(op->u.l->server, op->u.path.fid.volume_id))
         store_here(op);
     else
-        store_everywhere(op, v.copies);
+        store_everywhere(op);
 }

@@ -14,7 +14,6 @@
 #include "net/sys/log.h"
 #include "volume/manifest.h"
 #include "volume/replica/replica_body.h"
-#include "volume/replica/replica_call.h"
 
 /* What stands behind the last dot of a name and is longer is no extension. */
 #define NAME_EXT_MAX 32u
@@ -226,8 +225,8 @@ static int parse_query(struct upload *u)
     struct bytes type = http_params_get(p, "type"), ts = http_params_get(p, "ts");
     u->replicate = bytes_eq(type, BYTES_LIT("replicate"));
     u->manifest = http_params_bool(p, "cm", false);
-    u->durability = replica_durability_parse(p);
-    u->explicit_ts = u->replicate ? http_params_bool(p, "ts_given", false) : ts.n > 0;
+    const char *wrong = replica_terms_parse(p, u->replicate, &u->terms);
+    u->terms.explicit_ts |= !u->replicate && ts.n > 0;
     if (refuse_unclear(r, p)) {
         rc = DFS_EINVAL;
     } else if (http_params_u64(p, "ts", u->ts_s, &u->ts_s) != 0 || u->ts_s >> 40 != 0) {
@@ -237,11 +236,8 @@ static int parse_query(struct upload *u)
         struct bytes t = http_params_get(p, "ttl");
         vs_reply_error(r, 400, "ttl '%.*s' cannot be kept: 1 to 255 with a unit m, h, d, w, M or y can", BYTES_SHOWN(t, 64));
         rc = DFS_EINVAL;
-    } else if (u->replicate && http_params_u64(p, "ts_ns", 0, &u->ts_ns) != 0) {
-        vs_reply_error(r, 400, "ts_ns is not a number");
-        rc = DFS_EINVAL;
-    } else if (u->replicate && replica_undo_parse(p, &u->undo) != 0) {
-        vs_reply_error(r, 400, "undo_ns is no list of times");
+    } else if (wrong != NULL) {
+        vs_reply_error(r, 400, "%s", wrong);
         rc = DFS_EINVAL;
     }
     http_params_release(p);
@@ -465,7 +461,7 @@ static int look_at_part(void *arg, const struct multipart_part *part)
         return 0;
     if (bytes_eq(part->name, BYTES_LIT("ttl")) && ttl_is_none(u->ttl))
         u->stray = "ttl";
-    else if (bytes_eq(part->name, BYTES_LIT("ts")) && !u->explicit_ts)
+    else if (bytes_eq(part->name, BYTES_LIT("ts")) && !u->terms.explicit_ts)
         u->stray = "ts";
     else if (bytes_eq(part->name, BYTES_LIT("cm")) && !u->manifest)
         u->stray = "cm";
@@ -551,7 +547,7 @@ static int begin_bare(struct upload *u)
     return 0;
 }
 
-int upload_begin(struct upload *u, struct http_req *r, struct bytes path)
+int upload_parse(struct upload *u, struct http_req *r, struct bytes path)
 {
     u->r = r;
     u->l = vs_loop_of(r);
@@ -570,11 +566,15 @@ int upload_begin(struct upload *u, struct http_req *r, struct bytes path)
             u->last_element = bytes_of(path.p + i, path.n - i);
             break;
         }
+    return parse_query(u);
+}
+
+int upload_begin(struct upload *u)
+{
+    struct http_req *r = u->r;
     struct bytes content_type = http_header_get(&r->head, "Content-Type");
-    int rc = parse_query(u);
     bool bare = u->replicate && replica_body_is_bare(&r->head), form = !bare && is_form(&r->head, content_type);
-    if (rc == 0)
-        rc = check_volume(u);
+    int rc = check_volume(u);
     if (rc == 0)
         rc = check_limits(u, form);
     if (rc != 0)
@@ -596,7 +596,8 @@ int upload_begin(struct upload *u, struct http_req *r, struct bytes path)
     }
     if (rc != 0)
         return rc;
-    rc = stage_new(u->l->server->store, u->path.fid.volume_id, r->loop, u->replicate, upload_limit_bytes(u), on_stage_ready, u,
+    bool privileged = u->replicate && !u->terms.relayed; /* a relayed one waits for replica writes: not in their lane */
+    rc = stage_new(u->l->server->store, u->path.fid.volume_id, r->loop, privileged, upload_limit_bytes(u), on_stage_ready, u,
                    &u->stage);
     if (rc != 0) {
         vs_reply_write_failed(r, u->path.fid.volume_id, rc, 0);

@@ -7,6 +7,7 @@
 
 #include "net/http/multipart.h"
 #include "volume/handlers.h"
+#include "volume/replica/replica_terms.h"
 
 /* A form may be so much longer than the file in it. */
 #define UPLOAD_FORM_SLACK (1u << 20)
@@ -19,10 +20,9 @@ struct upload {
     struct bytes last_element; /* of the path: the name of a raw upload */
 
     /* from the query */
-    bool replicate, manifest, explicit_ts;
-    enum durability durability;
-    uint64_t ts_s, ts_ns;
-    struct needle_undo undo;
+    bool replicate, manifest;
+    struct replica_terms terms;
+    uint64_t ts_s;
     struct ttl ttl;
     int stored_flags; /* what the first server stored, or -1 (X-Dfs-Flags) */
 
@@ -46,8 +46,10 @@ struct upload {
     bool md5_wanted;
 };
 
-/* Reads head and query, checks volume and limits, opens the stage.  On failure the request has been answered (or will be). */
-int upload_begin(struct upload *u, struct http_req *r, struct bytes path);
+/* Reads path and query.  On failure the request has been answered. */
+int upload_parse(struct upload *u, struct http_req *r, struct bytes path);
+/* Then: checks volume and limits, reads the head, opens the stage.  On failure the request has been answered (or will be). */
+int upload_begin(struct upload *u);
 /* The handler's on_body. */
 int upload_feed(struct upload *u, struct bytes in, size_t *taken);
 /* The same for bytes that are received where the stage keeps them: see struct http_direct. */

@@ -22,6 +22,7 @@
 #include "volume/read/image_answer.h"
 #include "volume/read/relay.h"
 #include "volume/replica/replicate.h"
+#include "volume/replica/sister_watch.h"
 #include "volume/sets/sets_life.h"
 #include "volume/sets/sets_read.h"
 
@@ -286,6 +287,8 @@ static int attach_http_loop(struct vs_loop *l)
         rc = volume_lookup_new(l->loop, l->server->asker, &l->lookup);
     if (rc == 0)
         rc = undo_queue_new(l, &l->undos);
+    if (rc == 0)
+        rc = sister_watch_new(l->loop, l->server->sets, &l->watch);
     return rc;
 }
 
@@ -590,6 +593,7 @@ void volume_server_free(struct volume_server *s)
         http_client_free(l->deletes);
         http_client_free(l->relays);
         undo_queue_free(l->undos);
+        sister_watch_free(l->watch);
         volume_lookup_free(l->lookup);
         vs_read_loop_release(l);
     }

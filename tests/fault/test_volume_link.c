@@ -124,7 +124,7 @@ static int tell(uint64_t key, bool is_delete, uint32_t deadline_ms)
     struct replica_body body = {0};
     char text[32], target[REPLICA_TARGET_MAX], *got = NULL;
     struct bytes data = bytes_of(text, (size_t)snprintf(text, sizeof text, "content of %llu", (unsigned long long)key));
-    size_t n = replica_target(&fid, &meta, is_delete, DURABILITY_NONE, ++stamp_ns, false, NULL, target), got_n = 0;
+    size_t n = replica_target(&fid, is_delete ? NULL : &meta, &(struct replica_terms){.stamp_ns = ++stamp_ns}, target), got_n = 0;
 
     if (!is_delete)
         assert_int_equal(replica_body_init(&body, &meta, "", &data, 1, data.n, crc32c(0, data.p, data.n)), 0);

@@ -3,7 +3,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/chunk_delete.h"
+#include "volume/batch_delete.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
 

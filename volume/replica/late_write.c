@@ -72,7 +72,7 @@ static void on_written(struct needle_write *w, int rc)
 int late_write_start(struct late_write *l)
 {
     l->given_ns = l->w.append_at_ns;
-    l->reordered = l->given_ns == 0; /* nothing was given: nothing can be late */
+    l->reordered = l->given_ns == 0 || l->w.generation != 0; /* nothing can be late; or the writer goes by the needle itself */
     l->w.done = on_written;
     return needle_write_start(&l->w);
 }

@@ -13,66 +13,6 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
-/* ---- texts ---- */
-size_t replica_target(const struct fid *fid, const struct needle *meta, bool is_delete, enum durability durability,
-                      uint64_t stamp_ns, bool explicit_ts, const struct needle_undo *undo, char out[REPLICA_TARGET_MAX])
-{
-    static const char *const modes[] = {
-        [DURABILITY_NONE] = "", [DURABILITY_PACED] = "&paced=true", [DURABILITY_GROUP] = "&fsync=true"};
-    char id[FID_TEXT_MAX], ttl[TTL_TEXT_MAX];
-    fid_format(fid, id);
-    ttl_format(meta->ttl, ttl);
-    int n = snprintf(out, REPLICA_TARGET_MAX, "/%s?type=replicate&ts_ns=%" PRIu64 "%s", id, stamp_ns, modes[durability]);
-    if (!is_delete)
-        n += snprintf(out + n, REPLICA_TARGET_MAX - (size_t)n, "&ts=%" PRIu64 "&ttl=%s%s%s", meta->last_modified_s, ttl,
-                      (meta->flags & NEEDLE_CHUNK_MANIFEST) != 0 ? "&cm=true" : "", explicit_ts ? "&ts_given=true" : "");
-    for (uint32_t i = 0; undo != NULL && i < undo->count; i++)
-        n += snprintf(out + n, REPLICA_TARGET_MAX - (size_t)n, "%s%" PRIu64, i == 0 ? "&undo_ns=" : ",", undo->stamps_ns[i]);
-    if (undo != NULL && undo->of_delete)
-        n += snprintf(out + n, REPLICA_TARGET_MAX - (size_t)n, "&undo_delete=true");
-    return (size_t)n;
-}
-
-enum durability replica_durability_parse(const struct http_params *p)
-{
-    if (http_params_bool(p, "fsync", false))
-        return DURABILITY_GROUP;
-    return http_params_bool(p, "paced", false) ? DURABILITY_PACED : DURABILITY_NONE;
-}
-
-int replica_undo_parse(const struct http_params *p, struct needle_undo *out)
-{
-    struct bytes rest = http_params_get(p, "undo_ns"), one;
-
-    memset(out, 0, sizeof *out);
-    if (rest.n == 0)
-        return 0;
-    out->of_delete = http_params_bool(p, "undo_delete", false);
-    while (bytes_split(&rest, ',', &one)) {
-        if (out->count == NEEDLE_UNDO_STAMPS_MAX || !bytes_u64(one, &out->stamps_ns[out->count]))
-            return DFS_EINVAL;
-        out->count++;
-    }
-    return 0;
-}
-
-/* ---- the bound on bodies that were read back ---- */
-static _Atomic uint64_t spill_bytes;
-
-bool replica_spill_take(uint64_t n)
-{
-    uint64_t before = atomic_fetch_add(&spill_bytes, n);
-    if (before == 0 || before + n <= REPLICA_SPILL_BYTES_MAX)
-        return true;
-    atomic_fetch_sub(&spill_bytes, n);
-    return false;
-}
-
-void replica_spill_give(uint64_t n)
-{
-    atomic_fetch_sub(&spill_bytes, n);
-}
-
 /* ---- who takes bare bytes: learned from answers, kept for each loop ---- */
 static uint64_t *bare_place(const struct replica_call *s, uint64_t *name)
 {
@@ -112,10 +52,14 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->takes_bare = http_header_get(head, REPLICA_HEADER).n > 0;
     s->is_dfs = s->takes_bare || reason.n > 0 || last.n > 0;
     s->gone = head->status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
+    s->absent = head->status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
+    s->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
     if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
         s->rc = DFS_ESTALE;
+    if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("generation")))
+        s->rc = DFS_EVERSION;
 }
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)
@@ -141,7 +85,7 @@ static void end(struct replica_call *s, int rc)
 /* It did nothing, and says so. */
 static void end_refused(struct replica_call *s, int status)
 {
-    if (s->rc != DFS_ESTALE) {
+    if (s->rc != DFS_ESTALE && s->rc != DFS_EVERSION) {
         s->rc = DFS_EIO;
         s->refused = true;
         if (s->error_len == 0)
@@ -266,6 +210,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct replica_call *s = arg;
     (void)call;
     s->call = NULL;
+    sister_watch_remove(&s->watched);
     s->ended = s->feed.busy;
     s->end_rc = rc;
     s->end_status = status;
@@ -300,7 +245,7 @@ static const struct http_call_ops call_ops = {on_head, on_body, on_done};
 static int call_now(struct replica_call *s, bool fresh)
 {
     s->rc = 0;
-    s->refused = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = false;
+    s->refused = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->wrong_cookie = false;
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};
@@ -318,7 +263,11 @@ static int call_now(struct replica_call *s, bool fresh)
         .arg = s,
     };
     int rc = s->body != NULL ? replica_body_request(s->body, s->bare, &req.headers, &req.body, &req.body_count) : 0;
-    return rc != 0 ? rc : http_call_start(s->l->client, &req, &s->call);
+    if (rc == 0)
+        rc = http_call_start(s->relays ? s->l->deletes : s->l->client, &req, &s->call);
+    if (rc == 0 && s->sister != NULL)
+        sister_watch_add(s->l->watch, &s->watched, s->sister, s->call);
+    return rc;
 }
 
 void replica_call_init(struct replica_call *s, struct replicated_write *owner, const struct volume_location *at)
@@ -351,6 +300,11 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
 void replica_call_release(struct replica_call *s)
 {
     stage_send_release(&s->feed);
+}
+
+bool replica_call_did_nothing(const struct replica_call *s)
+{
+    return !s->touched && !s->in_doubt && (s->rc == DFS_EUNAVAILABLE || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION || s->refused);
 }
 
 /* ---- undos ---- */
@@ -412,8 +366,8 @@ static void undo_again(struct undo *u);
 static void undo_done(struct replica_call *s)
 {
     struct undo *u = (struct undo *)s;
-    if (s->rc == 0 || s->rc == DFS_ESTALE) { /* stale: something newer is there, which wins */
-        if (u->confirms == 0 || s->rc == DFS_ESTALE || atomic_load(&u->queue->l->server->stopping)) {
+    if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or something newer is there, which wins */
+        if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->server->stopping)) {
             undo_remove(u);
         } else {
             u->confirms--;
@@ -443,6 +397,10 @@ static int before_cookie(struct bytes target)
 static void undo_again(struct undo *u)
 {
     struct volume_server *s = u->queue->l->server;
+    if (u->call.sister != NULL && (u->tries >= UNDO_TRIES_IN_SET || atomic_load(&s->stopping))) {
+        undo_remove(u);
+        return;
+    }
     if (u->tries >= UNDO_TRIES_MAX || atomic_load(&s->stopping)) {
         server_metrics_event(&s->metrics, EVENT_UNDO_LOST);
         log_error("replica at %s did not take back '%.*s': replicas differ until repaired", u->call.addr.host,
@@ -475,15 +433,17 @@ static int undo_body(struct undo *u, const struct needle *meta, struct bytes dat
     return rc;
 }
 
-void undo_queue_add(struct undo_queue *q, const struct addr *addr, struct bytes target, const struct needle *meta,
-                    struct bytes data, bool in_doubt)
+void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
+                    struct bytes data)
 {
+    bool in_doubt = of->in_doubt || of->rc == DFS_ETIMEOUT || of->rc == DFS_ECLOSED;
     struct undo *u = q->count < UNDO_QUEUE_MAX ? calloc(1, sizeof *u) : NULL;
     if (u == NULL)
         goto lost;
     u->queue = q;
-    u->confirms = in_doubt ? UNDO_CONFIRMS : 0;
-    u->call.addr = *addr;
+    u->confirms = in_doubt && of->sister == NULL ? UNDO_CONFIRMS : 0;
+    u->call.addr = of->addr;
+    u->call.sister = of->sister;
     u->call.l = q->l;
     u->call.done = undo_done;
     u->call.method = meta != NULL ? HTTP_POST : HTTP_DELETE;

@@ -8,9 +8,9 @@
 #include "volume/replica/replica_body.h"
 #include "volume/replica/replica_question.h"
 #include "volume/replica/replicate.h"
+#include "volume/replica/sister_watch.h"
 #include "volume/replica/stage_send.h"
 
-#define REPLICA_TARGET_MAX 384u
 #define REPLICA_ERROR_MAX 256u
 
 struct replica_call {
@@ -18,7 +18,10 @@ struct replica_call {
     struct addr addr;
     char url[ADDR_TEXT_MAX];
     void (*done)(struct replica_call *s);
+    const struct sister *sister; /* NULL in a loose set */
+    bool relays;                 /* the other server is to write it everywhere */
     struct http_call *call;
+    struct watched_call watched;
     bool retried, refused; /* refused: it answered that it did nothing */
     bool in_doubt; /* no answer came to an earlier try, which may have been carried out */
     int rc;
@@ -30,6 +33,8 @@ struct replica_call {
     bool is_dfs, takes_bare; /* a dfs server; one that takes the bytes without a form */
     bool bare;               /* sent so */
     bool gone, has_crc;      /* the needle is not there; crc was told */
+    bool absent;             /* it cannot serve the volume at present */
+    bool wrong_cookie;
     bool replaced;           /* it had another version, which the write took the place of */
     bool touched;            /* one of the rounds may have changed what it has */
     bool had_other;          /* before the first of these */
@@ -59,23 +64,14 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
 /* After done. */
 void replica_call_release(struct replica_call *s);
 
-/* "/3,01637037d6?type=replicate&ts=...": returns its length.  durability: what the first server promises, its own mode or more; the
- * replicas promise the same.  undo: this takes back a write with those stamps; NULL = none. */
-size_t replica_target(const struct fid *fid, const struct needle *meta, bool is_delete, enum durability durability,
-                      uint64_t stamp_ns, bool explicit_ts, const struct needle_undo *undo, char out[REPLICA_TARGET_MAX]);
-/* The other end: what stands in the query.  DFS_EINVAL. */
-int replica_undo_parse(const struct http_params *p, struct needle_undo *out);
-/* The durability that the query asks for, in a replica write or a client's. */
-enum durability replica_durability_parse(const struct http_params *p);
-/* The bound on versions that were read back to be put in place again: at least one fits always.  Any thread. */
-bool replica_spill_take(uint64_t n);
-void replica_spill_give(uint64_t n);
+/* It certainly did nothing, in no round. */
+bool replica_call_did_nothing(const struct replica_call *s);
 
 #define UNDO_CONFIRMS 2u
 #define UNDO_CONFIRM_MS 5000u
 /* meta NULL: a delete; else a write of data.  Copies all.  Tried now and, until it is answered, again with growing pauses.
- * in_doubt: the write to be undone was not answered, and may arrive behind its undo: then it is said again, twice. */
-void undo_queue_add(struct undo_queue *q, const struct addr *addr, struct bytes target, const struct needle *meta,
-                    struct bytes data, bool in_doubt);
+ * In a loose set the undo of a call that was not answered is said again, twice: that call may arrive behind it. */
+void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
+                    struct bytes data);
 
 #endif

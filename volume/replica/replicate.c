@@ -1,5 +1,5 @@
-/* The steps of a replicated write: find the replicas, keep the version before, write everywhere at once, compare the answers, and
- * go back when one failed. */
+/* The steps of a replicated write: choose the replicas, write everywhere at once, judge the answers, and then answer, try again or
+ * go back. */
 #include "volume/replica/replicate.h"
 
 #include <inttypes.h>
@@ -8,51 +8,110 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "needle/crc.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/sys/clock.h"
-#include "net/sys/log.h"
+#include "volume/engine/mistakes.h"
 #include "volume/replica/replica_call.h"
+#include "volume/replica/replica_entry.h"
+#include "volume/replica/take_back.h"
 
+/* A delete that waits for a sister to go OUT tries it so often: it may be back before. */
+#define DELETE_AGAIN_MS 1500u
+
+static void choose(struct replicated_write *w);
 static void judge(struct replicated_write *w);
-static void go_back(struct replicated_write *w);
 
 static struct volume_server *server_of(struct replicated_write *w)
 {
     return w->l->server;
 }
 
-static void release(struct replicated_write *w)
+static uint64_t bytes_of_body(const struct replicated_write *w)
 {
-    if (w->before_open)
-        needle_read_release(&w->before);
-    w->before_open = false;
-    free(w->before_copy);
+    return w->stage != NULL ? stage_bytes(w->stage) : 0;
+}
+
+static uint32_t deadline_ms(const struct replicated_write *w)
+{
+    return REPLICA_DEADLINE_MS + (uint32_t)(bytes_of_body(w) / REPLICA_BYTES_PER_MS);
+}
+
+static uint64_t age_ms(const struct replicated_write *w)
+{
+    return loop_now_ms(w->l->loop) - w->begun_ms;
+}
+
+static void forget_replicas(struct replicated_write *w)
+{
     for (uint32_t i = 0; i < w->replica_count; i++)
         replica_call_release(&w->replicas[i]);
     free(w->replicas);
-    replica_body_release(&w->body);
-    if (w->before_bytes != 0)
-        replica_spill_give(w->before_bytes);
-    stage_free(w->undo_stage);
-    w->before_copy = NULL;
     w->replicas = NULL;
     w->replica_count = 0;
-    w->before_bytes = 0;
-    w->undo_stage = NULL;
 }
 
 static void finish(struct replicated_write *w, int rc)
 {
-    release(w);
-    if (w->has_turn)
-        fid_turn_give(server_of(w)->turns, &w->turn);
-    w->has_turn = false;
+    take_back_release(w);
+    forget_replicas(w);
+    replica_body_release(&w->body);
+    stamps_let_go(&server_of(w)->stamps, &w->hold);
+    fid_turn_give(server_of(w)->turns, &w->turn);
     w->done(w, rc);
 }
 
-/* ---- all at once ---- */
+static void fail(struct replicated_write *w, int rc)
+{
+    w->rc = rc;
+    if (rc == DFS_EUNAVAILABLE)
+        server_metrics_event(&server_of(w)->metrics, EVENT_WRITE_REPLICAS);
+    if (w->rounds == 0 || w->relaying)
+        finish(w, rc);
+    else
+        take_back(w, finish);
+}
+
+static void fail_because(struct replicated_write *w, const char *why)
+{
+    snprintf(w->error, sizeof w->error, "cannot %s volume %u: %s", w->is_delete ? "delete in" : "write to", w->fid.volume_id, why);
+    fail(w, DFS_EUNAVAILABLE);
+}
+
+/* ---- waiting for the set ---- */
+static void on_set(struct set_wait *wait, int rc)
+{
+    struct replicated_write *w = CONTAINER_OF(wait, struct replicated_write, set_wait);
+    if (rc == 0 || (w->is_delete && age_ms(w) < REPLICA_OUT_WAIT_MS && !atomic_load(&server_of(w)->stopping)))
+        choose(w);
+    else if (w->error[0] != '\0')
+        fail(w, DFS_EUNAVAILABLE);
+    else
+        fail_because(w, "nobody tells which servers have it now");
+}
+
+static void await_set(struct replicated_write *w, uint32_t generation)
+{
+    uint64_t left_ms = REPLICA_OUT_WAIT_MS - min_u64(age_ms(w), REPLICA_OUT_WAIT_MS - 1);
+    w->set_wait = (struct set_wait){
+        .loop = w->l->loop,
+        .volume_id = w->fid.volume_id,
+        .generation = generation,
+        .deadline_ms = w->is_delete ? (uint32_t)min_u64(left_ms, DELETE_AGAIN_MS) : REPLICA_SET_WAIT_MS,
+        .done = on_set,
+    };
+    sets_await(server_of(w)->sets, &w->set_wait);
+}
+
+/* New data need every copy.  A delete needs the members that are there, so it waits until the missing one is none. */
+static void replica_is_away(struct replicated_write *w)
+{
+    if (w->is_delete && (w->generation != 0 || w->relaying))
+        await_set(w, w->known_generation + 1);
+    else
+        fail(w, DFS_EUNAVAILABLE);
+}
+
+/* ---- one round ---- */
 static void part_done(struct replicated_write *w)
 {
     if (--w->running == 0)
@@ -72,14 +131,15 @@ static void on_local(struct late_write *late, int rc)
         w->old_body_bytes = local->old_body_bytes;
         w->data_crc = local->data_crc;
         w->replaced_ns = local->replaced_ns;
-    }
-    if (rc == 0)
         w->local_was_done = true;
+    }
+    if (rc == 0 || rc == DFS_ENOTFOUND)
+        w->asked.stamp_ns = 0; /* it has come in time */
     w->local_rc = rc;
     part_done(w);
 }
 
-static void start_local(struct replicated_write *w)
+static void start_local(struct replicated_write *w, const struct replica_terms *terms)
 {
     struct needle_write *n = &w->local.w;
     memset(&w->local, 0, sizeof w->local);
@@ -89,22 +149,11 @@ static void start_local(struct replicated_write *w)
     n->is_delete = w->is_delete;
     n->meta = w->meta;
     n->stage = w->stage;
-    n->durability = w->durability;
-    n->append_at_ns = w->stamp_ns;
-    n->explicit_ts = w->explicit_ts;
     n->want_replaced = true;
+    replica_terms_apply(terms, n);
     w->local.done = on_local;
-    int rc = late_write_start(&w->local);
-    if (rc != 0) {
-        w->local_rc = rc;
-        part_done(w);
-    }
-}
-
-/* It certainly did nothing, in no round. */
-static bool is_untouched(const struct replica_call *s)
-{
-    return !s->touched && !s->in_doubt && (s->rc == DFS_EUNAVAILABLE || s->rc == DFS_ESTALE || s->refused);
+    w->local_rc = late_write_start(&w->local);
+    w->running += w->local_rc == 0;
 }
 
 static void on_replica(struct replica_call *s)
@@ -112,317 +161,32 @@ static void on_replica(struct replica_call *s)
     struct replicated_write *w = s->owner;
     if (!s->touched) { /* a later round takes the place of what this one has stored */
         s->had_other = s->replaced;
-        s->touched = !is_untouched(s);
+        s->touched = !replica_call_did_nothing(s);
     }
-    if (s->last_ns != 0)
-        vs_stamp_seen(server_of(w), s->last_ns);
+    vs_stamp_seen(server_of(w), s->last_ns);
     replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
     part_done(w);
 }
 
-static uint32_t deadline_ms(const struct replicated_write *w)
+static void take_stamp(struct replicated_write *w)
 {
-    uint64_t bytes = w->stage != NULL ? stage_bytes(w->stage) : 0;
-    return REPLICA_DEADLINE_MS + (uint32_t)(bytes / REPLICA_BYTES_PER_MS);
+    struct needle_undo *tried = &w->tried;
+    w->stamp_ns = w->asked.stamp_ns != 0 ? w->asked.stamp_ns : vs_stamp(server_of(w));
+    if (tried->count == NEEDLE_UNDO_STAMPS_MAX)
+        memmove(tried->stamps_ns, tried->stamps_ns + 1, --tried->count * sizeof tried->stamps_ns[0]);
+    tried->stamps_ns[tried->count++] = w->stamp_ns;
+    stamps_hold(&server_of(w)->stamps, &w->hold, w->fid.volume_id, w->stamp_ns, bytes_of_body(w));
 }
 
-static void round_start(struct replicated_write *w)
-{
-    char target[REPLICA_TARGET_MAX];
-    struct volume_server *s = server_of(w);
-    w->stamp_ns = vs_stamp(s);
-    w->started_ns = clock_mono_ns();
-    w->tried.stamps_ns[w->tried.count++] = w->stamp_ns;
-    w->running = w->replica_count + 2; /* the local write, and this function */
-    w->local_rc = 0;
-    enum durability own = (enum durability)s->o.durability;
-    size_t n = replica_target(&w->fid, &w->meta, w->is_delete, w->durability > own ? w->durability : own, w->stamp_ns,
-                              w->explicit_ts, NULL, target);
-    for (uint32_t i = 0; i < w->replica_count; i++) {
-        struct replica_call *t = &w->replicas[i];
-        int rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n),
-                                    w->is_delete ? NULL : &w->body, deadline_ms(w), on_replica);
-        if (rc != 0) {
-            t->rc = rc;
-            part_done(w);
-        }
-    }
-    start_local(w);
-    part_done(w);
-}
-
-/* ---- judging ---- */
-static enum replication_failure failure_kind(int rc)
-{
-    return rc == DFS_EUNAVAILABLE ? REPLICATION_REFUSED_CONNECTION : rc == DFS_ETIMEOUT ? REPLICATION_TIMEOUT :
-           rc == DFS_ECANCELLED ? REPLICATION_CANCELLED : REPLICATION_SERVER_ERROR;
-}
-
-/* The worst of the replicas' answers: 0, DFS_ESTALE, or a failure, which is counted and described. */
-static int replicas_verdict(struct replicated_write *w)
-{
-    struct server_metrics *m = &server_of(w)->metrics;
-    unsigned op = w->is_delete ? 1 : 0;
-    int verdict = 0;
-    for (uint32_t i = 0; i < w->replica_count; i++) {
-        struct replica_call *t = &w->replicas[i];
-        if (t->rc == 0) {
-            metric_add(&m->replication_ok[op], 1);
-        } else if (t->rc == DFS_ESTALE) {
-            if (verdict == 0)
-                verdict = DFS_ESTALE;
-        } else {
-            metric_add(&m->replication_failed[op][failure_kind(t->rc)], 1);
-            if (verdict == 0 || verdict == DFS_ESTALE) {
-                snprintf(w->error, sizeof w->error, "failed to %s replicas for volume %u: [%.128s]: %.200s",
-                         w->is_delete ? "delete on" : "write to", w->fid.volume_id, t->url,
-                         t->error[0] != '\0' ? t->error : dfs_err_text(t->rc));
-                verdict = t->rc;
-            }
-        }
-    }
-    return verdict;
-}
-
-static void judge(struct replicated_write *w)
-{
-    struct server_metrics *m = &server_of(w)->metrics;
-    int theirs = replicas_verdict(w);
-    metric_observe_ns(&m->replica_write_seconds, clock_mono_ns() - w->started_ns);
-    bool local_fine = w->local_rc == 0 || (w->is_delete && w->local_rc == DFS_ENOTFOUND);
-    bool stale = w->local_rc == DFS_ESTALE || theirs == DFS_ESTALE;
-    bool failed = (!local_fine && w->local_rc != DFS_ESTALE) || (theirs != 0 && theirs != DFS_ESTALE);
-    if (!stale && !failed) {
-        finish(w, w->local_rc);
-        return;
-    }
-    if (stale && !failed && w->tried.count < REPLICA_STAMPS_MAX) {
-        server_metrics_event(m, EVENT_STALE_RETRY);
-        round_start(w);
-        return;
-    }
-    w->rc = !local_fine && w->local_rc != DFS_ESTALE ? w->local_rc : DFS_EUNAVAILABLE;
-    if (w->rc == DFS_EUNAVAILABLE) {
-        server_metrics_event(m, EVENT_WRITE_REPLICAS);
-        if (w->error[0] == '\0')
-            snprintf(w->error, sizeof w->error, "replicas of volume %u disagree on its newest time", w->fid.volume_id);
-    }
-    go_back(w);
-}
-
-/* ---- going back ---- */
-static void on_local_undone(struct late_write *late, int rc)
-{
-    struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
-    if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ESTALE) { /* stale: another version has come, and stays */
-        server_metrics_event(&server_of(w)->metrics, EVENT_UNDO_LOST);
-        log_error("cannot take back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
-    }
-    finish(w, w->rc);
-}
-
-static void undo_local(struct replicated_write *w, int rc)
-{
-    server_metrics_event(&server_of(w)->metrics, EVENT_UNDO);
-    if (rc == 0)
-        rc = late_write_start(&w->local);
-    if (rc != 0)
-        on_local_undone(&w->local, rc);
-}
-
-/* The version before, staged once more. */
-static void stage_before(void *arg)
-{
-    struct replicated_write *w = arg;
-    struct bytes data = w->before.data;
-    size_t taken = 0;
-    int rc = 0;
-    if (w->undo_stage == NULL)
-        rc = stage_new(server_of(w)->store, w->fid.volume_id, w->l->loop, true, UINT64_MAX, stage_before, w, &w->undo_stage);
-    if (rc == 0 && w->before_pos < data.n) {
-        rc = stage_append(w->undo_stage, bytes_of(data.p + w->before_pos, data.n - w->before_pos), &taken);
-        w->before_pos = rc == 0 ? data.n : w->before_pos + taken;
-    }
-    if (rc == 0)
-        rc = stage_finish(w->undo_stage);
-    if (rc == DFS_EAGAIN)
-        return; /* called again when there is room */
-    w->local.w.stage = w->undo_stage;
-    undo_local(w, rc);
-}
-
-static bool is_all_untouched(const struct replicated_write *w)
-{
-    for (uint32_t i = 0; i < w->replica_count; i++)
-        if (!is_untouched(&w->replicas[i]))
-            return false;
-    return !w->local_was_done;
-}
-
-static void undo_replicas(struct replicated_write *w, uint64_t stamp_ns)
-{
-    char target[REPLICA_TARGET_MAX];
-    bool restore = w->had_before;
-    size_t n = replica_target(&w->fid, restore ? &w->before.needle : &w->meta, !restore, DURABILITY_GROUP, stamp_ns,
-                              true, &w->tried, target);
-    for (uint32_t i = 0; i < w->replica_count; i++) {
-        struct replica_call *t = &w->replicas[i];
-        if (is_untouched(t))
-            continue;
-        if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
-            server_metrics_event(&server_of(w)->metrics, EVENT_UNDO_LOST);
-            log_error("%s keeps the new version of %u,%" PRIx64 ": it had one before, this server had none", t->url,
-                      w->fid.volume_id, w->fid.key);
-            continue;
-        }
-        server_metrics_event(&server_of(w)->metrics, EVENT_UNDO);
-        undo_queue_add(w->l->undos, &t->addr, bytes_of(target, n), restore ? &w->before.needle : NULL,
-                       restore ? w->before.data : BYTES_NONE, t->in_doubt || t->rc == DFS_ETIMEOUT || t->rc == DFS_ECLOSED);
-    }
-}
-
-/* Takes the write back: on the replicas by the queue of undos, on this server now. */
-static void undo_all(struct replicated_write *w)
-{
-    struct volume_server *s = server_of(w);
-    uint64_t stamp_ns = vs_stamp(s);
-    struct needle_write *n = &w->local.w;
-    undo_replicas(w, stamp_ns);
-    if (!w->local_was_done || (w->is_delete && !w->had_before)) {
-        finish(w, w->rc);
-        return;
-    }
-    memset(&w->local, 0, sizeof w->local);
-    n->store = s->store;
-    n->loop = w->l->loop;
-    n->fid = w->fid;
-    n->is_delete = !w->had_before;
-    n->durability = w->durability;
-    n->append_at_ns = stamp_ns;
-    n->privileged = true;
-    n->undo = w->tried;
-    w->local.done = on_local_undone;
-    if (!w->had_before) {
-        undo_local(w, 0);
-        return;
-    }
-    n->meta = w->before.needle;
-    n->explicit_ts = true;
-    w->before_pos = 0;
-    if (w->before.data.n == 0)
-        undo_local(w, 0);
-    else
-        stage_before(w);
-}
-
-static void read_back(struct replicated_write *w, int rc);
-
-static void run_read_back(struct work *work)
-{
-    struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
-    struct http_piece *p = &w->before_piece;
-    w->local_rc = needle_read_fill(&w->before, p, w->before_copy + w->before_pos, p->bytes);
-    w->before_crc = crc32c(w->before_crc, w->before_copy + w->before_pos, p->bytes);
-}
-
-static void done_read_back(struct work *work)
-{
-    struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
-    w->before_pos += w->before_piece.bytes;
-    read_back(w, w->local_rc);
-}
-
-static void on_read_back(struct needle_read *r, int rc)
-{
-    read_back(CONTAINER_OF(r, struct replicated_write, before), rc);
-}
-
-static void give_up_before(struct replicated_write *w, const char *why)
-{
-    server_metrics_event(&server_of(w)->metrics, EVENT_UNDO_LOST);
-    log_error("the version before of %u,%" PRIx64 " cannot be put back (%s): replicas differ until repaired", w->fid.volume_id,
-              w->fid.key, why);
-    finish(w, w->rc);
-}
-
-/* A large version before is still where it was in its generation of the volume: all of it into memory. */
-static void read_back(struct replicated_write *w, int rc)
-{
-    uint64_t all = w->before.needle.data_bytes;
-    while (rc == 0 && w->before_pos < all) {
-        struct http_piece *p = &w->before_piece;
-        uint64_t left = all - w->before_pos;
-        rc = needle_read_piece(&w->before, w->before_pos, left < CHUNK_BYTES ? left : CHUNK_BYTES, p);
-        if (rc == DFS_EAGAIN)
-            return;
-        if (rc == 0 && p->is_file) {
-            w->work = (struct work){.loop = w->l->loop, .privileged = true, .run = run_read_back, .done = done_read_back};
-            work_submit(server_of(w)->pool, &w->work);
-            return;
-        }
-        if (rc == 0) {
-            memcpy(w->before_copy + w->before_pos, p->mem.p, p->mem.n);
-            w->before_crc = crc32c(w->before_crc, p->mem.p, p->mem.n);
-            w->before_pos += p->mem.n;
-        }
-    }
-    if (rc == 0 && !crc32c_matches(w->before.needle.checksum, w->before_crc)) {
-        needle_read_doubt(&w->before); /* it would get a checksum of its own on every replica */
-        rc = DFS_ECORRUPT;
-    }
-    if (rc != 0) {
-        give_up_before(w, dfs_err_text(rc));
-        return;
-    }
-    w->before.data = bytes_of(w->before_copy, all);
-    undo_all(w);
-}
-
-static void go_back(struct replicated_write *w)
-{
-    uint64_t n = w->before.needle.data_bytes;
-    w->tried.of_delete = w->is_delete;
-    if (w->unchanged || is_all_untouched(w)) { /* nobody has anything new */
-        finish(w, w->rc);
-        return;
-    }
-    if (w->before_unread) { /* taking the new one away would leave nothing where the old one was whole */
-        give_up_before(w, "it cannot be read here");
-        return;
-    }
-    if (w->local_was_done && w->replaced_ns != (w->had_before ? w->before.needle.append_at_ns : 0)) {
-        give_up_before(w, "another server's write came between");
-        return;
-    }
-    if (!w->had_before || w->before.in_memory) {
-        undo_all(w);
-        return;
-    }
-    if (!replica_spill_take(n)) {
-        give_up_before(w, "too many at a time");
-        return;
-    }
-    w->before_bytes = n;
-    w->before_copy = malloc(n);
-    if (w->before_copy == NULL) {
-        give_up_before(w, "out of memory");
-        return;
-    }
-    w->before.done = on_read_back;
-    w->before_pos = 0;
-    read_back(w, 0);
-}
-
-/* ---- before the first round ---- */
 static int build_body(struct replicated_write *w)
 {
-    if (w->is_delete)
+    if (w->is_delete || w->body.pieces != NULL)
         return 0;
     /* What waits in a file is sent from there. */
     bool in_memory = w->stage != NULL && stage_in_memory(w->stage);
-    struct bytes whole = bytes_of(NULL, w->stage != NULL ? stage_bytes(w->stage) : 0), *data = &whole;
+    struct bytes whole = bytes_of(NULL, bytes_of_body(w)), *data = &whole;
     uint32_t count = w->stage != NULL ? 1 : 0;
     if (in_memory) {
         count = (uint32_t)stage_pieces(w->stage);
@@ -441,34 +205,124 @@ static int build_body(struct replicated_write *w)
     return rc;
 }
 
-static int keep_before(struct replicated_write *w)
+static void round_start(struct replicated_write *w)
 {
-    struct needle *n = &w->before.needle;
-    w->had_before = true;
-    if (!w->before.in_memory)
-        return 0;
-    w->before_copy = malloc(w->before.data.n + n->name.n + n->mime.n + n->pairs.n + 1);
-    if (w->before_copy == NULL)
-        return DFS_ENOMEM;
-    char *at = w->before_copy;
-    struct bytes *views[] = {&w->before.data, &n->name, &n->mime, &n->pairs};
-    for (size_t i = 0; i < ARRAY_LEN(views); i++) {
-        if (views[i]->n > 0)
-            memcpy(at, views[i]->p, views[i]->n);
-        views[i]->p = at;
-        at += views[i]->n;
+    char target[REPLICA_TARGET_MAX];
+    enum durability own = (enum durability)server_of(w)->o.durability;
+    int rc = build_body(w);
+    if (rc != 0) {
+        fail(w, rc);
+        return;
     }
-    return 0;
+    take_stamp(w);
+    struct replica_terms terms = {
+        .durability = w->asked.durability > own ? w->asked.durability : own,
+        .stamp_ns = w->stamp_ns,
+        .generation = w->generation,
+        .explicit_ts = w->asked.explicit_ts,
+        .relayed = w->relaying,
+        .with_chunks = w->relaying && w->asked.with_chunks,
+        .any_cookie = w->asked.any_cookie,
+    };
+    size_t n = replica_target(&w->fid, w->is_delete ? NULL : &w->meta, &terms, target);
+    uint32_t wait_ms = w->relaying ? 2 * deadline_ms(w) + REPLICA_OUT_WAIT_MS : deadline_ms(w);
+    w->rounds++;
+    w->error[0] = '\0';
+    w->started_ns = clock_mono_ns();
+    w->running = 1; /* this function */
+    w->local_rc = 0;
+    for (uint32_t i = 0; i < w->replica_count; i++) {
+        struct replica_call *t = &w->replicas[i];
+        t->relays = w->relaying;
+        t->rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n),
+                                   w->is_delete ? NULL : &w->body, wait_ms, on_replica);
+        w->running += t->rc == 0;
+    }
+    if (!w->relaying)
+        start_local(w, &terms);
+    part_done(w);
 }
 
-static void send_all(struct replicated_write *w)
+/* ---- judging ---- */
+
+/* The greatest of a round decides.  Another set comes before a failure: it may not have the replica that failed. */
+enum verdict { STORED, TOO_OLD, AWAY, REFUSED, OTHER_SET };
+
+static enum verdict verdict_of(int rc)
 {
-    int rc = build_body(w);
-    if (rc != 0)
-        finish(w, rc);
-    else
-        round_start(w);
+    return rc == 0 ? STORED : rc == DFS_ESTALE ? TOO_OLD : rc == DFS_EVERSION ? OTHER_SET : REFUSED;
 }
+
+static enum replication_failure failure_kind(int rc)
+{
+    return rc == DFS_EUNAVAILABLE ? REPLICATION_REFUSED_CONNECTION : rc == DFS_ETIMEOUT ? REPLICATION_TIMEOUT :
+           rc == DFS_ECANCELLED ? REPLICATION_CANCELLED : REPLICATION_SERVER_ERROR;
+}
+
+/* Failures are counted, and the first is described. */
+static enum verdict replica_verdict(struct replicated_write *w, const struct replica_call *t)
+{
+    struct server_metrics *m = &server_of(w)->metrics;
+    enum verdict v = verdict_of(t->rc);
+    if (v == STORED)
+        metric_add(&m->replication_ok[w->is_delete], 1);
+    if (v != REFUSED)
+        return v;
+    metric_add(&m->replication_failed[w->is_delete][failure_kind(t->rc)], 1);
+    if (w->error[0] == '\0')
+        snprintf(w->error, sizeof w->error, "failed to %s replicas for volume %u: [%.128s]: %.200s",
+                 w->is_delete ? "delete on" : "write to", w->fid.volume_id, t->url,
+                 t->error[0] != '\0' ? t->error : dfs_err_text(t->rc));
+    return t->rc != DFS_ECANCELLED && (!t->refused || t->absent) ? AWAY : REFUSED;
+}
+
+/* The full member's answer is the client's. */
+static void finish_relayed(struct replicated_write *w, const struct replica_call *t)
+{
+    w->unchanged = false;
+    w->data_crc = t->crc;
+    w->old_body_bytes = t->size.first;
+    finish(w, t->wrong_cookie ? DFS_ECOOKIE : t->gone ? DFS_ENOTFOUND : 0);
+}
+
+static void judge(struct replicated_write *w)
+{
+    struct server_metrics *m = &server_of(w)->metrics;
+    enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc), all = here;
+    if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
+        finish_relayed(w, w->replicas);
+        return;
+    }
+    for (uint32_t i = 0; i < w->replica_count; i++) {
+        enum verdict v = replica_verdict(w, &w->replicas[i]);
+        all = v > all ? v : all;
+    }
+    metric_observe_ns(&m->replica_write_seconds, clock_mono_ns() - w->started_ns);
+    if (here == TOO_OLD && w->asked.stamp_ns != 0) {
+        w->error[0] = '\0';
+        fail(w, DFS_ESTALE);
+        return;
+    }
+    switch (all) {
+    case STORED:
+        finish(w, w->local_rc);
+        return;
+    case TOO_OLD:
+        server_metrics_event(m, EVENT_STALE_RETRY);
+        choose(w);
+        return;
+    case AWAY:
+        replica_is_away(w);
+        return;
+    case REFUSED:
+        fail(w, here == REFUSED ? w->local_rc : DFS_EUNAVAILABLE);
+        return;
+    case OTHER_SET:
+        await_set(w, w->known_generation + 1);
+    }
+}
+
+/* ---- before a round ---- */
 
 /* What this server cannot do itself is refused before any replica is asked to do it, and then to undo it. */
 static int refusal_here(struct replicated_write *w)
@@ -479,39 +333,14 @@ static int refusal_here(struct replicated_write *w)
     return (v.no_write & VOLUME_READS_ONLY) != 0 ? DFS_EREADONLY : 0;
 }
 
-static void before_known(struct replicated_write *w, int rc)
+static void on_prepared(struct replicated_write *w, int rc)
 {
-    if (rc == 0)
-        rc = keep_before(w);
-    else if (rc == DFS_ENOTFOUND)
-        rc = 0;
-    else if (rc == DFS_ECOOKIE && w->is_delete)
-        rc = DFS_ENOTFOUND;
-    else if (rc == DFS_ECORRUPT || rc == DFS_EIO)
-        rc = 0, w->before_unread = true; /* there is nothing to put back, and the file gets a version that can be read */
     if (rc == 0)
         rc = refusal_here(w);
     if (rc != 0)
         finish(w, rc);
     else
-        send_all(w);
-}
-
-static void on_before(struct needle_read *r, int rc)
-{
-    before_known(CONTAINER_OF(r, struct replicated_write, before), rc);
-}
-
-static void read_before(struct replicated_write *w)
-{
-    w->before.store = server_of(w)->store;
-    w->before.loop = w->l->loop;
-    w->before.fid = w->fid;
-    w->before.done = on_before;
-    w->before_open = true;
-    int rc = needle_read_start(&w->before);
-    if (rc != DFS_EAGAIN)
-        before_known(w, rc);
+        round_start(w);
 }
 
 /* Before anything is written: has a replica just let another write time out? */
@@ -530,44 +359,51 @@ static bool replica_is_silent(struct replicated_write *w)
     return false;
 }
 
-static void on_locations(struct volume_lookup_wait *wait, int rc, const struct volume_locations *at)
+static void replicas_chosen(struct replicated_write *w)
 {
-    struct replicated_write *w = wait->arg;
-    struct volume_server *s = server_of(w);
-    if (rc != 0) {
-        snprintf(w->error, sizeof w->error, "cannot ask the master for the replicas of volume %u", w->fid.volume_id);
-        finish(w, rc);
-        return;
-    }
-    uint32_t here = 0;
-    w->replicas = calloc(at->count + 1, sizeof *w->replicas);
-    if (w->replicas == NULL) {
-        finish(w, DFS_ENOMEM);
-        return;
-    }
-    for (uint32_t i = 0; i < at->count; i++) {
-        if (strcmp(at->v[i].url, s->self_url) == 0)
-            here = 1;
-        else
-            replica_call_init(&w->replicas[w->replica_count++], w, &at->v[i]);
-    }
-    if (w->replica_count + 1 < w->copies) {
-        volume_lookup_forget(w->l->lookup, w->fid.volume_id);
-        snprintf(w->error, sizeof w->error,
-                 "writable replication locations [%u] is less than volume %u replication copy count [%u]",
-                 w->replica_count + here, w->fid.volume_id, w->copies);
-        finish(w, DFS_EUNAVAILABLE);
-        return;
-    }
     if (replica_is_silent(w)) {
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
-        server_metrics_event(&s->metrics, EVENT_WRITE_REPLICAS);
-        finish(w, DFS_EUNAVAILABLE);
-        return;
+        replica_is_away(w);
+    } else if (w->relaying || w->before_open) {
+        round_start(w);
+    } else {
+        take_back_prepare(w, on_prepared);
     }
-    read_before(w);
 }
 
+/* Room for so many in the place of those of the round before.  False: the write has been failed. */
+static bool new_replicas(struct replicated_write *w, uint32_t count)
+{
+    forget_replicas(w);
+    w->replicas = calloc(count > 0 ? count : 1, sizeof *w->replicas);
+    if (w->replicas != NULL)
+        return true;
+    fail(w, DFS_ENOMEM);
+    return false;
+}
+
+static void add_replica(struct replicated_write *w, const struct volume_location *at, const struct sister *sister)
+{
+    struct replica_call *t = &w->replicas[w->replica_count++];
+    replica_call_init(t, w, at);
+    t->sister = sister;
+    t->touched = w->rounds > 0;
+}
+
+static unsigned copies_wanted(struct replicated_write *w)
+{
+    struct volume_facts v;
+    return store_volume_facts(server_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
+}
+
+static void fail_too_few(struct replicated_write *w, uint32_t found)
+{
+    snprintf(w->error, sizeof w->error, "writable replication locations [%u] is less than volume %u replication copy count [%u]",
+             found, w->fid.volume_id, copies_wanted(w));
+    fail(w, DFS_EUNAVAILABLE);
+}
+
+/* ---- a loose set: the replicas are those that the master lists ---- */
 static uint32_t count_replicas(struct replicated_write *w, const struct volume_locations *at)
 {
     uint32_t n = 0;
@@ -576,13 +412,39 @@ static uint32_t count_replicas(struct replicated_write *w, const struct volume_l
     return n;
 }
 
-static void find_replicas(struct replicated_write *w)
+static void on_locations(struct volume_lookup_wait *wait, int rc, const struct volume_locations *at)
 {
-    const struct volume_locations *at;
+    struct replicated_write *w = wait->arg;
+    if (rc != 0) {
+        snprintf(w->error, sizeof w->error, "cannot ask the master for the replicas of volume %u", w->fid.volume_id);
+        fail(w, rc);
+        return;
+    }
+    if (count_replicas(w, at) + 1 < copies_wanted(w)) {
+        uint32_t found = at->count;
+        volume_lookup_forget(w->l->lookup, w->fid.volume_id);
+        fail_too_few(w, found);
+        return;
+    }
+    if (!new_replicas(w, at->count))
+        return;
+    for (uint32_t i = 0; i < at->count; i++)
+        if (strcmp(at->v[i].url, server_of(w)->self_url) != 0)
+            add_replica(w, &at->v[i], NULL);
+    replicas_chosen(w);
+}
+
+static void choose_listed(struct replicated_write *w)
+{
+    static const struct volume_locations none;
+    const struct volume_locations *at = &none;
+    unsigned copies = copies_wanted(w);
+    w->generation = 0;
+    w->relaying = false;
     w->wait.done = on_locations;
     w->wait.arg = w;
-    int rc = volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at);
-    if (rc == 0 && count_replicas(w, at) + 1 < w->copies) { /* one was away: it may be back */
+    int rc = copies > 1 ? volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at) : 0;
+    if (rc == 0 && count_replicas(w, at) + 1 < copies) { /* one was away: it may be back */
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
         rc = volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at);
     }
@@ -590,11 +452,66 @@ static void find_replicas(struct replicated_write *w)
         on_locations(&w->wait, rc, at);
 }
 
+/* ---- a strict set ---- */
+static void choose_members(struct replicated_write *w, const struct set_view *set)
+{
+    uint32_t count = mistake_for_tests == MISTAKE_NO_SPOOL ? set->full : set->count;
+    if (!w->is_delete && set->count + 1 < copies_wanted(w)) {
+        fail_too_few(w, set->count + 1);
+        return;
+    }
+    if (!new_replicas(w, count))
+        return;
+    w->generation = set->generation;
+    w->relaying = false;
+    w->unchecked |= !set->checked;
+    for (uint32_t i = 0; i < count; i++)
+        add_replica(w, &set->sisters[i]->at, set->sisters[i]);
+    replicas_chosen(w);
+}
+
+/* What this copy has stored of the write meanwhile is of no account: it becomes what a full member has, or is set aside. */
+static void choose_relay(struct replicated_write *w, const struct set_view *set)
+{
+    const struct sister *to = set->full > 0 ? set->sisters[(w->fid.key + w->rounds) % set->full] : NULL;
+    w->relaying = true;
+    w->generation = 0;
+    if (to == NULL || to->foreign || w->asked.relayed) {
+        fail_because(w, "the copy on this server is not up to date");
+    } else if (new_replicas(w, 1)) {
+        add_replica(w, &to->at, to);
+        replicas_chosen(w);
+    }
+}
+
+static void choose(struct replicated_write *w)
+{
+    struct set_view set;
+    /* A process that stood still must not give a new time to a write whose client has long gone on. */
+    if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w)) {
+        fail_because(w, "its copies did not take the same version in time");
+        return;
+    }
+    sets_view(server_of(w)->sets, w->fid.volume_id, &set);
+    bool same = w->rounds > 0 && !w->relaying && set.generation == w->known_generation;
+    w->known_generation = set.generation;
+    if (set.role == SET_UNKNOWN)
+        await_set(w, 0);
+    else if (set.role == SET_OUTSIDE || set.role == SET_FILLING)
+        choose_relay(w, &set);
+    else if (same)
+        replicas_chosen(w);
+    else if (set.role == SET_FULL)
+        choose_members(w, &set);
+    else
+        choose_listed(w);
+}
+
 static void on_turn(struct fid_turn *turn)
 {
     struct replicated_write *w = CONTAINER_OF(turn, struct replicated_write, turn);
-    w->has_turn = true;
-    find_replicas(w);
+    w->begun_ms = loop_now_ms(w->l->loop);
+    choose(w);
 }
 
 /* done() must not be called inside start: what is known at once goes through the mailbox. */
@@ -606,10 +523,8 @@ static void start_later(struct loop_msg *msg)
         on_turn(&w->turn);
 }
 
-int replicated_write_start(struct replicated_write *w, uint32_t copies)
+void replicated_write_start(struct replicated_write *w)
 {
-    w->copies = copies;
     w->msg.run = start_later;
     loop_post(w->l->loop, &w->msg);
-    return 0;
 }

@@ -4,7 +4,11 @@
  * decides everything (bytes, flags, name, times) and sends the very same to each replica over HTTP with type=replicate.  When too
  * few replicas are known, the write is refused before anything is written.  When one fails, everyone goes back to the version
  * before (or to a tombstone when there was none) and the client gets an error; an undo that cannot be delivered is tried again for
- * a while.  A replica whose volume has a newer time refuses, and the whole write is done once more with a newer stamp.
+ * a while.  A replica that has a newer time or a newer generation of the set refuses, and the whole write is done once more with
+ * a newer stamp.
+ *
+ * A server that is no full member relays the write to one, with a stamp.  That one tries no other unless this was good: only the
+ * server that the client still waits for may make a write new again.
  *
  * Going back must not remove a version that was acknowledged.  So writes of one needle by this server take turns (fid_turns.h), and
  * what was read as the version before is what the write replaces; an undo says which stamps it takes back, and a server that has
@@ -18,14 +22,18 @@
 #include "volume/replica/fid_turns.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_body.h"
+#include "volume/replica/replica_terms.h"
+#include "volume/sets/sets.h"
 
 #define REPLICA_CONNECT_MS 1000u
 #define REPLICA_DEADLINE_MS 2500u
 #define REPLICA_BYTES_PER_MS 4000u     /* and so much more time for a body: 4 MB/s */
-#define REPLICA_STAMPS_MAX NEEDLE_UNDO_STAMPS_MAX /* tries with a newer time */
+#define REPLICA_ROUNDS_MAX 8u
+#define REPLICA_OUT_WAIT_MS 5000u      /* a delete, for a sister that is away to leave the set */
 #define REPLICA_SPILL_BYTES_MAX (512ull << 20) /* versions before that were read back, to be put in place again, all together */
 #define UNDO_QUEUE_MAX 4096u
 #define UNDO_TRIES_MAX 12u
+#define UNDO_TRIES_IN_SET 2u           /* the comparison does the rest */
 
 struct replica_call;
 
@@ -36,20 +44,27 @@ struct replicated_write {
     bool is_delete;
     struct needle meta;
     struct stage *stage;
-    enum durability durability;
-    bool explicit_ts;
+    struct replica_terms asked; /* by the client, or by the server that relays it */
     uint64_t text_bytes; /* of the data when they are inflated, or the same */
-    void (*done)(struct replicated_write *w, int rc); /* exactly once if started; loop thread */
+    void (*done)(struct replicated_write *w, int rc); /* exactly once, never inside start */
 
     /* out */
     bool unchanged;
-    uint32_t old_body_bytes, data_crc;
+    uint64_t old_body_bytes;
+    uint32_t data_crc;
     char error[512]; /* more than the code says; may be "" */
 
     /* private */
-    uint32_t copies;
     struct fid_turn turn;
-    bool has_turn;
+    uint64_t begun_ms;
+    uint32_t rounds;
+    uint32_t known_generation; /* when the replicas were chosen */
+    uint32_t generation;       /* that the write names: 0 but in a strict set */
+    bool relaying;
+    bool unchecked;            /* this copy was not compared with its sisters yet */
+    struct set_wait set_wait;
+    struct stamp_hold hold;
+    void (*step_done)(struct replicated_write *w, int rc); /* take_back.h */
     struct volume_lookup_wait wait;
     struct needle_read before; /* the version before, for going back to it */
     bool before_open, had_before;
@@ -61,7 +76,7 @@ struct replicated_write {
     struct replica_call *replicas;
     uint32_t replica_count;
     uint32_t running; /* parts that have not answered */
-    struct needle_undo tried; /* the stamps of each round */
+    struct needle_undo tried; /* the stamps of the last rounds */
     uint64_t stamp_ns, started_ns;
     bool local_was_done;
     uint64_t replaced_ns;     /* time of the version that the local write took the place of, in its first round */
@@ -76,8 +91,8 @@ struct replicated_write {
     uint32_t before_crc;      /* of what was read back of the version before */
 };
 
-/* 0: done() will be called, never inside.  Negative: refused, done() will not be called. */
-int replicated_write_start(struct replicated_write *w, uint32_t copies);
+/* done() brings DFS_ESTALE when the stamp of a relayed write is too old. */
+void replicated_write_start(struct replicated_write *w);
 
 /* Undos that no replica has answered yet; one queue for each loop.  DFS_ENOMEM. */
 struct undo_queue;

@@ -1,0 +1,86 @@
+/* See replica_entry.h. */
+#include "volume/replica/replica_entry.h"
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/engine/mistakes.h"
+#include "volume/sets/sets.h"
+
+struct entry {
+    struct set_wait wait;
+    struct http_req *r;
+    void (*go_on)(struct http_req *r);
+};
+
+bool replica_is_alone(struct volume_server *s, uint32_t volume_id)
+{
+    struct volume_facts v;
+    struct set_view set;
+
+    sets_view(s->sets, volume_id, &set);
+    if (!store_volume_facts(s->store, volume_id, &v))
+        return set.full == 0;
+    return set.role == SET_LOOSE && v.copies == 1;
+}
+
+/* The writer checks the generation again.  Here it saves receiving the body, and covers sets that have become loose. */
+static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
+{
+    struct set_view set;
+
+    sets_view(vs_of(r)->sets, volume_id, &set);
+    if (set.generation < generation)
+        return DFS_EAGAIN;
+    if (mistake_for_tests == MISTAKE_NO_GENERATION_CHECK)
+        return 0;
+    if (generation == 0)
+        return set.role == SET_LOOSE || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
+    if (set.generation > generation)
+        return DFS_EVERSION;
+    return set.role == SET_FULL || set.role == SET_FILLING ? 0 : DFS_EUNAVAILABLE;
+}
+
+static void refuse(struct http_req *r, uint32_t volume_id, int rc)
+{
+    if (rc == DFS_EVERSION || rc == DFS_ENOMEM)
+        vs_reply_write_failed(r, volume_id, rc, 0);
+    else
+        vs_reply_refused(r, 503, "member", "this server %s the replica set of volume %u",
+                         rc == DFS_EAGAIN ? "has not heard of the change in" : "has left", volume_id);
+}
+
+static void on_heard(struct set_wait *wait, int rc)
+{
+    struct entry *e = CONTAINER_OF(wait, struct entry, wait);
+    struct http_req *r = e->r;
+
+    if (!r->dead) {
+        rc = rc == 0 ? judge(r, wait->volume_id, wait->generation) : DFS_EAGAIN;
+        if (rc == 0)
+            e->go_on(r);
+        else
+            refuse(r, wait->volume_id, rc);
+    }
+    http_req_drop(r);
+}
+
+int replica_enter(struct http_req *r, uint32_t volume_id, const struct replica_terms *t, void (*go_on)(struct http_req *r))
+{
+    int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
+    struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;
+
+    vs_stamp_seen(vs_of(r), t->stamp_ns);
+    if (e == NULL) {
+        rc = rc == DFS_EAGAIN ? DFS_ENOMEM : rc;
+        if (rc != 0)
+            refuse(r, volume_id, rc);
+        return rc;
+    }
+    e->wait = (struct set_wait){
+        .loop = r->loop, .volume_id = volume_id, .generation = t->generation, .deadline_ms = REPLICA_SET_WAIT_MS, .done = on_heard};
+    e->r = r;
+    e->go_on = go_on;
+    http_req_hold(r);
+    sets_await(vs_of(r)->sets, &e->wait);
+    return DFS_EAGAIN;
+}

@@ -1,0 +1,19 @@
+/* What a write or delete that has come in has to do with the volume's set.  Loop thread. */
+#ifndef DFS_VOLUME_REPLICA_REPLICA_ENTRY_H
+#define DFS_VOLUME_REPLICA_REPLICA_ENTRY_H
+
+#include "volume/handlers.h"
+#include "volume/replica/replica_terms.h"
+
+/* For a generation that a sister has heard of first. */
+#define REPLICA_SET_WAIT_MS 800u
+
+/* Whether a client's write concerns this server alone: one copy, and no move under way.  If one begins before the writer has it, it
+ * fails with DFS_EVERSION. */
+bool replica_is_alone(struct volume_server *s, uint32_t volume_id);
+
+/* A replica write is let in when this server is a member of the very generation that it names.  0: it is.  DFS_EAGAIN: the server
+ * has yet to hear of that generation; go_on() is called if the write is let in then.  Else, also later, the request is refused. */
+int replica_enter(struct http_req *r, uint32_t volume_id, const struct replica_terms *t, void (*go_on)(struct http_req *r));
+
+#endif

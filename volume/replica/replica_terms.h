@@ -1,0 +1,29 @@
+/* What a first server says to a replica in the query, beside type=replicate: both ends.  Pure; any thread. */
+#ifndef DFS_VOLUME_REPLICA_REPLICA_TERMS_H
+#define DFS_VOLUME_REPLICA_REPLICA_TERMS_H
+
+#include "net/http/http_util.h"
+#include "volume/engine/needle_io.h"
+
+#define REPLICA_TARGET_MAX 448u
+
+struct replica_terms {
+    enum durability durability; /* what the first server promises, its own mode or more */
+    uint64_t stamp_ns;          /* time of the version; 0 from SeaweedFS */
+    uint32_t generation;        /* of the set; 0 = none */
+    bool explicit_ts;           /* the time of the last change was asked for */
+    bool relayed;               /* the sender is no full member: the receiver writes it everywhere */
+    bool with_chunks;           /* a relayed delete takes a manifest's chunks, too */
+    bool any_cookie;            /* a delete of a batch that is trusted */
+    struct needle_undo undo;
+};
+
+/* "/3,01637037d6?type=replicate&ts_ns=...": returns its length.  meta is NULL for a delete. */
+size_t replica_target(const struct fid *fid, const struct needle *meta, const struct replica_terms *t,
+                      char out[REPLICA_TARGET_MAX]);
+/* Of a request that is no replica write only the durability is taken.  NULL, or what is wrong: a constant. */
+const char *replica_terms_parse(const struct http_params *p, bool replicate, struct replica_terms *out);
+/* Puts them into a write for this server's store. */
+void replica_terms_apply(const struct replica_terms *t, struct needle_write *w);
+
+#endif
