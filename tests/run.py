@@ -26,7 +26,10 @@ COUNT = re.compile(r'^(?:\w+: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$'
 CMOCKA_OK = re.compile(r'^\[  PASSED  \] (\d+) test', re.M)
 CMOCKA_BAD = re.compile(r'^\[  FAILED  \] .*?(\d+) test', re.M)
 CMOCKA_SKIP = re.compile(r'^\[  SKIPPED \] .*?(\d+) test', re.M)
-LANES = min(2, os.cpu_count() or 1) + 1
+LANES_ALWAYS = min(2, os.cpu_count() or 1) + 1
+LANES = 6  # while the processors have time; rig.py has ports for so many
+IDLE_LOOK_S = 1
+IDLE_SHARE = 0.25
 FREE_LANES = queue.SimpleQueue()
 for lane in range(LANES):
     FREE_LANES.put(lane)
@@ -52,6 +55,23 @@ def counts(text, status):
     if passed + failed + skipped == 0:
         passed = 1
     return passed, failed, skipped
+
+
+def processor_ticks():
+    """(idle, all) since the machine's start."""
+    with open('/proc/stat') as f:
+        ticks = [int(x) for x in f.readline().split()[1:9]]
+    return ticks[3], sum(ticks)
+
+
+def has_room(running):
+    """Whether one more step may begin; may take a moment to find out."""
+    if len(running) < LANES_ALWAYS:
+        return True
+    before = processor_ticks()
+    ended, _ = concurrent.futures.wait(running, IDLE_LOOK_S, concurrent.futures.FIRST_COMPLETED)
+    idle, every = (now - then for now, then in zip(processor_ticks(), before))
+    return not ended and len(running) < LANES and idle > IDLE_SHARE * every
 
 
 def run_in_lane(step, log_path):
@@ -117,8 +137,16 @@ class Report:
     def run_all(self, todo):
         """Begun and told in order."""
         with concurrent.futures.ThreadPoolExecutor(LANES) as pool:
-            for step, outcome in zip(todo, pool.map(lambda s: run_in_lane(s, self.log_of(s)), todo)):
-                self.add(step, outcome)
+            untold = []
+            for step in todo:
+                while not has_room([f for _, f in untold if not f.done()]):
+                    pass
+                untold.append((step, pool.submit(run_in_lane, step, self.log_of(step))))
+                while untold and untold[0][1].done():
+                    first, future = untold.pop(0)
+                    self.add(first, future.result())
+            for step, future in untold:
+                self.add(step, future.result())
 
 
 def choose_temp_folder():
