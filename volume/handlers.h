@@ -53,7 +53,7 @@ struct vs_loop {
     struct loop *loop;
     /* One for each kind of call, because calls that wait for each other must not stand in one line. */
     struct http_client *client;  /* replica writes and undos: others wait for them, they for nobody */
-    struct http_client *deletes; /* of chunks: the other server calls its replicas before it answers */
+    struct http_client *deletes; /* of chunks, and relayed writes: the other server calls its replicas before it answers */
     struct http_client *relays;  /* proxied reads and chunks: as slow as our clients read */
     struct volume_lookup *lookup;
     struct read_op *spare_reads; /* kept for the next requests */
@@ -82,7 +82,6 @@ struct volume_server {
     struct fence *fence;
     struct heartbeat *heartbeat;
     struct volume_lookup_asker *asker;
-    struct volume_lookup *control_lookup; /* of the control loop */
     struct fid_turns *turns;
     struct sets *sets;
     struct budget *budget;

@@ -233,8 +233,6 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
     if (rc == 0)
-        rc = volume_lookup_new(s->control, s->asker, &s->control_lookup);
-    if (rc == 0)
         rc = fid_turns_new(&s->turns);
     if (rc != 0) {
         volume_server_free(s);
@@ -584,7 +582,6 @@ void volume_server_free(struct volume_server *s)
     loop_timer_release(&s->drain_timer);
     heartbeat_free(s->heartbeat);
     rpc_server_free(s->grpc);
-    volume_lookup_free(s->control_lookup);
     volume_lookup_asker_free(s->asker);
     fid_turns_free(s->turns);
     for (uint32_t i = 0; i < s->loop_count; i++) {
