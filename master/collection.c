@@ -71,11 +71,20 @@ static void free_deletion(struct job *j)
 /* Servers delete by name: what is made there meanwhile would go, too, with all that was just written to it. */
 static const struct job_kind deletion_kind = {.name = "deletion", .release = free_deletion, .whole_collection = true};
 
+static void end_step(struct deletion *d)
+{
+    struct master_server *m = d->master;
+
+    if (--d->pending > 0)
+        return;
+    job_end(&d->job, d->rc, d->why);
+    assign_retry(m); /* growths were refused */
+}
+
 static void on_deleted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct deletion_call *c = arg;
     struct deletion *d = c->deletion;
-    struct master_server *m = d->master;
 
     (void)response;
     if (status == GRPC_OK) {
@@ -86,10 +95,7 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
                  BYTES_SHOWN(message, 80));
     }
     free(c);
-    if (--d->pending > 0)
-        return;
-    job_end(&d->job, d->rc, d->why);
-    assign_retry(m); /* growths were refused */
+    end_step(d);
 }
 
 /* The server deletes by name, so also what we know nothing of. */
@@ -123,6 +129,34 @@ static int delete_at(struct deletion *d, struct data_node *n)
     return rc;
 }
 
+static void call_servers(struct deletion *d)
+{
+    for (struct data_node *n = d->master->topology.nodes; n != NULL; n = n->next) {
+        if (!n->up || (!n->loading && !node_has_it(n, d->name)) || refuse_for_strangers(d, n) != 0)
+            continue;
+        int rc = delete_at(d, n);
+        if (rc != 0) {
+            d->rc = rc;
+            snprintf(d->why, sizeof d->why, "%s: %s", n->url, dfs_err_text(rc));
+        }
+    }
+}
+
+/* The log has it for the servers that are away.  When its disks are full the others delete all the same: that may make the room. */
+static void on_logged(void *arg, int rc, const char *why)
+{
+    struct deletion *d = arg;
+    bool for_disks = rc == DFS_ENOSPC || rc == DFS_EIO;
+
+    if (rc != 0 && (!for_disks || d->master->topology.nodes_away > 0)) {
+        d->rc = rc;
+        snprintf(d->why, sizeof d->why, "collection '%.80s' may not be deleted everywhere: %.300s", d->name, why);
+    }
+    if (rc == 0 || for_disks)
+        call_servers(d);
+    end_step(d);
+}
+
 int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w)
 {
     char text[COLLECTION_NAME_MAX + 1];
@@ -133,7 +167,7 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
         return found;
     if (lookup_starting(m)) /* its volumes would come back with their servers */
         return DFS_EAGAIN;
-    if (found != 0)
+    if (found != 0 && !agreed_sets_in_collection(&group_agreed(m->group)->sets, agreed_collection(text)))
         return found;
     d = calloc(1, sizeof *d);
     if (d == NULL)
@@ -146,14 +180,11 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
         return rc;
     }
     log_info("collection '%s' is being deleted", d->name);
-    for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
-        if (!n->up || (!n->loading && !node_has_it(n, d->name)) || refuse_for_strangers(d, n) != 0)
-            continue;
-        rc = delete_at(d, n);
-        if (rc != 0) {
-            d->rc = rc;
-            snprintf(d->why, sizeof d->why, "%s: %s", n->url, dfs_err_text(rc));
-        }
+    if (group_agreed(m->group)->level < LEVEL_SETS) {
+        call_servers(d);
+    } else {
+        d->rc = group_propose(m->group, &(struct entry){.op = ENTRY_DROP, .collection = agreed_collection(text)}, on_logged, d);
+        d->pending = d->rc == 0;
     }
     if (d->pending > 0) {
         job_wait(&d->job, w);

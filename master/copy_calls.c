@@ -21,14 +21,24 @@ int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const 
                           &volume_server_pb__allocate_volume_response__descriptor, COPY_CALL_TIMEOUT_MS, done, arg);
 }
 
-int copy_take_back(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg)
+static int call_delete(struct data_node *n, struct loop *loop, uint32_t volume_id, bool only_empty, grpc_unary_cb *done, void *arg)
 {
     VolumeServerPb__VolumeDeleteRequest req = VOLUME_SERVER_PB__VOLUME_DELETE_REQUEST__INIT;
 
     req.volume_id = volume_id;
-    req.only_empty = true;
+    req.only_empty = only_empty;
     return data_node_call(n, loop, "/volume_server_pb.VolumeServer/VolumeDelete", &req.base,
                           &volume_server_pb__volume_delete_response__descriptor, COPY_CALL_TIMEOUT_MS, done, arg);
+}
+
+int copy_take_back(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg)
+{
+    return call_delete(n, loop, volume_id, true, done, arg);
+}
+
+int copy_delete(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg)
+{
+    return call_delete(n, loop, volume_id, false, done, arg);
 }
 
 bool copy_call_is_lost(enum grpc_status status)

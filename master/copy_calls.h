@@ -15,6 +15,8 @@ int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const 
               grpc_unary_cb *done, void *arg);
 /* The server refuses when the copy holds a file. */
 int copy_take_back(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg);
+/* The same whatever it holds. */
+int copy_delete(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg);
 /* Whether a call that ended so had no answer: it may have been carried out, or may still be. */
 bool copy_call_is_lost(enum grpc_status status);
 

@@ -34,6 +34,7 @@ void greeting_send(struct master_server *m, const struct data_node *n)
 
     resp.volume_size_limit = m->options.volume_size_limit_bytes;
     resp.takes_updates = true;
+    resp.keeps_sets = n->keeps_sets;
     resp.preallocate = m->options.volume_preallocate;
     resp.leader = master_leads(m) ? m->self_grpc : text(view->leader);
     resp.cluster_key = text(sequencer_cluster_key(m->sequencer));

@@ -14,6 +14,7 @@
 #include "master/master.h"
 #include "master/membership.h"
 #include "master/node_reach.h"
+#include "master/sets/keeper.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
@@ -119,6 +120,7 @@ static void node_down(struct master_server *m, struct data_node *n, const char *
     grpc_call_set_user(n->stream, NULL);
     n->stream = NULL;
     topology_node_down(&m->topology, n);
+    keeper_server_changed(m->keeper, n);
     count_servers(m);
 }
 
@@ -171,6 +173,9 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     copy_name(n->data_center, sizeof n->data_center, hb->data_center, DEFAULT_DATA_CENTER);
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
+    n->keeps_sets = hb->keeps_sets;
+    n->named_all = false;
+    keeper_server_changed(m->keeper, n);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
     greeting_send(m, n);
@@ -208,6 +213,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .compact_revision = v->compact_revision,
         .modified_s = v->modified_at_second,
         .disk_id = v->disk_id,
+        .late = n->named_all,
         .digest = (uint32_t)beat_digest(v),
     };
 
@@ -228,6 +234,7 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
         .read_only = v->read_only,
         .can_delete = v->read_only_can_delete,
         .disk_id = v->disk_id,
+        .late = n->named_all,
     };
     const struct replica *had = known != NULL ? topo_volume_replica(known, n) : NULL;
 
@@ -348,6 +355,7 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
         decay_ids(m, n);
     if (hb->stands_for_list)
         check_list(m, n, hb->list_digest);
+    n->named_all |= (full || hb->stands_for_list) && !n->loading;
     membership_tell(m, n);
     help_to_leader(m, n, hb);
     assign_retry(m);

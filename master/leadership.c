@@ -1,6 +1,7 @@
 #include "master/leadership.h"
 
 #include "master/assign.h"
+#include "master/sets/keeper.h"
 
 static void on_lost(struct master_server *m)
 {
@@ -39,6 +40,7 @@ void leadership_update(void *arg)
         m->reign = v->reign;
         on_gained(m);
     }
+    keeper_update(m->keeper);
     if (strcmp(m->leader, v->leader) != 0) {
         memcpy(m->leader, v->leader, sizeof m->leader);
         on_leader_changed(m);

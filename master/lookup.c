@@ -30,6 +30,28 @@ bool lookup_may_miss(const struct master_server *m)
     return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->reception.bytes > 0;
 }
 
+/* Of a volume that nobody serves. */
+static int why_not_served(const struct master_server *m, uint32_t volume_id, struct bytes collection)
+{
+    char name[COLLECTION_NAME_MAX + 1];
+    struct agreed_set set;
+
+    if (lookup_may_miss(m))
+        return DFS_EAGAIN;
+    if (!agreed_sets_find(&group_agreed(m->group)->sets, volume_id, &set) || (set.flags & SET_IS_DELETED))
+        return DFS_ENOTFOUND;
+    if (collection.n != 0 && (collection_name_text(collection, name) != 0 || agreed_collection(name) != set.collection))
+        return DFS_ENOTFOUND;
+    return DFS_EUNAVAILABLE;
+}
+
+static struct topo_volume *find_served(struct master_server *m, uint32_t volume_id)
+{
+    struct topo_volume *v = topology_find(&m->topology, volume_id);
+
+    return v != NULL && topo_volume_named(v) > 0 ? v : NULL;
+}
+
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct topo_volume **out)
 {
@@ -40,10 +62,10 @@ int lookup_volume(struct master_server *m, struct bytes text, struct bytes colle
         m->counts[COUNT_LOOKUP_FAILED]++;
         return DFS_EINVAL;
     }
-    v = topology_find(&m->topology, *volume_id);
+    v = find_served(m, *volume_id);
     if (v == NULL || (collection.n != 0 && !collection_name_is(collection, v->layout->collection))) {
         m->counts[COUNT_LOOKUP_FAILED]++;
-        return v == NULL && lookup_may_miss(m) ? DFS_EAGAIN : DFS_ENOTFOUND;
+        return v == NULL ? why_not_served(m, *volume_id, collection) : DFS_ENOTFOUND;
     }
     *out = v;
     return 0;
@@ -56,10 +78,10 @@ enum answered_by lookup_answered_by(struct master_server *m, struct bytes text)
 
     if (master_leads(m) || volume_id_parse(lookup_volume_part(text), &id) != 0)
         return BY_ANY;
-    v = topology_find(&m->topology, id);
+    v = find_served(m, id);
     if (v == NULL)
         return BY_LEADER_FIRST;
-    return v->replica_count < replica_placement_copies(v->layout->placement) ? BY_LEADER_IF_ANY : BY_ANY;
+    return topo_volume_named(v) < replica_placement_copies(v->layout->placement) ? BY_LEADER_IF_ANY : BY_ANY;
 }
 
 const char *lookup_why_unsure(const struct master_server *m, char out[RELAY_WHY_MAX])

@@ -12,7 +12,8 @@ struct master_server;
 struct bytes lookup_volume_part(struct bytes text);
 
 /* text: a volume id, or a whole file id in any of these spellings.  0 and *out; DFS_EINVAL: no id; DFS_ENOTFOUND: no such volume,
- * or none in that collection (when one is named); DFS_EAGAIN instead, with *volume_id, while lookup_may_miss(). */
+ * or none in that collection (when one is named); DFS_EAGAIN instead, with *volume_id, while lookup_may_miss();
+ * DFS_EUNAVAILABLE: the log has it, and no full member is up. */
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct topo_volume **out);
 
@@ -32,5 +33,7 @@ bool lookup_may_miss(const struct master_server *m);
 
 /* The text of the answer in that case.  Its words make clients of SeaweedFS ask again. */
 #define LOOKUP_STARTING "the master has just started and may not know it yet: it is unavailable, try again"
+/* And with DFS_EUNAVAILABLE. */
+#define LOOKUP_AWAY "no server with a current copy of it is up: it is unavailable, try again"
 
 #endif

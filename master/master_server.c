@@ -10,6 +10,7 @@
 #include "master/master.h"
 #include "master/membership.h"
 #include "master/node_reach.h"
+#include "master/sets/keeper.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/listener.h"
@@ -289,6 +290,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     init_grower(m);
     rc = relay_new(loop, group_view(m->group), &m->relay);
     if (rc == 0)
+        rc = keeper_new(m, &m->keeper);
+    if (rc == 0)
         rc = master_metrics_init(m);
     if (rc == 0)
         rc = start_client(m);
@@ -394,6 +397,7 @@ void master_server_free(struct master_server *m)
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
+    keeper_free(m->keeper);
     plans_release(&m->grower.plans);
     topology_release(&m->topology);
     sequencer_free(m->sequencer);

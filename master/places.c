@@ -21,14 +21,22 @@ static const char *key_of(const struct agreed_place *place)
     return place->uuid[0] != '\0' ? place->uuid : place->server;
 }
 
+/* Where it is, or would be. */
+static struct known_place **slot_of(struct places *p, const char *key)
+{
+    struct known_place **at = &p->buckets[crc32c(0, key, strlen(key)) % BUCKETS];
+
+    while (*at != NULL && strcmp((*at)->key, key) != 0)
+        at = &(*at)->next;
+    return at;
+}
+
 /* Finds it, or makes it with number 0; NULL without room. */
 static struct known_place *get(struct places *p, const char *key)
 {
     size_t bytes = strlen(key) + 1;
-    struct known_place **at = &p->buckets[crc32c(0, key, bytes) % BUCKETS];
+    struct known_place **at = slot_of(p, key);
 
-    while (*at != NULL && strcmp((*at)->key, key) != 0)
-        at = &(*at)->next;
     if (*at == NULL && p->count < AGREED_PLACES_MAX && (*at = calloc(1, sizeof **at + bytes)) != NULL)
         memcpy((*at)->key, key, bytes);
     return *at;
@@ -81,7 +89,8 @@ static void on_entered(void *arg, int rc, const char *why)
         places_clear(p);
 }
 
-static uint32_t enter_folder(struct places *p, const struct data_node *n, const char *uuid)
+/* n NULL: its server is not up. */
+static uint32_t enter_folder(struct places *p, const struct data_node *n, const char *uuid, const char *server)
 {
     const struct agreed *a = group_agreed(p->group);
     struct entry e = {.op = ENTRY_PLACE, .place = {.use = PLACE_IN_USE}};
@@ -89,12 +98,14 @@ static uint32_t enter_folder(struct places *p, const struct data_node *n, const 
     const struct agreed_place *agreed;
 
     snprintf(e.place.uuid, sizeof e.place.uuid, "%s", uuid);
-    snprintf(e.place.server, sizeof e.place.server, "%s", n->url);
+    snprintf(e.place.server, sizeof e.place.server, "%s", server);
     k = get(p, key_of(&e.place));
     if (k == NULL)
         return 0;
+    if (n == NULL && k->number != 0)
+        return k->number;
     agreed = k->number != 0 && k->number <= a->place_count ? &a->places[k->number - 1] : NULL;
-    if (k->proposed_at != NULL ? k->proposed_at == n : agreed != NULL && strcmp(agreed->server, n->url) == 0)
+    if (k->proposed_at != NULL ? k->proposed_at == n : agreed != NULL && strcmp(agreed->server, server) == 0)
         return k->number;
     e.place.number = k->number != 0 ? k->number : p->count + 1;
     if (agreed != NULL)
@@ -114,10 +125,26 @@ uint32_t places_enter(struct places *p, struct data_node *n)
         return 0;
     if (n->place != 0)
         return n->place;
-    n->place = enter_folder(p, n, n->uuid_count > 0 ? n->uuids[0].text : "");
+    n->place = enter_folder(p, n, n->uuid_count > 0 ? n->uuids[0].text : "", n->url);
     for (uint32_t i = 1; i < n->uuid_count; i++)
-        enter_folder(p, n, n->uuids[i].text);
+        enter_folder(p, n, n->uuids[i].text, n->url);
     return n->place;
+}
+
+void places_enter_absent(struct places *p, const char *uuid, const char *server)
+{
+    if (load(p) && p->proposed < PLACES_PROPOSED_MAX)
+        enter_folder(p, NULL, uuid, server);
+}
+
+uint32_t places_find(struct places *p, const char *uuid, const char *server)
+{
+    const struct agreed *a = group_agreed(p->group);
+    const struct known_place *k = load(p) ? *slot_of(p, uuid[0] != '\0' ? uuid : server) : NULL;
+
+    if (k == NULL || k->number == 0 || k->number > a->place_count)
+        return 0;
+    return strcmp(key_of(&a->places[k->number - 1]), k->key) == 0 ? k->number : 0;
 }
 
 void places_sweep(struct places *p)

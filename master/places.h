@@ -1,4 +1,4 @@
-/* The numbers of data folders in the masters' log (PLACE), by which plans name them.
+/* The numbers of data folders in the masters' log (PLACE), by which plans and replica sets name them.
  *
  * The leader enters a folder when it first sees it, or sees it at another server.  A server that names no folders is one place,
  * known by its address.  Belongs to the master's loop; only for a master that leads. */
@@ -28,6 +28,10 @@ void places_clear(struct places *p);
 /* The number of the first folder of a server that is up.  What is new of its folders is proposed first, so an entry that is
  * proposed next may name it.  0: the log has no room for it, or there is no memory. */
 uint32_t places_enter(struct places *p, struct data_node *n);
+/* Enters a folder that only a replica set has told of, unless it has a number. */
+void places_enter_absent(struct places *p, const char *uuid, const char *server);
+/* The number of a folder (with uuid "": of the server), once it is agreed on; else 0. */
+uint32_t places_find(struct places *p, const char *uuid, const char *server);
 /* Enters the folders of servers that have come; call it each MASTER_SWEEP_MS or so. */
 void places_sweep(struct places *p);
 /* The server that has the folder now, or else the one at its last address; NULL when neither is up. */

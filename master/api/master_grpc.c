@@ -7,6 +7,7 @@
 
 #include "master/lookup.h"
 #include "master/refusal.h"
+#include "master/sets/attend.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -218,6 +219,8 @@ static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest 
         snprintf(s->error, sizeof s->error, "this is no volume id and no file id");
     else if (rc == DFS_EAGAIN)
         snprintf(s->error, sizeof s->error, "volume id %u: %s", id, lookup_why_unsure(m, why));
+    else if (rc == DFS_EUNAVAILABLE)
+        snprintf(s->error, sizeof s->error, "volume id %u: " LOOKUP_AWAY, id);
     else
         snprintf(s->error, sizeof s->error, "volume id %u not found", id);
     s->entry.error = s->error;
@@ -319,6 +322,8 @@ static const struct grpc_call_ops configuration_ops = {.on_message = on_configur
 
 const struct grpc_method master_grpc_methods[] = {
     {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, NEED_SERVER},
+    {"/dfs_pb.Sets/Attend", ANY_MASTER(attend_ops), ATTEND_BYTES_MAX, NEED_SERVER},
+    {"/dfs_pb.Sets/GetSets", ANY_MASTER(get_sets_ops), 0, NEED_SERVER},
     {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, NEED_CLIENT},
     {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0, NEED_CLIENT},
     {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0, NEED_CLIENT},

@@ -275,7 +275,8 @@ static MasterPb__DiskInfoEntry **describe_disk(struct arena *a, uint64_t max, ui
     d->disk_free_bytes = n->disk_free_bytes;
     d->volume_infos = arena_new(a, n->volume_count * sizeof *d->volume_infos);
     for (uint32_t i = 0; !a->failed && i < n->volume_count; i++)
-        d->volume_infos[d->n_volume_infos++] = describe_volume(a, n, n->volumes[i]);
+        if (!n->volumes[i]->by_set || topo_volume_names(n->volumes[i], n))
+            d->volume_infos[d->n_volume_infos++] = describe_volume(a, n, n->volumes[i]);
     return list;
 }
 

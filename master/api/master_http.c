@@ -11,6 +11,7 @@
 #include "master/leadership.h"
 #include "master/lookup.h"
 #include "master/refusal.h"
+#include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_form.h"
@@ -53,6 +54,21 @@ static void run_vol_status(struct master_req *q)
     }
     jsonw_init(&w, master_req_pretty(q));
     status_volumes(q->master, &f, &w);
+    master_reply_json(q, 200, &w);
+}
+
+static void run_vol_sets(struct master_req *q)
+{
+    struct bytes one = http_params_get(&q->params, "volumeId"), from = one.n != 0 ? one : http_params_get(&q->params, "from");
+    uint32_t first = 0;
+    struct jsonw w;
+
+    if (from.n != 0 && volume_id_parse(from, &first) != 0) {
+        http_reply_error(q->http, 400, "'%.*s' is no volume id", BYTES_SHOWN(from, 100));
+        return;
+    }
+    jsonw_init(&w, master_req_pretty(q));
+    listing_json(group_agreed(q->master->group), first, one.n != 0 ? first : UINT32_MAX, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -340,6 +356,7 @@ static const struct master_route routes[] = {
     {"/vol/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_batch_lookup},
     {"/dir/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
     {"/vol/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_status},
+    {"/vol/sets", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
     {"/vol/grow", NEED_ADMIN, 0, BY_LEADER_ONCE, run_grow},
     {"/vol/vacuum", NEED_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
     {"/col/delete", NEED_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},

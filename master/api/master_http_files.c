@@ -182,10 +182,12 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
         jsonw_put_printf(w, "error", "unknown volume id %.*s", BYTES_SHOWN(text, 100));
     else if (rc == DFS_EAGAIN)
         jsonw_put_printf(w, "error", "volume id %u: %s", id, lookup_why_unsure(q->master, why));
+    else if (rc == DFS_EUNAVAILABLE)
+        jsonw_put_printf(w, "error", "volume id %u: " LOOKUP_AWAY, id);
     else
         jsonw_put_printf(w, "error", "volume id %u not found", id);
     jsonw_object_end(w);
-    return rc == 0 ? 200 : rc == DFS_EAGAIN ? 503 : 404;
+    return rc == 0 ? 200 : rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE ? 503 : 404;
 }
 
 void master_lookup(struct master_req *q)
@@ -270,6 +272,8 @@ static void redirect(struct master_req *q, struct bytes path)
     } else if (rc == DFS_EAGAIN) {
         master_reply_refused(q, 503, master_leads(q->master) ? "starting" : "leader", "volume id %u: %s", id,
                              lookup_why_unsure(q->master, why));
+    } else if (rc == DFS_EUNAVAILABLE) {
+        master_reply_refused(q, 503, "away", "volume id %u: " LOOKUP_AWAY, id);
     } else if (rc != 0) {
         master_reply_refused(q, 404, "volume", "volume id %u not found", id);
     } else {

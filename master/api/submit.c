@@ -416,8 +416,8 @@ static void delete_one(struct batch *b, struct batch_item *it)
     }
     rc = lookup_volume(b->req->master, it->fid, BYTES_NONE, &id, &v);
     if (rc != 0) {
-        it->status = rc == DFS_EAGAIN ? 503 : 404;
-        it->error = rc == DFS_EAGAIN ? LOOKUP_STARTING : "volume not found";
+        it->status = rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE ? 503 : 404;
+        it->error = rc == DFS_EAGAIN ? LOOKUP_STARTING : rc == DFS_EUNAVAILABLE ? LOOKUP_AWAY : "volume not found";
         return;
     }
     target[0] = '/';

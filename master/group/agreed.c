@@ -50,6 +50,20 @@ static void code_lock(struct codec *c, struct agreed_lock *l)
     codec_u64(c, &l->time_ns);
 }
 
+static void code_changes(struct codec *c, struct bytes *changes)
+{
+    struct agreed_set set;
+    uint32_t replaces;
+
+    if (!c->reads) {
+        codec_append(c, *changes);
+        return;
+    }
+    *changes = c->in;
+    while (c->rc == 0 && c->in.n != 0)
+        set_change_code(c, &replaces, &set);
+}
+
 static void code_body(struct codec *c, struct entry *e)
 {
     switch (e->op) {
@@ -73,6 +87,12 @@ static void code_body(struct codec *c, struct entry *e)
         break;
     case ENTRY_LEVEL:
         codec_u32(c, &e->level);
+        break;
+    case ENTRY_SETS:
+        code_changes(c, &e->changes);
+        break;
+    case ENTRY_DROP:
+        codec_u64(c, &e->collection);
         break;
     }
 }
@@ -104,7 +124,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_LEVEL || version != ENTRY_VERSION)
+    if (op > ENTRY_DROP || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -279,13 +299,18 @@ int agreed_apply(struct agreed *a, const struct entry *e)
         if (e->level > a->level)
             a->level = e->level;
         break;
+    case ENTRY_SETS:
+        return a->level >= LEVEL_SETS ? agreed_sets_change(&a->sets, e->changes, a->place_count) : 0;
+    case ENTRY_DROP:
+        agreed_sets_drop(&a->sets, e->collection);
+        break;
     }
     return 0;
 }
 
 /* ---- snapshots: the fewest entries that make the state, one behind the other ---- */
 
-void agreed_encode(const struct agreed *a, struct codec *out)
+static void encode_without_sets(const struct agreed *a, struct codec *out)
 {
     entry_encode(&(struct entry){.op = ENTRY_LEVEL, .level = a->level}, out);
     entry_encode(&(struct entry){.op = ENTRY_IMPORT, .ids = a->ids}, out);
@@ -295,6 +320,21 @@ void agreed_encode(const struct agreed *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_PLAN, .plan = a->plans[i]}, out);
     for (uint32_t i = 0; i < a->lock_count; i++)
         entry_encode(&(struct entry){.op = ENTRY_LOCK, .lock = a->locks[i]}, out);
+}
+
+void agreed_encode(const struct agreed *a, struct codec *out)
+{
+    struct codec changes = {0};
+    struct agreed_set set;
+
+    encode_without_sets(a, out);
+    for (bool more = agreed_sets_next(&a->sets, 0, &set); more && out->rc == 0; changes.n = 0) {
+        for (; more && changes.n < SET_CHANGES_BYTES_MAX; more = agreed_sets_next(&a->sets, set.volume_id, &set))
+            set_change_code(&changes, &(uint32_t){0}, &set);
+        out->rc = changes.rc;
+        entry_encode(&(struct entry){.op = ENTRY_SETS, .changes = codec_written(&changes)}, out);
+    }
+    codec_release(&changes);
 }
 
 int agreed_apply_bytes(struct agreed *a, struct bytes in)
@@ -318,8 +358,8 @@ uint32_t agreed_digest(const struct agreed *a)
     struct codec c = {0};
     uint32_t crc;
 
-    agreed_encode(a, &c);
-    crc = c.rc == 0 ? crc32c(0, c.out, c.n) : 0;
+    encode_without_sets(a, &c);
+    crc = c.rc == 0 ? crc32c(0, c.out, c.n) + a->sets.digest : 0;
     codec_release(&c);
     return crc;
 }
@@ -329,5 +369,6 @@ void agreed_release(struct agreed *a)
     free(a->places);
     free(a->plans);
     free(a->locks);
+    agreed_sets_release(&a->sets);
     *a = (struct agreed){0};
 }

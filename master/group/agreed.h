@@ -25,7 +25,8 @@
 enum agreed_level {
     LEVEL_STATE_FILE, /* one voter, which also keeps the file `state` for programs that have no log */
     LEVEL_GROUP,      /* several voters */
-    LEVEL_UNDERSTOOD = LEVEL_GROUP,
+    LEVEL_SETS,       /* replica sets */
+    LEVEL_UNDERSTOOD = LEVEL_SETS,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -96,6 +97,8 @@ enum entry_op {
     ENTRY_LOCK,       /* lock: in place of one of that name */
     ENTRY_UNLOCK,     /* lock: the one of that name goes, if it has that token */
     ENTRY_LEVEL,      /* level */
+    ENTRY_SETS,       /* changes: agreed_sets.h; from LEVEL_SETS on, as is the next */
+    ENTRY_DROP,       /* collection: all its volumes are deleted */
 };
 
 struct entry {
@@ -107,6 +110,8 @@ struct entry {
         uint32_t volume_id;
         struct agreed_lock lock;
         uint32_t level;
+        struct bytes changes; /* borrowed */
+        uint64_t collection;
     };
 };
 
@@ -115,7 +120,7 @@ void entry_encode(const struct entry *e, struct codec *out);
 /* DFS_EVERSION: a newer program wrote it; DFS_ECORRUPT. */
 int entry_decode(struct bytes in, struct entry *out);
 
-/* DFS_EVERSION: a level that this program does not understand; DFS_ENOMEM.  The state is as before then. */
+/* DFS_EVERSION: a level that this program does not understand; DFS_ENOMEM.  The state is of no use then. */
 int agreed_apply(struct agreed *a, const struct entry *e);
 /* The same for entries that stand one behind the other, up to the first that fails, also as entry_decode() does. */
 int agreed_apply_bytes(struct agreed *a, struct bytes in);
@@ -128,7 +133,7 @@ const struct agreed_lock *agreed_lock(const struct agreed *a, const char *name);
 
 /* Appends a snapshot: entries that make this state of an empty one; out->rc tells of failure. */
 void agreed_encode(const struct agreed *a, struct codec *out);
-/* A checksum of the snapshot, for comparing masters; 0 without memory.  Takes time by the size of the state. */
+/* A checksum for comparing masters; 0 without memory.  Takes time by the size of the state without its sets. */
 uint32_t agreed_digest(const struct agreed *a);
 void agreed_release(struct agreed *a);
 

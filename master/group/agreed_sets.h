@@ -62,18 +62,23 @@ typedef void set_watch_fn(void *arg, const struct agreed_set *before, const stru
 struct agreed_sets {
     struct id_table rows;
     uint64_t bytes;      /* in a snapshot */
+    uint32_t digest;     /* the sum of their checksums */
     set_watch_fn *watch; /* called after each change; may be NULL */
     void *watch_arg;
 };
 
 /* What stands for a collection's name (needle/collection.h) in the log: 64 bits of its BLAKE2b. */
 uint64_t agreed_collection(const char *name);
+/* How many copies that replication asks for. */
+uint32_t agreed_copies(uint8_t replication);
 /* ROLE_OUTSIDE when the set does not name the place. */
 enum copy_role agreed_set_role(const struct agreed_set *set, uint32_t place);
 /* How many members have that role. */
 uint32_t agreed_set_count(const struct agreed_set *set, enum copy_role role);
 /* Adds the place, changes its role, or with ROLE_OUTSIDE takes it out.  False: the set has no room. */
 bool agreed_set_put(struct agreed_set *set, uint32_t place, enum copy_role role);
+/* Whether it keeps the rules: no place twice, a full member, none that fills in a loose set. */
+bool agreed_set_is_sound(const struct agreed_set *set);
 
 /* False: there is none, and *out is an empty set of generation 0. */
 bool agreed_sets_find(const struct agreed_sets *s, uint32_t volume_id, struct agreed_set *out);
@@ -82,14 +87,16 @@ bool agreed_sets_next(const struct agreed_sets *s, uint32_t volume_id, struct ag
 /* Whether the state stays within AGREED_SETS_BYTES_MAX with that change. */
 bool agreed_sets_have_room(const struct agreed_sets *s, const struct agreed_set *before, const struct agreed_set *after);
 
-/* One change.  A reader fails on a set that breaks a rule: a place twice, no full member, a filling one in a loose set. */
+/* One change.  A reader fails on a set that is not sound. */
 void set_change_code(struct codec *c, uint32_t *replaces, struct agreed_set *set);
-/* Changes that have been read once without failure.  One that names a place above place_count changes nothing.  DFS_ENOMEM. */
+/* One that names a place above place_count changes nothing.  DFS_ECORRUPT, DFS_ENOMEM: those before it are made. */
 int agreed_sets_change(struct agreed_sets *s, struct bytes changes, uint32_t place_count);
-/* Marks all sets of the collection as deleted and dropped.  Takes time by the number of all sets, as does the next. */
+/* Marks all sets of the collection as deleted and dropped.  Takes time by the number of all sets, as do the next two. */
 void agreed_sets_drop(struct agreed_sets *s, uint64_t collection);
 /* Marks all strict sets as unsure: the end of the log may have been lost. */
 void agreed_sets_doubt(struct agreed_sets *s);
+/* Whether a volume of it is not deleted. */
+bool agreed_sets_in_collection(const struct agreed_sets *s, uint64_t collection);
 /* It is zeroed again. */
 void agreed_sets_release(struct agreed_sets *s);
 

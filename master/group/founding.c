@@ -179,6 +179,7 @@ static void found_again(struct node *n, bool recovered)
     }
     if (n->consensus.rc == 0) {
         caution_apply(ids);
+        agreed_sets_doubt(&state.sets);
         if (recovered)
             uuid_make_successor(ids->cluster_id);
         ids->open = false;

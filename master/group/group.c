@@ -11,6 +11,7 @@
 #include "master/group/telling.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 
 #define TICK_MS_MAX 100u
 
@@ -48,8 +49,12 @@ struct group {
     bool stopped;
 
     /* Set by either, read by the log's loop at each step. */
-    atomic_bool leaving, out_of_memory;
+    atomic_bool leaving, out_of_memory, wants_sets;
     _Atomic uint64_t volumes;
+    struct loop_msg nudge; /* posted once */
+
+    /* Set by the log's loop at each step, in this order. */
+    _Atomic uint64_t confirmed_reign, confirmed_ms;
 
     /* The log's loop. */
     struct loop *log_loop;
@@ -69,10 +74,15 @@ struct group {
 
 static void take_news(struct group *g, struct news *news)
 {
+    struct agreed_sets watched = g->agreed.sets;
+
     if (news->anew)
         agreed_release(&g->agreed);
     if (news->entries.rc != 0 || agreed_apply_bytes(&g->agreed, codec_written(&news->entries)) != 0)
         g->out_of_memory = true;
+    group_watch_sets(g, watched.watch, watched.watch_arg);
+    if (news->anew && watched.watch != NULL)
+        watched.watch(watched.watch_arg, NULL, NULL);
     g->view = news->view;
     if (g->out_of_memory)
         g->view = (struct group_view){.role = GROUP_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
@@ -201,6 +211,7 @@ static void act(struct group *g)
     struct node *n = &g->node;
 
     n->leaving = g->leaving;
+    n->wants_sets = g->wants_sets;
     n->volumes = g->volumes;
     if (g->out_of_memory)
         node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
@@ -239,6 +250,8 @@ static void after_step(void *arg)
     act(g);
     node_step(&g->node);
     news = make_news(g);
+    g->confirmed_reign = g->reign;
+    g->confirmed_ms = reigns(g) ? node_confirmed_ms(&g->node) : 0;
     if (news != NULL)
         loop_post(g->loop, &news->msg);
     if (!g->has_news)
@@ -278,7 +291,7 @@ static int post(struct group *g, struct request model, void (*run)(struct loop_m
 
 int group_propose(struct group *g, const struct entry *e, group_done_fn *done, void *arg)
 {
-    CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_LEVEL);
+    CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_LEVEL && (e->op < ENTRY_SETS || g->agreed.level >= LEVEL_SETS));
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
@@ -309,6 +322,33 @@ void group_superseded(struct group *g)
 {
     if (post(g, (struct request){.entry.ids = g->agreed.ids}, on_superseded) == DFS_ENOMEM)
         g->out_of_memory = true;
+}
+
+void group_watch_sets(struct group *g, set_watch_fn *fn, void *arg)
+{
+    g->agreed.sets.watch = fn;
+    g->agreed.sets.watch_arg = arg;
+}
+
+/* The step that follows does the work. */
+static void on_nudge(struct loop_msg *msg)
+{
+    (void)msg;
+}
+
+void group_want_sets(struct group *g)
+{
+    if (g->stopped || atomic_exchange(&g->wants_sets, true))
+        return;
+    g->nudge.run = on_nudge;
+    loop_post(g->log_loop, &g->nudge);
+}
+
+bool group_is_confirmed(const struct group *g)
+{
+    uint64_t confirmed_ms = g->confirmed_ms;
+
+    return confirmed_ms != 0 && g->confirmed_reign == g->view.reign && clock_mono_ms() < confirmed_ms + GROUP_CONFIRMED_MS;
 }
 
 void group_leaving(struct group *g)

@@ -20,6 +20,7 @@
 #define GROUP_TEXT_MAX 512u
 /* The masters talk at the HTTP port plus this when nothing else is said. */
 #define GROUP_PORT_STEP 20000u
+#define GROUP_CONFIRMED_MS 1000u
 
 struct group;
 struct loop;
@@ -98,10 +99,17 @@ void group_free(struct group *g);
 const struct group_view *group_view(const struct group *g);
 const struct agreed *group_agreed(const struct group *g);
 
+/* fn is called for each set that changes in group_agreed(), before the view follows; with two NULLs when all may have changed. */
+void group_watch_sets(struct group *g, set_watch_fn *fn, void *arg);
+/* Has the leader go to LEVEL_SETS as soon as all members understand that. */
+void group_want_sets(struct group *g);
+/* Whether it leads in the view's reign, and a majority has answered what it sent within the last GROUP_CONFIRMED_MS. */
+bool group_is_confirmed(const struct group *g);
+
 /* The calls below return 0 and call `done` (which may be NULL) later, or DFS_ENOMEM or DFS_ECANCELLED and call nothing. */
 
 /* Has the entry appended, in the order of these calls and only in the reign that the view shows now.  With rc 0 it is on the disks
- * of a majority, and in group_agreed(). */
+ * of a majority, and in group_agreed().  What it borrows stays until `done`. */
 int group_propose(struct group *g, const struct entry *e, group_done_fn *done, void *arg);
 
 /* The leader's.  address: "host:port", with a gRPC port or without; it is never connected to.  DFS_ENOTFOUND: no such master;

@@ -13,7 +13,8 @@
 
 static bool may_change(const struct node *n)
 {
-    return node_leads(n) && n->consensus.roster_index <= n->consensus.applied;
+    return node_leads(n) && n->consensus.roster_index <= n->consensus.applied &&
+           min_u64(n->level_index, journal_last(&n->journal)) <= n->consensus.applied;
 }
 
 static void put(struct node *n, struct member m, const char *news)
@@ -102,6 +103,28 @@ static bool promote(struct node *n)
     return true;
 }
 
+/* A member that is down may come back as an older program, and one that is about to join may be one. */
+static bool all_understand(const struct node *n, uint32_t level)
+{
+    MEMBERS_EACH(m, &n->consensus.roster)
+        if (m->id != n->journal.self_id && node_peer(n, m) == NULL)
+            return false;
+    PEERS_EACH(p, &n->peers)
+        if (peer_up(p) && p->status.understood < level && (node_is_with(n, p) || !p->status.used))
+            return false;
+    return true;
+}
+
+static bool raise_level(struct node *n)
+{
+    if (!n->wants_sets || n->consensus.state.level >= LEVEL_SETS || !all_understand(n, LEVEL_SETS) ||
+        node_propose(n, &(struct entry){.op = ENTRY_LEVEL, .level = LEVEL_SETS}) != 0)
+        return false;
+    n->level_index = journal_last(&n->journal);
+    log_info("the masters go to level %d: versions of dfs without replica sets refuse their folders from now on", LEVEL_SETS);
+    return true;
+}
+
 /* The voter that a master was before it lost its folder goes when the new member has caught up. */
 static bool drop_former_self(struct node *n, const struct member *m)
 {
@@ -147,7 +170,7 @@ void leading_step(struct node *n)
         leave_to_a_working_disk(n);
         return;
     }
-    if (n->leaving || promote(n))
+    if (n->leaving || promote(n) || raise_level(n))
         return;
     MEMBERS_EACH(m, &n->consensus.roster)
         if (bring_up_to_date(n, m) || drop_former_self(n, m))

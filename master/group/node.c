@@ -99,6 +99,37 @@ uint32_t node_voters_up(const struct node *n, const struct roster *r, bool writi
     return up;
 }
 
+/* A time by our clock after which the voter was still in our term.  An older program does not say; while one is a member there are
+ * no sets, and nothing rests on it. */
+static uint64_t followed_ms(const struct node *n, const struct member *m)
+{
+    const struct peer *p = node_peer(n, m);
+
+    if (m->id == n->journal.self_id)
+        return loop_now_ms(n->loop);
+    if (m->role != MEMBER_VOTER || p == NULL || p->status.term != n->journal.term || p->status.your_incarnation != n->incarnation)
+        return 0;
+    return p->status.understood >= LEVEL_SETS ? p->status.progress.your_clock_ms : p->heard_ms;
+}
+
+uint64_t node_confirmed_ms(const struct node *n)
+{
+    const struct roster *r = &n->consensus.roster;
+    uint64_t times[GROUP_MEMBERS_MAX], latest = 0;
+
+    for (uint32_t i = 0; i < r->count; i++)
+        times[i] = followed_ms(n, &r->members[i]);
+    for (uint32_t i = 0; i < r->count; i++) {
+        uint32_t since = 0;
+
+        for (uint32_t k = 0; k < r->count; k++)
+            since += times[k] >= times[i];
+        if (since > roster_voters(r) / 2 && times[i] > latest)
+            latest = times[i];
+    }
+    return latest;
+}
+
 int node_disk_trouble(const struct node *n, char why[GROUP_TEXT_MAX])
 {
     const struct roster *r = &n->consensus.roster;
@@ -140,7 +171,7 @@ void node_status(const struct node *n, struct peer_status *out)
         .has_leader = leader != NULL || node_leads(n),
         .leader = leader != NULL ? leader->status.from : n->options.self,
         .used = node_has_log(n) && (!ids->open || ids->max_volume_id != 0),
-        .progress = {journal_last(&n->journal), ids->key_ceiling, ids->max_volume_id, n->volumes, 0},
+        .progress = {journal_last(&n->journal), ids->key_ceiling, ids->max_volume_id, n->volumes, 0, loop_now_ms(n->loop), 0},
     };
     memcpy(out->list_text, n->list.text, sizeof out->list_text);
     memcpy(out->cluster_id, ids->cluster_id, sizeof out->cluster_id);
@@ -206,6 +237,7 @@ void node_end_log(struct node *n)
 {
     consensus_release(&n->consensus);
     journal_release(&n->journal);
+    n->level_index = 0;
     n->served = n->unannounced = n->removed = n->handing_over = n->keeps_file = false;
 }
 

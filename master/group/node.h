@@ -45,6 +45,8 @@ struct node {
     bool removed;
     bool leaving;
     bool handing_over;
+    bool wants_sets;
+    uint64_t level_index; /* of the last LEVEL entry that it has proposed */
     uint64_t volumes;
     uint64_t rejoin_id; /* a removed master that is told to begin anew */
 
@@ -98,6 +100,8 @@ struct peer *node_peer(const struct node *n, const struct member *m);
 const struct peer *node_leader(const struct node *n);
 /* Voters of that roster that are up; with `writing` only those whose disks work. */
 uint32_t node_voters_up(const struct node *n, const struct roster *r, bool writing);
+/* For a leader: no later one was elected before this time of the loop. */
+uint64_t node_confirmed_ms(const struct node *n);
 /* 0, or the code and the sentence for a leader that can have nothing agreed on because of disks. */
 int node_disk_trouble(const struct node *n, char why[GROUP_TEXT_MAX]);
 /* Its status, but for the fields about the receiver. */

@@ -57,6 +57,10 @@ void peer_status_code(struct codec *c, struct peer_status *s)
     codec_u32(c, &s->progress.max_volume_id);
     codec_u64(c, &s->progress.volumes);
     codec_u64(c, &s->progress.you_have);
+    if (s->understood >= LEVEL_SETS) {
+        codec_u64(c, &s->progress.clock_ms);
+        codec_u64(c, &s->progress.your_clock_ms);
+    }
     codec_require(c, s->group_id != 0 || s->progress.last_index == 0);
 }
 

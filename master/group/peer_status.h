@@ -40,6 +40,8 @@ struct peer_status {
         uint32_t max_volume_id;
         uint64_t volumes;
         uint64_t you_have; /* leader only: a log of your_id that is shorter has lost entries, and must begin anew */
+        /* From LEVEL_SETS on: the sender's clock, and the receiver's as your_incarnation last told it. */
+        uint64_t clock_ms, your_clock_ms;
     } progress;
 };
 

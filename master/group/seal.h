@@ -20,7 +20,7 @@
 #define SEAL_NONCE_BYTES 24u
 #define SEAL_GREETING_BYTES 64u
 /* The largest snapshot that the bounds of agreed.h allow fits in. */
-#define SEAL_FRAME_MAX (64u << 20)
+#define SEAL_FRAME_MAX (192u << 20)
 /* The first frame says who sends: until then a link holds little. */
 #define SEAL_FIRST_FRAME_MAX 16384u
 

@@ -26,6 +26,7 @@ void telling_peers(struct node *n, const struct telling *t)
         s.to = p->addr;
         s.your_incarnation = p->status.incarnation;
         s.your_question = p->status.question;
+        s.progress.your_clock_ms = p->status.progress.clock_ms;
         s.your_id = p->status.id;
         s.lists_you = roster_at(r, &p->addr) != NULL;
         s.you_were_removed = s.leads && p->status.group_id == s.group_id && p->status.progress.last_index != 0 &&

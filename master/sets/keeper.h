@@ -44,7 +44,7 @@ void keeper_free(struct keeper *k);
 void keeper_watch(struct keeper *k, const struct keeper_watch *w);
 /* The group's view or state has changed. */
 void keeper_update(struct keeper *k);
-/* The server has come, gone, or named all its volumes. */
+/* The server has come or gone. */
 void keeper_server_changed(struct keeper *k, struct data_node *n);
 
 /* Whether this master leads, and the log has the level for sets.  All below is only for that time. */
@@ -69,14 +69,10 @@ int keeper_fill(struct keeper *k, uint32_t volume_id, uint32_t place);
 int keeper_retire(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* Forgets an awaited copy, or a member of a loose set that is away and not the last. */
 int keeper_give_up(struct keeper *k, uint32_t volume_id, uint32_t place);
-/* Makes that copy, whose server is heard, the only full member.  DFS_EBUSY also while another member may still hold a lease;
+/* Makes that copy, whose server is heard, a full member, and takes OUT all that are away.  DFS_EBUSY also while they may hold a lease;
  * DFS_EDENIED when it is no full member and one of those is there. */
 int keeper_accept(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* Takes a volume of which no copy is there for deleted. */
 int keeper_write_off(struct keeper *k, uint32_t volume_id);
-
-/* As group_propose(); DFS_ENOTFOUND.  A server with a folder that is not in use gets neither ids nor new volumes, and an unsure
- * set does not wait for such a folder. */
-int keeper_set_use(struct keeper *k, uint32_t place, enum place_use use, group_done_fn *done, void *arg);
 
 #endif

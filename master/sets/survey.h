@@ -38,12 +38,18 @@ struct surveyed_copy {
     bool retiring;                    /* keeper_retire() is under way */
     bool brought;                     /* by an operator's VolumeCopy */
     bool reported;
+    bool elsewhere;                   /* its server has the volume in another folder */
+    bool settled;                     /* its server has been up for more than a pulse */
     bool forfeit;                     /* its server is lost or stops, and no lease covers it any more */
 };
 
 struct survey {
     struct agreed_set set;      /* generation 0: the log has none */
     struct topo_volume *volume; /* NULL: no heartbeat names it */
+    uint64_t collection;        /* these three: as its full members have them now, else as in the set */
+    uint8_t replication;
+    bool expires;
+    bool being_made;            /* its plan is open */
     uint32_t wanted;            /* copies, by its replication */
     bool changing;              /* a change of the set is on its way into the log */
     bool partial;               /* a copy is left out: its folder is not known yet */
@@ -51,6 +57,15 @@ struct survey {
     struct surveyed_copy copies[SURVEY_COPIES_MAX]; /* set.members in their order, then those outside */
 };
 
+#define SURVEY_EACH(c, s) for (const struct surveyed_copy *(c) = (s)->copies; (c) < (s)->copies + (s)->count; (c)++)
+
+static inline bool copy_report_says_gone(const struct copy_report *r)
+{
+    return r->state == DFS_PB__COPY_STATE__COPY_ABSENT || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
+}
+
+/* The copy at that place, or NULL. */
+const struct surveyed_copy *survey_copy(const struct survey *s, uint32_t place);
 /* Only while keeper_rules().  False: the volume has no set, or was deleted; *out is filled all the same.  To meet all volumes, go
  * through the log with agreed_sets_next(). */
 bool survey_take(struct keeper *k, uint32_t volume_id, struct survey *out);

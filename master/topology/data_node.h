@@ -71,6 +71,7 @@ struct data_node {
     uint32_t far_volume_id;        /* the least of its ids that the sequencer has not reached; 0 = none */
     uint64_t up_ms;                /* since when */
     bool loading;                  /* not all of its volumes are named yet: topology_set_loading() */
+    bool named_all;                /* it has sent a list, and is not loading */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */
     uint32_t unnamed_count;
     char no_room[400];             /* why folders take no new volumes though they have slots; "" = they do */

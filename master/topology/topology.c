@@ -110,7 +110,7 @@ static char *find_text(void *const *tree, struct bytes text)
     return found != NULL ? *found : NULL;
 }
 
-static struct data_node *node_at(struct topology *t, struct bytes url)
+struct data_node *topology_node_at(struct topology *t, struct bytes url)
 {
     char *found = find_text(&t->urls, url);
 
@@ -119,7 +119,7 @@ static struct data_node *node_at(struct topology *t, struct bytes url)
 
 struct data_node *topology_find_node(struct topology *t, struct bytes url)
 {
-    struct data_node *found = node_at(t, url);
+    struct data_node *found = topology_node_at(t, url);
 
     for (struct data_node *n = t->nodes; found == NULL && n != NULL; n = n->next)
         if (bytes_eq(bytes_str(n->id), url))
@@ -134,7 +134,7 @@ int topology_node(struct topology *t, const struct addr *addr, struct data_node 
     int rc;
 
     addr_format(addr, url);
-    n = node_at(t, bytes_str(url));
+    n = topology_node_at(t, bytes_str(url));
     if (n == NULL) {
         if (t->node_count >= TOPOLOGY_NODES_MAX)
             return DFS_ENOSPC;
@@ -339,6 +339,8 @@ uint32_t topo_volume_named(const struct topo_volume *v)
 {
     uint32_t copies = replica_placement_copies(v->layout->placement);
 
+    if (v->by_set)
+        return v->inside_count;
     return v->replica_count < copies ? v->replica_count : copies;
 }
 
@@ -406,6 +408,37 @@ struct topo_usage topology_usage(struct topology *t, const char *collection)
     return sums;
 }
 
+static void consult_set(struct topology *t, struct topo_volume *v)
+{
+    if (t->sets.judge != NULL)
+        t->sets.judge(t->sets.arg, v);
+    if (!v->by_set)
+        return;
+    v->behind = NULL;
+    v->inside_count = 0;
+    for (uint32_t i = 0; i < v->replica_count; i++) {
+        struct replica r = v->replicas[i];
+
+        if (r.outside)
+            continue;
+        v->replicas[i] = v->replicas[v->inside_count];
+        v->replicas[v->inside_count++] = r;
+    }
+}
+
+static void tell_sets(struct topology *t, const struct topo_volume *v)
+{
+    if (t->sets.on_copies != NULL)
+        t->sets.on_copies(t->sets.arg, v->id);
+}
+
+static void tell(struct topology *t, const struct topo_volume *v, struct replica *r, bool added)
+{
+    if (r->told != added && t->on_location != NULL)
+        t->on_location(t->arg, r->node, v->id, added);
+    r->told = added;
+}
+
 /* Every change of a volume's replicas stands between these two.  The first takes the volume out of all sums ... */
 static void begin_change(struct topology *t, struct topo_volume *v)
 {
@@ -415,13 +448,17 @@ static void begin_change(struct topology *t, struct topo_volume *v)
         v->replicas[i].node->digest -= v->replicas[i].digest;
 }
 
-/* ... and the second puts it back, or frees it when no replica is left. */
+/* ... and the second puts it back and tells clients, or frees it when no replica is left. */
 static void end_change(struct topology *t, struct topo_volume *v)
 {
     if (v->replica_count == 0) {
         remove_volume(t, v);
         return;
     }
+    for (uint32_t i = topo_volume_named(v); i < v->replica_count; i++)
+        tell(t, v, &v->replicas[i], false);
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        tell(t, v, &v->replicas[i], true);
     add_usage(&v->layout->usage, usage_of(t, v), 1);
     for (uint32_t i = 0; i < v->replica_count; i++)
         v->replicas[i].node->digest += v->replicas[i].digest;
@@ -465,12 +502,6 @@ static int add_replica(struct topo_volume *v, struct data_node *n, struct replic
     return 0;
 }
 
-static void tell(struct topology *t, const struct topo_volume *v, uint32_t i, bool added)
-{
-    if (t->on_location != NULL)
-        t->on_location(t->arg, v->replicas[i].node, v->id, added);
-}
-
 /* Copies of one volume only grow, and after a vacuum they count one more. */
 static bool is_ahead(const struct replica *a, const struct replica *b)
 {
@@ -489,7 +520,7 @@ static void note_behind(struct topo_volume *v, const struct data_node *n)
 }
 
 /* The copy at `one` is one too many.  It takes the place of one that clients are told of, if it is ahead of that. */
-static void rank(struct topology *t, struct topo_volume *v, uint32_t one)
+static void rank(struct topo_volume *v, uint32_t one)
 {
     struct replica newer = v->replicas[one];
     uint32_t at = 0;
@@ -499,23 +530,19 @@ static void rank(struct topology *t, struct topo_volume *v, uint32_t one)
             at = i;
     if (!is_ahead(&newer, &v->replicas[at]))
         return;
-    tell(t, v, at, false);
     v->replicas[one] = v->replicas[at];
     v->replicas[at] = newer;
-    tell(t, v, at, true);
     if (v->behind == v->replicas[one].node)
         v->behind = NULL;
 }
 
 /* After each report: the first one of a server that has just opened the volume has no numbers. */
-static void name_copies(struct topology *t, struct topo_volume *v, const struct data_node *n, bool new)
+static void name_copies(struct topo_volume *v, const struct data_node *n, bool new)
 {
     uint32_t at = (uint32_t)(topo_volume_replica(v, n) - v->replicas);
 
     if (at >= topo_volume_named(v))
-        rank(t, v, at);
-    else if (new)
-        tell(t, v, at, true);
+        rank(v, at);
     if (new && v->replica_count > topo_volume_named(v))
         log_warning("volume %u has %u copies, and its replication asks for %u: the one at %s is not used while the others are "
                     "there", v->id, v->replica_count, topo_volume_named(v), v->replicas[v->replica_count - 1].node->url);
@@ -524,15 +551,11 @@ static void name_copies(struct topology *t, struct topo_volume *v, const struct 
 /* A volume may come back under another placement or ttl (configured anew): it moves to that layout. */
 static void move_layout(struct topology *t, struct topo_volume *v, struct volume_layout *l)
 {
-    uint32_t before = topo_volume_named(v), now;
-
     volume_layout_remove(v->layout, v);
     v->layout->volume_count--;
     l->volume_count++;
     v->layout = l;
-    now = topo_volume_named(v);
-    for (uint32_t i = before < now ? before : now; i < before || i < now; i++)
-        tell(t, v, i, i < now);
+    tell_sets(t, v);
 }
 
 /* Counts what arrived: what a report shows beyond what any copy had before.  Every copy reports the same ids, so the first to do so
@@ -572,7 +595,7 @@ static int refuse_copy(struct topology *t, struct data_node *n, const struct vol
 /* Copies are configured anew one after the other: the volume follows when all say the same. */
 static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
 {
-    for (uint32_t i = 0; i < v->replica_count; i++)
+    for (uint32_t i = 0; i < (v->by_set ? v->inside_count : v->replica_count); i++)
         if (replica_placement_to_byte(v->replicas[i].placement) != replica_placement_to_byte(rp))
             return false;
     return true;
@@ -586,7 +609,7 @@ static void ask_again(struct topo_volume *v)
 
     if (moves)
         v->replicas[0].node->wants_list = true;
-    for (uint32_t i = topo_volume_named(v); i < v->replica_count; i++)
+    for (uint32_t i = topo_volume_named(v); i < v->replica_count && !v->by_set; i++)
         for (uint32_t k = 0; k < topo_volume_named(v); k++)
             v->replicas[i].node->wants_list |= is_ahead(&v->replicas[i], &v->replicas[k]);
 }
@@ -594,17 +617,15 @@ static void ask_again(struct topo_volume *v)
 static void drop_replica(struct topology *t, struct data_node *n, struct topo_volume *v)
 {
     struct replica *rep = topo_volume_replica(v, n);
-    uint32_t at = (uint32_t)(rep - v->replicas), named = topo_volume_named(v);
 
     CHECK(rep != NULL);
     begin_change(t, v);
     volume_layout_leave_lane(rep);
-    if (at < named)
-        tell(t, v, at, false);
+    tell(t, v, rep, false);
     *rep = v->replicas[--v->replica_count];
     data_node_remove_volume(n, v);
-    if (at < named && v->replica_count >= named)
-        tell(t, v, at, true); /* a copy that was one too many takes its place */
+    consult_set(t, v);
+    tell_sets(t, v);
     ask_again(v);
     end_change(t, v);
 }
@@ -648,7 +669,7 @@ static int judge_copy(struct topology *t, struct data_node *n, const struct volu
         return refused_copies_find(&n->refused, r->id) != NULL ? refuse_copy(t, n, r) : 0;
     if (own != NULL && v->replica_count == 1)
         return 0; /* it alone says what the volume is */
-    if (own != NULL && same_files(v->layout, l))
+    if ((own != NULL || (v->by_set && n->standing != STANDING_STRANGER)) && same_files(v->layout, l))
         return 0; /* at most its replication was configured anew, and that of the others will be */
     if (own == NULL && v->layout == l) {
         if (v->replica_count < replica_placement_copies(l->placement))
@@ -678,6 +699,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->compact_revision = r->compact_revision;
     rep->modified_s = r->modified_s;
     rep->disk_id = r->disk_id;
+    rep->located = !r->fresh;
     rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;
     rep->seen_beat = r->fresh ? n->beat_seq + 1 : n->beat_seq;
 }
@@ -719,8 +741,13 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
     if (rc == 0) {
         size = topo_volume_size(v);
         files = most_files(v);
+        if (!rep->located || rep->disk_id != r->disk_id || v->replica_count > topo_volume_named(v))
+            tell_sets(t, v);
+        rep->came_late |= new && r->late;
         note_report(n, rep, r);
-        name_copies(t, v, n, new);
+        consult_set(t, v);
+        if (!v->by_set)
+            name_copies(v, n, new);
         if (v->layout != l && all_agree(v, r->placement))
             move_layout(t, v, l);
         v->version = r->version;
@@ -781,6 +808,14 @@ void topology_amend(struct topology *t, struct topo_volume *v, const struct repl
 void topology_refresh(struct topology *t, struct topo_volume *v)
 {
     volume_layout_update(t, v);
+}
+
+void topology_relist(struct topology *t, struct topo_volume *v)
+{
+    begin_change(t, v);
+    consult_set(t, v);
+    ask_again(v);
+    end_change(t, v);
 }
 
 bool topology_scan(struct topology *t, uint32_t *cursor, void (*fn)(struct topo_volume *v, void *arg), void *arg)

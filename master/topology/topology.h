@@ -36,6 +36,7 @@ struct volume_report {
     int64_t modified_s;
     uint32_t disk_id;
     uint32_t digest; /* of the message that said all this; 0: it came in another way */
+    bool late;  /* it is no part of what its server had when it came */
     bool fresh; /* just made: a full beat that does not name it yet may still be on its way */
 };
 
@@ -51,6 +52,10 @@ struct replica {
     uint32_t seen_beat; /* node->beat_seq of the last full beat that named it, or that may miss it */
     struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
     bool read_only : 1, can_delete : 1; /* can_delete: though read-only */
+    bool located : 1;                   /* its server has told disk_id */
+    bool came_late : 1;                 /* after its server had named all that it had */
+    bool outside : 1;                   /* by_set: clients are not to be told of it */
+    bool told : 1;                      /* on_location() has been */
 };
 
 /* Ids handed out for a volume that no report has shown used. */
@@ -67,7 +72,10 @@ struct topo_volume {
     int32_t writable_index;         /* in layout->writable, or -1 */
     uint8_t version;
     uint8_t inline_count;           /* of inline_replicas */
-    bool nearly_full;               /* counted in layout->nearly_full_count */
+    uint8_t inside_count;           /* by_set: replicas that are not outside; they stand first */
+    bool nearly_full : 1;           /* counted in layout->nearly_full_count */
+    bool by_set : 1;                /* its replica set says which copies count, not their sizes */
+    bool incomplete : 1;            /* by_set: a write would not reach all that it needs */
     struct volume_layout *layout;
     struct replica *replicas;       /* inline_replicas, until there are more */
     struct volume_due *due;         /* or NULL */
@@ -76,6 +84,15 @@ struct topo_volume {
     struct vacuum_backoff *vacuum_backoff; /* while its vacuum fails, else NULL; freed with the volume */
     struct topo_volume *next;       /* hash chain */
     struct replica inline_replicas[];
+};
+
+/* The replica sets; zeroed without any. */
+struct topology_sets {
+    /* Sets by_set, incomplete, and each replica's outside. */
+    void (*judge)(void *arg, struct topo_volume *v);
+    /* A copy has come, gone, or become another kind.  It only takes a note. */
+    void (*on_copies)(void *arg, uint32_t volume_id);
+    void *arg;
 };
 
 struct topology {
@@ -92,6 +109,7 @@ struct topology {
     /* A replica that clients are told of appeared (added) or went; may be NULL. */
     void (*on_location)(void *arg, struct data_node *node, uint32_t volume_id, bool added);
     void *arg;
+    struct topology_sets sets;
 };
 
 /* For frequent walks whose order does not matter: several times faster than the list, where each step waits for memory. */
@@ -110,6 +128,8 @@ int topology_init(struct topology *t, uint64_t size_limit_bytes);
 void topology_release(struct topology *t);
 
 /* By "host:port", up or down; NULL. */
+struct data_node *topology_node_at(struct topology *t, struct bytes url);
+/* The same, or by its own name; walks all nodes for that. */
 struct data_node *topology_find_node(struct topology *t, struct bytes url);
 /* Finds or makes.  DFS_ENOMEM, DFS_ENOSPC. */
 int topology_node(struct topology *t, const struct addr *addr, struct data_node **out);
@@ -140,11 +160,14 @@ void topology_decay(struct data_node *n);
 void topology_amend(struct topology *t, struct topo_volume *v, const struct replica *to);
 /* Call it after changing what decides whether the volume takes writes. */
 void topology_refresh(struct topology *t, struct topo_volume *v);
+/* The same for what sets.judge() goes by. */
+void topology_relist(struct topology *t, struct topo_volume *v);
 
 /* The copy on that node, or NULL; valid until a replica of the volume comes or goes. */
 struct replica *topo_volume_replica(struct topo_volume *v, const struct data_node *n);
 /* Clients are told of as many copies as its placement asks for: those that stand first.  Further ones, of a folder that was copied
- * or a volume on its way to another server, get no writes, and would answer with what is out of date. */
+ * or a volume on its way to another server, get no writes, and would answer with what is out of date.  With by_set
+ * they are told of the full members, and there may be none. */
 uint32_t topo_volume_named(const struct topo_volume *v);
 bool topo_volume_names(const struct topo_volume *v, const struct data_node *n);
 /* Greatest size that a replica reports. */

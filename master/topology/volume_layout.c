@@ -95,13 +95,16 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
 
     if (v->taken_as != NULL)
         return v->taken_as;
-    if (v->replica_count < replica_placement_copies(v->layout->placement))
+    if (v->by_set ? v->incomplete : v->replica_count < replica_placement_copies(v->layout->placement))
         return "missing copies";
     if (v->behind != NULL && topo_volume_names(v, v->behind))
         return "its newest copy is away";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (v->replicas[i].node->maintenance)
             return "in maintenance";
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        if (v->replicas[i].node->avoided != NULL)
+            return v->replicas[i].node->avoided;
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (v->replicas[i].read_only)
             return size >= t->size_limit_bytes ? "full" : "read-only";

@@ -1,0 +1,219 @@
+/* An entry that has failed may take effect all the same.  So it stays on its way, and its servers without a lease, until the same
+ * entry has been committed, which changes nothing a second time. */
+#include "master/sets/changes.h"
+
+#include <stdlib.h>
+
+#include "master/sets/news.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define BATCH_SETS_MAX (SET_CHANGES_BYTES_MAX / SET_CHANGE_BYTES(0))
+#define BATCH_MOVES_MAX 1024u
+
+struct move {
+    uint32_t volume_id, place;
+    uint8_t from, to; /* enum copy_role */
+    uint8_t cause;
+};
+
+struct batch {
+    LIST_ENTRY(batch) entry;
+    struct keeper *keeper; /* NULL: abandoned */
+    bool proposed;
+    struct codec changes;
+    uint32_t count, move_count;
+    uint32_t volume_ids[BATCH_SETS_MAX];
+    struct move moves[BATCH_MOVES_MAX];
+};
+
+static void detach(struct batch *b)
+{
+    LIST_REMOVE(b, entry);
+    b->keeper->batch_count--;
+    b->keeper = NULL;
+}
+
+static void batch_free(struct batch *b)
+{
+    codec_release(&b->changes);
+    free(b);
+}
+
+/* A line for each cause, not for each of a server's thousand volumes. */
+static void log_moves(const struct batch *b)
+{
+    static const char *const texts[] = {
+        [CAUSE_LOST] = "is out, since its server is away",
+        [CAUSE_RESIGNED] = "has resigned, and is out",
+        [CAUSE_RETIRED] = "is not needed, and is out",
+        [CAUSE_GIVEN_UP] = "is awaited no longer",
+        [CAUSE_BACK] = "is back, and catches up",
+        [CAUSE_BROUGHT] = "was brought by an operator",
+        [CAUSE_PLANNED] = "is being filled",
+        [CAUSE_FILLED] = "is a full member",
+        [CAUSE_ACCEPTED] = "is accepted as it is",
+    };
+
+    for (uint32_t cause = 0; cause < ARRAY_LEN(texts); cause++) {
+        const struct move *first = NULL;
+        uint32_t count = 0;
+
+        for (const struct move *m = b->moves; m < b->moves + b->move_count; m++)
+            if (m->cause == cause && count++ == 0)
+                first = m;
+        if (first == NULL || texts[cause] == NULL)
+            continue;
+        const char *url = b->keeper->agreed->places[first->place - 1].server;
+
+        if (count == 1)
+            log_info("volume %u at %s %s", first->volume_id, url, texts[cause]);
+        else
+            log_info("volume %u at %s %s; the same for %u more", first->volume_id, url, texts[cause], count - 1);
+    }
+}
+
+static void end_move(struct keeper *k, const struct move *m)
+{
+    struct place_note *p = ledger_place(k, m->place);
+    struct agreed_set set;
+
+    if (m->from == ROLE_FULL && --p->outs == 0 && p->owner != NULL)
+        news_wake(p->owner);
+    agreed_sets_find(&k->agreed->sets, m->volume_id, &set);
+    if (k->watch.changed != NULL && agreed_set_role(&set, m->place) == m->to)
+        k->watch.changed(k->watch.arg, m->volume_id, m->place, m->from, m->to, m->cause);
+}
+
+static void end_batch(struct batch *b)
+{
+    struct keeper *k = b->keeper;
+
+    log_moves(b);
+    for (uint32_t i = 0; i < b->count; i++) {
+        struct volume_note *v = id_table_find(&k->volumes, b->volume_ids[i]);
+
+        v->changing = false;
+        ledger_touch(k, v->id);
+    }
+    for (uint32_t i = 0; i < b->move_count; i++)
+        end_move(k, &b->moves[i]);
+    detach(b);
+}
+
+static void on_proposed(void *arg, int rc, const char *why)
+{
+    struct batch *b = arg;
+
+    (void)why; /* the group has logged it */
+    b->proposed = false;
+    if (rc == 0 && b->keeper != NULL)
+        end_batch(b);
+    if (b->keeper == NULL)
+        batch_free(b);
+}
+
+static void propose(struct batch *b)
+{
+    struct entry e = {.op = ENTRY_SETS, .changes = codec_written(&b->changes)};
+
+    b->proposed = group_propose(b->keeper->group, &e, on_proposed, b) == 0;
+}
+
+void changes_propose(struct keeper *k)
+{
+    if (k->batch != NULL)
+        propose(k->batch);
+    k->batch = NULL;
+}
+
+void changes_retry(struct keeper *k)
+{
+    changes_propose(k);
+    for (struct batch *b = LIST_FIRST(&k->batches); b != NULL; b = LIST_NEXT(b, entry))
+        if (!b->proposed)
+            propose(b);
+}
+
+void changes_abandon(struct keeper *k)
+{
+    k->batch = NULL;
+    for (struct batch *b = LIST_FIRST(&k->batches), *next; b != NULL; b = next) {
+        next = LIST_NEXT(b, entry);
+        detach(b);
+        if (!b->proposed)
+            batch_free(b);
+    }
+}
+
+/* Has k->batch be one that takes any change. */
+static int make_room(struct keeper *k)
+{
+    struct batch *b = k->batch;
+
+    if (b != NULL && b->changes.n + SET_CHANGE_BYTES(AGREED_MEMBERS_MAX) <= SET_CHANGES_BYTES_MAX &&
+        b->move_count + 2 * AGREED_MEMBERS_MAX <= BATCH_MOVES_MAX)
+        return 0;
+    changes_propose(k);
+    if (k->batch_count >= CHANGES_BATCHES_MAX)
+        return DFS_EBUSY;
+    b = calloc(1, sizeof *b);
+    if (b == NULL || (b->changes.out = malloc(SET_CHANGES_BYTES_MAX)) == NULL) {
+        free(b);
+        return DFS_ENOMEM;
+    }
+    b->changes.cap = SET_CHANGES_BYTES_MAX;
+    b->keeper = k;
+    LIST_INSERT_HEAD(&k->batches, b, entry);
+    k->batch_count++;
+    k->batch = b;
+    return 0;
+}
+
+static void add_move(struct batch *b, const struct survey *s, const struct verdict *v, uint32_t place)
+{
+    const struct surveyed_copy *c = survey_copy(s, place);
+    struct move m = {s->set.volume_id, place, (uint8_t)agreed_set_role(&s->set, place), (uint8_t)agreed_set_role(&v->set, place), 0};
+
+    if (m.from == m.to)
+        return;
+    m.cause = c != NULL ? v->causes[c - s->copies] : m.to == ROLE_FILLING ? CAUSE_PLANNED : CAUSE_FOUND;
+    ledger_place(b->keeper, place)->outs += m.from == ROLE_FULL;
+    b->moves[b->move_count++] = m;
+}
+
+static int refuse_for_room(uint32_t volume_id)
+{
+    static struct log_gate gate;
+    uint64_t more;
+
+    if (log_every(&gate, 60000, &more))
+        log_error("the masters' log has no room for the set of volume %u: its sets take %u MB", volume_id,
+                  AGREED_SETS_BYTES_MAX >> 20);
+    return DFS_ENOSPC;
+}
+
+int changes_add(struct keeper *k, const struct survey *s, const struct verdict *v)
+{
+    struct agreed_set set = v->set;
+    struct volume_note *note;
+    int rc = agreed_sets_have_room(&k->agreed->sets, &s->set, &set) ? make_room(k) : refuse_for_room(set.volume_id);
+
+    CHECK(k->rules && v->changes && !s->changing);
+    if (rc != 0)
+        return rc;
+    note = ledger_volume(k, set.volume_id);
+    if (note == NULL)
+        return DFS_ENOMEM;
+    note->changing = true;
+    set_change_code(&k->batch->changes, &(uint32_t){s->set.generation}, &set);
+    k->batch->volume_ids[k->batch->count++] = set.volume_id;
+    for (uint32_t i = 0; i < s->set.count; i++)
+        add_move(k->batch, s, v, s->set.members[i].place);
+    for (uint32_t i = 0; i < set.count; i++)
+        if (agreed_set_role(&s->set, set.members[i].place) == ROLE_OUTSIDE)
+            add_move(k->batch, s, v, set.members[i].place);
+    ledger_wake(k);
+    return 0;
+}

@@ -1,0 +1,17 @@
+/* What clients and operators are told of the sets, on every master, from what it has applied.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_SETS_LISTING_H
+#define DFS_MASTER_SETS_LISTING_H
+
+#include "master/group/agreed.h"
+#include "master/topology/topology.h"
+#include "net/jsonw.h"
+
+/* So many sets are listed at once. */
+#define LISTING_SETS_MAX 100000u
+
+/* topology.judge; arg: the keeper. */
+void listing_judge(void *arg, struct topo_volume *v);
+/* The document of /vol/sets, for the ids from `first` to `last`. */
+void listing_json(const struct agreed *a, uint32_t first, uint32_t last, struct jsonw *w);
+
+#endif

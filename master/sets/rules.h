@@ -1,0 +1,34 @@
+/* What follows from a survey: the next set, and orders to servers (DESIGN.md in this folder has the rules as a table).
+ * Pure; any thread. */
+#ifndef DFS_MASTER_SETS_RULES_H
+#define DFS_MASTER_SETS_RULES_H
+
+#include "master/sets/keeper.h"
+
+/* A set that becomes sure leaps over so many generations, which the lost log may have used. */
+#define RULES_LEAP 1024u
+
+struct verdict {
+    bool changes;
+    struct agreed_set set; /* with its next generation, if it changes */
+    bool again;            /* time alone may lead to another verdict */
+    /* By the index of the survey's copies: */
+    uint8_t causes[SURVEY_COPIES_MAX]; /* enum set_cause */
+    uint8_t orders[SURVEY_COPIES_MAX]; /* DfsPb__OrderKind, for the present generation */
+};
+
+/* What is due without anybody's asking. */
+void rules_judge(const struct survey *s, struct verdict *out);
+/* Whether the copy knows of a set that the log lacks. */
+bool rules_is_ahead(const struct survey *s, uint32_t generation);
+/* The log takes over such a set, of which a server has told generation, members and SET_IS_LOOSE. */
+void rules_adopt(const struct survey *s, const struct agreed_set *told, struct verdict *out);
+
+/* What the calls of keeper.h with these names do, and their errors. */
+int rules_fill(const struct survey *s, uint32_t place, struct verdict *out);
+int rules_retire(const struct survey *s, uint32_t place, struct verdict *out);
+int rules_give_up(const struct survey *s, uint32_t place, struct verdict *out);
+int rules_accept(const struct survey *s, uint32_t place, struct verdict *out);
+int rules_write_off(const struct survey *s, struct verdict *out);
+
+#endif
