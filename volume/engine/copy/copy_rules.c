@@ -191,18 +191,16 @@ static uint64_t change_of_digest(const struct needle_write *w, const struct need
 void copy_rules_stored(const struct needle_write *w, const struct needle *n, struct undo_log *undos)
 {
     struct ledger *l = w->volume->ledger;
-    uint64_t old_ns = time_here(w);
+    uint64_t old_ns = time_here(w), old_max_ns = old_ns != 0 ? old_ns : l->recent_from_ns;
 
     if (w->generation != 0 && w->undo.count == 0)
         undo_log_add(undos, &(struct undo_entry){atomic_load(&l->era), n->key, n->append_at_ns, old_ns, w->old.checksum,
                                                  w->old.live});
-    /* A later version has given way: what it had changed is still in the ring, and cannot be taken off any more. */
-    if (old_ns > n->append_at_ns)
-        l->steps_from_ns = time_later(l->steps_from_ns, old_ns);
-    else if (w->merged != NULL && old_ns == 0 && w->merged->call->terms.yields_ns > n->append_at_ns)
-        l->steps_from_ns = time_later(l->steps_from_ns, l->recent_from_ns);
+    /* Where a later version has given way, the ring cannot tell any more what was there before that one. */
+    if (old_max_ns > n->append_at_ns)
+        l->steps_from_ns = time_later(l->steps_from_ns, old_max_ns);
     if (w->old.live)
-        ledger_replace(l, n->key, &w->old.value, !w->old.damaged);
+        ledger_replace(l, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= l->kept.newest_ns);
     ledger_add(l, n->key, n->append_at_ns, change_of_digest(w, n));
     if (has_times(w) ? w->is_delete : w->merged == NULL)
         ledger_remember(l, n->key, n->append_at_ns, ledger_guard(l).generation != 0 || w->generation != 0);

@@ -133,6 +133,18 @@ static uint64_t step_of(uint64_t time_ns)
     return time_ns / COPY_CUT_STEP_NS + (time_ns % COPY_CUT_STEP_NS != 0);
 }
 
+/* Before the agreed cut moves or is relied on: so it is still the one at which the guard began to await. */
+static void follow_guard(struct ledger *l)
+{
+    bool awaits = ledger_guard(l).awaits;
+
+    if (atomic_load(&l->guard) == 0)
+        return; /* none was given since the start */
+    if (awaits && !l->kept.awaiting)
+        l->kept.awaited_ns = l->kept.agreed_ns;
+    l->kept.awaiting = awaits;
+}
+
 static uint64_t with_margin(uint64_t cut_ns)
 {
     return cut_ns > LEDGER_AWAIT_MARGIN_NS ? cut_ns - LEDGER_AWAIT_MARGIN_NS : 0;
@@ -162,6 +174,7 @@ void ledger_add(struct ledger *l, uint64_t key, uint64_t time_ns, uint64_t delta
     uint64_t step = step_of(time_ns), newest = step_of(l->kept.newest_ns);
 
     if (step > newest) {
+        follow_guard(l);
         mark_end(l, &l->kept.marks);
         for (uint64_t i = 0; i < step - newest && i < LEDGER_STEPS; i++)
             l->steps[(step - i) % LEDGER_STEPS] = 0;
@@ -217,16 +230,6 @@ int ledger_digest_at(const struct ledger *l, uint64_t cut_ns, uint64_t *out)
     while (step < newest)
         *out -= l->steps[++step % LEDGER_STEPS];
     return 0;
-}
-
-/* Before the agreed cut moves or is relied on: so it is still the one at which the guard began to await. */
-static void follow_guard(struct ledger *l)
-{
-    bool awaits = ledger_guard(l).awaits;
-
-    if (awaits && !l->kept.awaiting)
-        l->kept.awaited_ns = l->kept.agreed_ns;
-    l->kept.awaiting = awaits;
 }
 
 void ledger_agree(struct ledger *l, uint64_t cut_ns)
