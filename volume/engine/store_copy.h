@@ -80,7 +80,7 @@ struct copy_terms {
     uint64_t agreed_ns;
     /* What is here gives way if its time is up to this: the cut, for a filling member; else 0.  Behind that the later time wins, of
      * equal ones the greater checksum, and a record beats a tombstone.  Where records have no times (versions 1 and 2), all gives
-     * way but what was written behind this cut or, with 0, behind the closed one. */
+     * way but what was written behind this cut; with 0, only a damaged record does. */
     uint64_t yields_ns;
 };
 /* Verifies the records and appends those that win, byte for byte; they are on the disk when it returns.  Closed cuts, cookies, a

@@ -139,7 +139,7 @@ static bool wins(const struct model *m, struct crig_version v, struct crig_versi
         return v.time_ns > old.time_ns;
     if (crig_hash(&m->c, v) == crig_hash(&m->c, old))
         return false;
-    if (old.time_ns <= (timed(m) || yields_ns != 0 ? yields_ns : m->closed_ns) || v.time_ns > old.time_ns)
+    if ((old.time_ns <= yields_ns && yields_ns != 0) || v.time_ns > old.time_ns)
         return true;
     return v.time_ns == old.time_ns && v.live && (!old.live || checksum_of(m, v) > checksum_of(m, old));
 }
@@ -160,7 +160,7 @@ static void merge_one(struct model *m, uint64_t yields_ns)
 
 static void step_merge(struct model *m)
 {
-    merge_one(m, 0);
+    merge_one(m, timed(m) || draw(4) == 0 ? 0 : m->closed_ns);
 }
 
 static void agree(struct model *m, uint64_t cut_ns)
@@ -168,6 +168,9 @@ static void agree(struct model *m, uint64_t cut_ns)
     assert_int_equal(store_copy_agree(m->c.e.store, VOLUME, m->c.guard.generation, cut_ns), 0);
     m->agreed_ns = cut_ns > m->agreed_ns ? cut_ns : m->agreed_ns;
     close_up_to(m, cut_ns);
+    for (uint32_t i = 0; i < KEYS; i++) /* times that no live record tells are forgotten, and with them the undo */
+        if (m->now[i].time_ns <= cut_ns && (!m->now[i].live || !timed(m)))
+            m->before[i].key = 0;
 }
 
 static void step_agree(struct model *m)
@@ -231,12 +234,24 @@ static void step_checkpoint(struct model *m)
 }
 
 /* A copy of the files of a running store is what a kill leaves. */
+static void copy_volume(const char *from, const char *to)
+{
+    static const char *const names[] = {"3.dat", "3.idx", "3.vif", "3.ckp"};
+
+    for (size_t i = 0, n; i < ARRAY_LEN(names); i++) {
+        char *content = vrig_read_file(from, names[i], &n);
+
+        vrig_write_file(to, names[i], content, n);
+        free(content);
+    }
+}
+
 static void step_reopen(struct model *m)
 {
     char *killed = draw(3) != 0 ? tmpdir_new("copy-model") : NULL;
 
     if (killed != NULL)
-        vrig_copy_folder(m->dir, killed);
+        copy_volume(m->dir, killed);
     engine_close(&m->c.e);
     if (killed != NULL) {
         tmpdir_free(m->dir);

@@ -239,6 +239,21 @@ static void a_sound_record_replaces_a_damaged_one_and_never_the_reverse(void **s
     free((void *)bad.record.p);
 }
 
+static void a_time_that_cannot_be_neither_wins_nor_sets_the_clock(void **state)
+{
+    const uint64_t far_s = 4000000000;
+
+    (void)state;
+    assert_int_equal(write_it(file(1, 1, 5)), 0);
+    assert_int_equal(merge(file(1, far_s, 6)), DFS_EEXIST);
+    assert_int_equal(merge(tombstone(1, far_s)), DFS_EEXIST);
+    assert_int_equal(merge(file(2, far_s, 6)), 0);
+    assert_int_equal(merge(file(2, far_s, 6)), DFS_EEXIST);
+    assert_false(sum_differs());
+    assert_int_equal(crig_facts(&c).newest_ns, T(1));
+    assert_int_equal(write_it(tombstone(2, 2)), 0);
+}
+
 static void a_ledger_does_not_outlive_its_files(void **state)
 {
     (void)state;
@@ -311,6 +326,7 @@ int main(void)
         TEST(what_an_awaited_copy_has_missed_stays),
         TEST(vacuum_gives_way_to_fills_readers_and_a_new_set),
         TEST(a_sound_record_replaces_a_damaged_one_and_never_the_reverse),
+        TEST(a_time_that_cannot_be_neither_wins_nor_sets_the_clock),
         TEST(a_ledger_does_not_outlive_its_files),
         TEST(a_sum_is_right_while_writes_go_on),
     };

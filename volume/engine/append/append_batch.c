@@ -284,7 +284,8 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
                                .checksum = needle_tombstone_checksum(w->old.checksum)};
     else
         r->n = w->meta;
-    r->n.append_at_ns = w->stamped_ns;
+    if (!is_ready_made(w))
+        r->n.append_at_ns = w->stamped_ns;
     rc = encode(b, r);
     if (rc != 0) {
         b->end_ns = before_ns;

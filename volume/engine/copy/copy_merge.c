@@ -4,6 +4,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/copy/copy_rules.h"
 #include "volume/engine/copy/copy_view.h"
@@ -20,6 +21,7 @@ struct merge {
     struct store *store;
     struct volume *volume;
     uint8_t version;
+    uint64_t now_ns;
     struct merged *part;
     uint32_t count;
 };
@@ -66,6 +68,8 @@ static void prepare(struct merge *g, struct merged *m, struct copy_version *v)
     };
     if (v->rc == DFS_EAGAIN && !m->write.is_delete && decode_record(g->version, m) != 0)
         m->write.rc = DFS_ECORRUPT;
+    if (!ledger_time_may_be(m->write.append_at_ns, g->now_ns))
+        m->write.append_at_ns = COPY_TIME_MIN_NS;
 }
 
 /* Leaves DFS_EAGAIN in the last version of each key. */
@@ -178,6 +182,7 @@ static int begin_on_writer(struct volume *v, void *arg)
     g->version = v->sb.version;
     if (ledger_guard(v->ledger).filling)
         ledger_close(v->ledger, g->call.terms.yields_ns);
+    g->now_ns = max_u64(clock_wall_ns(), copy_rules_time_to_pass(v));
     return 0;
 }
 

@@ -84,11 +84,9 @@ static int judge_write(struct needle_write *w, const struct undo_log *undos)
 
 static bool gives_way(const struct needle_write *w, uint64_t here_ns)
 {
-    const struct copy_terms *terms = &w->merged->call->terms;
+    uint64_t yields_ns = w->merged->call->terms.yields_ns;
 
-    if (has_times(w) || terms->yields_ns != 0)
-        return here_ns <= terms->yields_ns;
-    return terms->generation != 0 && here_ns <= atomic_load(&w->volume->ledger->closed_ns);
+    return here_ns <= yields_ns && (has_times(w) || yields_ns != 0);
 }
 
 /* The record here stays if it verifies. */
@@ -111,7 +109,8 @@ static int judge_as_spare(struct needle_write *w)
 static int judge_against_record(struct needle_write *w)
 {
     uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
-    bool rival = !w->is_delete && (has_times(w) ? at_ns == w->old.append_at_ns : w->old.value.size == w->meta.body_bytes);
+    bool rival = !w->is_delete &&
+                 (has_times(w) ? w->meta.append_at_ns == w->old.append_at_ns : w->old.value.size == w->meta.body_bytes);
 
     if (rival && is_alike(w))
         return judge_as_spare(w);
@@ -194,14 +193,14 @@ void copy_rules_stored(const struct needle_write *w, const struct needle *n, str
     uint64_t old_ns = time_here(w), old_max_ns = old_ns != 0 ? old_ns : l->recent_from_ns;
 
     if (w->generation != 0 && w->undo.count == 0)
-        undo_log_add(undos, &(struct undo_entry){atomic_load(&l->era), n->key, n->append_at_ns, old_ns, w->old.checksum,
+        undo_log_add(undos, &(struct undo_entry){atomic_load(&l->era), n->key, w->stamped_ns, old_ns, w->old.checksum,
                                                  w->old.live});
     /* Where a later version has given way, the ring cannot tell any more what was there before that one. */
-    if (old_max_ns > n->append_at_ns)
+    if (old_max_ns > w->stamped_ns)
         l->steps_from_ns = time_later(l->steps_from_ns, old_max_ns);
     if (w->old.live)
         ledger_replace(l, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= l->kept.newest_ns);
-    ledger_add(l, n->key, n->append_at_ns, change_of_digest(w, n));
+    ledger_add(l, n->key, w->stamped_ns, change_of_digest(w, n));
     if (has_times(w) ? w->is_delete : w->merged == NULL)
-        ledger_remember(l, n->key, n->append_at_ns, ledger_guard(l).generation != 0 || w->generation != 0);
+        ledger_remember(l, n->key, w->stamped_ns, ledger_guard(l).generation != 0 || w->generation != 0);
 }

@@ -7,8 +7,6 @@
 #include "volume/engine/open/volume_load.h"
 
 #define NS_PER_S 1000000000ull
-/* No checksum covers a time.  One that lies further ahead is damage, and must not set the clocks of the whole set. */
-#define AHEAD_MAX_NS (NS_PER_S * 86400 * 365)
 
 struct replay {
     struct ledger *ledger; /* a scratch one */
@@ -19,7 +17,7 @@ struct replay {
 
 static uint64_t plausible(uint64_t time_ns, uint64_t now_ns)
 {
-    return time_ns <= now_ns + AHEAD_MAX_NS ? time_ns : now_ns;
+    return ledger_time_may_be(time_ns, now_ns) ? time_ns : now_ns;
 }
 
 static uint64_t rows_of(const struct load *l, uint64_t idx_bytes)
