@@ -160,7 +160,7 @@ const struct option option_table[] = {
     {"port.grpc", NULL, IN_MASTER, OPTION_U32, MASTER(port_grpc), 0, 0, 65535, NULL, "0", "port",
      "gRPC port; 0: the HTTP port plus 10000", NULL},
     {"port.admin", NULL, IN_MASTER, OPTION_U16, MASTER(port_admin), 0, 0, 65535, NULL, "0", "port",
-     "serve /vol/grow, /vol/vacuum and /col/delete only here; 0: at the HTTP port", NULL},
+     "serve /vol/grow, /col/delete and other orders only here; 0: at the HTTP port", NULL},
     {"ip.admin", NULL, IN_MASTER, OPTION_TEXT, MASTER(ip_admin), 0, 0, 0, NULL, "127.0.0.1", "address",
      "the address of port.admin; empty: that of -ip.bind", NULL},
     {"dir", "mdir", IN_MASTER, OPTION_TEXT, MASTER(dir), 0, 0, 0, NULL, "", "folder",

@@ -1,6 +1,7 @@
 #include "master/leadership.h"
 
 #include "master/assign.h"
+#include "master/repair/repair.h"
 #include "master/sets/keeper.h"
 
 static void on_lost(struct master_server *m)
@@ -41,6 +42,7 @@ void leadership_update(void *arg)
         on_gained(m);
     }
     keeper_update(m->keeper);
+    repair_update(m->repair);
     if (strcmp(m->leader, v->leader) != 0) {
         memcpy(m->leader, v->leader, sizeof m->leader);
         on_leader_changed(m);

@@ -10,6 +10,7 @@
 #include "master/master.h"
 #include "master/membership.h"
 #include "master/node_reach.h"
+#include "master/repair/repair.h"
 #include "master/sets/keeper.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -292,6 +293,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = keeper_new(m, &m->keeper);
     if (rc == 0)
+        rc = repair_new(m, &m->repair);
+    if (rc == 0)
         rc = master_metrics_init(m);
     if (rc == 0)
         rc = start_client(m);
@@ -398,6 +401,7 @@ void master_server_free(struct master_server *m)
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
     keeper_free(m->keeper);
+    repair_free(m->repair);
     plans_release(&m->grower.plans);
     topology_release(&m->topology);
     sequencer_free(m->sequencer);

@@ -157,7 +157,7 @@ static void count_place(struct place_count *c, const struct data_node *n, bool b
 
 /* How many servers fell out for which reason, with an example where that says more. */
 struct tally {
-    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, loading;
+    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading;
     const struct data_node *no_room_at[NO_ROOM_SHOWN];
     const char *resting_text;
     struct place_count centers, racks; /* of those that are left */
@@ -173,6 +173,8 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
     t->loading += n->loading;
     if (n->maintenance) {
         t->maintenance++;
+    } else if (!data_node_takes_data(n)) {
+        t->avoided++;
     } else if (data_node_free_slots(n) == 0 && n->no_room[0] != '\0') {
         if (t->no_room < NO_ROOM_SHOWN)
             t->no_room_at[t->no_room] = n;
@@ -219,7 +221,7 @@ static void add_servers(struct text *out, const struct tally *t)
 {
     const char *s = t->up == 1 ? "" : "s";
 
-    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->resting + t->loading == 0) {
+    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading == 0) {
         add(out, "%u volume server%s up", t->up, s);
         if (t->down > 0)
             add(out, ", %u down", t->down);
@@ -237,6 +239,8 @@ static void add_servers(struct text *out, const struct tally *t)
         add(out, "%s %u were in another place than asked for", comma(out), t->elsewhere);
     if (t->maintenance > 0)
         add(out, "%s %u were in maintenance", comma(out), t->maintenance);
+    if (t->avoided > 0)
+        add(out, "%s %u were drained, stopping or silent", comma(out), t->avoided);
     if (t->resting > 0)
         add(out, "%s %u had just failed to make one (%s)", comma(out), t->resting, t->resting_text);
     if (t->loading > 0)

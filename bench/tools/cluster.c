@@ -11,6 +11,7 @@
 
 #define EXIT_DEGRADED 3
 #define CHANGE_TIMEOUT_MS 60000u
+#define TIME_BYTES (sizeof "2026-12-25 00:12:17" - 1)
 
 struct order {
     const struct tool_options *options;
@@ -62,14 +63,35 @@ static void print_members(const struct surveyed *best)
            json_integer_value(json_object_get(best->group, "Term")), best->name);
 }
 
-static void print_copies(const json_t *copies)
+/* Each master knows what happened while it led.  The lines begin with their time. */
+static json_t *merge_histories(const struct survey *s)
 {
-    const json_t *history = json_object_get(copies, "History");
+    json_t *all = json_array();
+
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++) {
+        const json_t *lines = json_object_get(json_object_get(m->status, "Copies"), "History");
+
+        for (size_t i = 0, at = 0; json_is_string(json_array_get(lines, i)); i++) {
+            json_t *line = json_array_get(lines, i);
+
+            while (at < json_array_size(all) &&
+                   strncmp(json_string_value(json_array_get(all, at)), json_string_value(line), TIME_BYTES) <= 0)
+                at++;
+            json_array_insert(all, at, line);
+        }
+    }
+    return all;
+}
+
+static void print_copies(const struct survey *s, const json_t *copies)
+{
+    json_t *history = merge_histories(s);
 
     survey_print_lines(json_object_get(copies, "Story"));
     if (json_array_size(history) > 0)
         puts("\nWhat happened:");
     survey_print_lines(history);
+    json_decref(history);
 }
 
 static int run_status(struct order *o)
@@ -90,7 +112,7 @@ static int run_status(struct order *o)
     } else {
         survey_print_lines(json_object_get(o->best->group, "Summary"));
         survey_print_lines(remarks);
-        print_copies(copies);
+        print_copies(o->survey, copies);
         print_members(o->best);
     }
     json_decref(remarks);

@@ -135,11 +135,12 @@ int tool_drain(const struct tool_options *o, int argc, char **argv)
 
 int tool_accept(const struct tool_options *o, int argc, char **argv)
 {
-    char server[ADDR_TEXT_MAX], target[TARGET_MAX];
+    char server[ADDR_TEXT_MAX] = "none", target[TARGET_MAX];
     int status = 0;
 
-    if (argc != 2 || argv[0][0] == '\0' || argv[0][strspn(argv[0], "0123456789")] != '\0' || !read_server(argv[1], server))
-        return tool_usage("volume accept", "name a volume by its number, and its server as host:port");
+    if (argc != 2 || argv[0][0] == '\0' || argv[0][strspn(argv[0], "0123456789")] != '\0' ||
+        (strcmp(argv[1], server) != 0 && !read_server(argv[1], server)))
+        return tool_usage("volume accept", "name a volume by its number, and its server as host:port, or `none`");
     for (int apply = 0; status == 0 && apply <= !o->dry_run; apply++) { /* the warning comes first */
         snprintf(target, sizeof target, "/vol/accept?volumeId=%.20s&server=%s&apply=%d", argv[0], server, apply);
         status = print_answer(o, ask("volume accept", o, target));

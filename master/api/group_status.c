@@ -5,18 +5,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/api/copies_status.h"
 #include "master/api/group_words.h"
 #include "master/master.h"
 #include "master/relay.h"
+#include "master/speaker.h"
 #include "needle/check.h"
 #include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */
-
-static void put_sentence(void *arg, const char *text)
-{
-    jsonw_string(arg, bytes_str(text));
-}
 
 static void put_member(struct jsonw *w, const struct group_view *v, const struct group_member *m)
 {
@@ -42,7 +39,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
 
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
-    group_words(v, loop_wall_s(m->loop), put_sentence, w);
+    group_words(v, loop_wall_s(m->loop), say_in_json, w);
     jsonw_array_end(w);
     jsonw_put_str(w, "Health", group_health(v));
     jsonw_put_str(w, "Self", m->self_grpc);
@@ -58,7 +55,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     jsonw_put_str(w, "Trouble", v->trouble);
     jsonw_put_array(w, "Notices");
     for (uint32_t i = 0; i < v->notice_count; i++)
-        put_sentence(w, v->notices[i]);
+        say_in_json(w, v->notices[i]);
     jsonw_array_end(w);
     jsonw_put_u64(w, "RefusedConnections", v->refused_connections);
     jsonw_put_array(w, "Members");
@@ -76,7 +73,7 @@ static void put_peers(const struct master_server *m, const struct group_view *v,
         const char *address = v->members[i].address;
 
         if (strcmp(address, m->self_grpc) != 0 && member_named(v, address) == &v->members[i])
-            put_sentence(w, master_name(address).text);
+            say_in_json(w, master_name(address).text);
     }
     jsonw_array_end(w);
 }
@@ -94,32 +91,18 @@ void group_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
     put_group(m, w);
+    copies_status_json(m, w);
     gate_status(&m->gate, w);
     jsonw_object_end(w);
 }
 
 /* ---- the page ---- */
 
-/* Notices repeat what other masters have said, and trouble names paths. */
-static void put_paragraph(void *arg, const char *text)
-{
-    metric_text_printf(arg, "<p>");
-    while (*text != '\0') {
-        size_t plain = strcspn(text, "<>&");
-
-        metric_text_printf(arg, "%.*s", (int)plain, text);
-        text += plain;
-        if (*text != '\0')
-            metric_text_printf(arg, "&#%d;", *text++);
-    }
-    metric_text_printf(arg, "</p>");
-}
-
 void group_status_page(const struct master_server *m, struct metric_text *out)
 {
     const struct group_view *v = group_view(m->group);
 
-    group_words(v, loop_wall_s(m->loop), put_paragraph, out);
+    group_words(v, loop_wall_s(m->loop), say_in_html, out);
     if (v->member_count <= 1)
         return;
     metric_text_printf(out, "<table><tr><th>master</th><th>state</th><th>entries in its log</th></tr>");

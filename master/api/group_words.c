@@ -2,10 +2,9 @@
 #include "master/api/group_words.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
-#include <time.h>
+
+#include "master/speaker.h"
 
 /* ---- members ---- */
 
@@ -118,70 +117,27 @@ const char *group_health(const struct group_view *v)
 
 /* ---- sentences ---- */
 
-struct speaker {
-    const struct group_view *view;
-    uint64_t now_s;
-    void (*say)(void *arg, const char *text);
-    void *arg;
-};
-
-__attribute__((format(printf, 2, 3))) static void sayf(const struct speaker *s, const char *fmt, ...)
-{
-    char text[2 * GROUP_TEXT_MAX];
-    va_list ap;
-
-    va_start(ap, fmt);
-    vsnprintf(text, sizeof text, fmt, ap);
-    va_end(ap);
-    s->say(s->arg, text);
-}
-
-struct since {
-    char text[80];
-};
-
-/* "since 2026-12-25 00:12:17 UTC (3 min)" */
-static struct since since(const struct speaker *s, uint64_t then_s)
-{
-    static const struct {
-        uint64_t s;
-        const char *name;
-    } units[] = {{86400, "days"}, {3600, "h"}, {60, "min"}, {1, "s"}};
-    uint64_t ago_s = s->now_s > then_s ? s->now_s - then_s : 0;
-    time_t then = (time_t)then_s;
-    struct since out;
-    struct tm tm = {0};
-    size_t n, unit = 0;
-
-    while (units[unit].s > 1 && ago_s < 2 * units[unit].s)
-        unit++;
-    gmtime_r(&then, &tm);
-    n = strftime(out.text, sizeof out.text, "since %F %T UTC", &tm);
-    snprintf(out.text + n, sizeof out.text - n, " (%" PRIu64 " %s)", ago_s / units[unit].s, units[unit].name);
-    return out;
-}
-
-static void say_member(const struct speaker *s, const struct group_member *m)
+static void say_member(const struct group_view *v, const struct speaker *s, const struct group_member *m)
 {
     struct master_name name = master_name(m->address);
 
-    if (!m->up && s->view->leader[0] != '\0')
+    if (!m->up && v->leader[0] != '\0')
         sayf(s, "%s has been down %s. Start it again; if it is gone for good: dfs cluster remove -master %s %s", name.text,
-             since(s, m->down_since_s).text, master_name(s->view->leader).text, name.text);
+             phrase_since(s, m->down_since_s).text, master_name(v->leader).text, name.text);
     else if (!m->up)
-        sayf(s, "%s has been down %s.", name.text, since(s, m->down_since_s).text);
+        sayf(s, "%s has been down %s.", name.text, phrase_since(s, m->down_since_s).text);
     else if (m->cannot_write)
         sayf(s, "%s cannot write to its -mdir. Make room there or mend the disk; it goes on by itself.", name.text);
-    else if (entries_behind(s->view, m) != 0)
+    else if (entries_behind(v, m) != 0)
         sayf(s, "%s is %" PRIu64 " entries behind. If that lasts, look at its disk and its network.", name.text,
-             entries_behind(s->view, m));
+             entries_behind(v, m));
 }
 
-static void say_no_majority(const struct speaker *s, struct tally t)
+static void say_no_majority(const struct group_view *v, const struct speaker *s, struct tally t)
 {
-    const struct group_member *best = foremost(s->view);
+    const struct group_member *best = foremost(v);
 
-    if (s->view->trouble[0] == '\0')
+    if (v->trouble[0] == '\0')
         sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others, or mend the network.", t.up, t.voters,
              t.majority);
     if (best != NULL)
@@ -189,16 +145,16 @@ static void say_no_majority(const struct speaker *s, struct tally t)
                 "-master.recover).", master_name(best->address).text);
 }
 
-static void say_margin(const struct speaker *s)
+static void say_margin(const struct group_view *v, const struct speaker *s)
 {
-    struct tally t = count(s->view);
+    struct tally t = count(v);
     int left = t.able - t.majority;
 
     if (t.up < t.majority)
-        say_no_majority(s, t);
+        say_no_majority(v, s, t);
     else if (left < 0)
         sayf(s, "Too few masters can write: new files are refused once the ids at hand are used up.");
-    else if (s->view->member_count == 1)
+    else if (v->member_count == 1)
         sayf(s, "It is the only master: while it is down, no new file gets an id. Of three (-master.peers) any one may fail.");
     else if (t.voters == 1)
         sayf(s, "Only one master votes: while it is down, no new file gets an id; files can still be read.");
@@ -208,33 +164,33 @@ static void say_margin(const struct speaker *s)
         sayf(s, "%d of %d voters are at work: any %d of them may fail, and writing goes on.", t.able, t.voters, left);
 }
 
-static void say_size(const struct speaker *s)
+static void say_size(const struct group_view *v, const struct speaker *s)
 {
-    if (is_forming(s->view))
+    if (is_forming(v))
         sayf(s, "Masters that stand by get their votes when they have caught up.");
-    else if (s->view->member_count == 2)
+    else if (v->member_count == 2)
         sayf(s, "Two masters cannot take over from each other. With a third, any one may fail.");
-    else if (s->view->member_count == 4)
+    else if (v->member_count == 4)
         sayf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
 }
 
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
 {
-    struct speaker s = {v, now_s, say, arg};
+    struct speaker s = {now_s, say, arg};
 
     if (v->leader[0] != '\0')
-        sayf(&s, "%s leads, %s.", master_name(v->leader).text, since(&s, v->since_s).text);
+        sayf(&s, "%s leads, %s.", master_name(v->leader).text, phrase_since(&s, v->since_s).text);
     else
-        sayf(&s, "No master leads, %s: files can be read, but no new one gets an id.", since(&s, v->since_s).text);
+        sayf(&s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(&s, v->since_s).text);
     if (v->trouble[0] != '\0')
         sayf(&s, "Trouble: %s", v->trouble);
     if (v->role == GROUP_REMOVED)
         sayf(&s, "The master that says this was removed from the group, and may be stopped.");
     if (takes_part(v)) {
         for (uint32_t i = 0; i < v->member_count; i++)
-            say_member(&s, &v->members[i]);
-        say_margin(&s);
-        say_size(&s);
+            say_member(v, &s, &v->members[i]);
+        say_margin(v, &s);
+        say_size(v, &s);
     }
     for (uint32_t i = 0; i < v->notice_count; i++)
         sayf(&s, "Notice: %s", v->notices[i]);

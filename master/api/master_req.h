@@ -57,6 +57,13 @@ struct bytes master_req_file(struct master_req *q);
 /* Answers such a path with where to ask. */
 void master_redirect(struct master_req *q);
 
+/* ---- copies_http.c ---- */
+/* /vol/repair, /vol/balance, /vol/drain and /vol/accept, on the leader. */
+void copies_repair(struct master_req *q);
+void copies_balance(struct master_req *q);
+void copies_drain(struct master_req *q);
+void copies_accept(struct master_req *q);
+
 /* ---- relay_assign.c ---- */
 /* master_req_pass_on() for /dir/assign. */
 void master_assign_pass_on(struct master_req *q);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "master/api/copies_status.h"
 #include "master/api/group_status.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -365,6 +366,7 @@ void status_page(struct master_server *m, struct metric_text *out)
     }
     metric_text_printf(out, "</table><h2>Masters</h2>");
     group_status_page(m, out);
+    copies_status_page(m, out);
     metric_text_printf(out, "<p><a href=\"/cluster/status?pretty=y\">/cluster/status</a> "
                             "<a href=\"/dir/status?pretty=y\">/dir/status</a> <a "
                             "href=\"/vol/status?pretty=y\">/vol/status</a> <a href=\"/metrics\">/metrics</a></p></body></html>\n");
@@ -418,6 +420,7 @@ static void collect(struct metric_text *t, void *arg)
     metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
                        (unsigned long long)m->start_s);
     group_status_metrics(m, t);
+    copies_status_metrics(m, t);
     gate_metrics(&m->gate, t);
     metric_text_printf(t,
                        "# TYPE SeaweedFS_master_received_heartbeats counter\n"

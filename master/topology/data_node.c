@@ -46,11 +46,16 @@ void data_node_free(struct data_node *n)
     free(n);
 }
 
+bool data_node_takes_data(const struct data_node *n)
+{
+    return n->up && !n->maintenance && !n->draining && n->avoided == NULL;
+}
+
 uint64_t data_node_free_slots(const struct data_node *n)
 {
     uint64_t used = n->volume_count + n->pending_volumes + n->ec_slots;
 
-    return n->up && !n->maintenance && n->avoided == NULL && n->max_volumes > used ? n->max_volumes - used : 0;
+    return data_node_takes_data(n) && n->max_volumes > used ? n->max_volumes - used : 0;
 }
 
 uint64_t data_node_kept_slots(const struct data_node *n)

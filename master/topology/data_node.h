@@ -79,10 +79,12 @@ struct data_node {
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool keeps_sets;               /* it names generations */
     struct attendant *attendant;   /* master/sets; or NULL */
+    bool draining;                 /* it takes no new data, and its copies are moved away: master/repair/drain.h */
     struct depot *depot;           /* what master/repair notes of it, and owns; or NULL */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
     uint64_t disk_total_bytes, disk_free_bytes;
+    uint64_t stored_bytes;         /* the sum of its replicas' sizes */
     uint64_t pending_volumes;      /* allocations under way */
     struct topo_volume **volumes;
     uint32_t volume_count, volume_cap;
@@ -124,7 +126,9 @@ void data_node_free(struct data_node *n);
 /* Hangs up for good: no new calls. */
 void data_node_close(struct data_node *n);
 
-/* Slots for new volumes; 0 when down or in maintenance. */
+/* Whether it is up, and nothing keeps new data from it. */
+bool data_node_takes_data(const struct data_node *n);
+/* Slots for new volumes; 0 when it takes no data. */
 uint64_t data_node_free_slots(const struct data_node *n);
 /* Those of them that are kept for collections without a volume to write to. */
 uint64_t data_node_kept_slots(const struct data_node *n);

@@ -444,8 +444,10 @@ static void begin_change(struct topology *t, struct topo_volume *v)
 {
     if (v->replica_count > 0)
         add_usage(&v->layout->usage, usage_of(t, v), -1);
-    for (uint32_t i = 0; i < v->replica_count; i++)
+    for (uint32_t i = 0; i < v->replica_count; i++) {
         v->replicas[i].node->digest -= v->replicas[i].digest;
+        v->replicas[i].node->stored_bytes -= v->replicas[i].size_bytes;
+    }
 }
 
 /* ... and the second puts it back and tells clients, or frees it when no replica is left. */
@@ -460,8 +462,10 @@ static void end_change(struct topology *t, struct topo_volume *v)
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         tell(t, v, &v->replicas[i], true);
     add_usage(&v->layout->usage, usage_of(t, v), 1);
-    for (uint32_t i = 0; i < v->replica_count; i++)
+    for (uint32_t i = 0; i < v->replica_count; i++) {
         v->replicas[i].node->digest += v->replicas[i].digest;
+        v->replicas[i].node->stored_bytes += v->replicas[i].size_bytes;
+    }
     if (v->due != NULL) {
         LIST_REMOVE(v->due, entry);
         LIST_INSERT_HEAD(&v->replicas[0].node->dues, v->due, entry);

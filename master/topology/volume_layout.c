@@ -105,6 +105,8 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (v->replicas[i].node->avoided != NULL)
             return v->replicas[i].node->avoided;
+        else if (v->replicas[i].node->draining)
+            return "on a server that is being drained";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (v->replicas[i].read_only)
             return size >= t->size_limit_bytes ? "full" : "read-only";

@@ -1,0 +1,163 @@
+#include "master/repair/balance.h"
+
+#include "master/repair/choice.h"
+
+/* Two servers are even when the emptier one is this much as full as the other. */
+#define EVEN_SHARE 0.9
+/* Volumes of the source among which one move is chosen; volumes and servers that one plan looks at. */
+#define VOLUMES_SEEN 64u
+#define LOOKS_MAX 40000u
+
+struct planning {
+    struct repair *repair;
+    struct balance_plan *plan;
+    uint32_t looks;
+};
+
+static bool is_planned(const struct balance_plan *p, uint32_t volume_id)
+{
+    for (uint32_t i = 0; i < p->count; i++)
+        if (p->moves[i].volume_id == volume_id)
+            return true;
+    return false;
+}
+
+static bool may_move(const struct planning *p, const struct balance_move *m)
+{
+    struct condition v;
+    struct choice choice = {.volume = &v, .concern = &(struct concern){0}};
+    struct placement before, after;
+
+    if (is_planned(p->plan, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.foreign ||
+        m->bytes > v.bytes || condition_copy_at(&v, m->to) != NULL || !choice_allows(&choice, m->to->depot))
+        return false;
+    before = after = choice_keep(&choice);
+    for (uint32_t i = 0; i < after.count; i++)
+        if (after.nodes[i] == m->from)
+            after.nodes[i] = m->to;
+    after = placement_best(v.rp, after.nodes, after.count, after.count);
+    return !placement_safer(&before, &after);
+}
+
+/* The largest volume that leaves the target clearly emptier than the source was. */
+static bool plan_between(struct planning *p, struct depot *from, struct depot *to)
+{
+    double most_bytes = (depot_fullness(from) - depot_fullness(to)) * depot_capacity(to) * 0.75;
+    const struct data_node *n = from->node;
+    struct balance_move best = {0};
+
+    for (uint32_t i = 0; i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX; i++, p->looks++) {
+        struct topo_volume *v = n->volumes[from->trial_cursor++ % n->volume_count];
+        const struct replica *copy = topo_volume_replica(v, n);
+        struct balance_move m = {v->id, copy->size_bytes, from->node, to->node};
+
+        if (copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes && may_move(p, &m))
+            best = m;
+    }
+    if (best.bytes == 0)
+        return false;
+    from->trial.bytes -= (int64_t)best.bytes;
+    to->trial.bytes += (int64_t)best.bytes;
+    to->trial.slots++;
+    p->plan->moves[p->plan->count++] = best;
+    return true;
+}
+
+static bool takes_part(const struct depot *d)
+{
+    return depot_is_open(d) && keeper_hears(d->node);
+}
+
+/* Within its rack first, which every placement allows. */
+static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const struct data_node *a, const struct data_node *b))
+{
+    struct depot **all = p->repair->depots.all, *from = all[source];
+
+    for (uint32_t i = 0; i < source && p->looks < LOOKS_MAX; i++, p->looks++) {
+        if (!takes_part(all[i]))
+            continue;
+        if (depot_fullness(all[i]) >= EVEN_SHARE * depot_fullness(from))
+            break;
+        if (near(from->node, all[i]->node) && depot_has_room(all[i], 0) && plan_between(p, from, all[i]))
+            return true;
+    }
+    return false;
+}
+
+static bool plan_one(struct planning *p)
+{
+    struct depots *ds = &p->repair->depots;
+
+    depots_sort(ds);
+    p->looks += ds->count / 2;
+    for (uint32_t i = ds->count; i-- > 0;)
+        if (takes_part(ds->all[i]) && (plan_from(p, i, placement_same_rack) || plan_from(p, i, placement_same_data_center)))
+            return true;
+    return false;
+}
+
+void balance_plan(struct repair *r, struct balance_plan *out)
+{
+    struct planning p = {r, out, 0};
+
+    out->count = 0;
+    while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
+        continue;
+    out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX;
+    depots_end_trial(&r->depots);
+    depots_sort(&r->depots);
+}
+
+void balance_words(const struct balance_plan *p, const struct speaker *s)
+{
+    uint64_t bytes = 0;
+
+    for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
+        sayf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,
+             m->from->url, phrase_bytes(m->from->stored_bytes).text, phrase_bytes(m->from->disk_free_bytes).text, m->to->url,
+             phrase_bytes(m->to->stored_bytes).text, phrase_bytes(m->to->disk_free_bytes).text);
+        bytes += m->bytes;
+    }
+    if (p->count > 0)
+        sayf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(bytes).text,
+             p->cut_short ? "; more are planned when these are made" : "");
+    else if (p->cut_short)
+        sayf(s, "Nothing can be moved off the fullest servers; the others were not looked at.");
+    else
+        sayf(s, "Nothing to move: the servers are as even as their volumes allow.");
+}
+
+void balance_apply(struct repair *r, const struct balance_plan *p)
+{
+    for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
+        struct concern *c = planner_touch(r, m->volume_id);
+
+        if (c != NULL) {
+            c->from = m->from;
+            c->to = m->to;
+            c->asked = NULL;
+        }
+    }
+    r->balance = (struct balance){.on = p->count > 0, .more = p->cut_short, .fresh = true, .filled_bytes = r->filled_bytes};
+}
+
+void balance_cancel(struct repair *r)
+{
+    r->balance.on = false;
+    planner_stir(r);
+}
+
+void balance_go_on(struct repair *r)
+{
+    struct balance_plan plan;
+
+    if (!r->balance.on || r->balance.fresh || r->census.balance_moves > 0 || r->census.with[TRAIT_CHANGING] > 0) {
+        r->balance.fresh = false;
+        return;
+    }
+    r->balance.on = false;
+    if (r->balance.more && r->filled_bytes > r->balance.filled_bytes) {
+        balance_plan(r, &plan);
+        balance_apply(r, &plan);
+    }
+}

@@ -1,0 +1,33 @@
+/* Evening out the servers of each data center, by the share of its room that each has filled: the bytes of its copies against those
+ * and its free disk.  A move never makes a placement worse, and never leaves its target fuller than its source was.
+ *
+ * The moves are noted on the docket, so a balance ends with its leader.  Belongs to the master's loop; for a planner that is ready. */
+#ifndef DFS_MASTER_REPAIR_BALANCE_H
+#define DFS_MASTER_REPAIR_BALANCE_H
+
+#include "master/repair/planner.h"
+
+#define BALANCE_MOVES_MAX 200u
+
+struct balance_plan {
+    struct balance_move {
+        uint32_t volume_id;
+        uint64_t bytes;
+        struct data_node *from, *to;
+    } moves[BALANCE_MOVES_MAX];
+    uint32_t count;
+    bool cut_short; /* more may be needed after these */
+};
+
+/* Changes nothing; its work is bounded. */
+void balance_plan(struct repair *r, struct balance_plan *out);
+/* The moves, and their sum. */
+void balance_words(const struct balance_plan *p, const struct speaker *s);
+/* Has the planner make them. */
+void balance_apply(struct repair *r, const struct balance_plan *p);
+/* Forgets the moves; copies that are not whole yet are given up. */
+void balance_cancel(struct repair *r);
+/* After each round: when all moves are made, it plans the next ones or ends the balance. */
+void balance_go_on(struct repair *r);
+
+#endif

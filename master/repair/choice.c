@@ -1,0 +1,163 @@
+#include "master/repair/choice.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Where a copy has failed, others go for so long only if nowhere else will do. */
+#define FAILED_LATELY_MS 600000u
+
+/* ---- members ---- */
+
+/* The member with most leaves first.  Fullness is 1 at most, so it decides only among equals. */
+static double urge_to_leave(const struct choice *c, const struct surveyed_copy *copy)
+{
+    return 16 * (copy->role == ROLE_FILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->concern->from) +
+           2 * !copy->brought + depot_fullness(copy->node->depot);
+}
+
+static uint32_t list_members(const struct choice *c, struct data_node **out)
+{
+    double urges[SURVEY_COPIES_MAX];
+    uint32_t count = 0;
+
+    SURVEY_EACH(copy, &c->volume->survey) {
+        uint32_t at = count;
+
+        if (!(copy_serves(copy) || (c->with_fillers && copy_fills(copy))) || copy->draining || copy->node == c->without ||
+            placement_has(out, count, copy->node))
+            continue;
+        for (; at > 0 && urges[at - 1] > urge_to_leave(c, copy); at--) {
+            urges[at] = urges[at - 1];
+            out[at] = out[at - 1];
+        }
+        urges[at] = urge_to_leave(c, copy);
+        out[at] = copy->node;
+        count++;
+    }
+    return count;
+}
+
+struct placement choice_keep(const struct choice *c)
+{
+    struct data_node *members[SURVEY_COPIES_MAX];
+    uint32_t count = list_members(c, members);
+
+    return placement_best(c->volume->rp, members, count, count);
+}
+
+/* ---- targets ---- */
+
+bool choice_allows(const struct choice *c, const struct depot *d)
+{
+    const struct surveyed_copy *there;
+
+    if (!depot_is_open(d) || d->node == c->without || !(d->node->keeps_sets ? keeper_hears(d->node) : c->by_volume_copy))
+        return false;
+    there = condition_copy_at(c->volume, d->node);
+    if (there != NULL && (c->by_volume_copy || there->role == ROLE_FULL || there->role == ROLE_FILLING))
+        return false;
+    if (there != NULL && copy_strays(there)) /* a fill overwrites it */
+        return condition_why_keep(c->volume, there) == NULL;
+    return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && depot_has_room(d, c->volume->bytes);
+}
+
+/* A writer may have asked for the data center. */
+static bool is_near(const struct condition *v, const struct data_node *n)
+{
+    SURVEY_EACH(copy, &v->survey)
+        if (copy_serves(copy) && placement_same_data_center(copy->node, n))
+            return true;
+    return false;
+}
+
+enum rank { RANK_HAS_OLD_COPY, RANK_FREE, RANK_BUSY, RANK_FAR, RANK_FAR_AND_BUSY, RANK_DOUBTFUL, RANK_FAILED, RANKS };
+
+static enum rank rank_of(const struct repair *r, const struct choice *c, const struct depot *d)
+{
+    const struct surveyed_copy *there = condition_copy_at(c->volume, d->node);
+    bool busy = d->now.in >= DEPOT_COPIES_AT_ONCE;
+
+    if (d->node == c->concern->failed)
+        return RANK_FAILED;
+    if (d->failed_ms != 0 && planner_now_ms(r) - d->failed_ms < FAILED_LATELY_MS)
+        return RANK_DOUBTFUL;
+    if (there != NULL) /* else its copy is broken, or an operator has taken it away */
+        return there->replica != NULL && !copy_is_lost(there) ? RANK_HAS_OLD_COPY : RANK_DOUBTFUL;
+    if (!is_near(c->volume, d->node))
+        return busy ? RANK_FAR_AND_BUSY : RANK_FAR;
+    return busy ? RANK_BUSY : RANK_FREE;
+}
+
+/* By rank, and of one rank the emptiest first. */
+static uint32_t list_targets(const struct repair *r, const struct choice *c, bool only_near, struct data_node **out)
+{
+    const struct depots *ds = &r->depots;
+    uint32_t begin[RANKS + 2] = {0};
+
+    for (uint32_t i = 0; i < ds->count; i++) {
+        struct depot *d = ds->all[i];
+
+        d->rank = choice_allows(c, d) && (!only_near || is_near(c->volume, d->node)) ? rank_of(r, c, d) : RANKS;
+        begin[d->rank + 1]++;
+    }
+    for (unsigned rank = 1; rank <= RANKS; rank++)
+        begin[rank] += begin[rank - 1];
+    for (uint32_t i = 0; i < ds->count; i++)
+        if (ds->all[i]->rank < RANKS)
+            out[begin[ds->all[i]->rank]++] = ds->all[i]->node;
+    return begin[RANKS];
+}
+
+struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal)
+{
+    struct data_node **nodes = r->depots.choice;
+    struct placement now = choice_keep(c);
+    uint32_t members = list_members(c, nodes);
+    uint32_t targets = list_targets(r, c, now.count == c->volume->survey.wanted, nodes + members);
+
+    *goal = placement_best(c->volume->rp, nodes, members + targets, members);
+    for (uint32_t i = 0; placement_safer(goal, &now) && i < goal->count; i++)
+        if (!placement_has(nodes, members, goal->nodes[i]))
+            return goal->nodes[i];
+    return NULL;
+}
+
+static struct phrase phrase_more(unsigned count, const char *where)
+{
+    struct phrase out = {""};
+
+    if (count > 0)
+        snprintf(out.text, sizeof out.text, ", %u%s", count, where);
+    return out;
+}
+
+void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct speaker *s)
+{
+    const struct condition *v = c->volume;
+    uint32_t closed = 0, foreign = 0, full = 0, elsewhere = 0;
+    char rp[4];
+
+    for (uint32_t i = 0; i < r->depots.count; i++) {
+        const struct depot *d = r->depots.all[i];
+
+        if (!depot_is_up(d) || d->node == c->without || placement_has(goal->nodes, goal->count, d->node))
+            continue;
+        if (!depot_is_open(d))
+            closed++;
+        else if (!d->node->keeps_sets && !c->by_volume_copy)
+            foreign++;
+        else if (!depot_has_room(d, v->bytes))
+            full++;
+        else
+            elsewhere++;
+    }
+    replica_placement_format(v->rp, rp);
+    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s. Add a server or make room.",
+         v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count, phrase_count(v->survey.wanted, "copy", "copies").text,
+         rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
+         phrase_more(v->rp.other_racks, " more in other racks").text,
+         phrase_more(v->rp.other_data_centers, " more in other data centers").text,
+         phrase_count(closed + foreign + full + elsewhere, "other server is", "other servers are").text,
+         phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
+         phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(elsewhere, " in no place that fits").text);
+}

@@ -1,0 +1,25 @@
+/* Which copies of a volume stay, and where the next one goes.  The placement decides (topology/placement.h); this says in which
+ * order it is offered the servers.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_REPAIR_CHOICE_H
+#define DFS_MASTER_REPAIR_CHOICE_H
+
+#include "master/repair/planner.h"
+
+struct choice {
+    const struct condition *volume;
+    const struct concern *concern;
+    const struct data_node *without; /* as if it were being drained; may be NULL */
+    bool with_fillers;               /* as if they were full */
+    bool by_volume_copy;             /* the target may be foreign, and must have no files of the volume */
+};
+
+/* The best placement among the members that are there and are not being drained. */
+struct placement choice_keep(const struct choice *c);
+/* A server with which that gets safer, or NULL.  *goal is the best placement that servers with room allow. */
+struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal);
+/* Whether the server, which may be busy, could take a copy of the volume. */
+bool choice_allows(const struct choice *c, const struct depot *d);
+/* The sentence on what is missing, when `goal` has too few copies. */
+void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct speaker *s);
+
+#endif

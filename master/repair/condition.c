@@ -1,0 +1,129 @@
+#include "master/repair/condition.h"
+
+#include "master/repair/census.h"
+
+/* The largest volume there can be; so sums of what servers report do not overflow. */
+#define BYTES_BELIEVED_MAX (8ull << 40)
+
+bool copy_is_lost(const struct surveyed_copy *c)
+{
+    return c->folder_gone || c->report->state == DFS_PB__COPY_STATE__COPY_BROKEN;
+}
+
+bool copy_serves(const struct surveyed_copy *c)
+{
+    return c->role == ROLE_FULL && c->node != NULL && c->replica != NULL && (c->heard || c->foreign) && !copy_is_lost(c);
+}
+
+bool copy_fills(const struct surveyed_copy *c)
+{
+    return c->role == ROLE_FILLING && c->node != NULL && c->heard;
+}
+
+bool copy_strays(const struct surveyed_copy *c)
+{
+    DfsPb__CopyState state = c->report->state;
+
+    return c->role == ROLE_OUTSIDE && c->node != NULL &&
+           (c->replica != NULL || (state != DFS_PB__COPY_STATE__COPY_ABSENT && state != DFS_PB__COPY_STATE__COPY_DELETED));
+}
+
+bool copy_is_absent(const struct surveyed_copy *c)
+{
+    return c->role == ROLE_AWAITED || (c->role == ROLE_FULL && !copy_serves(c));
+}
+
+const struct surveyed_copy *condition_copy_at(const struct condition *v, const struct data_node *n)
+{
+    const struct surveyed_copy *found = NULL;
+
+    SURVEY_EACH(c, &v->survey)
+        if (c->node == n && (found == NULL || c->role < found->role))
+            found = c;
+    return found;
+}
+
+static unsigned traits_of_copy(const struct condition *v, const struct surveyed_copy *c)
+{
+    unsigned traits = c->retiring ? TRAIT(CHANGING) : 0;
+
+    if (copy_strays(c))
+        return traits | (v->full >= v->survey.wanted ? TRAIT(SURPLUS) : 0);
+    if (c->role == ROLE_FILLING)
+        return traits | TRAIT(FILLING);
+    if (!copy_serves(c))
+        return traits | (c->role == ROLE_FULL && v->full >= v->survey.wanted ? TRAIT(SURPLUS) : 0);
+    if (c->draining)
+        traits |= TRAIT(MOVING);
+    if (c->report->corrupt > 0)
+        traits |= TRAIT(CORRUPT);
+    if (c->report->state == DFS_PB__COPY_STATE__COPY_DIFFERS)
+        traits |= TRAIT(DIFFERING);
+    else if (!v->loose && (c->report->state != DFS_PB__COPY_STATE__COPY_SOUND || c->report->generation != v->survey.set.generation))
+        traits |= TRAIT(UNCHECKED);
+    return traits;
+}
+
+static unsigned traits_of_places(struct condition *v, struct data_node *const *nodes)
+{
+    uint32_t wanted = v->survey.wanted;
+    struct placement p;
+
+    if (v->full < wanted)
+        return v->full == 0 ? TRAIT(UNAVAILABLE) : TRAIT(LACKING);
+    p = placement_best(v->rp, nodes, v->full, v->full);
+    v->crowded = p.count == wanted && p.hosts < wanted;
+    return (p.count < wanted ? TRAIT(MISPLACED) : 0) | (v->full > wanted ? TRAIT(SURPLUS) : 0);
+}
+
+void condition_judge(struct condition *v)
+{
+    const struct survey *s = &v->survey;
+    struct data_node *nodes[SURVEY_COPIES_MAX];
+
+    v->full = v->filling = 0;
+    v->bytes = 0;
+    v->crowded = v->foreign = v->brought = false;
+    v->loose = (s->set.flags & SET_IS_LOOSE) != 0;
+    replica_placement_from_byte(s->set.replication, &v->rp);
+    SURVEY_EACH(c, s) {
+        v->brought |= c->brought;
+        v->filling += copy_fills(c);
+        if (!copy_serves(c))
+            continue;
+        nodes[v->full++] = c->node;
+        v->foreign |= c->foreign;
+        if (c->replica->size_bytes > v->bytes)
+            v->bytes = min_u64(c->replica->size_bytes, BYTES_BELIEVED_MAX);
+    }
+    v->traits = traits_of_places(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
+    SURVEY_EACH(c, s)
+        v->traits |= traits_of_copy(v, c);
+}
+
+bool condition_is_checked(const struct condition *v)
+{
+    return v->full == agreed_set_count(&v->survey.set, ROLE_FULL) && (v->traits & (TRAIT(UNCHECKED) | TRAIT(DIFFERING))) == 0;
+}
+
+const char *condition_why_keep(const struct condition *v, const struct surveyed_copy *c)
+{
+    /* The members of other sets have every write that was acknowledged. */
+    bool larger = v->foreign && c->replica != NULL, sounder = true;
+
+    if (c->foreign)
+        return "its server is one of SeaweedFS, or of an older dfs";
+    if (c->role == ROLE_FULL && v->loose)
+        return "it was never compared with the others";
+    if (c->report->generation > v->survey.set.generation)
+        return "it is newer than what the masters know";
+    SURVEY_EACH(other, &v->survey) {
+        if (other == c || !copy_serves(other))
+            continue;
+        sounder &= c->report->corrupt < other->report->corrupt;
+        larger = larger && c->replica->file_count > other->replica->file_count;
+    }
+    if (sounder)
+        return "it may have records that are corrupt in the others";
+    return larger ? "it has more files than the others" : NULL;
+}

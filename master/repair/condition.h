@@ -1,0 +1,40 @@
+/* What a survey says of a volume: which copies count, and which may go.  Pure; any thread. */
+#ifndef DFS_MASTER_REPAIR_CONDITION_H
+#define DFS_MASTER_REPAIR_CONDITION_H
+
+#include "master/sets/survey.h"
+#include "master/topology/placement.h"
+
+struct condition {
+    struct survey survey;
+    struct replica_placement rp;
+    uint32_t full, filling; /* members that are there */
+    uint64_t bytes;         /* of the largest full one */
+    unsigned traits;        /* census.h; those that the survey alone tells */
+    bool crowded;           /* its placement is exact, but two copies share a host */
+    bool foreign;           /* a full member that is there names no generations */
+    bool brought;           /* an operator has made one of its copies */
+    bool loose;
+};
+
+/* Fills in the rest from v->survey. */
+void condition_judge(struct condition *v);
+/* The copy on that server, a member before others; or NULL. */
+const struct surveyed_copy *condition_copy_at(const struct condition *v, const struct data_node *n);
+
+/* A full member that answers readers; a filling one whose server is heard. */
+bool copy_serves(const struct surveyed_copy *c);
+bool copy_fills(const struct surveyed_copy *c);
+/* Files that are no member's. */
+bool copy_strays(const struct surveyed_copy *c);
+/* A member, full or awaited, that does not serve. */
+bool copy_is_absent(const struct surveyed_copy *c);
+/* Whether it is known that it will not serve again: its folder is gone, or its files are broken. */
+bool copy_is_lost(const struct surveyed_copy *c);
+
+/* Whether all full members are there, and were found equal. */
+bool condition_is_checked(const struct condition *v);
+/* Why that copy may hold something that the other full members lack, a static text; NULL: it does not. */
+const char *condition_why_keep(const struct condition *v, const struct surveyed_copy *c);
+
+#endif

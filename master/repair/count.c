@@ -1,0 +1,312 @@
+#include "master/repair/count.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "master/repair/drain.h"
+#include "master/repair/foreign.h"
+#include "master/repair/step.h"
+#include "needle/crc.h"
+
+/* While it has one of these, the planner is not done with a volume. */
+#define OUT_OF_SHAPE (TRAIT(LACKING) | TRAIT(FILLING) | TRAIT(SURPLUS) | TRAIT(MISPLACED) | TRAIT(MOVING) | TRAIT(CHANGING))
+
+uint32_t count_begin(struct repair *r)
+{
+    const char *host = NULL;
+    uint32_t digest = 0;
+
+    TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
+        depots_of(&r->depots, n);
+    for (uint32_t i = 0; i < r->depots.count; i++) {
+        struct depot *d = r->depots.all[i];
+
+        d->now = (struct depot_tally){.heard = depot_is_up(d) && (!d->node->keeps_sets || keeper_hears(d->node))};
+    }
+    drain_mark(r);
+    for (uint32_t i = 0; i < r->depots.count; i++) {
+        const struct depot *d = r->depots.all[i];
+
+        digest += crc32c(d->now.draining + 2u * d->now.heard + 4u * depot_is_open(d), d->url, strlen(d->url));
+        if (!depot_is_up(d))
+            continue;
+        r->round.many_hosts |= host != NULL && strcmp(host, d->node->addr.host) != 0;
+        host = d->node->addr.host;
+    }
+    return digest;
+}
+
+/* ---- a volume ---- */
+
+void count_traits(struct census *c, unsigned traits)
+{
+    for (unsigned t = 0; traits >> t != 0; t++)
+        c->with[t] += traits >> t & 1;
+}
+
+static void count_absent(struct repair *r, const struct condition *v, const struct surveyed_copy *c)
+{
+    struct depot *d = depots_at(&r->depots, c->url);
+
+    if (d == NULL || v->full >= v->survey.wanted)
+        return;
+    d->now.to_drain += c->draining;
+    if (c->folder_gone) {
+        d->now.lost++;
+        if (c->place > d->now.lost_place)
+            d->now.lost_place = c->place;
+    } else if (c->away_ms != 0) {
+        d->now.absent++;
+        d->now.lacking += v->full > 0;
+        d->now.away_ms = c->away_ms;
+    }
+}
+
+static void count_corrupt(struct repair *r, const struct condition *v, const struct surveyed_copy *c)
+{
+    struct speaker s = planner_speaker(r, &r->round.census.corrupt);
+    const uint64_t *keys = c->report->corrupt_keys;
+    char text[REPORT_KEYS_MAX * 24] = "";
+
+    c->node->depot->now.corrupt += c->report->corrupt;
+    r->round.census.corrupt_records += c->report->corrupt;
+    for (size_t i = 0, n = 0; keys != NULL && i < REPORT_KEYS_MAX && keys[i] != 0; i++)
+        n += (size_t)snprintf(text + n, sizeof text - n, "%s %02" PRIx64, i == 0 ? ": key" : ",", keys[i]);
+    sayf(&s, "Volume %u has %u of them on %s%s.", v->survey.set.volume_id, c->report->corrupt, c->url, text);
+}
+
+static void say_unavailable(struct repair *r, const struct condition *v)
+{
+    struct speaker s = planner_speaker(r, &r->round.census.unavailable);
+    const struct surveyed_copy *last = v->survey.copies, *old = NULL;
+    uint32_t id = v->survey.set.volume_id;
+    const char *fate = "which does not serve it";
+
+    SURVEY_EACH(c, &v->survey) {
+        if (c->role == ROLE_FULL)
+            last = c;
+        else if (c->replica != NULL && !copy_is_lost(c))
+            old = c;
+    }
+    if (copy_is_lost(last))
+        fate = last->folder_gone ? "which has lost the folder" : "where its files are broken";
+    else if (last->away_ms != 0)
+        fate = "which is away";
+    sayf(&s, "Volume %u was last on %s, %s. If that is for good, %s: dfs volume accept %u %s", id, last->url, fate,
+         old != NULL ? "go on with an older copy" : "write the volume off", id, old != NULL ? old->url : "none");
+}
+
+/* Returns how many of its records were replaced. */
+static uint64_t count_copies(struct repair *r, const struct condition *v)
+{
+    uint64_t mended = 0;
+
+    SURVEY_EACH(c, &v->survey) {
+        if (copy_is_absent(c))
+            count_absent(r, v, c);
+        else if (c->node != NULL && c->role != ROLE_OUTSIDE)
+            c->node->depot->now.to_drain += c->draining;
+        if (c->node == NULL)
+            continue;
+        if (copy_fills(c)) {
+            planner_book(v, c->node, c->report->done_bytes);
+            r->round.done_bytes += min_u64(c->report->done_bytes, v->bytes);
+        }
+        if (copy_serves(c) && c->report->corrupt > 0)
+            count_corrupt(r, v, c);
+        c->node->depot->now.mended += c->report->mended;
+        mended += c->report->mended;
+    }
+    if (v->full == 0 && r->round.census.unavailable.count < CENSUS_EXAMPLES_MAX)
+        say_unavailable(r, v);
+    return mended;
+}
+
+/* It is made, or the volume has changed so that it makes no sense any more. */
+static bool move_is_over(const struct concern *c, const struct condition *v)
+{
+    const struct surveyed_copy *from = condition_copy_at(v, c->from);
+
+    return from == NULL || !copy_serves(from) || (v->traits & (TRAIT(LACKING) | TRAIT(CORRUPT))) != 0 ||
+           (c->asked == c->to && (v->traits & OUT_OF_SHAPE) == 0);
+}
+
+static void tell_resignation(struct repair *r, struct concern *c, const struct condition *v)
+{
+    const char *url = group_agreed(r->master->group)->places[c->resigned_place - 1].server, *why = NULL;
+
+    SURVEY_EACH(copy, &v->survey)
+        if (copy->place == c->resigned_place)
+            why = copy->report->why;
+    planner_note(r, (struct event){EVENT_RESIGNED, url, c->volume_id, 1, why});
+    c->resigned_place = 0;
+}
+
+/* Returns the volume's traits, with those that only the planner knows of. */
+static unsigned update_concern(struct repair *r, struct concern *c, const struct condition *v)
+{
+    unsigned traits = v->traits;
+
+    if (c->resigned_place != 0)
+        tell_resignation(r, c, v);
+    if (c->to != NULL && (!r->balance.on || move_is_over(c, v)))
+        c->from = c->to = NULL;
+    if (c->to != NULL) {
+        traits |= TRAIT(MOVING);
+        r->round.census.balance_moves++;
+    }
+    if (c->asked != NULL && (foreign_copy_watch(r, v) || (v->survey.changing && v->filling == 0))) {
+        planner_book(v, c->asked, 0);
+        traits |= TRAIT(FILLING);
+    }
+    if ((traits & TRAIT(LACKING)) == 0)
+        c->lacking_ms = 0;
+    else if (c->lacking_ms == 0)
+        c->lacking_ms = planner_now_ms(r);
+    if (!r->counted && (c->lacking_ms != 0 || v->brought)) /* the leader before may have known a reason to wait */
+        c->held_ms = planner_now_ms(r);
+    if ((traits & OUT_OF_SHAPE) == 0)
+        c->held_ms = 0;
+    if ((traits & TRAIT(FILLING)) == 0)
+        c->asked = NULL;
+    if (c->touched || r->round.whole)
+        c->rest_rounds = 0;
+    c->touched = false;
+    return traits;
+}
+
+static uint8_t urgency_of(const struct repair *r, const struct condition *v, unsigned traits)
+{
+    if (v->full < v->survey.wanted)
+        return (uint8_t)min_u64(v->full, URGENCY_LEAST - 1);
+    return (traits & OUT_OF_SHAPE) != 0 || (v->crowded && r->round.many_hosts) ? URGENCY_LEAST : URGENCY_NONE;
+}
+
+void count_volume(struct repair *r, uint32_t volume_id)
+{
+    struct concern *row = id_table_find(&r->docket, volume_id), c = {.volume_id = volume_id};
+    struct condition v;
+
+    if (planner_look(r, volume_id, &v)) {
+        c = row != NULL ? *row : c;
+        c.in_sums = count_copies(r, &v) > 0;
+        c.traits = (uint16_t)update_concern(r, &c, &v);
+        c.urgency = urgency_of(r, &v, c.traits);
+        count_traits(&r->round.census, c.traits);
+        if (v.survey.volume != NULL)
+            gauges_add(&r->round.gauges, v.survey.volume, c.traits);
+    } else if (v.survey.set.generation != 0) {
+        r->round.deleted++;
+        c.in_sums = true;
+    }
+    if (c.traits == 0 && c.urgency == URGENCY_NONE && !c.in_sums) {
+        if (row != NULL)
+            id_table_remove(&r->docket, volume_id);
+    } else if ((row = id_table_get(&r->docket, volume_id, sizeof *row)) != NULL) {
+        *row = c;
+    } else {
+        r->whole_ms = 0;
+    }
+}
+
+/* ---- the servers ---- */
+
+static void list_server(struct census_servers *list, const struct census_server *server)
+{
+    if (list->count++ < CENSUS_SERVERS_MAX)
+        list->first[list->count - 1] = *server;
+}
+
+static void tell_absence(struct repair *r, struct depot *d)
+{
+    if (d->now.absent > 0 && !d->now.heard && !d->told.away) {
+        planner_note(r, (struct event){EVENT_WENT, d->url, 0, d->now.absent, NULL});
+        d->told.away = true;
+    } else if (d->now.heard && d->told.away) {
+        planner_note(r, (struct event){EVENT_BACK, d->url, 0, 0, NULL});
+        d->told.away = false;
+    }
+    if (d->now.lost > 0 && d->now.lost_place != d->told.lost_place) {
+        const char *uuid = group_agreed(r->master->group)->places[d->now.lost_place - 1].uuid;
+
+        planner_note(r, (struct event){EVENT_FOLDER_LOST, d->url, 0, d->now.lost, uuid});
+        d->told.lost_place = d->now.lost_place;
+    }
+    if (d->now.lacking > 0) {
+        struct census_server absent = {.volumes = d->now.lacking};
+
+        absent.since_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->now.away_ms) / 1000;
+        memcpy(absent.url, d->url, sizeof absent.url);
+        list_server(&r->round.census.absent, &absent);
+    }
+}
+
+/* A server counts from its start, and the numbers of a copy go with it. */
+static void tell_records(struct repair *r, struct depot *d)
+{
+    if (!d->now.heard || !keeper_hears(d->node))
+        return;
+    if (d->now.corrupt > d->told.corrupt)
+        planner_note(r, (struct event){EVENT_CORRUPT, d->url, 0, d->now.corrupt - d->told.corrupt, NULL});
+    if (d->now.mended > d->told.mended) {
+        planner_note(r, (struct event){EVENT_MENDED, d->url, 0, d->now.mended - d->told.mended, NULL});
+        r->mended_records += d->now.mended - d->told.mended;
+    }
+    d->told.corrupt = d->now.corrupt;
+    d->told.mended = d->now.mended;
+}
+
+static void tell_drain(struct repair *r, struct depot *d)
+{
+    struct census_server left;
+
+    if (!d->now.draining) {
+        d->told.drained = false;
+        return;
+    }
+    left = drain_left(d);
+    if (left.volumes > 0 || depot_is_up(d))
+        list_server(&r->round.census.drained, &left);
+    if (left.volumes == 0 && !d->told.drained && r->counted)
+        planner_note(r, (struct event){EVENT_DRAINED, d->url, 0, 0, NULL});
+    d->told.drained = left.volumes == 0;
+}
+
+/* One more server that goes later does not take the brake off. */
+static void set_brake(struct repair *r, uint64_t last_went_ms)
+{
+    uint64_t delay_ms = r->master->options.repair_delay_ms;
+    uint64_t window_ms = delay_ms > DEPOTS_TOGETHER_MS ? delay_ms : DEPOTS_TOGETHER_MS;
+    uint32_t went = depots_mass_loss(&r->depots, last_went_ms, window_ms);
+
+    if (went > 0)
+        r->braked_ms = last_went_ms;
+    else
+        went = depots_mass_loss(&r->depots, r->braked_ms, window_ms);
+    if (went == 0 || r->braked_ms <= r->hurry_ms || r->braked_ms + BRAKE_MS <= planner_now_ms(r))
+        r->braked_ms = went = 0;
+    r->round.census.braked_by = went;
+}
+
+void count_end(struct repair *r)
+{
+    uint32_t sets = group_agreed(r->master->group)->sets.rows.count;
+    uint64_t last_went_ms = 0;
+
+    for (uint32_t i = 0; i < r->depots.count; i++) {
+        struct depot *d = r->depots.all[i];
+
+        if (d->now.in == 0 || d->now.in != d->last.in || d->now.done_bytes != d->last.done_bytes)
+            d->progress_ms = planner_now_ms(r);
+        d->last = d->now;
+        tell_absence(r, d);
+        tell_records(r, d);
+        tell_drain(r, d);
+        if (d->now.away_ms > last_went_ms)
+            last_went_ms = d->now.away_ms;
+    }
+    set_brake(r, last_went_ms);
+    r->round.census.volumes = sets > r->round.deleted ? sets - r->round.deleted : 0;
+    r->round.census.mended_records = r->mended_records;
+}

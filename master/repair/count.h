@@ -1,0 +1,17 @@
+/* The first half of a round: volumes are counted into the census and against their servers, and what is new of a server goes into
+ * the history.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_REPAIR_COUNT_H
+#define DFS_MASTER_REPAIR_COUNT_H
+
+#include "master/repair/planner.h"
+
+/* Begins each server's tally; returns a digest of what decides where copies may go. */
+uint32_t count_begin(struct repair *r);
+/* Puts it on the docket with its urgency, or takes it off. */
+void count_volume(struct repair *r, uint32_t volume_id);
+/* One more volume has these. */
+void count_traits(struct census *c, unsigned traits);
+/* All are counted. */
+void count_end(struct repair *r);
+
+#endif

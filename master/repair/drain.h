@@ -1,0 +1,25 @@
+/* Draining a volume server.  Its folders are marked in the log, and that is all: a copy in such a folder counts for no placement, so
+ * the planner makes another one and then retires it.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_REPAIR_DRAIN_H
+#define DFS_MASTER_REPAIR_DRAIN_H
+
+#include "master/repair/planner.h"
+
+/* Marks depots and servers as the log has it, so that those get no new data. */
+void drain_mark(struct repair *r);
+/* What the server has to hand over still, by the last count. */
+struct census_server drain_left(const struct depot *d);
+
+/* The rest is for a planner that is ready.  url: "host:port". */
+
+/* Whether the log has the server's folders as being drained.  DFS_ENOTFOUND: it knows no such server. */
+int drain_is_on(struct repair *r, const char *url, bool *out);
+/* Whether each of its copies finds another place; else it says what is missing.  Of a large server in a large cluster only the
+ * sums and the first volumes are tried. */
+bool drain_is_possible(struct repair *r, const char *url, const struct speaker *s);
+/* Proposes it for the folders of a server that the log knows; errors and `done` as with group_propose(). */
+int drain_set(struct repair *r, const char *url, bool on, group_done_fn *done, void *arg);
+/* Says how far a drain that is on has come; returns whether the server may be stopped. */
+bool drain_say(struct repair *r, const char *url, const struct speaker *s);
+
+#endif

@@ -1,0 +1,140 @@
+#include "master/repair/foreign.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/pb/volume.pb-c.h"
+
+/* The call may take so long, and a millisecond more for each KB. */
+#define COPY_MS 600000u
+/* By then a heartbeat has named the new copy. */
+#define REPORTED_MS 10000u
+
+struct foreign_copy {
+    struct repair *repair;
+    uint32_t volume_id;
+    struct data_node *target;
+    struct grpc_call *call; /* NULL: we have cancelled it */
+    LIST_ENTRY(foreign_copy) entry;
+};
+
+bool foreign_copy_is_safe(const struct repair *r, const struct condition *v)
+{
+    if (!v->loose || v->full == 0 || v->full >= v->survey.wanted)
+        return false;
+    SURVEY_EACH(c, &v->survey) {
+        const struct data_node *n = c->node != NULL ? c->node : topology_find_node(&r->master->topology, bytes_str(c->url));
+
+        if (c->role != ROLE_OUTSIDE && n != NULL && n->keeps_sets)
+            return true;
+    }
+    return false;
+}
+
+static void on_progress(struct grpc_call *call, struct bytes message)
+{
+    (void)call;
+    (void)message;
+}
+
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct foreign_copy *f = grpc_call_user(call);
+    struct repair *r = f->repair;
+    struct concern *c = f->call != NULL ? planner_touch(r, f->volume_id) : NULL;
+    char why[200];
+
+    if (c != NULL && status == GRPC_OK) {
+        c->retry_ms = planner_now_ms(r) + REPORTED_MS;
+        planner_note(r, (struct event){EVENT_MADE, f->target->url, f->volume_id, 1, NULL});
+    } else if (c != NULL) {
+        snprintf(why, sizeof why, "%.*s", BYTES_SHOWN(message, sizeof why - 1));
+        planner_failed(r, c, f->target, why);
+    }
+    LIST_REMOVE(f, entry);
+    free(f);
+}
+
+/* The copy that has seen most. */
+static const struct data_node *best_source(const struct condition *v)
+{
+    const struct replica *best = NULL;
+
+    SURVEY_EACH(c, &v->survey)
+        if (copy_serves(c) &&
+            (best == NULL || c->replica->file_count + c->replica->delete_count > best->file_count + best->delete_count))
+            best = c->replica;
+    CHECK(best != NULL);
+    return best->node;
+}
+
+static void send_request(struct grpc_call *call, const struct condition *v)
+{
+    VolumeServerPb__VolumeCopyRequest req = VOLUME_SERVER_PB__VOLUME_COPY_REQUEST__INIT;
+    const struct data_node *source = best_source(v);
+    char address[ADDR_TEXT_MAX + 8];
+
+    snprintf(address, sizeof address, "%s.%u", source->url, source->addr.grpc_port);
+    req.volume_id = v->survey.set.volume_id;
+    req.collection = v->survey.volume->layout->collection;
+    req.source_data_node = address;
+    req.io_byte_per_second = (int64_t)keeper_background_bytes_per_s(source);
+    if (grpc_call_send(call, &req.base) == 0)
+        grpc_call_half_close(call);
+    else
+        grpc_call_cancel(call);
+}
+
+int foreign_copy_begin(struct repair *r, const struct condition *v, struct data_node *target)
+{
+    static const struct grpc_call_ops ops = {.on_message = on_progress, .on_closed = on_closed};
+    uint32_t deadline_ms = (uint32_t)min_u64(COPY_MS + v->bytes / 1024, INT32_MAX);
+    struct foreign_copy *f = calloc(1, sizeof *f);
+    struct grpc_channel *ch = NULL;
+    int rc = f != NULL ? data_node_leader_channel(target, r->master->loop, &ch) : DFS_ENOMEM;
+
+    CHECK(foreign_copy_is_safe(r, v));
+    if (rc == 0)
+        rc = grpc_call_start(ch, "/volume_server_pb.VolumeServer/VolumeCopy", &ops, f, deadline_ms, &f->call);
+    if (rc != 0) {
+        free(f);
+        return rc;
+    }
+    f->repair = r;
+    f->volume_id = v->survey.set.volume_id;
+    f->target = target;
+    LIST_INSERT_HEAD(&r->foreign_copies, f, entry);
+    send_request(f->call, v);
+    return 0;
+}
+
+static void cancel(struct foreign_copy *f)
+{
+    if (f->call != NULL)
+        grpc_call_cancel(f->call);
+    f->call = NULL;
+}
+
+bool foreign_copy_watch(struct repair *r, const struct condition *v)
+{
+    struct foreign_copy *f;
+
+    LIST_FOREACH(f, &r->foreign_copies, entry) {
+        if (f->volume_id != v->survey.set.volume_id)
+            continue;
+        if (!foreign_copy_is_safe(r, v) && condition_copy_at(v, f->target) == NULL) /* else it is done but for its answer */
+            cancel(f);
+        return true;
+    }
+    return false;
+}
+
+void foreign_copies_cancel(struct repair *r)
+{
+    struct foreign_copy *f;
+
+    LIST_FOREACH(f, &r->foreign_copies, entry)
+        cancel(f);
+}

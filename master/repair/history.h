@@ -1,0 +1,53 @@
+/* What has happened to copies while this master led, for somebody who looks an hour later.  Like events are counted in one line.
+ * When it is full, servers that went and came back are forgotten before losses are.  In memory; belongs to one thread. */
+#ifndef DFS_MASTER_REPAIR_HISTORY_H
+#define DFS_MASTER_REPAIR_HISTORY_H
+
+#include <stdbool.h>
+
+#include "master/speaker.h"
+
+#define HISTORY_LINES_MAX 64u
+
+enum event_kind {
+    EVENT_WENT,
+    EVENT_BACK,
+    EVENT_CAUGHT_UP,
+    EVENT_FOLDER_LOST,
+    EVENT_RESIGNED,
+    EVENT_CORRUPT,
+    EVENT_MENDED,
+    EVENT_MADE,
+    EVENT_MOVED,
+    EVENT_STUCK,
+    EVENT_SET_ASIDE,
+    EVENT_DRAINED,
+    EVENT_ACCEPTED,
+    EVENT_WRITTEN_OFF,
+};
+
+struct event {
+    enum event_kind kind;
+    const char *server;
+    uint32_t volume_id; /* 0 = of no single one */
+    uint64_t count;     /* volumes or records; with a volume it is 1 */
+    const char *why;    /* or NULL */
+};
+
+/* Zeroed, it is empty. */
+struct history {
+    struct history_line {
+        enum event_kind kind;
+        uint32_t volume_id;
+        uint64_t count, first_s, last_s;
+        char server[100], why[160];
+    } lines[HISTORY_LINES_MAX];
+    uint32_t count;
+};
+
+/* Texts are copied.  What begins a new line is logged, too. */
+void history_note(struct history *h, uint64_t now_s, const struct event *e);
+/* The oldest first; each sentence begins with its time. */
+void history_words(const struct history *h, const struct speaker *s);
+
+#endif

@@ -1,0 +1,244 @@
+/* The planner's rounds: count, then act on the most urgent first, in slices between which the loop serves others. */
+#include "master/repair/repair.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "master/lookup.h"
+#include "master/repair/balance.h"
+#include "master/repair/count.h"
+#include "master/repair/foreign.h"
+#include "master/repair/step.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define SLICE_NS 500000u
+#define BETWEEN_SLICES_MS 1u
+#define IDLE_MS 500u
+#define GATHER_MS 5000u
+#define GATHER_POLL_MS 20u
+#define WHOLE_EVERY_MS 600000u
+#define RATE_AFTER_MS 1000u
+
+/* ---- what the keeper tells ---- */
+
+static void on_touched(void *arg, uint32_t volume_id)
+{
+    struct repair *r = arg;
+
+    if (r->reign != 0)
+        planner_touch(r, volume_id);
+}
+
+static void note_filled(struct repair *r, struct concern *c, const char *url)
+{
+    const struct topo_volume *v = topology_find(&r->master->topology, c->volume_id);
+    bool planned = c->planned > 0;
+    struct depot *d = depots_at(&r->depots, url);
+
+    if (d != NULL)
+        d->progress_ms = planner_now_ms(r);
+    if (planned && v != NULL)
+        r->filled_bytes += topo_volume_size(v);
+    c->failures = 0;
+    planner_note(r, (struct event){!planned ? EVENT_CAUGHT_UP : c->lacking ? EVENT_MADE : EVENT_MOVED, url, c->volume_id, 1, NULL});
+}
+
+static void on_changed(void *arg, uint32_t volume_id, uint32_t place, enum copy_role from, enum copy_role to, enum set_cause cause)
+{
+    struct repair *r = arg;
+    struct concern *c = r->reign != 0 ? planner_touch(r, volume_id) : NULL;
+    const char *url = group_agreed(r->master->group)->places[place - 1].server;
+
+    if (c == NULL)
+        return;
+    if (cause == CAUSE_FOUND || cause == CAUSE_DELETED || cause == CAUSE_BROUGHT)
+        c->held_ms = planner_now_ms(r);
+    else if (cause == CAUSE_PLANNED && to == ROLE_FILLING)
+        c->planned++;
+    else if (cause == CAUSE_FILLED && to == ROLE_FULL)
+        note_filled(r, c, url);
+    else if (cause == CAUSE_RESIGNED && from == ROLE_FULL)
+        c->resigned_place = place;
+    else if (cause == CAUSE_ACCEPTED && to == ROLE_FULL)
+        planner_note(r, (struct event){EVENT_ACCEPTED, url, volume_id, 1, NULL});
+    if (from == ROLE_FILLING && c->planned > 0) {
+        c->planned--;
+        c->unfilled_place = to == ROLE_AWAITED ? place : 0;
+    }
+}
+
+/* ---- a round ---- */
+
+static void begin_round(struct repair *r)
+{
+    const struct admin_lock *lock = admin_lock_find(r->master, "shell", false);
+    uint32_t fleet;
+
+    r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .census.locked = lock != NULL};
+    r->stirred = false;
+    if (lock != NULL)
+        memcpy(r->round.census.locked_by, lock->agreed.client, sizeof r->round.census.locked_by);
+    fleet = count_begin(r);
+    r->round.whole = fleet != r->fleet || r->whole_ms <= planner_now_ms(r) || (r->census.locked && lock == NULL);
+    r->fleet = fleet;
+    if (r->round.whole)
+        r->whole_ms = planner_now_ms(r) + WHOLE_EVERY_MS;
+}
+
+static void count_next(struct repair *r)
+{
+    const struct id_table *table = r->round.whole ? &group_agreed(r->master->group)->sets.rows : &r->docket;
+    const uint32_t *id = id_table_next(table, r->round.cursor);
+
+    r->round.cursor = id != NULL ? *id : 0;
+    if (id != NULL) {
+        count_volume(r, r->round.cursor);
+        return;
+    }
+    count_end(r);
+    if (r->docket.count > 0)
+        depots_sort(&r->depots);
+    r->round.phase = ROUND_ACTING;
+}
+
+static void count_left_bytes(struct census *census, const struct condition *v, unsigned traits)
+{
+    if ((traits & (TRAIT(WAITING) | TRAIT(BLOCKED))) != 0)
+        census->left_bytes += v->filling * v->bytes;
+    else if (v->full < v->survey.wanted)
+        census->left_bytes += (v->survey.wanted - v->full) * v->bytes;
+    else if ((traits & (TRAIT(FILLING) | TRAIT(MOVING) | TRAIT(MISPLACED))) != 0)
+        census->left_bytes += v->bytes;
+}
+
+static void act_on(struct repair *r, struct concern *c)
+{
+    struct condition v;
+
+    if (c->rest_rounds > 0) {
+        c->rest_rounds--;
+    } else if (planner_look(r, c->volume_id, &v) && v.full > 0) {
+        c->outcome = (uint16_t)step_take(r, c, &v);
+        count_left_bytes(&r->round.census, &v, c->traits | c->outcome);
+    }
+    count_traits(&r->round.census, c->outcome & ~(unsigned)c->traits);
+    if ((c->traits | c->outcome) == 0 && !c->touched && !c->in_sums) /* its copies share a host, and there is no other */
+        id_table_remove(&r->docket, c->volume_id);
+}
+
+/* The mean since copying began. */
+static void measure_rate(struct repair *r)
+{
+    uint64_t bytes = r->filled_bytes + r->round.done_bytes, now_ms = planner_now_ms(r);
+    struct census *c = &r->round.census;
+
+    if (c->left_bytes == 0 || c->locked || bytes <= r->rate_bytes) {
+        r->rate_bytes = bytes;
+        r->rate_ms = now_ms;
+    } else if (now_ms - r->rate_ms >= RATE_AFTER_MS) {
+        c->bytes_per_s = (bytes - r->rate_bytes) * 1000 / (now_ms - r->rate_ms);
+    }
+    c->left_bytes -= min_u64(c->left_bytes, r->round.done_bytes);
+}
+
+static void end_round(struct repair *r)
+{
+    measure_rate(r);
+    r->census = r->round.census;
+    r->gauges = r->round.gauges;
+    r->counted = true;
+    balance_go_on(r);
+    r->stale = r->stirred;
+    r->stirred = false;
+    r->round.phase = ROUND_OVER;
+    loop_timer_set(&r->timer, IDLE_MS + 3 * r->round.work_ns / 1000000);
+    if (r->stale)
+        planner_stir(r);
+}
+
+static void act_next(struct repair *r)
+{
+    struct concern *c = id_table_next(&r->docket, r->round.cursor);
+
+    r->round.cursor = c != NULL ? c->volume_id : 0;
+    if (c != NULL && c->urgency == r->round.urgency)
+        act_on(r, c);
+    else if (c == NULL && r->round.urgency++ == URGENCY_LEAST)
+        end_round(r);
+}
+
+/* To a new leader all would seem lost. */
+static bool servers_are_coming(const struct repair *r)
+{
+    bool coming = lookup_starting(r->master);
+
+    TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
+        coming |= n->up && n->keeps_sets && !keeper_hears(n);
+    return coming && planner_now_ms(r) - r->reign_ms < GATHER_MS;
+}
+
+static void on_timer(void *arg)
+{
+    struct repair *r = arg;
+    uint64_t began_ns = clock_mono_ns();
+
+    repair_update(r);
+    if (r->reign == 0 || (!r->counted && r->round.phase == ROUND_OVER && servers_are_coming(r))) {
+        loop_timer_set(&r->timer, r->reign == 0 ? IDLE_MS : GATHER_POLL_MS);
+        return;
+    }
+    if (r->round.phase == ROUND_OVER)
+        begin_round(r);
+    do {
+        if (r->round.phase == ROUND_COUNTING)
+            count_next(r);
+        else
+            act_next(r);
+    } while (r->round.phase != ROUND_OVER && clock_mono_ns() - began_ns < SLICE_NS);
+    if (r->round.phase == ROUND_OVER)
+        return;
+    r->round.work_ns += SLICE_NS;
+    loop_timer_set(&r->timer, BETWEEN_SLICES_MS);
+}
+
+/* ---- life ---- */
+
+void repair_update(struct repair *r)
+{
+    uint64_t reign = keeper_rules(r->master->keeper) ? r->master->reign : 0;
+
+    if (reign == r->reign)
+        return;
+    foreign_copies_cancel(r);
+    id_table_release(&r->docket);
+    memset((char *)r + offsetof(struct repair, reign), 0, sizeof *r - offsetof(struct repair, reign));
+    r->reign = reign;
+    r->reign_ms = planner_now_ms(r);
+    for (uint32_t i = 0; i < r->depots.count; i++)
+        r->depots.all[i]->last = (struct depot_tally){0};
+    loop_timer_set(&r->timer, 0);
+}
+
+int repair_new(struct master_server *m, struct repair **out)
+{
+    struct repair *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->master = m;
+    loop_timer_init(&r->timer, m->loop, on_timer, r);
+    keeper_watch(m->keeper, &(struct keeper_watch){on_touched, on_changed, r});
+    *out = r;
+    return 0;
+}
+
+void repair_free(struct repair *r)
+{
+    if (r == NULL)
+        return;
+    loop_timer_release(&r->timer);
+    id_table_release(&r->docket);
+    depots_release(&r->depots);
+    free(r);
+}

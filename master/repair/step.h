@@ -1,0 +1,12 @@
+/* The next step for one volume: a copy is begun, one is retired, or it waits.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_REPAIR_STEP_H
+#define DFS_MASTER_REPAIR_STEP_H
+
+#include "master/repair/planner.h"
+
+#define BRAKE_MS 3600000u
+
+/* v has a full member that serves.  Returns the traits that only trying shows; reasons go into the round's census. */
+unsigned step_take(struct repair *r, struct concern *c, const struct condition *v);
+
+#endif

@@ -1,0 +1,97 @@
+#include "master/speaker.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "needle/check.h"
+#include "net/jsonw.h"
+#include "net/metrics.h"
+
+void sayf(const struct speaker *s, const char *fmt, ...)
+{
+    char text[SENTENCE_MAX];
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    s->say(s->arg, text);
+}
+
+void say_in_json(void *jsonw, const char *text)
+{
+    jsonw_string(jsonw, bytes_str(text));
+}
+
+/* Sentences repeat what other servers have said, and name paths. */
+void say_in_html(void *metric_text, const char *text)
+{
+    metric_text_printf(metric_text, "<p>");
+    while (*text != '\0') {
+        size_t plain = strcspn(text, "<>&");
+
+        metric_text_printf(metric_text, "%.*s", (int)plain, text);
+        text += plain;
+        if (*text != '\0')
+            metric_text_printf(metric_text, "&#%d;", *text++);
+    }
+    metric_text_printf(metric_text, "</p>");
+}
+
+struct phrase phrase_time(uint64_t wall_s)
+{
+    time_t then = (time_t)wall_s;
+    struct phrase out = {""};
+    struct tm tm = {0};
+
+    gmtime_r(&then, &tm);
+    strftime(out.text, sizeof out.text, "%F %T UTC", &tm);
+    return out;
+}
+
+struct phrase phrase_span(uint64_t seconds)
+{
+    static const struct {
+        uint64_t s;
+        const char *name;
+    } units[] = {{86400, "days"}, {3600, "h"}, {60, "min"}, {1, "s"}};
+    size_t unit = 0;
+
+    while (units[unit].s > 1 && seconds < 2 * units[unit].s)
+        unit++;
+    return phrase_count(seconds / units[unit].s, units[unit].name, units[unit].name);
+}
+
+struct phrase phrase_since(const struct speaker *s, uint64_t then_s)
+{
+    struct phrase out;
+
+    snprintf(out.text, sizeof out.text, "since %.32s (%.32s)", phrase_time(then_s).text,
+             phrase_span(s->now_s > then_s ? s->now_s - then_s : 0).text);
+    return out;
+}
+
+struct phrase phrase_bytes(uint64_t bytes)
+{
+    static const char *const units[] = {"KB", "MB", "GB", "TB", "PB"};
+    struct phrase out;
+    size_t unit = 0;
+
+    if (bytes < 1024)
+        return phrase_count(bytes, "byte", "bytes");
+    for (; bytes >= 1u << 20 && unit + 1 < ARRAY_LEN(units); unit++)
+        bytes /= 1024;
+    snprintf(out.text, sizeof out.text, "%" PRIu64 ".%" PRIu64 " %s", bytes / 1024, bytes % 1024 * 10 / 1024, units[unit]);
+    return out;
+}
+
+struct phrase phrase_count(uint64_t n, const char *one, const char *many)
+{
+    struct phrase out;
+
+    snprintf(out.text, sizeof out.text, "%" PRIu64 " %s", n, n == 1 ? one : many);
+    return out;
+}
