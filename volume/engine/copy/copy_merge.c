@@ -182,7 +182,7 @@ static int begin_on_writer(struct volume *v, void *arg)
     g->version = v->sb.version;
     if (ledger_guard(v->ledger).filling)
         ledger_close(v->ledger, g->call.terms.yields_ns);
-    g->now_ns = max_u64(clock_wall_ns(), copy_rules_time_to_pass(v));
+    g->now_ns = time_later(clock_wall_ns(), copy_rules_time_to_pass(v));
     return 0;
 }
 
