@@ -15,6 +15,7 @@
 #include "master/membership.h"
 #include "master/node_reach.h"
 #include "master/sets/keeper.h"
+#include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
@@ -164,6 +165,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     n->stream = call;
     topology_node_up(&m->topology, n);
     n->up_ms = loop_now_ms(m->loop);
+    n->vacuum = (struct node_vacuum){.itself = false};
     n->mandate = greeting_mandate;
     n->mandate_arg = m;
     n->place = 0;
@@ -358,6 +360,7 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     n->named_all |= (full || hb->stands_for_list) && !n->loading;
     membership_tell(m, n);
     help_to_leader(m, n, hb);
+    vacuum_policy_beat(m, n, hb);
     assign_retry(m);
 }
 

@@ -10,6 +10,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/care/sweeper.h"
 #include "volume/fence.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat_message.h"
@@ -247,6 +248,7 @@ static void choose_leader(struct heartbeat *h)
     if (h->leader == NULL)
         return;
     volume_lookup_master_is_new(h->s->asker);
+    sweeper_follow(h->s->sweeper, NULL);
     if (h->to_all && h->count > 1)
         log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.mandate.term);
 }
@@ -298,6 +300,8 @@ static void on_pulse(void *arg)
     struct heartbeat *h = arg;
     take_stock(h); /* a call may have brought a new term */
     beat(h, true);
+    if (h->leader != NULL && h->leader->link.state == LINK_UP)
+        sweeper_tell(h->s->sweeper, h->leader->link.call);
     loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
 }
 
@@ -452,6 +456,8 @@ static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *
     m->stream.takes_updates |= r->takes_updates != 0;
     if (greets)
         take_greeting(m, r);
+    if (r->vacuum != NULL && m == h->leader)
+        sweeper_follow(h->s->sweeper, r->vacuum);
     told_duplicate(h, r);
     if (r->resend_full_volume_list)
         beat_in_full(m);

@@ -213,6 +213,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     fill_node(&m, s);
     m.has_no_ec_shards = true;
     m.keeps_sets = true;
+    m.vacuums_itself = true;
     m.max_file_key = store_max_key(s->store);
     m.max_volume_id = store_max_volume_id(s->store);
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {

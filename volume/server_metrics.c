@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
+#include "volume/care/sweeper.h"
 #include "volume/handlers.h"
 
 /* The last slot takes every code that is not named. */
@@ -131,6 +132,7 @@ static void collect(struct metric_text *out, void *arg)
     show_limits(out, s);
     gate_metrics(&s->gate, out);
     store_metrics(s->store, out);
+    sweeper_metrics(s->sweeper, out);
 }
 
 int server_metrics_init(struct server_metrics *m, struct volume_server *s)

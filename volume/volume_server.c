@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/care/budget.h"
+#include "volume/care/sweeper.h"
 #include "volume/fence.h"
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
@@ -232,6 +233,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         rc = mend_new(s, &s->mend);
     if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
+    if (rc == 0)
+        rc = sweeper_new(s, &s->sweeper);
     if (rc == 0)
         rc = fid_turns_new(&s->turns);
     if (rc != 0) {
@@ -567,6 +570,7 @@ void volume_server_free(struct volume_server *s)
         return;
     atomic_store(&s->stopping, true);
     budget_stop(s->budget);
+    sweeper_stop(s->sweeper);
     in_flight_close(&s->uploads);
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
@@ -611,6 +615,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
     mend_free(s->mend);
+    sweeper_free(s->sweeper);
     budget_free(s->budget);
     sets_free(s->sets);
     fence_free(s->fence);

@@ -13,6 +13,7 @@
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
+#include "volume/care/sweeper.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 #include "volume/sets/sets_life.h"
@@ -187,6 +188,7 @@ static int render_status(struct volume_server *s, struct page *p)
     jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
     tls_status(&w);
     heartbeat_status(s->heartbeat, &w);
+    sweeper_status(s->sweeper, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)
         put_volume(&w, &v[i]);

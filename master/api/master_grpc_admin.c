@@ -6,6 +6,7 @@
 #include "master/api/master_grpc.h"
 #include "master/lookup.h"
 #include "master/refusal.h"
+#include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -441,7 +442,7 @@ static void on_disable_vacuum(struct grpc_call *call, struct bytes message)
     MasterPb__DisableVacuumResponse resp = MASTER_PB__DISABLE_VACUUM_RESPONSE__INIT;
 
     (void)message;
-    master_of_call(call)->vacuum_disabled = true;
+    vacuum_policy_enable(master_of_call(call), false);
     grpc_call_reply(call, &resp.base);
 }
 
@@ -450,7 +451,7 @@ static void on_enable_vacuum(struct grpc_call *call, struct bytes message)
     MasterPb__EnableVacuumResponse resp = MASTER_PB__ENABLE_VACUUM_RESPONSE__INIT;
 
     (void)message;
-    master_of_call(call)->vacuum_disabled = false;
+    vacuum_policy_enable(master_of_call(call), true);
     grpc_call_reply(call, &resp.base);
 }
 

@@ -50,6 +50,13 @@ struct node_uuid {
     uint64_t room_bytes; /* for a new copy; told by servers that keep sets */
 };
 
+/* See master/vacuum/vacuum_policy.h. */
+struct node_vacuum {
+    bool itself;
+    uint64_t reign, told_ms; /* these four as of the last policy that was made for it */
+    uint32_t volume_count, digest;
+};
+
 struct data_node {
     struct addr addr;              /* as it names itself; grpc_port filled in */
     char url[ADDR_TEXT_MAX];       /* "host:port" */
@@ -90,6 +97,7 @@ struct data_node {
     uint32_t volume_count, volume_cap;
 
     struct node_claim claim;
+    struct node_vacuum vacuum;
     uint32_t place;                /* of its first folder in the log (master/places.h); 0 = not looked up */
     enum node_standing standing;
     bool told_cluster;             /* it was told to keep the cluster's id, and this beside it: */

@@ -10,12 +10,12 @@
 #include <stdint.h>
 
 #include "master/topology/data_node.h"
-#include "master/topology/vacuum_backoff.h"
 #include "master/topology/volume_room.h"
 #include "needle/bytes.h"
 #include "needle/collection.h"
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
+#include "net/vacuum_backoff.h"
 
 struct lane;
 struct volume_layout;

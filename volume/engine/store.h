@@ -176,7 +176,7 @@ struct vacuum_outcome {
 /* A run is told from others by its token, which whoever starts it chooses and names again in commit and cleanup.  0 = the caller
  * knows of no tokens (SeaweedFS's masters): a commit or cleanup then means whatever run there is.
  *
- * Copies the live needles beside the volume; progress(arg, bytes) may be NULL and its non-zero return cancels.  Checks room first
+ * Copies the live needles beside the volume; progress(arg, bytes read) may be NULL; non-zero from it cancels.  Checks room first
  * (DFS_ENOSPC, with the figures in *out, which may be NULL); where only the location's reserve makes enough, it is given up for
  * this.  A run that is under way: DFS_EBUSY; so is a finished copy to a caller without a token.  With one, the copy is
  * taken for that of a master that is gone: it is dropped, and a late commit of it refused. */

@@ -1,6 +1,7 @@
 /* The four steps of a vacuum that a master drives. */
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/care/sweeper.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
 
@@ -35,7 +36,7 @@ static int vacuum_compact(struct rpc *c)
     /* What it says of preallocation is not asked: the copy is sized to what is live, and a whole volume's room asked for and not
      * had would fail again and again. */
     struct vacuum_outcome out;
-    int rc = store_vacuum_compact(c->s->store, q->volume_id, q->run_token, on_progress, &p, &out);
+    int rc = sweeper_compact(c->s->sweeper, q->volume_id, q->run_token, on_progress, &p, &out);
     if (rc != 0)
         log_warning("cannot compact volume %u: %s", q->volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
     return rc != 0 ? rpc_fail(c, rc, "%s", out.why) : rpc_send(c, &p.told.base);
@@ -64,7 +65,7 @@ static int vacuum_cleanup(struct rpc *c)
 
 const struct rpc_method vacuum_calls[] = {
     {SERVICE "VacuumVolumeCheck", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(vacuum_volume_check), vacuum_check, 0},
-    {SERVICE "VacuumVolumeCompact", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(vacuum_volume_compact), vacuum_compact, 0},
+    {SERVICE "VacuumVolumeCompact", NEED_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(vacuum_volume_compact), vacuum_compact, 0},
     {SERVICE "VacuumVolumeCommit", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(vacuum_volume_commit), vacuum_commit, 0},
     {SERVICE "VacuumVolumeCleanup", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(vacuum_volume_cleanup), vacuum_cleanup, 0},
     {0},

@@ -219,7 +219,7 @@ static int breathe(struct vacuum *r, uint64_t bytes)
     if (atomic_load_explicit(&r->cancel, memory_order_relaxed) ||
         (atomic_load_explicit(&r->volume->no_write, memory_order_relaxed) & gone) != 0)
         return DFS_ECANCELLED;
-    if (r->progress != NULL && r->progress(r->progress_arg, r->dat_bytes) != 0)
+    if (r->progress != NULL && r->progress(r->progress_arg, r->paced_bytes) != 0)
         return DFS_ECANCELLED;
     return pace(r);
 }

@@ -1,4 +1,4 @@
-#include "master/topology/vacuum_backoff.h"
+#include "net/vacuum_backoff.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +31,21 @@ bool vacuum_backoff_failed(struct vacuum_backoff **at, uint64_t now_ms, uint64_t
 bool vacuum_backoff_waits(const struct vacuum_backoff *b, uint64_t now_ms)
 {
     return b != NULL && now_ms < b->until_ms;
+}
+
+uint32_t vacuum_backoff_left_s(const struct vacuum_backoff *b, uint64_t now_ms)
+{
+    return vacuum_backoff_waits(b, now_ms) ? (uint32_t)((b->until_ms - now_ms) / 1000) : 0;
+}
+
+void vacuum_backoff_status(const struct vacuum_backoff *b, uint32_t volume_id, uint64_t now_ms, struct jsonw *w)
+{
+    jsonw_object(w);
+    jsonw_put_u64(w, "Id", volume_id);
+    jsonw_put_u64(w, "Failures", b->failures);
+    jsonw_put_u64(w, "NextTryInSeconds", vacuum_backoff_left_s(b, now_ms));
+    jsonw_put_str(w, "Reason", b->why);
+    jsonw_object_end(w);
 }
 
 bool vacuum_backoff_clear(struct vacuum_backoff **at)

@@ -2,19 +2,22 @@
  *
  * A vacuum that fails for want of room or because of a sick disk fails the next time too, and each try reads and writes for
  * nothing.  So each failure in a row doubles the pause, up to a day.  Only tries by the clock are held back: an operator who asks
- * for a vacuum gets one.  Kept with the volume in the topology; forgotten with it.  Master thread. */
-#ifndef DFS_MASTER_TOPOLOGY_VACUUM_BACKOFF_H
-#define DFS_MASTER_TOPOLOGY_VACUUM_BACKOFF_H
+ * for a vacuum gets one.  Masters and volume servers reckon and show it alike.  One thread at a time. */
+#ifndef DFS_NET_VACUUM_BACKOFF_H
+#define DFS_NET_VACUUM_BACKOFF_H
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "net/jsonw.h"
 
 #define VACUUM_BACKOFF_MAX_MS ((uint64_t)24 * 3600 * 1000)
 #define VACUUM_WHY_BYTES 240u
 
 struct vacuum_backoff {
     uint32_t failures; /* in a row */
-    uint64_t until_ms; /* of the loop's clock */
+    uint64_t until_ms; /* of the monotonic clock */
+    uint64_t heard_ms; /* a master's: when the server that tries by itself last told of it; else 0 */
     char why[VACUUM_WHY_BYTES];
 };
 
@@ -24,6 +27,9 @@ struct vacuum_backoff {
 bool vacuum_backoff_failed(struct vacuum_backoff **at, uint64_t now_ms, uint64_t interval_ms, const char *why);
 /* Whether a try by the clock has to wait.  b may be NULL. */
 bool vacuum_backoff_waits(const struct vacuum_backoff *b, uint64_t now_ms);
+uint32_t vacuum_backoff_left_s(const struct vacuum_backoff *b, uint64_t now_ms);
+/* A JSON object for status documents. */
+void vacuum_backoff_status(const struct vacuum_backoff *b, uint32_t volume_id, uint64_t now_ms, struct jsonw *w);
 /* It was looked at and nothing failed: frees *at.  Returns whether that is news. */
 bool vacuum_backoff_clear(struct vacuum_backoff **at);
 

@@ -1,13 +1,14 @@
 /* Vacuum, as the master drives it: ask every replica for its share of garbage, have those over the threshold compact, commit.
+ * That is done when somebody asks for it, and by the clock for servers that do not vacuum by themselves (vacuum_policy.h).
  *
- * One volume at a time on the whole cluster: a vacuum reads and writes a volume's live bytes, and two on one disk only slow
- * each other down.  A volume is out of the writable set between its compaction and its commit.  Each replica decides by its
- * own garbage, so one that missed a run catches up in the next. */
+ * Several volumes at a time, but one on each disk: two would only slow each other down.  Each replica decides by its own garbage,
+ * so one that missed a run catches up in the next. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "master/master.h"
+#include "master/vacuum/vacuum_history.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -26,8 +27,9 @@
 #define REPLICAS_MAX GROWTH_COPIES_MAX
 /* Of what a volume server says of a failure. */
 #define MESSAGE_MAX 160u
-/* Failing volumes that the status names. */
-#define FAILING_SHOWN 100u
+/* Volumes under way at a time, and how far a run looks ahead for one whose disks are idle. */
+#define TRIES_MAX 16u
+#define LOOK_AHEAD 64u
 
 /* What to look at, and what of it to vacuum. */
 struct vacuum_scope {
@@ -39,12 +41,27 @@ struct vacuum_scope {
 };
 
 struct vacuum_replica {
-    struct vacuum_run *run;
+    struct vacuum_try *try;
     struct data_node *node;
+    uint32_t disk_id;
     struct grpc_call *compaction; /* while it runs */
     double garbage;
     /* What is chosen and not yet committed has a copy under way, or left over, that a cleanup removes. */
     enum { LEFT_ALONE, CHOSEN, COMPACTED, COMMITTED } progress; /* committed: or tried to */
+};
+
+/* One volume under way.  The first try of a run keeps writes away from its volume.  The others do not, or a collection could be
+ * left without a writable one; so they take only volumes that get no writes anyway, or whose servers vacuum under writes. */
+struct vacuum_try {
+    struct vacuum_run *run;
+    struct job beside;  /* of the others, while they have taken their volume */
+    uint32_t volume_id; /* 0 = idle */
+    uint64_t token;     /* by which its replicas tell this try from others */
+    struct vacuum_replica replicas[REPLICAS_MAX];
+    uint32_t replica_count, pending;
+    bool failed, again; /* again: after a pause */
+    char why[VACUUM_WHY_BYTES];
+    struct loop_timer end_timer;
 };
 
 struct vacuum_run {
@@ -56,58 +73,48 @@ struct vacuum_run {
     uint32_t id_count, id_cap, id_at;
     uint32_t busy_pauses;
     bool given_up; /* another master leads, and may be at the same volume: no call is made any more */
-    /* the volume under way */
-    uint32_t volume_id;
-    uint64_t token; /* by which its replicas tell this try from others */
-    struct vacuum_replica replicas[REPLICAS_MAX];
-    uint32_t replica_count, pending;
-    bool failed, again; /* again: after a pause */
-    char why[VACUUM_WHY_BYTES];
+    bool scanned;  /* there are no more lots */
+    int rc;
+    struct vacuum_try tries[TRIES_MAX];
     struct loop_timer next_timer;
 };
 
-static void note(struct vacuum_run *r, double garbage, uint64_t before, uint64_t after, const char *outcome)
-{
-    struct vacuum_history *h = &r->master->vacuums;
-    struct vacuum_result *res = &h->results[h->result_count++ % VACUUM_RESULTS_KEPT];
+static const struct job_kind beside_kind = {.name = "vacuum"};
 
-    *res = (struct vacuum_result){.volume_id = r->volume_id, .garbage = garbage, .before_bytes = before, .after_bytes = after};
-    snprintf(res->outcome, sizeof res->outcome, "%s", outcome);
-}
-
-static void fail(struct vacuum_run *r, const char *node, const char *what, struct bytes message)
+static void fail(struct vacuum_try *t, const char *node, const char *what, struct bytes message)
 {
-    r->failed = true;
-    snprintf(r->why, sizeof r->why, "%s at %.40s: %.*s", what, node, (int)(message.n < MESSAGE_MAX ? message.n : MESSAGE_MAX),
+    t->failed = true;
+    snprintf(t->why, sizeof t->why, "%s at %.40s: %.*s", what, node, (int)(message.n < MESSAGE_MAX ? message.n : MESSAGE_MAX),
              message.n != 0 ? message.p : "");
 }
 
-/* Decides when the clock looks at the volume again.  Of failures in a row with the same reason one is logged. */
-static void remember(struct vacuum_run *r, struct topo_volume *v)
+static int take_volume(struct vacuum_try *t, struct topo_volume *v)
 {
-    struct master_server *m = r->master;
+    if (t == t->run->tries)
+        return job_take(&t->run->job, v);
+    (void)job_begin(&t->run->master->jobs, &t->beside, &beside_kind, NULL);
+    return job_take(&t->beside, v);
+}
 
-    if (!r->failed) {
-        if (vacuum_backoff_clear(&v->vacuum_backoff))
-            log_info("volume %u: nothing is in the way of its vacuum any more", v->id);
-        return;
-    }
-    m->vacuums.any_failing = true;
-    if (vacuum_backoff_failed(&v->vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, r->why))
-        log_warning("no vacuum of volume %u: %s; it is tried again less and less often", v->id, r->why);
+static void leave_volume(struct vacuum_try *t)
+{
+    if (t == t->run->tries)
+        job_leave(&t->run->job);
+    else if (t->beside.state != JOB_IDLE)
+        job_end(&t->beside, 0, "");
 }
 
 /* Done with this volume; the next one in a fresh step of the loop, so that no stack grows and assigns get their turn. */
-static void end_volume(struct vacuum_run *r)
+static void end_volume(struct vacuum_try *t)
 {
-    struct topo_volume *v = topology_find(&r->master->topology, r->volume_id);
+    bool counts = !t->again && !t->run->given_up;
 
-    if (r->again)
-        r->id_at--;
-    else if (v != NULL && !r->given_up)
-        remember(r, v);
-    job_leave(&r->job);
-    loop_timer_set(&r->next_timer, r->again ? BUSY_PAUSE_MS : 0);
+    if (counts && t->failed)
+        vacuum_history_failed(t->run->master, t->volume_id, t->why);
+    else if (counts)
+        vacuum_history_sound(t->run->master, t->volume_id);
+    leave_volume(t);
+    loop_timer_set(&t->end_timer, t->again ? BUSY_PAUSE_MS : 0);
 }
 
 static int unary(struct vacuum_replica *rep, const char *path, const ProtobufCMessage *req,
@@ -115,11 +122,11 @@ static int unary(struct vacuum_replica *rep, const char *path, const ProtobufCMe
 {
     int rc;
 
-    if (rep->run->given_up)
+    if (rep->try->run->given_up)
         return DFS_ESTALE;
-    rc = data_node_call(rep->node, rep->run->master->loop, path, req, type, timeout_ms, done, rep);
+    rc = data_node_call(rep->node, rep->try->run->master->loop, path, req, type, timeout_ms, done, rep);
     if (rc == 0)
-        rep->run->pending++;
+        rep->try->pending++;
     return rc;
 }
 
@@ -132,29 +139,27 @@ static void on_cleaned(void *arg, enum grpc_status status, struct bytes message,
     (void)status;
     (void)message;
     (void)response;
-    if (--rep->run->pending == 0)
-        end_volume(rep->run);
+    if (--rep->try->pending == 0)
+        end_volume(rep->try);
 }
 
-static void start_cleanup(struct vacuum_run *r)
+static void start_cleanup(struct vacuum_try *t)
 {
     VolumeServerPb__VacuumVolumeCleanupRequest req = VOLUME_SERVER_PB__VACUUM_VOLUME_CLEANUP_REQUEST__INIT;
 
-    if (!r->again)
-        note(r, 0, 0, 0, r->why);
-    req.volume_id = r->volume_id;
-    req.run_token = r->token;
-    for (uint32_t i = 0; i < r->replica_count; i++)
-        if (r->replicas[i].progress == CHOSEN || r->replicas[i].progress == COMPACTED)
-            unary(&r->replicas[i], "/volume_server_pb.VolumeServer/VacuumVolumeCleanup", &req.base,
+    req.volume_id = t->volume_id;
+    req.run_token = t->token;
+    for (uint32_t i = 0; i < t->replica_count; i++)
+        if (t->replicas[i].progress == CHOSEN || t->replicas[i].progress == COMPACTED)
+            unary(&t->replicas[i], "/volume_server_pb.VolumeServer/VacuumVolumeCleanup", &req.base,
                   &volume_server_pb__vacuum_volume_cleanup_response__descriptor, CHECK_TIMEOUT_MS, on_cleaned);
-    if (r->pending == 0)
-        end_volume(r);
+    if (t->pending == 0)
+        end_volume(t);
 }
 
 /* ---- commit: one replica after the other, so that one always serves ---- */
 
-static void commit_next(struct vacuum_run *r);
+static void commit_next(struct vacuum_try *t);
 
 /* What is known of the size may be from a heartbeat before the last writes; the share of garbage is from just before. */
 static uint64_t size_before(const struct replica *known, double garbage, uint64_t after)
@@ -168,20 +173,20 @@ static uint64_t size_before(const struct replica *known, double garbage, uint64_
 static void on_committed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct vacuum_replica *rep = arg;
-    struct vacuum_run *r = rep->run;
-    struct topo_volume *v = topology_find(&r->master->topology, r->volume_id);
+    struct vacuum_try *t = rep->try;
+    struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
     struct replica *known = v != NULL ? topo_volume_replica(v, rep->node) : NULL;
 
-    r->pending--;
+    t->pending--;
     rep->progress = COMMITTED;
     if (status != GRPC_OK) {
-        fail(r, rep->node->url, "commit", message);
+        fail(t, rep->node->url, "commit", message);
     } else {
         const VolumeServerPb__VacuumVolumeCommitResponse *resp =
             (const VolumeServerPb__VacuumVolumeCommitResponse *)response;
 
-        note(r, rep->garbage, size_before(known, rep->garbage, resp->volume_size), resp->volume_size, "vacuumed");
-        r->master->vacuums.vacuumed++;
+        vacuum_history_done(t->run->master, t->volume_id, rep->garbage, size_before(known, rep->garbage, resp->volume_size),
+                            resp->volume_size);
         if (known != NULL) {
             struct replica now = *known;
 
@@ -190,20 +195,20 @@ static void on_committed(void *arg, enum grpc_status status, struct bytes messag
             now.deleted_bytes = 0;
             now.delete_count = 0;
             now.read_only = resp->is_read_only;
-            topology_amend(&r->master->topology, v, &now);
+            topology_amend(&t->run->master->topology, v, &now);
         }
     }
-    commit_next(r);
+    commit_next(t);
 }
 
-static void commit_next(struct vacuum_run *r)
+static void commit_next(struct vacuum_try *t)
 {
     VolumeServerPb__VacuumVolumeCommitRequest req = VOLUME_SERVER_PB__VACUUM_VOLUME_COMMIT_REQUEST__INIT;
 
-    req.volume_id = r->volume_id;
-    req.run_token = r->token;
-    for (uint32_t i = 0; i < r->replica_count; i++) {
-        struct vacuum_replica *rep = &r->replicas[i];
+    req.volume_id = t->volume_id;
+    req.run_token = t->token;
+    for (uint32_t i = 0; i < t->replica_count; i++) {
+        struct vacuum_replica *rep = &t->replicas[i];
 
         if (rep->progress != COMPACTED)
             continue;
@@ -212,10 +217,10 @@ static void commit_next(struct vacuum_run *r)
             return;
         rep->progress = COMMITTED;
     }
-    if (r->failed)
-        start_cleanup(r);
+    if (t->failed)
+        start_cleanup(t);
     else
-        end_volume(r);
+        end_volume(t);
 }
 
 /* ---- compact ---- */
@@ -236,21 +241,21 @@ static bool says_busy(enum grpc_status status, struct bytes message)
 static void on_compacted(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
     struct vacuum_replica *rep = grpc_call_user(call);
-    struct vacuum_run *r = rep->run;
+    struct vacuum_try *t = rep->try;
 
     rep->compaction = NULL;
-    if (!r->again && says_busy(status, message) && group_view(r->master->group)->member_count > 1)
-        r->again = r->busy_pauses++ < BUSY_PAUSES_MAX;
+    if (!t->again && says_busy(status, message) && group_view(t->run->master->group)->member_count > 1)
+        t->again = t->run->busy_pauses++ < BUSY_PAUSES_MAX;
     if (status == GRPC_OK)
         rep->progress = COMPACTED;
     else
-        fail(r, rep->node->url, "compaction", message);
-    if (--r->pending > 0)
+        fail(t, rep->node->url, "compaction", message);
+    if (--t->pending > 0)
         return;
-    if (r->failed)
-        start_cleanup(r);
+    if (t->failed)
+        start_cleanup(t);
     else
-        commit_next(r);
+        commit_next(t);
 }
 
 static const struct grpc_call_ops compact_ops = {.on_message = on_progress, .on_closed = on_compacted};
@@ -258,22 +263,22 @@ static const struct grpc_call_ops compact_ops = {.on_message = on_progress, .on_
 static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
 {
     VolumeServerPb__VacuumVolumeCompactRequest req = VOLUME_SERVER_PB__VACUUM_VOLUME_COMPACT_REQUEST__INIT;
-    struct vacuum_run *r = rep->run;
+    struct vacuum_try *t = rep->try;
     uint64_t timeout_ms = COMPACT_TIMEOUT_MS_PER_GB * (1 + (size_bytes >> 30));
     struct grpc_channel *ch;
     struct grpc_call *call;
-    int rc = data_node_leader_channel(rep->node, r->master->loop, &ch);
+    int rc = data_node_leader_channel(rep->node, t->run->master->loop, &ch);
 
     if (rc == 0)
         rc = grpc_call_start(ch, "/volume_server_pb.VolumeServer/VacuumVolumeCompact", &compact_ops, rep,
                              timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX, &call);
     if (rc != 0)
         return rc;
-    r->pending++;
+    t->pending++;
     rep->compaction = call;
-    req.volume_id = r->volume_id;
-    req.run_token = r->token;
-    req.preallocate = (int64_t)r->master->grower.preallocate_bytes;
+    req.volume_id = t->volume_id;
+    req.run_token = t->token;
+    req.preallocate = (int64_t)t->run->master->grower.preallocate_bytes;
     rc = grpc_call_send(call, &req.base);
     if (rc == 0)
         grpc_call_half_close(call);
@@ -282,59 +287,63 @@ static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
     return 0;
 }
 
-static void start_compact(struct vacuum_run *r)
+static void start_compact(struct vacuum_try *t)
 {
-    struct topo_volume *v = topology_find(&r->master->topology, r->volume_id);
+    struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
     int rc = 0;
 
-    if (v == NULL || r->given_up || job_take(&r->job, v) != 0) {
-        end_volume(r);
+    if (v == NULL || t->run->given_up || take_volume(t, v) != 0) {
+        end_volume(t);
         return;
     }
-    r->token = rand_u64() | 1; /* 0 would be no token */
-    r->pending = 1; /* held until all are started */
-    for (uint32_t i = 0; rc == 0 && i < r->replica_count; i++)
-        if (r->replicas[i].progress == CHOSEN)
-            rc = compact(&r->replicas[i], topo_volume_size(v));
+    t->token = rand_u64() | 1; /* 0 would be no token */
+    t->pending = 1; /* held until all are started */
+    for (uint32_t i = 0; rc == 0 && i < t->replica_count; i++)
+        if (t->replicas[i].progress == CHOSEN)
+            rc = compact(&t->replicas[i], topo_volume_size(v));
     if (rc != 0)
-        fail(r, "?", "compaction", bytes_str(dfs_err_text(rc)));
-    if (--r->pending == 0)
-        start_cleanup(r);
+        fail(t, "?", "compaction", bytes_str(dfs_err_text(rc)));
+    if (--t->pending == 0)
+        start_cleanup(t);
 }
 
 /* ---- check ---- */
 
-static void checked(struct vacuum_run *r)
+static void checked(struct vacuum_try *t)
 {
     bool any = false;
 
-    if (r->failed)
-        note(r, 0, 0, 0, r->why);
-    for (uint32_t i = 0; i < r->replica_count; i++) {
-        struct vacuum_replica *rep = &r->replicas[i];
+    for (uint32_t i = 0; i < t->replica_count; i++) {
+        struct vacuum_replica *rep = &t->replicas[i];
 
-        if (r->failed || rep->garbage <= 0 || rep->garbage < r->scope.threshold)
+        if (t->failed || rep->garbage <= 0 || rep->garbage < t->run->scope.threshold)
             continue;
         rep->progress = CHOSEN;
         any = true;
     }
     if (any)
-        start_compact(r);
+        start_compact(t);
     else
-        end_volume(r);
+        end_volume(t);
 }
 
 static void on_checked(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct vacuum_replica *rep = arg;
-    struct vacuum_run *r = rep->run;
+    struct vacuum_try *t = rep->try;
 
     if (status == GRPC_OK)
         rep->garbage = ((const VolumeServerPb__VacuumVolumeCheckResponse *)response)->garbage_ratio;
     else
-        fail(r, rep->node->url, "check", message);
-    if (--r->pending == 0)
-        checked(r);
+        fail(t, rep->node->url, "check", message);
+    if (--t->pending == 0)
+        checked(t);
+}
+
+/* A copy that is one too many is left as it is: with one vacuum more it would look like the newest. */
+static bool is_driven(const struct vacuum_run *r, const struct topo_volume *v, uint32_t replica)
+{
+    return replica < topo_volume_named(v) && (r->scope.asked_for || !v->replicas[replica].node->vacuum.itself);
 }
 
 static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v)
@@ -353,34 +362,33 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     if (vacuum_backoff_waits(v->vacuum_backoff, loop_now_ms(r->master->loop)))
         return false;
     for (uint32_t i = 0; i < v->replica_count; i++)
-        if (v->replicas[i].delete_count > 0 || v->replicas[i].deleted_bytes > 0)
+        if (is_driven(r, v, i) && (v->replicas[i].delete_count > 0 || v->replicas[i].deleted_bytes > 0))
             return true;
-    return v->vacuum_backoff != NULL; /* to see whether the trouble is over */
+    return v->vacuum_backoff != NULL && v->vacuum_backoff->heard_ms == 0; /* to see whether the trouble is over */
 }
 
-static void start_check(struct vacuum_run *r, const struct topo_volume *v)
+static void start_check(struct vacuum_try *t, const struct topo_volume *v)
 {
     VolumeServerPb__VacuumVolumeCheckRequest req = VOLUME_SERVER_PB__VACUUM_VOLUME_CHECK_REQUEST__INIT;
     int rc = 0;
 
-    r->failed = r->again = false;
-    r->why[0] = '\0';
-    r->master->vacuums.looked_at++;
-    /* A copy that is one too many is left as it is: with one vacuum more it would look like the newest. */
-    r->replica_count = topo_volume_named(v) < REPLICAS_MAX ? topo_volume_named(v) : REPLICAS_MAX;
-    req.volume_id = r->volume_id;
-    memset(r->replicas, 0, sizeof r->replicas);
-    r->pending = 1;
-    for (uint32_t i = 0; rc == 0 && i < r->replica_count; i++) {
-        r->replicas[i].run = r;
-        r->replicas[i].node = v->replicas[i].node;
-        rc = unary(&r->replicas[i], "/volume_server_pb.VolumeServer/VacuumVolumeCheck", &req.base,
+    t->failed = t->again = false;
+    t->why[0] = '\0';
+    t->run->master->vacuums.looked_at++;
+    t->volume_id = req.volume_id = v->id;
+    t->replica_count = 0;
+    for (uint32_t i = 0; i < v->replica_count && t->replica_count < REPLICAS_MAX; i++)
+        if (is_driven(t->run, v, i))
+            t->replicas[t->replica_count++] =
+                (struct vacuum_replica){.try = t, .node = v->replicas[i].node, .disk_id = v->replicas[i].disk_id};
+    t->pending = 1;
+    for (uint32_t i = 0; rc == 0 && i < t->replica_count; i++)
+        rc = unary(&t->replicas[i], "/volume_server_pb.VolumeServer/VacuumVolumeCheck", &req.base,
                    &volume_server_pb__vacuum_volume_check_response__descriptor, CHECK_TIMEOUT_MS, on_checked);
-    }
     if (rc != 0)
-        fail(r, "?", "check", bytes_str(dfs_err_text(rc)));
-    if (--r->pending == 0)
-        checked(r);
+        fail(t, "?", "check", bytes_str(dfs_err_text(rc)));
+    if (--t->pending == 0)
+        checked(t);
 }
 
 static void collect(struct topo_volume *v, void *arg)
@@ -392,7 +400,7 @@ static void collect(struct topo_volume *v, void *arg)
         r->ids[r->id_count++] = v->id;
 }
 
-/* Goes on with the next lot of volumes, in a later step of the loop, or ends the run. */
+/* Goes on with the next lot of volumes, in a later step of the loop. */
 static void next_lot(struct vacuum_run *r)
 {
     struct topology *t = &r->master->topology;
@@ -403,36 +411,86 @@ static void next_lot(struct vacuum_run *r)
         r->ids = malloc(r->id_cap * sizeof *r->ids);
     }
     r->id_at = r->id_count = 0;
-    if (r->ids == NULL)
-        job_end(&r->job, DFS_ENOMEM, dfs_err_text(DFS_ENOMEM));
-    else if (topology_scan(t, &r->cursor, collect, r))
-        loop_timer_set(&r->next_timer, 0);
-    else
-        job_end(&r->job, 0, "");
+    r->rc = r->ids == NULL ? DFS_ENOMEM : 0;
+    r->scanned = r->rc != 0 || !topology_scan(t, &r->cursor, collect, r);
+    loop_timer_set(&r->next_timer, 0);
 }
 
-static void next_volume(struct vacuum_run *r)
+static bool disk_is_busy(const struct vacuum_run *r, const struct replica *copy)
 {
-    if (r->master->draining || r->given_up) {
-        job_end(&r->job, 0, "");
-        return;
-    }
-    while (r->id_at < r->id_count) {
-        const struct topo_volume *v;
+    for (const struct vacuum_try *t = r->tries; t < r->tries + TRIES_MAX; t++)
+        for (uint32_t i = 0; t->volume_id != 0 && i < t->replica_count; i++)
+            if (t->replicas[i].node == copy->node && t->replicas[i].disk_id == copy->disk_id)
+                return true;
+    return false;
+}
 
-        r->volume_id = r->ids[r->id_at++];
-        v = topology_find(&r->master->topology, r->volume_id);
-        if (v != NULL && worth_asking(r, v)) {
-            start_check(r, v);
-            return;
-        }
+/* NULL: the volume has to wait. */
+static struct vacuum_try *try_for(struct vacuum_run *r, const struct topo_volume *v)
+{
+    uint32_t fit = TRIES_MAX;
+
+    for (uint32_t i = 0; i < v->replica_count; i++) {
+        const struct replica *copy = &v->replicas[i];
+
+        if (disk_is_busy(r, copy))
+            return NULL;
+        if (!copy->node->vacuum.itself && !copy->read_only && copy->size_bytes < r->master->options.volume_size_limit_bytes)
+            fit = 1;
     }
-    next_lot(r);
+    for (uint32_t i = 0; i < fit; i++)
+        if (r->tries[i].volume_id == 0)
+            return &r->tries[i];
+    return NULL;
+}
+
+static void start_tries(struct vacuum_run *r)
+{
+    for (uint32_t i = r->id_at; i < r->id_count && i < r->id_at + LOOK_AHEAD; i++) {
+        const struct topo_volume *v = topology_find(&r->master->topology, r->ids[i]);
+
+        if (v != NULL && worth_asking(r, v)) {
+            struct vacuum_try *t = try_for(r, v);
+
+            if (t == NULL)
+                continue;
+            start_check(t, v);
+        }
+        r->ids[i] = r->ids[r->id_at++];
+    }
+}
+
+static bool is_over(const struct vacuum_run *r)
+{
+    return r->master->draining || r->given_up;
 }
 
 static void on_next(void *arg)
 {
-    next_volume(arg);
+    struct vacuum_run *r = arg;
+
+    if (!is_over(r) && !r->scanned) {
+        start_tries(r);
+        if (r->id_at == r->id_count)
+            next_lot(r);
+        return;
+    }
+    for (uint32_t i = 0; i < TRIES_MAX; i++)
+        if (r->tries[i].volume_id != 0)
+            return;
+    job_end(&r->job, r->rc, r->rc != 0 ? dfs_err_text(r->rc) : "");
+}
+
+static void on_try_ended(void *arg)
+{
+    struct vacuum_try *t = arg;
+    const struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
+
+    t->volume_id = 0;
+    if (t->again && v != NULL && !is_over(t->run) && worth_asking(t->run, v))
+        start_check(t, v);
+    else
+        on_next(t->run);
 }
 
 /* ---- runs ---- */
@@ -444,13 +502,17 @@ static void start_run(struct job *j)
 
     h->started_s = clock_wall_s();
     h->looked_at = h->vacuumed = 0;
-    next_volume(r);
+    on_next(r);
 }
 
 static void free_run(struct job *j)
 {
     struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
 
+    for (uint32_t i = 0; i < TRIES_MAX; i++) {
+        leave_volume(&r->tries[i]);
+        loop_timer_release(&r->tries[i].end_timer);
+    }
     loop_timer_release(&r->next_timer);
     free(r->ids);
     free(r);
@@ -461,9 +523,10 @@ static void give_up_run(struct job *j)
     struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
 
     r->given_up = true;
-    for (uint32_t i = 0; i < r->replica_count; i++)
-        if (r->replicas[i].compaction != NULL)
-            grpc_call_cancel(r->replicas[i].compaction);
+    for (struct vacuum_try *t = r->tries; t < r->tries + TRIES_MAX; t++)
+        for (uint32_t i = 0; i < t->replica_count; i++)
+            if (t->replicas[i].compaction != NULL)
+                grpc_call_cancel(t->replicas[i].compaction);
 }
 
 static const struct job_kind vacuum_kind = {
@@ -504,6 +567,10 @@ static struct vacuum_run *new_run(struct master_server *m, const struct vacuum_s
     r->master = m;
     r->scope = *scope;
     loop_timer_init(&r->next_timer, m->loop, on_next, r);
+    for (uint32_t i = 0; i < TRIES_MAX; i++) {
+        r->tries[i].run = r;
+        loop_timer_init(&r->tries[i].end_timer, m->loop, on_try_ended, &r->tries[i]);
+    }
     (void)job_begin(&m->jobs, &r->job, &vacuum_kind, NULL);
     return r;
 }
@@ -530,63 +597,10 @@ int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume
     return 0;
 }
 
-struct failing_list {
-    struct jsonw *w;
-    uint64_t now_ms;
-    uint32_t count;
-};
-
-static void put_failing(struct topo_volume *v, void *arg)
-{
-    const struct vacuum_backoff *b = v->vacuum_backoff;
-    struct failing_list *l = arg;
-
-    if (b != NULL && l->count++ < FAILING_SHOWN) {
-        jsonw_object(l->w);
-        jsonw_put_u64(l->w, "Id", v->id);
-        jsonw_put_u64(l->w, "Failures", b->failures);
-        jsonw_put_u64(l->w, "NextTryInSeconds", vacuum_backoff_waits(b, l->now_ms) ? (b->until_ms - l->now_ms) / 1000 : 0);
-        jsonw_put_str(l->w, "Reason", b->why);
-        jsonw_object_end(l->w);
-    }
-}
-
-/* The volumes that the clock leaves alone for a while. */
-static void put_all_failing(struct master_server *m, struct jsonw *w)
-{
-    struct failing_list l = {.w = w, .now_ms = loop_now_ms(m->loop)};
-
-    jsonw_put_array(w, "Failing");
-    for (uint32_t cursor = 0; m->vacuums.any_failing && topology_scan(&m->topology, &cursor, put_failing, &l);)
-        continue;
-    m->vacuums.any_failing = l.count > 0;
-    jsonw_array_end(w);
-    jsonw_put_u64(w, "FailingCount", l.count);
-}
-
 void vacuum_status(struct master_server *m, struct jsonw *w)
 {
-    const struct vacuum_history *h = &m->vacuums;
-    uint32_t n = h->result_count < VACUUM_RESULTS_KEPT ? h->result_count : VACUUM_RESULTS_KEPT;
-
     jsonw_object(w);
     jsonw_put_bool(w, "Running", jobs_any(&m->jobs, &vacuum_kind));
-    jsonw_put_u64(w, "StartedAtSecond", h->started_s);
-    jsonw_put_u64(w, "LookedAt", h->looked_at);
-    jsonw_put_u64(w, "Vacuumed", h->vacuumed);
-    put_all_failing(m, w);
-    jsonw_put_array(w, "Results");
-    for (uint32_t i = 0; i < n; i++) {
-        const struct vacuum_result *res = &h->results[(h->result_count - 1 - i) % VACUUM_RESULTS_KEPT];
-
-        jsonw_object(w);
-        jsonw_put_u64(w, "Id", res->volume_id);
-        jsonw_put_double(w, "Garbage", res->garbage);
-        jsonw_put_u64(w, "Before", res->before_bytes);
-        jsonw_put_u64(w, "After", res->after_bytes);
-        jsonw_put_str(w, "Outcome", res->outcome);
-        jsonw_object_end(w);
-    }
-    jsonw_array_end(w);
+    vacuum_history_status(m, w);
     jsonw_object_end(w);
 }

@@ -1,0 +1,129 @@
+/* See vacuum_history.h. */
+#include "master/vacuum/vacuum_history.h"
+
+#include <stdio.h>
+
+#include "net/sys/log.h"
+
+/* Failing volumes that the status names. */
+#define FAILING_SHOWN 100u
+/* A server repeats its failures with each pulse.  One that has not done so for this long has restarted, or is gone. */
+#define HEARD_MS 60000u
+
+static void note(struct vacuum_history *h, struct vacuum_result result, const char *outcome)
+{
+    (void)snprintf(result.outcome, sizeof result.outcome, "%s", outcome);
+    h->results[h->result_count++ % VACUUM_RESULTS_KEPT] = result;
+}
+
+void vacuum_history_done(struct master_server *m, uint32_t volume_id, double garbage, uint64_t before_bytes, uint64_t after_bytes)
+{
+    struct vacuum_result r = {.volume_id = volume_id, .garbage = garbage, .before_bytes = before_bytes, .after_bytes = after_bytes};
+
+    note(&m->vacuums, r, "vacuumed");
+    m->vacuums.vacuumed++;
+}
+
+void vacuum_history_failed(struct master_server *m, uint32_t volume_id, const char *why)
+{
+    struct topo_volume *v = topology_find(&m->topology, volume_id);
+
+    note(&m->vacuums, (struct vacuum_result){.volume_id = volume_id}, why);
+    if (v == NULL)
+        return;
+    m->vacuums.any_failing = true;
+    if (vacuum_backoff_failed(&v->vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, why))
+        log_warning("no vacuum of volume %u: %s; it is tried again less and less often", v->id, why);
+}
+
+void vacuum_history_sound(struct master_server *m, uint32_t volume_id)
+{
+    struct topo_volume *v = topology_find(&m->topology, volume_id);
+
+    if (v != NULL && vacuum_backoff_clear(&v->vacuum_backoff))
+        log_info("volume %u: nothing is in the way of its vacuum any more", v->id);
+}
+
+static void hear_failure(struct master_server *m, struct topo_volume *v, const char *url, const MasterPb__VacuumResult *told)
+{
+    char why[VACUUM_WHY_BYTES];
+
+    (void)snprintf(why, sizeof why, "compaction at %.40s: %.160s", url, told->why);
+    if (v->vacuum_backoff == NULL || v->vacuum_backoff->failures < told->failures)
+        vacuum_history_failed(m, v->id, why);
+    if (v->vacuum_backoff == NULL)
+        return;
+    if (v->vacuum_backoff->failures < told->failures)
+        v->vacuum_backoff->failures = told->failures;
+    v->vacuum_backoff->heard_ms = loop_now_ms(m->loop);
+    v->vacuum_backoff->until_ms = loop_now_ms(m->loop) + min_u64((uint64_t)told->next_try_seconds * 1000, VACUUM_BACKOFF_MAX_MS);
+}
+
+void vacuum_history_hear(struct master_server *m, const struct data_node *n, const MasterPb__VacuumResult *told)
+{
+    struct topo_volume *v = topology_find(&m->topology, told->volume_id);
+
+    if (v == NULL || topo_volume_replica(v, n) == NULL)
+        return;
+    if (told->failures > 0) {
+        hear_failure(m, v, n->url, told);
+        return;
+    }
+    if (told->after_bytes != 0 && told->garbage >= 0 && told->garbage <= 1)
+        vacuum_history_done(m, v->id, told->garbage, told->before_bytes, told->after_bytes);
+    vacuum_history_sound(m, v->id);
+}
+
+struct failing_list {
+    struct jsonw *w;
+    uint64_t now_ms;
+    uint32_t count;
+};
+
+static void put_failing(struct topo_volume *v, void *arg)
+{
+    const struct vacuum_backoff *b = v->vacuum_backoff;
+    struct failing_list *l = arg;
+
+    if (b != NULL && b->heard_ms != 0 && l->now_ms > b->heard_ms + HEARD_MS)
+        (void)vacuum_backoff_clear(&v->vacuum_backoff);
+    else if (b != NULL && l->count++ < FAILING_SHOWN)
+        vacuum_backoff_status(b, v->id, l->now_ms, l->w);
+}
+
+/* The volumes that the clock leaves alone for a while. */
+static void put_all_failing(struct master_server *m, struct jsonw *w)
+{
+    struct failing_list l = {.w = w, .now_ms = loop_now_ms(m->loop)};
+
+    jsonw_put_array(w, "Failing");
+    for (uint32_t cursor = 0; m->vacuums.any_failing && topology_scan(&m->topology, &cursor, put_failing, &l);)
+        continue;
+    m->vacuums.any_failing = l.count > 0;
+    jsonw_array_end(w);
+    jsonw_put_u64(w, "FailingCount", l.count);
+}
+
+void vacuum_history_status(struct master_server *m, struct jsonw *w)
+{
+    const struct vacuum_history *h = &m->vacuums;
+    uint32_t n = h->result_count < VACUUM_RESULTS_KEPT ? h->result_count : VACUUM_RESULTS_KEPT;
+
+    jsonw_put_u64(w, "StartedAtSecond", h->started_s);
+    jsonw_put_u64(w, "LookedAt", h->looked_at);
+    jsonw_put_u64(w, "Vacuumed", h->vacuumed);
+    put_all_failing(m, w);
+    jsonw_put_array(w, "Results");
+    for (uint32_t i = 0; i < n; i++) {
+        const struct vacuum_result *res = &h->results[(h->result_count - 1 - i) % VACUUM_RESULTS_KEPT];
+
+        jsonw_object(w);
+        jsonw_put_u64(w, "Id", res->volume_id);
+        jsonw_put_double(w, "Garbage", res->garbage);
+        jsonw_put_u64(w, "Before", res->before_bytes);
+        jsonw_put_u64(w, "After", res->after_bytes);
+        jsonw_put_str(w, "Outcome", res->outcome);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}

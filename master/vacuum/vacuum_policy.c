@@ -1,0 +1,65 @@
+/* See vacuum_policy.h. */
+#include "master/vacuum/vacuum_policy.h"
+
+#include <stdlib.h>
+
+#include "master/leadership.h"
+#include "master/master.h"
+#include "master/vacuum/vacuum_history.h"
+#include "needle/crc.h"
+
+/* What other servers report changes the list of those left alone, too.  It is made anew so often, or each interval. */
+#define REVIEW_S 60u
+
+/* A copy that is one too many, or stands in for a newer one, would look like the newest after a vacuum.  And a copy that is away
+ * needs the tombstones of the others. */
+static bool is_left_alone(const struct topo_volume *v, const struct data_node *n)
+{
+    return !topo_volume_names(v, n) || (v->behind != NULL && topo_volume_names(v, v->behind)) ||
+           v->replica_count < replica_placement_copies(v->layout->placement);
+}
+
+static void tell(struct master_server *m, struct data_node *n, bool also_unchanged)
+{
+    MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
+    MasterPb__VacuumPolicy policy = MASTER_PB__VACUUM_POLICY__INIT;
+    uint32_t digest;
+
+    policy.left_alone = calloc(n->volume_count + 1, sizeof *policy.left_alone);
+    if (policy.left_alone == NULL)
+        return; /* with the next beat */
+    policy.garbage_threshold = m->options.garbage_threshold;
+    policy.interval_seconds = m->vacuum_disabled ? 0 : m->options.vacuum_interval_s;
+    for (uint32_t i = 0; policy.interval_seconds != 0 && i < n->volume_count; i++)
+        if (is_left_alone(n->volumes[i], n))
+            policy.left_alone[policy.n_left_alone++] = n->volumes[i]->id;
+    digest = crc32c(policy.interval_seconds, policy.left_alone, policy.n_left_alone * sizeof *policy.left_alone);
+    resp.vacuum = &policy;
+    if (also_unchanged || digest != n->vacuum.digest)
+        grpc_call_send(n->stream, &resp.base);
+    n->vacuum = (struct node_vacuum){
+        .itself = true, .reign = m->reign, .told_ms = loop_now_ms(m->loop), .volume_count = n->volume_count, .digest = digest};
+    free(policy.left_alone);
+}
+
+void vacuum_policy_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    uint64_t review_s = m->options.vacuum_interval_s != 0 ? min_u64(m->options.vacuum_interval_s, REVIEW_S) : REVIEW_S;
+    bool has_new_leader = n->vacuum.reign != m->reign || (hb->ip[0] == '\0' && hb->allegiance != NULL);
+
+    n->vacuum.itself |= hb->vacuums_itself != 0;
+    if (!n->vacuum.itself || !master_leads(m) || n->stream == NULL)
+        return;
+    for (size_t i = 0; i < hb->n_vacuums; i++)
+        vacuum_history_hear(m, n, hb->vacuums[i]);
+    if (has_new_leader || n->vacuum.volume_count != n->volume_count || loop_now_ms(m->loop) >= n->vacuum.told_ms + review_s * 1000)
+        tell(m, n, has_new_leader);
+}
+
+void vacuum_policy_enable(struct master_server *m, bool yes)
+{
+    m->vacuum_disabled = !yes;
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        if (n->vacuum.itself && n->stream != NULL)
+            tell(m, n, true);
+}
