@@ -4,6 +4,7 @@
 #include "net/auth/tokens.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
+#include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/volume_status.h"
 
@@ -84,6 +85,7 @@ static const struct route routes[] = {
     {"/stats/health", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_health_stats, NULL},
     {"/ui/index.html", NEED_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
     {"/delete", NEED_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), vs_batch_delete_request, NULL},
+    {"/scrub", NEED_ADMIN, MAIN, WRITES, scrub_request, NULL},
     {"/query", NEED_NOTHING, MAIN, ANY, reply_no_query, NULL},
     {"/admin/", NEED_NOTHING, MAIN, ANY, NULL, reply_no_admin},
     {"", NEED_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
+#include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
 #include "volume/handlers.h"
 
@@ -133,6 +134,7 @@ static void collect(struct metric_text *out, void *arg)
     gate_metrics(&s->gate, out);
     store_metrics(s->store, out);
     sweeper_metrics(s->sweeper, out);
+    scrub_metrics(s->scrub, out);
 }
 
 int server_metrics_init(struct server_metrics *m, struct volume_server *s)

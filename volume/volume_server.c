@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/care/budget.h"
+#include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
 #include "volume/fence.h"
 #include "volume/grpc/volume_grpc.h"
@@ -236,6 +237,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = sweeper_new(s, &s->sweeper);
     if (rc == 0)
+        rc = scrub_new(s, &s->scrub);
+    if (rc == 0)
         rc = fid_turns_new(&s->turns);
     if (rc != 0) {
         volume_server_free(s);
@@ -405,6 +408,8 @@ int volume_server_start(struct volume_server *s)
     if (rc != 0)
         return rc;
     rc = store_load_start(s->store);
+    if (rc == 0)
+        rc = scrub_start(s->scrub);
     if (rc != 0) {
         log_error("cannot start loading volumes: %s", dfs_err_text(rc));
         return rc;
@@ -575,6 +580,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
     grpc_caller_stop(s->caller);
+    scrub_stop(s->scrub);
     mend_stop(s->mend);
     rpc_server_stop(s->grpc);
     stop_loops(s);
@@ -598,6 +604,7 @@ void volume_server_free(struct volume_server *s)
         volume_lookup_free(l->lookup);
         vs_read_loop_release(l);
     }
+    scrub_free(s->scrub);
     /* Its threads may still be waking a loop that has taken their message already. */
     if (s->store != NULL)
         store_free(s->store);

@@ -13,6 +13,7 @@
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
+#include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
@@ -189,6 +190,7 @@ static int render_status(struct volume_server *s, struct page *p)
     tls_status(&w);
     heartbeat_status(s->heartbeat, &w);
     sweeper_status(s->sweeper, &w);
+    scrub_status(s->scrub, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)
         put_volume(&w, &v[i]);

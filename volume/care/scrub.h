@@ -6,7 +6,28 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct http_req;
+struct jsonw;
+struct metric_text;
 struct scrub;
+struct volume_server;
+
+/* Reads what the folders say of earlier passes.  Blocks.  DFS_ENOMEM. */
+int scrub_new(struct volume_server *server, struct scrub **out);
+/* Once the store is loading.  DFS_ENOMEM, DFS_ENOTHREAD. */
+int scrub_start(struct scrub *s);
+/* After budget_stop(): ends the threads.  NULL is fine. */
+void scrub_stop(struct scrub *s);
+/* Between store_stop() and store_free(): writes down how far it has come.  NULL is fine. */
+void scrub_free(struct scrub *s);
+
+/* Puts the volume in line.  False: it is not here.  Any thread; does not block. */
+bool scrub_soon(struct scrub *s, uint32_t volume_id);
+/* The same over HTTP, for one volume or all. */
+void scrub_request(struct http_req *r);
+/* Adds "Scrub" to an object, and samples to /metrics.  Any thread. */
+void scrub_status(struct scrub *s, struct jsonw *w);
+void scrub_metrics(struct scrub *s, struct metric_text *out);
 
 struct scrub_order {
     uint32_t volume_id;
@@ -21,7 +42,7 @@ struct scrub_order {
     uint32_t mended;
 };
 /* Scrubs one volume on the calling thread, within the disk's budget.  Blocks.  DFS_ENOVOLUME, DFS_ELOADING, DFS_ECANCELLED,
- * DFS_EUNAVAILABLE, DFS_ENOMEM; DFS_EIO: the volume is broken, or its index cannot be read. */
+ * DFS_EUNAVAILABLE, DFS_ENOMEM; DFS_EIO: the volume is broken, or has no index; DFS_ESTALE: it was vacuumed meanwhile. */
 int scrub_now(struct scrub *s, struct scrub_order *order);
 
 #endif

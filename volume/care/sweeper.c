@@ -209,7 +209,7 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
 
     n->running = false;
     pthread_cond_broadcast(&w->run_ended);
-    if (rc == DFS_ECANCELLED || rc == DFS_ENOVOLUME)
+    if (rc == DFS_ECANCELLED || rc == DFS_ENOVOLUME || rc == DFS_EBUSY) /* busy: a sister reads it */
         return;
     n->untold = true;
     n->garbage = garbage;

@@ -1,14 +1,71 @@
-/* What the server's own upkeep needs of the engine: which folders share a disk, and how that disk is doing. */
+/* What the server's own upkeep needs of the engine: how a disk is doing, and the scrub of one volume. */
 #ifndef DFS_VOLUME_ENGINE_STORE_CARE_H
 #define DFS_VOLUME_ENGINE_STORE_CARE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
-struct store;
+#include "needle/bytes.h"
+#include "volume/engine/store_copy.h"
 
-/* The first folder that lies on the same device: its index stands for the disk.  Any thread. */
+/* ---- disks; any thread ---- */
+/* The first folder that lies on the same device: its index stands for the disk. */
 uint32_t store_disk_of(const struct store *s, uint32_t folder);
-/* A number that rises whenever a client's write is paced on that disk, or a read takes long there.  Any thread. */
+/* A number that rises whenever a client's write is paced on that disk, or a read takes long there. */
 uint64_t store_disk_hold_ups(struct store *s, uint32_t disk);
+
+/* ---- reasons for a scrub ---- */
+/* A part of a volume, by the buckets of its digest. */
+struct scrub_part {
+    uint64_t bits[COPY_BUCKETS / 64];
+};
+
+static inline void scrub_part_add(struct scrub_part *p, uint32_t bucket)
+{
+    p->bits[bucket / 64] |= 1ull << bucket % 64;
+}
+
+static inline bool scrub_part_has(const struct scrub_part *p, uint32_t bucket)
+{
+    return (p->bits[bucket / 64] >> bucket % 64 & 1) != 0;
+}
+
+/* A number that rises whenever a reader meets a record in that folder that is corrupt or cannot be read.  Any thread. */
+uint64_t store_suspicions(struct store *s, uint32_t folder);
+/* Adds where readers have met such records since the last call.  False: *part had all of that already.  Any thread. */
+bool store_take_suspects(struct store *s, uint32_t volume_id, struct scrub_part *part);
+/* When its .dat was last changed by anybody (st_ctim); 0 = not known.  Also after store_stop().  Blocks. */
+uint64_t store_volume_changed_ns(struct store *s, uint32_t volume_id);
+/* The volume whose .dat or .idx has that name; 0 = it is another file.  Pure. */
+uint32_t store_volume_of_file(struct bytes name);
+
+/* ---- the scrub ---- */
+typedef int scrub_use_fn(void *arg, struct bytes record);
+
+struct scrub_pass {
+    uint32_t volume_id;
+    const struct scrub_part *part; /* NULL: all of it; an empty one: only the index */
+    bool same_times;               /* sisters have each version with the same append time */
+    /* Is told the bytes read or fetched, may sleep, and ends the pass by an error. */
+    int (*pace)(void *arg, uint64_t bytes);
+    /* Shows the live record of each sister to use(), until that returns 0.  DFS_ENOTFOUND: all have answered, and none was used;
+     * else why one could not be asked.  NULL: the volume is to have no other copy. */
+    int (*fetch)(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg);
+    /* A fault, in a sentence.  key 0: it is not that of one file. */
+    void (*found)(void *arg, uint64_t key, bool mended, const char *what);
+    void *arg;
+
+    /* out */
+    uint64_t rows;
+    struct scrub_part left; /* where faults are left */
+    bool needs_all;         /* what is left cannot be mended by a pass over a part */
+    bool needs_sum;         /* the digest is unknown, or the files are to be believed against it: store_copy_sum() */
+    bool relabelled;        /* a name or the like has changed, and no sister has it otherwise: it counts as it is */
+    bool hopeless;          /* it cannot be mended in its place: only a new copy helps */
+};
+/* Reads the records past the page cache, and writes the same version over each one that is corrupt.  Writes and vacuums go on.  One
+ * pass at a time for a volume.  Blocks.  DFS_ESTALE: the volume was vacuumed or closed meanwhile; DFS_EBUSY: rows wait for the
+ * .idx; the errors of store_copy.h and of pace(). */
+int store_scrub(struct store *s, struct scrub_pass *pass);
 
 #endif

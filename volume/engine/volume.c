@@ -273,6 +273,14 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
     shared_changed(v->shared);
 }
 
+void volume_suspect(struct volume *v, uint64_t key)
+{
+    uint32_t bucket = copy_bucket_of(key);
+
+    atomic_fetch_or(&v->suspects[bucket / 64], 1ull << bucket % 64);
+    atomic_fetch_add(&v->location->suspicions, 1);
+}
+
 void volume_remark(struct volume *v, const char *text)
 {
     keep_reason(v, 0, text);

@@ -38,6 +38,7 @@
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/read/known_records.h"
+#include "volume/engine/store_copy.h"
 #include "volume/engine/store_shared.h"
 #include "volume/engine/volume_info.h"
 
@@ -129,6 +130,7 @@ struct volume {
     _Atomic uint64_t last_modified_s; /* newest write */
     _Atomic uint64_t last_append_seen_ns;
     _Atomic uint64_t corrupt_count;   /* records that failed verification since start */
+    _Atomic uint64_t suspects[COPY_BUCKETS / 64]; /* where those are, until scrub asks: volume_suspect() */
     _Atomic uint64_t expire_at_s;     /* ttl volumes: 0 = never */
     _Atomic uint64_t alive_until_s;   /* ttl volumes: when the life of its youngest file ends, of those that are known */
     _Atomic uint64_t ages_unknown;    /* the files of so many bytes of the .idx are not: store_expiry.h */
@@ -185,6 +187,9 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
 /* What the opening did that whoever looks should know, of a volume that takes writes all the same.  Any thread. */
 void volume_remark(struct volume *v, const char *text);
 void volume_clear_no_write(struct volume *v, unsigned bits);
+
+/* The record of that key is corrupt or cannot be read: scrub is to look at it.  Any thread. */
+void volume_suspect(struct volume *v, uint64_t key);
 
 /* Snapshot for status and heartbeats; any thread. */
 void volume_info_get(struct volume *v, struct volume_info *out);

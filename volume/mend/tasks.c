@@ -59,7 +59,7 @@ int task_sum(struct pair *p)
 
     p->long_lane = LANE_SUM;
     if (doubted)
-        rc = mend_change_lane(p->mend, p->tended, LANE_SUM) ? (int)order.corrupt : DFS_EAGAIN;
+        rc = mend_change_lane(p->mend, p->tended, LANE_SUM) ? scrub_now(p->mend->server->scrub, &order) : DFS_EAGAIN;
     if (rc == 0)
         rc = store_copy_sum(p->store, p->id, pace_sum, p, &differed);
     if (doubted && !dfs_err_retryable(rc))

@@ -201,6 +201,7 @@ void copy_rules_stored(const struct needle_write *w, const struct needle *n, str
     if (w->old.live)
         ledger_replace(l, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= l->kept.newest_ns);
     ledger_add(l, n->key, w->stamped_ns, change_of_digest(w, n));
+    labels_add(&l->kept.labels, w->volume->sb.version, n);
     if (has_times(w) ? w->is_delete : w->merged == NULL)
         ledger_remember(l, n->key, w->stamped_ns, ledger_guard(l).generation != 0 || w->generation != 0);
 }

@@ -53,6 +53,7 @@ void ledger_begin(struct ledger *l, const struct ledger_kept *kept, uint64_t row
 {
     l->kept = *kept;
     l->rows = rows;
+    labels_skip_to(&l->kept.labels, rows);
     l->digest = 0;
     for (uint32_t i = 0; i < COPY_BUCKETS; i++)
         l->digest += kept->buckets[i];

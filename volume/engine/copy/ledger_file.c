@@ -9,7 +9,9 @@
  *       76    4 marks in use
  *       80 1024 marks: time, row
  *     1104 4096 the digest's buckets
- *     5200    4 CRC-32C of all before */
+ *     5200   16 the gap of the labels: from, to
+ *     5216 1024 their sums
+ *     6240    4 CRC-32C of all before */
 #include "volume/engine/copy/ledger_file.h"
 
 #include <string.h>
@@ -19,6 +21,7 @@
 
 #define MARKS_AT 80u
 #define BUCKETS_AT (MARKS_AT + 16u * TIME_MARKS_MAX)
+#define LABELS_AT (BUCKETS_AT + 8u * COPY_BUCKETS)
 #define CRC_AT (LEDGER_FILE_BYTES - 4u)
 #define FLAG_SUMMED 1u
 #define FLAG_AWAITING 2u
@@ -49,6 +52,10 @@ void ledger_file_encode(const struct ledger_file *f, uint8_t out[LEDGER_FILE_BYT
     }
     for (size_t i = 0; i < COPY_BUCKETS; i++)
         be64_put(out + BUCKETS_AT + 8 * i, k->buckets[i]);
+    be64_put(out + LABELS_AT, k->labels.gap_from);
+    be64_put(out + LABELS_AT + 8, k->labels.gap_to);
+    for (size_t i = 0; i < COPY_BUCKETS; i++)
+        be16_put(out + LABELS_AT + 16 + 2 * i, k->labels.sums[i]);
     be32_put(out + CRC_AT, crc32c(0, out, CRC_AT));
 }
 
@@ -79,6 +86,7 @@ int ledger_file_decode(struct bytes in, uint64_t rows, struct ledger_file *out)
         .kept.summed = (flags & FLAG_SUMMED) != 0,
         .kept.awaiting = (flags & FLAG_AWAITING) != 0,
         .kept.marks.count = be32_get(in.p + 76),
+        .kept.labels = {.rows = rows, .gap_from = be64_get(in.p + LABELS_AT), .gap_to = be64_get(in.p + LABELS_AT + 8)},
         .closed_ns = be64_get(in.p + 16),
         .live_count = be64_get(in.p + 48),
         .heir = {.named = (flags & FLAG_HEIR) != 0, .idx_bytes = be64_get(in.p + 56), .idx_crc = be32_get(in.p + 64)},
@@ -86,5 +94,7 @@ int ledger_file_decode(struct bytes in, uint64_t rows, struct ledger_file *out)
     };
     for (size_t i = 0; i < COPY_BUCKETS; i++)
         out->kept.buckets[i] = be64_get(in.p + BUCKETS_AT + 8 * i);
+    for (size_t i = 0; i < COPY_BUCKETS; i++)
+        out->kept.labels.sums[i] = be16_get(in.p + LABELS_AT + 16 + 2 * i);
     return decode_marks(in.p + MARKS_AT, (struct time_mark){out->kept.newest_ns, rows}, &out->kept.marks);
 }

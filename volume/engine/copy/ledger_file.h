@@ -5,10 +5,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "volume/engine/copy/labels.h"
 #include "volume/engine/copy/time_marks.h"
 #include "volume/engine/store_copy.h"
 
-#define LEDGER_FILE_BYTES (80u + 16u * TIME_MARKS_MAX + 8u * COPY_BUCKETS + 4u)
+#define LEDGER_FILE_BYTES (80u + 16u * TIME_MARKS_MAX + 8u * COPY_BUCKETS + 16u + 2u * COPY_BUCKETS + 4u)
 
 struct ledger_kept {
     uint64_t newest_ns, agreed_ns, forgot_ns; /* as in copy_facts */
@@ -17,6 +18,7 @@ struct ledger_kept {
     bool summed;                              /* else the buckets have only what has changed */
     struct time_marks marks;
     uint64_t buckets[COPY_BUCKETS];
+    struct labels labels;
 };
 
 /* The .idx of a vacuum that is about to take the volume's place: the ledger's times hold for that one, too. */

@@ -108,6 +108,7 @@ static void keep_cuts_only(const struct load *l, struct ledger_kept *k)
 
     k->summed = false;
     k->marks.count = 0;
+    k->labels = (struct labels){0};
     k->newest_ns = time_later(k->newest_ns, time_later(now_ns, plausible(l->last_append_ns, now_ns)));
 }
 

@@ -32,6 +32,7 @@ int needle_read_corrupt(const struct needle_read *r, const struct volume_gen *g,
 
     /* First of all: the next reader must not take for good what this one has found bad. */
     known_records_forget(&g->known, r->pos);
+    volume_suspect(v, r->fid.key);
     atomic_fetch_add_explicit(&v->corrupt_count, 1, memory_order_relaxed);
     if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
         log_error("corrupt record of %" PRIu32 ",%" PRIx64 " in '%s.dat' (revision %u) at %" PRIu64 ": %s (%" PRIu64
@@ -50,6 +51,7 @@ int needle_read_failed(const struct needle_read *r, const struct volume_gen *g, 
         return rc;
     if (rc == DFS_ESHORT)
         return needle_read_corrupt(r, g, "the file ends inside it");
+    volume_suspect(r->volume, r->fid.key);
     if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
         log_error("cannot read '%s.dat' at %" PRIu64 ": %s (%" PRIu64 " more not shown)", r->volume->base, r->pos,
                   strerror(err), suppressed);

@@ -253,6 +253,7 @@ static void report_corrupt(struct vacuum *r, const struct idx_row *row, const ch
 {
     known_records_forget(&r->gen->known, needle_offset_bytes(row->offset));
     r->corrupt++;
+    volume_suspect(r->volume, row->key);
     atomic_fetch_add_explicit(&r->volume->corrupt_count, 1, memory_order_relaxed);
     log_error("vacuum of '%s': the record of key %" PRIx64 " at %" PRIu64 " is corrupt (%s); its bytes are kept as they are",
               r->volume->base, row->key, needle_offset_bytes(row->offset), what);

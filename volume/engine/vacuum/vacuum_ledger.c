@@ -44,5 +44,6 @@ void vacuum_ledger_publish(const struct vacuum *r)
     }
     l->kept.marks = r->marks;
     l->rows = vacuum_copy_rows(r);
+    l->kept.labels = (struct labels){.rows = l->rows, .gap_to = l->rows};
     ledger_show(l);
 }

@@ -1,0 +1,104 @@
+/* See scrub_volume.h. */
+#include "volume/care/scrub_volume.h"
+
+#include <inttypes.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/care/budget.h"
+#include "volume/handlers.h"
+#include "volume/mend/mend.h"
+
+/* Faults of a pass, of each outcome, that get a line of their own. */
+#define LOGGED_MAX 20u
+
+struct visit {
+    struct scrub_job *job;
+    struct set_view set;
+};
+
+static int pace(void *arg, uint64_t bytes)
+{
+    struct scrub_job *j = ((struct visit *)arg)->job;
+
+    j->read_bytes += bytes;
+    if (j->order->cancelled != NULL && j->order->cancelled(j->order->arg))
+        return DFS_ECANCELLED;
+    return budget_spend(j->server->budget, j->volume.location_index, BUDGET_SCRUB, bytes);
+}
+
+static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
+{
+    struct visit *v = arg;
+
+    if (v->set.full == 0)
+        return DFS_EUNAVAILABLE;
+    return mend_fetch_record(v->job->server->mend, v->job->volume.id, key, use, use_arg);
+}
+
+static void found(void *arg, uint64_t key, bool mended, const char *what)
+{
+    struct scrub_job *j = ((struct visit *)arg)->job;
+
+    if (mended) {
+        if (j->order->mended++ < LOGGED_MAX)
+            log_warning("scrub of volume %" PRIu32 ": %s", j->volume.id, what);
+        return;
+    }
+    if (j->order->corrupt++ < LOGGED_MAX && !j->quiet)
+        log_error("scrub of volume %" PRIu32 ": %s", j->volume.id, what);
+    if (key != 0 && j->key_count < SCRUB_KEYS_TOLD)
+        j->keys[j->key_count++] = key;
+    if (j->order->found != NULL)
+        j->order->found(j->order->arg, what);
+}
+
+/* The digest is the only witness of a changed field, so it gives way only after all else was found sound. */
+static int sum_anew(struct visit *v)
+{
+    struct scrub_job *j = v->job;
+    bool differed = false;
+    int rc;
+
+    if (j->order->corrupt > 0)
+        return 0;
+    if (j->pass.part != NULL) {
+        j->pass.needs_all = true;
+        return 0;
+    }
+    rc = store_copy_sum(j->server->store, j->volume.id, pace, v, &differed);
+    if (rc == 0 && differed)
+        log_error("scrub of volume %" PRIu32 ": its digest was not that of its files, and is computed anew.  The cookie or "
+                  "time of a record had changed, and no other copy has it otherwise", j->volume.id);
+    return rc;
+}
+
+int scrub_volume(struct scrub_job *j)
+{
+    struct visit v = {.job = j};
+    struct scrub_pass *pass = &j->pass;
+    int rc;
+
+    sets_view(j->server->sets, j->volume.id, &v.set);
+    pass->volume_id = j->volume.id;
+    pass->same_times = v.set.role != SET_LOOSE;
+    pass->pace = pace;
+    pass->fetch = v.set.full > 0 || replica_placement_copies(j->volume.placement) > 1 ? fetch : NULL;
+    pass->found = found;
+    pass->arg = &v;
+    rc = store_scrub(j->server->store, pass);
+    pass->arg = NULL;
+    j->order->rows = pass->rows;
+    if (rc == 0 && pass->needs_sum)
+        rc = sum_anew(&v);
+    if (pass->relabelled)
+        log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It is a dead one, or no other "
+                    "copy has it as it was", j->volume.id);
+    if (j->order->mended > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
+        log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->mended,
+                    j->order->corrupt);
+    if (pass->hopeless && v.set.role == SET_FULL && v.set.full > 0)
+        sets_report(j->server->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
+                    "scrub found damage that cannot be mended in its place");
+    return rc;
+}

@@ -1,0 +1,94 @@
+/* See platter.h. */
+#include "volume/engine/care/platter.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/engine/read/gen_read.h"
+
+int platter_open(struct platter *p, const char *path)
+{
+    size_t got;
+
+    p->window = aligned_alloc(PLATTER_PAGE_BYTES, PLATTER_WINDOW_BYTES);
+    if (p->window == NULL)
+        return DFS_ENOMEM;
+    p->direct = disk_open(path, O_RDONLY | O_DIRECT, &p->fd) == 0 &&
+                disk_read_direct(p->fd, p->window, PLATTER_PAGE_BYTES, 0, &got) != DFS_EINVAL;
+    if (p->direct)
+        return 0;
+    disk_close(&p->fd);
+    return disk_open(path, O_RDONLY, &p->fd);
+}
+
+void platter_close(struct platter *p)
+{
+    disk_close(&p->fd);
+    free(p->window);
+    p->window = NULL;
+}
+
+/* Whole pages, into the window from byte `at` on. */
+static bool read_pages(const struct platter *p, size_t at, size_t n)
+{
+    uint64_t pos = p->window_pos + at;
+    size_t needed = (size_t)min_u64(n, p->end - pos), got;
+
+    if (p->direct)
+        return disk_read_direct(p->fd, p->window + at, n, pos, &got) == 0 && got >= needed;
+    if (p->gen != NULL)
+        return volume_gen_read(p->gen, p->window + at, needed, pos) == 0;
+    return disk_read(p->fd, p->window + at, needed, pos, NULL) == 0;
+}
+
+static int read_page_by_page(struct platter *p, size_t n)
+{
+    int rc = 0;
+
+    for (size_t at = 0; rc == 0 && at < n; at += PLATTER_PAGE_BYTES) {
+        if (read_pages(p, at, PLATTER_PAGE_BYTES))
+            continue;
+        memset(p->window + at, 0, PLATTER_PAGE_BYTES);
+        p->lost[at / PLATTER_PAGE_BYTES] = true;
+        rc = ++p->failed_reads > PLATTER_FAILED_READS_MAX ? DFS_EIO : p->pace(p->arg, 0);
+    }
+    return rc;
+}
+
+/* The window doubles as long as reads follow each other. */
+static int move_window(struct platter *p, uint64_t pos, size_t n)
+{
+    uint64_t from = pos - pos % PLATTER_PAGE_BYTES, bytes = pos + n - from, before = p->window_end - p->window_pos;
+    int rc;
+
+    if (pos >= p->window_pos && pos <= p->window_end && bytes < 2 * before)
+        bytes = min_u64(min_u64(2 * before, PLATTER_WINDOW_BYTES), p->end - from);
+    bytes = (bytes + PLATTER_PAGE_BYTES - 1) / PLATTER_PAGE_BYTES * PLATTER_PAGE_BYTES;
+    p->window_pos = p->window_end = from;
+    memset(p->lost, 0, sizeof p->lost);
+    rc = p->pace(p->arg, bytes);
+    if (rc == 0 && !read_pages(p, 0, (size_t)bytes))
+        rc = read_page_by_page(p, (size_t)bytes);
+    if (rc == 0)
+        p->window_end = min_u64(from + bytes, p->end);
+    return rc;
+}
+
+int platter_read(struct platter *p, uint64_t pos, size_t n, const uint8_t **out, bool *lost)
+{
+    size_t at;
+    int rc;
+
+    CHECK(n > 0 && n <= PLATTER_READ_MAX && pos + n <= p->end);
+    rc = pos >= p->window_pos && pos + n <= p->window_end ? 0 : move_window(p, pos, n);
+    if (rc != 0)
+        return rc;
+    at = (size_t)(pos - p->window_pos);
+    for (size_t page = at / PLATTER_PAGE_BYTES; page <= (at + n - 1) / PLATTER_PAGE_BYTES; page++)
+        *lost |= p->lost[page];
+    *out = p->window + at;
+    return 0;
+}

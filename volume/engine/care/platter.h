@@ -1,0 +1,48 @@
+/* A file as the disk has it: read past the page cache, which stays as it is.  Where the file system cannot do that, plain reads
+ * are used.  Internal to the engine.  Calls block; one thread at a time. */
+#ifndef DFS_VOLUME_ENGINE_CARE_PLATTER_H
+#define DFS_VOLUME_ENGINE_CARE_PLATTER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "volume/engine/volume.h"
+
+#define PLATTER_PAGE_BYTES 4096u
+#define PLATTER_WINDOW_BYTES (1u << 20)
+#define PLATTER_READ_MAX (PLATTER_WINDOW_BYTES / 4)
+/* A disk may take seconds for each.  With more of them the file is given up. */
+#define PLATTER_FAILED_READS_MAX 4096u
+
+struct platter {
+    int fd;                        /* -1 before platter_open() */
+    const struct volume_gen *gen;  /* if it is a .dat */
+    uint64_t end;                  /* nothing behind it is asked for */
+    int (*pace)(void *arg, uint64_t bytes);
+    void *arg;
+
+    /* private */
+    bool direct;
+    uint8_t *window;
+    uint64_t window_pos, window_end;
+    bool lost[PLATTER_WINDOW_BYTES / PLATTER_PAGE_BYTES];
+    uint32_t failed_reads;
+};
+
+/* The errors of disk_open(), DFS_ENOMEM.  It has to be closed then, too. */
+int platter_open(struct platter *p, const char *path);
+void platter_close(struct platter *p);
+/* n bytes at pos, PLATTER_READ_MAX at most, valid until the next call.  Pages that cannot be read come as zeros, and set *lost,
+ * which is never cleared.  DFS_EIO: there were too many; the errors of pace(). */
+int platter_read(struct platter *p, uint64_t pos, size_t n, const uint8_t **out, bool *lost);
+static inline bool platter_is_given_up(const struct platter *p)
+{
+    return p->failed_reads > PLATTER_FAILED_READS_MAX;
+}
+/* The next read asks the disk again. */
+static inline void platter_forget(struct platter *p)
+{
+    p->window_pos = p->window_end = 0;
+}
+
+#endif
