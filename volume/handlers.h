@@ -88,6 +88,7 @@ struct volume_server {
     struct mend *mend;
     struct scrub *scrub;
     struct sweeper *sweeper;
+    struct foreign_watch *foreign;
     struct rpc_server *grpc;
     struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
     struct gate gate;

@@ -199,6 +199,8 @@ static bool add_location(struct volume_locations *to, const MasterPb__Location *
     memset(v, 0, sizeof *v);
     if (addr_parse(bytes_str(from->url), &v->addr) != 0)
         return true;
+    if (from->grpc_port != 0 && from->grpc_port <= UINT16_MAX)
+        v->addr.grpc_port = (uint16_t)from->grpc_port;
     snprintf(v->url, sizeof v->url, "%s", from->url);
     snprintf(v->public_url, sizeof v->public_url, "%s", from->public_url);
     numeric = is_numeric(v->addr.host);

@@ -17,9 +17,11 @@
 #include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
 #include "volume/fence.h"
+#include "volume/grpc/maintenance.h"
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
+#include "volume/mend/foreign_watch.h"
 #include "volume/mend/mend.h"
 #include "volume/read/image_answer.h"
 #include "volume/read/relay.h"
@@ -386,6 +388,7 @@ static void start_control(struct volume_server *s)
 int volume_server_start(struct volume_server *s)
 {
     const struct volume_options *o = &s->o;
+    maintenance_load(s);
     int rc = rpc_server_new(s, volume_grpc_tables, &s->grpc);
     if (rc != 0) {
         log_error("cannot listen on %s:%u (-port.grpc): %s", o->ip_bind_cluster, o->port_grpc, listener_error_text(rc));
@@ -396,6 +399,8 @@ int volume_server_start(struct volume_server *s)
         rc = start_loops(s);
     if (rc == 0)
         rc = rpc_server_start(s->grpc);
+    if (rc == 0)
+        rc = foreign_watch_new(s, &s->foreign);
     if (rc != 0) {
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
@@ -583,6 +588,7 @@ void volume_server_free(struct volume_server *s)
     scrub_stop(s->scrub);
     mend_stop(s->mend);
     rpc_server_stop(s->grpc);
+    foreign_watch_free(s->foreign);
     stop_loops(s);
     sets_stop(s->sets);
     close_doors(s);

@@ -38,12 +38,13 @@ MAY_INCLUDE = {
 }
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'mend', 'read', 'replica', 'sets'))}
-ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'care', 'location', 'map', 'open', 'read', 'vacuum'))}
+ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'care', 'location', 'map', 'open', 'raw', 'read', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_care',
     'store_aside',
     'store_copy',
+    'store_raw',
     'store_rows',
     'mistakes',
 )}

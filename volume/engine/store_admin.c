@@ -108,8 +108,7 @@ static void explain_no_slot(struct store *s, char reason[256])
                    " are low on space, %" PRIu32 " are gone", s->location_count, full, low, offline);
 }
 
-/* Nothing is written beside files of that id, in whatever folder: they are somebody's. */
-static int check_untaken(struct store *s, uint32_t id, char reason[256])
+int store_check_untaken(struct store *s, uint32_t id, char reason[256])
 {
     struct taken_id *taken;
     uint32_t count;
@@ -149,7 +148,7 @@ static int allocate(struct store *s, struct allocation a, bool *tried, char reas
     a.collection = collection = bytes_str(text);
     if (atomic_load(&s->shared.stopping))
         return DFS_EUNAVAILABLE;
-    rc = check_untaken(s, volume_id, reason);
+    rc = store_check_untaken(s, volume_id, reason);
     if (rc != 0)
         return rc;
     rc = DFS_ENOSPC;

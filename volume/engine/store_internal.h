@@ -56,6 +56,8 @@ int store_volumes(struct store *s, struct volume ***out, uint32_t *count);
 void store_volumes_free(struct volume **list, uint32_t count);
 
 /* ---- store_admin.c ---- */
+/* Nothing is written beside unserved files of that id, in whatever folder: they are somebody's.  DFS_EEXIST, with the reason. */
+int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
 /* Writes down what read errors have made of the volume, so that a restart does not forget it; again with the next call, where the
  * disk does not let us now.  Maintenance, and whoever closes the volume, before it does. */
 void store_keep_read_failed(struct volume *v);

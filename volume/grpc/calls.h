@@ -9,6 +9,22 @@
 #define REQUEST(name) &volume_server_pb__##name##_request__descriptor
 #define RESPONSE(name) &volume_server_pb__##name##_response__descriptor
 
-extern const struct rpc_method needle_calls[], server_calls[], vacuum_calls[], volume_calls[];
+/* The largest needle that goes in one message, and that message: below GRPC_SEND_BUFFER_MAX with what may wait in front. */
+#define RECORD_BODY_MAX (60u << 20)
+#define RECORD_MESSAGE_MAX (RECORD_BODY_MAX + 4096u)
+
+extern const struct rpc_method copy_calls[], delete_calls[], file_calls[], record_calls[], scrub_calls[], server_calls[],
+    tail_calls[], vacuum_calls[], volume_calls[];
+
+/* A field of bytes that borrows b, and back. */
+static inline ProtobufCBinaryData binary_of(struct bytes b)
+{
+    return (ProtobufCBinaryData){b.n, (uint8_t *)(uintptr_t)b.p};
+}
+
+static inline struct bytes bytes_in(ProtobufCBinaryData field)
+{
+    return bytes_of(field.data, field.len);
+}
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
@@ -25,7 +26,8 @@ struct rpc_server {
     struct grpc_method rows[METHODS_MAX];
     const struct rpc_method *methods[METHODS_MAX];
     struct loop_msg drain, stop;
-    uint32_t threads;
+    uint32_t threads, waiting_count;
+    STAILQ_HEAD(, job) waiting; /* for a thread */
     bool started;
 };
 
@@ -33,7 +35,8 @@ struct job {
     struct rpc rpc;
     struct rpc_server *g;
     const struct rpc_method *method;
-    ProtobufCMessage *request;
+    STAILQ_ENTRY(job) entry;
+    ProtobufCMessage *request, *received;
     struct grpc_call *call; /* NULL once the caller is gone */
     struct work work;
     struct loop_msg step, flush;
@@ -45,8 +48,8 @@ struct job {
 
     pthread_mutex_t lock;
     pthread_cond_t news;
-    struct grpc_parcels unsent;
-    bool flush_posted, gone;
+    struct grpc_parcels unsent, unread;
+    bool flush_posted, half_closed, gone;
 };
 
 static struct job *job_of(struct rpc *c)
@@ -80,9 +83,13 @@ static void on_flush(struct loop_msg *msg)
     struct job *j = CONTAINER_OF(msg, struct job, flush);
     pthread_mutex_lock(&j->lock);
     j->flush_posted = false;
+    if (j->call != NULL && j->unread.first == NULL)
+        grpc_call_resume(j->call);
     pthread_mutex_unlock(&j->lock);
     flush(j, UNSENT_BYTES_MAX);
 }
+
+static void start_waiting(struct rpc_server *g);
 
 static void stop_when_idle(struct rpc_server *g)
 {
@@ -98,6 +105,7 @@ static void on_ended(struct loop_msg *msg)
     if (j->has_thread) {
         pthread_join(j->thread, NULL);
         j->g->threads--;
+        start_waiting(j->g);
         stop_when_idle(j->g);
     }
     flush(j, SIZE_MAX);
@@ -110,7 +118,9 @@ static void on_ended(struct loop_msg *msg)
                              c->error[0] != '\0' ? c->error : dfs_err_text(j->rc));
     }
     protobuf_c_message_free_unpacked(j->request, NULL);
+    protobuf_c_message_free_unpacked(j->received, NULL);
     grpc_parcels_clear(&j->unsent);
+    grpc_parcels_clear(&j->unread);
     pthread_cond_destroy(&j->news);
     pthread_mutex_destroy(&j->lock);
     free(j);
@@ -130,6 +140,13 @@ void rpc_end(struct rpc *c, int rc)
     job_post(job_of(c), c->s->control, on_passed_control);
 }
 
+static void post_flush_locked(struct job *j)
+{
+    if (!j->flush_posted)
+        loop_post(j->g->loop, &j->flush);
+    j->flush_posted = true;
+}
+
 int rpc_send(struct rpc *c, const ProtobufCMessage *message)
 {
     struct job *j = job_of(c);
@@ -143,13 +160,32 @@ int rpc_send(struct rpc *c, const ProtobufCMessage *message)
         rc = DFS_ECANCELLED;
     if (rc == 0) {
         grpc_parcels_push(&j->unsent, p);
-        if (!j->flush_posted)
-            loop_post(j->g->loop, &j->flush);
-        j->flush_posted = true;
+        post_flush_locked(j);
     } else {
         free(p);
     }
     pthread_mutex_unlock(&j->lock);
+    return rc;
+}
+
+int rpc_receive(struct rpc *c, const void **message)
+{
+    struct job *j = job_of(c);
+    struct timespec until = thread_deadline(UNREAD_MS_MAX);
+    int rc = 0;
+    protobuf_c_message_free_unpacked(j->received, NULL);
+    pthread_mutex_lock(&j->lock);
+    while (rc == 0 && !j->gone && !j->half_closed && j->unread.first == NULL)
+        rc = thread_wait(&j->news, &j->lock, &until);
+    if (j->gone)
+        rc = DFS_ECANCELLED;
+    struct grpc_parcel *p = rc == 0 ? grpc_parcels_pop(&j->unread) : NULL;
+    post_flush_locked(j);
+    pthread_mutex_unlock(&j->lock);
+    *message = j->received = p != NULL ? grpc_unpack(j->method->request, bytes_of(p->p, p->n)) : NULL;
+    if (p != NULL && j->received == NULL)
+        rc = DFS_EPROTO;
+    free(p);
     return rc;
 }
 
@@ -201,7 +237,7 @@ static void job_run(struct job *j)
     struct rpc *c = &j->rpc;
     int rc = j->fenced ? pass_fence(j) : 0;
     if (rc == 0 && j->method->effect == RPC_WRITES && atomic_load(&c->s->maintenance))
-        rc = rpc_fail(c, DFS_EREADONLY, "volume server %s is in maintenance mode", c->s->self_url);
+        rc = rpc_fail(c, DFS_EREADONLY, "volume server %s is in maintenance mode: try again later", c->s->self_url);
     if (rc == 0)
         rc = j->method->run(c);
     if (rc != RPC_LATER)
@@ -227,6 +263,19 @@ static void *run_on_thread(void *arg)
 
 /* ---- the request, on the gRPC loop ---- */
 
+static void start_waiting(struct rpc_server *g)
+{
+    for (struct job *j; g->threads < RPC_THREADS_MAX && (j = STAILQ_FIRST(&g->waiting)) != NULL;) {
+        STAILQ_REMOVE_HEAD(&g->waiting, entry);
+        g->waiting_count--;
+        j->has_thread = j->call != NULL && thread_start(&j->thread, run_on_thread, j) == 0;
+        if (j->has_thread)
+            g->threads++;
+        else
+            rpc_end(&j->rpc, DFS_ENOTHREAD);
+    }
+}
+
 static int job_start(struct job *j)
 {
     struct rpc_server *g = j->g;
@@ -243,15 +292,30 @@ static int job_start(struct job *j)
         job_post(j, g->s->control, run_on_control);
         break;
     case RPC_ON_THREAD:
-        if (g->threads == RPC_THREADS_MAX)
-            return rpc_fail(&j->rpc, DFS_EBUSY, "%u long calls are under way: try again later", g->threads);
-        if (thread_start(&j->thread, run_on_thread, j) != 0)
-            return DFS_ENOTHREAD;
-        j->has_thread = true;
-        g->threads++;
+    case RPC_ON_RECEIVER:
+        if (g->waiting_count == RPC_WAITING_MAX)
+            return rpc_fail(&j->rpc, DFS_EBUSY, "%u calls wait already: try again later", g->waiting_count);
+        STAILQ_INSERT_TAIL(&g->waiting, j, entry);
+        g->waiting_count++;
+        start_waiting(g);
         break;
     }
     return 0;
+}
+
+/* One at a time: the caller is held back until the method has taken it. */
+static void hand_on(struct job *j, struct bytes message)
+{
+    struct grpc_parcel *p = grpc_parcel_copy(message);
+    if (p == NULL) {
+        grpc_call_cancel(j->call);
+        return;
+    }
+    grpc_call_pause(j->call);
+    pthread_mutex_lock(&j->lock);
+    grpc_parcels_push(&j->unread, p);
+    pthread_cond_broadcast(&j->news);
+    pthread_mutex_unlock(&j->lock);
 }
 
 static void on_message(struct grpc_call *call, struct bytes message)
@@ -259,7 +323,10 @@ static void on_message(struct grpc_call *call, struct bytes message)
     struct rpc_server *g = grpc_call_server_arg(call);
     const struct rpc_method *m = g->methods[grpc_call_method(call) - g->rows];
     if (grpc_call_user(call) != NULL) {
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "one message was expected");
+        if (m->place == RPC_ON_RECEIVER)
+            hand_on(grpc_call_user(call), message);
+        else
+            grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "one message was expected");
         return;
     }
     struct job *j = malloc(sizeof *j);
@@ -284,6 +351,23 @@ static void on_writable(struct grpc_call *call)
         flush(grpc_call_user(call), UNSENT_BYTES_MAX);
 }
 
+static void announce(struct job *j, bool *news)
+{
+    pthread_mutex_lock(&j->lock);
+    *news = true;
+    pthread_cond_broadcast(&j->news);
+    pthread_mutex_unlock(&j->lock);
+}
+
+static void on_half_close(struct grpc_call *call)
+{
+    struct job *j = grpc_call_user(call);
+    if (j != NULL)
+        announce(j, &j->half_closed);
+    else
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "no message came");
+}
+
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
     struct job *j = grpc_call_user(call);
@@ -292,10 +376,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     if (j == NULL)
         return;
     j->call = NULL;
-    pthread_mutex_lock(&j->lock);
-    j->gone = true;
-    pthread_cond_broadcast(&j->news);
-    pthread_mutex_unlock(&j->lock);
+    announce(j, &j->gone);
 }
 
 static bool admits(struct grpc_call *call)
@@ -308,7 +389,8 @@ static bool admits(struct grpc_call *call)
 
 static uint32_t list_methods(struct rpc_server *g, const struct rpc_method *const *tables)
 {
-    static const struct grpc_call_ops ops = {.on_message = on_message, .on_writable = on_writable, .on_closed = on_closed};
+    static const struct grpc_call_ops ops = {
+        .on_message = on_message, .on_half_close = on_half_close, .on_writable = on_writable, .on_closed = on_closed};
     uint32_t n = 0;
     for (; *tables != NULL; tables++)
         for (const struct rpc_method *m = *tables; m->path != NULL; m++) {
@@ -325,6 +407,7 @@ int rpc_server_new(struct volume_server *s, const struct rpc_method *const *tabl
     if (g == NULL)
         return DFS_ENOMEM;
     g->s = s;
+    STAILQ_INIT(&g->waiting);
     int rc = loop_new("dfs-grpc", &g->loop);
     struct grpc_server_options o = {
         .loop = g->loop,

@@ -9,8 +9,9 @@
 #include "net/grpc/grpc.h"
 
 #define RPC_ERROR_MAX 512u
-/* Calls with a thread of their own at one time; one more is refused with RESOURCE_EXHAUSTED. */
+/* Calls with a thread of their own at one time, and calls that wait for one; one more is refused with RESOURCE_EXHAUSTED. */
 #define RPC_THREADS_MAX 64u
+#define RPC_WAITING_MAX 1024u
 /* From a method of the control loop: it has handed the call on, to a pool of its choice for example, and rpc_end() follows. */
 #define RPC_LATER 1
 
@@ -32,9 +33,10 @@ enum rpc_effect {
 };
 
 enum rpc_place {
-    RPC_ON_STORE,   /* store_pool(): may wait for a disk */
-    RPC_ON_THREAD,  /* a thread for this call: may also wait for its caller, for other servers and for loops */
-    RPC_ON_CONTROL, /* the control loop: may not wait */
+    RPC_ON_STORE,    /* store_pool(): may wait for a disk */
+    RPC_ON_THREAD,   /* a thread for this call: may also wait for its caller, for other servers and for loops */
+    RPC_ON_RECEIVER, /* the same, and the request is the first of a stream: rpc_receive() */
+    RPC_ON_CONTROL,  /* the control loop: may not wait */
 };
 
 /* A table ends with a row of zeros. */
@@ -51,6 +53,9 @@ struct rpc_method {
 /* Sends one message, which is copied; NULL is a message without fields.  Off a loop it waits while 2 MB are unsent.
  * DFS_ECANCELLED: the caller is gone or the server stops; DFS_ETIMEOUT: the caller reads nothing; DFS_ENOMEM.  Any thread. */
 int rpc_send(struct rpc *c, const ProtobufCMessage *message);
+/* Waits for the next message of the caller's stream, which is valid until the next call.  *message is NULL at its end, and with an
+ * error: those of rpc_send(), DFS_EPROTO. */
+int rpc_receive(struct rpc *c, const void **message);
 /* Sets the text of a failure; returns rc. */
 int rpc_fail(struct rpc *c, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 /* Whether the caller is gone or the server stops.  A stop waits for methods, so long ones ask often.  Any thread. */

@@ -6,6 +6,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/grpc/calls.h"
+#include "volume/grpc/maintenance.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat.h"
 #include "volume/volume_status.h"
@@ -19,7 +20,7 @@ static int server_status(struct rpc *c)
     VolumeServerPb__VolumeServerStatusResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_STATUS_RESPONSE__INIT;
     VolumeServerPb__DiskStatus disk[STORE_LOCATIONS_MAX], *disks[STORE_LOCATIONS_MAX];
     VolumeServerPb__MemStatus mem = VOLUME_SERVER_PB__MEM_STATUS__INIT;
-    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
+    VolumeServerPb__VolumeServerState state = maintenance_state(c->s);
     struct server_memory sm;
     for (uint32_t i = 0; i < location_count; i++) {
         const struct location_info *loc = &locations[i];
@@ -47,8 +48,6 @@ static int server_status(struct rpc *c)
     m.version = (char *)(uintptr_t)DFS_NAME_AND_VERSION;
     m.data_center = (char *)(uintptr_t)c->s->o.data_center;
     m.rack = (char *)(uintptr_t)c->s->o.rack;
-    state.maintenance = atomic_load(&c->s->maintenance);
-    state.version = atomic_load(&c->s->state_version);
     m.state = &state;
     return rpc_send(c, &m.base);
 }
@@ -56,9 +55,7 @@ static int server_status(struct rpc *c)
 static int get_state(struct rpc *c)
 {
     VolumeServerPb__GetStateResponse m = VOLUME_SERVER_PB__GET_STATE_RESPONSE__INIT;
-    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
-    state.maintenance = atomic_load(&c->s->maintenance);
-    state.version = atomic_load(&c->s->state_version);
+    VolumeServerPb__VolumeServerState state = maintenance_state(c->s);
     m.state = &state;
     return rpc_send(c, &m.base);
 }
@@ -66,20 +63,9 @@ static int get_state(struct rpc *c)
 static int set_state(struct rpc *c)
 {
     const VolumeServerPb__SetStateRequest *q = c->request;
-    VolumeServerPb__SetStateResponse m = VOLUME_SERVER_PB__SET_STATE_RESPONSE__INIT;
-    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
-    if (q->state != NULL && q->state->version != 0 && q->state->version != atomic_load(&c->s->state_version))
-        return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&c->s->state_version),
-                 q->state->version);
-    if (q->state != NULL && q->state->maintenance != atomic_load(&c->s->maintenance)) {
-        atomic_store(&c->s->maintenance, q->state->maintenance);
-        atomic_fetch_add(&c->s->state_version, 1);
-        log_info("maintenance is %s", q->state->maintenance ? "on: no new data is taken" : "off");
-    }
-    state.maintenance = atomic_load(&c->s->maintenance);
-    state.version = atomic_load(&c->s->state_version);
-    m.state = &state;
-    return rpc_send(c, &m.base);
+    if (q->state != NULL && maintenance_set(c->s, q->state) != 0)
+        return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&c->s->state_version), q->state->version);
+    return get_state(c); /* the two answers have the same field */
 }
 
 struct ping {
@@ -127,7 +113,7 @@ static int leave(struct rpc *c)
 const struct rpc_method server_calls[] = {
     {SERVICE "VolumeServerStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_server_status), server_status, 0},
     {SERVICE "GetState", NEED_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(get_state), get_state, 0},
-    {SERVICE "SetState", NEED_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(set_state), set_state, 0},
+    {SERVICE "SetState", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(set_state), set_state, 0},
     {SERVICE "Ping", NEED_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(ping), ping, 0},
     {SERVICE "VolumeServerLeave", NEED_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(volume_server_leave), leave, 0},
     {0},

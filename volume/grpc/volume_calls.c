@@ -3,8 +3,10 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
+#include "volume/sets/sets.h"
 
 static int allocate(struct rpc *c)
 {
@@ -38,43 +40,57 @@ static int delete_collection(struct rpc *c)
     return rc != 0 ? rc : rpc_send(c, NULL);
 }
 
+static int answer(struct rpc *c, uint32_t volume_id, int rc)
+{
+    return rc != 0 ? access_failed(c, volume_id, rc) : rpc_send(c, NULL);
+}
+
+static const char *text_of(int rc)
+{
+    return rc == DFS_ENOVOLUME ? "not found on disk" : dfs_err_text(rc);
+}
+
 static int mount(struct rpc *c)
 {
     const VolumeServerPb__VolumeMountRequest *q = c->request;
     int rc = store_mount(c->s->store, q->volume_id);
-    return rc != 0 ? rc : rpc_send(c, NULL);
+    return rc != 0 ? rpc_fail(c, rc, "cannot mount volume %u: %s", q->volume_id, text_of(rc)) : rpc_send(c, NULL);
 }
 
 static int unmount(struct rpc *c)
 {
     const VolumeServerPb__VolumeUnmountRequest *q = c->request;
     int rc = store_unmount(c->s->store, q->volume_id);
-    return rc != 0 ? rc : rpc_send(c, NULL);
+    return answer(c, q->volume_id, rc == DFS_ENOVOLUME ? 0 : rc);
 }
 
 static int delete_volume(struct rpc *c)
 {
     const VolumeServerPb__VolumeDeleteRequest *q = c->request;
-    int rc = store_delete_volume(c->s->store, q->volume_id, q->only_empty || q->only_garbage);
-    if (rc == DFS_EBUSY)
-        rpc_fail(c, rc, "volume %u is not empty", q->volume_id);
-    else if (rc == 0)
+    bool only_empty = q->only_empty || q->only_garbage;
+    struct set_view set;
+    sets_view(c->s->sets, q->volume_id, &set);
+    if (set.role == SET_FULL && set.full == 0 && set.count > 0 && !only_empty)
+        return rpc_fail(c, DFS_EBUSY, "this is the only whole copy of volume %u, and another is being filled from it", q->volume_id);
+    int rc = store_delete_volume(c->s->store, q->volume_id, only_empty);
+    if (rc == DFS_EBUSY && only_empty)
+        return rpc_fail(c, rc, "cannot delete volume %u: volume not empty", q->volume_id);
+    if (rc == 0)
         log_info("deleted volume %u", q->volume_id);
-    return rc != 0 ? rc : rpc_send(c, NULL);
+    return answer(c, q->volume_id, rc);
 }
 
 static int mark_readonly(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkReadonlyRequest *q = c->request;
-    int rc = store_mark(c->s->store, q->volume_id, q->can_delete ? VOLUME_MARK_DELETES_ONLY : VOLUME_MARK_READONLY, q->persist);
-    return rc != 0 ? rc : rpc_send(c, NULL);
+    enum volume_mark mark = q->can_delete ? VOLUME_MARK_DELETES_ONLY : VOLUME_MARK_READONLY;
+    return answer(c, q->volume_id, store_mark(c->s->store, q->volume_id, mark, q->persist));
 }
 
 static int mark_writable(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkWritableRequest *q = c->request;
-    int rc = store_mark(c->s->store, q->volume_id, VOLUME_MARK_NONE, true);
-    return rc != 0 ? rc : rpc_send(c, NULL);
+    return answer(c, q->volume_id, store_mark(c->s->store, q->volume_id, VOLUME_MARK_NONE, true));
 }
 
 static int configure(struct rpc *c)
@@ -85,29 +101,18 @@ static int configure(struct rpc *c)
     if (rc == 0)
         rc = store_configure(c->s->store, q->volume_id, rp);
     if (rc != 0) /* told in the answer, as SeaweedFS does */
-        rpc_fail(c, rc, "cannot set replication '%.32s' of volume %u: %s", q->replication, q->volume_id,
-                 dfs_err_text(rc));
+        rpc_fail(c, rc, "cannot set replication '%.32s' of volume %u: %s", q->replication, q->volume_id, text_of(rc));
     VolumeServerPb__VolumeConfigureResponse m = VOLUME_SERVER_PB__VOLUME_CONFIGURE_RESPONSE__INIT;
     m.error = c->error;
     return rpc_send(c, &m.base);
-}
-
-static int look_at_volume(struct rpc *c, uint32_t volume_id, struct volume_info *info, struct volume_files *files)
-{
-    if (store_volume_info(c->s->store, volume_id, info) && store_volume_files(c->s->store, volume_id, files))
-        return 0;
-    rpc_fail(c, DFS_ENOTFOUND, "not found volume id %u", volume_id);
-    return DFS_ENOTFOUND;
 }
 
 static int volume_status(struct rpc *c)
 {
     const VolumeServerPb__VolumeStatusRequest *q = c->request;
     struct volume_info info;
-    struct volume_files files;
-    int rc = look_at_volume(c, q->volume_id, &info, &files);
-    if (rc != 0)
-        return rc;
+    if (!store_volume_info(c->s->store, q->volume_id, &info))
+        return access_failed(c, q->volume_id, DFS_ENOVOLUME);
     VolumeServerPb__VolumeStatusResponse m = VOLUME_SERVER_PB__VOLUME_STATUS_RESPONSE__INIT;
     m.is_read_only = info.no_write != 0;
     m.volume_size = info.dat_bytes;
@@ -116,61 +121,24 @@ static int volume_status(struct rpc *c)
     return rpc_send(c, &m.base);
 }
 
-static int sync_status(struct rpc *c)
+/* It moves an index from the data folder to -dir.idx, and ours always lie beside the data. */
+static int consolidate_index(struct rpc *c)
 {
-    const VolumeServerPb__VolumeSyncStatusRequest *q = c->request;
+    const VolumeServerPb__VolumeConsolidateIndexRequest *q = c->request;
     struct volume_info info;
-    struct volume_files files;
-    int rc = look_at_volume(c, q->volume_id, &info, &files);
-    if (rc != 0)
-        return rc;
-    VolumeServerPb__VolumeSyncStatusResponse m = VOLUME_SERVER_PB__VOLUME_SYNC_STATUS_RESPONSE__INIT;
-    char rp[4], ttl[TTL_TEXT_MAX];
-    replica_placement_format(info.placement, rp);
-    ttl_format(info.ttl, ttl);
-    m.volume_id = info.id;
-    m.collection = info.collection;
-    m.replication = rp;
-    m.ttl = ttl;
-    m.tail_offset = info.dat_bytes;
-    m.compact_revision = info.compact_revision;
-    m.idx_file_size = files.idx_bytes;
-    m.version = info.version;
-    return rpc_send(c, &m.base);
-}
-
-static int file_status(struct rpc *c)
-{
-    const VolumeServerPb__ReadVolumeFileStatusRequest *q = c->request;
-    struct volume_info info;
-    struct volume_files files;
-    int rc = look_at_volume(c, q->volume_id, &info, &files);
-    if (rc != 0)
-        return rc;
-    VolumeServerPb__ReadVolumeFileStatusResponse m = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_RESPONSE__INIT;
-    m.volume_id = info.id;
-    m.idx_file_timestamp_seconds = files.idx_modified_s;
-    m.idx_file_size = files.idx_bytes;
-    m.dat_file_timestamp_seconds = files.dat_modified_s;
-    m.dat_file_size = info.dat_bytes;
-    m.file_count = info.file_count;
-    m.compaction_revision = info.compact_revision;
-    m.collection = info.collection;
-    m.version = info.version;
-    return rpc_send(c, &m.base);
+    return answer(c, q->volume_id, store_volume_info(c->s->store, q->volume_id, &info) ? 0 : DFS_ENOVOLUME);
 }
 
 const struct rpc_method volume_calls[] = {
-    {SERVICE "AllocateVolume", NEED_SERVER, RPC_CHANGES, RPC_ON_STORE, REQUEST(allocate_volume), allocate, 0},
+    {SERVICE "AllocateVolume", NEED_SERVER, RPC_WRITES, RPC_ON_STORE, REQUEST(allocate_volume), allocate, 0},
     {SERVICE "DeleteCollection", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(delete_collection), delete_collection, 0},
     {SERVICE "VolumeMount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mount), mount, 0},
     {SERVICE "VolumeUnmount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
     {SERVICE "VolumeDelete", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
     {SERVICE "VolumeMarkReadonly", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
     {SERVICE "VolumeMarkWritable", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
-    {SERVICE "VolumeConfigure", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
+    {SERVICE "VolumeConfigure", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
     {SERVICE "VolumeStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
-    {SERVICE "VolumeSyncStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_sync_status), sync_status, 0},
-    {SERVICE "ReadVolumeFileStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(read_volume_file_status), file_status, 0},
+    {SERVICE "VolumeConsolidateIndex", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate_index, 0},
     {0},
 };

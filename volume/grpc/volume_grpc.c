@@ -6,8 +6,13 @@
 #include "volume/mend/sister_calls.h"
 
 const struct rpc_method *const volume_grpc_tables[] = {
-    needle_calls,
+    copy_calls,
+    delete_calls,
+    file_calls,
+    record_calls,
+    scrub_calls,
     server_calls,
+    tail_calls,
     sets_calls,
     sister_calls,
     vacuum_calls,

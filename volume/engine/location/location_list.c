@@ -12,6 +12,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/open/dat_scan.h"
+#include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
@@ -116,6 +117,7 @@ static int on_side_file(const char *name, void *arg)
 
     if (l->loc->read_only)
         return 0; /* what is unfinished keeps its volume from being opened */
+    arrival_files_recover(l->loc->dir, name);
     if (name_strip_suffix(text, SIDE_SUFFIX_NOTE, &base) && base_path(l->loc, base, path))
         (void)set_aside(l->loc, path);
     if (name_strip_suffix(text, VACUUM_COMMIT_SUFFIX, &base) || name_strip_suffix(text, VACUUM_DAT_SUFFIX, &base) ||

@@ -1,0 +1,85 @@
+"""Stores of dfs and the real weed in any mix, and calls of SeaweedFS's VolumeServer service."""
+import subprocess
+
+from kit import nodes_of
+from peer_grpc import VOLUME, fields_of, grpc, message, raw
+from rig import PATIENCE_S, weed_binary
+
+from copies.store import Store
+
+ANY_REVISION = (1 << 32) - 1
+WEED_MASTER = ['-volumeSizeLimitMB=64', '-telemetry=false', '-peers=none']
+
+
+class Refusal(Exception):
+    pass
+
+
+def call(server, method, *requests):
+    """The fields of each answer."""
+    options = [('grpc.max_receive_message_length', 64 << 20), ('grpc.use_local_subchannel_pool', 1)]
+    with grpc.insecure_channel(f'{server.host}:{server.grpc}', options) as channel:
+        try:
+            return [fields_of(x) for x in channel.stream_stream(VOLUME + method, raw, raw)(map(message, requests), timeout=PATIENCE_S)]
+        except grpc.RpcError as e:
+            raise Refusal(f'{e.code().name}: {e.details()}') from None
+
+
+def refusal(server, method, *requests):
+    """Its text, or ''."""
+    try:
+        call(server, method, *requests)
+        return ''
+    except Refusal as e:
+        return str(e)
+
+
+def content_of(answers):
+    return b''.join(a.get(1, [b''])[0] for a in answers)
+
+
+def file_of(server, volume_id, suffix):
+    return content_of(call(server, 'CopyFile', {1: volume_id, 2: suffix, 3: ANY_REVISION, 4: 1 << 40}))
+
+
+class Mixed(Store):
+    """One master and some servers, each 'dfs' or 'weed'."""
+
+    def __init__(self, dfs, master, servers, **more):
+        super().__init__(dfs, 1, len(servers), **more)
+        if master == 'weed':
+            self[0].dfs, self[0].options = weed_binary(), WEED_MASTER
+        for v, kind in zip(self.volume_nodes, servers):
+            if kind == 'weed':
+                v.become_weed(weed_binary())
+
+    def leader(self, among=None):
+        return self[0]
+
+    def up(self, level=2):
+        """The master first: a SeaweedFS server that finds none waits for seconds."""
+        self[0].start()
+        self.wait('the master', lambda: self[0].status().get('IsLeader'))
+        self.bring_up(*self.volume_nodes)
+        if self[0].dfs == self.dfs and len(self.volume_nodes) > 1:
+            self.wait(f'level {level}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= level)
+        return self
+
+    def bring_up(self, *servers):
+        for v in servers:
+            v.start()
+        for v in servers:
+            sign = 'index rows applied' if v.dfs == self.dfs else 'Heartbeat to'
+            self.wait(f'{v}', lambda v=v, sign=sign: sign in v.process.log_text() and v.status() and v.volume in nodes_of(self[0].master))
+
+    def end_ours(self):
+        """The exit statuses of the servers of dfs."""
+        return {v.end() for v in self.servers() if v.dfs == self.dfs}
+
+    def weed(self, *words, text=''):
+        done = subprocess.run([weed_binary(), *words], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              timeout=4 * PATIENCE_S, cwd=self[0].folder, check=False)
+        return done.stdout
+
+    def shell(self, *commands, options=()):
+        return self.weed('shell', '-master=' + self.masters, *options, text='\n'.join(['lock', *commands, 'unlock', '']))

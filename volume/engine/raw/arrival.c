@@ -1,0 +1,221 @@
+/* A volume that comes from another server as three files.  The store knows nothing of it until it is whole. */
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "needle/err.h"
+#include "volume/engine/open/dat_scan.h"
+#include "volume/engine/raw/arrival_files.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/volume_vif.h"
+
+#define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
+#define UNWRITTEN_BYTES (8u << 20) /* the flushes of clients' writes wait behind no more than this */
+#define ROWS_AT_ONCE 512u
+#define BAD_KEYS_MAX 256u
+
+static int refuse(struct arrival *a, int rc, const char *why)
+{
+    (void)snprintf(a->why, sizeof a->why, "%s", why);
+    return rc;
+}
+
+/* ---- receiving ---- */
+
+/* The one with the most room.  A copy that is to be replaced leaves its slot to the new one. */
+static struct disk_location *choose_location(const struct arrival *a)
+{
+    struct disk_location *best = NULL;
+    uint64_t most = a->expected_bytes;
+    struct volume_info old;
+    bool replaces = store_volume_info(a->store, a->volume_id, &old);
+
+    for (uint32_t i = 0; i < a->store->location_count; i++) {
+        struct disk_location *loc = a->store->locations[i];
+        bool has_slot = disk_location_free_slots(loc) > 0 || (replaces && old.location_index == i);
+        struct disk_space space;
+
+        if (has_slot && disk_location_verify(loc) == 0 && disk_location_ask_space(loc, &space) == 0 && space.free_bytes > most) {
+            best = loc;
+            most = space.free_bytes;
+        }
+    }
+    return best;
+}
+
+int arrival_begin(struct arrival *a)
+{
+    char path[PATH_BYTES];
+
+    for (int i = 0; i < ARRIVAL_FILES; i++)
+        a->fd[i] = -1;
+    int rc = store_check_untaken(a->store, a->volume_id, a->why);
+    if (rc != 0)
+        return rc;
+    struct disk_location *loc = choose_location(a);
+    if (loc == NULL)
+        return refuse(a, DFS_ENOSPC, "no space left: no data folder has a slot and room for it");
+    a->folder = loc->index;
+    rc = volume_new(loc, a->volume_id, bytes_str(a->collection), &a->volume);
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
+        rc = disk_open(volume_path(a->volume, arriving_suffixes[i], path), O_RDWR | O_CREAT | O_EXCL, &a->fd[i]);
+        if (rc == 0)
+            rc = disk_sync_folder(loc->dir);
+    }
+    return rc == DFS_EEXIST ? refuse(a, rc, "another copy of it is arriving") : rc;
+}
+
+int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece)
+{
+    uint64_t pos = a->bytes[file];
+
+    if (piece.n == 0)
+        return 0;
+    int rc = atomic_load(&a->volume->location->low_space) ? DFS_ENOSPC : disk_write(a->fd[file], piece.p, piece.n, pos);
+    if (rc == 0)
+        rc = disk_writeback_start(a->fd[file], pos, piece.n);
+    if (rc == 0 && pos >= UNWRITTEN_BYTES)
+        rc = disk_writeback_wait(a->fd[file], pos - UNWRITTEN_BYTES, piece.n);
+    a->bytes[file] += piece.n;
+    return rc;
+}
+
+/* ---- verifying ---- */
+
+struct check {
+    struct dat_scan *scan;
+    uint64_t last_pos, last_ns;
+    uint32_t bad_count;
+    uint64_t bad_keys[BAD_KEYS_MAX]; /* whose last row so far points at no sound record */
+};
+
+static int check_row(struct check *k, const struct idx_row *row)
+{
+    struct needle_scan_item item = {.kind = NEEDLE_SCAN_GARBAGE};
+    uint64_t pos = needle_offset_bytes(row->offset), end = k->scan->file_bytes;
+    int rc = pos > 0 && pos < end ? dat_scan_step(k->scan, pos, end, &item) : 0;
+
+    for (uint32_t i = 0; i < k->bad_count; i++)
+        if (k->bad_keys[i] == row->key)
+            k->bad_keys[i] = k->bad_keys[--k->bad_count];
+    if (rc != 0)
+        return rc;
+    if (item.kind != NEEDLE_SCAN_RECORD || !idx_row_agrees(row, &item.header)) {
+        if (!idx_row_deletes(row) && row->key != 0)
+            k->bad_keys[k->bad_count++] = row->key;
+    } else if (pos > k->last_pos) {
+        k->last_pos = pos;
+        k->last_ns = item.needle.append_at_ns;
+    }
+    return k->bad_count == BAD_KEYS_MAX ? DFS_ECORRUPT : 0;
+}
+
+static int check_rows(struct arrival *a, struct dat_scan *scan, unsigned width)
+{
+    uint8_t raw[ROWS_AT_ONCE * IDX_ROW_BYTES_MAX];
+    size_t step = idx_row_bytes(width);
+    uint64_t end = a->bytes[ARRIVAL_IDX];
+    struct check k = {.scan = scan};
+    int rc = end % step == 0 ? 0 : DFS_ECORRUPT;
+
+    for (uint64_t pos = 0; pos < end && rc == 0; pos += ROWS_AT_ONCE * step) {
+        size_t n = (size_t)min_u64(end - pos, ROWS_AT_ONCE * step);
+
+        rc = disk_read(a->fd[ARRIVAL_IDX], raw, n, pos, NULL);
+        for (size_t at = 0; at < n && rc == 0; at += step) {
+            struct idx_row row;
+
+            idx_row_decode(width, raw + at, &row);
+            rc = a->cancelled(a->arg) ? DFS_ECANCELLED : check_row(&k, &row);
+        }
+    }
+    a->last_ns = k.last_ns;
+    if (k.bad_count == 0 || (rc != 0 && rc != DFS_ECORRUPT))
+        return rc;
+    (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %" PRIu32 " more: take another source, or delete them",
+                   k.bad_keys[0], k.bad_count - 1);
+    return DFS_ECORRUPT;
+}
+
+static int check_records(struct arrival *a, unsigned width)
+{
+    struct dat_scan scan;
+    int rc = dat_scan_init(&scan, a->fd[ARRIVAL_DAT], a->volume->sb.version, a->bytes[ARRIVAL_DAT]);
+
+    if (rc != 0)
+        return rc;
+    rc = check_rows(a, &scan, width != 0 ? width : 4);
+    if (rc == DFS_ECORRUPT && width == 0)
+        rc = check_rows(a, &scan, 5);
+    if (rc == 0)
+        a->why[0] = '\0';
+    dat_scan_release(&scan);
+    return rc;
+}
+
+int arrival_verify(struct arrival *a)
+{
+    char head[SUPERBLOCK_BYTES], path[PATH_BYTES];
+    struct volume_vif vif;
+    int rc = 0;
+
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++)
+        rc = disk_sync(a->fd[i]);
+    if (rc != 0)
+        return rc;
+    if (disk_read(a->fd[ARRIVAL_DAT], head, sizeof head, 0, NULL) != 0 ||
+        superblock_decode(bytes_of(head, sizeof head), &a->volume->sb) != 0)
+        return refuse(a, DFS_ECORRUPT, "its .dat does not begin as a volume does");
+    if (volume_vif_read(volume_path(a->volume, arriving_suffixes[ARRIVAL_VIF], path), &vif) != 0)
+        return refuse(a, DFS_ECORRUPT, "its .vif cannot be read");
+    return check_records(a, vif.offset_width);
+}
+
+/* ---- the end ---- */
+
+static int close_and_settle(struct arrival *a)
+{
+    bool ours = a->fd[ARRIVAL_DAT] != -1;
+
+    for (int i = 0; i < ARRIVAL_FILES; i++)
+        disk_close(&a->fd[i]);
+    return ours ? arrival_files_settle(a->volume->location->dir, a->volume->base) : 0;
+}
+
+static int take_names(struct arrival *a)
+{
+    char from[PATH_BYTES], to[PATH_BYTES];
+    struct stat st;
+
+    if (disk_stat(volume_path(a->volume, ".idx", to), &st) != DFS_ENOTFOUND ||
+        disk_stat(volume_path(a->volume, ".dat", to), &st) != DFS_ENOTFOUND)
+        return DFS_EEXIST;
+    int rc = disk_rename(volume_path(a->volume, arriving_suffixes[ARRIVAL_DAT], from), to);
+    return rc != 0 ? rc : close_and_settle(a);
+}
+
+/* The place in the table comes first: it keeps everybody else from making files of that id. */
+int arrival_mount(struct arrival *a)
+{
+    struct volume *v = a->volume;
+    int rc = store_table_add(a->store, v);
+
+    if (rc != 0)
+        return rc;
+    volume_ref(v);
+    rc = take_names(a);
+    if (rc == 0)
+        rc = volume_load(v);
+    else
+        store_table_remove(a->store, v);
+    taken_ids_look(a->store, v->id);
+    shared_changed(v->shared);
+    return rc;
+}
+
+void arrival_release(struct arrival *a)
+{
+    (void)close_and_settle(a);
+    volume_unref(a->volume);
+    a->volume = NULL;
+}

@@ -1,0 +1,255 @@
+/* A view of a volume, with its lengths and one buffer. */
+#include <ctype.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/engine/copy/copy_view.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/location_names.h"
+#include "volume/engine/raw/arrival_files.h"
+#include "volume/engine/read/gen_read.h"
+
+#define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
+#define FOUND 1
+
+struct reader {
+    struct raw_volume shown;
+    struct copy_view view;
+    char *buf;
+    size_t cap;
+};
+
+static struct reader *reader_of(struct raw_volume *r)
+{
+    return CONTAINER_OF(r, struct reader, shown);
+}
+
+static int measure(struct volume *v, void *arg)
+{
+    struct reader *d = arg;
+    int rc = copy_view_advance(&d->view);
+
+    volume_info_get(v, &d->shown.info);
+    d->shown.offset_width = v->offset_width;
+    d->shown.rows = d->view.rows;
+    d->shown.idx_bytes = d->view.rows * idx_row_bytes(v->offset_width);
+    return rc;
+}
+
+int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out)
+{
+    struct reader *d = calloc(1, sizeof *d);
+    int rc = d == NULL ? DFS_ENOMEM : copy_view_open(s, volume_id, &d->view);
+
+    if (rc != 0) {
+        free(d);
+        return rc;
+    }
+    rc = volume_on_writer(d->view.volume, measure, d);
+    if (rc == 0)
+        *out = &d->shown;
+    else
+        raw_close(&d->shown);
+    return rc;
+}
+
+void raw_close(struct raw_volume *r)
+{
+    if (r == NULL)
+        return;
+    copy_view_close(&reader_of(r)->view);
+    free(reader_of(r)->buf);
+    free(reader_of(r));
+}
+
+/* ---- records and rows ---- */
+
+/* An unmount waits for the readers of a volume, so they give up. */
+static int prepare_read(struct reader *d, size_t n)
+{
+    if ((atomic_load(&d->view.volume->no_write) & VOLUME_CLOSING) != 0)
+        return DFS_EUNAVAILABLE;
+    if (n > d->cap) {
+        free(d->buf);
+        d->buf = malloc(n);
+        d->cap = d->buf != NULL ? n : 0;
+    }
+    return n > d->cap ? DFS_ENOMEM : 0;
+}
+
+int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out)
+{
+    struct reader *d = reader_of(r);
+    uint64_t end = atomic_load(&d->view.gen->end);
+    int rc = pos > end || n > end - pos ? DFS_EINVAL : prepare_read(d, n);
+
+    if (rc == 0 && n > 0)
+        rc = volume_gen_read(d->view.gen, d->buf, n, pos);
+    if (rc == 0)
+        *out = bytes_of(d->buf, n);
+    return rc;
+}
+
+int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out)
+{
+    uint8_t version = r->info.version, head[NEEDLE_HEADER_BYTES + 4];
+    struct needle_header h;
+    struct bytes got;
+    uint32_t data_bytes;
+    int rc = raw_read(r, pos, sizeof head, &got);
+
+    if (rc == 0)
+        rc = needle_data_bytes(version, got, &data_bytes);
+    if (rc != 0)
+        return rc;
+    memcpy(head, got.p, sizeof head);
+    needle_header_decode(head, &h);
+    uint64_t trail = needle_trail_offset(version, h.size, data_bytes);
+    rc = raw_read(r, pos + trail, min_u64(needle_record_bytes(version, h.size) - trail, NEEDLE_TRAILER_MAX), &got);
+    return rc != 0 ? rc : needle_decode_split(version, bytes_of(head, sizeof head), got, out);
+}
+
+int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out)
+{
+    return copy_view_find(&reader_of(r)->view, key, out);
+}
+
+int raw_each_row(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
+{
+    return copy_view_each_row(&reader_of(r)->view, from, r->rows, fn, arg);
+}
+
+struct search {
+    struct version_reader *reader;
+    uint64_t since_ns;
+    uint64_t row;   /* the next one */
+    uint64_t first; /* that is later, or stands behind the reader's last */
+};
+
+static int search_row(void *arg, const struct idx_row *row)
+{
+    struct search *s = arg;
+    struct version_id id;
+    int rc = version_read(s->reader, row, &id);
+
+    s->row++;
+    if (rc != 0 || id.time_ns < s->since_ns)
+        return rc == DFS_ECORRUPT ? 0 : rc;
+    s->first = min_u64(s->first, id.time_ns == s->since_ns ? s->row : s->row - 1);
+    return id.time_ns == s->since_ns ? FOUND : 0;
+}
+
+/* Times do not always rise: what stands behind the reader's last record is new to it, however old.  If a vacuum may have taken
+ * that record away, nothing tells where it stood, and the reader gets all. */
+int raw_row_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
+{
+    struct copy_view *view = &reader_of(r)->view;
+
+    if (since_ns == 0 || r->info.version != NEEDLE_V3) {
+        *row = since_ns == 0 ? 0 : r->rows;
+        return 0;
+    }
+    struct search s = {&view->reader, since_ns, copy_view_row_after(view, since_ns - 1), r->rows};
+    int rc = raw_each_row(r, s.row, search_row, &s);
+    *row = rc != FOUND && r->info.compact_revision != 0 && since_ns <= r->info.last_append_ns ? 0 : s.first;
+    return rc == FOUND ? 0 : rc;
+}
+
+/* ---- files ---- */
+
+static bool is_suffix(const char *text)
+{
+    size_t n = 1;
+
+    while (text[0] == '.' && isalnum((unsigned char)text[n]))
+        n++;
+    return n > 1 && n < VOLUME_SUFFIX_MAX && text[n] == '\0';
+}
+
+static int each_piece(struct reader *d, int fd, uint64_t stop_bytes, raw_piece_fn *fn, void *arg)
+{
+    struct stat st;
+    int rc = disk_fstat(fd, &st);
+
+    if (rc != 0 || !S_ISREG(st.st_mode))
+        return rc != 0 ? rc : DFS_ENOTFOUND;
+    bool is_dat = fd == d->view.gen->fd; /* which may have zeros behind its end */
+    uint64_t bytes = is_dat ? d->shown.info.dat_bytes : fd == d->view.idx_fd ? d->shown.idx_bytes : (uint64_t)st.st_size;
+    uint64_t pos = 0, end = min_u64(bytes, stop_bytes);
+    do {
+        size_t n = (size_t)min_u64(end - pos, RAW_PIECE_BYTES);
+
+        rc = prepare_read(d, n);
+        if (rc == 0 && n > 0)
+            rc = is_dat ? volume_gen_read(d->view.gen, d->buf, n, pos) : disk_read(fd, d->buf, n, pos, NULL);
+        if (rc == 0)
+            rc = fn(arg, bytes_of(d->buf, n), (uint64_t)st.st_mtim.tv_sec * 1000000000 + (uint64_t)st.st_mtim.tv_nsec);
+        pos += n;
+    } while (rc == 0 && pos < end);
+    return rc;
+}
+
+int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t stop_bytes, raw_piece_fn *fn, void *arg)
+{
+    struct reader *d = reader_of(r);
+    char path[PATH_BYTES];
+    int fd = -1;
+
+    if (strcmp(suffix, ".dat") == 0)
+        return each_piece(d, d->view.gen->fd, stop_bytes, fn, arg);
+    if (strcmp(suffix, ".idx") == 0)
+        return each_piece(d, d->view.idx_fd, stop_bytes, fn, arg);
+    int rc = is_suffix(suffix) ? disk_open(volume_path(d->view.volume, suffix, path), O_RDONLY, &fd) : DFS_EINVAL;
+    if (rc == 0)
+        rc = each_piece(d, fd, stop_bytes, fn, arg);
+    disk_close(&fd);
+    return rc;
+}
+
+static int write_pieces(const struct volume *v, int fd, int (*next)(void *arg, struct bytes *piece), void *arg)
+{
+    struct bytes piece = BYTES_NONE;
+    int rc = 0;
+
+    for (uint64_t pos = 0; rc == 0; pos += piece.n) {
+        rc = next(arg, &piece);
+        if (rc == 0 && piece.n == 0)
+            return disk_sync(fd);
+        if (rc == 0)
+            rc = atomic_load(&v->location->low_space) ? DFS_ENOSPC : disk_write(fd, piece.p, piece.n, pos);
+    }
+    return rc;
+}
+
+static int store_beside(const struct volume *v, const char *suffix, int (*next)(void *arg, struct bytes *piece), void *arg)
+{
+    char from[PATH_BYTES], to[PATH_BYTES];
+    struct bytes own;
+    int fd = -1;
+
+    if (volume_name_id(bytes_str(volume_path(v, suffix, to) + strlen(v->location->dir) + 1), &own) != 0)
+        return DFS_EDENIED;
+    int rc = disk_open(volume_path(v, ARRIVING_BESIDE, from), O_WRONLY | O_CREAT | O_EXCL, &fd);
+    if (rc != 0)
+        return rc;
+    rc = write_pieces(v, fd, next, arg);
+    disk_close(&fd);
+    if (rc == 0)
+        rc = disk_rename(from, to);
+    if (rc == 0)
+        return disk_sync_folder(v->location->dir);
+    (void)disk_unlink(from);
+    return rc;
+}
+
+int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix, int (*next)(void *arg, struct bytes *piece),
+                     void *arg)
+{
+    struct volume *v = store_get(s, volume_id);
+    int rc = !is_suffix(suffix) ? DFS_EINVAL : v == NULL ? DFS_ENOVOLUME : store_beside(v, suffix, next, arg);
+
+    volume_unref(v);
+    return rc;
+}

@@ -1,0 +1,170 @@
+/* Roles and look-ups are polled: these calls are rare, and have a thread to wait on. */
+#include "volume/grpc/access.h"
+
+#include <semaphore.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/handlers.h"
+#include "volume/sets/sets.h"
+
+#define POLL_MS 100u
+#define WHOLE_WAIT_MS 5000u  /* an election, or the check after a mount */
+#define SOURCE_WAIT_MS 2000u /* the heartbeat that tells of a new volume */
+#define MERGE_TRIES 4
+
+int access_failed(struct rpc *c, uint32_t volume_id, int rc)
+{
+    if (rc == 0 || c->error[0] != '\0')
+        return rc;
+    if (rc == DFS_ENOVOLUME)
+        return rpc_fail(c, rc, "not found volume id %u", volume_id);
+    return rpc_fail(c, rc, "volume %u: %s", volume_id, dfs_err_text(rc));
+}
+
+/* ---- the copy here ---- */
+
+static const char *why_not_whole(const struct set_view *set)
+{
+    switch (set->role) {
+    case SET_LOOSE:
+        return NULL;
+    case SET_FULL:
+        return !set->checked ? "has not been compared with the others yet" : !set->leased ? "has no word from a master" : NULL;
+    case SET_FILLING:
+        return "is still being filled";
+    case SET_UNKNOWN:
+    case SET_OUTSIDE:
+        break;
+    }
+    return "is not known to be a member of its set";
+}
+
+int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
+{
+    for (uint32_t waited_ms = 0;; waited_ms += POLL_MS) {
+        struct volume_info info;
+        struct set_view set;
+        if (!store_volume_info(c->s->store, volume_id, &info))
+            return access_failed(c, volume_id, DFS_ENOVOLUME);
+        sets_view(c->s->sets, volume_id, &set);
+        *generation = set.role == SET_LOOSE ? 0 : set.generation;
+        const char *why = why_not_whole(&set);
+        if (why == NULL)
+            return 0;
+        if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)
+            return rpc_fail(c, DFS_ESTALE, "the copy of volume %u on %s %s", volume_id, c->s->self_url, why);
+    }
+}
+
+int access_read(struct rpc *c, uint32_t volume_id, int (*use)(struct rpc *c, struct raw_volume *r, void *arg), void *arg)
+{
+    struct raw_volume *r = NULL;
+    uint32_t generation;
+    int rc = access_whole(c, volume_id, &generation);
+    if (rc == 0)
+        rc = raw_open(c->s->store, volume_id, &r);
+    if (rc == 0)
+        rc = use(c, r, arg);
+    raw_close(r);
+    return access_failed(c, volume_id, rc);
+}
+
+static int merge(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool overrides)
+{
+    struct copy_terms terms = {.yields_ns = overrides ? UINT64_MAX : 0};
+    struct copy_facts facts;
+    struct volume_info info;
+    int rc = access_whole(c, volume_id, &terms.generation);
+    if (rc == 0)
+        rc = store_volume_info(c->s->store, volume_id, &info) ? store_copy_facts(c->s->store, volume_id, &facts) : DFS_ENOVOLUME;
+    if (rc != 0)
+        return rc;
+    if ((info.no_write & (VOLUME_READS_ONLY | (v->record.n > 0 ? VOLUME_MARKED_PUTS : 0))) != 0)
+        return rpc_fail(c, DFS_EREADONLY, "volume %u is read only", volume_id);
+    terms.agreed_ns = facts.agreed_ns;
+    return store_copy_merge(c->s->store, volume_id, &terms, v, 1);
+}
+
+int access_write(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool overrides)
+{
+    int rc = DFS_ESTALE;
+    for (int i = 0; i < MERGE_TRIES && rc == DFS_ESTALE && c->error[0] == '\0'; i++)
+        rc = merge(c, volume_id, v, overrides);
+    if (rc == 0)
+        rc = v->rc;
+    return rc == DFS_EEXIST ? rc : access_failed(c, volume_id, rc);
+}
+
+/* ---- other servers ---- */
+
+struct question {
+    struct loop_msg msg;
+    struct volume_lookup_wait wait;
+    struct volume_lookup *lookup;
+    uint32_t volume_id;
+    char url[ADDR_TEXT_MAX];
+    struct addr *found;
+    int rc;
+    sem_t answered;
+};
+
+static void on_located(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
+{
+    struct question *q = CONTAINER_OF(w, struct question, wait);
+    q->rc = rc != 0 ? rc : DFS_ENOTFOUND;
+    for (uint32_t i = 0; rc == 0 && i < at->count; i++)
+        if (strcmp(at->v[i].url, q->url) == 0) {
+            *q->found = at->v[i].addr;
+            q->rc = 0;
+        }
+    sem_post(&q->answered);
+}
+
+static void on_question(struct loop_msg *msg)
+{
+    struct question *q = CONTAINER_OF(msg, struct question, msg);
+    const struct volume_locations *at = NULL;
+    volume_lookup_forget(q->lookup, q->volume_id);
+    int rc = volume_lookup_get(q->lookup, q->volume_id, &q->wait, &at);
+    if (rc != DFS_EAGAIN)
+        on_located(&q->wait, rc, at);
+}
+
+static int url_of(const char *server, char url[ADDR_TEXT_MAX])
+{
+    struct addr named;
+    int rc = addr_parse(bytes_str(server), &named);
+    if (rc == 0)
+        addr_format(&named, url);
+    return rc;
+}
+
+int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_t wait_ms, struct addr *out)
+{
+    const struct vs_loop *l = &c->s->loops[0];
+    struct question q = {.msg.run = on_question, .wait.done = on_located, .lookup = l->lookup, .volume_id = volume_id, .found = out};
+    uint64_t until_ms = clock_mono_ms() + wait_ms;
+    if (url_of(server, q.url) != 0)
+        return rpc_fail(c, DFS_EINVAL, "'%.100s' is not host:port", server);
+    sem_init(&q.answered, 0, 0);
+    for (bool last = false; !last; last |= q.rc == 0 || rpc_sleep(c, POLL_MS) != 0) {
+        last = clock_mono_ms() >= until_ms;
+        loop_post(l->loop, &q.msg);
+        while (sem_wait(&q.answered) != 0) {
+        }
+    }
+    sem_destroy(&q.answered);
+    if (q.rc == DFS_ENOTFOUND)
+        return rpc_fail(c, q.rc, "not found volume id %u on %s: the master lists no copy there", volume_id, q.url);
+    return q.rc == 0 ? 0 : rpc_fail(c, q.rc, "no master says where volume %u is", volume_id);
+}
+
+int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out)
+{
+    char url[ADDR_TEXT_MAX];
+    if (url_of(server, url) == 0 && strcmp(url, c->s->self_url) == 0)
+        return rpc_fail(c, DFS_EINVAL, "%s is this server: it cannot be its own source", url);
+    return access_listed(c, volume_id, server, SOURCE_WAIT_MS, out);
+}

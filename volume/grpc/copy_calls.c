@@ -1,0 +1,208 @@
+/* VolumeCopy: this server fetches the files of a volume from another one, of dfs or of SeaweedFS. */
+#include <inttypes.h>
+
+#include "needle/err.h"
+#include "net/grpc/grpc_caller.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/care/budget.h"
+#include "volume/engine/store_aside.h"
+#include "volume/grpc/access.h"
+#include "volume/grpc/calls.h"
+#include "volume/handlers.h"
+#include "volume/sets/sets.h"
+
+#define PROGRESS_BYTES (128u << 20)
+#define VIF_BYTES_MAX (1u << 20)
+#define LISTED_STEP_MS 1000u
+/* Before a set takes the copy in, its digest is computed. */
+#define LISTED_WAIT_MS 20000u
+#define LISTED_BYTES_PER_MS (BUDGET_LEAST_BYTES_PER_S / 1000)
+
+struct copy {
+    struct rpc *call;
+    const VolumeServerPb__VolumeCopyRequest *q;
+    struct addr source;
+    const VolumeServerPb__ReadVolumeFileStatusResponse *status;
+    struct arrival arrival;
+    enum arrival_file file; /* that is coming */
+    uint64_t file_bytes_max;
+    uint64_t began_ms, bytes;
+};
+
+static int failed(struct copy *k, int rc, const char *why)
+{
+    if (rc == 0 || k->call->error[0] != '\0')
+        return rc;
+    return rpc_fail(k->call, rc, "cannot copy volume %u from %.100s: %s", k->q->volume_id, k->q->source_data_node,
+                    why[0] != '\0' ? why : dfs_err_text(rc));
+}
+
+static int pace(struct copy *k, size_t n)
+{
+    VolumeServerPb__VolumeCopyResponse m = VOLUME_SERVER_PB__VOLUME_COPY_RESPONSE__INIT;
+    k->bytes += n;
+    m.processed_bytes = (int64_t)k->bytes;
+    int rc = k->bytes % PROGRESS_BYTES < n ? rpc_send(k->call, &m.base) : 0;
+    if (rc == 0)
+        rc = budget_spend(k->call->s->budget, k->arrival.folder, BUDGET_COPY, n);
+    uint64_t due_ms = k->q->io_byte_per_second > 0 ? k->bytes * 1000 / (uint64_t)k->q->io_byte_per_second : 0;
+    uint64_t early_ms = due_ms - min_u64(due_ms, clock_mono_ms() - k->began_ms);
+    return rc != 0 ? rc : rpc_sleep(k->call, (uint32_t)min_u64(early_ms, UINT32_MAX));
+}
+
+static int take_piece(void *arg, const ProtobufCMessage *message)
+{
+    struct copy *k = arg;
+    struct bytes piece = bytes_in(((const VolumeServerPb__CopyFileResponse *)message)->file_content);
+    if (piece.n > k->file_bytes_max - k->arrival.bytes[k->file])
+        return failed(k, DFS_EPROTO, "it sends more than was asked for");
+    int rc = arrival_append(&k->arrival, k->file, piece);
+    return rc != 0 ? rc : pace(k, piece.n);
+}
+
+static int fetch_file(struct copy *k, enum arrival_file file, const char *suffix, uint64_t bytes)
+{
+    VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
+    struct grpc_ask ask = {.to = &k->source, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
+    q.volume_id = k->q->volume_id;
+    q.ext = (char *)(uintptr_t)suffix;
+    q.compaction_revision = k->status->compaction_revision;
+    q.stop_offset = k->file_bytes_max = bytes;
+    q.ignore_source_file_not_found = file == ARRIVAL_VIF;
+    k->file = file;
+    int rc = grpc_caller_each(k->call->s->caller, &ask, take_piece, k);
+    if (rc == 0 && file != ARRIVAL_VIF && k->arrival.bytes[file] != bytes)
+        return failed(k, DFS_ECORRUPT, "a file is shorter than was said");
+    return failed(k, rc, ask.why);
+}
+
+/* The set keeps its members equal, and may count on this one for writes that the files of the source do not have yet. */
+static int check_no_member(struct copy *k)
+{
+    struct volume_info info;
+    struct set_view set;
+    sets_view(k->call->s->sets, k->q->volume_id, &set);
+    if (set.role == SET_LOOSE || set.role == SET_OUTSIDE || !store_volume_info(k->call->s->store, k->q->volume_id, &info))
+        return 0;
+    return failed(k, DFS_EEXIST, "this server has a copy, which its set keeps up to date");
+}
+
+static bool is_cancelled(void *call)
+{
+    return rpc_gone(call);
+}
+
+static int receive(struct copy *k)
+{
+    int rc = arrival_begin(&k->arrival);
+    if (rc == 0)
+        rc = fetch_file(k, ARRIVAL_VIF, ".vif", VIF_BYTES_MAX);
+    if (rc == 0)
+        rc = fetch_file(k, ARRIVAL_IDX, ".idx", k->status->idx_file_size);
+    if (rc == 0)
+        rc = fetch_file(k, ARRIVAL_DAT, ".dat", k->status->dat_file_size);
+    return rc != 0 ? rc : arrival_verify(&k->arrival);
+}
+
+/* An old copy is served until the new one is whole, and is then set aside. */
+static int install(struct copy *k)
+{
+    struct volume_server *s = k->call->s;
+    int rc = check_no_member(k);
+    if (rc == 0)
+        rc = store_set_aside(s->store, k->q->volume_id);
+    if (rc == 0 || rc == DFS_ENOVOLUME)
+        rc = arrival_mount(&k->arrival);
+    if (rc != 0)
+        return rc;
+    sets_report_brought(s->sets, k->q->volume_id);
+    log_info("volume %u is copied from %s: %" PRIu64 " bytes", k->q->volume_id, k->q->source_data_node, k->bytes);
+    return 0;
+}
+
+static int bring(struct copy *k)
+{
+    const VolumeServerPb__ReadVolumeFileStatusResponse *status = k->status;
+    if (status->volume_info != NULL && status->volume_info->n_files > 0)
+        return failed(k, DFS_EINVAL, "its data are on a remote tier");
+    if (status->idx_file_size > UINT64_MAX - status->dat_file_size)
+        return failed(k, DFS_EPROTO, "");
+    k->began_ms = clock_mono_ms();
+    k->arrival = (struct arrival){
+        .store = k->call->s->store,
+        .volume_id = k->q->volume_id,
+        .collection = status->collection,
+        .expected_bytes = status->dat_file_size + status->idx_file_size,
+        .cancelled = is_cancelled,
+        .arg = k->call,
+    };
+    int rc = receive(k);
+    if (rc == 0)
+        rc = install(k);
+    arrival_release(&k->arrival);
+    return failed(k, rc, k->arrival.why);
+}
+
+/* The caller may delete the source next, so the copy has to count by then.  In a loose set a surplus one is not listed before. */
+static int wait_until_it_counts(struct copy *k)
+{
+    struct rpc *c = k->call;
+    uint64_t until_ms = clock_mono_ms() + LISTED_WAIT_MS + k->bytes / LISTED_BYTES_PER_MS;
+    for (;;) {
+        struct set_view set;
+        struct addr self;
+        int rc = access_listed(c, k->q->volume_id, c->s->self_url, LISTED_STEP_MS, &self);
+        sets_view(c->s->sets, k->q->volume_id, &set);
+        if (rc == 0 || (rc == DFS_ENOTFOUND && set.role == SET_LOOSE))
+            return 0;
+        if (rpc_gone(c) || clock_mono_ms() > until_ms)
+            return rpc_fail(c, DFS_ESTALE, "volume %u is copied, but no master has taken the copy in yet", k->q->volume_id);
+    }
+}
+
+static int answer(struct copy *k)
+{
+    VolumeServerPb__VolumeCopyResponse m = VOLUME_SERVER_PB__VOLUME_COPY_RESPONSE__INIT;
+    m.last_append_at_ns = k->arrival.last_ns != 0 ? k->arrival.last_ns : k->status->dat_file_timestamp_seconds * 1000000000;
+    int rc = wait_until_it_counts(k);
+    return rc != 0 ? rc : rpc_send(k->call, &m.base);
+}
+
+static int copy_from_source(struct copy *k)
+{
+    VolumeServerPb__ReadVolumeFileStatusRequest q = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_REQUEST__INIT;
+    struct grpc_ask ask = {.to = &k->source, .path = SERVICE "ReadVolumeFileStatus", .request = &q.base,
+                           .response_type = RESPONSE(read_volume_file_status)};
+    ProtobufCMessage *status;
+    q.volume_id = k->q->volume_id;
+    int rc = grpc_caller_ask(k->call->s->caller, &ask, &status);
+    if (rc != 0)
+        return failed(k, rc, ask.why);
+    k->status = (const void *)status;
+    rc = bring(k);
+    if (rc == 0)
+        rc = answer(k);
+    protobuf_c_message_free_unpacked(status, NULL);
+    return rc;
+}
+
+static int volume_copy(struct rpc *c)
+{
+    struct copy k = {.call = c, .q = c->request};
+    if (k.q->disk_type[0] != '\0' && strcmp(k.q->disk_type, "hdd") != 0)
+        return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%.32s': there is none", k.q->disk_type);
+    int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
+    if (rc == 0)
+        rc = check_no_member(&k);
+    if (rc == 0)
+        rc = copy_from_source(&k);
+    if (rc != 0 && c->error[0] != '\0')
+        log_warning("%s", c->error);
+    return rc;
+}
+
+const struct rpc_method copy_calls[] = {
+    {SERVICE "VolumeCopy", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(volume_copy), volume_copy, 0},
+    {0},
+};
