@@ -173,7 +173,7 @@ int task_check(struct pair *p)
         return 0;
     int rc = with_full_sisters(p, check_with_sister);
     if (rc == 0)
-        sets_report_checked(p->mend->server->sets, p->id, p->opening);
+        sets_report_checked(p->mend->server->sets, p->id, p->view.generation, p->opening);
     return rc;
 }
 

@@ -233,7 +233,7 @@ static void take_orders_and_answer(struct attend *a, const DfsPb__SetNews *m)
 static void on_taken(void *arg, const struct news *n)
 {
     struct attend *a = arg;
-    a->at_keeper--;
+    a->at_intake--;
     if (n->stream != a->stream)
         return;
     if (n->rc != 0)
@@ -256,11 +256,11 @@ static void on_message(struct grpc_call *call, struct bytes message)
         a->has_mandate = mandate_parse(bytes_str(m->mandate), &a->mandate) == 0;
     if (!passes_fence(a)) {
         dfs_pb__set_news__free_unpacked(m, NULL);
-    } else if (a->at_keeper == 0 && m->n_sets + m->n_places == 0) {
+    } else if (a->at_intake == 0 && m->n_sets + m->n_places == 0) {
         take_orders_and_answer(a, m);
         dfs_pb__set_news__free_unpacked(m, NULL);
-    } else if (keeper_take(a->keeper, m, NEWS_OF_LEADER, a->stream) == 0) {
-        a->at_keeper++;
+    } else if (intake_take(a->intake, m, NEWS_OF_LEADER, a->stream) == 0) {
+        a->at_intake++;
     } else {
         give_up(a, "the disks do not keep up");
     }
@@ -318,13 +318,13 @@ void attend_follow(struct attend *a, struct grpc_channel *channel)
     loop_timer_set(&a->timer, 0);
 }
 
-void attend_init(struct attend *a, struct volume_server *server, struct keeper *keeper)
+void attend_init(struct attend *a, struct volume_server *server, struct intake *intake)
 {
     a->server = server;
-    a->table = keeper->table;
-    a->keeper = keeper;
-    keeper->taken = on_taken;
-    keeper->arg = a;
+    a->table = intake->table;
+    a->intake = intake;
+    intake->taken = on_taken;
+    intake->arg = a;
     loop_timer_init(&a->timer, server->control, on_timer, a);
     loop_timer_init(&a->soon, server->control, on_soon, a);
     loop_timer_init(&a->leave_timer, server->control, on_left, a);

@@ -3,7 +3,7 @@
 #define DFS_VOLUME_SETS_ATTEND_H
 
 #include "net/sys/log.h"
-#include "volume/sets/keeper.h"
+#include "volume/sets/intake.h"
 
 #define ATTEND_BEAT_MS 1000u
 /* From when a beat was sent.  The leader waits 3 s from its answer, so clocks may run at very different speeds. */
@@ -17,13 +17,13 @@ struct volume_server;
 struct attend {
     struct volume_server *server;
     struct copies *table;
-    struct keeper *keeper;
+    struct intake *intake;
     struct grpc_channel *channel; /* the heartbeat's */
     struct grpc_call *call;
     uint64_t stream; /* rises with each call */
     bool has_mandate;
     struct mandate mandate;
-    uint32_t at_keeper; /* news that are not in force yet */
+    uint32_t at_intake; /* news that are not in force yet */
     struct loop_timer timer, soon, leave_timer;
     struct log_gate gate;
 
@@ -39,7 +39,7 @@ struct attend {
     void *left_arg;
 };
 
-void attend_init(struct attend *a, struct volume_server *server, struct keeper *keeper);
+void attend_init(struct attend *a, struct volume_server *server, struct intake *intake);
 /* After the loop has ended; the call is left to its channel. */
 void attend_stop(struct attend *a);
 /* The channel to the leader, good until the next call; NULL: there is none that keeps sets. */

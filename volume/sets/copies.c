@@ -1,6 +1,6 @@
 /* The table of copies and its rules: see copies.h.
  *
- *   - A generation never goes back.
+ *   - A generation never goes back while the copy exists.
  *   - The guard has a generation before a view shows it.
  *   - A member of a strict set that asks for its OUT is shown as outside first, and stays so for that generation. */
 #include "volume/sets/copies.h"
@@ -262,14 +262,25 @@ void copy_deleted(struct copies *t, struct copy *c)
     copy_settle(t, c);
 }
 
+static void drop_set(struct copies *t, struct copy *c)
+{
+    if (c->set != NULL)
+        t->dirty |= 1ull << copy_home(c, c->set);
+    (void)set_guard(t, c, SET_LOOSE);
+    free(c->set);
+    c->set = NULL;
+    c->partial = c->unsaved = c->resigned = false;
+    c->said = STATE(SOUND);
+}
+
 static void came(struct copies *t, struct copy *c, uint32_t folder)
 {
     c->present = true;
     c->folder = folder;
     c->since_ms = clock_mono_ms();
     c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
-    if (c->deleted && c->set != NULL)
-        t->dirty |= 1ull << copy_home(c, c->set);
+    if (c->deleted) /* this is another copy */
+        drop_set(t, c);
     c->deleted = false;
     needs_vouching(c);
 }
@@ -366,9 +377,7 @@ static void clear(struct copy *c)
 void copy_forget(struct copies *t, struct copy *c)
 {
     CHECK(!c->present);
-    if (c->set != NULL)
-        t->dirty |= 1ull << copy_home(c, c->set);
-    (void)set_guard(t, c, SET_LOOSE);
+    drop_set(t, c);
     clear(c);
     show(t, c, SET_LOOSE, true);
     c->id = 0;

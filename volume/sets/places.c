@@ -8,10 +8,18 @@
 #include "needle/err.h"
 
 /* ---- places ---- */
+/* Of a server that is away a master may know the url alone. */
 static bool is_told_as(const struct sister *s, const DfsPb__Place *m)
 {
-    return strcmp(s->at.url, m->url) == 0 && strcmp(s->at.public_url, m->public_url) == 0 && s->foreign == (m->foreign != 0) &&
-           (m->grpc_port == 0 || s->at.addr.grpc_port == m->grpc_port);
+    bool same_details =
+        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->foreign == (m->foreign != 0);
+    return strcmp(s->at.url, m->url) == 0 && (m->grpc_port == 0 || same_details);
+}
+
+/* A server that names no folders is one place, known by its url. */
+static bool is_place(struct place *p, const DfsPb__Place *m)
+{
+    return strcmp(p->uuid, m->uuid) == 0 && (p->uuid[0] != '\0' || strcmp(atomic_load(&p->contact)->sister.at.url, m->url) == 0);
 }
 
 /* A name that nobody knows leaves the host empty: as if that server were down. */
@@ -75,7 +83,7 @@ int places_learn(struct places *all, const DfsPb__Place *m, bool current, struct
     if (strlen(m->uuid) >= PLACE_UUID_MAX || strlen(m->url) >= ADDR_TEXT_MAX || strlen(m->public_url) >= ADDR_TEXT_MAX ||
         m->grpc_port > UINT16_MAX)
         return DFS_EPROTO;
-    while (p != NULL && strcmp(p->uuid, m->uuid) != 0)
+    while (p != NULL && !is_place(p, m))
         p = p->next;
     if (p == NULL)
         return add_place(all, m, out);

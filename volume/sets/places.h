@@ -1,7 +1,7 @@
 /* The data folders that sets name, the servers that have them, and sets as they stand in messages.  Internal to volume/sets.
  *
  * Places and contacts are never freed before places_release(), so any thread may keep pointers to them and walk their lists.  Only
- * the keeper adds to them. */
+ * the intake adds to them. */
 #ifndef DFS_VOLUME_SETS_PLACES_H
 #define DFS_VOLUME_SETS_PLACES_H
 
@@ -35,7 +35,7 @@ struct places {
     _Atomic(struct place *) first;
     _Atomic(struct contact *) contacts;
     uint32_t count;
-    bool moved; /* a place has another contact; the keeper clears it */
+    bool moved; /* a place has another contact; the intake clears it */
 };
 
 /* One state of a set. */

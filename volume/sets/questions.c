@@ -72,12 +72,12 @@ static bool has_newer(struct copies *t, const DfsPb__SetNews *m)
 /* What fails here is asked for again by those who wait. */
 static void pass_on(struct questions *q, const DfsPb__SetNews *m, enum news_source source)
 {
-    uint8_t *packed = !q->stopped && has_newer(q->keeper->table, m) ? malloc(dfs_pb__set_news__get_packed_size(m)) : NULL;
+    uint8_t *packed = !q->stopped && has_newer(q->intake->table, m) ? malloc(dfs_pb__set_news__get_packed_size(m)) : NULL;
     if (packed == NULL)
         return;
     ProtobufCMessage *own = grpc_unpack(&dfs_pb__set_news__descriptor, bytes_of(packed, dfs_pb__set_news__pack(m, packed)));
     if (own != NULL)
-        (void)keeper_take(q->keeper, (DfsPb__SetNews *)own, source, 0);
+        (void)intake_take(q->intake, (DfsPb__SetNews *)own, source, 0);
     free(packed);
 }
 
@@ -140,7 +140,7 @@ static void ask_sister(struct poll *p, struct place *place)
 
 static void poll_begin(struct poll *p)
 {
-    struct copies *t = p->q->keeper->table;
+    struct copies *t = p->q->intake->table;
     p->served = p->later;
     p->later = NULL;
     pthread_mutex_lock(&t->lock);
@@ -217,7 +217,7 @@ static void on_probed(void *arg, enum grpc_status status, struct bytes message, 
 static bool probe_silent(struct questions *q)
 {
     bool any = false;
-    for (struct contact *c = q->keeper->table->places.contacts; c != NULL; c = c->next) {
+    for (struct contact *c = q->intake->table->places.contacts; c != NULL; c = c->next) {
         if (c->silent && clock_mono_ms() > c->wanted_ms + PROBE_FOR_MS)
             c->silent = false;
         if (c->silent && !c->probing)
@@ -231,7 +231,7 @@ static bool probe_silent(struct questions *q)
 static bool is_due(struct questions *q, const struct set_wait *w, int *rc)
 {
     struct set_view v;
-    copies_view(q->keeper->table, w->volume_id, &v);
+    copies_view(q->intake->table, w->volume_id, &v);
     bool settled = v.role != SET_FULL || (v.checked && (v.count > 0 || v.leased));
     bool met = v.role != SET_UNKNOWN && v.generation >= w->generation && (settled || !w->for_check);
     *rc = met && !q->stopped ? 0 : DFS_ETIMEOUT;
@@ -301,9 +301,9 @@ static void on_tick(void *arg)
 }
 
 /* ---- life ---- */
-void questions_init(struct questions *q, struct keeper *keeper, struct loop *control, volume_lookup_channel_fn *master, void *arg)
+void questions_init(struct questions *q, struct intake *intake, struct loop *control, volume_lookup_channel_fn *master, void *arg)
 {
-    q->keeper = keeper;
+    q->intake = intake;
     q->loop = control;
     q->master = master;
     q->master_arg = arg;
@@ -315,7 +315,7 @@ void questions_stop(struct questions *q)
     q->stopped = true;
     loop_timer_release(&q->timer);
     questions_wake(q);
-    for (struct contact *c = q->keeper->table->places.contacts; c != NULL; c = c->next) {
+    for (struct contact *c = q->intake->table->places.contacts; c != NULL; c = c->next) {
         grpc_channel_free(c->channel);
         c->channel = NULL;
     }

@@ -2,14 +2,14 @@
 #ifndef DFS_VOLUME_SETS_QUESTIONS_H
 #define DFS_VOLUME_SETS_QUESTIONS_H
 
-#include "volume/sets/keeper.h"
+#include "volume/sets/intake.h"
 
 #define GET_SETS_PATH "/dfs_pb.Sets/GetSets"
 #define GET_SETS_MAX 1024u /* volumes in one call */
 
 /* Begins zeroed; all private. */
 struct questions {
-    struct keeper *keeper;
+    struct intake *intake;
     struct loop *loop;
     volume_lookup_channel_fn *master;
     void *master_arg;
@@ -19,7 +19,7 @@ struct questions {
     bool stopped;
 };
 
-void questions_init(struct questions *q, struct keeper *keeper, struct loop *control, volume_lookup_channel_fn *master, void *arg);
+void questions_init(struct questions *q, struct intake *intake, struct loop *control, volume_lookup_channel_fn *master, void *arg);
 /* Ends all waits.  After the loop has ended. */
 void questions_stop(struct questions *q);
 

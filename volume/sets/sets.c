@@ -19,7 +19,7 @@
 
 struct sets {
     struct copies table;
-    struct keeper keeper;
+    struct intake intake;
     struct chores chores;
     struct attend attend;
     struct questions questions;
@@ -41,7 +41,7 @@ static void on_wake(struct loop_msg *msg)
     s->woken = false;
     questions_wake(&s->questions);
     attend_wake(&s->attend);
-    keeper_wake(&s->keeper);
+    intake_wake(&s->intake);
     chores_wake(&s->chores);
     if (s->listener != NULL)
         s->listener(s->listener_arg);
@@ -209,11 +209,11 @@ void sets_report_brought(struct sets *s, uint32_t volume_id)
     unlock(s);
 }
 
-void sets_report_checked(struct sets *s, uint32_t volume_id, uint64_t opening)
+void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
 {
     pthread_mutex_lock(&s->table.lock);
     struct copy *c = copies_get(&s->table, volume_id);
-    if (c != NULL && c->open && c->opening == opening) {
+    if (c != NULL && c->open && c->opening == opening && copy_generation(c) == generation) {
         c->checked = true;
         copy_settle(&s->table, c);
     }
@@ -260,7 +260,7 @@ static int get_sets(struct rpc *call)
         unlock(s);
     }
     DfsPb__SetNews m = set_list_news(&list);
-    m.folders = s->keeper.uuids;
+    m.folders = s->intake.uuids;
     m.n_folders = store_location_count(s->table.store);
     int rc = list.failed ? DFS_ENOMEM : rpc_send(call, &m.base);
     set_list_release(&list);
@@ -307,9 +307,9 @@ int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, voi
     self.public_url = server->public_url;
     self.grpc_port = server->o.port_grpc;
     copies_init(&s->table, server->store, on_table_change);
-    int rc = keeper_init(&s->keeper, &s->table, s->control, self);
-    attend_init(&s->attend, server, &s->keeper);
-    questions_init(&s->questions, &s->keeper, s->control, master, arg);
+    int rc = intake_init(&s->intake, &s->table, s->control, self);
+    attend_init(&s->attend, server, &s->intake);
+    questions_init(&s->questions, &s->intake, s->control, master, arg);
     copies_survey(&s->table);
     store_on_delete(server->store, on_deleted, s);
     return rc != 0 ? rc : chores_init(&s->chores, &s->table, s->control, (uint64_t)(server->o.aside_hours * HOUR_S));
@@ -320,7 +320,7 @@ void sets_start(struct sets *s)
     s->woken = false;
     store_on_change(s->table.store, s->control, on_store_change, s);
     on_store_change(s);
-    keeper_start(&s->keeper);
+    intake_start(&s->intake);
     chores_start(&s->chores);
 }
 
@@ -332,7 +332,7 @@ void sets_stop(struct sets *s)
     s->woken = true;
     attend_stop(&s->attend);
     chores_stop(&s->chores);
-    keeper_stop(&s->keeper);
+    intake_stop(&s->intake);
     questions_stop(&s->questions);
 }
 
@@ -340,7 +340,7 @@ void sets_free(struct sets *s)
 {
     if (s == NULL)
         return;
-    keeper_release(&s->keeper);
+    intake_release(&s->intake);
     copies_release(&s->table);
     free(s);
 }

@@ -75,8 +75,8 @@ void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb_
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
 /* An operator's VolumeCopy has made it; after it was mounted.  What the store deletes is reported without a call. */
 void sets_report_brought(struct sets *s, uint32_t volume_id);
-/* The copy, as of that opening (copy_facts), has all that the other full members have. */
-void sets_report_checked(struct sets *s, uint32_t volume_id, uint64_t opening);
+/* The copy, as of that opening (copy_facts), has all that the other full members of that generation have. */
+void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
 /* Of any volume, in a set or not. */
 #define SCRUB_KEYS_TOLD 8u
 struct scrub_report {

@@ -1,5 +1,5 @@
-/* From a message to the disk to the table: see keeper.h. */
-#include "volume/sets/keeper.h"
+/* From a message to the disk to the table: see intake.h. */
+#include "volume/sets/intake.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -82,24 +82,24 @@ static int stage(struct copies *t, const DfsPb__SetNews *news, enum news_source 
 }
 
 /* ---- to the disk ---- */
-static int write_kept(struct keeper *k, uint32_t folder, const DfsPb__KeptSets *kept)
+static int write_kept(struct intake *in, uint32_t folder, const DfsPb__KeptSets *kept)
 {
     uint8_t *packed = malloc(dfs_pb__kept_sets__get_packed_size(kept));
     if (packed == NULL)
         return DFS_ENOMEM;
     struct bytes body = bytes_of(packed, dfs_pb__kept_sets__pack(kept, packed));
-    int rc = store_folder_writable(k->table->store, folder);
+    int rc = store_folder_writable(in->table->store, folder);
     if (rc == 0)
-        rc = set_file_write(&k->files[folder], body);
-    if (rc == DFS_ENOSPC && store_folder_make_room(k->table->store, folder))
-        rc = set_file_write(&k->files[folder], body);
+        rc = set_file_write(&in->files[folder], body);
+    if (rc == DFS_ENOSPC && store_folder_make_room(in->table->store, folder))
+        rc = set_file_write(&in->files[folder], body);
     free(packed);
     return rc;
 }
 
-static int save_folder(struct keeper *k, uint32_t folder)
+static int save_folder(struct intake *in, uint32_t folder)
 {
-    struct copies *t = k->table;
+    struct copies *t = in->table;
     DfsPb__KeptSets kept = DFS_PB__KEPT_SETS__INIT;
     struct set_list list = {.failed = false};
     pthread_mutex_lock(&t->lock);
@@ -115,9 +115,9 @@ static int save_folder(struct keeper *k, uint32_t folder)
     }
     pthread_mutex_unlock(&t->lock);
     DfsPb__SetNews news = set_list_news(&list);
-    kept.folder = k->uuids[folder];
+    kept.folder = in->uuids[folder];
     kept.news = &news;
-    int rc = kept.partial == NULL || list.failed ? DFS_ENOMEM : write_kept(k, folder, &kept);
+    int rc = kept.partial == NULL || list.failed ? DFS_ENOMEM : write_kept(in, folder, &kept);
     free(kept.partial);
     set_list_release(&list);
     return rc;
@@ -136,30 +136,30 @@ static uint64_t take_dirty(struct copies *t)
     return dirty;
 }
 
-static void save(struct keeper *k, uint64_t folders)
+static void save(struct intake *in, uint64_t folders)
 {
-    for (uint32_t i = 0; i < store_location_count(k->table->store); i++) {
+    for (uint32_t i = 0; i < store_location_count(in->table->store); i++) {
         uint64_t bit = 1ull << i;
         if ((folders & bit) == 0)
             continue;
-        int rc = save_folder(k, i);
-        if (rc != 0 && (k->failed & bit) == 0)
-            log_error("cannot write '%s/" SET_FILE_NAME "': %s; volumes there whose set changes take no writes", k->files[i].dir,
+        int rc = save_folder(in, i);
+        if (rc != 0 && (in->failed & bit) == 0)
+            log_error("cannot write '%s/" SET_FILE_NAME "': %s; volumes there whose set changes take no writes", in->files[i].dir,
                       dfs_err_text(rc));
-        k->failed = rc != 0 ? k->failed | bit : k->failed & ~bit;
+        in->failed = rc != 0 ? in->failed | bit : in->failed & ~bit;
     }
 }
 
 /* ---- into the table ---- */
 /* Also what could not be written: one bad disk must not cost the other folders their lease. */
-static void install(struct keeper *k)
+static void install(struct intake *in)
 {
-    struct copies *t = k->table;
+    struct copies *t = in->table;
     pthread_mutex_lock(&t->lock);
     for (struct copy *c = NULL; (c = copies_next(t, c)) != NULL;) {
         if (c->coming == NULL && !c->unsaved)
             continue;
-        c->unsaved = (k->failed >> copy_home(c, newest(c)) & 1) != 0;
+        c->unsaved = (in->failed >> copy_home(c, newest(c)) & 1) != 0;
         if (c->coming != NULL)
             copy_install(t, c);
         else
@@ -188,15 +188,15 @@ static void forget_what_is_over(struct copies *t)
 /* ---- turns ---- */
 static void run_turn(struct work *w)
 {
-    struct keeper *k = CONTAINER_OF(w, struct keeper, work);
-    if (k->tends) {
-        forget_what_is_over(k->table);
-        places_resolve(&k->table->places);
+    struct intake *in = CONTAINER_OF(w, struct intake, work);
+    if (in->tends) {
+        forget_what_is_over(in->table);
+        places_resolve(&in->table->places);
     }
-    for (struct news *n = k->taking; n != NULL; n = n->next)
-        n->rc = stage(k->table, n->m, n->source);
-    save(k, take_dirty(k->table) | (k->tends ? k->failed : 0));
-    install(k);
+    for (struct news *n = in->taking; n != NULL; n = n->next)
+        n->rc = stage(in->table, n->m, n->source);
+    save(in, take_dirty(in->table) | (in->tends ? in->failed : 0));
+    install(in);
 }
 
 static void free_news(struct news *n)
@@ -210,63 +210,63 @@ static void free_news(struct news *n)
 
 static void done_turn(struct work *w)
 {
-    struct keeper *k = CONTAINER_OF(w, struct keeper, work);
-    for (const struct news *n = k->taking; n != NULL; n = n->next)
+    struct intake *in = CONTAINER_OF(w, struct intake, work);
+    for (const struct news *n = in->taking; n != NULL; n = n->next)
         if (n->source == NEWS_OF_LEADER)
-            k->taken(k->arg, n);
-    free_news(k->taking);
-    k->taking = NULL;
-    k->busy = false;
-    keeper_wake(k);
+            in->taken(in->arg, n);
+    free_news(in->taking);
+    in->taking = NULL;
+    in->busy = false;
+    intake_wake(in);
 }
 
-void keeper_wake(struct keeper *k)
+void intake_wake(struct intake *in)
 {
-    pthread_mutex_lock(&k->table->lock);
-    bool due = k->waiting != NULL || k->tend_due || k->table->dirty != 0;
-    pthread_mutex_unlock(&k->table->lock);
-    if (!due || k->busy || k->pool == NULL)
+    pthread_mutex_lock(&in->table->lock);
+    bool due = in->waiting != NULL || in->tend_due || in->table->dirty != 0;
+    pthread_mutex_unlock(&in->table->lock);
+    if (!due || in->busy || in->pool == NULL)
         return;
-    k->taking = k->waiting;
-    k->waiting = NULL;
-    k->waiting_bytes = 0;
-    k->tends = k->tend_due;
-    k->tend_due = false;
-    k->busy = true;
-    work_submit(k->pool, &k->work);
+    in->taking = in->waiting;
+    in->waiting = NULL;
+    in->waiting_bytes = 0;
+    in->tends = in->tend_due;
+    in->tend_due = false;
+    in->busy = true;
+    work_submit(in->pool, &in->work);
 }
 
-int keeper_take(struct keeper *k, DfsPb__SetNews *m, enum news_source source, uint64_t stream)
+int intake_take(struct intake *in, DfsPb__SetNews *m, enum news_source source, uint64_t stream)
 {
-    bool room = k->waiting_bytes < WAITING_BYTES_MAX;
+    bool room = in->waiting_bytes < WAITING_BYTES_MAX;
     struct news *n = room ? malloc(sizeof *n) : NULL;
     if (n == NULL) {
         dfs_pb__set_news__free_unpacked(m, NULL);
         return room ? DFS_ENOMEM : DFS_EBUSY;
     }
     *n = (struct news){.m = m, .source = source, .stream = stream};
-    *(k->waiting != NULL ? &k->last->next : &k->waiting) = n;
-    k->last = n;
-    k->waiting_bytes += sizeof *n + sizeof *m + dfs_pb__set_news__get_packed_size(m);
-    keeper_wake(k);
+    *(in->waiting != NULL ? &in->last->next : &in->waiting) = n;
+    in->last = n;
+    in->waiting_bytes += sizeof *n + sizeof *m + dfs_pb__set_news__get_packed_size(m);
+    intake_wake(in);
     return 0;
 }
 
 static void on_tend(void *arg)
 {
-    struct keeper *k = arg;
-    k->tend_due = true;
-    keeper_wake(k);
-    loop_timer_set(&k->timer, TEND_EVERY_MS);
+    struct intake *in = arg;
+    in->tend_due = true;
+    intake_wake(in);
+    loop_timer_set(&in->timer, TEND_EVERY_MS);
 }
 
 /* ---- life ---- */
-static int take_kept(struct keeper *k, uint32_t folder, const DfsPb__KeptSets *kept)
+static int take_kept(struct intake *in, uint32_t folder, const DfsPb__KeptSets *kept)
 {
-    struct copies *t = k->table;
+    struct copies *t = in->table;
     if (kept == NULL || kept->news == NULL)
         return DFS_ECORRUPT;
-    if (strcmp(kept->folder, k->uuids[folder]) != 0)
+    if (strcmp(kept->folder, in->uuids[folder]) != 0)
         return DFS_ESTALE;
     int rc = stage(t, kept->news, NEWS_OF_DISK);
     for (size_t i = 0; i < kept->n_partial; i++) {
@@ -276,76 +276,76 @@ static int take_kept(struct keeper *k, uint32_t folder, const DfsPb__KeptSets *k
     }
     t->in_force = t->in_force || kept->news->n_sets > 0;
     t->incomplete |= (uint64_t)(kept->incomplete != 0) << folder;
-    t->dirty |= (uint64_t)k->files[folder].uneven << folder;
+    t->dirty |= (uint64_t)in->files[folder].uneven << folder;
     return rc;
 }
 
-static void load_folder(struct keeper *k, uint32_t folder)
+static void load_folder(struct intake *in, uint32_t folder)
 {
     char *body;
     size_t bytes;
-    int rc = set_file_read(&k->files[folder], &body, &bytes);
+    int rc = set_file_read(&in->files[folder], &body, &bytes);
     if (rc == 0) {
         ProtobufCMessage *kept = grpc_unpack(&dfs_pb__kept_sets__descriptor, bytes_of(body, bytes));
-        rc = take_kept(k, folder, (const DfsPb__KeptSets *)kept);
+        rc = take_kept(in, folder, (const DfsPb__KeptSets *)kept);
         protobuf_c_message_free_unpacked(kept, NULL);
         free(body);
     }
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return;
-    k->table->incomplete |= 1ull << folder;
+    in->table->incomplete |= 1ull << folder;
     log_warning("cannot use '%s/" SET_FILE_NAME "': %s; the volumes there wait for the leader to tell their sets",
-                k->files[folder].dir, rc == DFS_ESTALE ? "it is another folder's" : dfs_err_text(rc));
+                in->files[folder].dir, rc == DFS_ESTALE ? "it is another folder's" : dfs_err_text(rc));
 }
 
-static int add_folder(struct keeper *k, uint32_t folder, DfsPb__Place self)
+static int add_folder(struct intake *in, uint32_t folder, DfsPb__Place self)
 {
     struct location_info info;
     struct place *p;
-    store_location_info(k->table->store, folder, &info);
+    store_location_info(in->table->store, folder, &info);
     self.uuid = (char *)(uintptr_t)info.uuid; /* only read */
-    int rc = places_learn(&k->table->places, &self, true, &p);
+    int rc = places_learn(&in->table->places, &self, true, &p);
     if (rc != 0)
         return rc;
     if (p->folder == NOT_OURS)
         p->folder = folder;
-    k->uuids[folder] = p->uuid;
-    k->files[folder].dir = info.dir;
+    in->uuids[folder] = p->uuid;
+    in->files[folder].dir = info.dir;
     return 0;
 }
 
-int keeper_init(struct keeper *k, struct copies *table, struct loop *control, DfsPb__Place self)
+int intake_init(struct intake *in, struct copies *table, struct loop *control, DfsPb__Place self)
 {
     uint32_t folders = store_location_count(table->store);
-    k->table = table;
-    k->work = (struct work){.loop = control, .run = run_turn, .done = done_turn};
-    loop_timer_init(&k->timer, control, on_tend, k);
+    in->table = table;
+    in->work = (struct work){.loop = control, .run = run_turn, .done = done_turn};
+    loop_timer_init(&in->timer, control, on_tend, in);
     for (uint32_t i = 0; i < folders; i++) {
-        int rc = add_folder(k, i, self);
+        int rc = add_folder(in, i, self);
         if (rc != 0)
             return rc;
     }
     for (uint32_t i = 0; i < folders; i++)
-        load_folder(k, i);
-    install(k);
-    save(k, take_dirty(table));
-    return work_pool_new("vs-sets", 1, &k->pool);
+        load_folder(in, i);
+    install(in);
+    save(in, take_dirty(table));
+    return work_pool_new("vs-sets", 1, &in->pool);
 }
 
-void keeper_start(struct keeper *k)
+void intake_start(struct intake *in)
 {
-    loop_timer_set(&k->timer, TEND_EVERY_MS);
+    loop_timer_set(&in->timer, TEND_EVERY_MS);
 }
 
-void keeper_stop(struct keeper *k)
+void intake_stop(struct intake *in)
 {
-    if (k->pool != NULL)
-        work_pool_free(k->pool);
-    k->pool = NULL;
+    if (in->pool != NULL)
+        work_pool_free(in->pool);
+    in->pool = NULL;
 }
 
-void keeper_release(struct keeper *k)
+void intake_release(struct intake *in)
 {
-    free_news(k->waiting);
-    loop_timer_release(&k->timer);
+    free_news(in->waiting);
+    loop_timer_release(&in->timer);
 }

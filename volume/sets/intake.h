@@ -1,7 +1,7 @@
 /* Takes news of sets over: onto the disk, then into the table.  All that waits is taken together, so that many sets cost one flush.
  * It works on a thread of its own.  Internal to volume/sets; control loop. */
-#ifndef DFS_VOLUME_SETS_KEEPER_H
-#define DFS_VOLUME_SETS_KEEPER_H
+#ifndef DFS_VOLUME_SETS_INTAKE_H
+#define DFS_VOLUME_SETS_INTAKE_H
 
 #include "volume/sets/copies.h"
 #include "volume/sets/set_file.h"
@@ -16,7 +16,7 @@ struct news {
     int rc;          /* 0: all of it is in force */
 };
 
-struct keeper {
+struct intake {
     struct copies *table;
     void (*taken)(void *arg, const struct news *n); /* the leader's news, in their order */
     void *arg;
@@ -34,16 +34,16 @@ struct keeper {
 };
 
 /* Reads the folders' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD. */
-int keeper_init(struct keeper *k, struct copies *table, struct loop *control, DfsPb__Place self);
-void keeper_start(struct keeper *k);
+int intake_init(struct intake *in, struct copies *table, struct loop *control, DfsPb__Place self);
+void intake_start(struct intake *in);
 /* Finishes what it has begun, and begins nothing more.  After the loop has ended. */
-void keeper_stop(struct keeper *k);
+void intake_stop(struct intake *in);
 /* After the loop's last messages have been run. */
-void keeper_release(struct keeper *k);
+void intake_release(struct intake *in);
 
 /* Takes m, which comes from grpc_unpack(), also when it fails.  DFS_EBUSY: too much waits; DFS_ENOMEM. */
-int keeper_take(struct keeper *k, DfsPb__SetNews *m, enum news_source source, uint64_t stream);
+int intake_take(struct intake *in, DfsPb__SetNews *m, enum news_source source, uint64_t stream);
 /* Writes the files that the table wants written. */
-void keeper_wake(struct keeper *k);
+void intake_wake(struct intake *in);
 
 #endif

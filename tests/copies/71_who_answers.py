@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Which copy answers a read: without masters, without sisters, after it has left its set, and after its volume has moved.
+scale: every
+it waits"""
+import json
+import pathlib
+import statistics
+import time
+
+import beside  # noqa: F401
+from kit import ask, run, volume_of
+from rig import Checks, arguments, free_port
+
+from cluster.nodes import side_by_side
+from copies.store import BINARY, Store
+
+o = arguments(__doc__)
+checks = Checks()
+NO_REPAIR = ['-repairDelay=1h']
+
+
+def answer(address, fid, method='GET'):
+    """The bytes, ('stale', bytes), or the status."""
+    status, headers, body = ask(address, '/' + fid, method)
+    return status if status != 200 else ('stale', body) if 'x-dfs-stale' in map(str.lower, headers) else body
+
+
+def sure_answer(s, server, fid):
+    """The first that is neither stale nor a request to try again."""
+    return s.wait('a sure answer', lambda: (a := answer(server.volume, fid)) not in (0, 503) and not isinstance(a, tuple) and a)
+
+
+def lose_masters(s):
+    s[0].kill()
+    s.wait('the end of the leases', lambda: not any(x['Leased'] for v in s.servers() for x in v.sets().values()))
+
+
+def all_goes_on_without_masters(c):
+    with Store(o.dfs, master_options=NO_REPAIR).up() as s:
+        fid, first, second = (s.put(b'old') for _ in range(3))
+        a, b = s.calm().servers()
+        lose_masters(s)
+        for gone, data in (first, b'new'), (second, b'after a restart'):
+            s.wait('an overwrite', lambda data=data: a.write(fid, data) in (201, 204))
+            s.wait('a delete', lambda gone=gone: b.delete(gone) in (202, 404))
+            c.equal(f'{data}', [sure_answer(s, v, f) for v in (a, b) for f in (fid, gone)], [data, 404] * 2)
+            pathlib.Path(a.kill().data, 'dfs.sets').unlink()
+            pathlib.Path(b.kill().data, 'dfs.sets.2').write_bytes(b'torn')
+            a.start()
+            b.start()
+        c.equal('both serve again', [sure_answer(s, v, fid) for v in (a, b)], [data] * 2)
+        c.equal('all end well', s.end(), {})
+
+
+def a_silent_sister_leaves_doubt(c):
+    with Store(o.dfs, master_options=NO_REPAIR) as s:
+        (a, b), public = s.volume_nodes, free_port()
+        a.options.append(f'-port.public={public}')
+        fid, (unwritten, _) = s.up().put(b'chunk'), s.assign()
+        whole, home = s.assign('000', f'dataNode={a.volume}')
+        manifest = json.dumps({'size': 5, 'chunks': [{'fid': fid, 'offset': 0, 'size': 5}]}).encode()
+        s.wait('a manifest', lambda: ask(home.volume, f'/{whole}?cm=true', 'PUT', manifest, BINARY)[0] in (201, 204))
+        lose_masters(s.calm())
+        b.freeze()
+        c.equal('what is there is marked', [answer(a.volume, fid), answer(f'{a.host}:{public}', fid), answer(a.volume, fid, 'HEAD')],
+                [('stale', b'chunk'), ('stale', b'chunk'), ('stale', b'')])
+        c.equal('the rest is no 404', [answer(a.volume, unwritten, m) for m in ('GET', 'HEAD')], [503, 503])
+        c.equal('a stale chunk makes no unmarked file', answer(a.volume, whole), 503)
+        took = []
+        for _ in range(15):
+            began = time.monotonic()
+            answer(a.volume, fid)
+            took.append(time.monotonic() - began)
+        c.ok('most reads do not wait for the sister', statistics.median(took) < 0.9, took)
+        b.thaw()
+        c.equal('the doubt ends', [sure_answer(s, a, f) for f in (fid, unwritten, whole)], [b'chunk', 404, b'chunk'])
+        c.equal('all end well', s.end(), {})
+
+
+def a_copy_that_went_out_relays(c):
+    with Store(o.dfs, master_options=NO_REPAIR).up() as s:
+        kept, gone = s.put(b'kept'), s.put(b'gone')
+        away, stays = s.calm().servers()
+        away.freeze()
+        s.wait('the delete', lambda: stays.delete(gone) in (202, 404))
+        s[0].kill()
+        away.thaw()
+        c.equal('its lease is over when it wakes', [sure_answer(s, away, f) for f in (gone, kept)], [404, b'kept'])
+        s.wait('the new set', lambda: away.sets()[volume_of(kept)]['Role'] == 'outside')
+        c.equal('a relayed read goes no further', answer(away.volume, kept + '?proxied=true'), 503)
+        stays.kill()
+        c.equal('alone it marks what it has', answer(away.volume, kept), ('stale', b'kept'))
+        for file in pathlib.Path(away.kill().data).glob('dfs.sets*'):
+            file.unlink()
+        away.start()
+        c.equal('also when its sets are lost', s.wait('an answer', lambda: (x := answer(away.volume, kept)) != 503 and x), ('stale', b'kept'))
+        s.start().calm()
+        c.equal('it is a member again', (len(s.full(volume_of(kept))), sure_answer(s, away, gone)), (2, 404))
+        c.equal('an orderly stop', away.end(), 0)
+        s.wait('its OUT', lambda: s.full(volume_of(kept)) == [stays])
+        c.equal('all end well', s.end(), {})
+
+
+def a_volume_that_moves_is_never_missing(c):
+    with Store(o.dfs, servers=3, server_options=['-asideHours=0.0005']).up() as s:
+        fid = s.put(b'moves', '000', 'collection=c')
+        old, = s.listed(volume_of(fid))
+        seen = {sure_answer(s, v, fid) for v in s.servers()}
+        s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-master=' + s.masters, old.volume])[0] == 0)
+        s.wait('the move', lambda: seen.add(old.read(fid)) or not old.dats())
+        c.equal('old look-ups find it', {sure_answer(s, v, fid) for v in s.servers()} | seen - {503}, {b'moves'})
+        s.wait('the removal', lambda: not list(pathlib.Path(old.data).glob('c_*')))
+        c.ok('the old copy was set aside first', 'is set aside' in old.log_text())
+        new, = s.listed(volume_of(fid))
+        new.kill()
+        s.wait('the master to miss it', lambda: not s.listed(volume_of(fid)))
+        c.equal('a volume whose server is away is no 404', [v.read(fid) for v in s.servers()], [503, 503])
+        c.equal('one that never was is', sure_answer(s, old, '999,01637037d6'), 404)
+        s.start().calm()
+        s.wait('the deletion', lambda: ask(s[0].master, '/col/delete?collection=c') and not new.dats())
+        c.equal('and one that was deleted', [sure_answer(s, v, fid) for v in s.servers()], [404] * 3)
+        c.equal('all end well', s.end(), {})
+
+
+side_by_side(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
+                      a_volume_that_moves_is_never_missing])
+checks.done()

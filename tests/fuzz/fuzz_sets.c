@@ -1,0 +1,62 @@
+/* dfs.sets and the sets in it: what is taken comes back the same from the message that is made of it. */
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "volume/sets/places.h"
+#include "volume/sets/set_file.h"
+
+#define PLACES 64u
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static size_t learn(struct places *all, const DfsPb__SetNews *news, struct place **known)
+{
+    size_t n = 0;
+
+    for (; n < news->n_places && n < PLACES; n++) {
+        struct addr_sockets numeric;
+        struct addr a;
+
+        if (addr_parse(bytes_str(news->places[n]->url), &a) == 0 && addr_sockets(&a, false, &numeric) != 0)
+            break; /* no name server is asked */
+        if (places_learn(all, news->places[n], true, &known[n]) != 0)
+            break;
+    }
+    return n;
+}
+
+static void there_and_back(struct places *all, const struct members *m)
+{
+    struct set_list list = {0};
+    struct place *known[PLACES];
+    struct members *again;
+
+    set_list_add(&list, 1, m);
+    DfsPb__SetNews news = set_list_news(&list);
+    CHECK(members_from_message(news.sets[0], known, learn(all, &news, known), &again) == 0 && members_equal(m, again));
+    free(again);
+    set_list_release(&list);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct bytes body = bytes_of(data, size);
+    struct places all = {.count = 0};
+    struct place *known[PLACES];
+    uint64_t serial;
+
+    (void)set_file_decode(body, &serial, &body); /* else all of it is the body: no checksum is found by chance */
+    DfsPb__KeptSets *kept = (DfsPb__KeptSets *)grpc_unpack(&dfs_pb__kept_sets__descriptor, body);
+    if (kept != NULL && kept->news != NULL) {
+        size_t count = learn(&all, kept->news, known);
+        struct members *m;
+
+        for (size_t i = 0; i < kept->news->n_sets && members_from_message(kept->news->sets[i], known, count, &m) == 0; i++) {
+            there_and_back(&all, m);
+            free(m);
+        }
+    }
+    dfs_pb__kept_sets__free_unpacked(kept, NULL);
+    places_release(&all);
+    return 0;
+}
