@@ -8,10 +8,11 @@ import statistics
 import time
 
 import beside  # noqa: F401
-from kit import ask, run, volume_of
+from kit import ask, run
 from rig import Checks, arguments, free_port
 
 from cluster.nodes import side_by_side
+from copies.dat import volume_of
 from copies.store import BINARY, Store
 
 o = arguments(__doc__)
@@ -106,7 +107,7 @@ def a_volume_that_moves_is_never_missing(c):
         fid = s.put(b'moves', '000', 'collection=c')
         old, = s.listed(volume_of(fid))
         seen = {sure_answer(s, v, fid) for v in s.servers()}
-        s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-master=' + s.masters, old.volume])[0] == 0)
+        s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-wait=false', '-master=' + s.masters, old.volume])[0] == 0)
         s.wait('the move', lambda: seen.add(old.read(fid)) or not old.dats())
         c.equal('old look-ups find it', {sure_answer(s, v, fid) for v in s.servers()} | seen - {503}, {b'moves'})
         s.wait('the removal', lambda: not list(pathlib.Path(old.data).glob('c_*')))
