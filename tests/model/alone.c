@@ -10,11 +10,11 @@
 enum { MASTERS = 2, BOTH = 3, ENTRIES_MAX = 6, TERM_MAX = 9 };
 
 enum mistake { NONE, OLD_TERM, LEAVES_ALONE };
-static const char *const mistakes[] = {
-    [NONE] = "the rules",
-    [OLD_TERM] = "old_term",         /* the library as it is: the only voter of the log that it loads keeps its term */
-    [LEAVES_ALONE] = "leaves_alone", /* a leader removes itself, and does not hand over first */
-    NULL,
+static const struct trial trials[] = {
+    [NONE] = {.name = "the rules", .holds = true},
+    [OLD_TERM] = {.name = "old_term"},         /* the library as it is: the only voter of the log that it loads keeps its term */
+    [LEAVES_ALONE] = {.name = "leaves_alone"}, /* a leader removes itself, and does not hand over first */
+    {0},
 };
 static enum mistake mistake;
 
@@ -173,5 +173,5 @@ int main(int argc, char **argv)
         {0},
     };
 
-    return explore_main(&(struct model){sizeof(struct state), MASTERS, moves, mistakes, begin, broken}, argc, argv);
+    return explore_main(&(struct model){sizeof(struct state), MASTERS, moves, trials, begin, broken, NULL, NULL}, argc, argv);
 }

@@ -2,7 +2,7 @@
  *
  * usage: MODEL            the rules must hold, and each known mistake must be caught
  *        MODEL long       the same within wider bounds
- *        MODEL MISTAKE    prints how that one goes wrong
+ *        MODEL TRIAL      only that one; prints how a mistake goes wrong
  *
  * To change a rule: change it in the model first, with a mistake that leaves it out, then in the text and the code. */
 #ifndef DFS_TESTS_MODEL_EXPLORE_H
@@ -11,21 +11,31 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Something that a master may do, in one of several ways. */
+/* Something that a node may do, in one of several ways. */
 struct move {
-    const char *text; /* told behind the master's number, and before the way if there are several */
+    const char *text; /* told behind the node's number, and before the way if there are several */
     int ways;
-    bool (*make)(void *state, int master, int way); /* false: not possible now */
+    bool (*make)(void *state, int node, int way); /* false: not possible now */
 };
 
-/* States are compared as bytes, so they have no padding. */
+/* The rules as they are, which must hold, or with a mistake, which must be caught. */
+struct trial {
+    const char *name;
+    bool holds, wide_only;
+};
+
+/* States are told apart by a 64-bit hash of their bytes, so they have no padding. */
 struct model {
     size_t state_bytes;
-    int masters;
-    const struct move *moves;    /* ends with an empty one */
-    const char *const *mistakes; /* [0] names the rules as they are; ends with NULL */
-    void (*begin)(void *zeroed_state, int mistake, bool wide);
+    int nodes;
+    const struct move *moves;   /* ends with an empty one */
+    const struct trial *trials; /* the same */
+    void (*begin)(void *zeroed_state, int trial, bool wide);
     bool (*broken)(const void *state);
+    /* Both or neither.  The first drops what makes no difference after a move; the second renames the nodes of a copy, so that
+     * mirror images are tried once. */
+    void (*forget)(void *state);
+    void (*sort)(void *state);
 };
 
 /* The whole of main(); closes with `N passed, N failed`. */

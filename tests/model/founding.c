@@ -12,13 +12,13 @@
 enum { MASTERS = 3, CLUSTERS_MAX = 3, RANKS = MASTERS * MASTERS };
 
 enum mistake { NONE, ASKS_ONCE, MAJORITY, ASKER_UNHEARD, GREATER_IS_ENOUGH };
-static const char *const mistakes[] = {
-    [NONE] = "the rules",
-    [ASKS_ONCE] = "asks_once",                 /* founds on the first answers */
-    [MAJORITY] = "majority",                   /* goes on when somebody is missing */
-    [ASKER_UNHEARD] = "asker_unheard",         /* who is asked once more does not note the incarnation of the one who asks */
-    [GREATER_IS_ENOUGH] = "greater_is_enough", /* does not begin anew when a second answer has another incarnation */
-    NULL,
+static const struct trial trials[] = {
+    [NONE] = {.name = "the rules", .holds = true},
+    [ASKS_ONCE] = {.name = "asks_once"},         /* founds on the first answers */
+    [MAJORITY] = {.name = "majority"},           /* goes on when somebody is missing */
+    [ASKER_UNHEARD] = {.name = "asker_unheard"}, /* who is asked once more does not note the incarnation of the one who asks */
+    [GREATER_IS_ENOUGH] = {.name = "greater_is_enough"}, /* does not begin anew when a second answer has another incarnation */
+    {0},
 };
 static enum mistake mistake;
 
@@ -210,5 +210,5 @@ int main(int argc, char **argv)
         {0},
     };
 
-    return explore_main(&(struct model){sizeof(struct state), MASTERS, moves, mistakes, begin, broken}, argc, argv);
+    return explore_main(&(struct model){sizeof(struct state), MASTERS, moves, trials, begin, broken, NULL, NULL}, argc, argv);
 }

@@ -1,0 +1,739 @@
+/* Replica sets (volume/DESIGN.md): no server answers 404 or older bytes for an acknowledged write, no acknowledged delete comes
+ * back, and full members that are left alone become equal.
+ *
+ * Three servers, a log of OUT, FILL and IN, and clients that put and delete through any server.  One needle stands for all, so a
+ * digest is its version.  Messages are never taken off the network: each may come late, twice or not at all.  A server that is down
+ * is one that nothing reaches.  What a server believes about the set may be of any age.
+ *
+ * Taken for granted: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set as it is, and
+ * spares one full member.  Left out: buckets, ttl, equal times, loose sets, sets that the log does not know. */
+#include "tests/model/replicas.h"
+
+#include <sys/param.h>
+
+#include "tests/model/explore.h"
+
+#define COPIES 2
+
+struct bounds {
+    uint8_t writes, restarts, restores, outs, fills;
+    bool retries;   /* what is refused is sent again */
+    bool compares;  /* full members mend and agree meanwhile, not only at the end */
+    bool slow;      /* what was fetched may be stored much later; word of an agreed cut may reach only one */
+    bool late_news; /* a server hears of its own FILL and IN at any time, not at once */
+    bool returns;   /* only those fill that were members before */
+    bool skew;      /* a clock may be behind all that its server has not seen */
+};
+
+/* The rules must hold within each of these; the wide ones only in a long run. */
+#define SETTINGS(X)                                                                                                                \
+    X(TWO_WRITES, 2, .compares = true, .skew = true)                                                                               \
+    X(RETRIES, 2, .retries = true)                                                                                                 \
+    X(A_RESTART, 2, .restarts = 1)                                                                                                 \
+    X(AN_OUT, 2, .outs = 1)                                                                                                        \
+    X(A_FILL, 1, .outs = 1, .fills = 1, .compares = true)                                                                          \
+    X(A_RETURN, 2, .outs = 1, .fills = 1, .returns = true, .late_news = true, .skew = true)                                        \
+    X(A_BACKUP, 1, .restores = 1, .outs = 1, .compares = true, .slow = true)
+#define WIDE_SETTINGS(X)                                                                                                           \
+    X(RETRIES_AND_SKEW, 2, .retries = true, .compares = true, .skew = true)                                                        \
+    X(A_RESTART_AND_AN_OUT, 2, .restarts = 1, .outs = 1, .compares = true)                                                         \
+    X(A_FILL_AND_A_RESTART, 1, .restarts = 1, .outs = 1, .fills = 1, .compares = true)                                             \
+    X(A_SLOW_FILL, 1, .outs = 1, .fills = 1, .compares = true, .slow = true, .skew = true)                                         \
+    X(A_FILL_AND_A_BACKUP, 1, .late_news = true, .restores = 1, .outs = 1, .fills = 1, .compares = true)                           \
+    X(A_FILL_AND_TWO_WRITES, 2, .fills = 1, .skew = true)                                                                          \
+    X(A_RETURN_AND_RETRIES, 2, .outs = 1, .fills = 1, .returns = true, .retries = true, .compares = true)                          \
+    X(TWO_FILLS, 1, .outs = 1, .fills = 2, .compares = true)                                                                       \
+    X(TWO_FILLS_AND_OUTS, 1, .outs = 2, .fills = 2)
+
+/* Each leaves out a rule where its name stands below, and must be caught within these bounds. */
+#define MISTAKES(X)                                                                                                                \
+    X(NO_GENERATION_CHECK, 1, .fills = 1)                                                                                          \
+    X(NO_SPOOL, 1, .fills = 1)                                                                                                     \
+    X(RETURNED_COPY_SERVES, 1, .outs = 1)                                                                                          \
+    X(VACUUM_DROPS_TOMBSTONES, 1, .compares = true, .slow = true)                                                                  \
+    X(UNDOS_FORGOTTEN, 1, .restarts = 1)                                                                                           \
+    X(DIGEST_BLIND, 1, .outs = 1, .fills = 2)                                                                                      \
+    X(NUMBER_WITHOUT_LIST, 1, .fills = 1)                                                                                          \
+    X(NO_LEASE, 1, .outs = 1)                                                                                                      \
+    X(ASKS_FULL_ONLY, 1, .outs = 2, .fills = 1)                                                                                    \
+    X(CUT_NOT_CLOSED, 1, .outs = 1, .fills = 1)                                                                                    \
+    X(SAME_IS_ENOUGH, 1, .fills = 1, .compares = true)                                                                             \
+    X(START_FORGETS, 2, .restarts = 1, .skew = true)                                                                               \
+    X(SOURCE_MAY_BE_OUT, 1, .outs = 1, .fills = 1)                                                                                 \
+    X(SOURCE_NOT_TOLD, 1, .fills = 1)                                                                                              \
+    X(IN_UNCONDITIONAL, 1, .outs = 1, .fills = 2)                                                                                  \
+    X(AGREED_WITHOUT_GENERATION, 2, .outs = 1, .compares = true)                                                                   \
+    X(MENDS_FROM_OUTSIDE, 1, .outs = 1, .compares = true)                                                                          \
+    X(OLD_FETCHES_COUNT, 2, .compares = true, .slow = true)                                                                        \
+    X(DELETE_LEAVES_NO_RECORD, 2, .restarts = 1, .compares = true)                                                                 \
+    X(UNDO_TAKES_ANOTHER, 2)                                                                                                       \
+    X(UNDO_WHEN_FORGOTTEN, 2, .compares = true)                                                                                    \
+    X(FILLING_TAKES_OLD_UNDOS, 2, .returns = true, .outs = 1, .fills = 1)                                                          \
+    X(TOMBSTONES_NOT_COPIED, 1, .fills = 1, .compares = true, .slow = true)                                                        \
+    X(FAILURE_FORGOTTEN, 2, .skew = true)                                                                                          \
+    X(LOST_THOUGH_FORGOTTEN, 1, .outs = 1, .fills = 1, .compares = true)                                                           \
+    X(FORGOT_NOT_INHERITED, 1, .outs = 1, .fills = 2, .compares = true)                                                            \
+    X(AGREED_NOT_INHERITED, 1, .restores = 1, .outs = 1, .fills = 1, .compares = true)                                             \
+    X(UNCHECKED_SERVES, 1, .restores = 1)                                                                                          \
+    X(UNCHECKED_IS_SOURCE, 1, .restores = 1, .fills = 1)                                                                           \
+    X(CHECKED_IN_OLD_SET, 1, .restores = 1, .outs = 1, .fills = 1)                                                                 \
+    X(BACKUP_IS_MENDED, 1, .restores = 1, .compares = true)
+
+#define TRIALS(X)            SETTINGS(X) WIDE_SETTINGS(X) MISTAKES(X)
+#define AS_NAME(name, ...)   name,
+#define AS_BOUNDS(name, ...) {.writes = __VA_ARGS__},
+
+static enum { TRIALS(AS_NAME) } mistake;
+static struct bounds bounds;
+
+/* ---- times and generations ---- */
+
+static uint8_t now(const struct state *z, const struct server *s)
+{
+    return bounds.skew ? s->clock : z->clock;
+}
+
+static void see_time(struct server *s, uint8_t time)
+{
+    if (bounds.skew)
+        s->clock = MAX(s->clock, time);
+}
+
+static uint8_t stamp(struct state *z, struct server *s, bool behind)
+{
+    uint8_t time = replicas_time_after(z, behind ? now(z, s) : z->clock);
+
+    see_time(s, time);
+    return time;
+}
+
+static void close_cut(struct server *s, uint8_t cut)
+{
+    s->closed = MAX(s->closed, cut);
+    see_time(s, cut);
+}
+
+/* A call names a generation.  Who meets a newer one takes the whole set first.  False: the call is refused. */
+static bool meet(struct server *s, struct set set)
+{
+    if (set.generation <= s->set.generation)
+        return set.generation == s->set.generation;
+    if (mistake == NUMBER_WITHOUT_LIST && s->set.generation == 1)
+        s->set.generation = set.generation;
+    else
+        s->set = set;
+    s->job = (struct job){0};
+    return true;
+}
+
+static bool hear_leader(void *state, int x, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    return among(members(z->log), x) && meet(&z->s[x], z->log);
+}
+
+/* OUT comes after the end of a lease, so who has one is a full member. */
+static bool leased(const struct state *z, int x)
+{
+    return among(z->s[x].set.full, x) && (among(z->log.full, x) || mistake == NO_LEASE);
+}
+
+/* ---- writes ---- */
+
+static void keep(struct server *s, struct version v)
+{
+    see_time(s, v.time);
+    s->has = v;
+    s->replaced = UNKNOWN;
+    s->unwritten = false;
+}
+
+static uint8_t receivers(const struct round *r)
+{
+    return mistake == NO_SPOOL ? r->set.full : members(r->set);
+}
+
+static bool send_round(struct state *z, struct write *w, bool behind)
+{
+    struct server *s = &z->s[w->first];
+
+    if (!among(s->set.full, w->first) || s->restored || (w->bytes != 0 && __builtin_popcount(members(s->set)) < COPIES))
+        return false;
+    w->stored = 0;
+    w->now.set = s->set;
+    w->now.time = stamp(z, s, behind);
+    return true;
+}
+
+static bool begin_write(struct state *z, int x, bool deletes, bool behind)
+{
+    uint8_t follows = 0;
+    int i;
+
+    for (i = 0; i < bounds.writes && z->w[i].state != UNUSED; i++) {
+        if (z->w[i].state != RUNNING)
+            follows |= 1 << i;
+        else if (z->w[i].first == x)
+            return false; /* they take turns */
+    }
+    if (i == bounds.writes || (behind && !bounds.skew))
+        return false;
+    z->w[i] = (struct write){
+        .state = RUNNING, .bytes = deletes ? 0 : FIRST_BYTES + 1 + i, .first = x, .before = z->s[x].has, .follows = follows};
+    return send_round(z, &z->w[i], behind);
+}
+
+static bool begin_put(void *state, int x, int behind)
+{
+    return begin_write(state, x, false, behind);
+}
+
+static bool begin_delete(void *state, int x, int behind)
+{
+    return begin_write(state, x, true, behind);
+}
+
+static bool store(struct state *z, int x, const struct write *w, const struct round *r)
+{
+    struct server *s = &z->s[x];
+
+    if (!among(receivers(r), x) || (!meet(s, r->set) && mistake != NO_GENERATION_CHECK))
+        return false;
+    see_time(s, r->time);
+    if (r->time <= s->closed && !(r->time == s->has.time && mistake == SAME_IS_ENOUGH))
+        return false;
+    if (r->time <= s->has.time)
+        return r->time == s->has.time;
+    if (among(s->set.filling, x) && mistake != FILLING_TAKES_OLD_UNDOS)
+        s->replaced = UNKNOWN;
+    else if (!stands(w, s))
+        s->replaced = s->has.time;
+    s->unwritten = mistake == DELETE_LEAVES_NO_RECORD && w->bytes == 0 && s->has.bytes == 0;
+    s->has = (struct version){r->time, w->bytes};
+    return true;
+}
+
+static bool get_write(void *state, int x, int i)
+{
+    struct state *z = state;
+    struct write *w = &z->w[i];
+
+    if (!store(z, x, w, &w->now))
+        return false;
+    if (w->state == RUNNING) {
+        w->stored |= 1 << x;
+        if (w->stored == receivers(&w->now))
+            w->state = ACKNOWLEDGED;
+    }
+    return true;
+}
+
+static bool get_earlier_round(void *state, int x, int i)
+{
+    struct state *z = state;
+
+    return store(z, x, &z->w[i], &z->w[i].earlier);
+}
+
+/* Refusals tell the time. */
+static void see_members_times(struct state *z, const struct write *w)
+{
+    for (int y = 0; y < SERVERS; y++)
+        if (among(members(w->now.set), y))
+            see_time(&z->s[w->first], now(z, &z->s[y]));
+}
+
+static bool write_again(void *state, int x, int i)
+{
+    struct state *z = state;
+    struct write *w = &z->w[i];
+    bool refused = false;
+
+    if (!bounds.retries || w->state != RUNNING || w->first != x || w->earlier.time != 0)
+        return false;
+    for (int y = 0; y < SERVERS; y++) {
+        const struct server *s = &z->s[y];
+
+        if (among(receivers(&w->now) & ~w->stored, y))
+            refused |= w->now.set.generation < s->set.generation || w->now.time <= s->closed || w->now.time < s->has.time;
+    }
+    meet(&z->s[x], z->log);
+    see_members_times(z, w);
+    w->earlier = w->now;
+    return refused && send_round(z, w, true);
+}
+
+static bool give_up(void *state, int x, int i)
+{
+    struct state *z = state;
+    struct write *w = &z->w[i];
+
+    if (w->state != RUNNING || w->first != x)
+        return false;
+    w->state = FAILED;
+    if (z->s[x].has.time < w->now.time && mistake != FAILURE_FORGOTTEN)
+        close_cut(&z->s[x], w->now.time); /* for this needle */
+    w->undo_time = stamp(z, &z->s[x], true);
+    return true;
+}
+
+static bool get_undo(void *state, int x, int i)
+{
+    struct state *z = state;
+    const struct write *w = &z->w[i];
+    struct server *s = &z->s[x];
+    bool due = stands(w, s) && (s->replaced == w->before.time || mistake == UNDO_TAKES_ANOTHER);
+
+    due |= mistake == UNDO_WHEN_FORGOTTEN && w->bytes == 0 && s->has.time == 0;
+    if (!due || w->undo_time <= s->closed || (!meet(s, w->now.set) && mistake != FILLING_TAKES_OLD_UNDOS))
+        return false;
+    keep(s, (struct version){w->undo_time, w->before.bytes});
+    return true;
+}
+
+static bool undo_again(void *state, int x, int i)
+{
+    struct state *z = state;
+    struct write *w = &z->w[i];
+    bool refused = false;
+
+    if (!bounds.retries || w->undo_time == 0 || w->first != x)
+        return false;
+    for (int y = 0; y < SERVERS; y++)
+        refused |= w->undo_time <= z->s[y].closed && stands(w, &z->s[y]);
+    see_members_times(z, w);
+    w->undo_time = stamp(z, &z->s[x], true);
+    return refused;
+}
+
+/* ---- starts ---- */
+
+static bool writes_run(const struct state *z)
+{
+    for (int i = 0; i < WRITES; i++)
+        if (z->w[i].state == RUNNING)
+            return true;
+    return false;
+}
+
+static bool has_another_sound_member(const struct state *z, int x)
+{
+    for (int y = 0; y < SERVERS; y++)
+        if (y != x && among(z->log.full, y) && !z->s[y].restored)
+            return true;
+    return false;
+}
+
+static void start_with(struct state *z, struct server *s, struct version on_disk)
+{
+    keep(s, on_disk);
+    s->job = (struct job){0};
+    if (mistake != START_FORGETS)
+        close_cut(s, now(z, s));
+}
+
+static bool restart(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x];
+
+    (void)way;
+    if (z->restarts++ == bounds.restarts)
+        return false;
+    for (struct write *w = z->w; w < z->w + WRITES; w++)
+        if (w->state == RUNNING && w->first == x)
+            w->state = FAILED; /* and no undo */
+    start_with(z, s, s->unwritten ? (struct version){0} : s->has);
+    return true;
+}
+
+/* Every start leaves a member unchecked; only after this one does it matter. */
+static bool restore(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x];
+
+    (void)way;
+    if (z->restores++ == bounds.restores || writes_run(z) || !leased(z, x) || !has_another_sound_member(z, x))
+        return false;
+    start_with(z, s, (struct version){1, FIRST_BYTES});
+    s->agreed = 1;
+    s->forgot = 0;
+    s->restored = true;
+    return true;
+}
+
+/* ---- the log ---- */
+
+static void commit(struct state *z, int x, uint8_t full, uint8_t filling)
+{
+    z->log = (struct set){z->log.generation + 1, full, filling};
+    for (int y = 0; y < SERVERS; y++) /* a request for IN names its generation */
+        if (mistake != IN_UNCONDITIONAL)
+            z->s[y].in_asked = false;
+    if (!bounds.late_news)
+        hear_leader(z, x, 0);
+}
+
+static bool log_out(void *state, int x, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->outs++ == bounds.outs || !among(members(z->log), x) || !has_another_sound_member(z, x))
+        return false;
+    commit(z, x, z->log.full & ~(1 << x), z->log.filling & ~(1 << x));
+    return true;
+}
+
+static bool log_fill(void *state, int x, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->fills++ == bounds.fills || among(members(z->log), x) || (bounds.returns && x >= COPIES))
+        return false;
+    commit(z, x, z->log.full, z->log.filling | 1 << x);
+    return true;
+}
+
+static bool log_in(void *state, int x, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!z->s[x].in_asked || !among(z->log.filling, x))
+        return false;
+    commit(z, x, z->log.full | 1 << x, z->log.filling & ~(1 << x));
+    return true;
+}
+
+/* ---- filling ---- */
+
+static bool same_content(struct version a, struct version b)
+{
+    return a.bytes == b.bytes && (a.bytes == 0 || a.time == b.time);
+}
+
+static bool same_digest(const struct server *a, const struct server *b)
+{
+    return mistake == DIGEST_BLIND ? (a->has.bytes == 0) == (b->has.bytes == 0) : same_content(a->has, b->has);
+}
+
+/* A source has the filler's generation and a lease, and is checked. */
+static bool call_source(struct state *z, int x, int y)
+{
+    if (x == y || !among(z->s[x].set.filling, x))
+        return false;
+    if (mistake != SOURCE_NOT_TOLD && !meet(&z->s[y], z->s[x].set))
+        return false;
+    return (leased(z, y) || mistake == SOURCE_MAY_BE_OUT) && (!z->s[y].restored || mistake == UNCHECKED_IS_SOURCE);
+}
+
+static void close_fills_cut(struct server *s, uint8_t cut)
+{
+    if (mistake != CUT_NOT_CLOSED)
+        close_cut(s, cut);
+}
+
+/* The cut is no earlier than the filler's newest time, so all that it has yields.  Where digests agree, only tombstones are sent.
+ */
+static bool fetch_at(struct state *z, int x, int y, uint8_t cut)
+{
+    struct server *s = &z->s[x], *source = &z->s[y];
+    bool equal = same_digest(s, source);
+
+    if (s->job.phase == COPYING || (s->job.phase == COPIED && equal) || !call_source(z, x, y))
+        return false;
+    s->job = (struct job){COPYING, y, MAX(cut, s->has.time), source->forgot, source->agreed, source->has};
+    if (equal && (s->has.bytes != 0 || s->has.time > source->has.time || mistake == TOMBSTONES_NOT_COPIED))
+        s->job.fetched = s->has;
+    close_fills_cut(source, s->job.cut);
+    return true;
+}
+
+static bool fetch(void *state, int x, int y)
+{
+    struct state *z = state;
+
+    return fetch_at(z, x, y, now(z, &z->s[y]));
+}
+
+static bool fetch_at_earlier_cut(void *state, int x, int y)
+{
+    struct state *z = state;
+
+    return now(z, &z->s[y]) > 1 && fetch_at(z, x, y, now(z, &z->s[y]) - 1);
+}
+
+/* All had the needle at the filler's agreed cut, and the source would still have a later tombstone, but has no record. */
+static bool source_has_lost_it(const struct server *s)
+{
+    return s->has.bytes != 0 && s->has.time <= s->agreed && s->job.fetched.time == 0 &&
+           (s->job.forgot <= s->agreed || mistake == LOST_THOUGH_FORGOTTEN);
+}
+
+static bool merge(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x], *source = &z->s[s->job.source];
+
+    (void)way;
+    if (s->job.phase != COPYING)
+        return false;
+    if (source_has_lost_it(s)) {
+        if (source->has.time == 0)
+            keep(source, s->has);
+    } else if (s->job.fetched.time > s->has.time || (s->job.fetched.time < s->has.time && s->has.time <= s->job.cut)) {
+        keep(s, s->job.fetched);
+    }
+    close_fills_cut(s, s->job.cut);
+    /* The copy lacks the tombstones that its source has dropped. */
+    if (mistake != FORGOT_NOT_INHERITED)
+        s->forgot = MAX(s->forgot, s->job.forgot);
+    if (mistake != AGREED_NOT_INHERITED)
+        s->agreed = MAX(s->agreed, s->job.agreed);
+    s->restored = false;
+    s->job = (struct job){.phase = COPIED, .source = s->job.source};
+    return true;
+}
+
+/* The last comparison is at a cut behind all that was merged. */
+static bool ask_for_in(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x], *source = &z->s[s->job.source];
+
+    (void)way;
+    if (s->job.phase != COPIED || s->in_asked || !call_source(z, x, s->job.source) || !same_digest(s, source))
+        return false;
+    close_fills_cut(source, now(z, source));
+    close_fills_cut(s, now(z, source));
+    s->in_asked = s->set.generation == z->log.generation;
+    return true;
+}
+
+/* ---- full members among themselves ---- */
+
+static bool call_sister(struct state *z, int x, int y)
+{
+    const struct set *set = &z->s[x].set;
+
+    return x != y && among(set->full, x) && (mistake == MENDS_FROM_OUTSIDE || (among(set->full, y) && meet(&z->s[y], *set)));
+}
+
+static bool store_fetched(void *state, int x, int way)
+{
+    struct server *s = &((struct state *)state)->s[x];
+
+    (void)way;
+    if (s->job.phase != MENDING)
+        return false;
+    if (s->job.fetched.time > s->has.time)
+        keep(s, s->job.fetched);
+    s->job = (struct job){0};
+    return true;
+}
+
+static bool from_backup(const struct server *s, const struct server *sister)
+{
+    return s->restored && !same_digest(s, sister) && s->agreed < sister->agreed && mistake != BACKUP_IS_MENDED;
+}
+
+static bool mend(void *state, int x, int y)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x], *sister = &z->s[y];
+
+    if (!bounds.compares || s->job.phase != IDLE || sister->has.time <= s->has.time || !call_sister(z, x, y) ||
+        from_backup(sister, s))
+        return false;
+    s->job = (struct job){.phase = MENDING, .fetched = sister->has};
+    return bounds.slow || store_fetched(z, x, 0);
+}
+
+/* It counts only in the set that the leader has told since the start.  One that finds itself to be from a backup resigns: it stays
+ * unchecked until OUT and FILL. */
+static bool check(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x];
+
+    (void)way;
+    if (!s->restored || !leased(z, x) || (s->set.generation != z->log.generation && mistake != CHECKED_IN_OLD_SET))
+        return false;
+    for (int y = 0; y < SERVERS; y++) {
+        if (y == x || !among(s->set.full, y))
+            continue;
+        if (!call_sister(z, x, y) || from_backup(s, &z->s[y]))
+            return false;
+        if (z->s[y].has.time > s->has.time)
+            keep(s, z->s[y].has);
+    }
+    s->restored = false;
+    return true;
+}
+
+static void note_agreed(struct server *s, uint8_t cut)
+{
+    if (cut <= s->agreed)
+        return;
+    s->agreed = cut;
+    if (s->job.phase == MENDING && mistake != OLD_FETCHES_COUNT)
+        s->job = (struct job){0};
+}
+
+/* All members, filling ones too, have the same as of a cut.  Any full member stands for the one that drives this. */
+static bool agree(void *state, int x, int tells_nobody)
+{
+    struct state *z = state;
+    struct set set = mistake == AGREED_WITHOUT_GENERATION ? z->log : z->s[x].set;
+    uint8_t cut = now(z, &z->s[x]);
+
+    if (!bounds.compares || (tells_nobody && !bounds.slow) || !leased(z, x) || cut <= z->s[x].agreed)
+        return false;
+    for (int y = 0; y < SERVERS; y++) {
+        struct server *s = &z->s[y];
+
+        if (!among(members(set), y))
+            continue;
+        if (mistake != AGREED_WITHOUT_GENERATION && !meet(s, set))
+            return false;
+        if (!same_digest(s, &z->s[x]) || s->has.time > cut || (among(set.filling, y) && s->job.phase != COPIED))
+            return false;
+        close_cut(s, cut);
+        if (y == x || !tells_nobody)
+            note_agreed(s, cut);
+    }
+    return true;
+}
+
+static bool vacuum(void *state, int x, int way)
+{
+    struct server *s = &((struct state *)state)->s[x];
+
+    (void)way;
+    if (s->has.bytes != 0 || s->has.time == 0 || (s->has.time > s->agreed && mistake != VACUUM_DROPS_TOMBSTONES))
+        return false;
+    s->forgot = MAX(s->forgot, s->has.time);
+    keep(s, (struct version){0});
+    return true;
+}
+
+/* ---- what must hold ---- */
+
+/* Not when an acknowledged write began after the one that made them had ended. */
+static bool may_be_read(const struct state *z, uint8_t bytes)
+{
+    uint8_t made_by = 0, replaced = 0;
+
+    for (int i = 0; i < WRITES; i++) {
+        made_by |= (z->w[i].state != UNUSED && z->w[i].bytes == bytes) << i;
+        if (z->w[i].state == ACKNOWLEDGED)
+            replaced |= z->w[i].follows | 1 << WRITES;
+    }
+    made_by |= (bytes == FIRST_BYTES) << WRITES;
+    return (made_by & ~replaced) != 0;
+}
+
+/* Whether it would answer a reader by itself, without a mark. */
+static bool answers(const struct state *z, int x)
+{
+    const struct server *s = &z->s[x];
+    uint8_t asked = mistake == ASKS_FULL_ONLY ? s->set.full : members(s->set);
+
+    if (mistake == RETURNED_COPY_SERVES)
+        return s->has.time != 0;
+    if (!among(s->set.full, x) || (s->restored && mistake != UNCHECKED_SERVES))
+        return false;
+    for (int y = 0; y < SERVERS && !leased(z, x); y++)
+        if (among(asked, y) && z->s[y].set.generation > s->set.generation)
+            return false;
+    return true;
+}
+
+/* Left alone, full members take the latest version that one of them has. */
+static bool ends_well(const struct state *z)
+{
+    const struct version *latest = NULL;
+
+    for (int x = 0; x < SERVERS; x++) {
+        const struct version *v = &z->s[x].has;
+
+        if (!among(z->log.full, x) || z->s[x].restored)
+            continue;
+        if (latest != NULL && !same_content(*v, *latest) && (v->time == latest->time || mistake == UNDOS_FORGOTTEN))
+            return false;
+        if (latest == NULL || v->time > latest->time)
+            latest = v;
+    }
+    return latest != NULL && may_be_read(z, latest->bytes);
+}
+
+static bool broken(const void *state)
+{
+    const struct state *z = state;
+
+    for (int x = 0; x < SERVERS; x++)
+        if (answers(z, x) && !may_be_read(z, z->s[x].has.bytes))
+            return true;
+    return !writes_run(z) && !ends_well(z);
+}
+
+static void begin(void *state, int trial, bool wide)
+{
+    static const struct bounds all[] = {TRIALS(AS_BOUNDS)};
+    struct state *z = state;
+
+    (void)wide;
+    mistake = trial;
+    bounds = all[trial];
+    z->clock = 1;
+    z->log = (struct set){.generation = 1, .full = (1 << COPIES) - 1};
+    for (int x = 0; x < COPIES; x++) {
+        z->s[x] = (struct server){.set = z->log, .agreed = bounds.compares};
+        keep(&z->s[x], (struct version){1, FIRST_BYTES});
+    }
+    for (int x = 0; x < SERVERS; x++)
+        see_time(&z->s[x], 1);
+}
+
+#define AS_SETTING(id, ...)      {.name = #id, .holds = true},
+#define AS_WIDE_SETTING(id, ...) {.name = #id, .holds = true, .wide_only = true},
+#define AS_MISTAKE(id, ...)      {.name = #id},
+
+int main(int argc, char **argv)
+{
+    static const struct trial trials[] = {SETTINGS(AS_SETTING) WIDE_SETTINGS(AS_WIDE_SETTING) MISTAKES(AS_MISTAKE){0}};
+    static const struct move moves[] = {
+        {"begins a put; whether its clock is behind:", 2, begin_put},
+        {"begins a delete; whether its clock is behind:", 2, begin_delete},
+        {"stores write", WRITES, get_write},
+        {"stores the earlier round of write", WRITES, get_earlier_round},
+        {"sends, with a new time, write", WRITES, write_again},
+        {"gives up and sends undos of write", WRITES, give_up},
+        {"undoes write", WRITES, get_undo},
+        {"sends, with a new time, the undo of write", WRITES, undo_again},
+        {"dies and starts again", 1, restart},
+        {"starts from a backup", 1, restore},
+        {"goes OUT in the log", 1, log_out},
+        {"gets a FILL in the log", 1, log_fill},
+        {"goes IN in the log", 1, log_in},
+        {"hears the set from the leader", 1, hear_leader},
+        {"fetches, with the present as the cut, from source", SERVERS, fetch},
+        {"fetches, with an earlier cut, from source", SERVERS, fetch_at_earlier_cut},
+        {"merges what its source has sent", 1, merge},
+        {"equals its source and asks for IN", 1, ask_for_in},
+        {"fetches a later version from sister", SERVERS, mend},
+        {"stores that version", 1, store_fetched},
+        {"is checked against its sisters", 1, check},
+        {"finds a cut agreed; whether the others miss that:", 2, agree},
+        {"vacuums", 1, vacuum},
+        {0},
+    };
+
+    return explore_main(
+        &(struct model){sizeof(struct state), SERVERS, moves, trials, begin, broken, replicas_forget, replicas_sort}, argc, argv);
+}
