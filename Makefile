@@ -38,7 +38,7 @@ FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c)
 FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 SUPPORT_OBJ := $(SUPPORT_SRC:%.c=$(B)/%.o)
-MODEL_BIN := $(B)/tests/model/founding $(B)/tests/model/alone
+MODEL_BIN := $(B)/tests/model/founding $(B)/tests/model/alone $(B)/tests/model/replicas
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
 C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c)
 
@@ -55,7 +55,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
-	iproute2 nftables openssl
+	e2fsprogs iproute2 nftables openssl
 DEPS_SOAK := dpkg-dev autoconf automake libtool
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.
@@ -127,12 +127,19 @@ $(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
 	@echo "  TEST  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^
 
+$(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
+
+MISTAKEN := $(B)/tests/copies/mistaken
+$(MISTAKEN): $(MISTAKEN).o $(B)/conf/dfs.o $(LIBDFS)
+	@echo "  LD    $@"
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
+
 FLEET := $(B)/tests/scale/fleet
 $(FLEET): $(patsubst %.c,$(B)/%.o,$(wildcard tests/scale/*.c)) $(LIBDFS)
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
-tests-build: $(FLEET) $(TEST_BIN) $(B)/dfs
+tests-build: $(FLEET) $(MISTAKEN) $(TEST_BIN) $(B)/dfs
 asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
 # Pure functions over memory have no races to find.
 tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)/dfs
@@ -208,9 +215,10 @@ soak-damage: ## every damaged volume under AddressSanitizer, where `make test` t
 	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
-SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions
+SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
+	soak-restarts soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed
 SOAK_SECONDS ?= 3600
-soak: deps ## the long runs, two and a half hours; tests/README.md names each, to be run alone
+soak: deps ## the long runs, seven hours; tests/README.md names each, to be run alone
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
 
 soak-million: dfs
@@ -221,6 +229,19 @@ soak-models: $(MODEL_BIN)
 
 soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
 	@python3 tests/cluster/soak_group.py $* --seconds $(SOAK_SECONDS)
+
+soak-restarts: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/copies/70_rolling.py
+
+soak-copies: dfs
+	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS)
+
+soak-copies-weed: dfs
+	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS) --weed
+
+soak-copies-asan soak-copies-tsan: soak-copies-%:
+	@$(if $(filter asan,$*),$(ASAN_MAKE),$(TSAN_MAKE)) build/$*/dfs
+	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS) --stretch --dfs build/$*/dfs
 
 soak-assertions: $(B)/dfs-assertions
 	@python3 tests/cluster/soak_group.py nemesis --seconds $(SOAK_SECONDS) --dfs $<

@@ -5,16 +5,17 @@ import subprocess
 from rig import ROOT
 
 COMMIT = 'b64e86f'
+BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
 
 
-def released_program():
+def released_program(commit=COMMIT):
     """Its path; DFS_RELEASE in the environment names one that is there already."""
-    folder = os.path.join(ROOT, 'build', 'released', COMMIT)
+    folder = os.path.join(ROOT, 'build', 'released', commit)
     program = os.environ.get('DFS_RELEASE') or os.path.join(folder, 'dfs')
     if not os.path.exists(program):
-        sources = subprocess.run(['git', 'archive', COMMIT], cwd=ROOT, stdout=subprocess.PIPE)
+        sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
         if sources.returncode != 0:
-            raise RuntimeError(f'the last release is commit {COMMIT}: fetch the whole history, or name its program in DFS_RELEASE')
+            raise RuntimeError(f'the last release is commit {commit}: fetch the whole history, or name its program in DFS_RELEASE')
         os.makedirs(folder, exist_ok=True)
         subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
         subprocess.run(['make', '-s', f'-j{os.cpu_count()}', 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},

@@ -1,6 +1,7 @@
 """Where nodes run whose links can be cut and whose disks can be filled.  Both kinds have the same calls:
 
     add(cluster, kind)     one more node, with an address and a master's disk of its own
+    new_host()             an address for a node that the caller makes, and then hands to connect(node)
     cut(a, b, ports)       what a sends to b is lost; with ports, only on connections that have one of them
     fill(node)             its master's disk is full; to be repeated, for a master gives up its reserve
     heal()                 all is well again
@@ -27,11 +28,24 @@ def sh(*argv, script=None):
 
 def preloaded(node, shim, **more):
     """The environment of a node that runs with node_faults.c."""
-    return {'LD_PRELOAD': shim, 'MASTER_FOLDER': os.path.realpath(node.mdir),
+    return {'LD_PRELOAD': shim, 'NODE_FOLDER': os.path.realpath(node.mdir),
             'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0', **more}
 
 
-class Namespaces(contextlib.ExitStack):
+class World(contextlib.ExitStack):
+    hosts = 1
+
+    def new_host(self):
+        self.hosts += 1
+        return f'{self.NET}{self.hosts}'
+
+    def add(self, cluster, kind=None):
+        node = cluster.add(self.new_host(), kind)
+        self.connect(node)
+        return node
+
+
+class Namespaces(World):
     """A network namespace for each node, on a bridge.  This process first moves into a network and a mount namespace of its own, so
     nothing of the machine's is touched and nothing outlives it."""
     NET = '192.0.2.'
@@ -44,7 +58,7 @@ class Namespaces(contextlib.ExitStack):
         sh('ip', '-batch', '-', script=f'link set lo up\nlink add name hub address 02:00:00:00:00:01 type bridge\n'
            f'address add {self.NET}1/24 dev hub\nlink set hub up\n')
         self.handles = self.enter_context(small_disk('1m'))
-        self.hosts, self.deaf, self.fillers = 1, set(), set()
+        self.deaf, self.fillers = set(), set()
 
     @staticmethod
     def possible():
@@ -52,8 +66,12 @@ class Namespaces(contextlib.ExitStack):
         return run(['unshare', '--net', '--mount', 'sh', '-c', probe])[0] == 0
 
     def add(self, cluster, kind=None):
-        self.hosts += 1
-        node, link = cluster.add(f'{self.NET}{self.hosts}', kind), f'to{self.hosts}'
+        node = super().add(cluster, kind)
+        node.mdir = self.enter_context(small_disk('72m'))  # on a smaller one a master keeps no reserve
+        return node
+
+    def connect(self, node):
+        link = 'to' + node.host.removeprefix(self.NET)
         handle = pathlib.Path(self.handles, link)
         handle.touch()
         sh('unshare', f'--net={handle}', 'ip', 'link', 'add', 'name', 'eth0', 'type', 'veth', 'peer', 'name', link, 'netns', str(os.getpid()))
@@ -61,8 +79,6 @@ class Namespaces(contextlib.ExitStack):
         node.wrap = ['nsenter', f'--net={handle}']
         sh(*node.wrap, 'ip', '-batch', '-', script=f'link set lo up\naddress add {node.host}/24 dev eth0\nlink set eth0 up\n')
         sh(*node.wrap, 'nft', 'add table ip cuts; add chain ip cuts arriving { type filter hook input priority 0; }')
-        node.mdir = self.enter_context(small_disk('72m'))  # on a smaller one a master keeps no reserve
-        return node
 
     def cut(self, a, b, ports=()):
         matches = [f'tcp {end} {port}' for port in ports for end in ('sport', 'dport')] or ['']
@@ -87,18 +103,16 @@ class Namespaces(contextlib.ExitStack):
             self.fillers.pop().unlink(missing_ok=True)
 
 
-class Preload(contextlib.ExitStack):
+class Preload(World):
     """The same without root: a loopback address for each node, and a library that is loaded into it."""
+    NET = '127.0.0.'
 
     def __init__(self):
         super().__init__()
-        self.shim, self.faults, self.hosts = preload('node_faults'), pathlib.Path(temp_folder()), 1
+        self.shim, self.faults = preload('node_faults'), pathlib.Path(temp_folder())
 
-    def add(self, cluster, kind=None):
-        self.hosts += 1
-        node = cluster.add(f'127.0.0.{self.hosts}', kind)
-        node.env = preloaded(node, self.shim, FAULTS=str(self.faults), NODE_HOST=node.host)
-        return node
+    def connect(self, node):
+        node.env = {**(node.env or {}), **preloaded(node, self.shim, FAULTS=str(self.faults), NODE_HOST=node.host)}
 
     def cut(self, a, b, ports=()):
         for port in ports or [0]:

@@ -5,6 +5,7 @@ import struct
 
 HEADER, TRAILER = struct.Struct('>IQI'), struct.Struct('>IQ')
 SUPERBLOCK_BYTES = 8
+MASK = (1 << 64) - 1
 EMPTY_FILE_PADDING = b'\xf1' * 4
 
 
@@ -62,3 +63,20 @@ def flip_bit(path, record):
     with open(path, 'r+b', buffering=0) as f:
         f.seek(record.offset + HEADER.size + 4 + len(record.data) // 2)
         f.write(bytes([record.data[len(record.data) // 2] ^ 0x10]))
+
+
+def mix(x):
+    x = x + 0x9e3779b97f4a7c15 & MASK
+    x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9 & MASK
+    x = (x ^ x >> 27) * 0x94d049bb133111eb & MASK
+    return x ^ x >> 31
+
+
+def digest(live):
+    """Of what content() returns."""
+    return sum(mix(mix(mix(mix(r.key) ^ (r.cookie << 32 | len(r.body))) ^ r.checksum) ^ r.time_ns) for r in live.values()) & MASK
+
+
+def replication(path):
+    with open(path, 'rb') as f:
+        return f'{f.read(SUPERBLOCK_BYTES)[1]:03}'

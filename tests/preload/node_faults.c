@@ -1,9 +1,9 @@
 /* Preloaded into a node of the cluster tests.
  *
- *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below MASTER_FOLDER.
+ *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below NODE_FOLDER.
  *   FAULTS=FOLDER    what namespaces and mounts do for root.  Connections begin at the address NODE_HOST.  While the folder has a
  *                    file FROM-TO-PORT, what FROM sends to TO is lost if one end has that port (0 = any); while it has FROM-full,
- *                    nothing is written below MASTER_FOLDER. */
+ *                    nothing is written below NODE_FOLDER; with FROM-slow or FROM-failing, that is what flushes there are. */
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -15,16 +15,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define FDS_MAX 1024
-#define NEXT(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
+#define FDS_MAX       1024
+#define SLOW_FLUSH_US 1200000 /* longer than a first server waits before it asks whether its sister lives */
+#define NEXT(name)    ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
-static bool is_masters(int fd)
+static bool in_folder(int fd)
 {
-    const char *folder = getenv("MASTER_FOLDER");
+    const char *folder = getenv("NODE_FOLDER");
     char link[32], path[PATH_MAX] = "";
 
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
@@ -49,25 +51,34 @@ static void count_flush(int fd)
     static atomic_long flushes;
     const char *last = getenv("DIE_AT_FLUSH");
 
-    if (last != NULL && is_masters(fd) && ++flushes == strtol(last, NULL, 10))
+    if (last != NULL && in_folder(fd) && ++flushes == strtol(last, NULL, 10))
         raise(SIGKILL);
+}
+
+static bool flush_fails(int fd)
+{
+    count_flush(fd);
+    if (has_fault("slow") && in_folder(fd))
+        usleep(SLOW_FLUSH_US);
+    if (!has_fault("failing") || !in_folder(fd))
+        return false;
+    errno = EIO;
+    return true;
 }
 
 int fsync(int fd)
 {
-    count_flush(fd);
-    return NEXT(fsync)(fd);
+    return flush_fails(fd) ? -1 : NEXT(fsync)(fd);
 }
 
 int fdatasync(int fd)
 {
-    count_flush(fd);
-    return NEXT(fdatasync)(fd);
+    return flush_fails(fd) ? -1 : NEXT(fdatasync)(fd);
 }
 
 static bool no_space(int fd)
 {
-    if (!has_fault("full") || !is_masters(fd))
+    if (!has_fault("full") || !in_folder(fd))
         return false;
     errno = ENOSPC;
     return true;
@@ -148,6 +159,11 @@ static bool loses(int fd)
 ssize_t send(int fd, const void *p, size_t n, int flags)
 {
     return loses(fd) ? (ssize_t)n : NEXT(send)(fd, p, n, flags);
+}
+
+ssize_t sendfile(int fd, int from, off_t *at, size_t n)
+{
+    return loses(fd) ? (ssize_t)n : NEXT(sendfile)(fd, from, at, n);
 }
 
 ssize_t sendmsg(int fd, const struct msghdr *m, int flags)

@@ -1,0 +1,178 @@
+"""Clients that note every request for the checker.  A file names its fid and version, and the rest of its bytes follow from these."""
+import contextlib
+import itertools
+import os
+import random
+import re
+import threading
+import time
+
+from kit import Client, Refused
+from rig import PATIENCE_S
+
+from cluster.nodes import json_of
+from copies import dat
+from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, History, Request
+from copies.store import BINARY
+
+STANDSTILL_S = 0.5  # a machine that stands still so long is a fault of its own
+
+
+def bytes_of(fid, version):
+    rng = random.Random(f'{fid} {version}')
+    return f'{fid} {version} '.encode() + rng.randbytes(rng.randrange(64, 200000 if rng.random() < 0.03 else 4000))
+
+
+def version_in(fid, data):
+    m = re.match(rb'\S+ (\d+) ', data)
+    return int(m[1]) if m and data == bytes_of(fid, int(m[1])) else GARBAGE
+
+
+class Caller:
+    """One request at a time, on a connection of its own.  Each call returns its Request.  Any thread."""
+
+    def __init__(self, store, timeout=PATIENCE_S):
+        self.s, self.timeout, self.history, self.versions = store, timeout, History(), itertools.count(1)
+
+    def ask(self, kind, fid, node, *request):
+        """(the Request as a failure, status, headers, body)."""
+        began, outcome = time.monotonic(), FAILED
+        with contextlib.closing(Client(f'{node.host}:{node.port}', self.timeout * self.history.stretch)) as client:
+            try:
+                status, headers, body = client(*request)
+            except Refused as e:
+                status, headers, body = 0, {}, repr(e.__cause__).encode()
+                outcome = FAILED if isinstance(e.__cause__, ConnectionRefusedError) else UNANSWERED
+        said = f"{status} {'' if 200 <= status < 300 else body[:300].decode(errors='replace').strip()}"
+        return Request(kind, fid, node.name, began, time.monotonic(), outcome, None, said), status, headers, body
+
+    def note(self, request):
+        self.history.requests.append(request)
+        return request
+
+    def assign(self, master, replication):
+        """(fid, server), or None."""
+        r, _, _, body = self.ask('assign', None, master, 'GET', f'/dir/assign?replication={replication}&dataSize=5000')
+        a = json_of(body)
+        self.note(r._replace(fid=a['fid'], outcome=DONE) if 'fid' in a else r)
+        return (a['fid'], self.s.at(a['url'])) if 'fid' in a else None
+
+    def lookup(self, master, fid):
+        """The servers."""
+        r, _, _, body = self.ask('lookup', fid, master, 'GET', f'/dir/lookup?volumeId={dat.volume_of(fid)}')
+        servers = [self.s.at(x['url']) for x in json_of(body).get('locations') or []]
+        self.note(r._replace(outcome=DONE, said=str(servers)) if servers else r)
+        return servers
+
+    def note_write(self, r, status, done, listed):
+        declined = (status == 404 and not listed) or (status == 409 and 'full' in r.said)
+        return self.note(r._replace(outcome=DONE if done else DECLINED if declined else r.outcome))
+
+    def put(self, server, fid, listed=True):
+        version = next(self.versions)
+        r, status, _, _ = self.ask('write', fid, server, 'PUT', '/' + fid, bytes_of(fid, version), BINARY)
+        return self.note_write(r._replace(version=version), status, status == 201, listed)
+
+    def delete(self, server, fid, listed=True):
+        r, status, _, body = self.ask('write', fid, server, 'DELETE', '/' + fid)
+        return self.note_write(r._replace(version=GONE), status, status == 202 or (status == 404 and 'size' in json_of(body)), listed)
+
+    def peek(self, server, fid):
+        """A read that is not noted."""
+        r, status, headers, body = self.ask('read', fid, server, 'GET', '/' + fid)
+        if status not in (200, 404):
+            return r
+        return r._replace(outcome=STALE if 'x-dfs-stale' in headers else DONE, version=version_in(fid, body) if status == 200 else GONE)
+
+    def read(self, server, fid):
+        return self.note(self.peek(server, fid))
+
+    @contextlib.contextmanager
+    def fault(self):
+        """Requests may fail meanwhile."""
+        began = time.monotonic()
+        try:
+            yield
+        finally:
+            self.history.faults.append((began, time.monotonic()))
+
+
+class Crowd:
+    """Threads that each repeat a step, with pauses, until the `with` ends."""
+
+    def __init__(self, step, count, pause_s, seed):
+        self.step, self.pause_s, self.over, self.errors = step, pause_s, threading.Event(), []
+        self.threads = [threading.Thread(target=self.run, args=(random.Random(f'{seed} {i}'),), daemon=True) for i in range(count)]
+
+    def run(self, rng):
+        try:
+            while not self.over.wait(rng.uniform(0, 2 * self.pause_s)):
+                self.step(rng)
+        except Exception as e:  # raised again where it fails the test
+            self.errors.append(e)
+
+    def __enter__(self):
+        for t in self.threads:
+            t.start()
+        return self
+
+    def __exit__(self, *_):
+        self.over.set()
+        for t in self.threads:
+            t.join()
+        if self.errors:
+            raise self.errors[0]
+
+
+def watch_machine(history, stretches):
+    """A Crowd that notes standstills as faults, and may stretch the time limits by the load of a processor."""
+    last = time.monotonic()
+
+    def look(_):
+        nonlocal last
+        before, last = last, time.monotonic()
+        if last - before > STANDSTILL_S:
+            print(f'# the machine stood still for {last - before:.1f} s', flush=True)
+            history.faults.append((before, last))
+        if stretches:
+            history.stretch = max(history.stretch, os.getloadavg()[0] / len(os.sched_getaffinity(0)))
+    return Crowd(look, 1, 0.05, 0)
+
+
+class Mix:
+    """A step for a Crowd: a new file, an overwrite, a delete or a read.  All share the files, and like those that changed lately."""
+
+    def __init__(self, caller, placements):
+        self.caller, self.s, self.placements, self.changed = caller, caller.s, placements, []
+
+    def __call__(self, rng):
+        dice = rng.random()
+        if dice < 0.15 or not self.changed:
+            self.create(rng)
+            return
+        fid = rng.choice(self.changed[-rng.choice([3, 30, 100, len(self.changed)]):])
+        if dice < 0.4:
+            self.change(rng, fid, self.caller.put if dice < 0.32 else self.caller.delete)
+        else:
+            self.read(rng, fid)
+
+    def create(self, rng):
+        if a := self.caller.assign(rng.choice(self.s.nodes), rng.choice(self.placements)):
+            fid, server = a
+            self.caller.put(server, fid)
+            self.changed.append(fid)
+
+    def ours(self):
+        """Other programs answer 404 when they cannot tell."""
+        return [v for v in self.s.volume_nodes if v.dfs == self.s.dfs]
+
+    def change(self, rng, fid, how):
+        listed = rng.random() < 0.7
+        if servers := self.caller.lookup(rng.choice(self.s.nodes), fid) if listed else self.ours():
+            self.changed.append(fid)
+            how(rng.choice(servers), fid, listed)
+            self.read(rng, fid)
+
+    def read(self, rng, fid):
+        if self.ours() and all(n.dfs == self.s.dfs for n in self.s.nodes):
+            self.caller.read(rng.choice(self.ours()), fid)
