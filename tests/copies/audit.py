@@ -9,9 +9,9 @@ from copies import checker, dat
 from copies.checker import DONE, GONE, Copy, Volume
 from copies.clients import version_in
 
-FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.scrub', 'vol_dir.uuid'}
+FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'vol_dir.uuid'}
 VOLUME_FILE = re.compile(r'(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
-FINDINGS_TOLD, LINES_TOLD = 3, 40
+FINDINGS_TOLD, LINES_TOLD = 3, 20
 
 
 def leftovers(server):
@@ -68,14 +68,16 @@ def audit(caller, seconds=checker.SETTLE_S):
 def story(s, h, finding):
     """The requests for its file, the records of that on each disk, and what the logs say of its volume."""
     lines, volume_id = [finding.text], dat.volume_of(finding.fid) if finding.fid else finding.volume
+    until = (finding.at or time.monotonic()) + 0.5
     if finding.fid:
-        lines += [str(r) for r in sorted(h.requests, key=lambda r: r.began) if r.fid == finding.fid and r.kind != 'lookup'][-LINES_TOLD:]
+        lines += sorted(str(r) for r in h.requests if r.fid == finding.fid and r.kind != 'lookup' and r.began < until)[-LINES_TOLD:]
         for v in s.volume_nodes:
             with contextlib.suppress(KeyError, FileNotFoundError):
                 lines += [f'{v} has {r}' for r in dat.records(v.dats()[volume_id]) if r.key == dat.key_of(finding.fid)]
     if volume_id:
         about = re.compile(rf'volume {volume_id}\b|\b{volume_id}(\.dat|,[0-9a-f]{{9}})')
-        lines += sorted(f'{x[1:]} ({n})' for n in s.everybody() for x in n.log_text().splitlines() if about.search(x))[-LINES_TOLD:]
+        said = sorted(f'{x.partition(" ")[2]} ({n})' for n in s.everybody() for x in n.log_text().splitlines() if about.search(x))
+        lines += [x for x in said if x < checker.clock(until)][-LINES_TOLD:]
     return '\n      '.join(lines)
 
 

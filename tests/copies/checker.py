@@ -14,7 +14,7 @@ WALL_CLOCK = time.time() - time.monotonic()
 
 Copy = collections.namedtuple('Copy', 'server center rack content digest')  # the digest as the server tells it, or None
 Volume = collections.namedtuple('Volume', 'id replication copies foreign')
-Finding = collections.namedtuple('Finding', 'text fid volume', defaults=(None, None))
+Finding = collections.namedtuple('Finding', 'text fid volume at', defaults=(None, None, None))
 
 
 def clock(moment):
@@ -56,7 +56,7 @@ def misreads(h, reads):
             writes[r.fid].append(r)
     for r in reads:
         if r.kind == 'read' and r.outcome in (DONE, STALE) and r.version not in (right := may_be_read(writes[r.fid], r)):
-            yield Finding(f'{r}; right is one of {right}', r.fid)
+            yield Finding(f'{r}; right is one of {right}', r.fid, at=r.ended)
 
 
 def ids_twice(h):
@@ -72,7 +72,7 @@ def wrong_reads(h):
 
 def failures_in_calm(h):
     """requests fail only during a fault and 10 s after"""
-    return [Finding(str(r), r.fid) for r in h.requests if r.outcome in (FAILED, UNANSWERED, STALE) and
+    return [Finding(str(r), r.fid, at=r.ended) for r in h.requests if r.outcome in (FAILED, UNANSWERED, STALE) and
             not any(began <= r.ended and r.began <= ended + GRACE_S * h.stretch for began, ended in h.faults)]
 
 

@@ -2,6 +2,7 @@
 requests that fills it, small file systems, and system calls as strace shows them."""
 import concurrent.futures
 import contextlib
+import functools
 import glob
 import hashlib
 import http.client
@@ -412,6 +413,7 @@ def put_many(server, ledger, n, seed, low=1, high=3000, assign='', upload=''):
     return out
 
 
+@functools.cache
 def preload(name):
     """What LD_PRELOAD takes: NAME.c of this folder, compiled."""
     so = os.path.join(temp_folder(), name + '.so')
