@@ -64,18 +64,19 @@ class Caller:
         self.note(r._replace(outcome=DONE, said=str(servers)) if servers else r)
         return servers
 
-    def note_write(self, r, status, done, listed):
-        declined = (status == 404 and not listed) or (status == 409 and 'full' in r.said)
+    def note_write(self, r, reason, done, listed):
+        declined = reason == 'full' or (reason == 'volume' and not listed)
         return self.note(r._replace(outcome=DONE if done else DECLINED if declined else r.outcome))
 
     def put(self, server, fid, listed=True):
         version = next(self.versions)
-        r, status, _, _ = self.ask('write', fid, server, 'PUT', '/' + fid, bytes_of(fid, version), BINARY)
-        return self.note_write(r._replace(version=version), status, status == 201, listed)
+        r, status, headers, _ = self.ask('write', fid, server, 'PUT', '/' + fid, bytes_of(fid, version), BINARY)
+        return self.note_write(r._replace(version=version), headers.get('x-dfs-reason'), status == 201, listed)
 
     def delete(self, server, fid, listed=True):
-        r, status, _, body = self.ask('write', fid, server, 'DELETE', '/' + fid)
-        return self.note_write(r._replace(version=GONE), status, status == 202 or (status == 404 and 'size' in json_of(body)), listed)
+        r, status, headers, _ = self.ask('write', fid, server, 'DELETE', '/' + fid)
+        reason = headers.get('x-dfs-reason')
+        return self.note_write(r._replace(version=GONE), reason, status == 202 or (status == 404 and reason != 'volume'), listed)
 
     def peek(self, server, fid):
         """A read that is not noted."""

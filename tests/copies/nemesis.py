@@ -260,7 +260,7 @@ class Nemesis:
     def drain(self):
         """The first server whose copies have another place.  The other fault may strike it, too."""
         servers = [v for v in self.rng.sample(self.s.volume_nodes, len(self.s.volume_nodes)) if v.dats()]
-        node = next((v for v in servers if self.command('volume drain', v.volume)), None)
+        node = next((v for v in servers if self.command('volume drain', '-wait=false', v.volume)), None)
         yield
         if node:
             self.afterwards.append(lambda: self.end_drain(node))

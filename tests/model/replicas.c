@@ -495,6 +495,8 @@ static bool merge(void *state, int x, int way)
         s->forgot = MAX(s->forgot, s->job.forgot);
     if (mistake != AGREED_NOT_INHERITED)
         s->agreed = MAX(s->agreed, s->job.agreed);
+    if (mistake != FILLING_TAKES_OLD_UNDOS)
+        s->replaced = UNKNOWN;
     s->restored = false;
     s->job = (struct job){.phase = COPIED, .source = s->job.source};
     return true;
