@@ -22,6 +22,7 @@ o = arguments(__doc__)
 checks = Checks()
 BUILD = os.path.dirname(o.dfs) if os.path.dirname(o.dfs) != ROOT else os.path.join(ROOT, 'build', 'release')
 MISTAKEN = os.path.join(BUILD, 'tests', 'copies', 'mistaken')
+OPTIONS = ['-repairDelay=1h'], ['-asideHours=0.001']
 MEND_S = 30  # what a dead first server has left is mended by then
 TRIES = 3  # a machine that stands still may let the moment pass at which a mistake shows
 
@@ -121,7 +122,7 @@ CAUGHT_BY = {'undos_forgotten': checker.unequal_records, 'digest_blind': checker
 
 
 def play(program, name, verdict):
-    with Preload() as world, Machines(world) as machines, Store(program, 0, 0, ['-repairDelay=1h'], env={'MISTAKE': name}) as s:
+    with Preload() as world, Machines(world) as machines, Store(program, 0, 0, *OPTIONS, env={'MISTAKE': name}) as s:
         machines.populate(s, 1, ['r1'] * 3)
         story = Story(machines, s.up())
         with story.caller.fault():
