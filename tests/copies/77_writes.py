@@ -2,6 +2,7 @@
 """Writes and deletes in a replica set: with a member away, late, in batches, and through a copy that fills.
 scale: every
 it waits"""
+import json
 import random
 import time
 
@@ -9,7 +10,7 @@ import beside  # noqa: F401
 from kit import ask, seed_of
 from rig import Checks, arguments
 
-from cluster.nodes import json_of, side_by_side
+from cluster.nodes import side_by_side
 from copies.dat import volume_of
 from copies.store import BINARY, Store
 
@@ -78,7 +79,7 @@ def a_batch_goes_to_each_server(c):
         path = '/delete?' + '&'.join(f'fid={f}' for f in [*fids, s.assign()[0]])
 
         def batch(server):
-            rows = json_of(ask(server.volume, path)[2])
+            rows = json.loads(ask(server.volume, path)[2])
             return all(x['status'] < 500 for x in rows) and rows
         first = s.wait('the batch', lambda: batch(a))
         c.equal('the first deletes them', [x['status'] for x in first], [202] * 100 + [404])
