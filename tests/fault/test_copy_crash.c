@@ -12,10 +12,11 @@
 #define T(seconds) ((1700000000 + (seconds)) * CRIG_SECOND_NS)
 #define CUT_NS T(25)
 
-/* What the keys are after each merge. */
+/* What the keys are after each merge.  No header lies across two sectors: no checksum covers it, so opening may take a torn one
+ * for a needle with another key or cookie. */
 static const struct crig_version rounds[][KEYS] = {
     {{.key = 1}, {.key = 2}, {.key = 3}, {.key = 4}, {.key = 5}, {.key = 6}},
-    {{1, T(12), true, 900, false}, {2, T(11), true, 20000, false}, {3, T(10), true, 0, false},
+    {{1, T(12), true, 900, false}, {2, T(11), true, 20040, false}, {3, T(10), true, 0, false},
      {4, T(13), true, 50, false}, {5, .time_ns = T(14)}, {6, T(9), true, 7, false}},
     {{1, .time_ns = T(20)}, {2, T(21), true, 1500, false}, {3, T(29), true, 3, false},
      {4, .time_ns = T(28)}, {5, .time_ns = T(27)}, {6, T(22), true, 0, false}},

@@ -141,7 +141,7 @@ static bool wins(const struct model *m, struct crig_version v, struct crig_versi
         return false;
     if ((old.time_ns <= yields_ns && yields_ns != 0) || v.time_ns > old.time_ns)
         return true;
-    return v.time_ns == old.time_ns && v.live && (!old.live || checksum_of(m, v) > checksum_of(m, old));
+    return timed(m) && v.time_ns == old.time_ns && v.live && (!old.live || checksum_of(m, v) > checksum_of(m, old));
 }
 
 static void merge_one(struct model *m, uint64_t yields_ns)

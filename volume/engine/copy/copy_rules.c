@@ -52,7 +52,7 @@ static bool undo_is_due(const struct needle_write *w, const struct undo_log *und
         return false;
     for (uint32_t round = 0; round < w->undo.count && needle_undo_names(&w->undo, time_ns); round++) {
         e = undo_log_find(undos, atomic_load(&l->era), w->fid.key, time_ns);
-        if (e == NULL)
+        if (e == NULL || e->merged)
             return false;
         time_ns = e->old_ns;
     }
@@ -192,9 +192,9 @@ void copy_rules_stored(const struct needle_write *w, const struct needle *n, str
     struct ledger *l = w->volume->ledger;
     uint64_t old_ns = time_here(w), old_max_ns = old_ns != 0 ? old_ns : l->recent_from_ns;
 
-    if (w->generation != 0 && w->undo.count == 0)
+    if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !ledger_guard(l).filling)
         undo_log_add(undos, &(struct undo_entry){atomic_load(&l->era), n->key, w->stamped_ns, old_ns, w->old.checksum,
-                                                 w->old.live});
+                                                 w->old.live, w->merged != NULL});
     /* Where a later version has given way, the ring cannot tell any more what was there before that one. */
     if (old_max_ns > w->stamped_ns)
         l->steps_from_ns = time_later(l->steps_from_ns, old_max_ns);

@@ -205,16 +205,21 @@ static void not_remembered(struct ledger *l, uint64_t time_ns)
     l->recent_drops += time_ns != 0;
 }
 
+void ledger_drop_recent(struct ledger *l, uint64_t time_ns)
+{
+    not_remembered(l, key_table_drop(&l->recent, time_ns));
+}
+
 void ledger_remember(struct ledger *l, uint64_t key, uint64_t time_ns, bool wanted)
 {
     if (!wanted && l->recent.count > 0)
-        not_remembered(l, key_table_drop(&l->recent, UINT64_MAX));
+        ledger_drop_recent(l, UINT64_MAX);
     if (!wanted || key_table_set(&l->recent, key, time_ns) != 0)
         not_remembered(l, time_ns);
     if (l->recent.count < LEDGER_RECENT_MAX)
         return;
     while (l->recent.count > LEDGER_RECENT_MAX / 4 * 3)
-        not_remembered(l, key_table_drop(&l->recent, key_table_mean(&l->recent)));
+        ledger_drop_recent(l, key_table_mean(&l->recent));
 }
 
 /* ---- cuts ---- */
@@ -242,7 +247,7 @@ void ledger_agree(struct ledger *l, uint64_t cut_ns)
     l->kept.agreed_ns = cut_ns;
     if (cut_ns >= l->kept.newest_ns)
         mark_end(l, &l->kept.marks);
-    not_remembered(l, key_table_drop(&l->recent, cut_ns));
+    ledger_drop_recent(l, cut_ns);
     atomic_store(&l->unsaved, true);
     ledger_show(l);
 }

@@ -94,6 +94,8 @@ void ledger_adjust(struct ledger *l, uint32_t bucket, uint64_t delta);
 void ledger_replace(struct ledger *l, uint64_t key, const struct needle_value *old, bool known);
 /* Keeps invariant 3 for a new version.  wanted: its time may be asked for. */
 void ledger_remember(struct ledger *l, uint64_t key, uint64_t time_ns, bool wanted);
+/* Takes the times up to this one out of `recent`. */
+void ledger_drop_recent(struct ledger *l, uint64_t time_ns);
 /* The marks, with one for the present end. */
 void ledger_marks(const struct ledger *l, struct time_marks *out);
 

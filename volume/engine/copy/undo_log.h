@@ -15,6 +15,7 @@ struct undo_entry {
     uint64_t old_ns; /* of the version before, live or not; 0 = none is known */
     uint32_t old_checksum;
     bool old_live;
+    bool merged; /* a sister's version: it hides a write of the same time */
 };
 
 /* Zeroed, it is empty. */

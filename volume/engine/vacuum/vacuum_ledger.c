@@ -42,6 +42,7 @@ void vacuum_ledger_publish(const struct vacuum *r)
         l->changes++;
         l->steps_from_ns = time_later(l->steps_from_ns, r->forgot_ns);
     }
+    ledger_drop_recent(l, r->forgot_ns); /* a tombstone that no sister can be given must not beat her record */
     l->kept.marks = r->marks;
     l->rows = vacuum_copy_rows(r);
     l->kept.labels = (struct labels){.rows = l->rows, .gap_to = l->rows};
