@@ -216,7 +216,7 @@ soak-damage: ## every damaged volume under AddressSanitizer, where `make test` t
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
-	soak-restarts soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed
+	soak-restarts soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAK_SECONDS ?= 3600
 soak: deps ## the long runs, seven hours; tests/README.md names each, to be run alone
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -232,6 +232,9 @@ soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
 
 soak-restarts: dfs
 	@DFS_TEST_WHOLE=1 python3 tests/copies/70_rolling.py
+
+soak-shell: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/copies/75_weed_shell.py
 
 soak-copies: dfs
 	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS)

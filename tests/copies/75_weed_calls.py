@@ -14,10 +14,10 @@ from concurrent.futures import ThreadPoolExecutor
 import beside  # noqa: F401
 from kit import ask, form
 from peer_grpc import fields_of, message
-from rig import ROOT, Checks, arguments, weed_binary
+from rig import ROOT, Checks, arguments
 
 from copies import dat
-from copies.mixed import ANY_REVISION, Mixed, Refusal, call, content_of, file_of
+from copies.mixed import ANY_REVISION, WEED_FETCHES, Mixed, Refusal, call, content_of, file_of
 
 o = arguments(__doc__)
 checks = Checks()
@@ -29,6 +29,16 @@ JSON_LINES = (b'{"n":3,"s":"abc","b":true,"o":{"a":[1, 2.50,{"x":"]"}]}}\n{"n":1
 
 # Cases that differ: what dfs does, and words of the paragraph that says why.
 DIFFERENCES = {
+    'ReceiveFile cut short': (True, 'whole or not at all'),
+    'ReceiveFile of a .vif': (True, "a volume's own files"),
+    'ReadNeedleBlob corrupt': ('refused', 'does not verify'),
+    'WriteNeedleBlob corrupt': ('refused', 'does not verify'),
+    'ReadAllNeedles and deleted ones': (False, 'no deleted needles'),
+    'BatchDelete of another cookie': ([[404]], 'a wrong cookie'),
+    'BatchDelete of it again, with any': ([[404]], 'deleted already'),
+    'BatchDelete of no volume': ([[500]], 'a filer tries again'),
+    'SetState without a version': ('done', 'version 0'),
+    'health after it': (200, '`/healthz` stays'),
 }
 
 
@@ -39,11 +49,12 @@ def fid(key, volume=FULL, cookie=COOKIE):
 def fill(v, volume):
     call(v, 'AllocateVolume', {1: volume, 2: 'c', 4: '000', 8: 3})
     large = random.Random(1).randbytes(5 << 20 if volume == FULL else 9)
-    manifest = json.dumps({'size': 5, 'chunks': [{'fid': fid(SMALL, volume), 'size': 5}]}).encode()
-    for key, more, data in ((SMALL, '', b'small'), (NAMED, '/a.png', b'named'), (LARGE, '', large), (OVERWRITTEN, '', b'first'),
+    manifest = json.dumps({'size': 5, 'chunks': [{'fid': fid(SMALL, volume), 'offset': 0, 'size': 5}]}).encode()
+    for key, more, data in ((SMALL, '', b'small'), (NAMED, '', b'named'), (LARGE, '', large), (OVERWRITTEN, '', b'first'),
                             (DELETED, '', b'gone'), (DOCUMENTS, '', JSON_LINES), (MANIFEST, '?cm=true', manifest),
                             (MORTAL, '?ttl=7d', b'mortal'), (OVERWRITTEN, '', b'second')):
-        assert ask(v.volume, f'/{fid(key, volume)}{more}', 'POST', *form(data, 'a.png' if key == NAMED else ''))[0] == 201
+        answer = ask(v.volume, f'/{fid(key, volume)}{more}', 'POST', *form(data, 'a.png' if key == NAMED else ''))
+        assert answer[0] == 201, answer
     assert v.delete(fid(DELETED, volume)) == 202
 
 
@@ -70,7 +81,7 @@ def error_has(number, words):
 
 
 def results(answers):
-    return only(1, 2, 4)(map(fields_of, answers[0].get(1, [])))
+    return [x[2] + x.get(4, []) for x in map(fields_of, answers[0].get(1, []))]
 
 
 class Trial:
@@ -93,7 +104,7 @@ class Trial:
 
     def volumes_that_are_not_there(self):
         for method in ('VolumeStatus', 'VolumeSyncStatus', 'ReadVolumeFileStatus', 'VolumeIncrementalCopy', 'VolumeTailSender',
-                       'VolumeTailReceiver', 'ReadNeedleBlob', 'ReadNeedleMeta', 'WriteNeedleBlob', 'ReadAllNeedles',
+                       'ReadNeedleBlob', 'ReadNeedleMeta', 'WriteNeedleBlob', 'ReadAllNeedles',
                        'FetchAndWriteNeedle'):
             self.case(f'{method} of no volume', {1: ABSENT}, says='not found volume id 99')
         for method in ('VolumeMount', 'VolumeUnmount', 'VolumeDelete', 'VolumeMarkReadonly', 'VolumeMarkWritable', 'VolumeNeedleStatus',
@@ -216,22 +227,27 @@ class Trial:
         self.case('DeleteCollection', {1: 'new'})
         self.case('DeleteCollection again', {1: 'new'})
         self.case('VolumeStatus after that', {1: NEW}, says='not found')
+        self.v.delete(fid(MORTAL))  # weed's vacuum takes it for expired, since the volume has no ttl
         self.case('VacuumVolumeCompact', {1: FULL}, view=lambda _: 'done')
         self.case('VacuumVolumeCommit', {1: FULL})
         self.case('VacuumVolumeCleanup', {1: FULL})
         self.case('VolumeSyncStatus after the vacuum', {1: FULL})
 
     def copies(self):
+        if not WEED_FETCHES:
+            return
+        self.case('VolumeTailReceiver of no volume', {1: ABSENT, 4: self.source.full}, says='receiver not found volume id')
         request = {1: COPIED, 5: self.source.full}
         self.case('VolumeCopy of no volume', {**request, 1: ABSENT}, says='not found volume id')
         self.case('VolumeCopy to no such disk', {**request, 6: 'ssd'}, says='no space left')
         with socket.socket() as closed:
-            closed.bind(('127.0.0.1', 0))
-            self.case('VolumeCopy from nobody', {**request, 5: '127.0.0.1:{0}.{0}'.format(closed.getsockname()[1])}, says='')
+            closed.bind((self.v.host, 0))
+            self.case('VolumeCopy from nobody', {**request, 5: '{0}:{1}.{1}'.format(*closed.getsockname())}, says='')
         self.case('VolumeCopy', request)
         self.v.write(fid(ABSENT, COPIED), b'only here')
         self.case('VolumeCopy over a copy', request)
-        self.seen['the copy'] = [file_of(self.v, COPIED, x) for x in ('.dat', '.idx')]
+        for suffix in '.dat', '.idx':
+            self.case(f'CopyFile of the {suffix} that was copied', {1: COPIED, 2: suffix, 4: 1 << 40}, view=content_of)
         since = list(dat.records(self.dats[COPIED]))[-1].time_ns
         assert self.source.write(fid(LARGE, COPIED), self.last[LARGE].data) == 201
         assert self.source.delete(fid(SMALL, COPIED)) == 202
@@ -280,7 +296,6 @@ def brief(x):
     return repr(x) if len(repr(x)) < 500 else f'{x!r:.300} ... {repr(x)[-200:]}'
 
 
-weed_binary()
 with Mixed(o.dfs, 'dfs', ['dfs']).up() as first, ThreadPoolExecutor(2) as both:
     ours, theirs = both.map(try_all, (['dfs', 'weed'], ['weed', 'dfs']), [make_volumes(first)] * 2)
 manual = pathlib.Path(ROOT, 'conf', 'SEAWEEDFS.md').read_text()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`weed shell` and `weed backup` on servers of dfs and SeaweedFS, copies that go wrong, and sets with a SeaweedFS member.
 
-With ALL_MIXES=1 in the environment each command of the shell is tried on every mix, under both masters.
+With DFS_TEST_WHOLE=1 in the environment each command of the shell is tried on every mix, under both masters.
 scale: asan
 it waits"""
 import itertools
@@ -16,12 +16,12 @@ from concurrent.futures import ThreadPoolExecutor
 import beside  # noqa: F401
 from kit import ask, form
 from peer_grpc import VOLUME, grpc, message, raw
-from rig import Checks, Process, arguments, free_port, temp_folder, weed_binary
+from rig import Checks, Process, arguments, free_port, temp_folder
 
 from cluster.nodes import side_by_side
 from copies import dat
 from copies.dat import key_of, volume_of
-from copies.mixed import Mixed, call, content_of, file_of, refusal
+from copies.mixed import WEED, WEED_FETCHES, Mixed, call, content_of, file_of, refusal
 
 o = arguments(__doc__)
 checks = Checks()
@@ -144,7 +144,7 @@ def check_disk_and_scrub(c, mix):
 def fsck(c, mix):
     with store(mix).up() as s:
         orphans, port, rpc = volume_on(s, s.volume_nodes), free_port(), free_port()
-        s.stores.append(Process([weed_binary(), 'filer', '-ip=127.0.0.1', f'-port={port}', f'-port.grpc={rpc}', '-master=' + s.masters,
+        s.stores.append(Process([WEED, 'filer', '-ip=127.0.0.1', f'-port={port}', f'-port.grpc={rpc}', '-master=' + s.masters,
                                  '-defaultReplicaPlacement=001', '-defaultStoreDir=' + s[0].folder], s[0].folder, 'filer'))
         filer, data = f'127.0.0.1:{port}', random.Random(1).randbytes(5000)
         s.wait('the filer', lambda: ask(filer, '/kept', 'POST', *form(data))[0] == 201)
@@ -198,13 +198,13 @@ def arriving(server):
 
 
 def only_listed_sources(c):
-    with store('dfs:dfs,dfs').up() as s, socket.create_server(('127.0.0.1', 0)) as ear:
+    with store('dfs:dfs,dfs').up() as s, socket.create_server((s.volume_nodes[0].host, 0)) as ear:
         (a, b), port = s.volume_nodes, ear.getsockname()[1]
         volume_on(s, [a])
-        named = f'127.0.0.1:{port}.{port}'
+        named = f'{a.host}:{port}.{port}'
         c.ok('no copy from a stranger', 'lists no copy' in refusal(b, 'VolumeCopy', {1: 1, 5: named}))
         c.ok('no tail', 'lists no copy' in refusal(a, 'VolumeTailReceiver', {1: 1, 3: 1, 4: named}))
-        c.ok('no fetch', 'no address' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'127.0.0.1:{port}', 3: port})}))
+        c.ok('no fetch', 'no address' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
         c.ok('none from itself', 'own source' in refusal(a, 'VolumeCopy', {1: 1, 5: a.full}))
         c.equal("the gRPC port is the master's", refusal(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
         c.equal('nobody has come', select.select([ear], [], [], 0)[0], [])
@@ -259,7 +259,7 @@ def a_source_that_answers_garbage(c):
         s.bring_up(a)
         liar = Liar(good)
         mock = grpc.server(ThreadPoolExecutor(2), [liar])
-        mock.add_insecure_port(f'127.0.0.1:{a.grpc}')
+        mock.add_insecure_port(f'{a.host}:{a.grpc}')
         mock.start()
         s.wait('the volume', lambda: s.listed(1))
         for suffix, bad, words in (('.dat', good['.dat'][:-8], 'shorter'), ('.dat', good['.dat'] * 2, 'more than'), ('.vif', b'[', '.vif'),
@@ -309,7 +309,7 @@ def mixes(servers):
     return [f'{master}:{",".join(kinds)}' for master, *kinds in itertools.product(('dfs', 'weed'), repeat=servers + 1) if 'dfs' in kinds]
 
 
-if os.environ.get('ALL_MIXES'):
+if os.environ.get('DFS_TEST_WHOLE'):
     cases = [*itertools.product((move, copy, balance_and_evacuate, fix_replication, check_disk_and_scrub, fsck), mixes(2)),
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed')]
 else:
@@ -317,6 +317,7 @@ else:
              (check_disk_and_scrub, 'weed:weed,dfs'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
              a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
-weed_binary()
+if not WEED_FETCHES:
+    cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]
 side_by_side(checks, cases, 12)
 checks.done()

@@ -1,14 +1,26 @@
-"""Stores of dfs and the real weed in any mix, and calls of SeaweedFS's VolumeServer service."""
+"""Stores of dfs and the real weed in any mix, and calls of SeaweedFS's VolumeServer service.
+
+weed fetches no volume from a loopback address.  So a script that imports this moves into a network of its own, where the volume servers
+have another.  Where it may not, WEED_FETCHES is false."""
+import atexit
 import subprocess
 
 from kit import nodes_of
 from peer_grpc import VOLUME, fields_of, grpc, message, raw
 from rig import PATIENCE_S, weed_binary
 
+from cluster.world import Namespaces
 from copies.store import Store
 
 ANY_REVISION = (1 << 32) - 1
 WEED_MASTER = ['-volumeSizeLimitMB=64', '-telemetry=false', '-peers=none']
+WEED = weed_binary()  # while it can be installed
+WEED_FETCHES = Namespaces.possible()
+HOST = Namespaces.NET + '1' if WEED_FETCHES else '127.0.0.1'
+if WEED_FETCHES:
+    atexit.register(Namespaces().close)
+else:
+    print('SKIP copies to weed: no network namespace can be made')
 
 
 class Refusal(Exception):
@@ -48,10 +60,13 @@ class Mixed(Store):
     def __init__(self, dfs, master, servers, **more):
         super().__init__(dfs, 1, len(servers), **more)
         if master == 'weed':
-            self[0].dfs, self[0].options = weed_binary(), WEED_MASTER
+            self[0].dfs, self[0].options = WEED, WEED_MASTER
         for v, kind in zip(self.volume_nodes, servers):
             if kind == 'weed':
-                v.become_weed(weed_binary())
+                v.become_weed(WEED)
+
+    def add_server(self, place='r1', host=HOST):
+        return super().add_server(place, host)
 
     def leader(self, among=None):
         return self[0]
@@ -77,7 +92,7 @@ class Mixed(Store):
         return {v.end() for v in self.servers() if v.dfs == self.dfs}
 
     def weed(self, *words, text=''):
-        done = subprocess.run([weed_binary(), *words], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        done = subprocess.run([WEED, *words], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               timeout=4 * PATIENCE_S, cwd=self[0].folder, check=False)
         return done.stdout
 

@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import json
 import os
+import pathlib
 import re
 import signal
 import socket
@@ -70,10 +71,20 @@ def http_routes():
             [401, 200])
 
 
+def volume_methods():
+    """The paths of all its tables, which spell them with macros."""
+    code = '\n'.join(x.read_text() for x in sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')))
+    macros = dict(re.findall(r'#define (\w+) "(/\w+_pb\..*)"', code))
+    tables = ''.join(re.findall(r'^const struct rpc_method \w+\[\] = \{$(.*?)^    \{0\}', code, re.S | re.M))
+    found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, NEED_(?!UNSAID)', tables, re.M)
+    c.ok(f'each of {len(found)} methods of a volume server says what it needs', 30 < len(found) == tables.count('\n    {'))
+    return [macros.get(macro, '') + name for macro, name in found]
+
+
 def grpc_routes():
     """The message is none that could be parsed, so a call that gets in changes nothing."""
     for port, paths in ((s.mgrpc, rows('master/api/master_grpc.c', 'master_grpc_methods')),
-                        (s.vgrpc, [VOLUME + p for p in rows('volume/volume_grpc.c', 'methods')])):
+                        (s.vgrpc, volume_methods())):
         with Peer(f'127.0.0.1:{port}') as peer:
             for path in paths:
                 proofs = ({}, proof(OTHER_KEY, 'gRPC', path), proof(k.key, 'gRPC', path, 3600), proof(k.key, 'gRPC', MASTER),

@@ -63,7 +63,7 @@ DIFFERENCES = [
 
 
 def names_in(source, pattern):
-    names = re.findall(pattern, Path(ROOT, source).read_text())
+    names = re.findall(pattern, ''.join(x.read_text() for x in sorted(Path(ROOT).glob(source))))
     assert len(names) > 10, f'the table in {source} has changed its form'
     return names
 
@@ -156,7 +156,7 @@ class Store:
     def call_rows(self, name, connect, refusal=Code.UNAUTHENTICATED):
         """The master and BatchDelete come first, while the volume server has not left."""
         for port, service, methods in ((self.mgrpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"')),
-                                       (self.vgrpc, VOLUME, names_in('volume/volume_grpc.c', r'\{SERVICE "(\w+)"'))):
+                                       (self.vgrpc, VOLUME, names_in('volume/grpc/*_calls.c', r'\{SERVICE "(\w+)"'))):
             with connect(f'127.0.0.1:{port}') as channel:
                 for method in sorted(methods, key=lambda x: x != 'BatchDelete'):
                     yield f'{name} {service}{method}', [self.call_cell(channel, service + method, x, refusal) for x in KINDS.values()]

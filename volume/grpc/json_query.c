@@ -144,10 +144,11 @@ static void put_selections(struct result *r, const struct json_query *q, struct 
 {
     put(r, BYTES_LIT("{"));
     for (size_t i = 0; i < q->selection_count && r->rc == 0; i++) {
+        struct bytes value = value_at(document, q->selections[i]);
         put(r, bytes_str(i > 0 ? "," : ""));
         put(r, bytes_str(q->selections[i]));
         put(r, BYTES_LIT(":"));
-        put(r, value_at(document, q->selections[i]));
+        put(r, bytes_eq(value, BYTES_LIT("null")) ? BYTES_NONE : value);
     }
     put(r, BYTES_LIT("}"));
 }

@@ -1,7 +1,7 @@
 /* SeaweedFS's query of a file of JSON documents: those that pass a filter, cut down to some fields.
  *
  * A path is names and array indexes with dots between them.  The result has "{path:value,...}" for each document, with values as
- * they are written in the file, and paths without quotes.  Text that is no JSON gives some result, and no error.  Any thread. */
+ * they are written in the file, nothing for null, and paths without quotes.  Text that is no JSON is no error.  Any thread. */
 #ifndef DFS_VOLUME_GRPC_JSON_QUERY_H
 #define DFS_VOLUME_GRPC_JSON_QUERY_H
 

@@ -111,9 +111,12 @@ static int send_status(struct rpc *c, struct raw_volume *r, void *arg)
     const VolumeServerPb__VolumeNeedleStatusRequest *q = c->request;
     VolumeServerPb__VolumeNeedleStatusResponse m = VOLUME_SERVER_PB__VOLUME_NEEDLE_STATUS_RESPONSE__INIT;
     char ttl[TTL_TEXT_MAX];
+    struct bytes data;
     struct needle n;
     (void)arg;
-    int rc = read_live(c, r, q->needle_id, &n, NULL);
+    int rc = read_live(c, r, q->needle_id, &n, &data);
+    if (rc == DFS_ETOOBIG)
+        rc = read_live(c, r, q->needle_id, &n, NULL);
     if (rc != 0)
         return rc;
     ttl_format(n.ttl, ttl);

@@ -2,6 +2,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/care/sweeper.h"
+#include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
 
@@ -12,7 +13,12 @@ static int vacuum_check(struct rpc *c)
     const VolumeServerPb__VacuumVolumeCheckRequest *q = c->request;
     VolumeServerPb__VacuumVolumeCheckResponse m = VOLUME_SERVER_PB__VACUUM_VOLUME_CHECK_RESPONSE__INIT;
     int rc = store_vacuum_check(c->s->store, q->volume_id, &m.garbage_ratio);
-    return rc != 0 ? rc : rpc_send(c, &m.base);
+    return rc != 0 ? access_failed(c, q->volume_id, rc) : rpc_send(c, &m.base);
+}
+
+static int failed(struct rpc *c, uint32_t volume_id, int rc, const struct vacuum_outcome *out)
+{
+    return out->why[0] != '\0' ? rpc_fail(c, rc, "%s", out->why) : access_failed(c, volume_id, rc);
 }
 
 struct progress {
@@ -39,7 +45,7 @@ static int vacuum_compact(struct rpc *c)
     int rc = sweeper_compact(c->s->sweeper, q->volume_id, q->run_token, on_progress, &p, &out);
     if (rc != 0)
         log_warning("cannot compact volume %u: %s", q->volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
-    return rc != 0 ? rpc_fail(c, rc, "%s", out.why) : rpc_send(c, &p.told.base);
+    return rc != 0 ? failed(c, q->volume_id, rc, &out) : rpc_send(c, &p.told.base);
 }
 
 static int vacuum_commit(struct rpc *c)
@@ -48,7 +54,7 @@ static int vacuum_commit(struct rpc *c)
     struct vacuum_outcome out;
     int rc = store_vacuum_commit(c->s->store, q->volume_id, q->run_token, &out);
     if (rc != 0)
-        return rpc_fail(c, rc, "%s", out.why);
+        return failed(c, q->volume_id, rc, &out);
     VolumeServerPb__VacuumVolumeCommitResponse m = VOLUME_SERVER_PB__VACUUM_VOLUME_COMMIT_RESPONSE__INIT;
     m.is_read_only = out.read_only;
     m.volume_size = out.dat_bytes;
@@ -60,13 +66,13 @@ static int vacuum_cleanup(struct rpc *c)
     const VolumeServerPb__VacuumVolumeCleanupRequest *q = c->request;
     struct vacuum_outcome out;
     int rc = store_vacuum_cleanup(c->s->store, q->volume_id, q->run_token, &out);
-    return rc != 0 ? rpc_fail(c, rc, "%s", out.why) : rpc_send(c, NULL);
+    return rc != 0 ? failed(c, q->volume_id, rc, &out) : rpc_send(c, NULL);
 }
 
 const struct rpc_method vacuum_calls[] = {
     {SERVICE "VacuumVolumeCheck", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(vacuum_volume_check), vacuum_check, 0},
-    {SERVICE "VacuumVolumeCompact", NEED_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(vacuum_volume_compact), vacuum_compact, 0},
-    {SERVICE "VacuumVolumeCommit", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(vacuum_volume_commit), vacuum_commit, 0},
-    {SERVICE "VacuumVolumeCleanup", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(vacuum_volume_cleanup), vacuum_cleanup, 0},
+    {SERVICE "VacuumVolumeCompact", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(vacuum_volume_compact), vacuum_compact, 0},
+    {SERVICE "VacuumVolumeCommit", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(vacuum_volume_commit), vacuum_commit, 0},
+    {SERVICE "VacuumVolumeCleanup", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(vacuum_volume_cleanup), vacuum_cleanup, 0},
     {0},
 };

@@ -136,7 +136,7 @@ const struct rpc_method volume_calls[] = {
     {SERVICE "VolumeUnmount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
     {SERVICE "VolumeDelete", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
     {SERVICE "VolumeMarkReadonly", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
-    {SERVICE "VolumeMarkWritable", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
+    {SERVICE "VolumeMarkWritable", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
     {SERVICE "VolumeConfigure", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
     {SERVICE "VolumeStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
     {SERVICE "VolumeConsolidateIndex", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate_index, 0},
