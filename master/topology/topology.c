@@ -679,6 +679,8 @@ static int judge_copy(struct topology *t, struct data_node *n, const struct volu
         if (v->replica_count < replica_placement_copies(l->placement))
             return 0;
         /* One more than there should be: a volume on its way to another server, or another cluster's of the same number. */
+        if (r->late && refused_copies_find(&n->refused, r->id) == NULL)
+            return 0; /* its server did not bring it along */
         if (n->standing == STANDING_MEMBER)
             send_away_outsiders(t, r->id, true);
         return n->standing == STANDING_STRANGER ? refuse_copy(t, n, r) : 0;

@@ -134,10 +134,11 @@ def check_disk_and_scrub(c, mix):
         s.calm() if mix == 'dfs:dfs,dfs' else s.wait('both', lambda: len(s.listed(1)) == 2)
         lies_on(c, s, [a, b], files, s.shell('volume.check.disk -slow -resurrectMissingNeedles -apply'))
         volume_on(s, [b], 2)
-        said = s.shell('volume.scrub -mode full')
+        scrub = f'volume.scrub -mode full -node {a.full},{b.full}'
+        said = s.shell(scrub)
         c.ok('a scrub finds nothing', '3 volumes' in said and 'failures' not in said, said)
         dat.flip_bit(b.dats()[2], dat.last_records(b.dats()[2])[1])
-        said = s.shell('volume.scrub -mode full')
+        said = s.shell(scrub)
         c.ok('and then the flipped bit', 'failures on 1 volumes' in said, said)
 
 
@@ -208,9 +209,11 @@ def only_listed_sources(c):
         c.ok('none from itself', 'own source' in refusal(a, 'VolumeCopy', {1: 1, 5: a.full}))
         c.equal("the gRPC port is the master's", refusal(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
         c.equal('nobody has come', select.select([ear], [], [], 0)[0], [])
+        volume_on(s, [a, b], 2)
+        s.wait('a strict set', lambda: not refusal(a, 'VolumeSyncStatus', {1: 2}) and a.sets()[2]['Role'] == 'full')
         s[0].kill()
-        s.wait('the end of the lease', lambda: not a.sets()[1]['Leased'])
-        c.ok('a member in doubt is no source', 'no word from a master' in refusal(a, 'CopyFile', {1: 1, 2: '.dat', 4: 8}))
+        s.wait('the end of the lease', lambda: not a.sets()[2]['Leased'])
+        c.ok('a member in doubt is no source', 'no word from a master' in refusal(a, 'CopyFile', {1: 2, 2: '.dat', 4: 8}))
 
 
 def broken_copies_leave_nothing(c):

@@ -61,6 +61,8 @@ class Mixed(Store):
         super().__init__(dfs, 1, len(servers), **more)
         if master == 'weed':
             self[0].dfs, self[0].options = WEED, WEED_MASTER
+        elif 'weed' in servers:
+            self[0].options.append('-pulseSeconds=5')  # as its servers beat
         for v, kind in zip(self.volume_nodes, servers):
             if kind == 'weed':
                 v.become_weed(WEED)
