@@ -12,8 +12,8 @@ bool census_settled(const struct census *c)
 
 bool census_needs_operator(const struct census *c)
 {
-    return c->with[TRAIT_UNAVAILABLE] > 0 || c->with[TRAIT_BLOCKED] > 0 || c->corrupt_records > 0 || c->braked_by > 0 ||
-           (c->locked && c->with[TRAIT_LACKING] > 0);
+    return c->with[TRAIT_UNAVAILABLE] > 0 || c->with[TRAIT_BLOCKED] > 0 || c->corrupt_records > 0 ||
+           (c->braked_by > 0 && c->with[TRAIT_WAITING] > 0) || (c->locked && c->with[TRAIT_LACKING] > 0);
 }
 
 void census_keep_example(void *examples, const char *text)

@@ -23,6 +23,8 @@ uint32_t count_begin(struct repair *r)
         struct depot *d = r->depots.all[i];
 
         d->now = (struct depot_tally){.heard = depot_is_up(d) && (!d->node->keeps_sets || keeper_hears(d->node))};
+        if (d->now.heard)
+            d->went_ms = 0;
     }
     drain_mark(r);
     for (uint32_t i = 0; i < r->depots.count; i++) {
@@ -59,7 +61,7 @@ static void count_absent(struct repair *r, const struct condition *v, const stru
     } else if (c->away_ms != 0) {
         d->now.absent++;
         d->now.lacking += v->full > 0;
-        d->now.away_ms = c->away_ms;
+        d->went_ms = c->away_ms;
     }
 }
 
@@ -236,7 +238,7 @@ static void tell_absence(struct repair *r, struct depot *d)
     if (d->now.lacking > 0) {
         struct census_server absent = {.volumes = d->now.lacking};
 
-        absent.since_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->now.away_ms) / 1000;
+        absent.since_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->went_ms) / 1000;
         memcpy(absent.url, d->url, sizeof absent.url);
         list_server(&r->round.census.absent, &absent);
     }
@@ -303,8 +305,8 @@ void count_end(struct repair *r)
         tell_absence(r, d);
         tell_records(r, d);
         tell_drain(r, d);
-        if (d->now.away_ms > last_went_ms)
-            last_went_ms = d->now.away_ms;
+        if (d->went_ms > last_went_ms)
+            last_went_ms = d->went_ms;
     }
     set_brake(r, last_went_ms);
     r->round.census.volumes = sets > r->round.deleted ? sets - r->round.deleted : 0;

@@ -147,7 +147,7 @@ bool depot_has_room(const struct depot *d, uint64_t bytes)
 
 static bool went_within(const struct depot *d, uint64_t at_ms, uint64_t window_ms)
 {
-    return d->now.absent > 0 && !d->now.draining && d->now.away_ms <= at_ms && at_ms - d->now.away_ms <= window_ms;
+    return d->went_ms != 0 && !d->now.draining && d->went_ms <= at_ms && at_ms - d->went_ms <= window_ms;
 }
 
 static bool rack_went(const struct depots *ds, const struct data_node *of, uint64_t at_ms, uint64_t window_ms)

@@ -22,7 +22,6 @@ struct depot_tally {
     uint64_t done_bytes; /* of those that come in */
     struct promise promised;
     uint32_t absent, lacking; /* copies that are away with it; those of them whose volume is served all the same */
-    uint64_t away_ms;
     uint32_t lost, lost_place; /* copies in folders that it has no more; the newest of those folders */
     uint32_t to_drain;
     uint64_t corrupt, mended;
@@ -36,6 +35,7 @@ struct depot {
     struct promise trial;         /* while a drain or a balance is thought through; else zeros */
     uint32_t trial_cursor;        /* among its volumes */
     uint32_t rank;                /* as a target, while one is chosen */
+    uint64_t went_ms;             /* when it went with copies, though they may be replaced by now; 0 = it is there */
     uint64_t failed_ms;           /* when a copy could last not be made here; 0 = never */
     uint64_t progress_ms;         /* when its fills last got on, or there were none */
     struct {
@@ -62,7 +62,7 @@ void depots_release(struct depots *ds);
 void depots_sort(struct depots *ds);
 /* Forgets what was only thought through. */
 void depots_end_trial(struct depots *ds);
-/* How many servers went in the window_ms up to at_ms and are missed still, if they are a quarter of all and three at least, or all
+/* How many servers went in the window_ms up to at_ms and are away still, if they are a quarter of all and three at least, or all
  * of a rack of several; else 0. */
 uint32_t depots_mass_loss(const struct depots *ds, uint64_t at_ms, uint64_t window_ms);
 

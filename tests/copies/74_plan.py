@@ -5,6 +5,7 @@ it waits"""
 import json
 import os
 import random
+import re
 import subprocess
 
 import beside  # noqa: F401
@@ -93,6 +94,28 @@ def a_server_is_waited_for_but_not_a_lost_folder(c):
         check_files(c, s, files, 2)
 
 
+def the_last_copies_go_first_and_two_at_a_time(c):
+    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+        away = s.volume_nodes[0]
+        three, two = fill(s, 4, '002', count=1), fill(s, 1, '001', f'dataNode={away.volume}')
+        s.calm().add_server().start()
+        s.settled()
+        away.end()
+        s.wait('it to be out', lambda: not any(away.volume in x['Full'] for x in s.sets().values()))
+        before, at_once = len(s[0].log_text()), set()
+        s.command('repair', '-now')
+
+        def all_made():
+            at_once.add(sum(len(x['Filling']) for x in s.sets().values() if x['Replication'] == '002'))
+            return s.copies()['Settled']
+        s.wait('the repair', all_made)
+        first = re.search(r'volume (\d+) at \S+ is being filled', s[0].log_text()[before:])
+        c.equal('the first', s.sets()[int(first[1])]['Replication'], '001')
+        c.ok('two at a time', max(at_once) <= 2, at_once)
+        check_files(c, s, three, 3)
+        check_files(c, s, two, 2)
+
+
 def a_rack_loses_power(c):
     with Store(o.dfs, servers=['r1', 'r1', 'r2', 'r3'], master_options=['-repairDelay=4s']).up() as s:
         rack = s.volume_nodes[:2]
@@ -134,7 +157,6 @@ def a_drain_outlives_its_leader(c):
         s.add_server().start()
         s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', leaves.volume)[0] == 0)
         s.leader().kill()
-        c.ok('two copies at a time', s.holds(lambda: sum(len(x['Filling']) for x in s.sets().values()) <= 2, 0.5))
         pairs |= fill(s, 1)
         told(s, f'{leaves.volume} is drained and may be stopped')
         status, said = dfs(s, 'volume drain', leaves.volume)
@@ -189,7 +211,6 @@ def a_target_that_fails_is_given_up(c):
         files, volume = one_volume(s)
         bad = s.add_server().start()
         s.settled()
-        s.wait('it to attend', lambda: bad.status().get('Version'))
         os.mkdir(os.path.join(bad.data, s.volume_nodes[0].dats()[volume].name))
         s.volume_nodes[0].end()
         told(s, f'{bad.volume} failed')
@@ -218,7 +239,7 @@ def an_operator_has_the_lock(c):
 
 
 def a_mixed_set_loses(c, which):
-    with Store(o.dfs, servers=2, master_options=SOON) as s:
+    with Store(o.dfs, servers=2, master_options=[*SOON, '-pulseSeconds=5']) as s:
         servers = {'dfs': s.volume_nodes[0], 'weed': s.volume_nodes[1].become_weed(WEED)}
         files, volume = one_volume(s.up())
         spare = s.add_server().start()
@@ -231,5 +252,5 @@ checks = Checks()
 side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
                       copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
                       a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
-                      (a_mixed_set_loses, 'weed')], at_once=11)
+                      (a_mixed_set_loses, 'weed'), the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
 checks.done()

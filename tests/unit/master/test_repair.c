@@ -1,0 +1,175 @@
+/* The pure parts of the planner: which copy is kept, when the brake holds, what an operator is told. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "master/repair/census.h"
+#include "master/repair/condition.h"
+#include "master/repair/depots.h"
+#include "master/repair/history.h"
+#include "needle/check.h"
+
+#define SERVERS 16u
+#define GENERATION 5u
+
+static struct data_node nodes[SERVERS];
+static char said[16384];
+
+static void append(void *arg, const char *text)
+{
+    (void)arg;
+    snprintf(said + strlen(said), sizeof said - strlen(said), "%s\n", text);
+}
+
+static const struct speaker *listener(void)
+{
+    static const struct speaker s = {600, append, NULL};
+
+    said[0] = '\0';
+    return &s;
+}
+
+/* Of replication 001.  A letter a copy: Full, Unchecked, Corrupt, Weed, Gone; outside: old, larger, newer. */
+static const struct condition *volume_of(const char *letters)
+{
+    static struct copy_report reports[SERVERS];
+    static struct replica replicas[SERVERS];
+    static struct condition v;
+
+    v.survey = (struct survey){.set = {.generation = GENERATION, .replication = 1}, .wanted = 2};
+    v.survey.set.flags = strchr(letters, 'W') != NULL ? SET_IS_LOOSE : 0;
+    for (uint32_t i = 0; letters[i] != '\0'; i++) {
+        char c = letters[i];
+        enum copy_role role = c < 'a' ? ROLE_FULL : ROLE_OUTSIDE;
+
+        nodes[i] = (struct data_node){0};
+        reports[i] = (struct copy_report){.generation = GENERATION + (c == 'n'), .corrupt = c == 'C'};
+        reports[i].state = c == 'U' ? DFS_PB__COPY_STATE__COPY_UNCHECKED : DFS_PB__COPY_STATE__COPY_SOUND;
+        replicas[i] = (struct replica){.file_count = c == 'l' ? 11 : 10};
+        v.survey.copies[v.survey.count++] = (struct surveyed_copy){
+            .role = role, .node = &nodes[i], .replica = &replicas[i], .report = &reports[i], .heard = c != 'G', .foreign = c == 'W'};
+        agreed_set_put(&v.survey.set, i + 1, role);
+    }
+    condition_judge(&v);
+    return &v;
+}
+
+static void the_better_copy_never_goes(void **state)
+{
+    static const struct {
+        const char *copies;
+        bool last_may_go;
+    } cases[] = {{"FFF", true},  {"FFo", true},  {"FFC", true},  {"CCC", true},  {"FFl", true},  {"FWo", true},  {"CCF", false},
+                 {"CCo", false}, {"FUF", false}, {"FGo", false}, {"FFn", false}, {"FWl", false}, {"FWF", false}, {"FFW", false}};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        const struct condition *v = volume_of(cases[i].copies);
+
+        if ((condition_is_checked(v) && condition_why_keep(v, &v->survey.copies[2]) == NULL) != cases[i].last_may_go)
+            fail_msg("%s", cases[i].copies);
+    }
+}
+
+/* A letter a server: . is there, x has just gone, o went long ago.  Blanks part the racks. */
+static uint32_t mass_loss(const char *letters)
+{
+    struct depots ds = {0};
+    uint32_t rack = 0, went;
+
+    for (const char *c = letters; *c != '\0'; c++) {
+        struct data_node *n = &nodes[ds.count];
+
+        rack += *c == ' ';
+        if (*c == ' ')
+            continue;
+        snprintf(n->url, sizeof n->url, "s%u", ds.count);
+        snprintf(n->rack, sizeof n->rack, "r%u", rack);
+        assert_non_null(depots_of(&ds, n));
+        n->depot->now.heard = *c == '.';
+        n->depot->went_ms = *c == 'x' ? 950 : *c == 'o' ? 800 : 0;
+    }
+    went = depots_mass_loss(&ds, 1000, 100);
+    depots_release(&ds);
+    return went;
+}
+
+static void the_brake_is_for_a_quarter_or_a_rack(void **state)
+{
+    (void)state;
+    assert_int_equal(mass_loss("xx.."), 0);
+    assert_int_equal(mass_loss("xxo."), 0);
+    assert_int_equal(mass_loss("xxx........."), 3);
+    assert_int_equal(mass_loss("xxx.........."), 0);
+    assert_int_equal(mass_loss("xx .........."), 2);
+    assert_int_equal(mass_loss("x. x. ......."), 0);
+    assert_int_equal(mass_loss("x . ."), 0);
+}
+
+static void a_copy_needs_a_slot_and_its_bytes_in_one_folder(void **state)
+{
+    struct node_uuid folders[] = {{.room_bytes = 600}, {.room_bytes = 1000}};
+    struct depot d = {.node = &nodes[0]};
+
+    (void)state;
+    nodes[0] = (struct data_node){.up = true, .keeps_sets = true, .max_volumes = 2, .uuids = folders, .uuid_count = 2,
+                                  .disk_total_bytes = 9000, .disk_free_bytes = 1600};
+    assert_int_equal(depot_best_folder(&d), 1);
+    assert_true(depot_has_room(&d, 800));
+    assert_false(depot_has_room(&d, 990));
+    d.now.promised = (struct promise){800, 1};
+    assert_false(depot_has_room(&d, 800));
+    assert_true(depot_has_room(&d, 8));
+    d.now.promised.slots++;
+    assert_false(depot_has_room(&d, 8));
+}
+
+static void a_repair_is_told_in_sentences(void **state)
+{
+    struct census c = {.volumes = 40, .with = {[TRAIT_LACKING] = 12, [TRAIT_FILLING] = 2}, .bytes_per_s = 48u << 20,
+                       .left_bytes = 17ull << 30, .absent = {{{"10.0.0.7:8080", 12, 120, 0}}, 1}};
+
+    (void)state;
+    census_words(&c, listener());
+    assert_string_equal(said, "12 volumes have one copy less since 1970-01-01 00:02:00 UTC (8 min), when 10.0.0.7:8080 went.\n"
+                              "Copies are being made again at 48.0 MB/s, about 6 min left.\nNothing is lost.\n");
+    assert_false(census_settled(&c) || census_needs_operator(&c));
+    c.corrupt_records = 1;
+    census_words(&c, listener());
+    assert_null(strstr(said, "Nothing is lost"));
+    assert_true(census_needs_operator(&c));
+}
+
+static void a_loss_is_remembered_through_many_restarts(void **state)
+{
+    static struct history h;
+
+    (void)state;
+    history_note(&h, 1, &(struct event){EVENT_FOLDER_LOST, "a:1", 0, 3, NULL});
+    for (uint32_t i = 0; i < HISTORY_LINES_MAX + 2; i++)
+        history_note(&h, 2, &(struct event){EVENT_BACK, "b:1", 0, 0, NULL});
+    for (uint32_t i = 0; i < 1000; i++)
+        history_note(&h, 60 + i, &(struct event){EVENT_MADE, "c:1", 7 + i, 1, NULL});
+    history_words(&h, listener());
+    assert_int_equal(h.count, HISTORY_LINES_MAX);
+    assert_ptr_equal(strstr(said, "1970-01-01 00:00:01 UTC: a:1 lost a folder with 3 copies.\n"), said);
+    assert_non_null(strstr(said, "00:01:00 UTC, within 16 min: c:1 made 1000 missing copies again (first volume 7).\n"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_better_copy_never_goes),
+        cmocka_unit_test(the_brake_is_for_a_quarter_or_a_rack),
+        cmocka_unit_test(a_copy_needs_a_slot_and_its_bytes_in_one_folder),
+        cmocka_unit_test(a_repair_is_told_in_sentences),
+        cmocka_unit_test(a_loss_is_remembered_through_many_restarts),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
