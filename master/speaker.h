@@ -16,6 +16,7 @@ struct phrase {
     char text[80];
 };
 
+/* Cut to SENTENCE_MAX. */
 void sayf(const struct speaker *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* As `say`: adds a text to the open array of a struct jsonw; a paragraph of HTML to a struct metric_text. */
 void say_in_json(void *jsonw, const char *text);

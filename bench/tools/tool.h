@@ -1,4 +1,4 @@
-/* `dfs upload`, `dfs download`, `dfs delete`, `dfs cluster` and their like: small clients of a running store.  Used by conf only. */
+/* `dfs upload`, `dfs download`, `dfs cluster` and their like: small clients of a running store.  Used by conf only. */
 #ifndef DFS_BENCH_TOOLS_TOOL_H
 #define DFS_BENCH_TOOLS_TOOL_H
 

@@ -64,7 +64,8 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
         sayf(s, "%s is not up, or has no copy of volume %u.", url, set->volume_id);
         return DFS_ENOTFOUND;
     }
-    if (copy_serves(copy) && (set->flags & SET_IS_UNSURE) == 0 && (!v->loose || agreed_set_count(set, ROLE_FULL) == 1 || v->foreign)) {
+    if (copy_serves(copy) && (set->flags & SET_IS_UNSURE) == 0 &&
+        (!v->loose || agreed_set_count(set, ROLE_FULL) == 1 || v->foreign)) {
         sayf(s, "The copy of volume %u on %s counts%s.", set->volume_id, url, apply ? "" : " already");
         return 0;
     }

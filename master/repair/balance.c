@@ -68,7 +68,6 @@ static bool takes_part(const struct depot *d)
     return depot_is_open(d) && keeper_hears(d->node);
 }
 
-/* Within its rack first, which every placement allows. */
 static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const struct data_node *a, const struct data_node *b))
 {
     struct depot **all = p->repair->depots.all, *from = all[source];
@@ -84,6 +83,7 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
     return false;
 }
 
+/* From the fullest server that can give; within its rack first, which every placement allows. */
 static bool plan_one(struct planning *p)
 {
     struct depots *ds = &p->repair->depots;

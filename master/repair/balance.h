@@ -1,7 +1,7 @@
 /* Evening out the servers of each data center, by the share of its room that each has filled: the bytes of its copies against those
  * and its free disk.  A move never makes a placement worse, and never leaves its target fuller than its source was.
  *
- * The moves are noted on the docket, so a balance ends with its leader.  Belongs to the master's loop; for a planner that is ready. */
+ * The moves are noted on the docket, so a balance ends with its leader.  Belongs to the master's loop; the planner is ready. */
 #ifndef DFS_MASTER_REPAIR_BALANCE_H
 #define DFS_MASTER_REPAIR_BALANCE_H
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "master/repair/drain.h"
-#include "master/repair/foreign.h"
+#include "master/repair/loose_copy.h"
 #include "master/repair/step.h"
 #include "needle/crc.h"
 
@@ -158,7 +158,7 @@ static unsigned update_concern(struct repair *r, struct concern *c, const struct
         traits |= TRAIT(MOVING);
         r->round.census.balance_moves++;
     }
-    if (c->asked != NULL && (foreign_copy_watch(r, v) || (v->survey.changing && v->filling == 0))) {
+    if (c->asked != NULL && (loose_copy_watch(r, v) || (v->survey.changing && v->filling == 0))) {
         planner_book(v, c->asked, 0);
         traits |= TRAIT(FILLING);
     }

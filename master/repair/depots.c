@@ -79,7 +79,7 @@ bool depot_is_up(const struct depot *d)
     return d->node != NULL && d->node->up;
 }
 
-double depot_bytes(const struct depot *d)
+static double depot_bytes(const struct depot *d)
 {
     return (double)d->node->stored_bytes + (double)d->now.promised.bytes + (double)d->trial.bytes;
 }

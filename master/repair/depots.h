@@ -66,9 +66,9 @@ void depots_end_trial(struct depots *ds);
  * of a rack of several; else 0. */
 uint32_t depots_mass_loss(const struct depots *ds, uint64_t at_ms, uint64_t window_ms);
 
+/* Whether its heartbeats come. */
 bool depot_is_up(const struct depot *d);
-/* Of one that is up: the bytes of its copies, with those promised; what it could hold at most; the first by the second. */
-double depot_bytes(const struct depot *d);
+/* Of one that is up: the bytes that it could hold at most; the share of them that its copies take, with those promised. */
 double depot_capacity(const struct depot *d);
 double depot_fullness(const struct depot *d);
 /* Whether it is up and takes new data. */

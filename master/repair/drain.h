@@ -1,5 +1,5 @@
-/* Draining a volume server.  Its folders are marked in the log, and that is all: a copy in such a folder counts for no placement, so
- * the planner makes another one and then retires it.  Belongs to the master's loop. */
+/* Draining a volume server.  Its folders are marked in the log, and that is all: a copy in such a folder counts for no placement,
+ * so the planner makes another one and then retires it.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_REPAIR_DRAIN_H
 #define DFS_MASTER_REPAIR_DRAIN_H
 

@@ -20,19 +20,19 @@
 struct concern {
     uint32_t volume_id;
     uint8_t urgency;
-    uint8_t failures;     /* copies that could not be made, in a row */
-    bool touched;         /* since it was counted */
-    bool lacking;         /* when its last fill was asked for */
-    bool in_sums;         /* it stays, though it is well: each round must count it */
-    uint8_t planned;      /* fills under way that were asked for here */
-    uint16_t traits;      /* as it was counted */
-    uint16_t outcome;     /* traits that its last step has added */
-    uint32_t rest_rounds; /* for which that outcome stands */
-    uint32_t resigned_place; /* of a copy that has just gone OUT at its own wish, for the history; or 0 */
-    uint32_t unfilled_place; /* of a new copy that went before it was whole, and is not worth a wait; or 0 */
-    uint64_t lacking_ms;  /* since when; 0 = it is not */
-    uint64_t held_ms;     /* when it was found, or an operator deleted or brought a copy; 0 = not lately */
-    uint64_t retry_ms;    /* no copy is begun before */
+    uint8_t failures;            /* copies that could not be made, in a row */
+    uint8_t planned;             /* fills under way that were asked for here */
+    bool touched;                /* since it was counted */
+    bool lacking;                /* when its last fill was asked for */
+    bool in_sums;                /* it stays, though it is well: each round must count it */
+    uint16_t traits;             /* as it was counted */
+    uint16_t outcome;            /* traits that its last step has added */
+    uint32_t rest_rounds;        /* for which that outcome stands */
+    uint32_t resigned_place;     /* of a copy that has just gone OUT at its own wish, for the history; or 0 */
+    uint32_t unfilled_place;     /* of a new copy that went before it was whole, and is not worth a wait; or 0 */
+    uint64_t lacking_ms;         /* since when; 0 = it is not */
+    uint64_t held_ms;            /* when it was found, or an operator deleted or brought a copy; 0 = not lately */
+    uint64_t retry_ms;           /* no copy is begun before */
     struct data_node *asked;     /* where its last fill was asked for */
     struct data_node *failed;    /* where the last one failed */
     struct data_node *from, *to; /* its move of a balance */
@@ -63,7 +63,7 @@ struct repair {
     struct history history;
     struct depots depots;
     uint64_t mended_records;
-    LIST_HEAD(, foreign_copy) foreign_copies;
+    LIST_HEAD(, loose_copy) loose_copies;
 
     /* All below is of one reign. */
     uint64_t reign; /* 0 while the keeper does not rule */

@@ -7,7 +7,7 @@
 #include "master/lookup.h"
 #include "master/repair/balance.h"
 #include "master/repair/count.h"
-#include "master/repair/foreign.h"
+#include "master/repair/loose_copy.h"
 #include "master/repair/step.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -210,7 +210,7 @@ void repair_update(struct repair *r)
 
     if (reign == r->reign)
         return;
-    foreign_copies_cancel(r);
+    loose_copies_cancel(r);
     id_table_release(&r->docket);
     memset((char *)r + offsetof(struct repair, reign), 0, sizeof *r - offsetof(struct repair, reign));
     r->reign = reign;

@@ -4,7 +4,7 @@
 #include "master/repair/step.h"
 
 #include "master/repair/choice.h"
-#include "master/repair/foreign.h"
+#include "master/repair/loose_copy.h"
 #include "needle/check.h"
 
 /* Fills into a server that have all stood still for so long are given up. */
@@ -103,7 +103,8 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
 static bool give_up_stuck_filler(const struct step *s)
 {
     SURVEY_EACH(c, &s->volume->survey) {
-        bool stuck = c->report->state == DFS_PB__COPY_STATE__COPY_STUCK && c->report->generation == s->volume->survey.set.generation;
+        bool stuck = c->report->state == DFS_PB__COPY_STATE__COPY_STUCK &&
+                     c->report->generation == s->volume->survey.set.generation;
 
         if (!copy_fills(c) || (!stuck && planner_now_ms(s->repair) - c->node->depot->progress_ms < STALL_MS))
             continue;
@@ -173,7 +174,7 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
     if (there != NULL && copy_strays(there) && copy_is_lost(there))
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     if (v->foreign || !target->keeps_sets)
-        rc = foreign_copy_begin(s->repair, v, target);
+        rc = loose_copy_begin(s->repair, v, target);
     else if (there != NULL && there->replica != NULL)
         rc = keeper_fill(k, s->id, there->place);
     else
@@ -192,7 +193,7 @@ static struct data_node *search(const struct step *s, struct choice *choice, str
     struct data_node *target = v->foreign ? NULL : choice_target(s->repair, choice, goal);
 
     s->repair->round.searches++;
-    if (target != NULL || !foreign_copy_is_safe(s->repair, v))
+    if (target != NULL || !loose_copy_is_safe(s->repair, v))
         return target;
     choice->by_volume_copy = true;
     return choice_target(s->repair, choice, goal);
@@ -202,7 +203,7 @@ static const char *why_no_copy(const struct step *s)
 {
     if ((s->volume->survey.set.flags & SET_IS_UNSURE) != 0)
         return "the masters' log was lost, and a server that is away may know more. Start it, or use `dfs volume accept`";
-    if (s->volume->foreign && !foreign_copy_is_safe(s->repair, s->volume))
+    if (s->volume->foreign && !loose_copy_is_safe(s->repair, s->volume))
         return "it has a copy on a server of SeaweedFS or an older dfs. Use volume.fix.replication or volume.move of `weed shell`";
     return NULL;
 }
@@ -271,7 +272,7 @@ unsigned step_take(struct repair *r, struct concern *c, const struct condition *
 {
     struct step s = {r, c, v, c->volume_id, planner_speaker(r, &r->round.census.blocked)};
 
-    if ((v->traits & TRAIT(CHANGING)) != 0 || give_up_stuck_filler(&s) || foreign_copy_watch(r, v))
+    if ((v->traits & TRAIT(CHANGING)) != 0 || give_up_stuck_filler(&s) || loose_copy_watch(r, v))
         return TRAIT(CHANGING);
     if (r->round.census.locked || r->master->draining || is_in_other_hands(&s))
         return 0;

@@ -25,6 +25,7 @@ struct placement {
     uint32_t kept;  /* servers that have a copy already */
 };
 
+/* Racks of one name in two data centers are two racks. */
 bool placement_same_data_center(const struct data_node *a, const struct data_node *b);
 bool placement_same_rack(const struct data_node *a, const struct data_node *b);
 /* Whether n is one of the servers; whether it runs on the host of one of them. */

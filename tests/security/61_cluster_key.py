@@ -6,7 +6,7 @@ import signal
 
 import beside  # noqa: F401
 from keys import Keys, keys_in, proof, write_private
-from kit import VolumeServer, ask, form, metric, nodes_of
+from kit import VolumeServer, ask, form, metric, nodes_of, run
 from rig import Checks, arguments, free_port
 
 from cluster.nodes import Cluster, json_of
@@ -75,6 +75,8 @@ with Cluster(o.dfs, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.m
             3 * [401])
     g.wait('`dfs cluster` without the key to be told so', lambda: 'cluster.key_file' in g.command('transfer')[1])
     g.wait('`dfs cluster` with the key', lambda: g.command('transfer', k.option)[0] == 0)
+    c.equal('orders about copies without it', [ask(g[0].master, '/vol/' + x)[0] for x in ('repair', 'balance', 'drain', 'accept')], 4 * [401])
+    g.wait('`dfs balance` with it', lambda: run([o.dfs, 'balance', '-master=' + g.masters, k.option])[0] == 0)
 
     stranger = VolumeServer(o.dfs, g.masters, wait=False)
     c.ok('a volume server without the key is told what is missing', stranger.says("needs the cluster's key"), stranger.log_text())

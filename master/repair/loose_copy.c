@@ -1,4 +1,4 @@
-#include "master/repair/foreign.h"
+#include "master/repair/loose_copy.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,15 +12,15 @@
 /* By then a heartbeat has named the new copy. */
 #define REPORTED_MS 10000u
 
-struct foreign_copy {
+struct loose_copy {
     struct repair *repair;
     uint32_t volume_id;
     struct data_node *target;
     struct grpc_call *call; /* NULL: we have cancelled it */
-    LIST_ENTRY(foreign_copy) entry;
+    LIST_ENTRY(loose_copy) entry;
 };
 
-bool foreign_copy_is_safe(const struct repair *r, const struct condition *v)
+bool loose_copy_is_safe(const struct repair *r, const struct condition *v)
 {
     if (!v->loose || v->full == 0 || v->full >= v->survey.wanted)
         return false;
@@ -41,7 +41,7 @@ static void on_progress(struct grpc_call *call, struct bytes message)
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
-    struct foreign_copy *f = grpc_call_user(call);
+    struct loose_copy *f = grpc_call_user(call);
     struct repair *r = f->repair;
     struct concern *c = f->call != NULL ? planner_touch(r, f->volume_id) : NULL;
     char why[200];
@@ -87,15 +87,15 @@ static void send_request(struct grpc_call *call, const struct condition *v)
         grpc_call_cancel(call);
 }
 
-int foreign_copy_begin(struct repair *r, const struct condition *v, struct data_node *target)
+int loose_copy_begin(struct repair *r, const struct condition *v, struct data_node *target)
 {
     static const struct grpc_call_ops ops = {.on_message = on_progress, .on_closed = on_closed};
     uint32_t deadline_ms = (uint32_t)min_u64(COPY_MS + v->bytes / 1024, INT32_MAX);
-    struct foreign_copy *f = calloc(1, sizeof *f);
+    struct loose_copy *f = calloc(1, sizeof *f);
     struct grpc_channel *ch = NULL;
     int rc = f != NULL ? data_node_leader_channel(target, r->master->loop, &ch) : DFS_ENOMEM;
 
-    CHECK(foreign_copy_is_safe(r, v));
+    CHECK(loose_copy_is_safe(r, v));
     if (rc == 0)
         rc = grpc_call_start(ch, "/volume_server_pb.VolumeServer/VolumeCopy", &ops, f, deadline_ms, &f->call);
     if (rc != 0) {
@@ -105,36 +105,36 @@ int foreign_copy_begin(struct repair *r, const struct condition *v, struct data_
     f->repair = r;
     f->volume_id = v->survey.set.volume_id;
     f->target = target;
-    LIST_INSERT_HEAD(&r->foreign_copies, f, entry);
+    LIST_INSERT_HEAD(&r->loose_copies, f, entry);
     send_request(f->call, v);
     return 0;
 }
 
-static void cancel(struct foreign_copy *f)
+static void cancel(struct loose_copy *f)
 {
     if (f->call != NULL)
         grpc_call_cancel(f->call);
     f->call = NULL;
 }
 
-bool foreign_copy_watch(struct repair *r, const struct condition *v)
+bool loose_copy_watch(struct repair *r, const struct condition *v)
 {
-    struct foreign_copy *f;
+    struct loose_copy *f;
 
-    LIST_FOREACH(f, &r->foreign_copies, entry) {
+    LIST_FOREACH(f, &r->loose_copies, entry) {
         if (f->volume_id != v->survey.set.volume_id)
             continue;
-        if (!foreign_copy_is_safe(r, v) && condition_copy_at(v, f->target) == NULL) /* else it is done but for its answer */
+        if (!loose_copy_is_safe(r, v) && condition_copy_at(v, f->target) == NULL) /* else it is done but for its answer */
             cancel(f);
         return true;
     }
     return false;
 }
 
-void foreign_copies_cancel(struct repair *r)
+void loose_copies_cancel(struct repair *r)
 {
-    struct foreign_copy *f;
+    struct loose_copy *f;
 
-    LIST_FOREACH(f, &r->foreign_copies, entry)
+    LIST_FOREACH(f, &r->loose_copies, entry)
         cancel(f);
 }

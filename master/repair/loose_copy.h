@@ -2,18 +2,18 @@
  *
  * Such a copy gets no write that comes meanwhile.  But a loose set that lacks a copy takes neither writes nor deletes, so the call
  * is made only then, and is cancelled when the set gets whole without it.  Belongs to the master's loop. */
-#ifndef DFS_MASTER_REPAIR_FOREIGN_H
-#define DFS_MASTER_REPAIR_FOREIGN_H
+#ifndef DFS_MASTER_REPAIR_LOOSE_COPY_H
+#define DFS_MASTER_REPAIR_LOOSE_COPY_H
 
 #include "master/repair/planner.h"
 
 /* Whether the set is loose, lacks a copy, and has a member on a server that keeps sets, be it away. */
-bool foreign_copy_is_safe(const struct repair *r, const struct condition *v);
+bool loose_copy_is_safe(const struct repair *r, const struct condition *v);
 /* Errors as with data_node_leader_channel() and grpc_call_start(). */
-int foreign_copy_begin(struct repair *r, const struct condition *v, struct data_node *target);
+int loose_copy_begin(struct repair *r, const struct condition *v, struct data_node *target);
 /* Whether one of that volume is under way; it is cancelled if it is safe no longer. */
-bool foreign_copy_watch(struct repair *r, const struct condition *v);
+bool loose_copy_watch(struct repair *r, const struct condition *v);
 /* This master leads no more. */
-void foreign_copies_cancel(struct repair *r);
+void loose_copies_cancel(struct repair *r);
 
 #endif
