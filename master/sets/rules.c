@@ -284,7 +284,7 @@ static void judge_deleted(const struct survey *s, struct verdict *v)
     bool remains = s->set.count > 0;
 
     SURVEY_EACH(c, s) {
-        if (c->role == ROLE_OUTSIDE && c->report->generation == 0)
+        if (c->role == ROLE_OUTSIDE && (c->report->generation == 0 || c->brought))
             continue;
         remains = true;
         if (!c->heard)
@@ -481,6 +481,9 @@ void rules_adopt(const struct survey *s, const struct agreed_set *told, struct v
     *out = (struct verdict){.set = *told};
     out->set.collection = s->collection;
     out->set.replication = s->replication;
+    SURVEY_EACH(c, s) /* servers do not keep who is awaited */
+        if (role_now(out, c) == ROLE_OUTSIDE && (c->role != ROLE_OUTSIDE || c->report->generation != 0))
+            agreed_set_put(&out->set, c->place, ROLE_AWAITED);
     if (told->generation <= s->set.generation) /* ours was never told */
         out->set.generation = s->set.generation + 1;
     set_flag(out, SET_IS_TOLD | SET_WAS_STRICT, true);
@@ -554,7 +557,7 @@ int rules_accept(const struct survey *s, uint32_t place, struct verdict *out)
     const struct surveyed_copy *chosen = survey_copy(s, place);
     bool foreign = false;
 
-    if (chosen == NULL || !is_of_use(chosen) || (chosen->replica == NULL && !chosen->reported))
+    if (chosen == NULL || !chosen->heard || (chosen->replica == NULL && !(chosen->reported && is_of_use(chosen))))
         return DFS_ENOTFOUND;
     if (!stays(s, chosen) && count_staying(s) > 0)
         return DFS_EDENIED;

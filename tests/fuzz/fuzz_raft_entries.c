@@ -15,11 +15,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(bytes_eq(codec_written(&out), bytes_of(data, size)));
         codec_release(&out);
     }
+    if (size % 2 == 1) { /* sets need a level and places, which chance is slow to make */
+        agreed_apply(&state, &(struct entry){ENTRY_LEVEL, .level = LEVEL_SETS});
+        for (uint32_t number = 1; number <= 40; number++)
+            agreed_apply(&state, &(struct entry){ENTRY_PLACE, .place = {.number = number}});
+    }
     agreed_apply_bytes(&state, bytes_of(data, size));
     for (uint32_t i = 0; i < state.plan_count; i++)
         CHECK(agreed_plan(&state, state.plans[i].volume_id) == &state.plans[i] && state.plans[i].volume_id <= state.ids.max_volume_id);
     for (uint32_t i = 0; i < state.lock_count; i++)
         CHECK(agreed_lock(&state, state.locks[i].name) == &state.locks[i]);
+    for (struct agreed_set set = {0}; agreed_sets_next(&state.sets, set.volume_id, &set);)
+        CHECK(set.generation != 0 && agreed_set_is_sound(&set));
     agreed_encode(&state, &out);
     CHECK(agreed_apply_bytes(&again, codec_written(&out)) == 0 && agreed_digest(&again) == agreed_digest(&state));
     codec_release(&out);

@@ -64,8 +64,8 @@ def wait_for_assign(master):
     return master.assign()
 
 
-for released in sorted(glob.glob(os.path.join(FIXTURES, 'released', '*', ''))):
-    name = os.path.basename(released.rstrip('/'))
+for released in sorted(map(os.path.dirname, glob.glob(os.path.join(FIXTURES, 'released', '*', 'files.json')))):
+    name = os.path.basename(released)
     for swap in (False, True):
         folder = os.path.join(temp_folder(), 'copy')
         shutil.copytree(released, folder)

@@ -1,0 +1,175 @@
+#!/usr/bin/env python3
+"""The masters' side of replica sets: who goes out and comes in, leases, look-ups, deleted volumes, and logs that were lost.
+it waits"""
+import json
+import pathlib
+import shutil
+
+import beside  # noqa: F401
+from kit import ask
+from rig import Checks, arguments, free_port
+
+from copies.dat import volume_of
+from cluster.nodes import side_by_side
+from copies.store import Store
+
+o = arguments(__doc__)
+checks = Checks()
+
+
+def store(masters=1, servers=2):
+    return Store(o.dfs, masters, servers, ['-repairDelay=1h']).up()
+
+
+def members(s, fid, *servers):
+    """Waits until they are the full members, and look-ups say so."""
+    s.wait(f'a set of {servers}', lambda: set(s.full(volume_of(fid))) == set(s.listed(volume_of(fid))) == set(servers))
+
+
+def looked_up(master, fid):
+    return ask(master.master, f'/dir/lookup?volumeId={volume_of(fid)}')[0]
+
+
+def delete_without(s, fid, away, stays):
+    away.kill()
+    members(s, fid, stays)
+    s.wait('the delete', lambda: stays.delete(fid) in (202, 404))
+
+
+def a_stale_copy_is_listed_by_no_master(c):
+    with store(3) as s:
+        fid = s.put(b'x')
+        a, b = s.calm().volume_nodes
+        s.leader().restart()
+        delete_without(s, fid, b, a)
+        c.equal('it is awaited', s.sets()[volume_of(fid)]['Awaited'], [b.volume])
+        a.kill()
+        b.start()
+        s.settled()
+        s.wait('503 from all masters', lambda: {looked_up(n, fid) for n in s.nodes} == {503})
+        c.ok('the last full member stays', s.holds(lambda: s.full(volume_of(fid)) == [a] and not s.listed(volume_of(fid)), 4))
+        a.start()
+        members(s, fid, a, b)
+        c.equal('the delete has reached it', s.calm() and b.read(fid), 404)
+
+
+def no_lease_without_a_majority(c):
+    with store(3) as s:
+        volume = volume_of(s.put(b'x'))
+        followers = s.calm().followers()
+        for n in followers:
+            n.freeze()
+
+        def leases():
+            return any(v.sets().get(volume, {}).get('Leased') for v in s.volume_nodes)
+        s.wait('the end of the leases', lambda: not leases())
+        c.ok('none comes back', s.holds(lambda: not leases(), 1.5))
+        followers[0].thaw()
+        s.calm()
+
+
+def a_silent_server_is_left(c):
+    with store(servers=3) as s:
+        fid = s.put(b'x')
+        a, b = s.calm().full(volume_of(fid))
+        b.freeze()
+        c.ok('a write fails', a.write(fid, b'y') >= 500)
+        members(s, fid, a)
+        c.ok('new files go elsewhere', b not in s.full(volume_of(s.put(b'z'))))
+        b.thaw()
+        members(s, fid, a, b)
+        s.wait('an overwrite', lambda: b.write(fid, b'w') == 201)
+
+
+def a_folder_keeps_its_place_at_a_new_address(c):
+    with store() as s:
+        fid = s.put(b'x')
+        a, b = s.calm().volume_nodes
+        c.equal('it stops', b.end(), 0)
+        members(s, fid, a)
+        b.port, b.grpc = free_port(), free_port()
+        b.volume = b.master = f'{b.host}:{b.port}'
+        b.start()
+        members(s, fid, a, b)
+        s.wait('an overwrite', lambda: a.write(fid, b'y') == 201)
+        c.equal('the sister has it', s.calm() and b.read(fid), b'y')
+
+
+def the_only_copy_is_missed_and_may_be_carried(c):
+    with store() as s:
+        fid = s.put(b'x', '000')
+        a, = s.wait('its set', lambda: s.full(volume_of(fid)))
+        b, = set(s.volume_nodes) - {a}
+        a.end()
+        b.end()
+        for path in pathlib.Path(a.data).glob(f'{volume_of(fid)}.*'):
+            shutil.move(path, b.data)
+        a.start()
+        s.wait('404 for a volume that never was', lambda: looked_up(s.settled(), '999,01') == 404)
+        c.equal('one that is missing is 503', [looked_up(s[0], fid), ask(s[0].master, '/' + fid)[0]], [503, 503])
+        b.start()
+        members(s, fid, b)
+        s.wait('an overwrite', lambda: b.write(fid, b'y') == 201)
+
+
+def a_deleted_collection_never_returns(c):
+    with store() as s:
+        a, b = s.volume_nodes
+        gone = [s.put(b'x', '001', 'collection=p'), *(s.put(b'x', '000', f'collection={name}&dataNode={b.volume}') for name in 'pq')]
+        kept = s.put(b'kept', '001', 'collection=r')
+        s.wait('their sets', lambda: set(map(volume_of, gone)) <= set(s.sets()))
+        b.kill()
+        s.wait('its absence', lambda: not s.listed(volume_of(gone[1])))
+        c.equal('deleted', [ask(s[0].master, '/col/delete?collection=' + name)[0] for name in 'pq'], [204, 204])
+        new = s.put(b'new', '000', 'collection=p')
+        s[0].restart()
+        b.start()
+        s.wait('the end of its files', lambda: not set(map(volume_of, gone)) & set(b.dats()))
+        s.wait('404', lambda: {looked_up(s[0], fid) for fid in gone} == {404})
+        c.equal('others stay', s.calm() and [b.read(kept), a.read(new)], [b'kept', b'new'])
+
+
+def the_newest_set_counts(c, log):
+    with store() as s:
+        fid = s.put(b'x')
+        a, b = s.calm().volume_nodes
+        master, backup = s[0], s[0].mdir + '.old'
+        shutil.copytree(master.mdir, backup)
+        delete_without(s, fid, b, a)
+        generation = s.sets()[volume_of(fid)]['Generation']
+        a.kill()
+        master.wipe()
+        if log == 'recovered':
+            shutil.copytree(backup, master.mdir, dirs_exist_ok=True)
+        master.start(*['-recover'] * (log == 'recovered'))
+        b.start()
+        s.wait('an unsure set', lambda: s.sets().get(volume_of(fid), {}).get('Unsure'))
+        c.ok('nobody goes out', s.holds(lambda: a in s.full(volume_of(fid)), 4))
+        status, headers, _ = ask(b.volume, '/' + fid)
+        c.ok('the old copy gives no plain answer', status == 503 or 'x-dfs-stale' in map(str.lower, headers), status)
+        a.start()
+        s.wait('a sure set', lambda: s.sets()[volume_of(fid)]['Generation'] > generation + 1)
+        members(s, fid, a, b)
+        c.equal('the delete holds', s.calm() and [a.read(fid), b.read(fid)], [404, 404])
+
+
+def a_released_cluster_gets_sets(c):
+    fixture = pathlib.Path(__file__).parents[1] / 'fixtures/released/af654dc'
+    files = json.loads((fixture / 'copies.json').read_text())
+    with Store(o.dfs, 1, 2, ['-repairDelay=1h']) as s:
+        a, b = s.volume_nodes
+        for name, folder in (('m', s[0].mdir), ('v1', a.data), ('v2', b.data)):
+            shutil.copytree(fixture / name, folder, dirs_exist_ok=True)
+        s.up().wait('a set for each volume', lambda: set(s.sets()) == set(map(volume_of, files)))
+        c.equal('strict where there are copies', {x['Replication']: (x['Loose'], len(x['Full'])) for x in s.calm().sets().values()},
+                {'000': (True, 1), '001': (False, 2)})
+        c.equal('every file on every member', {fid: {v.read(fid) for v in s.full(volume_of(fid))} for fid in files},
+                {fid: {text.encode() if text else 404} for fid, text in files.items()})
+        c.ok('its log was read', 'damaged' not in s[0].log_text() and volume_of(s.put(b'x', '001', 'collection=new')) < 100)
+
+
+side_by_side(checks, [
+    a_stale_copy_is_listed_by_no_master, (the_newest_set_counts, 'lost'), (the_newest_set_counts, 'recovered'), no_lease_without_a_majority,
+    a_silent_server_is_left, a_folder_keeps_its_place_at_a_new_address, the_only_copy_is_missed_and_may_be_carried,
+    a_deleted_collection_never_returns, a_released_cluster_gets_sets], 9)
+checks.done()

@@ -1,0 +1,176 @@
+/* The rules of the replica sets, by a table, and on random surveys: whatever servers say, no CHECK in rules.c may fail. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "master/sets/rules.h"
+#include "master/topology/volume_layout.h"
+#include "needle/check.h"
+
+#define COPIES 4u
+#define GENERATION 5u
+#define STRICT (SET_IS_TOLD | SET_WAS_STRICT)
+
+/* A copy is a word: its role (Full, fIlling, Awaited, Outside), then any of
+ *   ?  its server is away       !  and no lease covers it     w  foreign            -  no heartbeat names it
+ *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
+ *   f  filled   s  resigned   b  broken   a  absent   d  deleted   c  COPY_BROUGHT */
+static const char roles[] = "FIAO", states[] = "....f.sbadc", marks[] = "?!w-+r#<>0fsbadc";
+static struct survey s;
+static struct volume_layout layout;
+static struct topo_volume volume;
+static struct data_node nodes[COPIES];
+static struct replica replicas[COPIES], listed[COPIES];
+static struct copy_report reports[COPIES];
+
+static void add_copy(const char *word)
+{
+    uint32_t i = s.count++;
+    struct surveyed_copy *c = &s.copies[i];
+    const char *state = strpbrk(word, states);
+
+    reports[i] = (struct copy_report){0};
+    *c = (struct surveyed_copy){.place = i + 1, .role = (unsigned)(strchr(roles, word[0]) - roles), .report = &reports[i],
+                                .forfeit = strchr(word, '!'), .heard = strpbrk(word, "?!") == NULL};
+    agreed_set_put(&s.set, c->place, c->role);
+    if (!c->heard)
+        return;
+    c->node = &nodes[i];
+    c->settled = true;
+    c->foreign = strchr(word, 'w');
+    c->missing = strchr(word, '-');
+    c->brought = strpbrk(word, "+c");
+    replicas[i] = (struct replica){.node = c->node, .delete_count = strchr(word, '#') != NULL};
+    c->replica = c->missing ? NULL : &replicas[i];
+    if (c->replica != NULL && (c->role == ROLE_FULL || !volume.by_set))
+        listed[volume.replica_count++] = replicas[i];
+    if (c->foreign)
+        return;
+    c->reported = true;
+    c->retiring = strchr(word, 'r');
+    reports[i].state = state != NULL ? (unsigned)(strchr(states, *state) - states) : 0;
+    if ((s.set.flags & SET_IS_TOLD) && strchr(word, '0') == NULL)
+        reports[i].generation = GENERATION - (strchr(word, '<') != NULL);
+    reports[i].generation += strchr(word, '>') != NULL;
+}
+
+/* flags 0: there is no set. */
+static void survey(uint8_t wanted, uint8_t flags, const char *words)
+{
+    char word[8];
+
+    layout.placement.same_rack = (uint8_t)(wanted - 1);
+    volume = (struct topo_volume){.layout = &layout, .replicas = listed, .by_set = flags & (SET_WAS_STRICT | SET_IS_DELETED)};
+    s = (struct survey){.volume = &volume, .wanted = wanted, .replication = layout.placement.same_rack};
+    s.set = (struct agreed_set){.volume_id = 1, .generation = flags != 0 ? GENERATION : 0, .replication = s.replication, .flags = flags};
+    for (int n = 0; sscanf(words, "%7s%n", word, &n) == 1; words += n)
+        add_copy(word);
+    volume.inside_count = (uint8_t)min_u64(volume.replica_count, flags & SET_IS_LOOSE ? wanted : COPIES);
+}
+
+static void by_the_table(void **state)
+{
+    static const struct {
+        uint8_t wanted, flags;
+        const char *copies;
+        const char *then; /* the roles and the kind; or "=" and the orders: Resign, Set aside, Drop, Tell */
+    } rows[] = {
+        {2, 0, "O O", "FF strict"}, {2, 0, "O", "F loose"}, {2, 0, "O Ow", "FF loose"}, {2, 0, "O O O", "FFO strict"},
+        {1, 0, "O O", "FF loose"}, {2, 0, "O O>", "=.T"},
+        {2, STRICT, "F F?", "=.."}, {2, STRICT, "F F!", "FA strict"}, {2, STRICT, "F? F!", "=.."}, {2, STRICT, "Fa- F!", "=.."},
+        {2, STRICT, "F Fs", "FA strict"}, {2, STRICT, "F Fs<", "=.."}, {2, STRICT, "F Fb", "FO strict"},
+        {2, STRICT, "Fs Fs", "FF strict"}, {2, STRICT, "Fs F!", "=.."}, {2, STRICT, "F A<", "FI strict"}, {2, STRICT, "F! A<", "=.."},
+        {2, STRICT, "F If", "FF strict"}, {2, STRICT, "F If<", "=.."}, {2, STRICT, "F F A!", "FFO strict"},
+        {2, STRICT, "F F Fr", "=..R"}, {2, STRICT, "F F? Fr", "=..."}, {2, STRICT, "F Fr Fr", "=..."},
+        {2, STRICT, "F F Or", "=..S"}, {2, STRICT, "F! F! Or", "=..."}, {1, STRICT, "Frs F", "OF loose"},
+        {2, STRICT, "F Fd-", "FO strict"}, {2, STRICT, "Fd- Fd-", "OO deleted"}, {2, STRICT, "Fd- F!", "=.."},
+        {1, SET_IS_LOOSE, "F Oc", "FI strict"}, {1, STRICT, "Fd- I+", "OF strict"}, {1, STRICT, "Fd- I-", "OI deleted"},
+        {1, SET_IS_LOOSE, "F-", "=."}, {1, SET_IS_LOOSE, "F- O", "OF loose"}, {1, STRICT | SET_IS_LOOSE, "F- O<", "=.."},
+        {2, STRICT, "F Fw I", "FFO loose"}, {2, STRICT, "F Aw", "FA loose"}, {2, STRICT, "F Aw#", "=.."},
+        {2, STRICT | SET_IS_LOOSE, "F Aw", "FF loose"}, {2, STRICT | SET_IS_LOOSE, "F Aw#", "FA strict"},
+        {2, STRICT | SET_IS_UNSURE, "F F!", "=.."}, {2, STRICT | SET_IS_UNSURE, "F F>", "=.T"},
+        {2, STRICT | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."}, {2, STRICT | SET_IS_DELETED, "O0", "F loose"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        char letters[COPIES + 1] = "", got[32];
+        struct verdict v;
+
+        survey(rows[i].wanted, rows[i].flags, rows[i].copies);
+        rules_judge(&s, &v);
+        for (uint32_t k = 0; k < s.count; k++)
+            letters[k] = *(v.changes ? &roles[agreed_set_role(&v.set, k + 1)] : &".RSDT"[v.orders[k]]);
+        snprintf(got, sizeof got, "%s%s%s", v.changes ? "" : "=", letters,
+                 !v.changes ? "" : v.set.flags & SET_IS_DELETED ? " deleted" : v.set.flags & SET_IS_LOOSE ? " loose" : " strict");
+        if (strcmp(got, rows[i].then) != 0)
+            fail_msg("row %zu, '%s': %s, not %s", i, rows[i].copies, got, rows[i].then);
+    }
+}
+
+static uint32_t below(uint32_t n)
+{
+    static unsigned short seed[3] = {1, 3, 0};
+
+    return (uint32_t)nrand48(seed) % n;
+}
+
+static bool random_survey(void)
+{
+    static const uint8_t kinds[] = {0, SET_IS_LOOSE, SET_IS_LOOSE | SET_IS_TOLD, SET_IS_LOOSE | STRICT, STRICT, STRICT,
+                                    STRICT | SET_IS_UNSURE, STRICT | SET_IS_DELETED};
+    char words[COPIES * 5 + 1] = "", *at = words;
+    uint32_t members = below(COPIES + 1), count = members + below(COPIES + 1 - members);
+
+    for (uint32_t i = 0; i < count; i++) {
+        *at++ = roles[i < members ? below(4) % 3 : ROLE_OUTSIDE];
+        for (uint32_t n = below(4); n > 0; n--)
+            *at++ = marks[below(sizeof marks - 1)];
+        *at++ = ' ';
+    }
+    survey((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
+    return agreed_set_is_sound(&s.set);
+}
+
+static bool a_full_member_is_left(const struct verdict *v)
+{
+    SURVEY_EACH(c, &s)
+        if (c->role == ROLE_FULL && c->replica != NULL && v->orders[c - s.copies] == DFS_PB__ORDER_KIND__ORDER_NONE)
+            return true;
+    return false;
+}
+
+static void whatever_servers_say(void **state)
+{
+    static int (*const asked[])(const struct survey *, uint32_t, struct verdict *) = {rules_fill, rules_retire, rules_give_up, rules_accept};
+    uint32_t changes = 0;
+    struct verdict v;
+
+    (void)state;
+    for (uint32_t round = 0; round < 300000; round++) {
+        if (!random_survey())
+            continue;
+        rules_judge(&s, &v);
+        changes += v.changes;
+        if (s.set.generation == 0 || (s.set.flags & SET_IS_DELETED))
+            continue;
+        assert_null(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_DROP, s.count));
+        assert_true(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_SET_ASIDE, s.count) == NULL || a_full_member_is_left(&v));
+        for (size_t i = 0; i < ARRAY_LEN(asked); i++)
+            if (asked[i](&s, 1 + below(COPIES + 1), &v) == 0 && v.changes)
+                assert_true(agreed_set_count(&v.set, ROLE_FULL) > 0 && v.set.generation > GENERATION);
+    }
+    assert_true(changes > 30000);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table), cmocka_unit_test(whatever_servers_say)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL) != 0;
+}
