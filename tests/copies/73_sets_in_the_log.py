@@ -9,8 +9,8 @@ import beside  # noqa: F401
 from kit import ask
 from rig import Checks, arguments, free_port
 
-from copies.dat import volume_of
 from cluster.nodes import side_by_side
+from copies.dat import volume_of
 from copies.store import Store
 
 o = arguments(__doc__)

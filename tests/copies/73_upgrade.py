@@ -5,9 +5,9 @@ import beside  # noqa: F401
 from kit import ask, run
 from rig import Checks, arguments
 
-from copies.dat import volume_of
 from cluster.nodes import side_by_side
 from cluster.release import WITHOUT_SETS, released_program
+from copies.dat import volume_of
 from copies.store import Store
 
 o = arguments(__doc__)
