@@ -174,7 +174,8 @@ static int make_room(struct keeper *k)
 static void add_move(struct batch *b, const struct survey *s, const struct verdict *v, uint32_t place)
 {
     const struct surveyed_copy *c = survey_copy(s, place);
-    struct move m = {s->set.volume_id, place, (uint8_t)agreed_set_role(&s->set, place), (uint8_t)agreed_set_role(&v->set, place), 0};
+    struct move m = {s->set.volume_id, place, (uint8_t)agreed_set_role(&s->set, place),
+                     (uint8_t)agreed_set_role(&v->set, place), CAUSE_FOUND};
 
     if (m.from == m.to)
         return;

@@ -1,7 +1,7 @@
 /* The keeper of the replica sets (master/sets/DESIGN.md).  On every master it has look-ups go by the log.  On the leader it hears
- * the servers, gives leases, and makes the changes that need no choice: it founds sets, takes lost members OUT, fills a copy that is
- * back or was brought, takes filled ones IN, and awaits nobody once a set is whole.  Where a new copy goes, and which one is too
- * many, it is told.
+ * the servers, gives leases, and makes the changes that need no choice: it founds sets, takes lost members OUT, fills a copy that
+ * is back or was brought, takes filled ones IN, and awaits nobody once a set is whole.  Where a new copy goes, and which one is
+ * too many, it is told.
  *
  * Belongs to the master's loop. */
 #ifndef DFS_MASTER_SETS_KEEPER_H
@@ -64,12 +64,12 @@ uint64_t keeper_background_bytes_per_s(const struct data_node *n);
 /* FILL, also of a copy outside.  It needs a sure set, a full member and a target that are heard, and no foreign member that is up.
  * A loose set becomes strict, and loose again when one copy is all that it has and wants. */
 int keeper_fill(struct keeper *k, uint32_t volume_id, uint32_t place);
-/* The copy resigns, goes OUT, and is set aside.  A full member needs as many others as the replication asks for; a filling one, or a
- * copy outside, needs one.  Not for a foreign copy. */
+/* The copy resigns, goes OUT, and is set aside.  A full member needs as many others as the replication asks for; a filling one, or
+ * a copy outside, needs one.  Not for a foreign copy. */
 int keeper_retire(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* Forgets an awaited copy, or a member of a loose set that is away and not the last. */
 int keeper_give_up(struct keeper *k, uint32_t volume_id, uint32_t place);
-/* Makes that copy, whose server is heard, a full member, and takes OUT all that are away.  DFS_EBUSY also while they may hold a lease;
+/* Makes that copy, whose server is heard, a full member, and takes OUT all that are away.  DFS_EBUSY while they may hold a lease;
  * DFS_EDENIED when it is no full member and one of those is there. */
 int keeper_accept(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* Takes a volume of which no copy is there for deleted. */

@@ -17,6 +17,7 @@ void news_order(struct copy_note *c, DfsPb__OrderKind kind, uint32_t generation)
 /* to all who share a set with that server, where it is now. */
 void news_of_server(struct attendant *a);
 
+/* To all for whom something is due.  A stream that does not take it is ended. */
 void news_send(struct keeper *k);
 /* Drops what was to be sent. */
 void news_clear(struct attendant *a);

@@ -1,4 +1,4 @@
-"""The program of the last release, built from the history of this repository."""
+"""The programs of releases, built from the history of this repository."""
 import os
 import subprocess
 
@@ -9,15 +9,17 @@ BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
 
 
 def released_program(commit=COMMIT):
-    """Its path; DFS_RELEASE in the environment names one that is there already."""
+    """Its path; a variable of the environment names one that is there already."""
+    variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
     folder = os.path.join(ROOT, 'build', 'released', commit)
-    program = os.environ.get('DFS_RELEASE') or os.path.join(folder, 'dfs')
+    program = os.environ.get(variable) or os.path.join(folder, 'dfs')
     if not os.path.exists(program):
         sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
         if sources.returncode != 0:
-            raise RuntimeError(f'the last release is commit {commit}: fetch the whole history, or name its program in DFS_RELEASE')
+            raise RuntimeError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
         os.makedirs(folder, exist_ok=True)
         subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
-        subprocess.run(['make', '-s', f'-j{os.cpu_count()}', 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},
+        level = [] if commit == COMMIT else ['OPT=-Og']  # only the first is measured
+        subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},
                        stdout=subprocess.DEVNULL, check=True)
     return os.path.abspath(program)

@@ -6,13 +6,13 @@ from kit import ask, run
 from rig import Checks, arguments
 
 from cluster.nodes import side_by_side
-from cluster.release import WITHOUT_SETS, released_program
+from cluster.release import BEFORE_SETS, released_program
 from copies.dat import volume_of
 from copies.store import Store
 
 o = arguments(__doc__)
 checks = Checks()
-OLD = released_program(WITHOUT_SETS, ['OPT=-Og'])
+OLD = released_program(BEFORE_SETS)
 
 
 def swap(s, program, *nodes):
