@@ -12,7 +12,7 @@ import beside  # noqa: F401
 from between import Between
 
 from kit import Master, VolumeServer, ask, form, seed_of, split_fid, volumes_of, wait_quiet
-from rig import Checks, arguments, get, temp_folder, wait_for
+from rig import Checks, arguments, get, temp_folder, wait_for, weed_binary
 
 o = arguments(__doc__)
 c = Checks()
@@ -57,14 +57,6 @@ for server in (a.volume, b.volume):
         path, st, text = put(data, at=server)
         c.ok(f'{len(data)} bytes through {server}: the same on both', st == 201 and both(path) == [(200, data)] * 2,
              (st, text[:200], [(s, len(x)) for s, x in both(path)]))
-
-# An older first server has one boundary for all forms: what ends there is refused, and not stored in part.
-for inside in (b'one\r\n--old--\r\ntwo', b'one\r\n--old\r\n\r\ntwo', b'one\r\n--old--'):
-    path = new()
-    st, _, text = ask(b.behind, path + '?type=replicate&ts_ns=1', 'POST', *form(inside, boundary='old'))
-    c.ok('a replica that its own content ends is refused', st >= 400 and ask(b.behind, path)[0] == 404, (st, text[:200]))
-path = new()
-c.equal('one that does not is stored', ask(b.behind, path + '?type=replicate&ts_ns=1', 'POST', *form(b'one--old', boundary='old'))[0], 201)
 
 # Whoever has read every request so far cannot write content that ends the next one.
 sent = []
@@ -168,6 +160,21 @@ def stored_at(server, data, query=''):
     raise RuntimeError('no id for ' + server)
 
 
+# The rest is about copies that are in no strict set, as under a master of SeaweedFS.
+c.equal('all end with', {a.end(), b.end(), m.end()}, {0})
+folder = temp_folder()
+m = Master(weed_binary(), folder=folder, options=['-volumeSizeLimitMB=64', '-peers=none', '-telemetry=false'])
+a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=options)
+b = Between(o.dfs, m.full, 'b', options, folder=folder)
+
+# An older first server has one boundary for all forms: what ends there is refused, and not stored in part.
+for inside in (b'one\r\n--old--\r\ntwo', b'one\r\n--old\r\n\r\ntwo', b'one\r\n--old--'):
+    path = new()
+    st, _, text = ask(b.behind, path + '?type=replicate&ts_ns=1', 'POST', *form(inside, boundary='old'))
+    c.ok('a replica that its own content ends is refused', st >= 400 and ask(b.behind, path)[0] == 404, (st, text[:200]))
+path = new()
+c.equal('one that does not is stored', ask(b.behind, path + '?type=replicate&ts_ns=1', 'POST', *form(b'one--old', boundary='old'))[0], 201)
+
 for make in ('dfs', 'another make'):
     b.answer = None if make == 'dfs' else lambda method, path, status, headers, body: (status, without_dfs(headers), body)
     path = fids(1)[0]
@@ -200,5 +207,6 @@ for make in ('dfs', 'another make'):
     c.ok('of chunks, too', wait_quiet(lambda: ask(a.volume, whole, 'DELETE')[0] in (202, 404)) and ask(b.behind, chunk)[0] == 404)
     c.equal('and stays so', [both(p) for p in there], [[(404, b'')] * 2] * len(there))
 b.answer = None
-c.equal('all end with', {a.end(), b.end(), m.end()}, {0})
+c.equal('both end with', {a.end(), b.end()}, {0})
+m.kill()
 c.done()

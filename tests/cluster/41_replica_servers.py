@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import random
+import re
 import shutil
 import threading
 import time
@@ -91,8 +92,9 @@ def white_list():
             c.ok(f'{where}{page[:7]} says who is refused and by what', all(
                 word in from_ip(ip, where, page, 'POST', body, head)[1] for word in (ip.encode(), b'-whiteList')))
     c.equal('the file is as it was', copies(path), [(200, b'hello')] * 2)
-    with open(os.path.join(m.folder, 'm', 'state')) as f:
-        key = json.load(f)['cluster_key']
+    with open(os.path.join(m.folder, 'm', 'raft', 'log'), 'rb') as f:
+        key = re.search(rb'[0-9a-zA-Z]{32}', f.read())[0].decode()
+    c.equal('the key in the log opens', from_ip(other, at, chunk, 'DELETE', None, {'X-Dfs-Cluster-Key': key})[0], 404)
     seen = b''.join(get(f'http://{addr}{page}')[2] for addr in (m.master, v[0].volume)
                     for page in ('/dir/status', '/cluster/status', '/status', '/metrics', '/ui/index.html', '/'))
     c.ok('the key that they know each other by is on no page', len(key) == 32 and key.encode() not in seen)
@@ -165,10 +167,11 @@ def after_a_return():
     def batch(at):
         return [(x['status'], 'try again' in x.get('error', '')) for x in
                 get_json(f'http://{at}/delete?fid=' + '&fid='.join(p[1:] for p in files))]
-    c.equal('so are deletes in a batch, or the files would be back with it', set(batch(a.volume)), {(503, True)})
+    c.ok('deletes in a batch go on', wait_quiet(lambda: set(batch(a.volume)) == {(202, False)}))
     b = again(b, m)
     wait_for('its volumes', lambda: all(len(get_json(f'http://{m.master}/dir/lookup?volumeId={split_fid(p)[0]}')['locations']) == 2
                                         for p in files))
+    c.equal('the files do not come back with it', {ask(b.volume, p)[0] for p in files}, {404})
     c.equal('every write is taken when it is back', [x for x in all_write(b'c') if x[0] != 201][:2], [])
     c.equal('and every batch, by each server for itself', [set(batch(x.volume)) for x in (a, b)], [{(202, False)}] * 2)
     c.equal('after which the files are gone', {ask(x.volume, p)[0] for x in (a, b) for p in files}, {404})
@@ -197,7 +200,7 @@ def a_folder_of_yesterday():
         for i in {0, sealed}:
             v[i] = again(v[i], m)
         wait_for('all again', lambda: len(m.nodes()) == 3)
-        wait_for('their volumes', lambda: len(get_json(f'http://{m.master}/dir/lookup?volumeId={vid}')['locations']) == 3)
+        wait_for('their volumes', lambda: len(get_json(f'http://{m.master}/dir/lookup?volumeId={vid}').get('locations', [])) == 3)
         st = {ask(v[0].volume, p, 'PUT', b'changed')[0] for p in files}
         time.sleep(1)
         left = [ask(v[1].volume, p)[::2] for p in files]

@@ -22,7 +22,7 @@ enum volume_no_write {
     VOLUME_CLOSING = 1 << 8,      /* server is stopping or the volume is being deleted */
     VOLUME_UNMOUNTED = 1 << 9,    /* closed by an operator; files kept */
     VOLUME_MARKED_PUTS = 1 << 10, /* told to take deletes only (persisted in .vif) */
-    VOLUME_PROTECTED = 1 << 11,   /* .dat or .idx lost its write permission since it was opened; until it has that again */
+    VOLUME_PROTECTED = 1 << 11,   /* .dat or .idx has no write permission; if it was opened so, it is DAMAGED, too */
     VOLUME_READ_FAILED = 1 << 12, /* too many read errors in a row (persisted in .vif, as a mark): gen_read.h */
 };
 

@@ -310,7 +310,8 @@ static void look(struct copies *t, struct copy *c)
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
         c->replicated = replica_placement_copies(v.placement) > 1;
-        c->broken = (v.no_write & OF_NO_USE) != 0;
+        /* One that an operator has sealed by chmod must not be replaced by one that takes writes. */
+        c->broken = (v.no_write & OF_NO_USE & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0)) != 0;
         if (c->broken)
             snprintf(c->why, sizeof c->why, "%s", v.reason);
     }

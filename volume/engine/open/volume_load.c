@@ -33,10 +33,10 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     int rc;
 
     (void)snprintf(path, sizeof path, "%s%s", l->v->base, suffix);
-    if (l->v->location->read_only || (disk_stat(path, &st) == 0 && S_ISREG(st.st_mode) && !disk_mode_writable(&st)))
-        rc = DFS_EREADONLY;
-    else
-        rc = disk_open(path, O_RDWR, fd);
+    bool sealed = disk_stat(path, &st) == 0 && S_ISREG(st.st_mode) && !disk_mode_writable(&st);
+    if (sealed)
+        volume_set_no_write(l->v, VOLUME_PROTECTED, NULL);
+    rc = sealed || l->v->location->read_only ? DFS_EREADONLY : disk_open(path, O_RDWR, fd);
     if (rc != DFS_EREADONLY)
         return rc;
     if (l->can_write)
