@@ -16,6 +16,7 @@
 #include "volume/heartbeat_message.h"
 #include "volume/master_link.h"
 #include "volume/sets/sets_life.h"
+#include "volume/sets/sets_read.h"
 
 /* An address of a master. */
 struct master {
@@ -285,6 +286,16 @@ static void show(struct heartbeat *h)
     atomic_store(&h->connected, connected);
 }
 
+/* While nobody leads, a member that knows of no sets shows that the log has none. */
+static void tell_sets(struct heartbeat *h)
+{
+    const struct master *m = h->leader;
+    for (uint32_t i = 0; m == NULL && i < h->count && !sets_in_force(h->s->sets); i++)
+        if (h->masters[i]->stream.member && !h->masters[i]->stream.keeps_sets)
+            m = h->masters[i];
+    sets_follow(h->s->sets, m != NULL ? m->link.channel : NULL, m != NULL && m->stream.keeps_sets);
+}
+
 /* After anything that may have changed who leads, or what we know. */
 static void take_stock(struct heartbeat *h)
 {
@@ -292,7 +303,7 @@ static void take_stock(struct heartbeat *h)
     tell_allegiance(h);
     keep_news(h);
     show(h);
-    sets_follow(h->s->sets, h->leader != NULL ? h->leader->link.channel : NULL, h->leader != NULL && h->leader->stream.keeps_sets);
+    tell_sets(h);
 }
 
 static void on_pulse(void *arg)

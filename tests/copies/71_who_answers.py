@@ -2,14 +2,15 @@
 """Which copy answers a read: without masters, without sisters, after it has left its set, and after its volume has moved.
 scale: every
 it waits"""
+import contextlib
 import json
 import pathlib
 import statistics
 import time
 
 import beside  # noqa: F401
-from kit import ask, run
-from rig import Checks, arguments, free_port
+from kit import ask, nodes_of, run, small_disk
+from rig import Checks, arguments, free_port, weed_binary
 
 from cluster.nodes import side_by_side
 from copies.dat import volume_of
@@ -17,6 +18,7 @@ from copies.store import BINARY, Store
 
 o = arguments(__doc__)
 checks = Checks()
+WEED = weed_binary()
 NO_REPAIR = ['-repairDelay=1h']
 
 
@@ -123,6 +125,38 @@ def a_volume_that_moves_is_never_missing(c):
         c.equal('all end well', s.end(), {})
 
 
+def a_full_disk_takes_a_new_set(c):
+    with small_disk('16m') as disk, Store(o.dfs, master_options=NO_REPAIR) as s:
+        full, other = s.volume_nodes
+        full.data = disk
+        kept, gone = s.up().put(b'kept'), s.put(b'gone')
+        s.calm()
+        with contextlib.suppress(OSError):
+            pathlib.Path(disk, 'filler').write_bytes(bytes(16 << 20))
+        other.end()
+        s.wait('the delete', lambda: full.delete(gone) in (202, 404))
+        s[0].kill()
+        full.restart()
+        c.equal('it knows that it is the only member', [sure_answer(s, full, f) for f in (kept, gone)], [b'kept', 404])
+
+
+def half_a_copy_is_hidden_from_seaweedfs(c):
+    with Store(o.dfs, server_options=['-backgroundMBps=1']).up() as s:
+        data = bytes(1 << 20)
+        fids = [s.put(data, '000') for _ in range(24)]
+        volume = volume_of(fids[-1])
+        whole, = s.listed(volume)
+        half, = set(s.servers()) - {whole}
+        s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-wait=false', '-master=' + s.masters, whole.volume])[0] == 0)
+        s.wait('the fill', lambda: volume in half.dats())
+        s[0].wipe().dfs, s[0].options = WEED, ['-peers=none', '-telemetry=false']
+        half.kill()
+        s.start().wait('both servers', lambda: len(nodes_of(s[0].master)) == 2 and half.sets().get(volume, {}).get('Role') == 'outside')
+        c.ok('reads come from the whole copy', sure_answer(s, half, fids[-1]) == data)
+        c.equal('which alone is listed', [x['url'] for x in s[0].get(f'/dir/lookup?volumeId={volume}')['locations']], [whole.volume])
+        c.equal('and takes writes', whole.write(fids[-1], b'new'), 201)
+
+
 side_by_side(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
-                      a_volume_that_moves_is_never_missing])
+                      a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs], 6)
 checks.done()

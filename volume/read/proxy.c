@@ -322,7 +322,7 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
 {
     struct proxy *p = w->arg;
     p->unknown = rc != 0;
-    p->may_exist = sets_in_force(p->l->server->sets) && (rc != 0 || !at->no_such_volume);
+    p->may_exist = sets_may_move(p->l->server->sets) && (rc != 0 || !at->no_such_volume);
     if (rc != 0)
         p->next_source = FROM_NOWHERE;
     if (p->r->dead)
@@ -358,7 +358,7 @@ static void try_full_members(struct proxy *p)
 static void look_up(struct proxy *p)
 {
     const struct volume_locations *at = NULL;
-    bool moves = sets_in_force(p->l->server->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
+    bool moves = sets_may_move(p->l->server->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
     if (anew)
         volume_lookup_forget(p->l->lookup, p->fid.volume_id);
     p->next_source = moves && !anew ? FROM_MASTER : FROM_NOWHERE;

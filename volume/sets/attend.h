@@ -39,6 +39,7 @@ struct attend {
     void *left_arg;
 };
 
+/* Before the loop runs; it hears what the intake has taken. */
 void attend_init(struct attend *a, struct volume_server *server, struct intake *intake);
 /* After the loop has ended; the call is left to its channel. */
 void attend_stop(struct attend *a);

@@ -186,13 +186,13 @@ static void needs_vouching(struct copy *c)
 
 void copies_vouch(struct copies *t, uint64_t beat, bool in_force, uint64_t lease_until_ms)
 {
-    bool all = t->in_force != in_force, was_leased = clock_mono_ms() < t->lease_until_ms;
+    bool was_leased = clock_mono_ms() < t->lease_until_ms;
     t->in_force = in_force;
     t->answered = beat;
     for (struct copy *c = NULL; (c = copies_next(t, c)) != NULL;) {
         bool due = !c->vouched && c->first_beat != 0 && c->first_beat <= beat;
         c->vouched |= due;
-        if (due || all)
+        if (due || (c->set == NULL && c->replicated))
             copy_settle(t, c);
     }
     t->dirty |= t->incomplete;

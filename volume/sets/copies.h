@@ -70,6 +70,7 @@ struct copies {
     _Atomic(struct copy *) chains[COPIES_CHAINS];
     _Atomic uint64_t lease_until_ms;
     atomic_bool in_force; /* the masters' log keeps sets */
+    _Atomic enum masters masters;
     struct store *store;
     void (*changed)(struct copies *t); /* a view or a report has; must not block or lock */
 
@@ -77,7 +78,6 @@ struct copies {
     struct copy *first;
     uint32_t count;
     struct places places;
-    enum masters masters;
     bool started;        /* the volumes that were found at the start have their entries */
     bool had_log;        /* the folders have served masters with a log */
     uint64_t answered;   /* the last beat that was */

@@ -58,6 +58,7 @@ static int stage_locked(struct copies *t, const DfsPb__ReplicaSet *told, struct 
     }
     free(c->coming);
     c->coming = m;
+    t->in_force = t->masters != MASTERS_KEEP_NONE;
     if (source != NEWS_OF_DISK)
         t->dirty |= 1ull << copy_home(c, m) | 1ull << copy_home(c, c->set != NULL ? c->set : m);
     return 0;
@@ -274,7 +275,6 @@ static int take_kept(struct intake *in, uint32_t folder, const DfsPb__KeptSets *
         if (c != NULL && c->coming != NULL)
             c->partial = true;
     }
-    t->in_force = t->in_force || kept->news->n_sets > 0;
     t->incomplete |= (uint64_t)(kept->incomplete != 0) << folder;
     t->dirty |= (uint64_t)in->files[folder].uneven << folder;
     return rc;

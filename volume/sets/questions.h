@@ -19,6 +19,7 @@ struct questions {
     bool stopped;
 };
 
+/* Before the loop runs; `master` gives the masters to ask. */
 void questions_init(struct questions *q, struct intake *intake, struct loop *control, volume_lookup_channel_fn *master, void *arg);
 /* Ends all waits.  After the loop has ended. */
 void questions_stop(struct questions *q);

@@ -108,6 +108,11 @@ bool sets_in_force(struct sets *s)
     return s->table.in_force;
 }
 
+bool sets_may_move(struct sets *s)
+{
+    return s->table.in_force || s->table.masters == MASTERS_KEEP_SETS;
+}
+
 bool sets_is_partial(struct sets *s, uint32_t volume_id)
 {
     const struct copy *c = lock_copy(s, volume_id);

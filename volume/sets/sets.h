@@ -43,7 +43,7 @@ struct set_view {
     uint32_t count;
     const struct sister *sisters[SET_MEMBERS_MAX]; /* the other members */
 };
-/* No system call, no allocation. */
+/* No lock, system call or allocation, unless the volume is not here, has just come, or its view changes at this moment. */
 void sets_view(struct sets *s, uint32_t volume_id, struct set_view *out);
 /* The volumes that have a set; *out is malloc'd.  DFS_ENOMEM. */
 int sets_list(struct sets *s, uint32_t **out, uint32_t *count);

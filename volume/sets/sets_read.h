@@ -14,8 +14,10 @@ void sets_confirm(struct sets *s, struct set_wait *w);
 void sets_await_settled(struct sets *s, struct set_wait *w);
 /* The server at "host:port" has left the last question unanswered. */
 bool sets_is_silent(struct sets *s, const char *url);
-/* Whether the masters keep sets: then volumes move by themselves. */
+/* Whether the masters' log keeps sets, as far as this server has heard. */
 bool sets_in_force(struct sets *s);
+/* Whether it does or may have begun to: then volumes move by themselves. */
+bool sets_may_move(struct sets *s);
 /* A half-filled copy while no master that keeps sets is known: it is not served. */
 bool sets_hides(struct sets *s, uint32_t volume_id);
 
