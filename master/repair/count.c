@@ -225,6 +225,7 @@ static void tell_absence(struct repair *r, struct depot *d)
     if (d->now.absent > 0 && !d->now.heard && !d->told.away) {
         planner_note(r, (struct event){EVENT_WENT, d->url, 0, d->now.absent, NULL});
         d->told.away = true;
+        d->told.went_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->went_ms) / 1000;
     } else if (d->now.heard && d->told.away) {
         planner_note(r, (struct event){EVENT_BACK, d->url, 0, 0, NULL});
         d->told.away = false;
@@ -235,10 +236,9 @@ static void tell_absence(struct repair *r, struct depot *d)
         planner_note(r, (struct event){EVENT_FOLDER_LOST, d->url, 0, d->now.lost, uuid});
         d->told.lost_place = d->now.lost_place;
     }
-    if (d->now.lacking > 0) {
-        struct census_server absent = {.volumes = d->now.lacking};
+    if (d->now.lacking > 0 && d->told.away) {
+        struct census_server absent = {.volumes = d->now.lacking, .since_s = d->told.went_s};
 
-        absent.since_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->went_ms) / 1000;
         memcpy(absent.url, d->url, sizeof absent.url);
         list_server(&r->round.census.absent, &absent);
     }

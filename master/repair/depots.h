@@ -41,7 +41,7 @@ struct depot {
     struct {
         bool away, drained;
         uint32_t lost_place;
-        uint64_t corrupt, mended;
+        uint64_t went_s, corrupt, mended;
     } told; /* what the history has */
 };
 

@@ -94,8 +94,12 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
              c->url, keep);
         return TRAIT(BLOCKED);
     }
-    if (keeper_retire(s->repair->master->keeper, s->id, c->place) == 0)
+    if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
+        return TRAIT(CHANGING);
+    if (keeper_retire(s->repair->master->keeper, s->id, c->place) == 0 && s->concern->retired_place != c->place) {
+        s->concern->retired_place = c->place;
         planner_note(s->repair, (struct event){EVENT_SET_ASIDE, c->url, s->id, 1, why});
+    }
     return TRAIT(CHANGING);
 }
 

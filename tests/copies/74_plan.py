@@ -74,9 +74,11 @@ def five_servers_and_nobody_looks(c):
         for text in f'{killed.volume} went', f'{wiped.volume} lost a folder', 'missing cop', 'Nothing is lost':
             c.ok(f'the status says {text}', status == 0 and text in said, said)
         c.ok('and so does the page', b'lost a folder' in ask(s.leader().master, '/')[2])
+        had = len(killed.dats())
         killed.start()
         s.wait('its copies to be set aside', lambda: not killed.dats())
-        c.ok('which are kept', killed.status()['SetAside'])
+        told(s, f'{killed.volume} was told to set {had} copies aside')
+        s.wait('and kept', lambda: len(killed.status()['SetAside']) == had)
 
 
 def a_server_is_waited_for_but_not_a_lost_folder(c):
