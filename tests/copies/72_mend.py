@@ -10,13 +10,14 @@ import threading
 import time
 
 import beside  # noqa: F401
-from kit import ask, metric, preload, seed_of, vacuum, volumes_of
+from kit import ask, metric, preload, seed_of, small_disk, vacuum, volumes_of
 from peer_grpc import VOLUME, Code, Peer, fields_of, message
 from rig import Checks, arguments, temp_folder
 
 from cluster.nodes import side_by_side
 from copies import dat
 from copies.dat import key_of, volume_of
+from copies.planted import COOKIE, plant
 from copies.store import BINARY, Store
 
 o = arguments(__doc__)
@@ -55,10 +56,10 @@ class Scene(Store):
         self.wait('a delete', lambda: self.servers()[0].delete(fid) in (202, 404))
         self.files[fid] = 404
 
-    def half_write(self, server, fid, data, query=''):
+    def half_write(self, server, fid, data):
         """What a first server leaves that dies after it has reached one member; None deletes."""
         def once():
-            path = f'/{fid}?type=replicate&gen={self.sets()[self.id]["Generation"]}&ts_ns={time.time_ns()}&{query}'
+            path = f'/{fid}?type=replicate&gen={self.sets()[self.id]["Generation"]}&ts_ns={time.time_ns()}'
             return ask(server.volume, path, 'PUT' if data else 'DELETE', data, BINARY)[0] in (201, 202)
         self.wait('half a write', once)
 
@@ -236,6 +237,68 @@ def rot_at_the_sources(c):
         c.ok('the mark has come along', volumes_of(new.volume)[s.id]['ReadOnly'])
 
 
+def rot_that_no_checksum_covers(c):
+    with Scene(c) as s:
+        a, b = s.members
+        empty = s.backup(b)
+        s.write_many(4)
+        s.leave(b)
+        s.restore(b, empty)
+        _, cookie, key, _ = dat.records(a.dats()[s.id])
+        with open(a.dats()[s.id], 'r+b') as f:
+            for at in cookie.offset, key.offset + 4:
+                f.seek(at)
+                f.write(b'\x55')
+        b.start()
+        s.wait('its IN', lambda: b in s.full(s.id))
+        c.equal('all bytes are kept', {r.data for r in b.content(s.id).values()}, set(s.files.values()))
+
+
+def an_upgraded_store(c, version):
+    with Store(o.dfs, master_options=['-repairDelay=1h'], server_options=['-scrubDays=0']) as s:
+        a, b = s.volume_nodes
+        fids = [f'1,{key:02x}{COOKIE:08x}' for key in range(1, 101)]
+        plant([a], 1, 100, 3, version)
+        plant([b], 1, 90, 3, version)
+        s.up().wait('an agreed cut', lambda: b.sets().get(1, {}).get('AgreedNs', '0') != '0')
+        c.ok('what one lacks is fetched', counted(b, 'versions') == 10 or s.sets()[1]['Generation'] > 1)
+        s.wait('a write', lambda: a.write(fids[1], b'new') in (201, 204))
+        b.end()
+        s.wait('a delete', lambda: a.delete(fids[0]) in (202, 404))
+        for path in pathlib.Path(b.data).glob('1.*'):
+            path.unlink()
+        plant([b], 1, 50, 3, version)
+        b.start()
+        s.wait('its IN', lambda: b in s.full(1))
+        s.calm()
+        c.equal('an old copy is filled', [b.read(fid) for fid in fids[:90]], [404, b'new'] + [b'xxx'] * 88)
+
+
+def an_expired_file_is_not_fetched(c):
+    with Store(o.dfs, server_options=['-scrubDays=0']) as s:
+        a, b = s.volume_nodes
+        plant([a], 1, 20, 50000, minutes=1)
+        plant([b], 1, 0, 0)
+        s.up().wait('an agreed cut', lambda: b.sets().get(1, {}).get('AgreedNs', '0') != '0')
+        c.equal('the copies agree', a.content(1), b.content(1))
+        c.ok('it is dropped', (not a.content(1) and counted(b, 'received_bytes') < 50000) or s.sets()[1]['Generation'] > 1)
+
+
+def a_target_runs_full(c):
+    with small_disk('24m') as disk, Store(o.dfs, servers=3, master_options=['-repairDelay=0s', '-volumeSizeLimitMB=8'],
+                                         server_options=['-scrubDays=0', '-backgroundMBps=1']) as s:
+        a, b, target = s.volume_nodes
+        target.data = disk
+        plant([a, b], 1, 60, 100000)
+        s.up().wait('the set', lambda: len(s.full(1)) == 2)
+        b.end()
+        s.wait('a part of it', lambda: counted(target, 'versions'))
+        with contextlib.suppress(OSError):
+            pathlib.Path(disk, 'other').write_bytes(bytes(24 * MB))
+        s.wait('that the leader says why', lambda: 'no space left' in str(s.copies()))
+        c.equal('the source stays, alone', (s.full(1), len(a.content(1))), ([a], 60))
+
+
 def strangers_are_refused(c):
     with Scene(c) as s:
         a, b = s.members
@@ -306,5 +369,6 @@ def killed_at_each_step(c, who):
 WITH_FAULTS = [(killed_at_each_step, 'source'), (killed_at_each_step, 'filler'), (a_bad_source, 'garbles'), (a_bad_source, 'stops')]
 side_by_side(checks, [*(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
                       *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
-                      rot_at_the_sources, strangers_are_refused], at_once=10)
+                      rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),
+                      an_expired_file_is_not_fetched, a_target_runs_full, strangers_are_refused], at_once=12)
 checks.done()

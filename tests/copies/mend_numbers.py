@@ -1,12 +1,7 @@
 #!/usr/bin/env python3
 """What comparing, mending and filling cost, each figure beside its target.  It takes a minute and 2 GB of disk; ONLY in the
 environment chooses."""
-import json
-import pathlib
-import random
 import re
-import shutil
-import struct
 import time
 
 import beside  # noqa: F401
@@ -14,37 +9,12 @@ from kit import Client, metric
 from rig import Checks, arguments
 
 from cluster.nodes import side_by_side
+from copies.planted import COOKIE, plant
 from copies.store import Store
 
 o = arguments(__doc__)
 checks = Checks()
-COOKIE, MB = 0x0a0b0c0d, 1 << 20
-PAST_NS = time.time_ns() - 3600 * 10**9
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82f63b78 & -(crc & 1)
-    return crc ^ 0xffffffff
-
-
-def plant(servers, volume_id, count, size):
-    """A volume of two copies with the keys 1 to count, as an older program would have left it; returns the bytes of a record."""
-    data = random.Random(1).randbytes(size)
-    middle = struct.pack('>II', size + 5, size) + data + struct.pack('>BI', 0, crc32c(data))
-    record, row = struct.Struct(f'>IQ{len(middle)}sQ{8 - (20 + len(middle)) % 8}x'), struct.Struct('>QII')
-    base, keys = f'{servers[0].data}/{volume_id}', range(1, count + 1)
-    with open(base + '.dat', 'wb') as dat, open(base + '.idx', 'wb') as idx:
-        dat.write(bytes([3, 1, 0, 0, 0, 0, 0, 0]))
-        dat.writelines(record.pack(COOKIE, key, middle, PAST_NS + key * 1000) for key in keys)
-        idx.writelines(row.pack(key, 1 + (key - 1) * record.size // 8, size + 5) for key in keys)
-    pathlib.Path(base + '.vif').write_text(json.dumps({'version': 3, 'bytesOffset': 4}))
-    for suffix in '.dat', '.idx', '.vif':
-        shutil.copy(base + suffix, servers[1].data)
-    return record.size
+MB = 1 << 20
 
 
 def store(*options, servers=2, delay='1h'):

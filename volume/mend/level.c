@@ -93,7 +93,9 @@ static int level_buckets(struct pair *p, struct verdict_rules *rules)
         rc = meet_step(p, STEP(LOOK), 0); /* a vacuum may have dropped tombstones before the tail was read */
     if (rc != 0)
         return rc;
-    rules->vouched_ns = p->theirs.forgot_ns <= p->mine.agreed_ns ? max_u64(rules->vouched_ns, p->mine.agreed_ns) : 0;
+    rules->vouched_ns = p->tended->notes.source_lost ? UINT64_MAX : p->mine.agreed_ns;
+    if (p->theirs.forgot_ns > p->mine.agreed_ns)
+        rules->vouched_ns = 0;
     rc = sweep_buckets(p, rules, mine_first ? SWEEP_MINE : SWEEP_THEIRS, &walk);
     return rc == 0 ? sweep_buckets(p, rules, mine_first ? SWEEP_THEIRS : SWEEP_MINE, &walk) : rc;
 }
@@ -114,7 +116,7 @@ static int doubt_digests(struct pair *p)
         return rc;
     notes->scrubbed = true;
     log_warning("volume %u: its digest differs from that on %s and its rows do not; both are scrubbed", p->id, pair_url(p));
-    return pair_fail(p, DFS_EAGAIN, "the digests are computed anew");
+    return pair_fail(p, DFS_ECORRUPT, "the digests are computed anew");
 }
 
 int level_copies(struct pair *p, bool equal)
@@ -130,6 +132,7 @@ int level_copies(struct pair *p, bool equal)
         uint64_t before = mended(p);
 
         rules.cut_ns = p->cut_ns;
+        p->refused = false;
         int rc = level_tail(p, &rules, since_ns);
         if (rc != 0 || (equal && mended(p) == before))
             return rc;
@@ -143,6 +146,8 @@ int level_copies(struct pair *p, bool equal)
         if (rc != 0 || equal)
             return rc;
         idle = mended(p) == before ? idle + 1 : 0;
+        if (idle > 0 && p->refused)
+            return DFS_EDENIED;
         if (idle == IDLE_PASSES)
             return doubt_digests(p);
     }

@@ -26,6 +26,7 @@ struct pair {
     DfsPb__CopyStanding mine, theirs; /* after the last step */
     uint64_t cut_ns;                  /* the last one that both have closed */
     bool walking;                     /* the sister has more pages to list */
+    bool refused;                     /* it has not taken what it was given */
 
     uint64_t paced_bytes;
     uint64_t stored, given, expired;  /* versions */

@@ -29,7 +29,7 @@ static int merge(struct pull *u, struct copy_version *versions, uint32_t count)
     if (rc == DFS_ESTALE)
         return pair_fail(p, DFS_EAGAIN, "the set or its agreed cut has changed");
     if (rc != 0)
-        return pair_fail(p, rc, "cannot store what %s has: %s", pair_url(p), dfs_err_text(rc));
+        return pair_fail(p, rc == DFS_ECORRUPT ? DFS_EIO : rc, "cannot store what %s has: %s", pair_url(p), dfs_err_text(rc));
     for (uint32_t i = 0; i < count; i++) {
         if (versions[i].rc == 0) {
             p->stored++;

@@ -12,7 +12,7 @@
 #define ASK_FOR_SET_MS 2000u
 /* Less is gathered first: a thousand small catch-ups would each wait behind a step of a long copy. */
 #define BOOK_BYTES_MIN (64u << 10)
-#define STEPS_PER_S 8u
+#define STEPS_PER_S 20u
 #define CLOCK_AHEAD_MAX_NS (366ull * 24 * 3600 * 1000 * MEND_NS_PER_MS)
 
 static uint32_t place_of(const struct mend *m, uint32_t volume_id)

@@ -33,7 +33,8 @@ struct copy_notes {
     uint32_t waits, failures; /* tasks in a row that ended so */
     uint64_t retry_ms;
     bool filled, differs, check_needs_sum;
-    bool scrubbed; /* both sides were asked to, because their digests differed and their rows did not */
+    bool source_lost; /* versions have gone back to the source of the fill */
+    bool scrubbed;    /* both sides were asked to, because their digests differed and their rows did not */
 
     uint64_t round_ms;               /* of the last round; 0 = none */
     uint64_t round_ns, round_digest; /* its cut, and the digest as of that */

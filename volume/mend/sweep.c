@@ -23,7 +23,7 @@ struct sweep {
 static int after_reading(struct pair *p, struct row_page *page, int rc)
 {
     if (rc != 0)
-        return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : rc, "cannot read this copy: %s", dfs_err_text(rc));
+        return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : DFS_EIO, "cannot read this copy: %s", dfs_err_text(rc));
     return pair_pace(p, mend_count_read(p->mend, page));
 }
 
@@ -115,13 +115,27 @@ static void note_taken(struct sweep *s, const DfsPb__CopyAnswer *answer)
         log_warning("volume %u: %s has lost versions that all copies once had, as a restored backup would; they go back to it",
                     p->id, pair_url(p));
         s->rules->vouched_ns = UINT64_MAX;
+        p->tended->notes.source_lost = true;
     }
+}
+
+/* A sister with a full disk must not keep this member from getting what that one has. */
+static int await_taken(struct sweep *s, struct pair_call *call)
+{
+    const DfsPb__CopyAnswer *answer;
+    int rc = pair_call_wait(s->pair, call, &answer);
+
+    if (rc == 0)
+        note_taken(s, answer);
+    if (rc == 0 || s->rules->filling || s->rules->timeless)
+        return rc;
+    s->pair->refused = true;
+    return pair_holds(s->pair);
 }
 
 static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
 {
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *answer;
     struct pair_call call = {0};
     uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
 
@@ -133,9 +147,7 @@ static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
     if (rc == 0)
         rc = pair_call_begin(s->pair, SISTER_SERVICE "Take", &request, deadline_ms, &call);
     if (rc == 0)
-        rc = pair_call_wait(s->pair, &call, &answer);
-    if (rc == 0)
-        note_taken(s, answer);
+        rc = await_taken(s, &call);
     pair_call_end(&call);
     free(request.rows.data);
     return rc;
@@ -147,7 +159,7 @@ static int give(struct sweep *s)
     uint64_t bytes = 0;
     int rc = 0;
 
-    for (uint32_t i = 0; i < s->count && rc == 0; i++) {
+    for (uint32_t i = 0; i < s->count && rc == 0 && !s->pair->refused; i++) {
         if (verdict_of(s->rules, &s->mine[i], &s->theirs[i]) == VERDICT_GIVE) {
             s->chosen[count++] = s->mine[i];
             bytes += s->mine[i].size;

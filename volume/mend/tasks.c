@@ -40,6 +40,8 @@ static int pace_sum(void *arg, uint64_t bytes)
 
     metric_add(&p->mend->read_bytes, bytes);
     sets_view(p->mend->server->sets, p->id, &p->view);
+    if (p->view.role == SET_FULL && !p->view.checked && !p->tended->notes.check_needs_sum)
+        return pair_fail(p, DFS_EAGAIN, "readers wait for its check");
     return pair_pace(p, bytes);
 }
 
@@ -130,7 +132,7 @@ static int check_with_sister(struct pair *p)
     if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is taken from it before its own check */
         return comes_from_backup(&p->theirs, &p->mine) ? 0 : await_check(p);
     rc = level_full(p);
-    if (rc != DFS_ECORRUPT)
+    if (rc != DFS_ECORRUPT && rc != DFS_EDENIED)
         return rc;
     p->tended->notes.differs = true; /* but it has all that can be had */
     return 0;

@@ -34,8 +34,10 @@ enum verdict verdict_of(const struct verdict_rules *rules, const struct copy_row
     /* Digests do not show a tombstone, but a third member may still have what it deletes. */
     if (!lives(mine) && !lives(theirs))
         return rules->filling && theirs->time_ns != 0 ? VERDICT_PULL : VERDICT_LEAVE;
-    if (mine->kind == ROW_UNREAD || theirs->kind == ROW_UNREAD)
+    if (theirs->kind == ROW_UNREAD)
         return mine->kind == ROW_NONE ? VERDICT_PULL : VERDICT_LEAVE;
+    if (mine->kind == ROW_UNREAD)
+        return rules->filling && theirs->kind != ROW_NONE ? VERDICT_PULL : VERDICT_LEAVE;
     if (same_record(mine, theirs))
         return rules->filling && rules->by_hash && mine->hash != theirs->hash ? VERDICT_PULL : VERDICT_LEAVE;
     if (rules->filling)
