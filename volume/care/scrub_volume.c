@@ -7,7 +7,7 @@
 #include "net/sys/log.h"
 #include "volume/care/budget.h"
 #include "volume/handlers.h"
-#include "volume/mend/mend.h"
+#include "volume/mend/fetch.h"
 
 /* Faults of a pass, of each outcome, that get a line of their own. */
 #define LOGGED_MAX 20u

@@ -157,3 +157,11 @@ int fetch_sound_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(vo
     }
     return search.used ? 0 : outcome;
 }
+
+int mend_fetch_record(struct mend *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
+{
+    struct pair p;
+    int rc = pair_open(m, volume_id, &p);
+
+    return rc == 0 ? fetch_sound_record(&p, SET_MEMBERS_MAX, key, use, arg) : rc;
+}

@@ -11,7 +11,6 @@
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
 #include "volume/handlers.h"
-#include "volume/mend/fetch.h"
 #include "volume/mend/round.h"
 #include "volume/mend/worker.h"
 
@@ -217,12 +216,4 @@ void mend_free(struct mend *m)
     pthread_cond_destroy(&m->news);
     pthread_mutex_destroy(&m->lock);
     free(m);
-}
-
-int mend_fetch_record(struct mend *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
-{
-    struct pair p;
-    int rc = pair_open(m, volume_id, &p);
-
-    return rc == 0 ? fetch_sound_record(&p, SET_MEMBERS_MAX, key, use, arg) : rc;
 }

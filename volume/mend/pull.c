@@ -11,6 +11,9 @@
 #include "volume/handlers.h"
 #include "volume/mend/fetch.h"
 
+/* 2017: no program wrote times before. */
+#define TIME_LIKELY_FROM_NS (1500000000000 * MEND_NS_PER_MS)
+
 struct pull {
     struct pair *pair;
     struct copy_terms terms;
@@ -68,13 +71,18 @@ static bool is_that_version(const struct rescue *r, uint32_t size, uint32_t chec
     return size == r->row->size && (checksum == r->checksum || (time_ns != 0 && time_ns == r->time_ns));
 }
 
-/* Whether it is the very version is left to the digests: the corrupt one may have lost all that it was known by. */
+/* Where the corrupt one has lost all that it was known by, any of its size is taken, and the digests decide. */
 static int use_sound(void *arg, struct bytes record)
 {
     struct rescue *r = arg;
     struct copy_version version = {.key = r->row->key, .record = record};
+    uint32_t checksum;
+    uint64_t time_ns;
 
     if (record.n != needle_record_bytes(r->pull->pair->version, r->row->size))
+        return DFS_ENOTFOUND;
+    read_ends(r->pull->pair->version, r->row->size, record, &checksum, &time_ns);
+    if (r->time_ns >= TIME_LIKELY_FROM_NS && mend_time_credible(r->time_ns) && !is_that_version(r, r->row->size, checksum, time_ns))
         return DFS_ENOTFOUND;
     r->rc = merge(r->pull, &version, 1);
     return 0;
@@ -114,12 +122,12 @@ static int rescue(struct pull *u, const struct copy_row *row, struct bytes recor
 {
     struct pair *p = u->pair;
     struct rescue r = {.pull = u, .row = row};
-    int rc = fetch_sound_record(p, p->sister, row->key, use_sound, &r);
 
-    if (rc != DFS_ENOTFOUND)
-        return rc != 0 ? rc : r.rc;
     if (record.n > 0)
         read_ends(p->version, row->size, record, &r.checksum, &r.time_ns);
+    int rc = fetch_sound_record(p, p->sister, row->key, use_sound, &r);
+    if (rc != DFS_ENOTFOUND)
+        return rc != 0 ? rc : r.rc;
     if (record.n > 0 && mend_time_credible(r.time_ns))
         return keep_corrupt(&r, record);
     p->unfit_key = row->key;
