@@ -509,6 +509,8 @@ static int add_replica(struct topo_volume *v, struct data_node *n, struct replic
 /* Copies of one volume only grow, and after a vacuum they count one more. */
 static bool is_ahead(const struct replica *a, const struct replica *b)
 {
+    if (b->outdated)
+        return false;
     if (a->compact_revision != b->compact_revision)
         return (int16_t)(uint16_t)(a->compact_revision - b->compact_revision) > 0;
     return a->size_bytes > b->size_bytes;
@@ -693,8 +695,16 @@ static int judge_copy(struct topology *t, struct data_node *n, const struct volu
     return refuse_copy(t, n, r);
 }
 
+/* A copy that was just made has the size that its source has now.  It is not ahead for being larger than that was a beat ago. */
+static void outdate_numbers(struct topo_volume *v)
+{
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        v->replicas[i].outdated = v->replicas[i].node->wants_list = true;
+}
+
 static void note_report(const struct data_node *n, struct replica *rep, const struct volume_report *r)
 {
+    rep->outdated = false;
     rep->size_bytes = r->size_bytes;
     rep->file_count = r->file_count;
     rep->delete_count = r->delete_count;
@@ -750,6 +760,8 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         if (!rep->located || rep->disk_id != r->disk_id || v->replica_count > topo_volume_named(v))
             tell_sets(t, v);
         rep->came_late |= new && r->late;
+        if (new && r->late && !v->by_set && v->replica_count > topo_volume_named(v))
+            outdate_numbers(v);
         note_report(n, rep, r);
         consult_set(t, v);
         if (!v->by_set)

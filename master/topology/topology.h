@@ -53,6 +53,7 @@ struct replica {
     struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
     bool read_only : 1, can_delete : 1; /* can_delete: though read-only */
     bool located : 1;                   /* its server has told disk_id */
+    bool outdated : 1;                  /* its numbers are from before another copy came late */
     bool came_late : 1;                 /* after its server had named all that it had */
     bool outside : 1;                   /* by_set: clients are not to be told of it */
     bool told : 1;                      /* on_location() has been */

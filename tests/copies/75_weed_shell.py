@@ -208,6 +208,7 @@ def only_listed_sources(c):
         c.ok('no fetch', 'no address' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
         c.ok('none from itself', 'own source' in refusal(a, 'VolumeCopy', {1: 1, 5: a.full}))
         c.equal("the gRPC port is the master's", refusal(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
+        c.ok('the source stays listed', a in s.listed(1))
         c.equal('nobody has come', select.select([ear], [], [], 0)[0], [])
         volume_on(s, [a, b], 2)
         s.wait('a strict set', lambda: not refusal(a, 'VolumeSyncStatus', {1: 2}) and a.sets()[2]['Role'] == 'full')
@@ -322,5 +323,5 @@ else:
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:
     cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]
-side_by_side(checks, cases, 12)
+side_by_side(checks, cases, 8)
 checks.done()

@@ -14,7 +14,7 @@ import socket
 import beside  # noqa: F401
 from keys import Keys, keys_in, proof, write_private
 from kit import Master, ask, form, metric, run, run_case
-from peer_grpc import MASTER, VOLUME, Code, Peer, message
+from peer_grpc import MASTER, Code, Peer, message
 from rig import PATIENCE_S, ROOT, Checks, Process, Server, arguments, free_port, temp_folder, wait_for
 from tls_kit import Site
 

@@ -12,7 +12,6 @@
 #define POLL_MS 100u
 #define WHOLE_WAIT_MS 5000u  /* an election, or the check after a mount */
 #define SOURCE_WAIT_MS 2000u /* the heartbeat that tells of a new volume */
-#define NOTE_LIFE_MS 60000u
 #define MERGE_TRIES 4
 
 int access_failed(struct rpc *c, uint32_t volume_id, int rc)
@@ -145,7 +144,8 @@ static int url_of(const char *server, char url[ADDR_TEXT_MAX])
 int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_t wait_ms, struct addr *out)
 {
     const struct vs_loop *l = &c->s->loops[0];
-    struct question q = {.msg.run = on_question, .wait.done = on_located, .lookup = l->lookup, .volume_id = volume_id, .found = out};
+    struct question q = {
+        .msg.run = on_question, .wait.done = on_located, .lookup = l->lookup, .volume_id = volume_id, .found = out};
     uint64_t until_ms = clock_mono_ms() + wait_ms;
     if (url_of(server, q.url) != 0)
         return rpc_fail(c, DFS_EINVAL, "'%.100s' is not host:port", server);
@@ -168,42 +168,4 @@ int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct 
     if (url_of(server, url) == 0 && strcmp(url, c->s->self_url) == 0)
         return rpc_fail(c, DFS_EINVAL, "%s is this server: it cannot be its own source", url);
     return access_listed(c, volume_id, server, SOURCE_WAIT_MS, out);
-}
-
-static pthread_mutex_t notes_lock = PTHREAD_MUTEX_INITIALIZER;
-static uint32_t notes_made;
-static struct note {
-    uint32_t volume_id;
-    uint64_t until_ms;
-    char url[ADDR_TEXT_MAX];
-    struct addr listed;
-} notes[RPC_THREADS_MAX];
-
-void access_note_copy(uint32_t volume_id, const char *server, const struct addr *listed)
-{
-    struct note n = {.volume_id = volume_id, .until_ms = clock_mono_ms() + NOTE_LIFE_MS, .listed = *listed};
-    pthread_mutex_lock(&notes_lock);
-    if (url_of(server, n.url) == 0)
-        notes[notes_made++ % ARRAY_LEN(notes)] = n;
-    pthread_mutex_unlock(&notes_lock);
-}
-
-static bool take_note(uint32_t volume_id, const char *url, struct addr *out)
-{
-    bool found = false;
-    pthread_mutex_lock(&notes_lock);
-    for (struct note *n = notes; n < notes + ARRAY_LEN(notes); n++)
-        if (n->volume_id == volume_id && clock_mono_ms() < n->until_ms && strcmp(n->url, url) == 0) {
-            *out = n->listed;
-            n->until_ms = 0;
-            found = true;
-        }
-    pthread_mutex_unlock(&notes_lock);
-    return found;
-}
-
-int access_tail_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out)
-{
-    char url[ADDR_TEXT_MAX];
-    return url_of(server, url) == 0 && take_note(volume_id, url, out) ? 0 : access_source(c, volume_id, server, out);
 }

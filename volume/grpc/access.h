@@ -23,8 +23,5 @@ int access_write(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool
 int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_t wait_ms, struct addr *out);
 /* The same for a source that a request names, which must be another server. */
 int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out);
-/* The master may list a new copy in the place of its source.  So that source is noted, and is good for one tail that follows. */
-void access_note_copy(uint32_t volume_id, const char *server, const struct addr *listed);
-int access_tail_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out);
 
 #endif

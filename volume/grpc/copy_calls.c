@@ -166,7 +166,6 @@ static int answer(struct copy *k)
     VolumeServerPb__VolumeCopyResponse m = VOLUME_SERVER_PB__VOLUME_COPY_RESPONSE__INIT;
     m.last_append_at_ns = k->arrival.last_ns != 0 ? k->arrival.last_ns : k->status->dat_file_timestamp_seconds * 1000000000;
     int rc = wait_until_it_counts(k);
-    access_note_copy(k->q->volume_id, k->q->source_data_node, &k->source);
     return rc != 0 ? rc : rpc_send(k->call, &m.base);
 }
 

@@ -267,7 +267,8 @@ static int query_file(struct rpc *c, struct raw_volume *r, void *arg)
     struct bytes text;
     struct needle n;
     int rc = read_live(c, r, fid->key, &n, &text);
-    if (rc != 0 || !cookie_eq(n.cookie, fid->cookie) || q->input_serialization == NULL || q->input_serialization->json_input == NULL)
+    bool is_json = q->input_serialization != NULL && q->input_serialization->json_input != NULL;
+    if (rc != 0 || !cookie_eq(n.cookie, fid->cookie) || !is_json)
         return rc;
     if ((n.flags & NEEDLE_COMPRESSED) != 0 && gzip_looks_like(text)) {
         rc = gzip_inflate_all(text, RECORD_BODY_MAX, &inflated, &text.n);

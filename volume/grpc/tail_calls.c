@@ -259,7 +259,7 @@ static int tail_receiver(struct rpc *c)
     uint32_t generation = 0;
     if (!store_volume_info(c->s->store, q->volume_id, &info))
         return rpc_fail(c, DFS_ENOVOLUME, "receiver not found volume id %u", q->volume_id);
-    int rc = access_tail_source(c, q->volume_id, q->source_volume_server, &source);
+    int rc = access_source(c, q->volume_id, q->source_volume_server, &source);
     if (rc == 0)
         rc = access_whole(c, q->volume_id, &generation);
     if (rc == 0 && generation == 0) /* a full member of a strict set has all that the source has */

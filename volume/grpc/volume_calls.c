@@ -71,7 +71,7 @@ static int delete_volume(struct rpc *c)
     struct set_view set;
     sets_view(c->s->sets, q->volume_id, &set);
     if (set.role == SET_FULL && set.full == 0 && set.count > 0 && !only_empty)
-        return rpc_fail(c, DFS_EBUSY, "this is the only whole copy of volume %u, and another is being filled from it", q->volume_id);
+        return rpc_fail(c, DFS_EBUSY, "this is the only whole copy of volume %u: another is being filled from it", q->volume_id);
     int rc = store_delete_volume(c->s->store, q->volume_id, only_empty);
     if (rc == DFS_EBUSY && only_empty)
         return rpc_fail(c, rc, "cannot delete volume %u: volume not empty", q->volume_id);
@@ -122,7 +122,7 @@ static int volume_status(struct rpc *c)
 }
 
 /* It moves an index from the data folder to -dir.idx, and ours always lie beside the data. */
-static int consolidate_index(struct rpc *c)
+static int consolidate(struct rpc *c)
 {
     const VolumeServerPb__VolumeConsolidateIndexRequest *q = c->request;
     struct volume_info info;
@@ -139,6 +139,6 @@ const struct rpc_method volume_calls[] = {
     {SERVICE "VolumeMarkWritable", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
     {SERVICE "VolumeConfigure", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
     {SERVICE "VolumeStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
-    {SERVICE "VolumeConsolidateIndex", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate_index, 0},
+    {SERVICE "VolumeConsolidateIndex", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate, 0},
     {0},
 };

@@ -2,8 +2,8 @@
 #include "volume/grpc/volume_grpc.h"
 
 #include "volume/grpc/calls.h"
-#include "volume/sets/sets_life.h"
 #include "volume/mend/sister_calls.h"
+#include "volume/sets/sets_life.h"
 
 const struct rpc_method *const volume_grpc_tables[] = {
     copy_calls,

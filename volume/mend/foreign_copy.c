@@ -18,10 +18,11 @@ static int failed(struct foreign_copy *f, int rc, const char *why)
 }
 
 /* The answer, for done(); NULL with an error in *rc. */
-static void *ask(struct foreign_copy *f, const char *path, const ProtobufCMessage *q, const ProtobufCMessageDescriptor *type, int *rc)
+static void *ask(struct foreign_copy *f, const char *path, const ProtobufCMessage *q, const ProtobufCMessageDescriptor *type,
+                 int *rc)
 {
-    struct grpc_ask a = {
-        .to = f->at, .path = path, .request = q, .response_type = type, .silence_ms = SILENCE_MS, .message_max = RECORD_MESSAGE_MAX};
+    struct grpc_ask a = {.to = f->at, .path = path, .request = q, .response_type = type, .silence_ms = SILENCE_MS,
+                         .message_max = RECORD_MESSAGE_MAX};
     ProtobufCMessage *answer = NULL;
     *rc = failed(f, grpc_caller_ask(f->caller, &a, &answer), a.why);
     return answer;
@@ -122,7 +123,8 @@ static int take_index(struct foreign_copy *f, struct bytes idx)
     for (uint32_t i = 0; i < n; i++) {
         struct idx_row row;
         idx_row_decode(width, (const uint8_t *)idx.p + i * idx_row_bytes(width), &row);
-        f->rows[i] = (struct foreign_row){row.key, needle_offset_bytes(row.offset), idx_row_deletes(&row) ? -1 : (int32_t)row.size, i};
+        int32_t size = idx_row_deletes(&row) ? -1 : (int32_t)row.size;
+        f->rows[i] = (struct foreign_row){row.key, needle_offset_bytes(row.offset), size, i};
     }
     fold_rows(f, n);
     return 0;
@@ -180,7 +182,8 @@ int foreign_copy_live(struct foreign_copy *f, uint64_t key, struct foreign_meta 
     int rc;
     q.volume_id = f->volume_id;
     q.needle_id = key;
-    VolumeServerPb__VolumeNeedleStatusResponse *m = ask(f, SERVICE "VolumeNeedleStatus", &q.base, RESPONSE(volume_needle_status), &rc);
+    VolumeServerPb__VolumeNeedleStatusResponse *m =
+        ask(f, SERVICE "VolumeNeedleStatus", &q.base, RESPONSE(volume_needle_status), &rc);
     if (m != NULL)
         *out = (struct foreign_meta){0, m->last_modified, m->cookie, m->crc, m->ttl[0] != '\0'};
     else if (strstr(f->why, "not found") != NULL || strstr(f->why, "deleted") != NULL)

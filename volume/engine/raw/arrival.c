@@ -132,7 +132,7 @@ static int check_rows(struct arrival *a, struct dat_scan *scan, unsigned width)
     a->last_ns = k.last_ns;
     if (k.bad_count == 0 || (rc != 0 && rc != DFS_ECORRUPT))
         return rc;
-    (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %" PRIu32 " more: take another source, or delete them",
+    (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %" PRIu32 " more: take another source or delete them",
                    k.bad_keys[0], k.bad_count - 1);
     return DFS_ECORRUPT;
 }
