@@ -94,9 +94,10 @@ def copy(c, mix):
 
 
 def balance_and_evacuate(c, mix):
-    with store(mix).up() as s:
-        a, b = s.volume_nodes
-        files = {volume: volume_on(s, [a], volume, 1 << 20) for volume in (1, 2)}
+    with store(mix) as s:
+        s[0].options = [*s[0].options, '-volumeSizeLimitMB=1']  # the shell counts in whole volumes
+        a, b = s.up().volume_nodes
+        files = {volume: volume_on(s, [a], volume, 60000) for volume in (1, 2)}
         told_sizes(s, 2, 1)
         said = s.shell('volume.balance -apply')
         if c.ok('one has moved', len(a.dats()) == len(b.dats()) == 1, said):
@@ -296,6 +297,28 @@ def a_member_that_fell_behind_is_mended(c, mix):
         c.equal('dfs ends', s.end_ours(), {0})
 
 
+def mends_undo_no_write(c, mix):
+    """A client overwrites and deletes the very files that are being mended."""
+    with store(mix).up() as s:
+        (a, b), rng = s.volume_nodes, random.Random(3)
+        files, fids = volume_on(s, [a, b]), [f'1,{key:04x}c0ffee01' for key in range(256, 856)]
+
+        def write_all():
+            files.update({fid: write(s, a, fid, b'\0' + rng.randbytes(9)) for fid in fids})
+
+        def one_more():
+            if not fids:
+                return True
+            fid, v = fids.pop(rng.randrange(len(fids))), rng.choice([a, b])
+            files[fid] = write(s, v, fid, b'\0' + rng.randbytes(9)) if rng.random() < 0.5 else delete(s, v, fid)
+            return 'are mended' in a.log_text() + b.log_text()
+        write_all()
+        fall_behind(s, b, write_all)
+        s.wait('mends among the writes', one_more)
+        s.wait('the last word', lambda: live_data(b) == {key_of(fid): data for fid, data in files.items() if data != 404})
+        lies_on(c, s, [a, b], files)
+
+
 def a_vacuumed_delete_is_not_brought_back(c, mix):
     with store(mix).up() as s:
         a, b = s.volume_nodes
@@ -315,9 +338,10 @@ def mixes(servers):
 
 if os.environ.get('DFS_TEST_WHOLE'):
     cases = [*itertools.product((move, copy, balance_and_evacuate, fix_replication, check_disk_and_scrub, fsck), mixes(2)),
-             *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed')]
+             *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
+             (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs')]
 else:
-    cases = [(move, 'dfs:dfs,dfs,dfs'), (move, 'dfs:weed,dfs'), (move, 'weed:dfs,weed'), (fix_replication, 'dfs:dfs,weed'),
+    cases = [(move, 'dfs:dfs,dfs'), (move, 'dfs:weed,dfs'), (move, 'weed:dfs,weed'), (fix_replication, 'dfs:dfs,weed'),
              (check_disk_and_scrub, 'weed:weed,dfs'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
              a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]

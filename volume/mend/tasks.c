@@ -208,12 +208,15 @@ static int find_source(struct pair *p)
     return rc;
 }
 
-/* A mark is never taken away: it may be meant for this copy alone. */
+/* A mark is never taken away: it may be meant for this copy alone.  One that is not kept on the disk stays behind: `weed shell`
+ * sets such a mark on the source of a move, and takes it off no other copy. */
 static int take_over_mark(struct pair *p)
 {
-    if (p->mine.mark != VOLUME_MARK_NONE || (p->theirs.mark != VOLUME_MARK_READONLY && p->theirs.mark != VOLUME_MARK_DELETES_ONLY))
+    bool marked = p->theirs.mark == VOLUME_MARK_READONLY || p->theirs.mark == VOLUME_MARK_DELETES_ONLY;
+
+    if (p->mine.mark != VOLUME_MARK_NONE || !marked || !p->theirs.mark_kept)
         return 0;
-    return store_mark(p->store, p->id, (enum volume_mark)p->theirs.mark, p->theirs.mark_kept);
+    return store_mark(p->store, p->id, (enum volume_mark)p->theirs.mark, true);
 }
 
 int task_fill(struct pair *p)
