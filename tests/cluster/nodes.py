@@ -122,6 +122,7 @@ class Node:
     def freeze(self):
         self.frozen = True
         self.process.p.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)  # until its last thread stands
         return self
 
     def thaw(self):

@@ -6,7 +6,7 @@ it waits"""
 import os
 
 import beside  # noqa: F401
-from kit import ask, wait_quiet
+from kit import wait_quiet
 from rig import ROOT, Checks, arguments
 
 from cluster.nodes import side_by_side
@@ -16,6 +16,7 @@ from copies.audit import audit, judge
 from copies.checker import DONE
 from copies.clients import Caller, Crowd
 from copies.machines import Machines
+from copies.mixed import refusal
 from copies.store import Store
 
 o = arguments(__doc__)
@@ -91,11 +92,8 @@ class Story:
 
     def vacuum_drops_tombstones(self):
         """The only record of a delete meets a vacuum before the copy returns that has missed it."""
-        def vacuumed():
-            ask(self.master.master, '/vol/vacuum?garbageThreshold=0')
-            return all(r.deletes for r in dat.records(self.a.dats()[self.volume]) if r.key == dat.key_of(self.fids[0]))
         self.miss_a_delete()
-        self.s.wait('a vacuum', vacuumed)
+        self.s.wait('a vacuum', lambda: not any(refusal(self.a, 'VacuumVolume' + step, {1: self.volume}) for step in ('Compact', 'Commit')))
         self.b.start()
         self.wait_for_members(self.a, self.b)
         self.caller.read(self.b, self.fids[0])

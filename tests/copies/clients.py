@@ -102,12 +102,24 @@ class Crowd:
     """Threads that each repeat a step, with pauses, until the `with` ends."""
 
     def __init__(self, step, count, pause_s, seed):
-        self.step, self.pause_s, self.over, self.errors = step, pause_s, threading.Event(), []
+        self.step, self.pause_s, self.over, self.errors = step, pause_s, False, []
+        self.woken, self.rush_until = threading.Condition(), 0
         self.threads = [threading.Thread(target=self.run, args=(random.Random(f'{seed} {i}'),), daemon=True) for i in range(count)]
+
+    def rush(self, seconds):
+        """No pauses for so long."""
+        with self.woken:
+            self.rush_until = time.monotonic() + seconds
+            self.woken.notify_all()
+
+    def goes_on_after_pause(self, rng):
+        with self.woken:
+            self.woken.wait_for(lambda: self.over or time.monotonic() < self.rush_until, rng.uniform(0, 2 * self.pause_s))
+        return not self.over
 
     def run(self, rng):
         try:
-            while not self.over.wait(rng.uniform(0, 2 * self.pause_s)):
+            while self.goes_on_after_pause(rng):
                 self.step(rng)
         except Exception as e:  # raised again where it fails the test
             self.errors.append(e)
@@ -118,7 +130,8 @@ class Crowd:
         return self
 
     def __exit__(self, *_):
-        self.over.set()
+        self.over = True
+        self.rush(0)
         for t in self.threads:
             t.join()
         if self.errors:

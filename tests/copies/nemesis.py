@@ -2,7 +2,6 @@
 A seed fixes the faults and their lengths, not the timing."""
 import collections
 import contextlib
-import os
 import pathlib
 import random
 import shutil
@@ -10,6 +9,7 @@ import time
 
 from kit import ask, run
 
+from cluster.world import sh
 from copies import checker, dat
 from copies.audit import audit, judge
 from copies.clients import Caller, Crowd, Mix, version_in, watch_machine
@@ -25,15 +25,17 @@ PLACEMENTS = ('000', '001', '010', '002')
 LAYOUTS = ((('r1', 'r1', 'r1', 'r2', 'dc2/r1'), PLACEMENTS), (('r1', 'r1', 'r1', 'r1', 'r2'), PLACEMENTS),
            (('r1', 'r1', 'r1', 'r2', 'r2'), PLACEMENTS), (('r1', 'r1', 'r1', 'r2', 'dc2/r1'), (*PLACEMENTS, '100')))
 CLIENTS, PAUSE_S, TIMEOUT_S = 24, 0.4, 3
+RUSH_S, REST_S = 0.15, checker.GRACE_S + 2
 FAULTS = []
 
 
-def fault(*claims):
+def fault(*claims, harms=True):
     """A fault lasts while it stands at its `yield`.  Two that claim the same do not meet; 'all' meets no other.  Who destroys or moves a
-    copy claims 'copies', and begins in a calm store: so no more is destroyed than a placement can bear."""
+    copy claims 'copies', and begins in a calm store: so no more is destroyed than a placement can bear.  What does no harm is no excuse for
+    a request that fails."""
     def register(function):
         FAULTS.append(contextlib.contextmanager(function))
-        FAULTS[-1].claims = set(claims)
+        FAULTS[-1].claims, FAULTS[-1].harms = set(claims), harms
         return FAULTS[-1]
     return register
 
@@ -51,13 +53,28 @@ def stop(node):
         raise RuntimeError(f'{node} ended with {status}: {node.log_text()[-6000:]}')
 
 
+def bearable_losses(node):
+    """All of its files but those of volumes with one copy."""
+    single = {path.stem for path in node.dats().values() if path.stat().st_size and dat.replication(path) == '000'}
+    return [path for path in pathlib.Path(node.data).iterdir() if path.stem not in single]
+
+
+def replace_files(node, files):
+    for path in bearable_losses(node):
+        path.unlink()
+    for path, data in files.items():
+        path.write_bytes(data)
+    sh('sync', '--file-system', node.data)
+
+
 def is_rotten(volume_id, record):
     fid = record.data.split(b' ')[0].decode(errors='replace')
     return not fid.startswith(f'{volume_id},') or version_in(fid, record.data) == checker.GARBAGE
 
 
 class Nemesis:
-    def __init__(self, machines, caller, seed):
+    def __init__(self, machines, caller, crowd, seed):
+        self.crowd, self.backups = crowd, {}
         self.m, self.world, self.caller, self.s = machines, machines.world, caller, caller.s
         self.plan, self.rng = random.Random(seed), None  # each round has dice of its own, as what it finds depends on the timing
         self.counts, self.struck, self.afterwards, self.leader = collections.Counter(), [], [], None
@@ -215,14 +232,27 @@ class Nemesis:
 
     @fault('copies')
     def empty_disk(self):
-        """Volumes with one copy cannot bear that: they are carried over to the new folder."""
         node = self.pick(self.ours()).kill()
-        single = {path.stem for path in node.dats().values() if dat.replication(path) == '000'}
-        for path in pathlib.Path(node.data).iterdir():
-            if path.stem not in single:
-                (shutil.rmtree if path.is_dir() else os.unlink)(path)
+        replace_files(node, {})
+        self.backups[node] = {}
         yield
         node.start()
+
+    def back_up(self):
+        for node in self.ours():
+            self.backups[node] = {path: path.read_bytes() for path in bearable_losses(node.freeze()) if path.name != 'dfs.ballast'}
+            node.thaw()
+
+    @fault('copies', 'all')
+    def restore_backup(self):
+        """Half of the time it is back before its OUT."""
+        node = self.pick(self.ours()).kill()
+        replace_files(node, self.backups[node])
+        if self.rng.random() < 0.5:
+            node.start()
+        yield
+        self.s.start()
+        self.afterwards += [self.back_up, self.s.calm]
 
     @fault('copies')
     def flip_bits(self):
@@ -246,20 +276,23 @@ class Nemesis:
 
     # ---- an operator's work ----
 
-    @fault()
+    @fault(harms=False)
     def vacuum(self):
         with Crowd(lambda rng: ask(rng.choice(self.s.nodes).master, '/vol/vacuum?garbageThreshold=0', timeout=1), 1, 0.3, 0):
             yield
 
-    @fault('copies')
+    @fault('copies', harms=False)
     def balance(self):
         self.command('balance', '-apply')
         yield
 
-    @fault('copies')
+    @fault('copies', harms=False)
     def drain(self):
         """The first server whose copies have another place.  The other fault may strike it, too."""
-        servers = [v for v in self.rng.sample(self.s.volume_nodes, len(self.s.volume_nodes)) if v.dats()]
+        for v in self.s.volume_nodes:
+            if not v.dats():
+                ask(self.leader.master, f'/vol/grow?count=1&replication=000&dataNode={v.volume}')
+        servers = self.rng.sample(self.s.volume_nodes, len(self.s.volume_nodes))
         node = next((v for v in servers if self.command('volume drain', '-wait=false', v.volume)), None)
         yield
         if node:
@@ -288,16 +321,19 @@ class Nemesis:
         if any('copies' in f.claims for f in faults):
             self.s.calm()
         self.rng, self.struck, self.leader = random.Random(self.plan.random()), [], self.s.leader()
-        with self.caller.fault():
+        with self.caller.fault() if any(f.harms for f in faults) else contextlib.nullcontext():
             with contextlib.ExitStack() as lasting:
                 for f in sorted(faults, key=lambda f: not f.claims):
                     taken = len(self.struck)
+                    self.crowd.rush(2 * RUSH_S)  # so that it meets requests half done
+                    time.sleep(RUSH_S)
                     lasting.enter_context(f(self))
                     say(f'{f.__name__} {self.struck[taken:]}; {self.leader} led')
                     self.counts[f.__name__] += 1
                     time.sleep(self.plan.uniform(0, 0.5))
                 time.sleep(self.plan.choice([0.5, 2.5, 4, 4.5]))  # before, about and after an OUT
             self.world.heal()
+            self.crowd.rush(RUSH_S)
             say('over')
         self.s.settled()
         while self.afterwards:
@@ -306,7 +342,7 @@ class Nemesis:
 
     def rest(self):
         """So long that requests must succeed again."""
-        time.sleep(max(0, max(ended for _, ended in self.caller.history.faults) + checker.GRACE_S + 3 - time.monotonic()))
+        time.sleep(REST_S)
 
     def run(self, faults, seconds):
         """Each of the faults once, in pairs, however long that takes.  Then more until the time is over, also alone, and with rests."""
@@ -342,23 +378,27 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
             say('without root and loop devices a power cut is only a kill')
         if weed:
             s.volume_nodes[2].become_weed(weed).env = None
+            for node in s.nodes:
+                node.options.append('-pulseSeconds=5')  # as SeaweedFS beats
         for node in s.everybody() if release else ():
             node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
         caller = Caller(s, TIMEOUT_S)
-        nemesis, h = Nemesis(machines, caller, seed), caller.history
+        crowd = Crowd(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
+        nemesis, h = Nemesis(machines, caller, crowd, seed), caller.history
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
         s.up(0 if release else 2)
         with watch_machine(h, stretches):
             try:
-                with Crowd(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed):
+                with crowd:
                     s.wait('the first files', lambda: len(mix.changed) > 40)
                     if release:
                         nemesis.upgrade()
+                    nemesis.back_up()
                     nemesis.run(faults, seconds)
             except RuntimeError as e:  # what the checker says may tell why
                 c.ok('the store comes through every fault', False, e)
-            judge(c, caller, audit(caller, checker.SETTLE_S - checker.GRACE_S - 3))
+            judge(c, caller, audit(caller, checker.SETTLE_S - REST_S))
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         c.equal('every placement had files', {v.replication for v in h.volumes if v.copies and v.copies[0].content}, set(placements))
         c.equal('all end well', s.end(), {})

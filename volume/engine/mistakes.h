@@ -8,7 +8,7 @@ enum mistake {
     MISTAKE_NO_GENERATION_CHECK,     /* a member takes writes of older generations */
     MISTAKE_NO_SPOOL,                /* a filling member does not get the writes */
     MISTAKE_RETURNED_COPY_SERVES,    /* a copy that comes back answers at once */
-    MISTAKE_VACUUM_DROPS_TOMBSTONES, /* also those from behind the agreed cut */
+    MISTAKE_VACUUM_DROPS_TOMBSTONES, /* also those from behind the agreed cut, and it keeps no note of that */
     MISTAKE_UNDOS_FORGOTTEN,         /* nobody mends what a dead first server left half done */
     MISTAKE_DIGEST_BLIND,            /* an overwrite does not take the old version off the digest */
 };

@@ -4,6 +4,7 @@
  * and in a strict set both are on the disk before that. */
 #include "needle/err.h"
 #include "volume/engine/copy/ledger.h"
+#include "volume/engine/mistakes.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
 int vacuum_ledger_start(struct vacuum *r)
@@ -26,7 +27,8 @@ int vacuum_ledger_save(struct vacuum *r)
 
     if (ledger_guard(l).filling || r->forgot_ns > ledger_keep_after(l))
         return DFS_EBUSY; /* its set has changed meanwhile */
-    l->kept.forgot_ns = time_later(l->kept.forgot_ns, r->forgot_ns);
+    if (mistake_for_tests != MISTAKE_VACUUM_DROPS_TOMBSTONES)
+        l->kept.forgot_ns = time_later(l->kept.forgot_ns, r->forgot_ns);
     ledger_show(l);
     return ledger_guard(l).generation != 0 ? volume_index_save_ledger(v, &heir) : 0;
 }
