@@ -29,24 +29,22 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
     struct set_view set;
 
     sets_view(vs_of(r)->sets, volume_id, &set);
-    if (set.generation < generation)
+    if (set.generation < generation || (generation != 0 && set.role == SET_UNKNOWN))
         return DFS_EAGAIN;
     if (mistake_for_tests == MISTAKE_NO_GENERATION_CHECK)
         return 0;
     if (generation == 0)
         return set.role == SET_LOOSE || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
-    if (set.generation > generation)
-        return DFS_EVERSION;
-    return set.role == SET_FULL || set.role == SET_FILLING ? 0 : DFS_EUNAVAILABLE;
+    /* One that has resigned is about to go OUT: the sender does best to wait for that generation. */
+    return set.generation == generation && (set.role == SET_FULL || set.role == SET_FILLING) ? 0 : DFS_EVERSION;
 }
 
 static void refuse(struct http_req *r, uint32_t volume_id, int rc)
 {
-    if (rc == DFS_EVERSION || rc == DFS_ENOMEM)
-        vs_reply_write_failed(r, volume_id, rc, 0);
+    if (rc == DFS_EAGAIN)
+        vs_reply_refused(r, 503, "member", "this server has not heard of the change in the replica set of volume %u", volume_id);
     else
-        vs_reply_refused(r, 503, "member", "this server %s the replica set of volume %u",
-                         rc == DFS_EAGAIN ? "has not heard of the change in" : "has left", volume_id);
+        vs_reply_write_failed(r, volume_id, rc, 0);
 }
 
 static void on_heard(struct set_wait *wait, int rc)

@@ -86,7 +86,7 @@ static void on_set(struct set_wait *wait, int rc)
     else if (w->error[0] != '\0')
         fail(w, DFS_EUNAVAILABLE);
     else
-        fail_because(w, "nobody tells which servers have it now");
+        fail_because(w, "its replica set is changing, and no master has told how");
 }
 
 static void await_set(struct replicated_write *w, uint32_t generation)
