@@ -70,7 +70,7 @@ def flipped_bytes_are_mended_with_nobody_asking(c):
         for i, field in enumerate(('cookie', 'name', 'microsecond', 'data')):
             b.flip(fids[10 + i], field)
         a.write(a.records[key_of(fids[20])].offset + 100, bytes(2000))
-        a.write(3, b'\x02')
+        a.write(5, b'\x02')
         s.wait('both copies to be as they were', lambda: s.put(b'more') and a.is_sound() and b.is_sound())
         s.wait('them to say so', lambda: [(x.said().get('Mended'), x.said().get('Corrupt')) for x in (a, b)] == [(14, 0), (4, 0)])
         s.wait('the leader to hear it', lambda: s.copies().get('MendedRecords') == 18)
@@ -110,7 +110,8 @@ def progress_outlasts_a_restart(c):
         files, (a, b) = fill(s)
         c.equal('both are asked', [a.scrub(), b.scrub()], [202, 202])
         when = [s.wait('a pass', lambda x=x: x.said().get('ScrubbedAtSecond')) for x in (a, b)]
-        b.server.restart()
+        b.server.end()
+        b.server.start()
         said = s.wait('its status', lambda: (said := b.said()).get('ScrubbedAtSecond') and said)
         c.equal('a volume that nobody touched is not read again', (said['ScrubbedAtSecond'], said['Due']), (when[1], False))
         s.calm()
