@@ -162,7 +162,7 @@ static void every_byte_of_a_live_record_is_mended(void **state)
             assert_int_equal(s.mended, 1);
             check_live_bytes(&s, s.dir);
         }
-    for (size_t at = 0; at < SUPERBLOCK_BYTES; at += 2) {
+    for (size_t at = 0; at < SUPERBLOCK_BYTES; at += at == 0 ? 4 : 1) {
         flip(&s, at);
         scrub_leaves_nothing(&s);
         assert_int_equal(s.mended, 1);
