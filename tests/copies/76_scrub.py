@@ -6,7 +6,7 @@ import random
 
 import beside  # noqa: F401
 from kit import ask, form, seed_of
-from rig import Checks, arguments
+from rig import Checks, arguments, weed_binary
 
 from cluster.nodes import side_by_side
 from copies import dat
@@ -123,6 +123,17 @@ def progress_outlasts_a_restart(c):
         c.ok('the sister has not followed it', b.is_sound())
 
 
+def a_sister_may_be_seaweedfs(c):
+    with Store(o.dfs, master_options=['-pulseSeconds=5'], server_options=['-scrubDays=0']) as s:
+        s.volume_nodes[1].become_weed(weed_binary())
+        files, copies = fill(s.up())
+        ours, = (x for x in copies if x.server is s.volume_nodes[0])
+        for fid, field in zip(files, ('data', 'checksum', 'key', 'cookie', 'data'), strict=False):
+            ours.flip(fid, field)
+        c.equal('a pass is asked for', ours.scrub(), 202)
+        s.wait('the records, with the times that they had here', lambda: dat.last_records(ours.path) == ours.records)
+
+
 def passes_under_writes_find_nothing(c):
     with Store(o.dfs, server_options=['-scrubDays=0.00000001']).up() as s:
         files, (a, _) = fill(s)
@@ -140,5 +151,5 @@ def passes_under_writes_find_nothing(c):
 
 
 side_by_side(checks, [flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
-                      what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing], at_once=6)
+                      what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs], at_once=6)
 checks.done()

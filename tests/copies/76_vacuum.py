@@ -3,14 +3,16 @@
 scale: every
 it waits"""
 import concurrent.futures
+import pathlib
 import random
 import re
+import struct
 import time
 
 import beside  # noqa: F401
-from kit import ask, seed_of
+from kit import ask, preload, seed_of
 from peer_grpc import MASTER, Peer
-from rig import Checks, arguments
+from rig import Checks, arguments, temp_folder, weed_binary
 
 from cluster.nodes import side_by_side
 from copies import dat
@@ -72,8 +74,8 @@ def the_leader_says_whether_and_the_worst_goes_first(c):
         s.wait('the policy', lambda: all(own(v).get('IntervalSeconds') == 1 for v in s.servers()))
         tell_master(s, 'DisableVacuum')
         s.wait('the word', lambda: all(own(v).get('IntervalSeconds') == 0 for v in s.servers()))
-        ids = [volume_of(spoil(s, 1000, dead, '000', f'collection=c{dead}&dataNode={s.servers()[0].volume}')[0]) for dead in (1000, 9000, 50)]
         server = s.servers()[0]
+        ids = [volume_of(spoil(s, 1000, dead, '000', f'collection=c{dead}&dataNode={server.volume}')[0]) for dead in (1000, 9000, 50)]
         time.sleep(2)
         c.equal('none is begun', [revision(server, i) for i in ids], [0, 0, 0])
         tell_master(s, 'EnableVacuum')
@@ -119,7 +121,33 @@ def one_of_the_server_gives_way_to_it(c):
         c.ok('the file is there', server.read(fid) == data)
 
 
+def the_clock_drives_seaweedfs_alone(c):
+    with Store(o.dfs, master_options=[*EACH_SECOND, '-pulseSeconds=5']) as s:
+        ours, theirs = s.volume_nodes
+        theirs.become_weed(weed_binary())
+        fid, data = spoil(s.up(), 1000, 9000)
+        s.wait('both', lambda: revision(ours, volume_of(fid)) and revision(theirs, volume_of(fid)))
+        c.ok('ours did it by itself', 'VacuumVolume' not in ours.log_text())
+        c.ok('the file is there', ours.read(fid) == theirs.read(fid) == data)
+
+
+def a_volume_whose_ttl_is_over_is_not_made_again(c):
+    ahead = pathlib.Path(temp_folder(), 'ahead')
+    ahead.write_bytes(bytes(8))
+    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}
+    with Store(o.dfs, servers=3, master_options=['-repairDelay=1s'], env=env).up() as s:
+        volume_id = volume_of(s.put(b'short', query='ttl=1m'))
+        s.calm().full(volume_id)[0].restart()  # so that the two do not look at the same moment
+        s.calm()
+        made = sum(v.log_text().count(' created in ') for v in s.servers())
+        with open(ahead, 'r+b') as f:
+            f.write(struct.pack('=q', 600))
+        s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
+        c.equal('nothing counts as lost', s.calm().copies()['Unavailable'], 0)
+        c.equal('no copy was made', sum(v.log_text().count(' created in ') for v in s.servers()), made)
+
+
 side_by_side(checks, [kept_tombstones_are_no_garbage, servers_go_on_without_a_leader_and_under_writes,
                       the_leader_says_whether_and_the_worst_goes_first, one_that_is_asked_for_does_not_wait_for_another_server,
-                      one_of_the_server_gives_way_to_it], at_once=6)
+                      one_of_the_server_gives_way_to_it, the_clock_drives_seaweedfs_alone, a_volume_whose_ttl_is_over_is_not_made_again], 7)
 checks.done()

@@ -8,6 +8,7 @@
 #include "volume/care/budget.h"
 #include "volume/handlers.h"
 #include "volume/mend/fetch.h"
+#include "volume/mend/foreign_copy.h"
 
 /* Faults of a pass, of each outcome, that get a line of their own. */
 #define LOGGED_MAX 20u
@@ -15,6 +16,10 @@
 struct visit {
     struct scrub_job *job;
     struct set_view set;
+    struct loose_sister {
+        struct foreign_copy copy; /* its rows are fetched when the first record is needed */
+        int rc;
+    } loose[SET_MEMBERS_MAX];
 };
 
 static int pace(void *arg, uint64_t bytes)
@@ -27,13 +32,39 @@ static int pace(void *arg, uint64_t bytes)
     return budget_spend(j->server->budget, j->volume.location_index, BUDGET_SCRUB, bytes);
 }
 
+static int fetch_loose(struct visit *v, uint32_t sister, uint64_t key, scrub_use_fn *use, void *use_arg)
+{
+    struct loose_sister *s = &v->loose[sister];
+    const struct foreign_row *row;
+    int rc;
+
+    if (s->copy.caller == NULL) {
+        s->copy = (struct foreign_copy){v->job->server->caller, &v->set.sisters[sister]->at.addr, .volume_id = v->job->volume.id};
+        s->rc = foreign_copy_load(&s->copy);
+    }
+    if (s->rc != 0)
+        return DFS_EUNAVAILABLE;
+    row = foreign_copy_find(&s->copy, key);
+    rc = row != NULL && row->size >= 0 ? foreign_copy_read(&s->copy, row, use, use_arg) : DFS_ENOTFOUND;
+    return rc == DFS_ECORRUPT ? DFS_ENOTFOUND : rc;
+}
+
 static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
 {
     struct visit *v = arg;
+    int outcome = DFS_ENOTFOUND;
 
     if (v->set.full == 0)
         return DFS_EUNAVAILABLE;
-    return mend_fetch_record(v->job->server->mend, v->job->volume.id, key, use, use_arg);
+    if (v->set.role != SET_LOOSE)
+        return mend_fetch_record(v->job->server->mend, v->job->volume.id, key, use, use_arg);
+    for (uint32_t i = 0; i < v->set.full && outcome != 0; i++) {
+        int rc = fetch_loose(v, i, key, use, use_arg);
+
+        if (rc != DFS_ENOTFOUND)
+            outcome = rc;
+    }
+    return outcome;
 }
 
 static void found(void *arg, uint64_t key, bool mended, const char *what)
@@ -88,6 +119,8 @@ int scrub_volume(struct scrub_job *j)
     pass->arg = &v;
     rc = store_scrub(j->server->store, pass);
     pass->arg = NULL;
+    for (uint32_t i = 0; i < v.set.full; i++)
+        foreign_copy_release(&v.loose[i].copy);
     j->order->rows = pass->rows;
     if (rc == 0 && pass->needs_sum)
         rc = sum_anew(&v);

@@ -90,7 +90,7 @@ static bool is_same_file(const struct scrub_run *r)
         speak_for += r->doubts[i].live && doubt_has_cure(&r->doubts[i]);
         against += !doubt_has_cure(&r->doubts[i]);
     }
-    return r->pass->part == NULL && speak_for > against;
+    return speak_for > against;
 }
 
 static const char *outcome_words(const struct doubt *d, int rc)
@@ -109,6 +109,10 @@ static int mend_record(struct scrub_run *r, const struct doubt *d, bool same_fil
 
     if (d->seen.state == RECORD_SOUND && !doubt_has_cure(d))
         return 0;
+    if (!d->live && r->pass->part != NULL) {
+        r->pass->needs_all = true;
+        return 0;
+    }
     rc = d->live ? replace(r, d) : same_file ? scrub_reframe(r, &d->seen) : DFS_ECORRUPT;
     end_rc = rc == DFS_ESTALE ? rc : r->pass->pace(r->pass->arg, 0);
     if (rc != 0 && end_rc != 0)
