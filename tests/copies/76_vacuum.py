@@ -135,13 +135,21 @@ def a_volume_whose_ttl_is_over_is_not_made_again(c):
     ahead = pathlib.Path(temp_folder(), 'ahead')
     ahead.write_bytes(bytes(8))
     env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}
+
+    def shift_minutes(minutes):
+        with open(ahead, 'r+b') as f:
+            f.write(struct.pack('=q', 60 * minutes))
     with Store(o.dfs, servers=3, master_options=['-repairDelay=1s'], env=env).up() as s:
-        volume_id = volume_of(s.put(b'short', query='ttl=1m'))
-        s.calm().full(volume_id)[0].restart()  # so that the two do not look at the same moment
+        fid = s.put(b'short', query='ttl=100m')
+        volume_id = volume_of(fid)
         s.calm()
         made = sum(v.log_text().count(' created in ') for v in s.servers())
-        with open(ahead, 'r+b') as f:
-            f.write(struct.pack('=q', 600))
+        shift_minutes(105)
+        s.wait('it to be named no more', lambda: not s.listed(volume_id))
+        time.sleep(2)
+        c.equal('meanwhile it does not count as lost', s.copies().get('Unavailable', 0), 0)
+        s.wait('its file to be gone', lambda: [v.read(fid) for v in s.servers()] == [404] * 3)
+        shift_minutes(115)
         s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
         c.equal('nothing counts as lost', s.calm().copies()['Unavailable'], 0)
         c.equal('no copy was made', sum(v.log_text().count(' created in ') for v in s.servers()), made)

@@ -125,6 +125,7 @@ DOORS = {
     'net/chunk_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/map/needle_map_mem.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/append/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
+    'volume/care/folder_watch.c': (['read', 'close'], 'inotify'),
     'volume/read/image_scale.c': (['read', 'write', 'pread', 'fstat', 'close'], 'files in memory, for the process that scales a picture'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),

@@ -24,6 +24,12 @@ int folder_watch_open(struct store *store)
     return fd;
 }
 
+void folder_watch_close(int fd)
+{
+    if (fd >= 0)
+        close(fd);
+}
+
 void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id), void *arg)
 {
     char events[READ_BYTES];

@@ -7,8 +7,9 @@
 
 struct store;
 
-/* A descriptor for all folders of the store, to be closed by the caller; -1: the kernel has none to give. */
+/* A descriptor for all folders of the store; -1: the kernel has none to give. */
 int folder_watch_open(struct store *store);
+void folder_watch_close(int fd);
 /* Calls touched() for what has happened since the last call.  Does not block; -1 is fine.  Any thread. */
 void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id), void *arg);
 

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
@@ -538,8 +537,7 @@ void scrub_free(struct scrub *s)
         save(s, i);
         free(s->folders[i].ledger.entries);
     }
-    if (s->watch_fd >= 0)
-        close(s->watch_fd);
+    folder_watch_close(s->watch_fd);
     pthread_mutex_destroy(&s->lock);
     free(s);
 }

@@ -22,6 +22,7 @@
 struct offer {
     struct scrub_run *run;
     struct doubt doubt;
+    scrub_use_fn *use;
     bool any;        /* somebody has shown a record that fits */
     uint16_t label;  /* of the last one */
     uint8_t *record; /* the chosen one */
@@ -94,31 +95,76 @@ static int note_offer(void *arg, struct bytes record)
     return DFS_ENOTFOUND; /* the next sister, too */
 }
 
+/* The sister's record with the label that stands here, malloc'd.  NULL also where that label gives the data another meaning. */
+static uint8_t *with_own_label(struct offer *o, struct needle theirs, struct bytes data)
+{
+    const unsigned meaning = NEEDLE_COMPRESSED | NEEDLE_CHUNK_MANIFEST | NEEDLE_HAS_TTL;
+    const struct idx_row *row = &o->doubt.seen.row;
+    uint8_t version = o->run->gen->version, *out;
+    size_t bytes = (size_t)scrub_record_bytes(o->run, row), sum_at = NEEDLE_HEADER_BYTES + (size_t)row->size;
+    size_t trail_at = needle_data_offset(version) + data.n;
+    const uint8_t *trail;
+    bool lost = false;
+
+    if (version == NEEDLE_V1 || trail_at >= sum_at || sum_at - trail_at > NEEDLE_META_MAX ||
+        platter_read(&o->run->dat, needle_offset_bytes(row->offset) + trail_at, bytes - trail_at, &trail, &lost) != 0)
+        return NULL;
+    out = ((trail[0] ^ theirs.flags) & meaning) == 0 ? malloc(bytes) : NULL;
+    if (out == NULL)
+        return NULL;
+    theirs.body_bytes = row->size;
+    memcpy(out + needle_encode_head(version, &theirs, out), data.p, data.n);
+    memcpy(out + trail_at, trail, bytes - trail_at);
+    be32_put(out + sum_at, theirs.checksum);
+    if (version == NEEDLE_V3)
+        be64_put(out + sum_at + NEEDLE_CHECKSUM_BYTES, theirs.append_at_ns);
+    return out;
+}
+
+/* SeaweedFS keeps another label of the same upload, so its record may be of another length.  Then only the checksum says that it
+ * is the same version. */
+static int use_fitted(void *arg, struct bytes record)
+{
+    struct offer *o = arg;
+    const struct sighting *own = &o->doubt.seen;
+    struct needle theirs;
+    struct bytes data;
+    uint8_t *fitted = NULL;
+    int rc;
+
+    if (needle_decode(o->run->gen->version, record, &theirs, &data) == 0 && theirs.body_bytes != own->row.size && data.n > 0 &&
+        (theirs.checksum == own->id.checksum || crc32c_matches(theirs.checksum, own->data_crc)))
+        fitted = with_own_label(o, theirs, data);
+    rc = o->use(o, fitted != NULL ? bytes_of(fitted, (size_t)scrub_record_bytes(o->run, &own->row)) : record);
+    free(fitted);
+    return rc;
+}
+
 /* The page cache may still have what the disk has lost. */
-static int ask_memory(struct offer *o, scrub_use_fn *use)
+static int ask_memory(struct offer *o)
 {
     const struct volume_gen *g = o->run->gen;
     uint64_t pos = needle_offset_bytes(o->doubt.seen.row.offset);
     size_t n = (size_t)scrub_record_bytes(o->run, &o->doubt.seen.row);
     void *buf = disk_resident(g->residency, pos, n) ? malloc(n) : NULL;
-    int rc = buf != NULL && volume_gen_read_cached(g, buf, n, pos) == 0 ? use(o, bytes_of(buf, n)) : DFS_ENOTFOUND;
+    int rc = buf != NULL && volume_gen_read_cached(g, buf, n, pos) == 0 ? o->use(o, bytes_of(buf, n)) : DFS_ENOTFOUND;
 
     free(buf);
     return rc;
 }
 
 /* Fails only when the pass is to end. */
-static int ask_all(struct offer *o, scrub_use_fn *use)
+static int ask_all(struct offer *o)
 {
     struct scrub_run *r = o->run;
     const struct scrub_pass *pass = r->pass;
     int rc = DFS_EUNAVAILABLE;
 
-    if (o->doubt.seen.state == RECORD_MISSING || ask_memory(o, use) == 0 || pass->fetch == NULL)
+    if (o->doubt.seen.state == RECORD_MISSING || ask_memory(o) == 0 || pass->fetch == NULL)
         return 0;
     o->any = false;
     if (r->failed_fetches < FAILED_FETCHES_MAX)
-        rc = pass->fetch(pass->arg, o->doubt.seen.row.key, use, o);
+        rc = pass->fetch(pass->arg, o->doubt.seen.row.key, use_fitted, o);
     o->doubt.unasked = rc != 0 && rc != DFS_ENOTFOUND;
     r->failed_fetches = o->doubt.unasked && !o->any ? r->failed_fetches + 1 : 0;
     return pass->pace(pass->arg, o->any ? scrub_record_bytes(r, &o->doubt.seen.row) : 0);
@@ -126,8 +172,8 @@ static int ask_all(struct offer *o, scrub_use_fn *use)
 
 static int gather_choices(struct scrub_run *r, struct doubt *d)
 {
-    struct offer o = {.run = r, .doubt = *d};
-    int rc = ask_all(&o, note_offer);
+    struct offer o = {.run = r, .doubt = *d, .use = note_offer};
+    int rc = ask_all(&o);
 
     *d = o.doubt;
     d->chosen = d->choice_count++;
@@ -288,8 +334,8 @@ static int take_offer(void *arg, struct bytes record)
 
 int scrub_fetch_chosen(struct scrub_run *r, const struct doubt *d, uint8_t **record)
 {
-    struct offer o = {.run = r, .doubt = *d};
-    int rc = ask_all(&o, take_offer);
+    struct offer o = {.run = r, .doubt = *d, .use = take_offer};
+    int rc = ask_all(&o);
 
     if (rc != 0) {
         free(o.record);
