@@ -3,6 +3,8 @@
 
 #include "master/leadership.h"
 #include "master/master.h"
+#include "master/sets/keeper.h"
+#include "master/sets/survey.h"
 #include "needle/err.h"
 #include "needle/fid.h"
 
@@ -30,6 +32,14 @@ bool lookup_may_miss(const struct master_server *m)
     return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->reception.bytes > 0;
 }
 
+/* Only the leader can tell that from a loss. */
+static bool has_expired(const struct master_server *m, uint32_t volume_id)
+{
+    struct survey s;
+
+    return keeper_rules(m->keeper) && survey_take(m->keeper, volume_id, &s) && survey_has_expired(&s);
+}
+
 /* Of a volume that nobody serves. */
 static int why_not_served(const struct master_server *m, uint32_t volume_id, struct bytes collection)
 {
@@ -42,7 +52,7 @@ static int why_not_served(const struct master_server *m, uint32_t volume_id, str
         return DFS_ENOTFOUND;
     if (collection.n != 0 && (collection_name_text(collection, name) != 0 || agreed_collection(name) != set.collection))
         return DFS_ENOTFOUND;
-    return DFS_EUNAVAILABLE;
+    return has_expired(m, volume_id) ? DFS_ENOTFOUND : DFS_EUNAVAILABLE;
 }
 
 static struct topo_volume *find_served(struct master_server *m, uint32_t volume_id)

@@ -99,6 +99,8 @@ void condition_judge(struct condition *v)
     v->traits = traits_of_places(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
     SURVEY_EACH(c, s)
         v->traits |= traits_of_copy(v, c);
+    if (survey_has_expired(s))
+        v->traits = 0;
 }
 
 bool condition_is_checked(const struct condition *v)

@@ -120,7 +120,7 @@ static uint64_t count_copies(struct repair *r, const struct condition *v)
         c->node->depot->now.mended += c->report->mended;
         mended += c->report->mended;
     }
-    if (v->full == 0 && r->round.census.unavailable.count < CENSUS_EXAMPLES_MAX)
+    if ((v->traits & TRAIT(UNAVAILABLE)) != 0 && r->round.census.unavailable.count < CENSUS_EXAMPLES_MAX)
         say_unavailable(r, v);
     return mended;
 }

@@ -72,6 +72,14 @@ const struct surveyed_copy *survey_copy(const struct survey *s, uint32_t place)
     return NULL;
 }
 
+bool survey_has_expired(const struct survey *s)
+{
+    SURVEY_EACH(c, s)
+        if (c->role == ROLE_FULL && !(c->heard && c->missing && c->reported && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND))
+            return false;
+    return s->expires && s->volume == NULL;
+}
+
 static void add_if_outside(struct keeper *k, struct survey *s, uint32_t place)
 {
     if (place == 0)

@@ -66,6 +66,8 @@ static inline bool copy_report_says_gone(const struct copy_report *r)
 
 /* The copy at that place, or NULL. */
 const struct surveyed_copy *survey_copy(const struct survey *s, uint32_t place);
+/* Its ttl is over: every full member still has it, and names it no more.  They remove it some minutes later. */
+bool survey_has_expired(const struct survey *s);
 /* Only while keeper_rules().  False: the volume has no set, or was deleted; *out is filled all the same.  To meet all volumes, go
  * through the log with agreed_sets_next(). */
 bool survey_take(struct keeper *k, uint32_t volume_id, struct survey *out);

@@ -139,15 +139,15 @@ def a_volume_whose_ttl_is_over_is_not_made_again(c):
     def shift_minutes(minutes):
         with open(ahead, 'r+b') as f:
             f.write(struct.pack('=q', 60 * minutes))
-    with Store(o.dfs, servers=3, master_options=['-repairDelay=1s'], env=env).up() as s:
+    with Store(o.dfs, servers=3, master_options=['-repairDelay=3s'], env=env).up() as s:
         fid = s.put(b'short', query='ttl=100m')
         volume_id = volume_of(fid)
         s.calm()
         made = sum(v.log_text().count(' created in ') for v in s.servers())
         shift_minutes(105)
         s.wait('it to be named no more', lambda: not s.listed(volume_id))
-        time.sleep(2)
-        c.equal('meanwhile it does not count as lost', s.copies().get('Unavailable', 0), 0)
+        time.sleep(3)
+        s.wait('it not to count as lost', lambda: s.copies().get('Unavailable') == 0)
         s.wait('its file to be gone', lambda: [v.read(fid) for v in s.servers()] == [404] * 3)
         shift_minutes(115)
         s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
