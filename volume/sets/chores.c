@@ -13,6 +13,9 @@
 
 #define SWEEP_EVERY_S 600u
 #define SWEEPS_IN_A_LIFE 10u
+/* Ids that were handed out just before a copy left its set still name this server, which relays their writes meanwhile. */
+#define LINGER_MS 5000u
+#define LOOK_AGAIN_MS 250u
 
 /* ---- on the chores' thread ---- */
 static bool has_a_use(struct chores *h)
@@ -120,13 +123,24 @@ static void done_chore(struct work *w)
     chores_wake(h);
 }
 
-/* Writes wait for a volume that is to be made, so that comes first.  One that is loading cannot be closed yet. */
-static struct copy *most_urgent_locked(struct copies *t)
+static bool has_to_wait(const struct copy *c)
+{
+    bool loading = c->present && !c->open && !c->broken;
+    return loading || (c->chore == CHORE_SET_ASIDE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
+}
+
+/* Writes wait for a volume that is to be made, so that comes first. */
+static struct copy *most_urgent_locked(struct chores *h)
 {
     struct copy *best = NULL;
-    for (struct copy *c = NULL; (c = copies_next(t, c)) != NULL;)
-        if (c->chore != CHORE_NONE && (!c->present || c->open || c->broken) && (best == NULL || c->chore == CHORE_MAKE))
+    for (struct copy *c = NULL; (c = copies_next(h->table, c)) != NULL;) {
+        if (c->chore == CHORE_NONE)
+            continue;
+        if (has_to_wait(c))
+            loop_timer_set(&h->again, LOOK_AGAIN_MS);
+        else if (best == NULL || c->chore == CHORE_MAKE)
             best = c;
+    }
     return best;
 }
 
@@ -135,7 +149,7 @@ void chores_wake(struct chores *h)
     if (h->busy || h->pool == NULL)
         return;
     pthread_mutex_lock(&h->table->lock);
-    struct copy *c = most_urgent_locked(h->table);
+    struct copy *c = most_urgent_locked(h);
     h->chore = c != NULL ? c->chore : CHORE_NONE;
     if (c != NULL) {
         h->volume_id = c->id;
@@ -154,6 +168,11 @@ void chores_wake(struct chores *h)
     work_submit(h->pool, &h->work);
 }
 
+static void on_again(void *arg)
+{
+    chores_wake(arg);
+}
+
 static void on_sweep(void *arg)
 {
     struct chores *h = arg;
@@ -168,6 +187,7 @@ int chores_init(struct chores *h, struct copies *table, struct loop *control, ui
     h->aside_s = aside_s;
     h->work = (struct work){.loop = control, .run = run_chore, .done = done_chore};
     loop_timer_init(&h->timer, control, on_sweep, h);
+    loop_timer_init(&h->again, control, on_again, h);
     return work_pool_new("vs-chores", 1, &h->pool);
 }
 
@@ -179,6 +199,7 @@ void chores_start(struct chores *h)
 void chores_stop(struct chores *h)
 {
     loop_timer_release(&h->timer);
+    loop_timer_release(&h->again);
     if (h->pool != NULL)
         work_pool_free(h->pool);
     h->pool = NULL;

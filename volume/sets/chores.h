@@ -12,7 +12,7 @@ struct chores {
     uint64_t aside_s;
     struct work_pool *pool;
     struct work work;
-    struct loop_timer timer;
+    struct loop_timer timer, again;
     bool busy, sweep_due, swept;
 
     /* the one under way; CHORE_NONE is the sweep */

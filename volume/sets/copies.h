@@ -43,6 +43,7 @@ struct copy {
     bool partial; /* it began to fill, and has not been a full member since */
     bool unsaved; /* its set could not be written: it takes no writes */
     enum chore chore;
+    uint64_t full_until_ms; /* the end of the last generation in which it was a full member */
 
     /* the volume, as the store has it */
     bool present, open, broken, replicated, deleted, brought;
