@@ -47,7 +47,7 @@ void codec_append(struct codec *c, struct bytes v)
     c->n += v.n;
 }
 
-static struct bytes take(struct codec *c, size_t n)
+static inline struct bytes take(struct codec *c, size_t n)
 {
     struct bytes taken = bytes_of(c->in.p, n);
 
@@ -59,7 +59,7 @@ static struct bytes take(struct codec *c, size_t n)
 }
 
 /* An unsigned number of n bytes, which this host keeps little endian (bytes.h). */
-static void code_number(struct codec *c, void *field, size_t n)
+static inline __attribute__((always_inline)) void code_number(struct codec *c, void *field, size_t n)
 {
     uint8_t *v = field, swapped[8] = {0};
 
@@ -72,7 +72,12 @@ static void code_number(struct codec *c, void *field, size_t n)
     }
     for (size_t i = 0; i < n; i++)
         swapped[i] = v[n - 1 - i];
-    codec_append(c, bytes_of(swapped, n));
+    if (c->rc == 0 && n <= c->cap - c->n) { /* a snapshot has millions, and no election waits for it */
+        memcpy(c->out + c->n, swapped, n);
+        c->n += n;
+    } else {
+        codec_append(c, bytes_of(swapped, n));
+    }
 }
 
 void codec_u8(struct codec *c, uint8_t *v)

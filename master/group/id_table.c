@@ -26,7 +26,7 @@ static uint32_t key_at(const void *array, size_t bytes, uint32_t at)
 /* Of the first element whose key is not below that one. */
 static uint32_t position(const void *array, size_t bytes, uint32_t count, uint32_t key)
 {
-    uint32_t low = 0, high = count, guess = count > 0 ? key - key_at(array, bytes, 0) : 0;
+    uint32_t low = 0, high = count, guess = count == PAGE_IDS ? key % PAGE_IDS : count > 0 ? key - key_at(array, bytes, 0) : 0;
 
     if (guess < count && key_at(array, bytes, guess) == key) /* ids are given out in a row */
         return guess;

@@ -14,7 +14,9 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define REVIEWS_A_STEP 2048u
+#define REVIEWS_A_STEP 512u
+/* While lists of volumes stand in line: most of what is touched then is about to be touched again. */
+#define REVIEWS_A_BUSY_STEP 64u
 #define DROP_AGAIN_MS 10000u
 
 /* ---- looking at a volume ---- */
@@ -125,7 +127,9 @@ static void review(struct keeper *k, uint32_t volume_id)
 {
     struct survey s;
 
-    relist(k, volume_id);
+    /* Of all that the leader notes, only a filling member's server bears on the listing. */
+    if (agreed_sets_find(&k->agreed->sets, volume_id, &s.set) && agreed_set_count(&s.set, ROLE_FILLING) > 0)
+        relist(k, volume_id);
     survey_take(k, volume_id, &s);
     if (is_being_deleted(k, &s))
         ledger_put_off(k, volume_id);
@@ -138,7 +142,7 @@ static void review(struct keeper *k, uint32_t volume_id)
 static void on_work(void *arg)
 {
     struct keeper *k = arg;
-    uint32_t left = REVIEWS_A_STEP, id;
+    uint32_t left = k->master->reception.bytes > 0 ? REVIEWS_A_BUSY_STEP : REVIEWS_A_STEP, id;
 
     for (; left > 0 && k->batch_count < CHANGES_BATCHES_MAX && (id = ledger_take_touched(k)) != 0; left--)
         review(k, id);

@@ -36,6 +36,11 @@ def until_served(group, fleet):
     group.wait('an id', lambda: 'fid' in group.awake()[0].assign())
 
 
+def until_quiet(group):
+    """A leader founds sets, or looks at all of them, for a while after it serves."""
+    group.wait('the sets', lambda: group.leader().status().get('Copies', {}).get('Settled'))
+
+
 def cold_start(group, fleet):
     for n in group.nodes:
         n.kill()
@@ -48,6 +53,7 @@ def cold_start(group, fleet):
 
 
 def at_rest(group, fleet, seconds):
+    until_quiet(group)
     before, lists = {n: cpu_s(n) for n in group.nodes}, fleet()['full_lists']
     time.sleep(seconds)
     return Row('CPU at rest, the busiest master', 0.1, max(cpu_s(n) - s for n, s in before.items()) / seconds, unit=' core', digits=3,
@@ -93,6 +99,7 @@ def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=Fal
         with Fleet(build, group, servers, volumes, **fleet_options) as fleet:
             until_served(group, fleet)
             group.wait('servers that belong to the cluster', lambda: fleet()['members'] == servers)
+            until_quiet(group)
             first_mb = peak_mb(group)
             out = [cold_start(group, fleet), at_rest(group, fleet, seconds), assigns(group, fleet, seconds)]
             if more:
