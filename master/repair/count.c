@@ -7,15 +7,14 @@
 #include "master/repair/drain.h"
 #include "master/repair/loose_copy.h"
 #include "master/repair/step.h"
-#include "needle/crc.h"
 
 /* While it has one of these, the planner is not done with a volume. */
 #define OUT_OF_SHAPE (TRAIT(LACKING) | TRAIT(FILLING) | TRAIT(SURPLUS) | TRAIT(MISPLACED) | TRAIT(MOVING) | TRAIT(CHANGING))
 
-uint32_t count_begin(struct repair *r)
+bool count_begin(struct repair *r)
 {
     const char *host = NULL;
-    uint32_t digest = 0;
+    bool news = false;
 
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
         depots_of(&r->depots, n);
@@ -28,15 +27,16 @@ uint32_t count_begin(struct repair *r)
     }
     drain_mark(r);
     for (uint32_t i = 0; i < r->depots.count; i++) {
-        const struct depot *d = r->depots.all[i];
+        struct depot *d = r->depots.all[i];
 
-        digest += crc32c(d->now.draining + 2u * d->now.heard + 4u * depot_is_open(d), d->url, strlen(d->url));
+        d->now.open = d->now.heard && depot_is_open(d);
+        news |= (d->now.open && !d->last.open) || (d->now.draining && !d->last.draining);
         if (!depot_is_up(d))
             continue;
         r->round.many_hosts |= host != NULL && strcmp(host, d->node->addr.host) != 0;
         host = d->node->addr.host;
     }
-    return digest;
+    return news;
 }
 
 /* ---- a volume ---- */

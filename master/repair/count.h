@@ -5,8 +5,8 @@
 
 #include "master/repair/planner.h"
 
-/* Begins each server's tally; returns a digest of what decides where copies may go. */
-uint32_t count_begin(struct repair *r);
+/* Begins each server's tally.  True: one has begun to take copies or to be drained, which may bear on volumes that are well. */
+bool count_begin(struct repair *r);
 /* Puts it on the docket with its urgency, or takes it off. */
 void count_volume(struct repair *r, uint32_t volume_id);
 /* One more volume has these. */

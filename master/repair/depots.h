@@ -25,7 +25,7 @@ struct depot_tally {
     uint32_t lost, lost_place; /* copies in folders that it has no more; the newest of those folders */
     uint32_t to_drain;
     uint64_t corrupt, mended;
-    bool draining, heard; /* at the round's start */
+    bool draining, heard, open; /* at the round's start */
 };
 
 struct depot {

@@ -77,7 +77,6 @@ struct repair {
     bool counted;
     bool stirred;       /* something has happened since the last round began */
     bool stale;         /* the same of the last round that has ended */
-    uint32_t fleet;     /* a digest of the servers that take copies */
     uint64_t whole_ms;  /* when all volumes are to be counted again */
     uint64_t hurry_ms;  /* `repair -now`: nothing that began before is waited for */
     uint64_t braked_ms; /* when the last of many servers went; 0 = the brake is off */

@@ -12,7 +12,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define SLICE_NS 500000u
+#define SLICE_NS 1000000u
 #define BETWEEN_SLICES_MS 1u
 #define IDLE_MS 500u
 #define GATHER_MS 5000u
@@ -73,15 +73,12 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t place, enum copy_
 static void begin_round(struct repair *r)
 {
     const struct admin_lock *lock = admin_lock_find(r->master, "shell", false);
-    uint32_t fleet;
 
     r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .census.locked = lock != NULL};
     r->stirred = false;
     if (lock != NULL)
         memcpy(r->round.census.locked_by, lock->agreed.client, sizeof r->round.census.locked_by);
-    fleet = count_begin(r);
-    r->round.whole = fleet != r->fleet || r->whole_ms <= planner_now_ms(r) || (r->census.locked && lock == NULL);
-    r->fleet = fleet;
+    r->round.whole = count_begin(r) || r->whole_ms <= planner_now_ms(r) || (r->census.locked && lock == NULL);
     if (r->round.whole)
         r->whole_ms = planner_now_ms(r) + WHOLE_EVERY_MS;
 }
