@@ -37,6 +37,7 @@ struct news {
     struct codec entries;
     bool anew; /* the entries are for an empty state */
     struct group_view view;
+    uint64_t inherited;
 };
 
 struct group {
@@ -45,6 +46,7 @@ struct group {
     void (*on_change)(void *arg);
     void *arg;
     struct group_view view;
+    uint64_t view_inherited;
     struct agreed agreed;
     bool stopped;
 
@@ -66,6 +68,7 @@ struct group {
     /* Counts the times that this master has begun and ceased to serve, so it is odd while it does.  A term would not do: a leader
      * whose heir does not take over serves twice in one. */
     uint64_t reign;
+    uint64_t inherited; /* the last entry before that reign; after a hand-over that failed it may not be applied yet */
     STAILQ_HEAD(, request) incoming, proposed;
     struct request *order;
 };
@@ -84,6 +87,7 @@ static void take_news(struct group *g, struct news *news)
     if (news->anew && watched.watch != NULL)
         watched.watch(watched.watch_arg, NULL, NULL);
     g->view = news->view;
+    g->view_inherited = news->inherited;
     if (g->out_of_memory)
         g->view = (struct group_view){.role = GROUP_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
     codec_release(&news->entries);
@@ -230,12 +234,14 @@ static struct news *make_news(struct group *g)
     struct news *news;
 
     g->reign += g->reign % 2 == 1 && !reigns(g);
+    if (g->reign % 2 == 0)
+        g->inherited = journal_last(&g->node.journal);
     g->reign += g->reign % 2 == 0 && node_leads(&g->node);
     g->has_news |= telling_view(&g->node, &g->telling);
     news = g->has_news ? malloc(sizeof *news) : NULL;
     if (news == NULL)
         return NULL;
-    *news = (struct news){{.run = on_news}, g, g->entries, g->anew, g->telling.view};
+    *news = (struct news){{.run = on_news}, g, g->entries, g->anew, g->telling.view, g->inherited};
     news->view.reign = reigns(g) ? g->reign : 0;
     g->entries = (struct codec){0};
     g->anew = g->has_news = false;
@@ -348,7 +354,8 @@ bool group_is_confirmed(const struct group *g)
 {
     uint64_t confirmed_ms = g->confirmed_ms;
 
-    return confirmed_ms != 0 && g->confirmed_reign == g->view.reign && clock_mono_ms() < confirmed_ms + GROUP_CONFIRMED_MS;
+    return confirmed_ms != 0 && g->confirmed_reign == g->view.reign && g->view.applied_index >= g->view_inherited &&
+           clock_mono_ms() < confirmed_ms + GROUP_CONFIRMED_MS;
 }
 
 void group_leaving(struct group *g)

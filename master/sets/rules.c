@@ -217,6 +217,8 @@ static bool may_join(const struct survey *s, struct verdict *v, const struct sur
 /* A foreign server does not say why a volume has gone, and nobody says so of one that expired while there was no leader. */
 static bool went_on_purpose(const struct survey *s, const struct surveyed_copy *c)
 {
+    if (agreed_set_count(&s->set, ROLE_AWAITED) > 0) /* a guess must not cost that copy */
+        return is_deleted(c);
     return is_deleted(c) || (c->missing && (c->foreign || (s->expires && !(s->set.flags & SET_IS_TOLD))));
 }
 
