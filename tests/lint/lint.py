@@ -38,7 +38,8 @@ MAY_INCLUDE = {
 }
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'mend', 'read', 'replica', 'sets'))}
-ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in ('append', 'care', 'location', 'map', 'open', 'raw', 'read', 'vacuum'))}
+ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
+    'append', 'care', 'location', 'copy', 'map', 'open', 'raw', 'read', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_care',
@@ -502,6 +503,7 @@ def check_walls_in_objects(t):
     """calls go the way that includes do, also where a file declares the function itself"""
     defined, used = symbols(t)
     shown = {item.name for path in ENGINE_FACE | ENGINE_VALUES for item in t.items_of(path)}
+    shown |= {name for path in ENGINE_FACE for name in re.findall(r'^extern [^(;]* (\w+);', t.text[path], re.M)}
     for path, names in used.items():
         for name in names & defined.keys():
             home = defined[name][1]

@@ -1,4 +1,4 @@
-/* The digest from the files, while writes go on: what was live at one moment is read, and what the ledger has noted since is added. */
+/* The digest from the files, while writes go on: what was live at one moment is read, and what has changed since is added. */
 #include "needle/err.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/copy/copy_view.h"

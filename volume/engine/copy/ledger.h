@@ -4,7 +4,7 @@
  * INVARIANTS
  *   1. digest is the sum of the buckets; where summed, that of the live needles.
  *   2. No version is later than newest_ns, and agreed_ns <= closed_ns.
- *   3. A key's last tombstone is in `recent`, or no later than recent_from_ns.  Where records have no times, so is its last write. */
+ *   3. A key's last tombstone is in `recent`, or no later than recent_from_ns.  In versions 1 and 2, so is its last write. */
 #ifndef DFS_VOLUME_ENGINE_COPY_LEDGER_H
 #define DFS_VOLUME_ENGINE_COPY_LEDGER_H
 

@@ -35,6 +35,7 @@ struct ledger_file {
     struct ledger_heir heir;
 };
 
+/* With a CRC of its own: the checkpoint in front counts without it. */
 void ledger_file_encode(const struct ledger_file *f, uint8_t out[LEDGER_FILE_BYTES]);
 /* rows: those that the checkpoint covers.  DFS_ECORRUPT, and *out is not to be used. */
 int ledger_file_decode(struct bytes in, uint64_t rows, struct ledger_file *out);
