@@ -278,6 +278,9 @@ int agreed_apply(struct agreed *a, const struct entry *e)
     switch (e->op) {
     case ENTRY_IMPORT:
     case ENTRY_KEYS:
+        /* Servers have told of volumes or terms that this log lacks: it is from a backup. */
+        if (e->ids.unsure > a->ids.unsure || e->ids.term_base > a->ids.term_base)
+            agreed_sets_doubt(&a->sets);
         agreed_ids_merge(&a->ids, &e->ids);
         break;
     case ENTRY_PLACE:

@@ -135,11 +135,14 @@ def the_newest_set_counts(c, log):
         a, b = s.calm().volume_nodes
         master, backup = s[0], s[0].mdir + '.old'
         shutil.copytree(master.mdir, backup)
+        if log == 'restored':  # a volume that the backup lacks gives it away
+            newer = str(volume_of(s.put(b'y', '001', 'collection=newer')))
+            s.wait('its number on disk', lambda: newer in pathlib.Path(b.data, 'dfs.cluster').read_text().split())
         delete_without(s, fid, b, a)
         generation = s.sets()[volume_of(fid)]['Generation']
         a.kill()
         master.wipe()
-        if log == 'recovered':
+        if log != 'lost':
             shutil.copytree(backup, master.mdir, dirs_exist_ok=True)
         master.start(*['-recover'] * (log == 'recovered'))
         b.start()
@@ -169,7 +172,7 @@ def a_released_cluster_gets_sets(c):
 
 
 side_by_side(checks, [
-    a_stale_copy_is_listed_by_no_master, (the_newest_set_counts, 'lost'), (the_newest_set_counts, 'recovered'), no_lease_without_a_majority,
+    a_stale_copy_is_listed_by_no_master, *((the_newest_set_counts, log) for log in ('lost', 'recovered', 'restored')),
     a_silent_server_is_left, a_folder_keeps_its_place_at_a_new_address, the_only_copy_is_missed_and_may_be_carried,
-    a_deleted_collection_never_returns, a_released_cluster_gets_sets], 9)
+    no_lease_without_a_majority, a_deleted_collection_never_returns, a_released_cluster_gets_sets], 10)
 checks.done()

@@ -103,7 +103,7 @@ def nothing_is_given_out_twice(a, what, change):
 def the_state_is_lost_or_old(a):
     folder = os.path.join(a.m.folder, 'm')
     nothing_is_given_out_twice(a, 'the folder is lost', lambda: shutil.rmtree(folder))
-    nothing_is_given_out_twice(a, 'the file is lost', lambda: os.unlink(folder + '/state'))
+    nothing_is_given_out_twice(a, 'the file is lost', lambda: os.unlink(folder + '/raft/log'))
     shutil.copytree(folder, folder + '.backup')
     nothing_is_given_out_twice(a, 'a backup is put back', lambda: shutil.copytree(folder + '.backup', folder, dirs_exist_ok=True))
 
