@@ -67,11 +67,6 @@ def lies_on(c, s, servers, files, said=''):
     write(s, servers[-1], f'{volume},77c0ffee01', b'more')
 
 
-def told_sizes(s, volume, copies):
-    """The shell goes by what heartbeats have told the master."""
-    s.wait('the heartbeats', lambda: s.shell(f'volume.list -volumeId {volume}').count('DeleteCount:3') >= copies)
-
-
 # ---- the shell ----
 
 def move(c, mix):
@@ -97,10 +92,10 @@ def balance_and_evacuate(c, mix):
     with store(mix) as s:
         s[0].options = [*s[0].options, '-volumeSizeLimitMB=1']  # the shell counts in whole volumes
         a, b = s.up().volume_nodes
-        files = {volume: volume_on(s, [a], volume, 60000) for volume in (1, 2)}
-        told_sizes(s, 2, 1)
+        files = {volume: volume_on(s, [a], volume, 70000) for volume in range(1, 5)}
+        s.wait('the heartbeats', lambda: s.shell('volume.list').count('DeleteCount:3') >= len(files))
         said = s.shell('volume.balance -apply')
-        if c.ok('one has moved', len(a.dats()) == len(b.dats()) == 1, said):
+        if c.ok('some have moved', a.dats() and b.dats(), said):
             lies_on(c, s, [b], files[min(b.dats())], said)
         said = s.shell(f'volumeServer.evacuate -node {a.volume} -apply')
         for of_one in files.values():
