@@ -17,6 +17,7 @@ import beside  # noqa: F401
 from kit import ask, form
 from peer_grpc import VOLUME, grpc, message, raw
 from rig import Checks, Process, arguments, free_port, temp_folder
+from signed import certificates, cluster_key, write_toml
 
 from cluster.nodes import side_by_side
 from copies import dat
@@ -327,6 +328,23 @@ def a_vacuumed_delete_is_not_brought_back(c, mix):
         c.equal('it stays deleted', a.read(fid), 404)
 
 
+def with_certificates_and_a_key(c):
+    with Mixed(o.dfs, 'dfs', [], master_options=[*PATIENT, '-pulseSeconds=5']) as s:
+        a, b = s.add_server(host='127.0.0.1'), s.add_server(host='127.0.0.1').become_weed(WEED)
+        sections = certificates(s[0].folder) | cluster_key(s[0].folder)
+        for n in s.everybody():
+            write_toml(n.folder, sections)
+        fid = s.up().assign()[0]
+        volume = volume_of(fid)
+        fall_behind(s, b, lambda: write(s, a, fid, b'\0missed'))
+        s.wait('the mend', lambda: b.read(fid) == b'\0missed')
+        target = s.add_server(host='127.0.0.1')
+        write_toml(target.folder, sections)
+        s.bring_up(target)
+        c.ok('a caller without either is refused', refusal(target, 'VolumeCopy', {1: volume, 5: b.full}))
+        lies_on(c, s, [a, target], {fid: b'\0missed'}, s.shell(f'volume.move -source {b.full} -target {target.full} -volumeId {volume}'))
+
+
 def mixes(servers):
     return [f'{master}:{",".join(kinds)}' for master, *kinds in itertools.product(('dfs', 'weed'), repeat=servers + 1) if 'dfs' in kinds]
 
@@ -334,7 +352,7 @@ def mixes(servers):
 if os.environ.get('DFS_TEST_WHOLE'):
     cases = [*itertools.product((move, copy, balance_and_evacuate, fix_replication, check_disk_and_scrub, fsck), mixes(2)),
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
-             (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs')]
+             (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
     cases = [(move, 'dfs:dfs,dfs'), (move, 'dfs:weed,dfs'), (move, 'weed:dfs,weed'), (fix_replication, 'dfs:dfs,weed'),
              (check_disk_and_scrub, 'weed:weed,dfs'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
