@@ -2,7 +2,8 @@
 """Every call of SeaweedFS's VolumeServer service, put to dfs and to the real `weed volume`, which hold the same volumes.
 
 Answers are compared field by field, refusals by words that both must have.  What differs has its reason in conf/SEAWEEDFS.md.
-scale: every"""
+scale: asan
+it waits"""
 import json
 import pathlib
 import random
@@ -13,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import beside  # noqa: F401
 from kit import ask, form
-from peer_grpc import fields_of, message
+from peer_grpc import VOLUME, Peer, fields_of, message
 from rig import ROOT, Checks, arguments
 
 from copies import dat
@@ -164,6 +165,8 @@ class Trial:
         self.case('ReadNeedleBlob before the start', {1: FULL, 3: MINUS_ONE, 4: 9}, says='read needle blob')
         self.case('ReadNeedleBlob corrupt', {1: ROTTEN, 3: 8, 4: len(self.last[SMALL].body)}, says='read needle blob')
         self.case('VolumeNeedleStatus of no needle', {1: FULL, 2: ABSENT}, says='not found')
+        with Peer(f'{self.v.host}:{self.v.grpc}') as peer:
+            self.seen['300 calls at once'] = set(peer.many(VOLUME + 'VolumeNeedleStatus', message({1: FULL, 2: SMALL}), 300))
         self.case('VolumeNeedleStatus deleted', {1: FULL, 2: DELETED}, says='')
         self.case('VolumeNeedleStatus corrupt', {1: ROTTEN, 2: SMALL}, says='')
         self.case('ReadAllNeedles', {1: FULL}, view=lambda a: [x for x in a if x[2] != [DELETED]])

@@ -2,7 +2,6 @@
 """`weed shell` and `weed backup` on servers of dfs and SeaweedFS, copies that go wrong, and sets with a SeaweedFS member.
 
 With DFS_TEST_WHOLE=1 in the environment each command of the shell is tried on every mix, under both masters.
-scale: asan
 it waits"""
 import itertools
 import os
@@ -354,11 +353,10 @@ if os.environ.get('DFS_TEST_WHOLE'):
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
              (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
-    cases = [(move, 'dfs:dfs,dfs'), (move, 'dfs:weed,dfs'), (move, 'weed:dfs,weed'), (fix_replication, 'dfs:dfs,weed'),
-             (check_disk_and_scrub, 'weed:weed,dfs'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
+    cases = [(move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
              a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:
     cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]
-side_by_side(checks, cases, 8)
+side_by_side(checks, cases, 10)
 checks.done()

@@ -14,6 +14,9 @@
 #define ROWS_AT_ONCE 512u
 #define BAD_KEYS_MAX 256u
 
+/* No second arrival of a volume begins between the renames of the first. */
+static pthread_mutex_t naming = PTHREAD_MUTEX_INITIALIZER;
+
 static int refuse(struct arrival *a, int rc, const char *why)
 {
     (void)snprintf(a->why, sizeof a->why, "%s", why);
@@ -57,11 +60,13 @@ int arrival_begin(struct arrival *a)
         return refuse(a, DFS_ENOSPC, "no space left: no data folder has a slot and room for it");
     a->folder = loc->index;
     rc = volume_new(loc, a->volume_id, bytes_str(a->collection), &a->volume);
+    pthread_mutex_lock(&naming);
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
         rc = disk_open(volume_path(a->volume, arriving_suffixes[i], path), O_RDWR | O_CREAT | O_EXCL, &a->fd[i]);
         if (rc == 0)
             rc = disk_sync_folder(loc->dir);
     }
+    pthread_mutex_unlock(&naming);
     return rc == DFS_EEXIST ? refuse(a, rc, "another copy of it is arriving") : rc;
 }
 
@@ -203,7 +208,9 @@ int arrival_mount(struct arrival *a)
     if (rc != 0)
         return rc;
     volume_ref(v);
+    pthread_mutex_lock(&naming);
     rc = take_names(a);
+    pthread_mutex_unlock(&naming);
     if (rc == 0)
         rc = volume_load(v);
     else
