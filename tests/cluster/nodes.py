@@ -279,8 +279,8 @@ class Cluster:
             want = sorted((m['Address'], m['Id'], m['Voter']) for m in first.get('Members', []))
             if [m[0] for m in want] != sorted(n.full for n in self.nodes) or sum(m[2] for m in want) != voters:
                 return None
-            servers = {n.volume for n in self.servers()}
             for n in self.awake():
+                servers = {v.volume for v in self.servers() if n is leader or not getattr(v, 'reports_to_leader_only', False)}
                 g = n.group()
                 if (sorted((m['Address'], m['Id'], m['Voter']) for m in g.get('Members', [])) != want or
                         g['AppliedIndex'] < first['LastIndex'] or (servers and not servers <= set(nodes_of(n.master, '?local=true')))):

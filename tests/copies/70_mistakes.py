@@ -7,6 +7,7 @@ import os
 
 import beside  # noqa: F401
 from kit import wait_quiet
+from peer_grpc import VOLUME, Peer, message
 from rig import ROOT, Checks, arguments
 
 from cluster.nodes import side_by_side
@@ -16,7 +17,6 @@ from copies.audit import audit, judge
 from copies.checker import DONE
 from copies.clients import Caller, Crowd
 from copies.machines import Machines
-from copies.mixed import refusal
 from copies.store import Store
 
 o = arguments(__doc__)
@@ -93,7 +93,10 @@ class Story:
     def vacuum_drops_tombstones(self):
         """The only record of a delete meets a vacuum before the copy returns that has missed it."""
         self.miss_a_delete()
-        self.s.wait('a vacuum', lambda: not any(refusal(self.a, 'VacuumVolume' + step, {1: self.volume}) for step in ('Compact', 'Commit')))
+        with Peer(f'{self.a.host}:{self.a.grpc}') as a:  # a master would not ask for it while a copy is away
+            request = message({1: self.volume})
+            list(a.channel.unary_stream(VOLUME + 'VacuumVolumeCompact')(request))
+            a.unary(VOLUME + 'VacuumVolumeCommit', request)
         self.b.start()
         self.wait_for_members(self.a, self.b)
         self.caller.read(self.b, self.fids[0])

@@ -41,6 +41,7 @@ class VolumeNode(Node):
     def become_weed(self, weed):
         """From its next start on."""
         self.dfs, self.options = weed, ['-max=50', '-minFreeSpace=0', '-preStopSeconds=0']
+        self.reports_to_leader_only = True
         return self
 
     def wipe(self):
