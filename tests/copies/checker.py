@@ -88,9 +88,11 @@ def unequal_records(h):
     """the records of all copies are equal byte for byte"""
     fids = {dat.key_of(r.fid): r.fid for r in h.last_reads}
     for v in h.volumes:
+        if v.foreign:  # SeaweedFS stamps its own times, and what a failed write has left there may stay: each copy is only read
+            continue
         for key in set().union(*(c.content for c in v.copies)):
             found = {c.server: c.content.get(key) for c in v.copies}
-            if len({r.data if r and v.foreign else r for r in found.values()}) > 1:  # SeaweedFS stamps its own times
+            if len(set(found.values())) > 1:
                 yield Finding(f'volume {v.id}: {found}', fids.get(key), v.id)
 
 

@@ -359,6 +359,12 @@ class Nemesis:
         self.rest()
 
 
+def settled_but_for_differences(copies):
+    """With SeaweedFS in a set, a difference stays where nothing tells which version is right."""
+    return copies.get('Settled') or (copies.get('Differing') and not any(
+        copies[x] for x in ('Lacking', 'Unavailable', 'Filling', 'Surplus', 'Misplaced', 'Unchecked', 'Moving', 'CorruptRecords')))
+
+
 def keep_evidence(s, history, folder):
     """The logs, the disks and all requests."""
     for node in s.everybody():
@@ -378,6 +384,7 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
             say('without root and loop devices a power cut is only a kill')
         if weed:
             s.volume_nodes[2].become_weed(weed).env = None
+            s.is_settled = settled_but_for_differences
             for node in s.nodes:
                 node.options.append('-pulseSeconds=5')  # as SeaweedFS beats
         for node in s.everybody() if release else ():

@@ -131,10 +131,13 @@ class Store(Cluster):
     def copies(self):
         return self.ask_leader('/cluster/status').get('Copies', {})
 
+    def is_settled(self, copies):
+        return copies.get('Settled')
+
     def unrest(self):
         """Why the store is not calm, or ''.  The members are asked too: the leader may not know yet that one has gone or restarted."""
         copies = self.copies()
-        if not copies.get('Settled'):
+        if not self.is_settled(copies):
             return f'the leader says {copies}'
         said = {v.volume: v.sets() for v in self.servers()}
         for x in self.sets().values():
