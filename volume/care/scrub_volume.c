@@ -125,8 +125,8 @@ int scrub_volume(struct scrub_job *j)
     if (rc == 0 && pass->needs_sum)
         rc = sum_anew(&v);
     if (pass->relabelled)
-        log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It is a dead one, or no other "
-                    "copy has it as it was", j->volume.id);
+        log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It may be a dead one; no other "
+                    "copy tells which, so it stays", j->volume.id);
     if (j->order->mended > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
         log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->mended,
                     j->order->corrupt);
