@@ -9,8 +9,8 @@
 #include "master/api/group_words.h"
 #include "master/master.h"
 #include "master/relay.h"
-#include "master/speaker.h"
 #include "needle/check.h"
+#include "net/speaker.h"
 #include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "master/speaker.h"
+#include "net/speaker.h"
 
 /* ---- members ---- */
 

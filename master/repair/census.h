@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-#include "master/speaker.h"
 #include "net/addr.h"
+#include "net/speaker.h"
 
 #define CENSUS_SERVERS_MAX 6u
 #define CENSUS_EXAMPLES_MAX 3u

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "master/speaker.h"
+#include "net/speaker.h"
 
 #define HISTORY_LINES_MAX 64u
 

@@ -37,7 +37,7 @@ MAY_INCLUDE = {
     'conf': set(MODULES),
 }
 # The two halves of volume/, and the headers through which the first uses the second.
-SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'mend', 'read', 'replica', 'sets'))}
+SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'health', 'mend', 'read', 'replica', 'sets'))}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
     'append', 'care', 'location', 'copy', 'map', 'open', 'raw', 'read', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
@@ -61,13 +61,15 @@ FOLDER_MAY_INCLUDE = {
     'net/auth': {'net', 'net/sys', 'net/tls/tls.h', 'net/http', 'net/grpc/grpc.h'},
     'net/http': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h'},
     'net/grpc': {'net', 'net/sys', 'net/tls/tls.h', 'net/http'},
+    'net/health': {'net', 'net/sys', 'net/pb', 'net/tls/setup.h'},
     'net/client': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h', 'net/http'},
     **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
-    'master': {'master/api', 'master/group', 'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
-    'master/api': {'master', 'master/group', 'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
+    'master': {'master/api', 'master/group', 'master/health', 'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
+    'master/api': {'master', 'master/group', 'master/health', 'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
     'master/group': set(),
+    'master/health': {'master', 'master/api/group_words.h', 'master/group', 'master/repair', 'master/sets', 'master/topology'},
     'master/repair': {'master', 'master/sets', 'master/topology'},
     'master/vacuum': {'master', 'master/group', 'master/topology'},
     'master/topology': set(),

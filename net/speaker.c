@@ -1,4 +1,4 @@
-#include "master/speaker.h"
+#include "net/speaker.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
