@@ -54,13 +54,19 @@ static void leave(struct comparison *k, const struct member *m, const char *why)
         snprintf(k->out->why, sizeof k->out->why, "needle %" PRIx64 " on %.100s: %.256s", k->key, url_of(k, m), why);
 }
 
-/* A refusal is about one needle; a server that does not answer ends the comparison. */
-static int call_failed(struct comparison *k, const struct member *m, int rc)
+/* A refusal is about one needle; a server that does not answer ends the comparison, and so does a vacuum. */
+static int call_failed(struct comparison *k, struct member *m, int rc)
 {
+    struct foreign_status now;
     if (rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT || rc == DFS_ECANCELLED)
         return failed_at(k, m, rc);
+    if (foreign_copy_status(&m->copy, &now) != 0 || now.revision != m->copy.status.revision)
+        return failed_at(k, m, DFS_ESTALE);
     k->may_pass = true;
-    leave(k, m, m->copy.why[0] != '\0' ? m->copy.why : dfs_err_text(rc));
+    if (rc == DFS_ESTALE && m->copy.why[0] == '\0') /* a client has changed it */
+        k->out->young++;
+    else
+        leave(k, m, m->copy.why[0] != '\0' ? m->copy.why : dfs_err_text(rc));
     return 0;
 }
 
@@ -146,8 +152,10 @@ static int check_unchanged(const struct comparison *k, struct member *m)
     if (rc != 0 || status.revision != m->copy.status.revision)
         return rc != 0 ? rc : DFS_ESTALE;
     rc = foreign_copy_live(&m->copy, k->key, &now);
-    if (rc == DFS_ENOTFOUND)
+    if (rc == DFS_ENOTFOUND) {
+        m->copy.why[0] = '\0';
         return is_live(m) ? DFS_ESTALE : 0;
+    }
     return rc != 0 || (is_live(m) && same_content(&now, &m->meta)) ? rc : DFS_ESTALE;
 }
 
