@@ -213,6 +213,16 @@ def only_listed_sources(c):
         c.ok('a member in doubt is no source', 'no word from a master' in refusal(a, 'CopyFile', {1: 2, 2: '.dat', 4: 8}))
 
 
+def a_fresh_copy_is_no_surplus(c):
+    """The leader may hear of it while it is still being opened."""
+    with store('dfs:dfs,dfs').up() as s:
+        a, b = s.volume_nodes
+        for volume in range(1, 11):
+            volume_on(s, [a], volume)
+            call(b, 'VolumeCopy', {1: volume, 5: a.full})
+        c.ok('all count', s.wait('ten sets of two', lambda: [len(x['Full']) for x in s.sets().values()] == [2] * 10))
+
+
 def broken_copies_leave_nothing(c):
     with store('dfs:dfs,dfs').up() as s, ThreadPoolExecutor(1) as pool:
         a, b = s.volume_nodes
@@ -354,7 +364,7 @@ if os.environ.get('DFS_TEST_WHOLE'):
              (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
     cases = [(move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
-             a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
+             a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:
     cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]

@@ -112,11 +112,13 @@ static int install(struct copy *k)
     int rc = check_no_member(k);
     if (rc == 0)
         rc = store_set_aside(s->store, k->q->volume_id);
-    if (rc == 0 || rc == DFS_ENOVOLUME)
-        rc = arrival_mount(&k->arrival);
+    if (rc != 0 && rc != DFS_ENOVOLUME)
+        return rc;
+    sets_report_arriving(s->sets, k->q->volume_id);
+    rc = arrival_mount(&k->arrival);
+    sets_report_brought(s->sets, k->q->volume_id, rc == 0);
     if (rc != 0)
         return rc;
-    sets_report_brought(s->sets, k->q->volume_id);
     log_info("volume %u is copied from %s: %" PRIu64 " bytes", k->q->volume_id, k->q->source_data_node, k->bytes);
     return 0;
 }

@@ -81,7 +81,7 @@ static DfsPb__CopyState state_of(const struct copy *c)
         return STATE(BROKEN);
     if (c->resigned)
         return STATE(RESIGNED);
-    if (c->brought)
+    if (c->brought || (c->arriving && members_ours(c->set) == NOT_OURS))
         return STATE(BROUGHT);
     if (is_filling(c->set))
         return c->said == STATE(FILLED) ? c->said : STATE(FILLING);

@@ -46,7 +46,7 @@ struct copy {
     uint64_t full_until_ms; /* the end of the last generation in which it was a full member */
 
     /* the volume, as the store has it */
-    bool present, open, broken, replicated, deleted, brought;
+    bool present, open, broken, replicated, deleted, arriving, brought;
     uint32_t folder;
     uint64_t opening, agreed_ns;
     uint64_t since_ms; /* when it came, went, was opened or got its set */

@@ -202,13 +202,25 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
     unlock(s);
 }
 
-void sets_report_brought(struct sets *s, uint32_t volume_id)
+void sets_report_arriving(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
     struct copy *c = copies_get(&s->table, volume_id);
     if (c != NULL) {
-        c->brought = members_ours(c->set) == NOT_OURS || c->resigned;
-        c->checked = false;
+        c->arriving = true;
+        c->since_ms = clock_mono_ms();
+    }
+    unlock(s);
+}
+
+void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
+{
+    pthread_mutex_lock(&s->table.lock);
+    struct copy *c = copies_get(&s->table, volume_id);
+    if (c != NULL) {
+        c->arriving = false;
+        c->brought |= mounted && (members_ours(c->set) == NOT_OURS || c->resigned);
+        c->checked &= !mounted;
         copy_settle(&s->table, c);
     }
     unlock(s);

@@ -73,8 +73,10 @@ void sets_await(struct sets *s, struct set_wait *w);
  * before the leader hears of them.  why may be NULL. */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why);
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
-/* An operator's VolumeCopy has made it; after it was mounted.  What the store deletes is reported without a call. */
-void sets_report_brought(struct sets *s, uint32_t volume_id);
+/* Before and after an operator's VolumeCopy mounts it: a copy that is reported without this word is set aside as surplus.  What the
+ * store deletes is reported without a call. */
+void sets_report_arriving(struct sets *s, uint32_t volume_id);
+void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted);
 /* The copy, as of that opening (copy_facts), has all that the other full members of that generation have. */
 void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
 /* Of any volume, in a set or not. */
