@@ -33,6 +33,10 @@ def sure_answer(s, server, fid):
     return s.wait('a sure answer', lambda: (a := answer(server.volume, fid)) not in (0, 503) and not isinstance(a, tuple) and a)
 
 
+def drain(s, server):
+    s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-wait=false', '-master=' + s.masters, server.volume])[0] == 0)
+
+
 def lose_masters(s):
     s[0].kill()
     s.wait('the end of the leases', lambda: not any(x['Leased'] for v in s.servers() for x in v.sets().values()))
@@ -106,15 +110,20 @@ def a_copy_that_went_out_relays(c):
 
 def a_volume_that_moves_is_never_missing(c):
     with Store(o.dfs, servers=3, server_options=['-asideHours=0.0005']).up() as s:
-        fid = s.put(b'moves', '000', 'collection=c')
+        fid, gone = (s.put(b'moves', '000', 'collection=c') for _ in range(2))
         old, = s.listed(volume_of(fid))
         seen = {sure_answer(s, v, fid) for v in s.servers()}
-        s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-wait=false', '-master=' + s.masters, old.volume])[0] == 0)
+        drain(s, old)
         s.wait('the move', lambda: seen.add(old.read(fid)) or not old.dats())
         c.equal('old look-ups find it', {sure_answer(s, v, fid) for v in s.servers()} | seen - {503}, {b'moves'})
+        second, = s.listed(volume_of(fid))
+        new, = set(s.servers()) - {old, second}
+        drain(s, second)
+        s.wait('a second move', lambda: s.listed(volume_of(fid)) == [new])
+        s.wait('a delete through the first server', lambda: old.delete(gone) and new.read(gone) == 404)
         s.wait('the removal', lambda: not list(pathlib.Path(old.data).glob('c_*')))
         c.ok('the old copy was set aside first', 'is set aside' in old.log_text())
-        new, = s.listed(volume_of(fid))
+        s.calm()
         new.kill()
         s.wait('the master to miss it', lambda: not s.listed(volume_of(fid)))
         c.equal('a volume whose server is away is no 404', [v.read(fid) for v in s.servers()], [503, 503])
@@ -147,7 +156,7 @@ def half_a_copy_is_hidden_from_seaweedfs(c):
         volume = volume_of(fids[-1])
         whole, = s.listed(volume)
         half, = set(s.servers()) - {whole}
-        s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-wait=false', '-master=' + s.masters, whole.volume])[0] == 0)
+        drain(s, whole)
         s.wait('the fill', lambda: volume in half.dats())
         s[0].wipe().dfs, s[0].options = WEED, ['-peers=none', '-telemetry=false']
         half.kill()

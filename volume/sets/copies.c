@@ -216,9 +216,10 @@ static void begin_generation(struct copy *c, const struct members *m)
     c->resigned = false;
     c->said = STATE(SOUND);
     c->done_bytes = c->total_bytes = 0;
-    c->since_ms = clock_mono_ms();
+    if (!c->deleted)
+        c->since_ms = clock_mono_ms();
     if (is_full(c->set))
-        c->full_until_ms = c->since_ms;
+        c->full_until_ms = clock_mono_ms();
     if (!c->broken)
         c->why[0] = '\0';
 }

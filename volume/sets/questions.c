@@ -11,6 +11,7 @@
 #define ANSWER_MS 1000u
 #define ASK_FIRST_MS 10u /* as a rule the leader's news are on their way */
 #define ASK_EVERY_MS 100u
+#define REFRESH_EVERY_MS 1000u
 #define PROBE_FOR_MS 10000u /* after a silent sister was last wanted */
 
 /* One question about one volume, to all other members.  Who comes while it is out waits for the next: an answer says nothing of
@@ -300,6 +301,25 @@ static void on_tick(void *arg)
         tick_in(q, ASK_EVERY_MS);
 }
 
+/* The leader sends nothing about a copy that was given away, but writes are relayed by its set until that is forgotten. */
+static void on_refresh(void *arg)
+{
+    struct questions *q = arg;
+    struct copies *t = q->intake->table;
+    uint32_t ids[GET_SETS_MAX];
+    size_t count = 0;
+    uint64_t tried = 0;
+    pthread_mutex_lock(&t->lock);
+    for (struct copy *c = NULL; count < GET_SETS_MAX && (c = copies_next(t, c)) != NULL;)
+        if (c->deleted && c->set != NULL)
+            ids[count++] = c->id;
+    pthread_mutex_unlock(&t->lock);
+    struct grpc_channel *channel = count > 0 && t->in_force ? q->master(q->master_arg, &tried) : NULL;
+    if (channel != NULL)
+        (void)get_sets(channel, ids, count, on_master_answer, q);
+    questions_start(q);
+}
+
 /* ---- life ---- */
 void questions_init(struct questions *q, struct intake *intake, struct loop *control, volume_lookup_channel_fn *master, void *arg)
 {
@@ -308,12 +328,19 @@ void questions_init(struct questions *q, struct intake *intake, struct loop *con
     q->master = master;
     q->master_arg = arg;
     loop_timer_init(&q->timer, control, on_tick, q);
+    loop_timer_init(&q->refresh, control, on_refresh, q);
+}
+
+void questions_start(struct questions *q)
+{
+    loop_timer_set(&q->refresh, REFRESH_EVERY_MS);
 }
 
 void questions_stop(struct questions *q)
 {
     q->stopped = true;
     loop_timer_release(&q->timer);
+    loop_timer_release(&q->refresh);
     questions_wake(q);
     for (struct contact *c = q->intake->table->places.contacts; c != NULL; c = c->next) {
         grpc_channel_free(c->channel);

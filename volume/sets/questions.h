@@ -15,12 +15,13 @@ struct questions {
     void *master_arg;
     struct set_wait *awaiting;
     struct poll *polls;
-    struct loop_timer timer;
+    struct loop_timer timer, refresh;
     bool stopped;
 };
 
 /* Before the loop runs; `master` gives the masters to ask. */
 void questions_init(struct questions *q, struct intake *intake, struct loop *control, volume_lookup_channel_fn *master, void *arg);
+void questions_start(struct questions *q);
 /* Ends all waits.  After the loop has ended. */
 void questions_stop(struct questions *q);
 

@@ -339,6 +339,7 @@ void sets_start(struct sets *s)
     on_store_change(s);
     intake_start(&s->intake);
     chores_start(&s->chores);
+    questions_start(&s->questions);
 }
 
 void sets_stop(struct sets *s)
