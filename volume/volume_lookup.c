@@ -42,7 +42,7 @@ struct entry {
     uint32_t volume_id;
     bool asking;
     bool forget; /* forgotten while asked: the answer is handed out and not kept */
-    uint64_t until_ms;
+    uint64_t got_ms, until_ms;
     struct volume_locations *locations;
     struct volume_lookup_wait *waiting;
 };
@@ -406,6 +406,13 @@ void volume_lookup_forget(struct volume_lookup *l, uint32_t volume_id)
         (*at)->until_ms = 0;
 }
 
+void volume_lookup_keep_fresh(struct volume_lookup *l, uint32_t volume_id)
+{
+    struct entry *e = *find(l, volume_id);
+    if (e != NULL)
+        e->until_ms = min_u64(e->until_ms, e->got_ms + VOLUME_LOOKUP_FRESH_MS);
+}
+
 static uint64_t lives_ms(const struct ask *q)
 {
     return q->old ? VOLUME_LOOKUP_OLD_TTL_MS : q->found->count == 0 ? VOLUME_LOOKUP_MISS_TTL_MS : VOLUME_LOOKUP_TTL_MS;
@@ -425,6 +432,7 @@ static void on_answer(struct loop_msg *msg)
     if (rc == 0) {
         free(e->locations);
         e->locations = q->found;
+        e->got_ms = loop_now_ms(l->loop);
         e->until_ms = e->forget ? 0 : loop_now_ms(l->loop) + lives_ms(q);
     } else {
         free(q->found);

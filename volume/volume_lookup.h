@@ -19,6 +19,7 @@
 #include "net/sys/work.h"
 
 #define VOLUME_LOOKUP_TTL_MS 60000u
+#define VOLUME_LOOKUP_FRESH_MS 2000u
 #define VOLUME_LOOKUP_MISS_TTL_MS 1000u /* of "nobody has it" */
 #define VOLUME_LOOKUP_ENTRIES_MAX 8192u
 #define VOLUME_LOOKUP_LOCATIONS_MAX 32u
@@ -68,5 +69,8 @@ void volume_lookup_free(struct volume_lookup *l);
 int volume_lookup_get(struct volume_lookup *l, uint32_t volume_id, struct volume_lookup_wait *w,
                       const struct volume_locations **out);
 void volume_lookup_forget(struct volume_lookup *l, uint32_t volume_id);
+/* The same if the entry is older than VOLUME_LOOKUP_FRESH_MS.  For reads where volumes move: a server that knows of no sets goes on
+ * answering after its copy was replaced. */
+void volume_lookup_keep_fresh(struct volume_lookup *l, uint32_t volume_id);
 
 #endif

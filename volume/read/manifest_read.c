@@ -19,6 +19,7 @@
 #include "volume/manifest_load.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/relay.h"
+#include "volume/sets/sets_read.h"
 
 #define CHUNK_TRIES 3u
 
@@ -192,6 +193,8 @@ static int open_chunk(struct manifest_read *g)
     g->wrong = g->gone = false; /* of the server before: another may have it whole */
     if (g->tries == 1 && store_volume_facts(s->store, vid, NULL))
         return start_fetch(g, &s->self_addr);
+    if (sets_may_move(s->sets))
+        volume_lookup_keep_fresh(g->op->l->lookup, vid);
     g->wait.done = on_locations;
     g->wait.arg = g;
     int rc = volume_lookup_get(s->loops[loop_index(g->op->l->loop)].lookup, vid, &g->wait, &at);

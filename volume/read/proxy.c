@@ -361,6 +361,8 @@ static void look_up(struct proxy *p)
     bool moves = sets_may_move(p->l->server->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
     if (anew)
         volume_lookup_forget(p->l->lookup, p->fid.volume_id);
+    else if (moves)
+        volume_lookup_keep_fresh(p->l->lookup, p->fid.volume_id);
     p->next_source = moves && !anew ? FROM_MASTER : FROM_NOWHERE;
     int rc = volume_lookup_get(p->l->lookup, p->fid.volume_id, &p->wait, &at);
     if (rc != DFS_EAGAIN)
