@@ -1,4 +1,5 @@
 """Just enough reading of C for the lint: text without comments and strings, functions with their length, prototypes."""
+import functools
 import re
 
 IDENT = re.compile(r'[A-Za-z_]\w*')
@@ -7,6 +8,7 @@ NOT_A_NAME = {'if', 'for', 'while', 'switch', 'return', 'sizeof', '__attribute__
               'alignof', 'defined', 'typeof', '__typeof__'}
 
 
+@functools.cache
 def strip(text, strings=True):
     """The same text with comments (and the insides of strings) blanked; lines and columns stay where they are."""
     out, i, n = [], 0, len(text)

@@ -277,29 +277,16 @@ def check_seams(t):
                     yield f'{path}:{line}: {name}(): {what} outside its door'
 
 
-def undefined_symbols(path):
-    out = subprocess.run(['nm', '-u', path], capture_output=True, text=True, check=False).stdout
-    names = set()
-    for line in out.splitlines():
-        name = line.split()[-1].split('@')[0]
-        m = re.fullmatch(r'__(\w+?)(?:_chk|_2)', name)
-        names.add(m.group(1) if m else name)
-    return names
-
-
 def check_seams_in_objects(t):
     """the same in what the compiler made of it, where no macro or pointer hides a call"""
-    found = False
-    for path in t.c_files(*MODULES, suffix='.c'):
-        obj = os.path.join(ROOT, t.build, path[:-2] + '.o')
-        if not os.path.exists(obj):
-            continue
-        found = True
-        for name in sorted(undefined_symbols(obj)):
-            for names, what in SEAMS:
-                if any(re.fullmatch(n, name) for n in names) and not any(re.fullmatch(a, name) for a in door_of(path)):
+    _, used = symbols(t)
+    for names, what in SEAMS:
+        pattern = re.compile('|'.join(names))
+        for path in used:
+            for name in filter(pattern.fullmatch, used[path]):
+                if not any(re.fullmatch(a, name) for a in door_of(path)):
                     yield f'{path}: {name}: {what} outside its door'
-    if not found:
+    if not used:
         yield f'no objects below {t.build}'
 
 
@@ -457,15 +444,16 @@ def told_sizes(t):
 @functools.cache
 def symbols(t):
     """({name: (kind as nm has it, file that defines it)}, {file: names that it uses}) of the program."""
-    defined, used = {}, {}
-    for path in t.c_files(*MODULES, suffix='.c'):
-        obj = os.path.join(ROOT, t.build, path[:-2] + '.o')
-        if not os.path.exists(obj):
-            continue
-        out = subprocess.run(['nm', '--defined-only', '-g', obj], capture_output=True, text=True, check=False).stdout
-        for _, kind, name in map(str.split, out.splitlines()):
-            defined[name] = (kind, path)
-        used[path] = undefined_symbols(obj)
+    objects = {os.path.join(ROOT, t.build, path[:-2] + '.o'): path for path in t.c_files(*MODULES, suffix='.c')}
+    objects = {obj: path for obj, path in objects.items() if os.path.exists(obj)}
+    defined, used = {}, {path: set() for path in objects.values()}
+    for line in subprocess.run(['nm', '-A', '-P', '-g', *objects], capture_output=True, text=True, check=False).stdout.splitlines():
+        obj, symbol = line.rsplit(': ', 1)
+        name, kind = symbol.split()[:2]
+        if kind in 'Uvw':
+            used[objects[obj]].add(re.sub(r'^__(\w+?)(?:_chk|_2)$', r'\1', name.split('@')[0]))
+        else:
+            defined[name] = (kind, objects[obj])
     return defined, used
 
 
