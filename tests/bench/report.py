@@ -316,8 +316,8 @@ def warm_line(r):
 
 # What stands between these two lines was written by hand, and stays when the page is written again.
 NOTE_BEGIN, NOTE_END = '<!-- A note by hand, kept when this page is written again. -->', '<!-- End of the note. -->'
-# The last sections, in their order, which security.py and masters.py write.
-SECURITY_HEADING, MASTERS_HEADING = OWN_SECTIONS = '## Security', '## Masters'
+# The last sections, in their order, which replicas.py, security.py and masters.py write.
+COPIES_HEADING, SECURITY_HEADING, MASTERS_HEADING = OWN_SECTIONS = '## Copies', '## Security', '## Masters'
 
 
 def read_page(path):

@@ -73,7 +73,7 @@ def rolling(c):
             standstills = h.faults[:]
         failed = [(clock(began), what) for began, ended, what in users.failed
                   if not any(a <= ended and began <= b + GRACE_S for a, b in standstills)]
-        c.ok(f'none of {len(users.tries)} requests fails after one retry; {users.tries.count(2)} needed it', not failed,
+        c.ok(f'{len(failed)} of {len(users.tries) + len(failed)} requests fail after one retry; {users.tries.count(2)} needed it', not failed,
              '\n    '.join(map(str, [failed, *[r for r in h.requests if r.outcome != DONE and 'Refused' not in r.said][:40]])))
         judge(c, caller, audit(caller))
 

@@ -1,0 +1,240 @@
+#!/usr/bin/env python3
+"""Measures writes with two copies beside SeaweedFS and the release before replica sets, and what comparing, mending and filling cost.
+
+With --results only its own section of that page is written anew.  It needs 4 GB of disk.  Nothing fails because a machine is slow."""
+import argparse
+import contextlib
+import os
+import re
+import signal
+import statistics
+import subprocess
+import sys
+import time
+import types
+
+import clients
+import report
+from masters import ratio_row, spread
+from report import Row
+from servers import ROOT, Running, rig
+
+from kit import Client, Master, metric
+
+from cluster.release import BEFORE_SETS, released_program
+from copies.planted import COOKIE, plant
+from copies.store import Store
+
+MB = 1 << 20
+FILL_MBPS = 50
+
+
+class Pair(Running):
+    """A master and two volume servers of one program, with its defaults."""
+
+    def __init__(self, program):
+        super().__init__('pair', None, '')
+        self.folder = rig.temp_folder()
+        more = ['-peers=none', '-telemetry=false'] if program == rig.weed_binary() else []
+        self.master = Master(program, self.folder, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
+        self.servers = [rig.Process([program, 'volume', '-dir', rig.temp_folder(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
+                                     f'-port={rig.free_port()}', f'-port.grpc={rig.free_port()}', f'-master={self.master.full}'],
+                                    self.folder, name) for name in 'ab']
+        rig.wait_for('an id', lambda: len(self.master.nodes()) == 2 and 'fid' in self.master.assign('collection=benchmark'))
+        self.write(1024, 3000)
+
+    def pids(self):
+        return [p.pid for p in (self.master, *self.servers)]
+
+    def write(self, size, n, connections=16):
+        os.sync()  # what the one before has left unflushed
+        setup = types.SimpleNamespace(dfs=DFS, data=self.folder, master=self.master.master)
+        result = clients.dfs_benchmark(setup, self, 'write', size, n, connections)
+        if result['failed']:
+            raise RuntimeError(result['error'])
+        return result
+
+    def system_calls(self, n=2000):
+        """Of both volume servers for one write.  Waiting and waking are left out: their number goes by timing."""
+        table = os.path.join(self.folder, 'calls')
+        with subprocess.Popen(['strace', '-f', '-c', '-U', 'calls,name', '-e', 'trace=!futex,epoll_wait,epoll_pwait2,poll', '-o', table,
+                               *(f'-p{p.pid}' for p in self.servers)], stderr=subprocess.PIPE) as strace:
+            for _ in self.servers:
+                strace.stderr.readline()
+            self.write(1024, n, 1)
+            strace.send_signal(signal.SIGINT)
+            strace.communicate()
+        with open(table) as f:
+            return int(re.search(r'(\d+) total', f.read())[1]) / n
+
+    def close(self):
+        for p in (*self.servers, self.master):
+            p.kill()
+
+
+def in_turns(pairs, rounds, size, n):
+    """For each pair {figure: its values}."""
+    results = {pair: [] for pair in pairs}
+    for i in range(rounds):
+        for pair in pairs[::-1] if i % 2 else pairs:
+            results[pair].append(pair.write(size, n))
+    return [{what: [r[what] for r in results[pair]] for what in ('requests_per_s', 'server_us')} for pair in pairs]
+
+
+def write_rows():
+    with contextlib.ExitStack() as stack:
+        ours, before, weed = (stack.enter_context(contextlib.closing(Pair(p))) for p in (DFS, released_program(BEFORE_SETS), rig.weed_binary()))
+        yield ratio_row('CPU a new file of 1 KB, with sets and digests : before', 1.02,
+                        *(x['server_us'] for x in in_turns([ours, before], 15, 1024, 5000)))
+        calls = ours.system_calls(), before.system_calls()
+        yield Row('system calls a new file, more than before', 0, calls[0] - calls[1], digits=0, detail='{:.2f} : {:.2f}'.format(*calls))
+        for name, size, n, rate, cpu in ('1 KB', 1024, 10000, 4, 0.25), ('1 MB', MB, 300, 3, 0.3):
+            a, b = in_turns([ours, weed], 3, size, n)
+            rates = a['requests_per_s'], b['requests_per_s']
+            yield Row(f'writes of {name}, dfs (flushed) : weed (not)', rate, statistics.median(x / y for x, y in zip(*rates)), False,
+                      detail=' : '.join(spread(x, '/s', 0) for x in rates))
+            yield ratio_row(f'CPU a write of {name}, dfs : weed', cpu, a['server_us'], b['server_us'])
+
+
+def store(*options, servers=2, delay='1h'):
+    return Store(DFS, servers=servers, master_options=[f'-repairDelay={delay}', '-volumeSizeLimitMB=1000'],
+                 server_options=['-scrubDays=0', '-max=2000', *options])
+
+
+def agreed(s, volumes):
+    s.wait('agreed cuts', lambda: all(sum(x['AgreedNs'] != '0' for x in v.sets().values()) == volumes for v in s.volume_nodes[:2]))
+
+
+def counted(s, what):
+    return sum(metric(v.volume, f'dfs_volume_mend_{what}_total') for v in s.servers())
+
+
+def members(s, count):
+    s.wait(f'{count} members', lambda: time.sleep(0.1) or all(len(x['Full']) == count for x in s.sets().values()))
+
+
+def seconds_to_return(s, server):
+    server.start()
+    members(s, 2)
+    return time.monotonic() - server.started
+
+
+def logged_s(s, pattern):
+    return int(s.wait(pattern, lambda: re.search(pattern + r'.* in (\d+) ms', ''.join(v.log_text() for v in s.servers())))[1]) / 1000
+
+
+def fid_of(key):
+    return f'1,{key:06x}{COOKIE:08x}'
+
+
+def stopped_sister_rows():
+    with store(servers=3) as s:
+        plant(s.volume_nodes, 1, 10, 100)
+        s.up().calm().volume_nodes[1].freeze()
+        began = time.monotonic()
+        status = s.volume_nodes[0].write(fid_of(11), b'x')
+        yield Row('a sister is stopped: until the write fails', 1, time.monotonic() - began, unit=' s', detail=f'status {status}')
+        failed = sum(server.write(fid, b'x', 2) != 201 for fid, server in (s.assign() for _ in range(100)))
+        yield Row('of the next 100 assigns, those that cannot be written', 0, failed, digits=0)
+
+
+def thousand_volumes_rows():
+    with store() as s:
+        for volume_id in range(1, 1001):
+            plant(s.volume_nodes, volume_id, 10, 100)
+        server = s.volume_nodes[1]
+
+        def memory_mb():
+            return Running('dfs', server.process, '').rss_mb('RssAnon')
+        server.dfs, options, server.options = released_program(BEFORE_SETS), server.options, ['-max=2000', '-loops=1']
+        server.start()
+        s.wait('its volumes', lambda: '1000 volumes in' in server.log_text())
+        before_mb = memory_mb()
+        server.end()
+        server.dfs, server.options = DFS, options
+        agreed(s.up(), 1000)
+        server.end()
+        members(s, 1)
+        yield Row('1,000 unchanged volumes: from the start of the process until full member', 5, seconds_to_return(s, server), unit=' s')
+        yield Row('versions copied for that', 0, counted(s, 'versions'), digits=0)
+        yield Row('memory a volume, more than before; threads and buffers of the comparison included', 8,
+                  (memory_mb() - before_mb) * 1024 / 1000, unit=' KB', detail=f'{memory_mb():.1f} MiB : {before_mb:.1f} MiB')
+
+
+def missed_deletes_rows():
+    with store('-durability=none') as s:
+        plant(s.volume_nodes, 1, 200000, 100)
+        agreed(s.up(), 1)
+        s.volume_nodes[1].end()
+        members(s, 1)
+        client = Client(s.volume_nodes[0].volume)
+        deleted = sum(client('DELETE', '/' + fid_of(key))[0] == 202 for key in range(1, 200001, 20))
+        before = counted(s, 'read_bytes')
+        yield Row(f'{deleted:,} missed deletes: from the start until full member', 10, seconds_to_return(s, s.volume_nodes[1]), unit=' s')
+        yield Row("bytes read for each byte of their tombstones, without the writer's look at what it deletes", 3,
+                  (counted(s, 'read_bytes') - before) / (deleted * 32))
+
+
+def one_needle_rows():
+    with store() as s:
+        record_bytes = plant(s.volume_nodes, 1, 10**7, 6)
+        with open(s.volume_nodes[0].dats()[1], 'r+b') as dat:
+            dat.seek(8 + 5 * 10**6 * record_bytes - 2)  # the last byte of a time
+            dat.write(b'\xff')
+        os.sync()
+        yield Row('one needle among 10 million: from unequal digests until mended', 1, logged_s(s.up(), 'differed from the copy'), unit=' s')
+        yield Row('sent for that', 4, counted(s, 'sent_bytes') / MB, unit=' MB', detail=f"{counted(s, 'versions'):.0f} version copied")
+
+
+def fill_rows():
+    for name, size in ('1 KB', 1024), ('200 KB', 200000):
+        with store(f'-backgroundMBps={FILL_MBPS}', servers=3, delay='1s') as s:
+            count = 6 * FILL_MBPS * MB // size
+            total = count * plant(s.volume_nodes, 1, count, size)
+            agreed(s.up(), 1)
+            source, gone, target = s.volume_nodes
+            at_rest = client_p99_ms(s, source)
+            gone.end()
+            s.wait('the copy to begin', lambda target=target: 1 in target.dats())
+            meanwhile = client_p99_ms(s, source)
+            yield Row(f'a copy of files of {name} is made again: part of the {FILL_MBPS} MB/s allowed', 0.8,
+                      total / logged_s(s, 'is filled from') / (FILL_MBPS * MB), False)
+            for what, a, b in zip(('reads', 'writes'), meanwhile, at_rest):
+                yield Row(f"p99 of a client's {what} in that volume meanwhile : at rest", 2, a / b, detail=f'{a:.2f} ms : {b:.2f} ms')
+
+
+def client_p99_ms(s, server, seconds=4):
+    """Of reads and of writes of 1 KB, in turns."""
+    client, path, times, end = Client(server.volume), '/' + fid_of(0xffffff), {'PUT': [], 'GET': []}, time.monotonic() + seconds
+    s.wait('a write', lambda: client('PUT', path, b'first')[0] == 201)
+    while time.monotonic() < end:
+        for method, taken in times.items():
+            body, began = os.urandom(1024) if method == 'PUT' else None, time.monotonic()
+            if (status := client(method, path, body)[0]) >= 300:
+                raise RuntimeError(f'{method}: {status}')
+            taken.append(1000 * (time.monotonic() - began))
+    return [statistics.quantiles(times[method], n=100)[-1] for method in ('GET', 'PUT')]
+
+
+def rolling_rows():
+    said = subprocess.run([sys.executable, os.path.join(ROOT, 'tests/copies/70_rolling.py'), '--dfs', DFS], capture_output=True, text=True).stdout
+    failed, of, again = re.search(r'(\d+) of (\d+) requests fail after one retry; (\d+) needed it', said).groups()
+    yield Row('rolling restart of everything: requests that fail after one retry', 0, int(failed), digits=0,
+              detail=f'of {int(of):,}; {again} needed the retry')
+
+
+a = argparse.ArgumentParser(description=__doc__)
+a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.path.abspath)
+a.add_argument('--only', default='', help='the parts with this word in their names')
+a.add_argument('--results', default='')
+o = a.parse_args()
+DFS = os.path.join(o.build, 'dfs')
+PARTS = write_rows, stopped_sister_rows, thousand_volumes_rows, missed_deletes_rows, one_needle_rows, fill_rows, rolling_rows
+rows = [row for part in PARTS if o.only in part.__name__ for row in part()]
+how = (f'Command: `make bench-copies`; all on loopback and on one disk. "Before" is commit {BEFORE_SETS}. Writes have replication 001 and come '
+       'from `dfs benchmark` with 16 connections, in turns; CPU is that of the master and both volume servers, a ratio the median of the '
+       'rounds. The other rows are single runs, with the volumes in the page cache.')
+text = '\n'.join([report.COPIES_HEADING, '', report.machine_text(report.machine(rig.temp_folder())), '', how, '', *report.table_of(rows), ''])
+print(text)
+if o.results:
+    report.write_section(o.results, text)
