@@ -58,6 +58,8 @@ DIFFERENCES = [
     (r'(master|volume) page /(vol/lookup|stats/|metrics)', '200', '4.48 does not have them at this port; for the white list'),
     (r'public page /(healthz|readyz)', '200', 'a load balancer has no token'),
     (r'volume page /(query|admin/)', '501', 'not built; SeaweedFS takes them for file ids'),
+    (r'master page /vol/sets', '200', 'SeaweedFS has no replica sets'),
+    (r'master page /vol/(repair|balance|drain|accept)', '409', 'the same; a lone node has none yet'),
     (r'page /favicon.ico', '204', 'dfs has no icon'),
 ]
 
