@@ -386,7 +386,7 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
             s.volume_nodes[2].become_weed(weed).env = None
             s.is_settled = settled_but_for_differences
             for node in s.nodes:
-                node.options.append('-pulseSeconds=5')  # as SeaweedFS beats
+                node.options += ['-pulseSeconds=5', '-repairDelay=70s']  # as it beats; a copy of its that was replaced needs an operator
         for node in s.everybody() if release else ():
             node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
         caller = Caller(s, TIMEOUT_S)
