@@ -122,6 +122,19 @@ def fall_behind(s, v, change):
     s.bring_up(v)
 
 
+def a_repeated_undo_spares_a_later_write(c):
+    with store('dfs:dfs,weed').up() as s:
+        ours, theirs = s.volume_nodes
+        volume_on(s, s.volume_nodes)
+        fid = '1,20c0ffee01'
+        theirs.freeze()
+        c.equal('a write fails', ours.write(fid, b'\0failed'), 500)
+        s.bring_up(theirs.kill())
+        s.wait('its undo', lambda: f'DELETE URL:/{fid}' in theirs.process.log_text())  # it is said again after 5 s
+        data = write(s, ours, fid, b'\0acknowledged')
+        c.ok('the next one stays', s.holds(lambda: theirs.read(fid) == data, 7))
+
+
 def check_disk_and_scrub(c, mix):
     with store(mix).up() as s:
         a, b = s.volume_nodes
@@ -363,7 +376,8 @@ if os.environ.get('DFS_TEST_WHOLE'):
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
              (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
-    cases = [(move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
+    cases = [a_repeated_undo_spares_a_later_write,
+             (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
              a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:

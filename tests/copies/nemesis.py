@@ -335,6 +335,8 @@ class Nemesis:
             self.world.heal()
             self.crowd.rush(RUSH_S)
             say('over')
+            if len(self.ours()) < len(self.s.volume_nodes):
+                self.s.settled()  # SeaweedFS takes its time to start, and to find a new leader
         self.s.settled()
         while self.afterwards:
             self.afterwards.pop()()

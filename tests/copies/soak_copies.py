@@ -18,7 +18,7 @@ from rig import ROOT, Checks, temp_folder, weed_binary
 
 from cluster.release import BEFORE_SETS, released_program
 from cluster.world import make_world
-from copies.nemesis import FAULTS, LAYOUTS, run_nemesis
+from copies.nemesis import FAULTS, LAYOUTS, Nemesis, run_nemesis
 from steps import ASAN_ENV, TSAN_ENV
 
 
@@ -27,6 +27,8 @@ def one_round(folder):
     weed = weed_binary() if o.weed else None
     release = released_program(BEFORE_SETS) if SEED % 3 == 0 and not weed else None
     faults = [f for f in FAULTS if any(word in f.__name__ for word in o.faults.split(','))]
+    if weed:  # a copy in a set with SeaweedFS answers before it is compared
+        faults = [f for f in faults if f is not Nemesis.restore_backup]
     with make_world() as world:
         counts = run_nemesis(checks, o.dfs, world, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, weed, release, folder)
     (folder / 'counts').write_text(json.dumps(counts))

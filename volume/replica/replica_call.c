@@ -317,6 +317,10 @@ struct undo {
     char *data;
     uint32_t tries;
     uint32_t confirms; /* said so often more: what is undone may still be on its way */
+    uint32_t crc;      /* of the data */
+    bool blind;        /* the replica may carry it out whatever it has by then */
+    struct fid fid;
+    struct needle_read own;
 };
 struct undo_queue {
     struct vs_loop *l;
@@ -378,12 +382,53 @@ static void undo_done(struct replica_call *s)
     undo_again(u);
 }
 
-static void undo_try(void *arg)
+static void undo_send(struct undo *u)
 {
-    struct undo *u = arg;
     u->tries++;
     if (call_now(&u->call, u->tries > 1) != 0)
         undo_again(u);
+}
+
+static void on_own_version(struct needle_read *r, int rc)
+{
+    struct undo *u = CONTAINER_OF(r, struct undo, own);
+    bool restores = u->call.body != NULL;
+    bool due = rc == 0 ? restores && r->data_crc == u->crc : !restores;
+    needle_read_release(r);
+    if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&u->queue->l->server->stopping)) {
+        u->tries++;
+        undo_again(u);
+    } else if (due) {
+        undo_send(u);
+    } else {
+        undo_remove(u);
+    }
+}
+
+/* A later write may have been acknowledged since the first try.  Then this server has it, too. */
+static void undo_repeat(void *arg)
+{
+    struct undo *u = arg;
+    struct vs_loop *l = u->queue->l;
+    if (!u->blind) {
+        undo_send(u);
+        return;
+    }
+    u->own = (struct needle_read){
+        .store = l->server->store, .loop = l->loop, .fid = u->fid, .meta_only = true, .skip_cookie = true, .done = on_own_version};
+    int rc = needle_read_start(&u->own);
+    if (rc != DFS_EAGAIN)
+        on_own_version(&u->own, rc);
+}
+
+static bool is_foreign(const struct replica_call *s)
+{
+    struct set_view set;
+    sets_view(s->owner->l->server->sets, s->owner->fid.volume_id, &set);
+    for (uint32_t i = 0; i < set.count; i++)
+        if (set.sisters[i]->foreign && strcmp(set.sisters[i]->at.url, s->url) == 0)
+            return true;
+    return false;
 }
 
 /* How much of "/3,01637037d6?..." a log may show: the cookie would open the file to its readers. */
@@ -423,9 +468,9 @@ static int undo_body(struct undo *u, const struct needle *meta, struct bytes dat
     if (data.n > 0)
         memcpy(u->data, data.p, data.n);
     copy = bytes_of(u->data, data.n);
+    u->crc = crc32c(0, u->data, data.n);
     char key[CLUSTER_KEY_LINE_MAX];
-    int rc = replica_body_init(&u->body, meta, cluster_key_line(&u->queue->l->server->cluster_key, key), &copy, 1, data.n,
-                               crc32c(0, u->data, data.n));
+    int rc = replica_body_init(&u->body, meta, cluster_key_line(&u->queue->l->server->cluster_key, key), &copy, 1, data.n, u->crc);
     for (int bare = 0; bare < 2 && rc == 0; bare++)
         rc = replica_body_request(&u->body, bare != 0, &headers, &pieces, &count);
     u->body.meta = NULL; /* and the key's line: all is made of them */
@@ -441,6 +486,8 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     if (u == NULL)
         goto lost;
     u->queue = q;
+    u->fid = of->owner->fid;
+    u->blind = is_foreign(of);
     u->confirms = in_doubt && of->sister == NULL ? UNDO_CONFIRMS : 0;
     u->call.addr = of->addr;
     u->call.sister = of->sister;
@@ -450,7 +497,7 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     u->call.deadline_ms = REPLICA_DEADLINE_MS;
     u->call.target_len = target.n < REPLICA_TARGET_MAX ? target.n : REPLICA_TARGET_MAX;
     memcpy(u->call.target, target.p, u->call.target_len);
-    loop_timer_init(&u->timer, q->l->loop, undo_try, u);
+    loop_timer_init(&u->timer, q->l->loop, undo_repeat, u);
     if (meta != NULL) {
         if (undo_body(u, meta, data) != 0) {
             undo_free(u);
@@ -461,7 +508,7 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     u->next = q->first;
     q->first = u;
     q->count++;
-    undo_try(u);
+    undo_send(u);
     return;
 lost:
     server_metrics_event(&q->l->server->metrics, EVENT_UNDO_LOST);
