@@ -10,6 +10,7 @@
 
 #include "master/assign.h"
 #include "master/greeting.h"
+#include "master/health/node_health.h"
 #include "master/leadership.h"
 #include "master/master.h"
 #include "master/membership.h"
@@ -379,7 +380,9 @@ static void take_message(struct grpc_call *call, struct bytes message)
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
-    if (n != NULL && review(m, n, hb))
+    if (n != NULL && hb->checkup.len > 0)
+        node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), loop_wall_s(m->loop));
+    else if (n != NULL && review(m, n, hb))
         take_beat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }

@@ -74,6 +74,7 @@ struct master_server {
     struct keeper *keeper;
     struct grower grower;
     struct repair *repair;
+    struct health *health;
     struct http_server *http, *http_admin, *http_metrics;
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */

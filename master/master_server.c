@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/assign.h"
+#include "master/health/health.h"
 #include "master/leadership.h"
 #include "master/master.h"
 #include "master/membership.h"
@@ -295,6 +296,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = repair_new(m, &m->repair);
     if (rc == 0)
+        rc = health_new(m, &m->health);
+    if (rc == 0)
         rc = master_metrics_init(m);
     if (rc == 0)
         rc = start_client(m);
@@ -401,6 +404,7 @@ void master_server_free(struct master_server *m)
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
     keeper_free(m->keeper);
+    health_free(m->health);
     repair_free(m->repair);
     plans_release(&m->grower.plans);
     topology_release(&m->topology);

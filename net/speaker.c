@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "net/jsonw.h"
 #include "net/metrics.h"
+#include "net/number_text.h"
 
 void sayf(const struct speaker *s, const char *fmt, ...)
 {
@@ -93,5 +94,26 @@ struct phrase phrase_count(uint64_t n, const char *one, const char *many)
     struct phrase out;
 
     snprintf(out.text, sizeof out.text, "%" PRIu64 " %s", n, n == 1 ? one : many);
+    return out;
+}
+
+struct phrase phrase_number(uint64_t n)
+{
+    char digits[NUMBER_TEXT_MAX];
+    struct phrase out = {""};
+
+    for (size_t i = 0, at = 0, count = number_text_u64(n, digits); i < count; i++) {
+        if (i > 0 && (count - i) % 3 == 0)
+            out.text[at++] = ',';
+        out.text[at++] = digits[i];
+    }
+    return out;
+}
+
+struct phrase phrase_files(uint64_t n)
+{
+    struct phrase out;
+
+    snprintf(out.text, sizeof out.text, "%.32s %s", phrase_number(n).text, n == 1 ? "file" : "files");
     return out;
 }

@@ -29,5 +29,8 @@ struct phrase phrase_since(const struct speaker *s, uint64_t then_s);
 struct phrase phrase_bytes(uint64_t bytes);
 /* The number, and the words that go with it: "1 copy is", "2 copies are". */
 struct phrase phrase_count(uint64_t n, const char *one, const char *many);
+/* "48,210"; "48,210 files". */
+struct phrase phrase_number(uint64_t n);
+struct phrase phrase_files(uint64_t n);
 
 #endif

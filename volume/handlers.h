@@ -20,6 +20,7 @@
 #include "net/sys/work.h"
 #include "net/version.h"
 #include "volume/engine/needle_io.h"
+#include "volume/health/phases.h"
 #include "volume/in_flight.h"
 #include "volume/replica/replica_suspects.h"
 #include "volume/replica/stamps.h"
@@ -88,6 +89,7 @@ struct volume_server {
     struct mend *mend;
     struct scrub *scrub;
     struct sweeper *sweeper;
+    struct checkup *checkup;
     struct foreign_watch *foreign;
     struct rpc_server *grpc;
     struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
@@ -96,6 +98,7 @@ struct volume_server {
     struct work_pool *pool; /* inflating, compressing, resolving names, rendering status */
     struct work_pool *images; /* waiting for the processes that scale pictures */
     struct server_metrics metrics;
+    struct slow_requests slow;
 
     char self_url[ADDR_TEXT_MAX];   /* ip:port */
     char public_url[ADDR_TEXT_MAX];

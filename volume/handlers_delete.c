@@ -11,6 +11,7 @@
 #include "net/sys/clock.h"
 #include "volume/batch_delete.h"
 #include "volume/chunk_delete.h"
+#include "volume/health/phases.h"
 #include "volume/manifest_load.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_entry.h"
@@ -96,6 +97,7 @@ static void on_local(struct late_write *late, int rc)
     struct delete_op *op = CONTAINER_OF(late, struct delete_op, local);
     struct needle_write *w = &late->w;
     struct http_req *r = op->r;
+    phases_add_disk(r, &w->waits);
     vs_stamp_seen(vs_of(r), w->last_ns);
     if (r->dead)
         ;
@@ -110,6 +112,8 @@ static void on_all(struct replicated_write *w, int rc)
 {
     struct delete_op *op = CONTAINER_OF(w, struct delete_op, all);
     struct http_req *r = op->r;
+    phases_add_disk(r, &w->local.w.waits);
+    phases_add(r, PHASE_REPLICAS, w->sisters_ns);
     if (!r->dead)
         reply(op, rc, w->old_body_bytes, w->error, op->replicate ? w->local.w.last_ns : 0);
     http_req_drop(r);

@@ -13,6 +13,7 @@
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "volume/body_check.h"
+#include "volume/health/phases.h"
 #include "volume/manifest.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_entry.h"
@@ -470,6 +471,7 @@ static void on_local(struct late_write *late, int rc)
     struct http_req *r = op->u.r;
     struct volume_server *s = vs_of(r);
     metric_observe_ns(&s->metrics.local_write_seconds, clock_mono_ns() - op->started_ns);
+    phases_add_disk(r, &w->waits);
     vs_stamp_seen(s, w->last_ns);
     if (!r->dead) {
         if (rc == 0)
@@ -486,6 +488,8 @@ static void on_all(struct replicated_write *w, int rc)
 {
     struct write_op *op = (CONTAINER_OF(w, struct write_everywhere, w))->op;
     struct http_req *r = op->u.r;
+    phases_add_disk(r, &w->local.w.waits);
+    phases_add(r, PHASE_REPLICAS, w->sisters_ns);
     op->local.w.last_ns = w->local.w.last_ns;
     if (r->dead)
         ;
@@ -539,6 +543,7 @@ static void store_needle(struct write_op *op)
 {
     fill_meta(op);
     op->started_ns = clock_mono_ns();
+    phases_received(op->u.r, op->started_ns);
     if (op->u.replicate ? !op->u.terms.relayed : replica_is_alone(op->u.l->server, op->u.path.fid.volume_id))
         store_here(op);
     else

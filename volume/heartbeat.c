@@ -27,6 +27,7 @@ struct master {
     uint32_t backoff_ms;
     struct master_stream {
         bool needs_full;
+        bool has_checkup;
         bool takes_updates;   /* it needs no full list each pulse */
         bool taken;           /* it has accepted this server */
         bool member;          /* of a cluster: its answers to look-ups mean something */
@@ -508,6 +509,24 @@ static const struct master_link_ops link_ops = {.may_dial = may_dial, .on_up = o
 bool heartbeat_connected(const struct heartbeat *h)
 {
     return h != NULL && atomic_load(&h->connected);
+}
+
+bool heartbeat_has_leader(const struct heartbeat *h)
+{
+    return h->leader != NULL;
+}
+
+void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, bool again)
+{
+    MasterPb__Heartbeat hb = MASTER_PB__HEARTBEAT__INIT;
+    hb.checkup = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        if (m->link.state != LINK_UP || !m->stream.keeps_sets || (m->stream.has_checkup && !again))
+            continue;
+        m->stream.has_checkup = true;
+        grpc_call_send(m->link.call, &hb.base);
+    }
 }
 
 void heartbeat_status(struct heartbeat *h, struct jsonw *w)

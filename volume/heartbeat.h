@@ -41,6 +41,10 @@ void heartbeat_free(struct heartbeat *h);
 
 /* Whether clients can learn of this server: a master of the cluster has taken it, with a leader or without.  Any thread. */
 bool heartbeat_connected(const struct heartbeat *h);
+/* Whether one of them leads.  Control loop. */
+bool heartbeat_has_leader(const struct heartbeat *h);
+/* Sends the server's findings to the masters of dfs that have none yet; `again`: to all of those.  Control loop. */
+void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, bool again);
 /* Puts "Masters", "ClusterId" and "Term" into an open object.  Any thread. */
 void heartbeat_status(struct heartbeat *h, struct jsonw *w);
 /* The channel to the best master that has not been tried, the leader first; NULL when none is left.  *tried begins as 0.  Good

@@ -3,6 +3,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/health/phases.h"
 
 #define LOOK_MS 500u
 
@@ -62,6 +63,7 @@ static void on_turn(struct loop_msg *msg)
     struct in_flight_place *p = CONTAINER_OF(msg, struct in_flight_place, msg);
     struct http_req *r = p->r;
     loop_timer_release(&p->look);
+    phases_add(r, PHASE_LIMIT, (loop_now_ms(r->loop) + p->f->wait_ms - p->until_ms) * 1000000);
     p->turn(p, p->rc);
     http_req_drop(r);
 }

@@ -2,10 +2,12 @@
 #include "needle/check.h"
 #include "net/ascii.h"
 #include "net/auth/tokens.h"
+#include "net/http/access_log.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
+#include "volume/health/phases.h"
 #include "volume/volume_status.h"
 
 static void reply_options(struct http_req *r)
@@ -79,6 +81,7 @@ static const struct route routes[] = {
     {"/favicon.ico", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_favicon, NULL},
     {"/metrics", NEED_LOOK, MAIN | METRICS, ANY, vs_page_metrics, NULL},
     {"/status", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_status, NULL},
+    {"/health", NEED_LOOK, MAIN, ANY, vs_page_findings, NULL},
     {"/stats/disk", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_disk_stats, NULL},
     {"/stats/counter", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_counter_stats, NULL},
     {"/stats/memory", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_memory_stats, NULL},
@@ -151,7 +154,7 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
 static void on_request(struct http_req *r)
 {
     struct bytes path;
-    r->user = NULL;
+    r->user = r->notes = NULL;
     if (r->head.expect_other) {
         vs_reply_error(r, 417, "only 100-continue can be expected");
         return;
@@ -194,7 +197,11 @@ static void on_close(struct http_req *r)
     struct vs_request *q = r->user;
     if (q != NULL && q->on_close != NULL)
         q->on_close(r);
-    server_metrics_request(&s->metrics, r->head.method, r->replied ? r->status : 499, clock_mono_ns() - r->start_ns);
+    uint64_t took_ns = clock_mono_ns() - r->start_ns;
+    server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
+    if (s->o.slow_ms != 0 && took_ns / 1000000 >= s->o.slow_ms)
+        phases_tell_slow(r, took_ns);
+    http_log_access(r, "volume");
     metric_add(&s->metrics.bytes_in, r->body_bytes);
     metric_add(&s->metrics.bytes_out, r->sent_bytes);
 }

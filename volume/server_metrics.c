@@ -12,6 +12,7 @@
 #include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
 #include "volume/handlers.h"
+#include "volume/health/checkup.h"
 
 /* The last slot takes every code that is not named. */
 static const int codes[SERVER_METRICS_CODES - 1] = {
@@ -135,6 +136,8 @@ static void collect(struct metric_text *out, void *arg)
     store_metrics(s->store, out);
     sweeper_metrics(s->sweeper, out);
     scrub_metrics(s->scrub, out);
+    checkup_metrics(s->checkup, out);
+    phases_metrics(s, out);
 }
 
 int server_metrics_init(struct server_metrics *m, struct volume_server *s)

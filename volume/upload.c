@@ -11,7 +11,9 @@
 #include "net/ascii.h"
 #include "net/gzip.h"
 #include "net/jsonw.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/health/phases.h"
 #include "volume/manifest.h"
 #include "volume/replica/replica_body.h"
 
@@ -398,6 +400,9 @@ static void on_stage_ready(void *arg)
     struct upload *u = arg;
     struct http_req *r = u->r;
     u->paused = false;
+    if (u->paused_ns != 0)
+        phases_add(r, PHASE_PACING, clock_mono_ns() - u->paused_ns);
+    u->paused_ns = 0;
     if (r->dead) {
         http_req_drop(r);
         return;
@@ -414,6 +419,7 @@ static void pause_upload(struct upload *u)
     if (u->paused)
         return;
     u->paused = true;
+    u->paused_ns = clock_mono_ns();
     http_req_hold(u->r);
 }
 

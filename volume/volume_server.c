@@ -20,6 +20,7 @@
 #include "volume/grpc/maintenance.h"
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
+#include "volume/health/checkup.h"
 #include "volume/heartbeat.h"
 #include "volume/mend/foreign_watch.h"
 #include "volume/mend/mend.h"
@@ -65,6 +66,7 @@ void volume_options_init(struct volume_options *o)
     o->vacuum_bytes_per_s = so.vacuum_bytes_per_s;
     o->scrub_days = VOLUME_SCRUB_DAYS_DEFAULT;
     o->aside_hours = VOLUME_ASIDE_HOURS_DEFAULT;
+    o->slow_ms = VOLUME_SLOW_MS_DEFAULT;
     o->max_connections = VOLUME_MAX_CONNECTIONS_DEFAULT;
     o->idle_timeout_s = VOLUME_IDLE_TIMEOUT_S_DEFAULT;
     o->pre_stop_s = VOLUME_PRE_STOP_S_DEFAULT;
@@ -241,6 +243,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = scrub_new(s, &s->scrub);
     if (rc == 0)
+        rc = checkup_new(s, &s->checkup);
+    if (rc == 0)
         rc = fid_turns_new(&s->turns);
     if (rc != 0) {
         volume_server_free(s);
@@ -370,6 +374,7 @@ static void on_control_start(struct loop_msg *msg)
     sem_t *ready = (CONTAINER_OF(msg, struct attach, msg))->ready;
     sets_start(s->sets);
     heartbeat_start(s->heartbeat);
+    checkup_start(s->checkup);
     loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
     sem_post(ready);
 }
@@ -596,6 +601,7 @@ void volume_server_free(struct volume_server *s)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
+    checkup_free(s->checkup);
     heartbeat_free(s->heartbeat);
     rpc_server_free(s->grpc);
     volume_lookup_asker_free(s->asker);

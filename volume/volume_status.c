@@ -10,12 +10,14 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/forms.h"
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
 #include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
 #include "volume/handlers.h"
+#include "volume/health/checkup.h"
 #include "volume/heartbeat.h"
 #include "volume/sets/sets_life.h"
 
@@ -285,6 +287,17 @@ static int render_health(struct volume_server *s, struct page *p)
     return take_json(p, &w);
 }
 
+static int render_findings(struct volume_server *s, struct page *p)
+{
+    struct jsonw w;
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    checkup_status(s->checkup, &w);
+    phases_status(s, &w);
+    jsonw_object_end(&w);
+    return take_json(p, &w);
+}
+
 static int render_metrics(struct volume_server *s, struct page *p)
 {
     metrics_render(s->metrics.set, &p->text);
@@ -396,6 +409,11 @@ void vs_page_status(struct http_req *r)
     page_start(r, "application/json", render_status);
 }
 
+void vs_page_findings(struct http_req *r)
+{
+    page_start(r, "application/json", render_findings);
+}
+
 void vs_page_disk_stats(struct http_req *r)
 {
     page_start(r, "application/json", render_disk);
@@ -427,9 +445,8 @@ void vs_page_metrics(struct http_req *r)
 }
 
 /* ---- health: this process and its disks, nothing else ---- */
-void vs_page_health(struct http_req *r)
+static bool is_alive(struct volume_server *s)
 {
-    struct volume_server *s = vs_of(r);
     uint32_t online = 0, n = store_location_count(s->store);
     for (uint32_t i = 0; i < n; i++) {
         struct location_info loc;
@@ -437,14 +454,21 @@ void vs_page_health(struct http_req *r)
         store_location_info(s->store, i, &loc);
         online += !loc.offline;
     }
-    vs_reply_empty(r, atomic_load(&s->stopping) || online == 0 ? 503 : 200);
+    return !atomic_load(&s->stopping) && online > 0;
+}
+
+void vs_page_health(struct http_req *r)
+{
+    vs_reply_empty(r, is_alive(vs_of(r)) ? 200 : 503);
 }
 
 void vs_page_ready(struct http_req *r)
 {
     struct volume_server *s = vs_of(r);
-    bool ready = !atomic_load(&s->stopping) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
-    vs_reply_empty(r, ready ? 200 : 503);
+    bool ready = is_alive(s) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
+    char text[FINDINGS_BRIEF_MAX];
+    checkup_brief(s->checkup, text);
+    http_reply_text(r, ready ? 200 : 503, "%s", text);
 }
 
 void vs_page_favicon(struct http_req *r)

@@ -13,6 +13,7 @@ void server_memory(struct server_memory *m);
 /* Each answers a request for its page, on the request's loop. */
 struct http_req;
 void vs_page_status(struct http_req *r);
+void vs_page_findings(struct http_req *r);
 void vs_page_disk_stats(struct http_req *r);
 void vs_page_counter_stats(struct http_req *r);
 void vs_page_memory_stats(struct http_req *r);

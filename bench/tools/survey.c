@@ -160,16 +160,27 @@ static int survey_take(const char *masters, uint32_t timeout_ms, struct survey *
     return 0;
 }
 
+int survey_masters(const char *tool, const struct tool_options *o, struct survey **out)
+{
+    int rc = survey_take(o->server, o->status_timeout_ms, out);
+
+    if (rc == DFS_EINVAL || rc == DFS_ETOOBIG) {
+        tool_usage(tool, "-master takes 1 to 16 masters as host:port");
+        return 2;
+    }
+    if (rc != 0)
+        tool_complain(tool, "cannot ask the masters: %s", dfs_err_text(rc));
+    return rc != 0;
+}
+
 int survey_group(const char *tool, const struct tool_options *o, struct survey **out)
 {
     struct survey *s = NULL;
     const struct surveyed *best;
-    int rc = survey_take(o->server, o->status_timeout_ms, &s);
+    int status = survey_masters(tool, o, &s);
 
-    if (rc == DFS_EINVAL || rc == DFS_ETOOBIG)
-        return tool_usage(tool, "-master takes 1 to 16 masters as host:port");
-    if (rc != 0)
-        return tool_complain(tool, "cannot ask the masters: %s", dfs_err_text(rc));
+    if (status != 0)
+        return status;
     best = survey_best(s);
     if (best != NULL && best->group != NULL) {
         *out = s;

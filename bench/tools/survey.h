@@ -33,6 +33,8 @@ struct survey {
 /* Asks o->server, and the leader that those name.  Blocks for o->status_timeout_ms at most for each of the two, and not for long
  * once a leader has answered.  0 when survey_best() is a master of a group; else an exit status and a line from `tool`. */
 int survey_group(const char *tool, const struct tool_options *o, struct survey **out);
+/* The same, but 0 whoever has answered, also nobody. */
+int survey_masters(const char *tool, const struct tool_options *o, struct survey **out);
 void survey_free(struct survey *s);
 
 /* Whom to believe: a member before others, then the greater term, then the leader, then who knows of one.  NULL: none answered. */

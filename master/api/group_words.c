@@ -174,24 +174,34 @@ static void say_size(const struct group_view *v, const struct speaker *s)
         sayf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
 }
 
+static void say_leader(const struct group_view *v, const struct speaker *s)
+{
+    if (v->leader[0] != '\0')
+        sayf(s, "%s leads, %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
+    else
+        sayf(s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(s, v->since_s).text);
+}
+
+void group_say_details(const struct group_view *v, const struct speaker *s)
+{
+    if (v->trouble[0] != '\0')
+        sayf(s, "Trouble: %s", v->trouble);
+    if (v->role == GROUP_REMOVED)
+        sayf(s, "The master that says this was removed from the group, and may be stopped.");
+    if (takes_part(v)) {
+        for (uint32_t i = 0; i < v->member_count; i++)
+            say_member(v, s, &v->members[i]);
+        say_margin(v, s);
+        say_size(v, s);
+    }
+    for (uint32_t i = 0; i < v->notice_count; i++)
+        sayf(s, "Notice: %s", v->notices[i]);
+}
+
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
 {
     struct speaker s = {now_s, say, arg};
 
-    if (v->leader[0] != '\0')
-        sayf(&s, "%s leads, %s.", master_name(v->leader).text, phrase_since(&s, v->since_s).text);
-    else
-        sayf(&s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(&s, v->since_s).text);
-    if (v->trouble[0] != '\0')
-        sayf(&s, "Trouble: %s", v->trouble);
-    if (v->role == GROUP_REMOVED)
-        sayf(&s, "The master that says this was removed from the group, and may be stopped.");
-    if (takes_part(v)) {
-        for (uint32_t i = 0; i < v->member_count; i++)
-            say_member(v, &s, &v->members[i]);
-        say_margin(v, &s);
-        say_size(v, &s);
-    }
-    for (uint32_t i = 0; i < v->notice_count; i++)
-        sayf(&s, "Notice: %s", v->notices[i]);
+    say_leader(v, &s);
+    group_say_details(v, &s);
 }

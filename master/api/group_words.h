@@ -4,6 +4,7 @@
 #define DFS_MASTER_API_GROUP_WORDS_H
 
 #include "master/group/group.h"
+#include "net/speaker.h"
 
 /* A member's index is as old as its last message, so a few entries less mean nothing. */
 #define GROUP_BEHIND_ENTRIES 100u
@@ -29,5 +30,7 @@ const char *group_health(const struct group_view *v);
 
 /* Calls say() for each thing to be said, the most important first; the text is borrowed until it returns.  now_s: wall clock. */
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
+/* All of that but who leads. */
+void group_say_details(const struct group_view *v, const struct speaker *s);
 
 #endif

@@ -8,12 +8,15 @@
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
 #include "master/assign.h"
+#include "master/health/health.h"
 #include "master/leadership.h"
 #include "master/lookup.h"
 #include "master/refusal.h"
 #include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/forms.h"
+#include "net/http/access_log.h"
 #include "net/http/http_form.h"
 
 /* SeaweedFS looks at the method on few routes only, and its clients use any: DELETE for a vacuum, POST to assign. */
@@ -126,11 +129,25 @@ static void run_cluster_healthz(struct master_req *q)
 static void run_readyz(struct master_req *q)
 {
     const struct group_view *v = group_view(q->master->group);
+    char text[FINDINGS_BRIEF_MAX];
 
     if (v->role != GROUP_LEADER && v->role != GROUP_FOLLOWER)
         master_reply_refused(q, 503, "member", "this master takes part in no group: %s", v->trouble);
-    else
+    else if (v->leader[0] == '\0' || q->master->draining)
         run_cluster_healthz(q);
+    else
+        http_reply_text(q->http, 200, "%s", findings_brief(health_findings(q->master), text));
+}
+
+static void run_cluster_health(struct master_req *q)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    findings_json(health_findings(q->master), loop_wall_s(q->master->loop), &w);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
 }
 
 static void run_page(struct master_req *q)
@@ -368,6 +385,7 @@ static const struct master_route routes[] = {
     {"/delete", NEED_CLIENT, 0, BY_LEADER_ONCE, batch_delete},
     {"/collection/info", NEED_CLIENT, 0, BY_LEADER, run_collection_info},
     {"/cluster/status", NEED_LOOK, 0, BY_ANY, run_cluster_status},
+    {"/cluster/health", NEED_LOOK, 0, BY_ANY, run_cluster_health},
     {"/cluster/healthz", NEED_NOTHING, 0, BY_ANY, run_cluster_healthz},
     {"/healthz", NEED_NOTHING, 0, BY_ANY, run_healthz},
     {"/readyz", NEED_NOTHING, 0, BY_ANY, run_readyz},
@@ -565,6 +583,7 @@ static void on_close(struct http_req *r)
 {
     struct master_req *q = r->user;
 
+    http_log_access(r, "master");
     if (q == NULL)
         return;
     if (q->submit != NULL)

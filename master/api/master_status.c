@@ -6,6 +6,7 @@
 
 #include "master/api/copies_status.h"
 #include "master/api/group_status.h"
+#include "master/health/health.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
@@ -421,6 +422,7 @@ static void collect(struct metric_text *t, void *arg)
                        (unsigned long long)m->start_s);
     group_status_metrics(m, t);
     copies_status_metrics(m, t);
+    health_metrics(m, t);
     gate_metrics(&m->gate, t);
     metric_text_printf(t,
                        "# TYPE SeaweedFS_master_received_heartbeats counter\n"

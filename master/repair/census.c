@@ -83,6 +83,31 @@ void census_say_drain(const struct census_server *server, const struct speaker *
              phrase_bytes(server->bytes).text);
 }
 
+void census_say_places(const struct census *c, const struct speaker *s)
+{
+    say_count(s, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a copy in the wrong place");
+    say_count(s, c->with[TRAIT_SURPLUS], "volume has", "volumes have", "a copy too many");
+}
+
+void census_say_repair(const struct census *c, const struct speaker *s)
+{
+    say_waiting(c, s);
+    say_progress(c, s);
+}
+
+void census_say_comparisons(const struct census *c, const struct speaker *s)
+{
+    say_count(s, c->with[TRAIT_DIFFERING], "volume has", "volumes have", "copies that differ and are being mended");
+    say_count(s, c->with[TRAIT_UNCHECKED], "volume has", "volumes have", "a copy that is yet to be compared with the others");
+}
+
+void census_say_moves(const struct census *c, const struct speaker *s)
+{
+    say_count(s, c->balance_moves, "move is", "moves are", "left of the balance");
+    for (uint32_t i = 0; i < c->drained.count && i < CENSUS_SERVERS_MAX; i++)
+        census_say_drain(&c->drained.first[i], s);
+}
+
 void census_words(const struct census *c, const struct speaker *s)
 {
     say_count(s, c->with[TRAIT_UNAVAILABLE], "volume has", "volumes have", "no current copy on any server that is up");
@@ -90,17 +115,12 @@ void census_words(const struct census *c, const struct speaker *s)
     say_count(s, c->corrupt_records, "record is", "records are", "corrupt and kept; no sound copy has been found so far");
     say_examples(s, &c->corrupt);
     say_lacking(c, s);
-    say_count(s, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a copy in the wrong place");
-    say_count(s, c->with[TRAIT_SURPLUS], "volume has", "volumes have", "a copy too many");
-    say_waiting(c, s);
-    say_progress(c, s);
+    census_say_places(c, s);
+    census_say_repair(c, s);
     say_count(s, c->with[TRAIT_BLOCKED], "volume needs", "volumes need", "an operator");
     say_examples(s, &c->blocked);
-    say_count(s, c->with[TRAIT_DIFFERING], "volume has", "volumes have", "copies that differ and are being mended");
-    say_count(s, c->with[TRAIT_UNCHECKED], "volume has", "volumes have", "a copy that is yet to be compared with the others");
-    say_count(s, c->balance_moves, "move is", "moves are", "left of the balance");
-    for (uint32_t i = 0; i < c->drained.count && i < CENSUS_SERVERS_MAX; i++)
-        census_say_drain(&c->drained.first[i], s);
+    census_say_comparisons(c, s);
+    census_say_moves(c, s);
     if (census_settled(c))
         say_count(s, c->volumes, "volume has all its", "volumes have all their", "copies, each in its place");
     if (c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)

@@ -68,6 +68,11 @@ bool census_settled(const struct census *c);
 bool census_needs_operator(const struct census *c);
 /* The most important first. */
 void census_words(const struct census *c, const struct speaker *s);
+/* Parts of that; each may say nothing. */
+void census_say_places(const struct census *c, const struct speaker *s);
+void census_say_repair(const struct census *c, const struct speaker *s);
+void census_say_comparisons(const struct census *c, const struct speaker *s);
+void census_say_moves(const struct census *c, const struct speaker *s);
 /* The sentence on a server that is being drained. */
 void census_say_drain(const struct census_server *server, const struct speaker *s);
 /* As `say` of a speaker: keeps the sentence in a struct census_examples, if that has room. */

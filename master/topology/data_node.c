@@ -39,6 +39,7 @@ void data_node_free(struct data_node *n)
     if (n == NULL)
         return;
     data_node_close(n);
+    free(n->health);
     free(n->unnamed);
     refused_copies_clear(&n->refused);
     free(n->uuids);

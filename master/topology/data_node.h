@@ -88,6 +88,7 @@ struct data_node {
     struct attendant *attendant;   /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its copies are moved away: master/repair/drain.h */
     struct depot *depot;           /* what master/repair notes of it, and owns; or NULL */
+    struct node_health *health;    /* what master/health notes of it, freed with it; or NULL */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
     uint64_t disk_total_bytes, disk_free_bytes;

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "net/addr.h"
+#include "net/speaker.h"
 
 #define FINDINGS_MAX 32u
 #define FINDING_TEXT_MAX 640u
@@ -19,26 +20,26 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
 
 /* Causes stand before their effects: of equally grave findings the earlier kind is told first. */
 #define FINDING_KINDS_EACH(X) \
-    X(NO_LEADER, "no_leader") \
-    X(NO_MASTER, "no_master") \
-    X(SERVER_DOWN, "server_down") \
-    X(FOLDER_GONE, "folder_gone") \
-    X(BROKEN, "broken") \
-    X(UNREADABLE, "unreadable") \
-    X(CORRUPT, "corrupt") \
-    X(BEHIND, "behind") \
-    X(FEW_COPIES, "few_copies") \
-    X(DISK_FULL, "disk_full") \
-    X(READ_ONLY, "read_only") \
-    X(MASTERS, "masters") \
-    X(SLOW, "slow") \
-    X(SPACE, "space") \
-    X(CERTIFICATE, "certificate") \
-    X(PLACEMENT, "placement") \
-    X(UNKNOWN, "unknown") \
-    X(OTHER, "other")
+    X(NO_LEADER, "no_leader", "no master leads") \
+    X(NO_MASTER, "no_master", "no master is reached") \
+    X(SERVER_DOWN, "server_down", "a volume server is down") \
+    X(FOLDER_GONE, "folder_gone", "a data folder is gone") \
+    X(BROKEN, "broken", "the files of a volume are broken") \
+    X(UNREADABLE, "unreadable", "a volume has no current copy") \
+    X(CORRUPT, "corrupt", "a record is corrupt") \
+    X(BEHIND, "behind", "a copy is not up to date") \
+    X(FEW_COPIES, "few_copies", "files have too few copies") \
+    X(DISK_FULL, "disk_full", "a disk is full") \
+    X(READ_ONLY, "read_only", "a volume takes no writes") \
+    X(MASTERS, "masters", "a master is down or in trouble") \
+    X(SLOW, "slow", "a disk is slow") \
+    X(SPACE, "space", "space runs out") \
+    X(CERTIFICATE, "certificate", "a certificate expires") \
+    X(PLACEMENT, "placement", "a copy is not in its place") \
+    X(UNKNOWN, "unknown", "not all is known yet") \
+    X(OTHER, "other", "something needs an operator")
 
-#define FINDING_ENUM(id, name) FINDING_##id,
+#define FINDING_ENUM(id, name, words) FINDING_##id,
 enum finding_kind { FINDING_KINDS_EACH(FINDING_ENUM) FINDING_KINDS };
 
 /* Its texts are whole sentences, without markup; they may hold any bytes of a path. */
@@ -60,7 +61,7 @@ struct capacity {
 
 /* Zeroed, it is empty.  Too large for a stack. */
 struct findings {
-    uint64_t made_s;                    /* wall clock */
+    uint64_t made_s;                    /* wall clock: when the oldest of its facts was learnt */
     enum severity verdict;              /* of the gravest */
     char summary[2 * FINDING_TEXT_MAX]; /* to be read first */
     struct capacity capacity;
@@ -72,6 +73,31 @@ struct findings {
 /* "fine", "at risk", "unreadable"; "server_down".  Static. */
 const char *severity_name(enum severity severity);
 const char *finding_kind_name(enum finding_kind kind);
+
+/* The list of a server that has not looked yet: that is not "fine". */
+void findings_init(struct findings *all, const char *server, uint64_t now_s);
+/* Makes it empty, without touching all of its memory. */
+void findings_clear(struct findings *all, uint64_t now_s);
+/* Copies as much as is used. */
+void findings_copy(struct findings *to, const struct findings *from);
+/* One without texts or time; server may be "". */
+struct finding finding_of(enum finding_kind kind, enum severity severity, const char *server);
+/* Adds a sentence to a text of FINDING_TEXT_MAX bytes.  The first is cut to fit, later ones are left out. */
+void finding_say(char *text, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* One that speaks into such a text. */
+struct speaker finding_speaker(char *text, uint64_t now_s);
+/* Copies it to its place in the order. */
+void findings_add(struct findings *all, const struct finding *f);
+/* The first of that kind and server, or NULL. */
+const struct finding *findings_find(const struct findings *all, enum finding_kind kind, const char *server);
+/* Those without a time get the one that they had before, or now_s. */
+void findings_date(struct findings *all, const struct findings *before, uint64_t now_s);
+/* The summary becomes what is gravest, if anything is wrong, and then `standing`. */
+void findings_sum_up(struct findings *all, const char *standing);
+/* Whether something has come or gone; other figures in the texts do not count. */
+bool findings_differ(const struct findings *a, const struct findings *b);
+/* Seconds since made_s. */
+uint64_t findings_age_s(const struct findings *all, uint64_t now_s);
 
 /* Until the space is used up at today's rate; infinite when it is not. */
 double capacity_days_left(const struct capacity *c);

@@ -50,6 +50,7 @@ struct http_req {
     struct http_conn *conn;
     struct loop *loop;
     void *user;          /* the handler's */
+    void *notes;         /* the handler's, too: what it keeps for its log */
     const struct http_direct *direct; /* the handler's; NULL: the body comes by on_body alone */
     void *server_arg;    /* options.arg */
     /* For a handler that waits for something: the client has sent its last byte.  Most clients have gone then, some still read.  It

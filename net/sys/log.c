@@ -19,7 +19,7 @@ enum log_level log_threshold = LOG_INFO;
 
 /* Once a file was opened its descriptor number stays the same for good (reopening is a dup3 onto it), so a thread in the
  * middle of a write never holds a closed one. */
-static int log_fd = STDERR_FILENO;
+static int log_fd = STDERR_FILENO, access_fd = -1;
 
 static const char *base_name(const char *path)
 {
@@ -108,18 +108,38 @@ bool log_every(struct log_gate *gate, uint64_t interval_ms, uint64_t *suppressed
     return true;
 }
 
-int log_open(const char *path)
+static int open_as(int *kept, const char *path)
 {
     int fd = path != NULL ? open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640)
                           : fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3);
     if (fd == -1)
         return dfs_err_from_errno(errno);
-    int current = __atomic_load_n(&log_fd, __ATOMIC_RELAXED);
-    if (current == STDERR_FILENO) {
-        __atomic_store_n(&log_fd, fd, __ATOMIC_RELAXED);
+    int current = __atomic_load_n(kept, __ATOMIC_RELAXED);
+    if (current == STDERR_FILENO || current == -1) {
+        __atomic_store_n(kept, fd, __ATOMIC_RELAXED);
         return 0;
     }
     int rc = dup3(fd, current, O_CLOEXEC) == -1 ? dfs_err_from_errno(errno) : 0;
     close(fd);
     return rc;
+}
+
+int log_open(const char *path)
+{
+    return open_as(&log_fd, path);
+}
+
+int log_access_open(const char *path)
+{
+    return open_as(&access_fd, path);
+}
+
+bool log_access_is_open(void)
+{
+    return __atomic_load_n(&access_fd, __ATOMIC_RELAXED) != -1;
+}
+
+void log_access(const char *line, size_t n)
+{
+    write_all(__atomic_load_n(&access_fd, __ATOMIC_RELAXED), line, n);
 }

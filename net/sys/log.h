@@ -4,6 +4,7 @@
 #define DFS_NET_SYS_LOG_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum log_level { LOG_DEBUG = 0, LOG_INFO, LOG_WARNING, LOG_ERROR };
@@ -37,5 +38,11 @@ bool log_every(struct log_gate *gate, uint64_t interval_ms, uint64_t *suppressed
 
 /* A file instead of standard error, and reopening of it; 0 or DFS_E*.  path NULL = standard error. */
 int log_open(const char *path);
+
+/* The same for the access log, which there is none of until then.  Main thread. */
+int log_access_open(const char *path);
+bool log_access_is_open(void);
+/* Writes one line to it, as it is. */
+void log_access(const char *line, size_t n);
 
 #endif

@@ -98,6 +98,20 @@ static void warn_of_expiries(void)
             log_warning("%s expires in %lld days: replace it and send SIGHUP", all[i].setting, (long long)all[i].days_left);
 }
 
+const char *tls_expires_soon(int64_t *at_s)
+{
+    struct expiry all[TLS_USES];
+    const char *setting = NULL;
+
+    for (size_t i = 0, n = list_expiries(all); i < n; i++) {
+        if (all[i].soon && (setting == NULL || all[i].at_s < *at_s)) {
+            setting = all[i].setting;
+            *at_s = all[i].at_s;
+        }
+    }
+    return setting;
+}
+
 void tls_status(struct jsonw *w)
 {
     struct expiry all[TLS_USES];

@@ -61,7 +61,7 @@ FOLDER_MAY_INCLUDE = {
     'net/auth': {'net', 'net/sys', 'net/tls/tls.h', 'net/http', 'net/grpc/grpc.h'},
     'net/http': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h'},
     'net/grpc': {'net', 'net/sys', 'net/tls/tls.h', 'net/http'},
-    'net/health': {'net', 'net/sys', 'net/pb', 'net/tls/setup.h'},
+    'net/health': {'net', 'net/tls/setup.h'},
     'net/client': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h', 'net/http'},
     **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),

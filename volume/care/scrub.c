@@ -467,6 +467,25 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     pthread_mutex_unlock(&s->lock);
 }
 
+struct scrub_faults scrub_faults(struct scrub *s)
+{
+    struct scrub_faults all = {0};
+
+    pthread_mutex_lock(&s->lock);
+    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+        for (uint32_t i = 0; i < f->ledger.count; i++) {
+            const struct scrub_entry *e = &f->ledger.entries[i];
+
+            all.count += e->report.corrupt;
+            if (e->report.corrupt > 0 && all.key == 0) {
+                all.volume_id = e->volume_id;
+                all.key = e->report.corrupt_keys[0];
+            }
+        }
+    pthread_mutex_unlock(&s->lock);
+    return all;
+}
+
 static void put_sample(struct metric_text *out, const char *name, const char *type, const char *help, uint64_t value)
 {
     metric_text_head(out, name, type, help);

@@ -29,6 +29,13 @@ void scrub_request(struct http_req *r);
 void scrub_status(struct scrub *s, struct jsonw *w);
 void scrub_metrics(struct scrub *s, struct metric_text *out);
 
+/* Faults that could not be mended so far, and one of them; key 0: it is not that of one file.  Any thread. */
+struct scrub_faults {
+    uint64_t count, key;
+    uint32_t volume_id;
+};
+struct scrub_faults scrub_faults(struct scrub *s);
+
 struct scrub_order {
     uint32_t volume_id;
     bool index_only;                            /* the rows are checked, and no record is read */

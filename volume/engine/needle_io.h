@@ -23,6 +23,12 @@
 /* The needle will be read or written in a moment: its place in the map is fetched while the request is looked at.  Loop thread. */
 void needle_prefetch(struct store *s, const struct fid *fid);
 
+/* Where the time went that a read or a write has spent with its folder. */
+struct disk_waits {
+    uint64_t queue_ns, read_ns, write_ns, flush_ns;
+    uint32_t folder;
+};
+
 /* ---- read ---- */
 struct needle_read {
     /* in */
@@ -41,8 +47,10 @@ struct needle_read {
     uint32_t data_crc;  /* unmasked, for the ETag */
     bool in_memory;
     struct bytes data;  /* in_memory */
+    struct disk_waits waits; /* summed until the caller clears it */
 
     /* private */
+    uint64_t queued_ns;
     struct volume *volume;
     struct volume_gen *gen;     /* a reference, once the request outlives the loop step; it keeps the volume */
     struct needle_value value;
@@ -109,8 +117,10 @@ struct needle_write {
     uint64_t last_ns;        /* newest append time of the volume */
     uint32_t old_body_bytes; /* delete: Size of what was deleted */
     uint32_t data_crc;       /* unmasked */
+    struct disk_waits waits;
 
     /* private */
+    uint64_t queued_ns;        /* 0: it is no client's */
     struct writer_cmd cmd;     /* place in the writer's queue */
     struct loop_msg msg;
     struct needle_write *next; /* answered together, on one loop */

@@ -135,6 +135,9 @@ struct location_info {
     bool low_space, offline, loading;
     uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
+    const struct metric_histogram *read_seconds;  /* of reads that the page cache could not answer */
+    const struct metric_histogram *queue_seconds; /* that those reads, and all writes, waited for their turn */
+    uint64_t stalled_ns;                          /* for so long flushes are under way, and none has ended */
 };
 uint32_t store_location_count(const struct store *s);
 /* May look at the file system (statvfs, cached for a second).  Any thread but loops only with the cached values. */

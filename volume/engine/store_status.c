@@ -129,6 +129,9 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .waiting = wb.waiting,
         .flush_errors = wb.flush_errors,
         .flush_seconds = wb.flush_seconds,
+        .read_seconds = &loc->read_seconds,
+        .queue_seconds = &loc->queue_seconds,
+        .stalled_ns = wb.stalled_ns,
     };
 }
 
@@ -235,8 +238,8 @@ static void location_metrics(struct store *s, struct metric_text *out)
                        rebuilds, rebuilds, rebuilds, atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
 }
 
-/* How writes are held to the speed of each folder's disk. */
-enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, PACING_FAMILIES };
+/* The speed of each folder's disk, and how writes are held to it. */
+enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS, QUEUES, PACING_FAMILIES };
 
 static void pacing_sample(struct metric_text *out, const char *name, enum pacing_family family, const struct location_info *l)
 {
@@ -262,6 +265,12 @@ static void pacing_sample(struct metric_text *out, const char *name, enum pacing
     case FLUSHES:
         metric_text_histogram(out, name, labels, l->flush_seconds);
         break;
+    case READS:
+        metric_text_histogram(out, name, labels, l->read_seconds);
+        break;
+    case QUEUES:
+        metric_text_histogram(out, name, labels, l->queue_seconds);
+        break;
     case PACING_FAMILIES:
         break;
     }
@@ -277,7 +286,9 @@ static void pacing_metrics(struct store *s, struct metric_text *out)
         [WAITING] = {"SeaweedFS_volumeServer_paced_uploads", "gauge", "Uploads that wait for the disk."},
         [PACED] = {"SeaweedFS_volumeServer_paced_seconds_total", "counter", "Time that writes were held back, summed."},
         [FLUSH_ERRORS] = {"SeaweedFS_volumeServer_flush_errors_total", "counter", "Flushes that failed."},
-        [FLUSHES] = {"SeaweedFS_volumeServer_flush_seconds", "histogram", "Time of flushes in the background."},
+        [FLUSHES] = {"SeaweedFS_volumeServer_flush_seconds", "histogram", "Time of flushes."},
+        [READS] = {"dfs_volume_disk_read_seconds", "histogram", "Time of reads that the page cache could not answer."},
+        [QUEUES] = {"dfs_volume_disk_queue_seconds", "histogram", "Time that reads and writes waited for their turn."},
     };
     struct location_info l;
 

@@ -2,9 +2,22 @@
 #ifndef DFS_VOLUME_HEALTH_CHECKUP_H
 #define DFS_VOLUME_HEALTH_CHECKUP_H
 
-#include "net/health/findings.h"
+#include "net/health/forms.h"
 
+struct checkup;
 struct volume_server;
+
+/* DFS_ENOMEM. */
+int checkup_new(struct volume_server *s, struct checkup **out);
+/* On the control loop, where it runs from then on: it waits for no disk, so it can tell of one that hangs. */
+void checkup_start(struct checkup *c);
+/* After that loop has ended.  NULL is allowed. */
+void checkup_free(struct checkup *c);
+
+/* The last list in the forms of net/health/forms.h.  Any thread. */
+void checkup_status(struct checkup *c, struct jsonw *w);
+void checkup_metrics(struct checkup *c, struct metric_text *out);
+void checkup_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX]);
 
 /* A copy of the last list, for free(); NULL without memory.  Any thread; does not block. */
 struct findings *checkup_findings(struct volume_server *s);

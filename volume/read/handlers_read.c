@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
+#include "volume/health/phases.h"
 #include "volume/manifest_load.h"
 #include "volume/read/image_answer.h"
 #include "volume/sets/sets_read.h"

@@ -122,7 +122,8 @@ static void on_local(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
     struct needle_write *local = &late->w;
-    metric_observe_ns(&server_of(w)->metrics.local_write_seconds, clock_mono_ns() - w->started_ns);
+    w->local_ns = clock_mono_ns() - w->started_ns;
+    metric_observe_ns(&server_of(w)->metrics.local_write_seconds, w->local_ns);
     vs_stamp_seen(server_of(w), local->last_ns);
     if (rc == DFS_ENOTFOUND && w->is_delete && w->local_was_done)
         rc = 0; /* the round before did it */
@@ -229,6 +230,7 @@ static void round_start(struct replicated_write *w)
     w->rounds++;
     w->error[0] = '\0';
     w->started_ns = clock_mono_ns();
+    w->local_ns = 0;
     w->running = 1; /* this function */
     w->local_rc = 0;
     for (uint32_t i = 0; i < w->replica_count; i++) {
@@ -289,6 +291,8 @@ static void judge(struct replicated_write *w)
 {
     struct server_metrics *m = &server_of(w)->metrics;
     enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc), all = here;
+    uint64_t took_ns = clock_mono_ns() - w->started_ns;
+    w->sisters_ns += took_ns - w->local_ns;
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
         finish_relayed(w, w->replicas);
         return;
@@ -297,7 +301,7 @@ static void judge(struct replicated_write *w)
         enum verdict v = replica_verdict(w, &w->replicas[i]);
         all = v > all ? v : all;
     }
-    metric_observe_ns(&m->replica_write_seconds, clock_mono_ns() - w->started_ns);
+    metric_observe_ns(&m->replica_write_seconds, took_ns);
     if (here == TOO_OLD && w->asked.stamp_ns != 0) {
         w->error[0] = '\0';
         fail(w, DFS_ESTALE);

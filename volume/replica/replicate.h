@@ -52,6 +52,7 @@ struct replicated_write {
     bool unchanged;
     uint64_t old_body_bytes;
     uint32_t data_crc;
+    uint64_t sisters_ns; /* for how long the sisters were waited for after the local write */
     char error[512]; /* more than the code says; may be "" */
 
     /* private */
@@ -77,7 +78,7 @@ struct replicated_write {
     uint32_t replica_count;
     uint32_t running; /* parts that have not answered */
     struct needle_undo tried; /* the stamps of the last rounds */
-    uint64_t stamp_ns, started_ns;
+    uint64_t stamp_ns, started_ns, local_ns;
     bool local_was_done;
     uint64_t replaced_ns;     /* time of the version that the local write took the place of, in its first round */
     struct late_write local;

@@ -386,6 +386,7 @@ bool append_batch_fill(struct append_batch *b, struct volume *v)
     b->start_ns = b->end_ns = v->last_append_ns;
     b->count = b->at = 0;
     b->at_off = 0;
+    b->write_ns = b->sync_ns = 0;
     b->buf_used = 0;
     b->spoiled = NULL;
     b->sync = b->paced = b->published = false;
@@ -749,11 +750,28 @@ void append_batch_fail(struct append_batch *b, int rc)
     take_back_all(b, rc);
 }
 
+/* What was neither its own write nor its own flush, a record has spent behind others. */
+static void note_waits(const struct append_batch *b)
+{
+    struct disk_location *loc = b->volume->location;
+    uint64_t turn_ns = clock_mono_ns() - b->write_ns - b->sync_ns;
+
+    for (uint32_t i = 0; i < b->count; i++) {
+        struct needle_write *w = b->records[i].w;
+        if (w->queued_ns == 0)
+            continue;
+        w->waits = (struct disk_waits){
+            .queue_ns = turn_ns - w->queued_ns, .write_ns = b->write_ns, .flush_ns = b->sync_ns, .folder = loc->index};
+        metric_observe_ns(&loc->queue_seconds, w->waits.queue_ns);
+    }
+}
+
 void append_batch_finish(struct append_batch *b, int sync_rc)
 {
     struct volume *v = b->volume;
 
     CHECK(v->appends.flight == b);
+    note_waits(b);
     if (sync_rc == DFS_EUNAVAILABLE) {
         take_back_all(b, sync_rc);
         return;

@@ -88,6 +88,7 @@ void append_queue_write(struct append_queue *q, struct needle_write *w)
     bool small = w->is_delete || w->meta.data_bytes <= APPEND_COPY_MAX;
 
     w->cmd = (struct writer_cmd){.run = append_queue_run_write, .volume = w->volume};
+    w->queued_ns = clock_mono_ns();
     if (small)
         writer_post_after_step(q->inbox, &w->cmd);
     else
@@ -442,6 +443,7 @@ static bool may_write(struct append_queue *q, const struct append_batch *b)
 
 static void write_batch(struct append_queue *q, struct append_batch *b)
 {
+    uint64_t began_ns = clock_mono_ns();
     bool done = false;
     int rc;
 
@@ -450,6 +452,7 @@ static void write_batch(struct append_queue *q, struct append_batch *b)
         return;
     }
     rc = append_batch_write(b, &done);
+    b->write_ns += clock_mono_ns() - began_ns;
     if (rc != 0) {
         append_batch_fail(b, rc);
         end_batch(q, b);

@@ -72,6 +72,7 @@ struct append_batch {
     size_t buf_used;
     struct iovec *iov;
 
+    uint64_t write_ns;     /* how long its turns took */
     int sync_rc;
     uint64_t sync_ns;      /* how long it took */
     struct work work;      /* the sync */

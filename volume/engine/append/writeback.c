@@ -68,6 +68,8 @@ struct writeback {
     enum sleep sleep;
     bool stop;
 
+    uint32_t flushing; /* calls under way */
+    uint64_t moved_ns; /* when one last ended, or the first of them began */
     uint64_t flush_errors;
     struct metric_histogram flush_seconds;
 };
@@ -76,12 +78,15 @@ struct writeback {
 struct writeback_use {
     struct writeback_use *next;
     uint64_t number; /* they are counted as they begin */
+    uint64_t began_ns;
 };
 
 static void begin_use_locked(struct writeback_file *f, struct writeback_use *u)
 {
-    *u = (struct writeback_use){.next = f->uses, .number = ++f->uses_begun};
+    *u = (struct writeback_use){.next = f->uses, .number = ++f->uses_begun, .began_ns = clock_mono_ns()};
     f->uses = u;
+    if (f->wb->flushing++ == 0)
+        f->wb->moved_ns = u->began_ns;
 }
 
 static void end_use_locked(struct writeback *wb, struct writeback_file *f, const struct writeback_use *u)
@@ -90,6 +95,8 @@ static void end_use_locked(struct writeback *wb, struct writeback_file *f, const
     while (*at != u)
         at = &(*at)->next;
     *at = u->next;
+    if (--wb->flushing > 0)
+        wb->moved_ns = clock_mono_ns();
     pthread_cond_broadcast(&wb->let_go);
 }
 
@@ -427,6 +434,7 @@ int writeback_datasync(struct writeback *wb, struct writeback_file *f, int fd)
     if (!begin_sync(wb, f, &use))
         return disk_datasync(fd);
     int rc = disk_datasync(fd);
+    metric_observe_ns(&wb->flush_seconds, clock_mono_ns() - use.began_ns);
     return end_sync(wb, f, &use, rc);
 }
 
@@ -565,10 +573,9 @@ static void flush_one_locked(struct writeback *wb, const struct task *t)
     f->busy = true;
     pthread_mutex_unlock(&wb->lock);
 
-    uint64_t began_ns = clock_mono_ns();
     int rc = carry_out(wb, t, fd);
     int err = errno;
-    uint64_t took_ns = clock_mono_ns() - began_ns;
+    uint64_t took_ns = clock_mono_ns() - use.began_ns;
     tell_if_slow(wb, took_ns);
 
     pthread_mutex_lock(&wb->lock);
@@ -693,6 +700,7 @@ void writeback_stats(const struct writeback *wb, struct writeback_stats *out)
         .paced_ns = wb->paced_ns,
         .waiting = wb->waiting,
         .flush_errors = wb->flush_errors,
+        .stalled_ns = wb->flushing > 0 ? clock_mono_ns() - wb->moved_ns : 0,
         .flush_seconds = &wb->flush_seconds,
     };
     pthread_mutex_unlock(&m->lock);

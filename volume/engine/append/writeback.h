@@ -122,7 +122,8 @@ struct writeback_stats {
     uint64_t paced_ns; /* time that uploads and the writer were held back, summed */
     uint64_t waiting;  /* uploads held back now */
     uint64_t flush_errors;
-    const struct metric_histogram *flush_seconds; /* of the flusher; lives as long as wb */
+    uint64_t stalled_ns; /* for so long flushes are under way, and none has ended */
+    const struct metric_histogram *flush_seconds; /* of the flusher and of writeback_datasync(); lives as long as wb */
 };
 void writeback_stats(const struct writeback *wb, struct writeback_stats *out);
 

@@ -20,7 +20,7 @@
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */
 #define META_WHOLE_MAX (64u * 1024u)
 #define LOG_INTERVAL_MS 1000u
-#define SLOW_READ_MS 20u
+#define SLOW_READ_NS 20000000u
 
 /* ---- what went wrong ---- */
 
@@ -191,10 +191,24 @@ static void run_fetch(struct needle_read *r)
         r->rc = fetch_blocking(r);
 }
 
+static void note_waits(struct needle_read *r, uint64_t began_ns)
+{
+    struct disk_location *loc = r->volume->location;
+    uint64_t took_ns = clock_mono_ns() - began_ns;
+
+    r->waits.folder = loc->index;
+    r->waits.queue_ns += began_ns - r->queued_ns;
+    r->waits.read_ns += took_ns;
+    metric_observe_ns(&loc->queue_seconds, began_ns - r->queued_ns);
+    metric_observe_ns(&loc->read_seconds, took_ns);
+    if (took_ns > SLOW_READ_NS)
+        atomic_fetch_add_explicit(&loc->slow_reads, 1, memory_order_relaxed);
+}
+
 static void run_step(struct work *work)
 {
     struct needle_read *r = CONTAINER_OF(work, struct needle_read, work);
-    uint64_t began_ms = clock_mono_ms();
+    uint64_t began_ns = clock_mono_ns();
 
     switch ((enum needle_read_step)r->step) {
     case NEEDLE_READ_FETCH:
@@ -209,8 +223,7 @@ static void run_step(struct work *work)
     case NEEDLE_READ_READY:
         break;
     }
-    if (clock_mono_ms() - began_ms > SLOW_READ_MS)
-        atomic_fetch_add_explicit(&r->volume->location->slow_reads, 1, memory_order_relaxed);
+    note_waits(r, began_ns);
 }
 
 static void on_step(struct work *work)
@@ -235,6 +248,7 @@ void needle_read_submit(struct needle_read *r, enum needle_read_step step)
 {
     r->step = (uint8_t)step;
     r->rc = 0;
+    r->queued_ns = clock_mono_ns();
     r->work = (struct work){.loop = r->loop, .run = run_step, .done = on_step};
     work_submit(r->volume->location->readers, &r->work);
 }

@@ -1,0 +1,192 @@
+/* Findings on volume servers. */
+#include "master/health/examine.h"
+
+#include "master/health/node_health.h"
+#include "master/leadership.h"
+
+/* A heartbeat that is so late is missed. */
+#define LATE_MS 2500u
+/* A server that nothing depends on any more is mentioned for so long. */
+#define MENTIONED_S 86400u
+
+/* ---- those that are down ---- */
+
+static void say_remedy(const struct exam *e, struct finding *f)
+{
+    finding_say(f->advice, "Start it again, or mend its network.");
+    if (e->census != NULL && f->severity == SEVERITY_AT_RISK)
+        finding_say(f->advice, "If it is gone for good: dfs volume drain -master %s %s", e->master->self, f->server);
+}
+
+/* Not when they have turned up elsewhere, or were written off. */
+static bool took_files_along(const struct exam *e, const struct data_node *n, bool missed)
+{
+    const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
+
+    return n->health->sole.files > 0 && (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->census == NULL)));
+}
+
+static void tell_down(const struct exam *e, const struct data_node *n)
+{
+    const struct depot *d = e->census != NULL ? n->depot : NULL;
+    struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
+    uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
+    bool missed = d != NULL ? d->last.absent > 0 : e->files->lacking > 0;
+    bool awaited = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
+
+    f.since_s = n->health->down_s;
+    finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not answer" : "is down");
+    if (took_files_along(e, n, missed)) {
+        f.severity = SEVERITY_UNREADABLE;
+        finding_say(f.what, "It has the only current copy of %s, which cannot be read.", phrase_files(n->health->sole.files).text);
+    } else if (!n->up && !missed && !awaited) {
+        f.severity = SEVERITY_FINE;
+        finding_say(f.what, "No file depends on it.");
+    }
+    if (f.severity != SEVERITY_FINE)
+        say_remedy(e, &f);
+    if (f.severity != SEVERITY_FINE || down_for_s < MENTIONED_S)
+        findings_add(e->out, &f);
+}
+
+/* They went before this master came: only the log names them. */
+static void tell_never_met(const struct exam *e)
+{
+    const struct depots *all = &e->master->repair->depots;
+
+    for (uint32_t i = 0; e->census != NULL && i < all->count; i++) {
+        const struct depot *d = all->all[i];
+        struct finding f;
+
+        if ((d->node != NULL && (d->node->up || d->node->away)) || d->last.absent == 0)
+            continue;
+        f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, d->url);
+        finding_say(f.what, "The volume server %s is down.", d->url);
+        say_remedy(e, &f);
+        findings_add(e->out, &f);
+    }
+}
+
+static void tell_refused(const struct exam *e, const struct data_node *n)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
+
+    finding_say(f.what, "The volume server %s is refused.", n->url);
+    finding_say(f.advice, "It is told: %s", n->refusal);
+    findings_add(e->out, &f);
+}
+
+static void tell_none_up(const struct exam *e)
+{
+    bool had_volumes = sequencer_max_volume_id(e->master->sequencer) > 0;
+    struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
+
+    finding_say(f.what, "No volume server is up: nothing can be read or written.");
+    finding_say(f.advice, "Start them: dfs volume -dir FOLDER -master %s", e->master->self);
+    findings_add(e->out, &f);
+}
+
+/* ---- those that are up ---- */
+
+static void pass_on(const struct exam *e, struct finding f)
+{
+    const struct census *c = e->census;
+
+    if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters know that better */
+        return;
+    if (f.kind == FINDING_BEHIND && c != NULL && c->with[TRAIT_LACKING] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
+        f.severity = SEVERITY_FINE;
+    findings_add(e->out, &f);
+}
+
+static void take_checkup(const struct exam *e, const struct data_node *n)
+{
+    const struct node_health *h = n->health;
+    bool told = h->told_up_ms == n->up_ms;
+    struct capacity c = told ? h->capacity : (struct capacity){n->disk_total_bytes, n->disk_free_bytes, 0};
+
+    e->out->capacity.total_bytes += c.total_bytes;
+    e->out->capacity.free_bytes += n->draining ? 0 : c.free_bytes;
+    e->out->capacity.bytes_per_day += c.bytes_per_day;
+    for (uint32_t i = 0; told && i < h->count; i++)
+        pass_on(e, h->list[i]);
+}
+
+static void tell_folder_lost(const struct exam *e, const char *url, enum severity severity)
+{
+    struct finding f = finding_of(FINDING_FOLDER_GONE, severity, url);
+
+    if (findings_find(e->out, f.kind, url) != NULL)
+        return;
+    finding_say(f.what, "%s has come back without a folder that had volumes.", url);
+    finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
+    findings_add(e->out, &f);
+}
+
+/* Of a lone server the log has folders, but no volumes.  Once new ones are made, that is taken for a new beginning. */
+static void examine_places(const struct exam *e)
+{
+    const struct agreed *a = group_agreed(e->master->group);
+    struct topology *t = &e->master->topology;
+
+    for (uint32_t i = 0; i < a->place_count; i++) {
+        const struct data_node *n = topology_node_at(t, bytes_str(a->places[i].server));
+
+        if (n != NULL && n->up && n->named_all && n->uuid_count > 0 &&
+            topology_uuid_owner(t, NULL, bytes_str(a->places[i].uuid)) == NULL)
+            tell_folder_lost(e, n->url, t->volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_FINE);
+    }
+}
+
+static void examine_slots(const struct exam *e)
+{
+    struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
+    struct topology_sums sums;
+
+    topology_sums(&e->master->topology, &sums);
+    if (sums.free_slots > 0 || e->out->verdict != SEVERITY_FINE)
+        return;
+    finding_say(f.what, "No server takes another volume: writes end when the present ones are full.");
+    finding_say(f.advice, "Raise -max, end a maintenance, or add a disk or a server.");
+    findings_add(e->out, &f);
+}
+
+static void examine_server(const struct exam *e, const struct data_node *n)
+{
+    uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_beat_ms);
+    bool missed = e->census != NULL && n->depot != NULL && n->depot->last.absent > 0 && !n->depot->last.heard;
+
+    if (n->up)
+        e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
+    if (n->up && !missed && quiet_ms < 1000ull * e->master->options.pulse_s + LATE_MS) {
+        n->health->down_s = 0;
+        take_checkup(e, n);
+        if (e->census != NULL && n->depot != NULL && n->depot->last.lost > 0)
+            tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
+        return;
+    }
+    if (n->health->down_s == 0)
+        n->health->down_s = e->now_s;
+    if (n->refusal[0] != '\0' && now_ms - n->refused_ms < DATA_NODE_REFUSAL_MS)
+        tell_refused(e, n);
+    if (n->up || (n->away && (n->claim.to_all || master_leads(e->master))))
+        tell_down(e, n);
+}
+
+void examine_servers(const struct exam *e)
+{
+    const struct topology *t = &e->master->topology;
+
+    TOPOLOGY_FOREACH_NODE(n, t)
+        if (node_health_of(n) != NULL)
+            examine_server(e, n);
+    tell_never_met(e);
+    if (!master_leads(e->master))
+        return;
+    if (!keeper_rules(e->master->keeper))
+        examine_places(e);
+    if (t->nodes_up > 0)
+        examine_slots(e);
+    else if (e->out->verdict != SEVERITY_UNREADABLE)
+        tell_none_up(e);
+}

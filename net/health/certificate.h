@@ -1,0 +1,10 @@
+/* The finding that masters and volume servers have in common.  Any thread. */
+#ifndef DFS_NET_HEALTH_CERTIFICATE_H
+#define DFS_NET_HEALTH_CERTIFICATE_H
+
+#include "net/health/findings.h"
+
+/* Adds one if a certificate of this process, which is called `server`, expires soon. */
+void certificate_examine(const char *server, uint64_t now_s, struct findings *out);
+
+#endif

@@ -1,0 +1,181 @@
+#include "net/health/findings.h"
+
+#include <math.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "net/ascii.h"
+
+#define DAYS_TOLD_MAX 3650
+
+const char *severity_name(enum severity severity)
+{
+    static const char *const names[] = {"fine", "at risk", "unreadable"};
+
+    return names[severity];
+}
+
+const char *finding_kind_name(enum finding_kind kind)
+{
+#define NAME(id, name, words) name,
+    static const char *const names[] = {FINDING_KINDS_EACH(NAME)};
+
+    return names[kind];
+}
+
+/* ---- one ---- */
+
+struct finding finding_of(enum finding_kind kind, enum severity severity, const char *server)
+{
+    struct finding f = {.kind = kind, .severity = severity};
+
+    snprintf(f.server, sizeof f.server, "%s", server);
+    return f;
+}
+
+/* Sentences name paths and repeat what others have said, and they end on terminals. */
+static void append(void *arg, const char *sentence)
+{
+    char *text = arg;
+    size_t n = strlen(text);
+
+    if (n > 0 && n + 1 + strlen(sentence) >= FINDING_TEXT_MAX)
+        return;
+    if (n > 0)
+        text[n++] = ' ';
+    for (; *sentence != '\0' && n + 1 < FINDING_TEXT_MAX; sentence++)
+        text[n++] = (char)(ascii_is_control(*sentence) ? '?' : *sentence);
+    text[n] = '\0';
+}
+
+void finding_say(char *text, const char *fmt, ...)
+{
+    char sentence[FINDING_TEXT_MAX];
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(sentence, sizeof sentence, fmt, ap);
+    va_end(ap);
+    append(text, sentence);
+}
+
+struct speaker finding_speaker(char *text, uint64_t now_s)
+{
+    return (struct speaker){now_s, append, text};
+}
+
+/* ---- the list ---- */
+
+void findings_clear(struct findings *all, uint64_t now_s)
+{
+    memset(all, 0, offsetof(struct findings, list));
+    all->made_s = now_s;
+}
+
+void findings_copy(struct findings *to, const struct findings *from)
+{
+    memcpy(to, from, offsetof(struct findings, list) + from->count * sizeof *from->list);
+}
+
+static bool comes_before(const struct finding *a, const struct finding *b)
+{
+    return a->severity != b->severity ? a->severity > b->severity : a->kind < b->kind;
+}
+
+void findings_add(struct findings *all, const struct finding *f)
+{
+    uint32_t at = all->count;
+
+    while (at > 0 && comes_before(f, &all->list[at - 1]))
+        at--;
+    all->of_kind[f->kind] += f->severity != SEVERITY_FINE;
+    if (all->count < FINDINGS_MAX)
+        all->count++;
+    else
+        all->left_out++;
+    if (at == FINDINGS_MAX)
+        return;
+    memmove(all->list + at + 1, all->list + at, (all->count - 1 - at) * sizeof *f);
+    all->list[at] = *f;
+    all->verdict = all->list[0].severity;
+}
+
+const struct finding *findings_find(const struct findings *all, enum finding_kind kind, const char *server)
+{
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        if (f->kind == kind && strcmp(f->server, server) == 0)
+            return f;
+    return NULL;
+}
+
+void findings_date(struct findings *all, const struct findings *before, uint64_t now_s)
+{
+    for (struct finding *f = all->list; f < all->list + all->count; f++) {
+        if (f->since_s != 0)
+            continue;
+        f->since_s = now_s;
+        for (const struct finding *was = before->list; was < before->list + before->count; was++)
+            if (was->kind == f->kind && was->severity == f->severity && strcmp(was->server, f->server) == 0)
+                f->since_s = was->since_s;
+    }
+}
+
+void findings_sum_up(struct findings *all, const char *standing)
+{
+    char gravest[FINDING_TEXT_MAX] = "";
+
+    if (all->verdict != SEVERITY_FINE)
+        append(gravest, all->list[0].what);
+    snprintf(all->summary, sizeof all->summary, "%s%s%s", gravest, gravest[0] != '\0' && standing[0] != '\0' ? " " : "", standing);
+}
+
+bool findings_differ(const struct findings *a, const struct findings *b)
+{
+    return a->count != b->count || a->verdict != b->verdict || memcmp(a->of_kind, b->of_kind, sizeof a->of_kind) != 0;
+}
+
+void findings_init(struct findings *all, const char *server, uint64_t now_s)
+{
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, server);
+
+    f.since_s = now_s;
+    finding_say(f.what, "%s has just started.", server);
+    findings_clear(all, now_s);
+    findings_add(all, &f);
+    findings_sum_up(all, "");
+}
+
+uint64_t findings_age_s(const struct findings *all, uint64_t now_s)
+{
+    return now_s - min_u64(now_s, all->made_s);
+}
+
+/* ---- capacity ---- */
+
+double capacity_days_left(const struct capacity *c)
+{
+    if (c->total_bytes > 0 && c->free_bytes == 0)
+        return 0;
+    return c->bytes_per_day > 0 ? (double)c->free_bytes / (double)c->bytes_per_day : (double)INFINITY;
+}
+
+const char *capacity_words(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])
+{
+    double days = capacity_days_left(c);
+    uint64_t left_s = days < DAYS_TOLD_MAX ? (uint64_t)(days * 86400) : 0;
+
+    out[0] = '\0';
+    if (c->total_bytes == 0) {
+        finding_say(out, "No disk is known.");
+        return out;
+    }
+    finding_say(out, "%s of %s are free.", phrase_bytes(c->free_bytes).text, phrase_bytes(c->total_bytes).text);
+    if (left_s > 0)
+        finding_say(out, "At %s a day that lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
+                    phrase_span(left_s).text, phrase_time(now_s + left_s).text);
+    else if (c->bytes_per_day > 0 && days >= DAYS_TOLD_MAX)
+        finding_say(out, "At today's rate that lasts for more than ten years.");
+    return out;
+}

@@ -1,0 +1,159 @@
+#include "net/health/forms.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/ascii.h"
+
+/* ---- to JSON ---- */
+
+static void put_finding(const struct finding *f, struct jsonw *w)
+{
+    jsonw_object(w);
+    jsonw_put_str(w, "Kind", finding_kind_name(f->kind));
+    jsonw_put_str(w, "Severity", severity_name(f->severity));
+    jsonw_put_str(w, "Server", f->server);
+    jsonw_put_u64(w, "SinceSecond", f->since_s);
+    jsonw_put_str(w, "What", f->what);
+    jsonw_put_str(w, "Doing", f->doing);
+    jsonw_put_str(w, "Advice", f->advice);
+    jsonw_object_end(w);
+}
+
+/* Many readers of JSON, ours too, refuse greater numbers; and these are sums of what servers say. */
+static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw *w)
+{
+    char words[FINDING_TEXT_MAX];
+
+    jsonw_put_object(w, "Capacity");
+    jsonw_put_u64(w, "TotalBytes", min_u64(c->total_bytes, INT64_MAX));
+    jsonw_put_u64(w, "FreeBytes", min_u64(c->free_bytes, INT64_MAX));
+    jsonw_put_u64(w, "BytesPerDay", min_u64(c->bytes_per_day, INT64_MAX));
+    jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
+    jsonw_put_str(w, "Words", capacity_words(c, now_s, words));
+    jsonw_object_end(w);
+}
+
+void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w)
+{
+    jsonw_put_str(w, "Verdict", severity_name(all->verdict));
+    jsonw_put_u64(w, "Status", all->verdict);
+    jsonw_put_str(w, "Summary", all->summary);
+    jsonw_put_u64(w, "AgeSeconds", findings_age_s(all, now_s));
+    jsonw_put_array(w, "Findings");
+    for (uint32_t i = 0; i < all->count; i++)
+        put_finding(&all->list[i], w);
+    jsonw_array_end(w);
+    jsonw_put_u64(w, "LeftOut", all->left_out);
+    jsonw_put_object(w, "Kinds");
+    for (enum finding_kind k = 0; k < FINDING_KINDS; k++)
+        if (all->of_kind[k] > 0)
+            jsonw_put_u64(w, finding_kind_name(k), all->of_kind[k]);
+    jsonw_object_end(w);
+    put_capacity(&all->capacity, now_s, w);
+}
+
+/* ---- from JSON ---- */
+
+static uint64_t number_at(const json_t *object, const char *key)
+{
+    json_int_t n = json_integer_value(json_object_get(object, key));
+
+    return n > 0 ? (uint64_t)n : 0;
+}
+
+static void take_text(const json_t *object, const char *key, char *out, size_t cap)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+
+    snprintf(out, cap, "%s", text != NULL ? text : "");
+    for (; *out != '\0'; out++)
+        if (ascii_is_control(*out))
+            *out = '?';
+}
+
+static void take_finding(const json_t *object, struct findings *out)
+{
+    struct finding f = {.kind = FINDING_OTHER, .severity = SEVERITY_AT_RISK, .since_s = number_at(object, "SinceSecond")};
+    char word[32];
+
+    take_text(object, "Kind", word, sizeof word);
+    for (enum finding_kind k = 0; k < FINDING_KINDS; k++)
+        if (strcmp(word, finding_kind_name(k)) == 0)
+            f.kind = k;
+    take_text(object, "Severity", word, sizeof word);
+    for (enum severity s = SEVERITY_FINE; s <= SEVERITY_UNREADABLE; s++)
+        if (strcmp(word, severity_name(s)) == 0)
+            f.severity = s;
+    take_text(object, "Server", f.server, sizeof f.server);
+    take_text(object, "What", f.what, sizeof f.what);
+    take_text(object, "Doing", f.doing, sizeof f.doing);
+    take_text(object, "Advice", f.advice, sizeof f.advice);
+    findings_add(out, &f);
+}
+
+int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
+{
+    json_t *document = json.n <= FINDINGS_JSON_MAX ? json_loadb(json.p, json.n, 0, NULL) : NULL;
+    const json_t *list = json_object_get(document, "Findings"), *room = json_object_get(document, "Capacity");
+
+    if (!json_is_array(list)) {
+        json_decref(document);
+        return DFS_EINVAL;
+    }
+    findings_clear(out, now_s - min_u64(now_s, number_at(document, "AgeSeconds")));
+    take_text(document, "Summary", out->summary, sizeof out->summary);
+    for (size_t i = 0; i < json_array_size(list) && i < FINDINGS_MAX; i++)
+        take_finding(json_array_get(list, i), out);
+    out->left_out = (uint32_t)number_at(document, "LeftOut");
+    for (enum finding_kind k = 0; k < FINDING_KINDS && out->left_out > 0; k++)
+        out->of_kind[k] = (uint32_t)number_at(json_object_get(document, "Kinds"), finding_kind_name(k));
+    out->capacity = (struct capacity){number_at(room, "TotalBytes"), number_at(room, "FreeBytes"), number_at(room, "BytesPerDay")};
+    json_decref(document);
+    return 0;
+}
+
+/* ---- for monitoring ---- */
+
+void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct metric_text *out)
+{
+    const struct {
+        const char *name, *help;
+        double value;
+    } rows[] = {
+        {"health", "0 fine, 1 at risk, 2 something cannot be read.", all->verdict},
+        {"health_age_seconds", "Age of the oldest fact behind that.", (double)findings_age_s(all, now_s)},
+        {"space_bytes", "Size of the disks.", (double)all->capacity.total_bytes},
+        {"space_free_bytes", "What files may still take of it.", (double)all->capacity.free_bytes},
+        {"space_days_left", "Until that is used up, at the rate of the last day.", capacity_days_left(&all->capacity)},
+    };
+    char name[64];
+
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        snprintf(name, sizeof name, "dfs_%s_%s", scope, rows[i].name);
+        metric_text_head(out, name, "gauge", rows[i].help);
+        metric_text_double(out, name, "", rows[i].value);
+    }
+    snprintf(name, sizeof name, "dfs_%s_findings", scope);
+    metric_text_head(out, name, "gauge", "Things that are wrong, as dfs status lists them.");
+    for (enum finding_kind k = 0; k < FINDING_KINDS; k++)
+        metric_text_printf(out, "%s{kind=\"%s\"} %u\n", name, finding_kind_name(k), all->of_kind[k]);
+}
+
+#define LINE(id, name, words) name ": " words "\n"
+#define LINE_ROW(id, name, words) LINE(id, name, words),
+_Static_assert(sizeof("unreadable\n" FINDING_KINDS_EACH(LINE)) <= FINDINGS_BRIEF_MAX, "all lines fit");
+
+const char *findings_brief(const struct findings *all, char out[FINDINGS_BRIEF_MAX])
+{
+    static const char *const lines[] = {FINDING_KINDS_EACH(LINE_ROW)};
+    size_t n = (size_t)snprintf(out, FINDINGS_BRIEF_MAX, "%s\n", severity_name(all->verdict));
+
+    for (enum finding_kind k = 0; k < FINDING_KINDS; k++)
+        if (all->of_kind[k] > 0)
+            n += (size_t)snprintf(out + n, FINDINGS_BRIEF_MAX - n, "%s", lines[k]);
+    return out;
+}

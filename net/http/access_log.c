@@ -1,0 +1,50 @@
+#include "net/http/access_log.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+#define PATH_SHOWN 512u
+
+/* So that no client can end the field or the line. */
+static void escape(struct bytes path, char out[PATH_SHOWN])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < path.n && n + sizeof "%00" <= PATH_SHOWN; i++) {
+        unsigned char c = (unsigned char)path.p[i];
+
+        if (c <= ' ' || c > '~' || c == '"' || c == '\\')
+            n += (size_t)snprintf(out + n, PATH_SHOWN - n, "%%%02X", c);
+        else
+            out[n++] = (char)c;
+    }
+    out[n] = '\0';
+}
+
+static void write_line(struct http_req *r, const char *daemon)
+{
+    char line[2 * PATH_SHOWN], path[PATH_SHOWN], when[32];
+    time_t now = (time_t)loop_wall_s(r->loop);
+    struct bytes id = http_req_id(r);
+    struct tm tm = {0};
+    int n;
+
+    gmtime_r(&now, &tm);
+    strftime(when, sizeof when, "%d/%b/%Y:%T", &tm);
+    escape(r->head.path, path);
+    n = snprintf(line, sizeof line, "%s - - [%s +0000] \"%.*s %s HTTP/1.%d\" %d %" PRIu64 " %" PRIu64 " %.6f %.*s %s\n",
+                 http_req_peer(r), when, BYTES_SHOWN(r->head.method_text, 16), path, r->head.minor, http_logged_status(r),
+                 r->sent_bytes, r->body_bytes, (double)(clock_mono_ns() - r->start_ns) / 1e9, BYTES_SHOWN(id, 128), daemon);
+    if (n > 0 && (size_t)n < sizeof line)
+        log_access(line, (size_t)n);
+}
+
+void http_log_access(struct http_req *r, const char *daemon)
+{
+    if (log_access_is_open())
+        write_line(r, daemon);
+}

@@ -1,0 +1,110 @@
+#include "volume/health/folders.h"
+
+#include <inttypes.h>
+
+#include "volume/engine/store_care.h"
+#include "volume/handlers.h"
+
+#define SPACE_WARNING_DAYS 14
+#define STALLED_S 5u
+#define LOG_EVERY_MS 60000u
+#define MORE_ROOM "Make room there, add a folder to -dir, or add a server and type: dfs balance -apply"
+
+struct visit {
+    struct location_info folder;
+    struct folder_health *health;
+    const char *server;
+    struct findings *out;
+};
+
+static void tell_gone(const struct visit *v)
+{
+    const struct folder_health *h = v->health;
+    struct finding f = finding_of(FINDING_FOLDER_GONE, h->sole_volumes > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The folder '%s' of %s is gone.", v->folder.dir_as_given, v->server);
+    if (h->sole_volumes > 0)
+        finding_say(f.what, "%s no other copy and cannot be read.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
+    if (h->volumes > h->sole_volumes)
+        finding_say(f.doing, "Reads of %s go to other copies.", phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
+    finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
+    findings_add(v->out, &f);
+}
+
+static void tell_full(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->folder.dir_as_given,
+                v->server, phrase_bytes(v->folder.free_bytes).text, phrase_bytes(v->folder.total_bytes).text);
+    finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
+    finding_say(f.advice, MORE_ROOM);
+    findings_add(v->out, &f);
+}
+
+static void examine_space(const struct visit *v, struct min_free keep)
+{
+    const struct location_info *l = &v->folder;
+    uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
+    struct capacity c = {
+        .total_bytes = l->total_bytes,
+        .free_bytes = l->low_space ? 0 : l->free_bytes - min_u64(l->free_bytes, share > keep.bytes ? share : keep.bytes),
+        .bytes_per_day = fill_trend_note(&v->health->fill, now_s, l->total_bytes - l->free_bytes),
+    };
+    struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
+    char words[FINDING_TEXT_MAX];
+
+    v->out->capacity.total_bytes += c.total_bytes;
+    v->out->capacity.free_bytes += c.free_bytes;
+    v->out->capacity.bytes_per_day += c.bytes_per_day;
+    if (l->low_space || !fill_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
+        return;
+    finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_words(&c, now_s, words));
+    finding_say(f.advice, MORE_ROOM);
+    findings_add(v->out, &f);
+}
+
+static void say_pace(char *text, const char *what, struct pace *p, const struct metric_histogram *h, bool busy)
+{
+    if (pace_note(p, metric_observed(h), metric_observed_ns(h), busy))
+        finding_say(text, "%s takes %" PRIu64 " ms.", what, p->mean_ms);
+}
+
+static void examine_speed(const struct visit *v)
+{
+    const struct location_info *l = &v->folder;
+    struct finding f = finding_of(FINDING_SLOW, SEVERITY_AT_RISK, v->server);
+    uint64_t stalled_s = l->stalled_ns / 1000000000;
+    char times[FINDING_TEXT_MAX] = "";
+
+    if (stalled_s >= STALLED_S)
+        finding_say(times, "No flush has ended for %s.", phrase_span(stalled_s).text);
+    say_pace(times, "A flush", &v->health->flushes, l->flush_seconds, l->stalled_ns > 0);
+    say_pace(times, "A read", &v->health->reads, l->read_seconds, false);
+    say_pace(times, "The wait in its queue", &v->health->queue, l->queue_seconds, false);
+    if (times[0] == '\0')
+        return;
+    finding_say(f.what, "The disk of '%s' on %s is slow. %s", l->dir_as_given, v->server, times);
+    finding_say(f.doing, "Clients are held to its speed.");
+    finding_say(f.advice, "See whether it is overloaded (iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
+    findings_add(v->out, &f);
+    if (log_every(&v->health->slow_gate, LOG_EVERY_MS, NULL))
+        log_warning("data folder '%s' is slow. %s", l->dir_as_given, times);
+}
+
+void folder_examine(struct volume_server *s, uint32_t index, struct folder_health *h, struct findings *out)
+{
+    struct visit v = {.health = h, .server = s->self_url, .out = out};
+
+    store_location_info(s->store, index, &v.folder);
+    if (h->gone) {
+        tell_gone(&v);
+        return;
+    }
+    if (v.folder.low_space)
+        tell_full(&v);
+    if (store_disk_of(s->store, index) == index && v.folder.total_bytes > 0)
+        examine_space(&v, s->o.min_free[index]);
+    if (v.folder.flush_seconds != NULL)
+        examine_speed(&v);
+}

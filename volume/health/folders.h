@@ -1,0 +1,23 @@
+/* Findings on a data folder: gone, full, filling up, slow.  Control loop. */
+#ifndef DFS_VOLUME_HEALTH_FOLDERS_H
+#define DFS_VOLUME_HEALTH_FOLDERS_H
+
+#include "net/health/findings.h"
+#include "net/sys/log.h"
+#include "volume/health/trend.h"
+
+struct volume_server;
+
+/* Zeroed at first. */
+struct folder_health {
+    struct fill_trend fill;
+    struct pace flushes, reads, queue;
+    struct log_gate slow_gate;
+    bool gone;
+    uint32_t volumes, sole_volumes; /* sole: their replication is 000 */
+};
+
+/* Once a second, after volumes_examine().  Also adds its disk to the capacity. */
+void folder_examine(struct volume_server *s, uint32_t index, struct folder_health *h, struct findings *out);
+
+#endif

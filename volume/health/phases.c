@@ -1,0 +1,170 @@
+#include "volume/health/phases.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include "net/http/access_log.h"
+#include "net/jsonw.h"
+#include "volume/handlers.h"
+
+#define NS_PER_MS 1000000u
+#define LOG_EVERY_MS 100u
+
+static const char *const names[PHASES] = {"limit", "receive", "pacing", "queue", "read", "write", "flush", "replicas", "rest"};
+
+struct phases {
+    uint64_t ns[PHASES];
+    uint32_t slot; /* folder + 1, or 0 */
+};
+
+/* ---- a request ---- */
+
+/* NULL without memory. */
+static struct phases *phases_of(struct http_req *r)
+{
+    if (r->notes == NULL)
+        r->notes = http_req_alloc(r, sizeof(struct phases));
+    return r->notes;
+}
+
+static uint64_t unexplained_ns(const struct phases *p, uint64_t ns)
+{
+    for (enum phase i = 0; i < PHASES; i++)
+        ns -= min_u64(ns, p->ns[i]);
+    return ns;
+}
+
+void phases_add(struct http_req *r, enum phase phase, uint64_t ns)
+{
+    struct phases *p = phases_of(r);
+
+    if (p != NULL)
+        p->ns[phase] += ns;
+}
+
+void phases_add_disk(struct http_req *r, struct disk_waits *waits)
+{
+    struct phases *p = waits->queue_ns != 0 ? phases_of(r) : NULL;
+
+    if (p == NULL)
+        return;
+    p->slot = waits->folder + 1;
+    p->ns[PHASE_QUEUE] += waits->queue_ns;
+    p->ns[PHASE_READ] += waits->read_ns;
+    p->ns[PHASE_WRITE] += waits->write_ns;
+    p->ns[PHASE_FLUSH] += waits->flush_ns;
+    *waits = (struct disk_waits){0};
+}
+
+void phases_received(struct http_req *r, uint64_t now_ns)
+{
+    struct phases *p = phases_of(r);
+
+    if (p != NULL)
+        p->ns[PHASE_RECEIVE] += unexplained_ns(p, now_ns - r->start_ns);
+}
+
+static const char *folder_name(struct volume_server *s, uint32_t slot)
+{
+    struct location_info folder = {.dir_as_given = ""};
+
+    if (slot > 0)
+        store_location_info(s->store, slot - 1, &folder);
+    return folder.dir_as_given;
+}
+
+/* A file is named without its cookie, which would let the log's readers fetch it. */
+static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_ns, uint64_t more)
+{
+    struct metric_text t = {0};
+    struct bytes id = http_req_id(r);
+    const char *between = ":";
+    struct fid_path path;
+
+    if (fid_parse_path(r->head.path, &path) == 0)
+        metric_text_printf(&t, "%" PRIu32 ",%" PRIx64, path.fid.volume_id, path.fid.key);
+    else
+        metric_text_printf(&t, "%.*s", BYTES_SHOWN(r->head.path, 100));
+    metric_text_printf(&t, " from %s, status %d, took %" PRIu64 " ms", http_req_peer(r), http_logged_status(r),
+                       took_ns / NS_PER_MS);
+    for (enum phase i = 0; i < PHASES; i++) {
+        if (p->ns[i] < NS_PER_MS)
+            continue;
+        metric_text_printf(&t, "%s %s %" PRIu64, between, names[i], p->ns[i] / NS_PER_MS);
+        between = ",";
+    }
+    if (p->slot > 0)
+        metric_text_printf(&t, "; folder '%s'", folder_name(vs_of(r), p->slot));
+    if (more > 0)
+        metric_text_printf(&t, " (%" PRIu64 " more not shown)", more);
+    if (!t.failed)
+        log_info("slow request %.*s: %.*s %s", BYTES_SHOWN(id, 128), BYTES_SHOWN(r->head.method_text, 16), t.data);
+    metric_text_release(&t);
+}
+
+void phases_tell_slow(struct http_req *r, uint64_t took_ns)
+{
+    struct phases p = r->notes != NULL ? *(struct phases *)r->notes : (struct phases){.slot = 0};
+    struct slow_requests *slow = &vs_of(r)->slow;
+    enum phase longest = PHASE_REST;
+    uint64_t more;
+
+    p.ns[PHASE_REST] = unexplained_ns(&p, took_ns);
+    for (enum phase i = 0; i < PHASES; i++)
+        if (p.ns[i] > p.ns[longest])
+            longest = i;
+    atomic_fetch_add_explicit(&slow->count[p.slot][longest], 1, memory_order_relaxed);
+    if (log_every(&slow->gates[longest], LOG_EVERY_MS, &more))
+        log_slow(r, &p, took_ns, more);
+}
+
+/* ---- all of them ---- */
+
+static void put_times(struct jsonw *w, const char *key, const struct metric_histogram *h)
+{
+    uint64_t count = metric_observed(h), mean_us = count > 0 ? metric_observed_ns(h) / count / 1000 : 0;
+
+    jsonw_put_object(w, key);
+    jsonw_put_u64(w, "Count", count);
+    jsonw_put_double(w, "MeanMs", (double)mean_us / 1000);
+    jsonw_put_double(w, "P99Ms", (double)metric_quantile_ns(h, 0.99) / NS_PER_MS);
+    jsonw_object_end(w);
+}
+
+void phases_status(struct volume_server *s, struct jsonw *w)
+{
+    jsonw_put_array(w, "Folders");
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info folder;
+
+        store_location_info(s->store, i, &folder);
+        if (folder.flush_seconds == NULL)
+            continue;
+        jsonw_object(w);
+        jsonw_put_str(w, "Dir", folder.dir_as_given);
+        put_times(w, "Flushes", folder.flush_seconds);
+        put_times(w, "Reads", folder.read_seconds);
+        put_times(w, "Queue", folder.queue_seconds);
+        jsonw_put_object(w, "SlowRequests");
+        for (enum phase k = 0; k < PHASES; k++)
+            jsonw_put_u64(w, names[k], atomic_load(&s->slow.count[i + 1][k]));
+        jsonw_object_end(w);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
+void phases_metrics(struct volume_server *s, struct metric_text *out)
+{
+    static const char name[] = "dfs_volume_slow_requests_total";
+    char dir[PATH_MAX];
+
+    metric_text_head(out, name, "counter", "Requests over -slowMs, by folder and by their longest phase.");
+    for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++) {
+        metric_label_escape(bytes_str(folder_name(s, slot)), dir, sizeof dir);
+        for (enum phase k = 0; k < PHASES; k++)
+            metric_text_printf(out, "%s{name=\"%s\",phase=\"%s\"} %" PRIu64 "\n", name, dir, names[k],
+                               atomic_load(&s->slow.count[slot][k]));
+    }
+}

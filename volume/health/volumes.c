@@ -1,0 +1,132 @@
+#include "volume/health/volumes.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "volume/care/scrub.h"
+#include "volume/handlers.h"
+#include "volume/sets/sets.h"
+
+enum trouble { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, LOADING, FILLING, OUTSIDE, MARKED, TROUBLES };
+
+static const struct {
+    enum finding_kind kind;
+    enum severity severity;
+    const char *state, *doing, *advice;
+} troubles[TROUBLES] = {
+    [LOST] = {FINDING_BROKEN, SEVERITY_UNREADABLE, "unreadable, with no other copy", "The files are left as they are.",
+              "Look at the disk (dmesg). Put the files back, from a backup if need be, and restart the server."},
+    [BROKEN] = {FINDING_BROKEN, SEVERITY_AT_RISK, "unreadable there", "Reads go to other copies.",
+                "Look at the disk (dmesg, smartctl)."},
+    [PROTECTED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only", "Reads go on; writes and deletes are refused.",
+                   "Give the files their write permission (chmod u+w), or mount the disk writable and restart the server."},
+    [READS_FAIL] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after read errors", "Reads go to other copies, if there are any.",
+                    "Look at the disk (dmesg, smartctl). When it is well: volume.mark -writable in weed shell."},
+    [DAMAGED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after a fault", "Reads go on; writes and deletes are refused.",
+                 "Look at the disk (dmesg, smartctl), then restart the server without a reboot."},
+    [LOADING] = {FINDING_UNKNOWN, SEVERITY_AT_RISK, "still being opened", "Clients are told to try again.", ""},
+    [FILLING] = {FINDING_BEHIND, SEVERITY_AT_RISK, "not up to date", "What is missing is being fetched from the other copies.", ""},
+    [OUTSIDE] = {FINDING_BEHIND, SEVERITY_AT_RISK, "out of date, and not in use",
+                 "Once a current copy is up, an old one catches up or is set aside.", ""},
+    [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To end that: volume.mark -writable in weed shell."},
+};
+
+static bool is_sole(const struct volume_info *v)
+{
+    return replica_placement_copies(v->placement) == 1;
+}
+
+/* TROUBLES: none.  The set is asked, too: a volume that cannot be opened does not tell its replication. */
+static enum trouble trouble_of(struct volume_server *s, const struct volume_info *v)
+{
+    struct set_view set = {.role = SET_LOOSE};
+
+    sets_view(s->sets, v->id, &set);
+    if ((v->no_write & (VOLUME_BROKEN | VOLUME_OFFLINE)) != 0)
+        return is_sole(v) && set.count == 0 ? LOST : BROKEN;
+    if ((v->no_write & VOLUME_LOADING) != 0)
+        return LOADING;
+    if ((v->no_write & VOLUME_PROTECTED) != 0)
+        return PROTECTED;
+    if ((v->no_write & VOLUME_READ_FAILED) != 0)
+        return READS_FAIL;
+    if ((v->no_write & (VOLUME_DAMAGED | VOLUME_FLUSH_FAILED)) != 0)
+        return DAMAGED;
+    if (set.role == SET_FILLING || set.role == SET_OUTSIDE)
+        return set.role == SET_FILLING ? FILLING : OUTSIDE;
+    return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : TROUBLES;
+}
+
+static void tell_trouble(const char *server, enum trouble t, const struct volume_info *first, uint32_t count, struct findings *out)
+{
+    struct finding f = finding_of(troubles[t].kind, troubles[t].severity, server);
+
+    if (count == 1)
+        finding_say(f.what, "Volume %u on %s is %s.", first->id, server, troubles[t].state);
+    else
+        finding_say(f.what, "Volume %u and %u more on %s are %s.", first->id, count - 1, server, troubles[t].state);
+    if (t < LOADING && first->reason[0] != '\0')
+        finding_say(f.what, "The cause: %s.", first->reason);
+    finding_say(f.doing, "%s", troubles[t].doing);
+    finding_say(f.advice, "%s", troubles[t].advice);
+    findings_add(out, &f);
+}
+
+static void examine_records(struct volume_server *s, struct findings *out)
+{
+    struct scrub_faults faults = scrub_faults(s->scrub);
+    struct finding f = finding_of(FINDING_CORRUPT, faults.key != 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, s->self_url);
+
+    if (faults.count == 0)
+        return;
+    finding_say(f.what, "%s corrupt on %s, and no sound copy has been found.",
+                phrase_count(faults.count, "record is", "records are").text, s->self_url);
+    if (faults.key != 0)
+        finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
+    finding_say(f.doing, "Other copies, if there are any, are asked again every few minutes.");
+    finding_say(f.advice, "Write such a file anew, or delete it; \"Scrub\" in the server's /status has the keys. Then: "
+                          "curl -X POST '%s/scrub?volumeId=%u'", s->self_url, faults.volume_id);
+    findings_add(out, &f);
+}
+
+static void note_folders(struct volume_server *s, struct folder_health *folders)
+{
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info folder;
+
+        store_location_info(s->store, i, &folder);
+        folders[i].gone = folder.offline;
+        folders[i].volumes = folders[i].sole_volumes = 0;
+    }
+}
+
+int volumes_examine(struct volume_server *s, struct folder_health *folders, struct volume_totals *totals, struct findings *out)
+{
+    const struct volume_info *first[TROUBLES + 1] = {NULL};
+    uint32_t with[TROUBLES + 1] = {0}, count;
+    struct volume_info *all;
+    int rc = store_snapshot(s->store, &all, &count);
+
+    if (rc != 0)
+        return rc;
+    note_folders(s, folders);
+    *totals = (struct volume_totals){.volumes = count};
+    for (const struct volume_info *v = all; v < all + count; v++) {
+        struct folder_health *folder = &folders[v->location_index];
+        enum trouble t = folder->gone ? TROUBLES : trouble_of(s, v);
+
+        totals->files += v->live_count;
+        totals->sole_files += is_sole(v) ? v->live_count : 0;
+        totals->unreadable += folder->gone || t == LOST || t == BROKEN;
+        folder->volumes++;
+        folder->sole_volumes += is_sole(v);
+        if (with[t]++ == 0 || v->id < first[t]->id)
+            first[t] = v;
+    }
+    for (enum trouble t = 0; t < TROUBLES; t++)
+        if (first[t] != NULL)
+            tell_trouble(s->self_url, t, first[t], with[t], out);
+    free(all);
+    examine_records(s, out);
+    return 0;
+}
