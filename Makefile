@@ -55,7 +55,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
-	e2fsprogs iproute2 nftables openssl
+	e2fsprogs iproute2 nftables openssl prometheus
 DEPS_SOAK := dpkg-dev autoconf automake libtool
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.

@@ -27,6 +27,7 @@ struct common_options {
     const char *key_file; /* of `dfs key` */
     const char *pid_file;
     const char *log_file;
+    const char *access_log;
     int log_level;
     uint32_t metrics_port;
     const char *metrics_ip;

@@ -52,6 +52,11 @@ static void raise_open_files(void)
         log_warning("cannot raise the limit of open files to %llu", (unsigned long long)lim.rlim_cur);
 }
 
+static int open_access_log(const struct config *c)
+{
+    return c->common.access_log[0] != '\0' ? log_access_open(c->common.access_log) : 0;
+}
+
 int daemon_prepare(const struct config *c)
 {
     sigset_t set;
@@ -69,6 +74,11 @@ int daemon_prepare(const struct config *c)
             return -1;
         }
     }
+    rc = open_access_log(c);
+    if (rc != 0) {
+        fprintf(stderr, "dfs: cannot open -accessLog '%s': %s\n", c->common.access_log, dfs_err_text(rc));
+        return -1;
+    }
     raise_open_files();
     rc = rand_init();
     if (rc != 0)
@@ -85,6 +95,8 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
     while (read(fd, &info, sizeof info) == (ssize_t)sizeof info) {
         if (info.ssi_signo == SIGHUP) {
             log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
+            if (open_access_log(d->config) != 0)
+                log_warning("cannot open -accessLog '%s' anew: the old file is written on", d->config->common.access_log);
             security_reload(d->config);
             continue;
         }

@@ -81,6 +81,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return tool_delete(&c->tool, argc, argv);
     case CMD_KEY:
         return key_command(c->common.key_file, argc, argv);
+    case CMD_STATUS:
+        return tool_status(&c->tool);
     case CMD_CLUSTER:
         return tool_cluster(&c->tool, argc, argv);
     case CMD_BALANCE:

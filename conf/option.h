@@ -52,10 +52,11 @@ enum option_scope {
     IN_BALANCE = 1 << 17, /* dfs balance */
     IN_DRAIN = 1 << 18,   /* dfs volume drain */
     IN_ACCEPT = 1 << 19,  /* dfs volume accept */
+    IN_STATUS = 1 << 20,  /* dfs status */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
-#define IN_ORDERS (IN_CLUSTER | IN_BALANCE | IN_DRAIN | IN_ACCEPT)
+#define IN_ORDERS (IN_STATUS | IN_CLUSTER | IN_BALANCE | IN_DRAIN | IN_ACCEPT)
 /* The modes of the benchmark that put load on a store, those that keep a list of it, and all. */
 #define IN_LOADS (IN_OBJECTS | IN_MIX | IN_RECORDS)
 #define IN_LISTED (IN_OBJECTS | IN_MIX | IN_CLEANUP)
@@ -94,6 +95,7 @@ enum command_id {
     CMD_UPLOAD,
     CMD_DOWNLOAD,
     CMD_DELETE,
+    CMD_STATUS,
     CMD_CLUSTER,
     CMD_BALANCE,
     CMD_DRAIN,

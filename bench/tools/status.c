@@ -96,15 +96,23 @@ static int take_look(const struct tool_options *o, struct look *l)
 
 /* ---- telling ---- */
 
+static void print_part(const char *label, const char *text)
+{
+    for (int indent = (int)strlen(label); *text != '\0'; label = "") {
+        size_t n = strcspn(text, "\n");
+
+        printf("  %*s%.*s\n", indent, label, (int)n, text);
+        text += n + (text[n] != '\0');
+    }
+}
+
 static void print_finding(const struct finding *f, uint64_t now_s)
 {
     static const char *const heads[] = {"Note", "AT RISK", "UNREADABLE"};
 
     printf("\n%s %s\n  %s\n", heads[f->severity], phrase_since(&(struct speaker){.now_s = now_s}, f->since_s).text, f->what);
-    if (f->doing[0] != '\0')
-        printf("  Meanwhile: %s\n", f->doing);
-    if (f->advice[0] != '\0')
-        printf("  To do: %s\n", f->advice);
+    print_part("Meanwhile: ", f->doing);
+    print_part("To do: ", f->advice);
 }
 
 static void print_words(const struct look *l)

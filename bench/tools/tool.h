@@ -15,8 +15,8 @@ struct tool_options {
     bool use_public_url;
     bool fsync;
     uint32_t timeout_ms;
-    uint32_t status_timeout_ms; /* from here on: cluster, balance, volume drain, volume accept */
-    bool json, now, apply, cancel, wait, dry_run;
+    uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
+    bool json, now, apply, cancel, wait, watch, dry_run;
 };
 
 /* Defaults.  The texts are static. */
@@ -27,6 +27,8 @@ void tool_options_init(struct tool_options *o);
 int tool_upload(const struct tool_options *o, int argc, char **argv);
 int tool_download(const struct tool_options *o, int argc, char **argv);
 int tool_delete(const struct tool_options *o, int argc, char **argv);
+/* 0 fine, 1 at risk, 2 something cannot be read. */
+int tool_status(const struct tool_options *o);
 /* argv: "status", "repair", or "remove", "add" or "transfer" and a master.  The status of a cluster that works but needs an
  * operator is 3. */
 int tool_cluster(const struct tool_options *o, int argc, char **argv);

@@ -14,6 +14,8 @@ struct exam {
     struct findings *out;
 };
 
+/* Notes in each node_health whether its server is heard. */
+void examine_presence(struct master_server *m);
 /* Who is down or refused, what the others have found of themselves, their capacity, and how old their last words are. */
 void examine_servers(const struct exam *e);
 /* Volumes with no copy, too few, or one in the wrong place. */

@@ -24,7 +24,8 @@ static void examine_unavailable(const struct exam *e)
 
     if (volumes == 0)
         return;
-    finding_say(f.what, "%s cannot be read: no server that is up has a current copy.", phrase_count(volumes, "volume", "volumes").text);
+    finding_say(f.what, "%s cannot be read: no server that is up has a current copy.",
+                phrase_count(volumes, "volume", "volumes").text);
     say_examples(f.advice, &e->census->unavailable);
     findings_add(e->out, &f);
 }
@@ -63,7 +64,8 @@ static void examine_placement(const struct exam *e)
 {
     const struct census *c = e->census;
     bool lacking = c->with[TRAIT_LACKING] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
-    struct finding f = finding_of(FINDING_PLACEMENT, blocked || c->with[TRAIT_MISPLACED] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
+    bool wrong = blocked || c->with[TRAIT_MISPLACED] > 0;
+    struct finding f = finding_of(FINDING_PLACEMENT, wrong ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     struct speaker what = finding_speaker(f.what, e->now_s);
 
     census_say_places(c, &what);

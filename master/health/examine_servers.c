@@ -151,22 +151,39 @@ static void examine_slots(const struct exam *e)
     findings_add(e->out, &f);
 }
 
+/* ---- all ---- */
+
+static bool is_heard(const struct master_server *m, const struct data_node *n)
+{
+    bool missed = planner_ready(m->repair) && n->depot != NULL && n->depot->last.absent > 0 && !n->depot->last.heard;
+
+    return n->up && !missed && loop_now_ms(m->loop) < n->last_beat_ms + 1000ull * m->options.pulse_s + LATE_MS;
+}
+
+void examine_presence(struct master_server *m)
+{
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        struct node_health *h = node_health_of(n);
+
+        if (h != NULL && is_heard(m, n))
+            h->down_s = 0;
+        else if (h != NULL && h->down_s == 0)
+            h->down_s = loop_wall_s(m->loop);
+    }
+}
+
 static void examine_server(const struct exam *e, const struct data_node *n)
 {
     uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_beat_ms);
-    bool missed = e->census != NULL && n->depot != NULL && n->depot->last.absent > 0 && !n->depot->last.heard;
 
     if (n->up)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
-    if (n->up && !missed && quiet_ms < 1000ull * e->master->options.pulse_s + LATE_MS) {
-        n->health->down_s = 0;
+    if (n->health->down_s == 0) {
         take_checkup(e, n);
         if (e->census != NULL && n->depot != NULL && n->depot->last.lost > 0)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;
     }
-    if (n->health->down_s == 0)
-        n->health->down_s = e->now_s;
     if (n->refusal[0] != '\0' && now_ms - n->refused_ms < DATA_NODE_REFUSAL_MS)
         tell_refused(e, n);
     if (n->up || (n->away && (n->claim.to_all || master_leads(e->master))))
@@ -177,8 +194,9 @@ void examine_servers(const struct exam *e)
 {
     const struct topology *t = &e->master->topology;
 
+    examine_presence(e->master);
     TOPOLOGY_FOREACH_NODE(n, t)
-        if (node_health_of(n) != NULL)
+        if (n->health != NULL)
             examine_server(e, n);
     tell_never_met(e);
     if (!master_leads(e->master))

@@ -5,47 +5,51 @@
 #include "master/health/node_health.h"
 #include "master/topology/volume_layout.h"
 
-static uint64_t files_in(const struct topo_volume *v, uint32_t copies)
+/* The copies of a volume that a client could read now. */
+struct present {
+    uint64_t files;
+    uint32_t copies;
+    bool foreign;
+    struct node_health *holder; /* of one of them */
+};
+
+static struct present present_of(const struct topo_volume *v)
 {
-    uint64_t files = 0;
+    struct present p = {0};
 
-    for (const struct replica *r = v->replicas; r < v->replicas + copies; r++)
-        if (r->file_count > r->delete_count && r->file_count - r->delete_count > files)
-            files = r->file_count - r->delete_count;
-    return files;
-}
-
-static void count_sole(const struct topo_volume *v, uint64_t files, bool by_choice)
-{
-    struct node_health *h = node_health_of(v->replicas[0].node);
-
-    if (h == NULL)
-        return;
-    h->counting.files += files;
-    h->counting.by_choice += by_choice ? files : 0;
-    h->counting.volume_id = v->id;
+    for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++) {
+        if (node_health_of(r->node) == NULL || r->node->health->down_s != 0)
+            continue;
+        p.copies++;
+        p.foreign |= !r->node->keeps_sets;
+        p.holder = r->node->health;
+        if (r->file_count > r->delete_count && r->file_count - r->delete_count > p.files)
+            p.files = r->file_count - r->delete_count;
+    }
+    return p;
 }
 
 static void count_volume(struct topo_volume *v, void *arg)
 {
     struct file_count *c = arg;
-    uint32_t copies = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement);
-    uint64_t files = files_in(v, copies);
+    uint32_t wanted = replica_placement_copies(v->layout->placement);
+    struct present p = present_of(v);
 
-    if (files == 0)
+    if (p.files == 0)
         return;
-    c->files += files;
-    c->lacking += copies < wanted ? files : 0;
-    c->lacking_volumes += copies < wanted;
-    if (copies == 1) {
-        c->sole += files;
-        count_sole(v, files, wanted == 1);
+    c->files += p.files;
+    c->lacking += p.copies < wanted ? p.files : 0;
+    c->lacking_volumes += p.copies < wanted;
+    if (p.copies == 1) {
+        c->sole += p.files;
+        p.holder->counting.files += p.files;
+        p.holder->counting.by_choice += wanted == 1 ? p.files : 0;
+        p.holder->counting.volume_id = v->id;
         return;
     }
-    c->least = c->least == 0 || copies < c->least ? copies : c->least;
-    c->most = copies > c->most ? copies : c->most;
-    for (uint32_t i = 0; i < copies; i++)
-        c->foreign |= !v->replicas[i].node->keeps_sets;
+    c->least = c->least == 0 || p.copies < c->least ? p.copies : c->least;
+    c->most = p.copies > c->most ? p.copies : c->most;
+    c->foreign |= p.foreign;
 }
 
 bool file_count_step(struct file_count *c, struct topology *t, uint64_t now_s)
@@ -57,7 +61,7 @@ bool file_count_step(struct file_count *c, struct topology *t, uint64_t now_s)
     TOPOLOGY_FOREACH_NODE(n, t) {
         if (n->health == NULL)
             continue;
-        if (n->up)
+        if (n->up && n->health->down_s == 0)
             n->health->sole = n->health->counting;
         n->health->counting = (struct sole_files){0};
     }
@@ -85,9 +89,11 @@ static void say_weakest(const struct topology *t, char *text)
         return;
     if (most.by_choice == most.files)
         why = most.files == 1 ? ": it was written with replication 000" : ": they were written with replication 000";
-    finding_say(text, "If %s dies now, %s %s none left%s.", url, phrase_files(most.files).text, most.files == 1 ? "has" : "have", why);
+    finding_say(text, "If %s dies now, %s %s none left%s.", url, phrase_files(most.files).text,
+                most.files == 1 ? "has" : "have", why);
     if (servers > 1)
-        finding_say(text, "%s the only copy of some files.", phrase_count(servers - 1, "more server has", "more servers have").text);
+        finding_say(text, "%s the only copy of some files.",
+                    phrase_count(servers - 1, "more server has", "more servers have").text);
 }
 
 void file_count_say(const struct file_count *c, const struct topology *t, bool checked, char *text)
@@ -99,7 +105,7 @@ void file_count_say(const struct file_count *c, const struct topology *t, bool c
         snprintf(copies, sizeof copies, "%u%s%s copies", c->least, c->most > c->least ? " or more" : "",
                  checked && !c->foreign ? " checked" : "");
     if (c->files == 0)
-        finding_say(text, "No server has reported a file.");
+        finding_say(text, "No server has reported a file yet.");
     else if (c->files == 1)
         finding_say(text, "The one file has %s.", copies);
     else if (safe == 0 || c->sole == 0)

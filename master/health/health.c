@@ -157,8 +157,11 @@ static void on_timer(void *arg)
     struct health *h = arg;
     struct master_server *m = h->master;
     uint64_t now_ms = loop_now_ms(m->loop);
-    bool counted = file_count_step(&h->counting, &m->topology, loop_wall_s(m->loop));
+    bool counted;
 
+    if (h->counting.cursor == 0)
+        examine_presence(m);
+    counted = file_count_step(&h->counting, &m->topology, loop_wall_s(m->loop));
     loop_timer_set(&h->timer, counted ? EVERY_MS : BETWEEN_SLICES_MS);
     if (counted) {
         h->files = h->counting;

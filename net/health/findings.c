@@ -43,8 +43,10 @@ static void append(void *arg, const char *sentence)
 
     if (n > 0 && n + 1 + strlen(sentence) >= FINDING_TEXT_MAX)
         return;
-    if (n > 0)
-        text[n++] = ' ';
+    if (n > 0) {
+        text[n] = text[n - 1] == '.' ? ' ' : '\n';
+        n++;
+    }
     for (; *sentence != '\0' && n + 1 < FINDING_TEXT_MAX; sentence++)
         text[n++] = (char)(ascii_is_control(*sentence) ? '?' : *sentence);
     text[n] = '\0';

@@ -42,7 +42,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
 #define FINDING_ENUM(id, name, words) FINDING_##id,
 enum finding_kind { FINDING_KINDS_EACH(FINDING_ENUM) FINDING_KINDS };
 
-/* Its texts are whole sentences, without markup; they may hold any bytes of a path. */
+/* Its texts are whole sentences, without markup; they may hold any bytes of a path.  One that ends in a command ends its line. */
 struct finding {
     enum finding_kind kind;
     enum severity severity;        /* SEVERITY_FINE: only worth knowing */

@@ -71,7 +71,7 @@ static void take_text(const json_t *object, const char *key, char *out, size_t c
 
     snprintf(out, cap, "%s", text != NULL ? text : "");
     for (; *out != '\0'; out++)
-        if (ascii_is_control(*out))
+        if (ascii_is_control(*out) && *out != '\n')
             *out = '?';
 }
 

@@ -10,8 +10,8 @@ static inline int http_logged_status(const struct http_req *r)
     return r->replied ? r->status : 499;
 }
 
-/* The Common Log Format, then the bytes received, the seconds, the request's id, and `daemon`.  The query is left out: it may hold a
- * token. */
+/* The Common Log Format, then the bytes received, the seconds, the request's id, and `daemon`.  The query is left out: it may hold
+ * a token. */
 void http_log_access(struct http_req *r, const char *daemon);
 
 #endif

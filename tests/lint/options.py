@@ -19,7 +19,7 @@ BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\
 INI = 'conf/dfs.ini'
 COMMANDS = ('server', 'master', 'volume', 'benchmark', 'benchmark objects', 'benchmark cleanup', 'benchmark mix',
             'benchmark records', 'benchmark agent', 'benchmark plot', 'upload', 'download', 'delete', 'cluster', 'key', 'cert',
-            'balance', 'volume drain', 'volume accept')
+            'status', 'balance', 'volume drain', 'volume accept')
 
 
 def pages():

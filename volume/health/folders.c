@@ -24,9 +24,11 @@ static void tell_gone(const struct visit *v)
 
     finding_say(f.what, "The folder '%s' of %s is gone.", v->folder.dir_as_given, v->server);
     if (h->sole_volumes > 0)
-        finding_say(f.what, "%s no other copy and cannot be read.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
+        finding_say(f.what, "%s no other copy and cannot be read.",
+                    phrase_count(h->sole_volumes, "volume has", "volumes have").text);
     if (h->volumes > h->sole_volumes)
-        finding_say(f.doing, "Reads of %s go to other copies.", phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
+        finding_say(f.doing, "Reads of %s go to other copies.",
+                    phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
     finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
     findings_add(v->out, &f);
 }

@@ -20,7 +20,7 @@ static const struct {
                 "Look at the disk (dmesg, smartctl)."},
     [PROTECTED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only", "Reads go on; writes and deletes are refused.",
                    "Give the files their write permission (chmod u+w), or mount the disk writable and restart the server."},
-    [READS_FAIL] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after read errors", "Reads go to other copies, if there are any.",
+    [READS_FAIL] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after read errors", "Reads go to other copies, if any.",
                     "Look at the disk (dmesg, smartctl). When it is well: volume.mark -writable in weed shell."},
     [DAMAGED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after a fault", "Reads go on; writes and deletes are refused.",
                  "Look at the disk (dmesg, smartctl), then restart the server without a reboot."},

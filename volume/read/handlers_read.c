@@ -247,6 +247,8 @@ static void on_read(struct needle_read *nr, int rc)
 {
     struct read_op *op = CONTAINER_OF(nr, struct read_op, nr);
     op->lasts = true;
+    if (!op->orphan)
+        phases_add_disk(op->r, &nr->waits);
     read_op_arrived(op, rc, op->after_read != NULL ? op->after_read : finish);
 }
 

@@ -447,7 +447,7 @@ static void test_status(void **state)
     (void)state;
     expect("GET", "/healthz", "", NULL, 200, "");
     expect("HEAD", "/healthz", "", NULL, 200, NULL);
-    expect("GET", "/readyz", "", NULL, 503, ""); /* no master */
+    expect("GET", "/readyz", "", NULL, 503, NULL); /* no master */
     expect("OPTIONS", "/status", "", NULL, 200, "");
     static const char *const pages[] = {"/status", "/metrics", "/stats/disk", "/stats/counter", "/stats/memory",
                                        "/stats/health", "/ui/index.html"};
