@@ -34,6 +34,7 @@ class History:
     def __init__(self):
         self.requests = []
         self.faults = []  # (began, ended)
+        self.standstills = 0  # so many of them were the machine's own
         self.stretch = 1  # of the time limits, on a busy machine
         # The end.  `last_reads` has every file from every member, once as it is served and once as it lies on the disk.
         self.last_reads, self.volumes, self.leftovers, self.unrest = [], [], [], ''

@@ -15,7 +15,7 @@ from copies import dat
 from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, History, Request
 from copies.store import BINARY
 
-STANDSTILL_S = 0.5  # a machine that stands still so long is a fault of its own
+STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
 
 
 def bytes_of(fid, version):
@@ -146,7 +146,7 @@ def watch_machine(history, stretches):
         nonlocal last
         before, last = last, time.monotonic()
         if last - before > STANDSTILL_S:
-            print(f'# the machine stood still for {last - before:.1f} s', flush=True)
+            history.standstills += 1
             history.faults.append((before, last))
         if stretches:
             history.stretch = max(history.stretch, os.getloadavg()[0] / len(os.sched_getaffinity(0)))

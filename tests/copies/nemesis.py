@@ -396,7 +396,8 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
         nemesis, h = Nemesis(machines, caller, crowd, seed), caller.history
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
-        s.up(0 if release else 2)
+        with caller.fault():  # a start is the end of one
+            s.up(0 if release else 2)
         with watch_machine(h, stretches):
             try:
                 with crowd:
@@ -411,6 +412,6 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         c.equal('every placement had files', {v.replication for v in h.volumes if v.copies and v.copies[0].content}, set(placements))
         c.equal('all end well', s.end(), {})
-        counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes)}.items()))
+        counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills}.items()))
         say(f'seed {seed}, time limits times {h.stretch:.1f}: {counts}')
         return counts
