@@ -14,6 +14,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/tls/seats.h"
+#include "net/tls/tls.h"
 
 struct process {
     const struct config *config;
@@ -146,6 +148,11 @@ static void say_hello(const struct config *c, bool with_master, bool with_volume
         log_info("-ip is %s: other machines cannot reach this node", c->common.ip);
 }
 
+static bool serves_tls(void)
+{
+    return tls_is_on(TLS_GRPC_MASTER) || tls_is_on(TLS_GRPC_VOLUME) || tls_is_on(TLS_HTTP_MASTER) || tls_is_on(TLS_HTTP_VOLUME);
+}
+
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
 {
     struct process p = {.config = c, .metrics_lock = PTHREAD_MUTEX_INITIALIZER};
@@ -166,6 +173,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     master_started = rc == 0 && with_master;
     if (rc == 0 && with_volume)
         rc = start_volume(&p);
+    if (rc == 0 && serves_tls())
+        rc = seats_start();
     if (rc == 0)
         rc = daemon_started(p.daemon);
     if (rc == 0) {
@@ -174,6 +183,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     } else if (!log_had_error()) { /* else the line with the cause is to be the last one */
         log_error("cannot start: %s", dfs_err_text(rc));
     }
+    seats_stop();
     show_metrics_of(&p, NULL);
     volume_server_free(p.volume);
     if (master_started) {

@@ -43,11 +43,6 @@ void sock_drop(int fd)
     CALL(close, fd);
 }
 
-void sock_cut(int fd)
-{
-    shutdown(fd, SHUT_RDWR);
-}
-
 /* For a caller that wants to know why. */
 static int drop_failed(int fd)
 {
@@ -88,6 +83,12 @@ int sock_name(int fd, struct sockaddr_storage *out)
 {
     socklen_t len = sizeof *out;
     return getsockname(fd, (struct sockaddr *)out, &len);
+}
+
+int sock_other_name(int fd, struct sockaddr_storage *out)
+{
+    socklen_t len = sizeof *out;
+    return getpeername(fd, (struct sockaddr *)out, &len);
 }
 
 /* ---- on a loop ---- */
@@ -158,7 +159,7 @@ const char *sock_other_address(struct sock *s, char out[SOCK_ADDRESS_TEXT_MAX])
 {
     struct sockaddr_storage other;
     socklen_t len = sizeof other;
-    if (getpeername(s->fd, (struct sockaddr *)&other, &len) == -1)
+    if (sock_other_name(s->fd, &other) == -1)
         return "?";
     return getnameinfo((struct sockaddr *)&other, len, out, SOCK_ADDRESS_TEXT_MAX, NULL, 0, NI_NUMERICHOST) == 0 ? out : "?";
 }
@@ -237,7 +238,8 @@ static ssize_t __attribute__((noinline)) send_copy(struct sock *s, int file, off
 {
     char buf[COPY_BYTES];
     ssize_t got = RETRY_EINTR(pread(file, buf, n < sizeof buf ? n : sizeof buf, pos));
-    return got > 0 ? sock_send(s, buf, (size_t)got) : got;
+    struct iovec iov = {buf, (size_t)got};
+    return got > 0 ? sock_sendv(s, &iov, 1, iov.iov_len < n) : got;
 }
 
 ssize_t sock_send_file(struct sock *s, int file, uint64_t pos, size_t n)

@@ -55,12 +55,11 @@ int sock_listen(const struct sockaddr *at, socklen_t at_len, int backlog);
 int sock_accept(int listening, struct sockaddr_storage *peer);
 /* Begins to connect, with TCP_NODELAY.  When it can send it is connected, or sock_connect_error() says why not. */
 int sock_connect(const struct sockaddr *to, socklen_t to_len);
-/* Its own address. */
+/* Its own address, and that of the other end. */
 int sock_name(int fd, struct sockaddr_storage *out);
+int sock_other_name(int fd, struct sockaddr_storage *out);
 /* Closes one that no struct sock has. */
 void sock_drop(int fd);
-/* Ends both directions and leaves the descriptor open: whoever waits for it wakes up. */
-void sock_cut(int fd);
 
 /* ---- on a loop ---- */
 

@@ -1,9 +1,17 @@
 #include "net/sys/thread.h"
 
+#include <sched.h>
 #include <signal.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+
+#define GIVE_WAY_NICE 5 /* a quarter of a core that one other thread wants */
+/* Since Linux 6.12 a thread that wakes up may interrupt one whose slice is longer; the usual one has up to 3 ms. */
+#define GIVE_WAY_SLICE_NS 4000000u
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {
@@ -16,6 +24,21 @@ int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
     int err = pthread_create(out, NULL, main, arg);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return err == 0 ? 0 : DFS_ENOTHREAD;
+}
+
+void thread_give_way(void)
+{
+    /* The kernel's struct sched_attr, which older C libraries lack. */
+    struct {
+        uint32_t size, policy;
+        uint64_t flags;
+        int32_t nice;
+        uint32_t priority;
+        uint64_t runtime_ns, deadline_ns, period_ns;
+    } attr = {.size = sizeof attr, .policy = SCHED_BATCH, .runtime_ns = GIVE_WAY_SLICE_NS};
+
+    attr.nice = getpriority(PRIO_PROCESS, 0) + GIVE_WAY_NICE; /* in Linux, of this thread */
+    (void)syscall(SYS_sched_setattr, 0, &attr, 0);
 }
 
 struct timespec thread_deadline(uint64_t ms)

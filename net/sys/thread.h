@@ -8,6 +8,9 @@
 /* Starts a thread with all signals blocked except those of a fault of its own (SIGSEGV and the like): if these were blocked, the
  * process would end before the handler of a debugger or a sanitizer can say where it was.  DFS_ENOTHREAD. */
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg);
+/* From now on the calling thread has a small share of a core that others want, and interrupts nobody when it wakes up.  It still
+ * gets on, so it may take locks that they need.  Where the system refuses, nothing changes. */
+void thread_give_way(void);
 
 /* The moment so many ms from now, for thread_wait(). */
 struct timespec thread_deadline(uint64_t ms);

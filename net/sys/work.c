@@ -31,7 +31,7 @@ struct work_pool {
     pthread_mutex_t lock;
     struct work_queue normal, privileged;
     bool normal_turn; /* which queue a general thread takes from when both have work */
-    bool stop;
+    bool stop, gives_way;
     struct worker *idle_general, *idle_privileged;
     uint32_t pending;
     char name[16];
@@ -128,6 +128,8 @@ static void *worker_main(void *arg)
     struct worker *self = arg;
     struct work_pool *pool = self->pool;
     pthread_setname_np(pthread_self(), pool->name);
+    if (pool->gives_way)
+        thread_give_way();
 
     pthread_mutex_lock(&pool->lock);
     for (;;) {
@@ -146,7 +148,7 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-int work_pool_new(const char *name, uint32_t threads, struct work_pool **out)
+static int pool_new(const char *name, uint32_t threads, bool gives_way, struct work_pool **out)
 {
     CHECK(threads >= 1);
     struct work_pool *pool = calloc(1, sizeof *pool + threads * sizeof pool->worker[0]);
@@ -157,6 +159,7 @@ int work_pool_new(const char *name, uint32_t threads, struct work_pool **out)
     queue_init(&pool->privileged);
     snprintf(pool->name, sizeof pool->name, "%s", name);
     pool->threads = threads;
+    pool->gives_way = gives_way;
 
     uint32_t share = threads < 2 ? 0 : threads < 4 ? 1 : threads / 4;
     for (uint32_t i = 0; i < threads; i++) {
@@ -174,6 +177,16 @@ int work_pool_new(const char *name, uint32_t threads, struct work_pool **out)
     }
     *out = pool;
     return 0;
+}
+
+int work_pool_new(const char *name, uint32_t threads, struct work_pool **out)
+{
+    return pool_new(name, threads, false, out);
+}
+
+int work_pool_new_giving_way(const char *name, uint32_t threads, struct work_pool **out)
+{
+    return pool_new(name, threads, true, out);
 }
 
 void work_submit(struct work_pool *pool, struct work *w)

@@ -1,43 +1,208 @@
+/* Addresses are counted in a table of fixed size, by a hash with a secret: those that meet in a row share one ration. */
 #include "net/tls/seats.h"
 
+#include <netinet/in.h>
 #include <pthread.h>
+#include <string.h>
+#include <sys/sysinfo.h>
 
 #include "net/sys/clock.h"
-#include "net/sys/sock.h"
+#include "net/sys/rand.h"
 
-#define SEATS 512u
-#define FAIR_MS 2000u
+#define SOURCES 2048u
+#define THREADS_MAX 16u /* of each pool */
+#define RATION_MS 1000u
+
+struct seat_source {
+    TAILQ_ENTRY(seat_source) entry; /* in the line, while any of it waits */
+    LIST_HEAD(, seat) waiting;      /* the newest first: it is the least likely to have given up */
+    uint64_t period_end_ms;
+    uint32_t taken, asked, asked_before; /* the last two: in this period, and in the one just before */
+};
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static TAILQ_HEAD(, seat) sitting = TAILQ_HEAD_INITIALIZER(sitting); /* oldest first */
-static uint32_t taken;                                               /* with those that are cut off and have not left yet */
+static TAILQ_HEAD(, seat_source) line = TAILQ_HEAD_INITIALIZER(line);
+static struct seat_source sources[SOURCES];
+static struct work_pool *prompt_pool, *crowd_pool; /* both or none */
+static uint64_t secret;
+static uint32_t taken;
 
-bool seat_take(struct seat *s, int fd)
+/* ---- threads ---- */
+
+static void replace_pools(struct work_pool *prompt, struct work_pool *crowd)
 {
     pthread_mutex_lock(&lock);
-    uint64_t now_ms = clock_mono_ms();
-    struct seat *oldest = TAILQ_FIRST(&sitting);
-    bool room = taken < SEATS;
-    if (room) {
-        *s = (struct seat){.since_ms = now_ms, .fd = fd, .state = SEAT_TAKEN};
-        TAILQ_INSERT_TAIL(&sitting, s, entry);
-        taken++;
-    } else if (oldest != NULL && now_ms - oldest->since_ms >= FAIR_MS) {
-        TAILQ_REMOVE(&sitting, oldest, entry);
-        oldest->state = SEAT_CUT_OFF;
-        sock_cut(oldest->fd); /* its own thread notices, and leaves */
-    }
+    struct work_pool *old_prompt = prompt_pool, *old_crowd = crowd_pool;
+    prompt_pool = prompt;
+    crowd_pool = crowd;
+    secret = rand_u64();
     pthread_mutex_unlock(&lock);
-    return room;
+    work_pool_free(old_prompt);
+    work_pool_free(old_crowd);
+}
+
+int seats_start(void)
+{
+    uint32_t half = ((uint32_t)get_nprocs() + 1) / 2, threads = half < THREADS_MAX ? half : THREADS_MAX;
+    struct work_pool *prompt = NULL, *crowd = NULL;
+
+    int rc = work_pool_new("tls-hello", threads, &prompt);
+    if (rc == 0)
+        rc = work_pool_new_giving_way("tls-crowd", threads, &crowd);
+    if (rc == 0)
+        replace_pools(prompt, crowd);
+    else
+        work_pool_free(prompt);
+    return rc;
+}
+
+void seats_stop(void)
+{
+    replace_pools(NULL, NULL);
+}
+
+static void submit_locked(struct seat *s)
+{
+    s->step->privileged = true; /* so that all threads of the pool take it */
+    work_submit(s->in_crowd ? crowd_pool : prompt_pool, s->step);
+}
+
+/* ---- addresses ---- */
+
+/* Of IPv6 the first 64 bits count: one machine may have all that begin so. */
+static uint64_t number_of(const struct sockaddr_storage *client)
+{
+    const struct in6_addr *v6 = &((const struct sockaddr_in6 *)client)->sin6_addr;
+    uint64_t network;
+
+    if (client->ss_family != AF_INET6)
+        return ((const struct sockaddr_in *)client)->sin_addr.s_addr;
+    memcpy(&network, v6, sizeof network);
+    return IN6_IS_ADDR_V4MAPPED(v6) ? v6->s6_addr32[3] : network;
+}
+
+static bool counts_as_crowd_locked(struct seat_source *from)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms >= from->period_end_ms) {
+        from->asked_before = now_ms - from->period_end_ms < RATION_MS ? from->asked : 0;
+        from->asked = 0;
+        from->period_end_ms = now_ms + RATION_MS;
+    }
+    from->asked++;
+    return from->asked > SEATS_RATION || from->asked_before > SEATS_RATION || from->taken >= SEATS_RATION;
+}
+
+void seat_init(struct seat *s, const struct sockaddr_storage *client, struct work *step)
+{
+    pthread_mutex_lock(&lock);
+    struct seat_source *from = &sources[rand_mix64(number_of(client) ^ secret) % SOURCES];
+    *s = (struct seat){.source = from, .step = step, .in_crowd = counts_as_crowd_locked(from)};
+    pthread_mutex_unlock(&lock);
+}
+
+/* ---- the line ---- */
+
+static bool has_room_locked(const struct seat_source *from)
+{
+    return taken < (from->taken < SEATS_RATION ? SEATS : SEATS_FOR_CROWDS);
+}
+
+static void sit_down_locked(struct seat *s)
+{
+    s->state = SEAT_TAKEN;
+    s->source->taken++;
+    taken++;
+}
+
+static void join_line_locked(struct seat *s)
+{
+    if (LIST_EMPTY(&s->source->waiting))
+        TAILQ_INSERT_TAIL(&line, s->source, entry);
+    LIST_INSERT_HEAD(&s->source->waiting, s, entry);
+    s->state = SEAT_AWAITED;
+}
+
+/* The rest of its address goes to the back. */
+static void leave_line_locked(struct seat *s)
+{
+    LIST_REMOVE(s, entry);
+    TAILQ_REMOVE(&line, s->source, entry);
+    if (!LIST_EMPTY(&s->source->waiting))
+        TAILQ_INSERT_TAIL(&line, s->source, entry);
+    s->state = SEAT_NONE;
+}
+
+/* The first of those with the fewest seats; NULL: nobody waits. */
+static struct seat_source *next_in_line_locked(void)
+{
+    struct seat_source *best = TAILQ_FIRST(&line);
+
+    for (struct seat_source *from = best; from != NULL && best->taken > 0; from = TAILQ_NEXT(from, entry))
+        if (from->taken < best->taken)
+            best = from;
+    return best;
+}
+
+static void call_next_locked(void)
+{
+    struct seat_source *from = next_in_line_locked();
+
+    if (from == NULL || prompt_pool == NULL || !has_room_locked(from))
+        return;
+    struct seat *s = LIST_FIRST(&from->waiting);
+    leave_line_locked(s);
+    sit_down_locked(s);
+    submit_locked(s);
+}
+
+/* ---- a seat ---- */
+
+enum seat_turn seat_step(struct seat *s)
+{
+    enum seat_turn turn = SEAT_SUBMITTED;
+
+    pthread_mutex_lock(&lock);
+    if (s->state == SEAT_NONE && has_room_locked(s->source))
+        sit_down_locked(s);
+    if (prompt_pool == NULL)
+        turn = s->state == SEAT_TAKEN ? SEAT_RUN_HERE : SEAT_REFUSED;
+    else if (s->state == SEAT_TAKEN)
+        submit_locked(s);
+    else
+        join_line_locked(s);
+    pthread_mutex_unlock(&lock);
+    return turn;
+}
+
+bool seat_withdraw(struct seat *s)
+{
+    pthread_mutex_lock(&lock);
+    bool waited = s->state == SEAT_AWAITED;
+    if (waited)
+        leave_line_locked(s);
+    pthread_mutex_unlock(&lock);
+    return waited;
+}
+
+bool seat_is_wanted(const struct seat *s)
+{
+    pthread_mutex_lock(&lock);
+    const struct seat_source *from = next_in_line_locked();
+    bool wanted = s->state == SEAT_TAKEN && from != NULL && from->taken <= s->source->taken;
+    pthread_mutex_unlock(&lock);
+    return wanted;
 }
 
 void seat_leave(struct seat *s)
 {
     pthread_mutex_lock(&lock);
-    if (s->state == SEAT_TAKEN)
-        TAILQ_REMOVE(&sitting, s, entry);
-    if (s->state != SEAT_NONE)
+    if (s->state == SEAT_TAKEN) {
+        s->state = SEAT_NONE;
+        s->source->taken--;
         taken--;
-    s->state = SEAT_NONE;
+        call_next_locked();
+    }
     pthread_mutex_unlock(&lock);
 }

@@ -1,13 +1,18 @@
 /* One TLS connection, as a layer of its owner's struct sock.
  *
  * The session waits on the wire, drives the handshake itself, and wakes the owner by its events: no code of the owner runs inside.
- * OpenSSL's queue of errors is empty between calls, as SSL_get_error() demands: whoever meets a failure empties it. */
+ * OpenSSL's queue of errors is empty between calls, as SSL_get_error() demands: whoever meets a failure empties it.
+ *
+ * A server does the steps of a handshake on other threads (seats.h).  While a step is `away`, the loop leaves ssl, context, outcome
+ * and the wire's bytes alone, and a session that breaks or is closed keeps them and its descriptor until the step is back. */
 #include "net/tls/tls.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/bytes.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -19,13 +24,13 @@
 #define RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
 #define SEND_BYTES_MAX (16 * RECORD_BYTES) /* of one call */
 #define SPARE_RECEIVES 2u                  /* of one call, beyond those that its bytes need */
+#define LARGE_HELD_MAX 64u                 /* while a process holds so many writes of several records, it gathers none */
 #define HANDSHAKE_MS 10000u
-#define SEAT_RETRY_MS 250u
+#define FAIR_MS 2000u /* that a client may keep us waiting on a seat that another one wants */
 #define LOG_EVERY_MS 5000u
 
 enum phase {
     AWAITING_WIRE, /* the client's first byte, or the end of connecting; costs no memory of OpenSSL's */
-    AWAITING_SEAT,
     SHAKING_HANDS,
     OPEN,
     BROKEN,
@@ -33,32 +38,44 @@ enum phase {
 
 enum direction { IN, OUT };
 
-/* A record that is encrypted and that the socket did not take whole.  Its bytes do not count as sent before it has, so nothing is
- * lost by a close: the owner offers them again. */
-struct held_record {
+/* A write that OpenSSL has begun and that the socket did not take whole.  Its bytes do not count as sent before it has, so nothing
+ * is lost by a close: the owner offers them again. */
+struct held_write {
     size_t n, counted;
-    bool sent;
+    bool encrypted;
     char bytes[];
+};
+
+/* What a call of OpenSSL came to. */
+struct outcome {
+    int error;            /* 0, EAGAIN, or the errno that breaks the session */
+    enum direction needs; /* EAGAIN: of the wire, before the call is repeated */
 };
 
 struct session {
     struct sock_layer layer;
-    struct sock *owner;
+    struct sock *owner; /* NULL: it has closed */
     struct tls_wire wire;
     struct event timer; /* before OPEN the time limit; then it wakes the owner for what the wire does not show */
     struct seat seat;
+    struct work step;
+    struct outcome outcome; /* of the step */
+    atomic_bool given_up;   /* a step that has not begun is of no use */
     struct tls_context *context;
     SSL *ssl;
-    struct held_record *held;
+    struct held_write *held;
     uint64_t deadline_ms;
+    uint64_t client_turn_ms, client_took_ms; /* since when the handshake waits for the client; how long it has before */
     enum tls_use use;
     enum phase phase;
     enum direction handshake_needs, recv_needs, send_needs;
     int error;     /* BROKEN: the errno of every call */
     bool buffered; /* a receive may have a result although the socket is empty */
-    bool server, certified, said_goodbye;
+    bool server, away, certified, said_goodbye;
     char host[]; /* of a client's server */
 };
+
+static atomic_uint large_held;
 
 static struct session *session_of(struct sock_layer *layer)
 {
@@ -83,7 +100,7 @@ static bool waits_for(const struct session *s, enum direction d)
 {
     if (s->phase == OPEN)
         return (s->owner->waits_recv && s->recv_needs == d) || (s->owner->waits_send && s->send_needs == d);
-    return (s->phase == AWAITING_WIRE || s->phase == SHAKING_HANDS) && s->handshake_needs == d;
+    return s->phase < OPEN && !s->away && s->handshake_needs == d;
 }
 
 static bool has_news(const struct session *s)
@@ -109,16 +126,40 @@ static void wake_owner(struct session *s, bool recv, bool send)
 
 /* ---- failing ---- */
 
-static void set_broken(struct session *s, int err)
+static void release_ssl(struct session *s)
 {
-    if (s->phase == AWAITING_SEAT || s->phase == SHAKING_HANDS)
-        tls_count_handshake(TLS_FAILED);
-    s->phase = BROKEN;
-    s->error = err;
     ossl.SSL_free(s->ssl);
     s->ssl = NULL;
     ossl.ERR_clear_error();
     seat_leave(&s->seat);
+}
+
+static void set_broken(struct session *s, int err)
+{
+    if (s->phase == SHAKING_HANDS)
+        tls_count_handshake(TLS_FAILED);
+    s->phase = BROKEN;
+    s->error = err;
+    s->given_up = true;
+    s->away = s->away && !seat_withdraw(&s->seat);
+    if (!s->away)
+        release_ssl(s);
+}
+
+static void release_held(struct session *s)
+{
+    if (s->held != NULL && s->held->n > RECORD_BYTES)
+        large_held--;
+    free(s->held);
+    s->held = NULL;
+}
+
+static void session_free(struct session *s, bool reset)
+{
+    tls_context_give_back(s->context);
+    tls_wire_close(&s->wire, reset);
+    release_held(s);
+    free(s);
 }
 
 static void keep_waiting(struct session *s)
@@ -158,20 +199,25 @@ static void tell_failure(struct session *s, int reason)
         (void)sock_send(&s->wire.sock, plain, sizeof plain - 1);
 }
 
-/* A call of OpenSSL has returned rc without success.  True: it is to be repeated when the wire is ready for *needs. */
-static bool must_wait(struct session *s, int rc, enum direction *needs)
+/* A call of OpenSSL has returned rc without success, on this thread. */
+static struct outcome outcome_of(struct session *s, int rc)
 {
     int kind = ossl.SSL_get_error(s->ssl, rc);
 
-    if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE) {
-        *needs = kind == SSL_ERROR_WANT_READ ? IN : OUT;
-        return true;
-    }
+    if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE)
+        return (struct outcome){EAGAIN, kind == SSL_ERROR_WANT_READ ? IN : OUT};
     bool refused = kind == SSL_ERROR_SSL && !s->wire.ended;
     if (refused)
         tell_failure(s, ERR_GET_REASON(ossl.ERR_peek_last_error()));
-    set_broken(s, refused ? EPROTO : ECONNRESET);
-    return false;
+    return (struct outcome){.error = refused ? EPROTO : ECONNRESET};
+}
+
+static void wait_or_break(struct session *s, struct outcome o, enum direction *needs)
+{
+    if (o.error == EAGAIN)
+        *needs = o.needs;
+    else
+        set_broken(s, o.error);
 }
 
 /* The end of an owner's call that has moved n bytes. */
@@ -183,15 +229,29 @@ static ssize_t result(struct session *s, size_t n)
 
 /* ---- the handshake ---- */
 
-static void shake_hands(struct session *s)
+static bool make_ssl(struct session *s)
 {
-    s->wire.receives_left = SPARE_RECEIVES;
-    int rc = ossl.SSL_do_handshake(s->ssl);
-    if (rc != 1) {
-        (void)must_wait(s, rc, &s->handshake_needs);
-        return;
+    s->context = tls_context_take(s->use);
+    s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
+    return s->ssl != NULL && tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && tls_kernel_has_it());
+}
+
+/* Any thread. */
+static void run_step(struct work *step)
+{
+    struct session *s = CONTAINER_OF(step, struct session, step);
+
+    s->outcome = (struct outcome){.error = ENOMEM};
+    if (!s->given_up && (s->ssl != NULL || make_ssl(s))) {
+        s->wire.receives_left = SPARE_RECEIVES;
+        int rc = ossl.SSL_do_handshake(s->ssl);
+        s->outcome = rc == 1 ? (struct outcome){0} : outcome_of(s, rc);
     }
     ossl.ERR_clear_error();
+}
+
+static void set_open(struct session *s)
+{
     seat_leave(&s->seat);
     event_del(&s->timer);
     s->phase = OPEN;
@@ -201,37 +261,80 @@ static void shake_hands(struct session *s)
     tls_count_handshake(s->layer.passes_sends ? TLS_BY_KERNEL : TLS_BY_LIBRARY);
 }
 
-/* 0, or an errno. */
-static int begin_handshake(struct session *s)
+/* Breaks a handshake whose time is over, or sets the timer for the next look.  Time that steps are away is not the client's. */
+static void watch_time(struct session *s)
 {
-    uint64_t now_ms = clock_mono_ms();
+    uint64_t now_ms = clock_mono_ms(), left_ms = s->deadline_ms - now_ms;
+    bool sits = s->server && s->phase == SHAKING_HANDS && !s->away;
+    uint64_t took_ms = s->client_took_ms + now_ms - s->client_turn_ms;
+    uint64_t look_ms = took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2;
 
-    if (now_ms >= s->deadline_ms)
-        return ETIMEDOUT;
-    if (s->server && !seat_take(&s->seat, s->wire.sock.fd)) {
-        s->phase = AWAITING_SEAT;
-        return set_timer(s, SEAT_RETRY_MS) ? 0 : ENOMEM;
-    }
-    s->phase = SHAKING_HANDS;
-    s->context = tls_context_take(s->use);
-    s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
-    if (s->ssl == NULL || !tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && tls_kernel_has_it()) ||
-        !set_timer(s, s->deadline_ms - now_ms))
-        return ENOMEM;
-    shake_hands(s);
-    return 0;
+    if (now_ms >= s->deadline_ms || (sits && took_ms >= FAIR_MS && seat_is_wanted(&s->seat)))
+        set_broken(s, ETIMEDOUT);
+    else if (!set_timer(s, sits ? min_u64(look_ms, left_ms) : left_ms))
+        set_broken(s, ENOMEM);
 }
 
-static void try_to_begin(struct session *s)
+static void end_step(struct session *s)
 {
+    s->client_turn_ms = clock_mono_ms();
+    if (s->outcome.error == 0)
+        set_open(s);
+    else
+        wait_or_break(s, s->outcome, &s->handshake_needs);
+    if (s->phase == SHAKING_HANDS)
+        watch_time(s);
+}
+
+static void on_step_back(struct work *step)
+{
+    struct session *s = CONTAINER_OF(step, struct session, step);
+
+    s->away = false;
+    if (s->phase == BROKEN)
+        release_ssl(s);
+    else
+        end_step(s);
+    if (s->owner != NULL)
+        keep_waiting(s);
+    else
+        session_free(s, false);
+}
+
+static void shake_hands(struct session *s)
+{
+    s->client_took_ms += clock_mono_ms() - s->client_turn_ms;
+    switch (s->server ? seat_step(&s->seat) : SEAT_RUN_HERE) {
+    case SEAT_SUBMITTED:
+        s->away = true;
+        break;
+    case SEAT_RUN_HERE:
+        run_step(&s->step);
+        end_step(s);
+        break;
+    case SEAT_REFUSED:
+        set_broken(s, ECONNREFUSED);
+        break;
+    }
+}
+
+static void begin_handshake(struct session *s)
+{
+    struct sockaddr_storage client = {0};
     int err = sock_connect_error(&s->wire.sock);
 
-    if (err == 0 && s->server && sock_peek(&s->wire.sock) == 0)
+    if (err == 0 && s->server && (sock_peek(&s->wire.sock) == 0 || sock_other_name(s->wire.sock.fd, &client) == -1))
         err = ECONNRESET; /* it has only looked whether the port is open */
-    if (err == 0)
-        err = begin_handshake(s);
-    if (err != 0)
+    if (err != 0) {
         set_broken(s, err);
+        return;
+    }
+    s->phase = SHAKING_HANDS;
+    s->client_turn_ms = clock_mono_ms();
+    s->step = (struct work){.loop = loop_current(), .run = run_step, .done = on_step_back};
+    if (s->server)
+        seat_init(&s->seat, &client, &s->step);
+    shake_hands(s);
 }
 
 static void on_wire(evutil_socket_t fd, short what, void *arg)
@@ -245,8 +348,8 @@ static void on_wire(evutil_socket_t fd, short what, void *arg)
         return;
     }
     if (s->phase == AWAITING_WIRE)
-        try_to_begin(s);
-    else if (s->phase == SHAKING_HANDS)
+        begin_handshake(s);
+    else if (s->phase == SHAKING_HANDS && !s->away)
         shake_hands(s);
     keep_waiting(s);
 }
@@ -256,10 +359,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     struct session *s = arg;
 
     (void)fd, (void)what;
-    if (s->phase == AWAITING_SEAT)
-        try_to_begin(s);
-    else if (s->phase < OPEN)
-        set_broken(s, ETIMEDOUT);
+    if (s->phase < OPEN)
+        watch_time(s);
     else if (has_news(s))
         wake_owner(s, true, s->phase == BROKEN);
     keep_waiting(s);
@@ -276,6 +377,8 @@ static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
 {
     size_t got = 0;
 
+    if (s->phase != OPEN)
+        return result(s, 0);
     s->wire.receives_left = n / RECORD_BYTES + SPARE_RECEIVES;
     s->recv_needs = IN;
     s->send_needs = OUT; /* what a send waited for may be taken off the wire now */
@@ -290,7 +393,7 @@ static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
             return (ssize_t)got;
         } else {
             s->buffered = false;
-            (void)must_wait(s, 0, &s->recv_needs);
+            wait_or_break(s, outcome_of(s, 0), &s->recv_needs);
             break;
         }
     }
@@ -312,7 +415,7 @@ static ssize_t session_recv(struct sock_layer *layer, void *buf, size_t n, int f
 /* ---- sending ---- */
 
 /* n bytes of the pieces, from `skip` on, in one place: where they are if one piece has them all, else in room. */
-static const char *gather(const struct iovec *iov, size_t skip, size_t n, char *room)
+static const char *in_one_place(const struct iovec *iov, size_t skip, size_t n, char *room)
 {
     for (; skip >= iov->iov_len; iov++)
         skip -= iov->iov_len;
@@ -327,17 +430,33 @@ static const char *gather(const struct iovec *iov, size_t skip, size_t n, char *
     return room;
 }
 
-static bool write_record(struct session *s, const char *p, size_t n, bool more)
+/* How many of the n bytes from `skip` on go into one write: several records only when they lie in one piece. */
+static size_t portion(const struct session *s, const struct iovec *iov, size_t skip, size_t n)
+{
+    if (s->held != NULL)
+        return min_u64(min_u64(n, s->held->n - s->held->counted), RECORD_BYTES);
+    if (n <= RECORD_BYTES || large_held >= LARGE_HELD_MAX)
+        return min_u64(n, RECORD_BYTES);
+    for (; skip >= iov->iov_len; iov++)
+        skip -= iov->iov_len;
+    size_t run = min_u64(iov->iov_len - skip, TLS_GATHER_BYTES);
+    if (run < RECORD_BYTES)
+        return RECORD_BYTES;
+    return n <= run ? n : run - run % RECORD_BYTES;
+}
+
+static bool write_records(struct session *s, const char *p, size_t n, bool more)
 {
     size_t written;
 
     s->send_needs = OUT;
     s->wire.receives_left = SPARE_RECEIVES;
     s->wire.more = more;
-    int rc = ossl.SSL_write_ex(s->ssl, p, n, &written);
+    bool gathers = n > RECORD_BYTES && s->held == NULL;
+    int rc = gathers ? tls_wire_write_gathered(&s->wire, s->ssl, p, n) : ossl.SSL_write_ex(s->ssl, p, n, &written);
     s->wire.more = false;
     if (rc != 1)
-        (void)must_wait(s, rc, &s->send_needs);
+        wait_or_break(s, outcome_of(s, rc), &s->send_needs);
     if (s->phase == OPEN && s->wire.receives_left != SPARE_RECEIVES)
         s->buffered = true;
     return rc == 1;
@@ -345,7 +464,9 @@ static bool write_record(struct session *s, const char *p, size_t n, bool more)
 
 static bool send_new(struct session *s, const char *p, size_t n, bool more)
 {
-    if (write_record(s, p, n, more))
+    bool encrypted = write_records(s, p, n, more);
+
+    if (encrypted && tls_wire_flush(&s->wire))
         return true;
     if (s->phase != OPEN)
         return false;
@@ -354,7 +475,8 @@ static bool send_new(struct session *s, const char *p, size_t n, bool more)
         set_broken(s, ENOMEM);
         return false;
     }
-    *s->held = (struct held_record){.n = n};
+    *s->held = (struct held_write){.n = n, .encrypted = encrypted};
+    large_held += n > RECORD_BYTES;
     memcpy(s->held->bytes, p, n);
     return false;
 }
@@ -362,20 +484,18 @@ static bool send_new(struct session *s, const char *p, size_t n, bool more)
 /* OpenSSL wants the very same call again, while the owner may offer the bytes in other portions. */
 static bool send_held(struct session *s, const char *p, size_t n)
 {
-    struct held_record *h = s->held;
+    struct held_write *h = s->held;
 
     if (memcmp(h->bytes + h->counted, p, n) != 0) {
         set_broken(s, EPROTO);
         return false;
     }
-    h->sent = h->sent || write_record(s, h->bytes, h->n, false);
-    if (!h->sent)
+    h->encrypted = h->encrypted || write_records(s, h->bytes, h->n, false);
+    if (!h->encrypted || !tls_wire_flush(&s->wire))
         return false;
     h->counted += n;
-    if (h->counted == h->n) {
-        free(h);
-        s->held = NULL;
-    }
+    if (h->counted == h->n)
+        release_held(s);
     return true;
 }
 
@@ -391,9 +511,8 @@ static ssize_t session_sendv(struct sock_layer *layer, const struct iovec *iov, 
         return 0;
     total = total < SEND_BYTES_MAX ? total : SEND_BYTES_MAX;
     while (s->phase == OPEN && done < total) {
-        size_t n = s->held != NULL ? s->held->n - s->held->counted : RECORD_BYTES;
-        n = n < total - done ? n : total - done;
-        const char *p = gather(iov, done, n, room);
+        size_t n = portion(s, iov, done, total - done);
+        const char *p = in_one_place(iov, done, n, room);
         if (!(s->held != NULL ? send_held(s, p, n) : send_new(s, p, n, more || done + n < total)))
             break;
         if (s->wire.send_errno != 0)
@@ -425,11 +544,10 @@ static void session_close(struct sock_layer *layer, bool reset)
     if (!reset)
         (void)say_goodbye(layer);
     set_broken(s, EBADF);
-    tls_context_give_back(s->context);
     event_del(&s->timer);
-    sock_close(&s->wire.sock, reset);
-    free(s->held);
-    free(s);
+    s->owner = NULL;
+    if (!s->away)
+        session_free(s, reset);
 }
 
 static bool session_new(struct sock *owner, enum tls_use use, bool server, const char *host)

@@ -2,6 +2,10 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define GATHER_ROOM (TLS_GATHER_BYTES + 4096) /* with the frames of the smallest records that a client can ask for */
 
 static BIO_METHOD *method;
 
@@ -21,21 +25,83 @@ static int wire_read(BIO *bio, char *buf, int n)
     return -1;
 }
 
+/* How many bytes are done with: after an error all are. */
+static size_t put(struct tls_wire *w, const char *p, size_t n)
+{
+    struct iovec iov = {(void *)(uintptr_t)p, n};
+
+    if (n == 0 || w->send_errno != 0)
+        return n;
+    ssize_t sent = sock_sendv(&w->sock, &iov, 1, w->more);
+    if (sent != -1)
+        return (size_t)sent;
+    if (errno == EAGAIN)
+        return 0;
+    w->send_errno = errno;
+    return n;
+}
+
+bool tls_wire_flush(struct tls_wire *w)
+{
+    if (w->records == NULL)
+        return true;
+    w->records_sent += put(w, w->records + w->records_sent, w->records_bytes - w->records_sent);
+    if (w->records_sent < w->records_bytes)
+        return false;
+    free(w->records);
+    w->records = NULL;
+    return true;
+}
+
+static size_t add_record(struct tls_wire *w, const char *p, size_t n)
+{
+    if (n > GATHER_ROOM - w->records_bytes)
+        return 0;
+    memcpy(w->records + w->records_bytes, p, n);
+    w->records_bytes += n;
+    return n;
+}
+
+static void keep_unsent(struct tls_wire *w, const char *p, size_t n)
+{
+    w->records = n > 0 ? malloc(n) : NULL;
+    w->records_sent = 0;
+    w->records_bytes = n;
+    if (w->records != NULL)
+        memcpy(w->records, p, n);
+    else if (n > 0)
+        w->send_errno = ENOMEM;
+}
+
+int tls_wire_write_gathered(struct tls_wire *w, SSL *ssl, const char *p, size_t n)
+{
+    char room[GATHER_ROOM];
+    size_t written;
+
+    w->records = room;
+    w->records_bytes = 0;
+    w->gathering = true;
+    int rc = ossl.SSL_write_ex(ssl, p, n, &written);
+    w->gathering = false;
+    size_t sent = put(w, room, w->records_bytes);
+    keep_unsent(w, room + sent, w->records_bytes - sent);
+    return rc;
+}
+
 static int wire_write(BIO *bio, const char *p, int n)
 {
     struct tls_wire *w = ossl.BIO_get_data(bio);
-    struct iovec iov = {(void *)(uintptr_t)p, (size_t)n};
+    size_t taken = 0;
 
     ossl.BIO_clear_retry_flags(bio);
-    ssize_t sent = w->send_errno == 0 ? sock_sendv(&w->sock, &iov, 1, w->more) : n;
-    if (sent != -1)
-        return (int)sent;
-    if (errno == EAGAIN) {
-        ossl.BIO_set_retry_write(bio);
-        return -1;
-    }
-    w->send_errno = errno;
-    return n;
+    if (w->gathering)
+        taken = add_record(w, p, (size_t)n);
+    else if (tls_wire_flush(w))
+        taken = put(w, p, (size_t)n);
+    if (taken > 0)
+        return (int)taken;
+    ossl.BIO_set_retry_write(bio);
+    return -1;
 }
 
 static long wire_control(BIO *bio, int command, long number, void *arg)
@@ -72,6 +138,13 @@ bool tls_wire_attach(struct tls_wire *w, SSL *ssl, bool offer_kernel)
     /* Only a socket of OpenSSL's own kind can pass keys to the kernel. */
     ossl.SSL_set_options(ssl, SSL_OP_ENABLE_KTLS);
     return ossl.SSL_set_wfd(ssl, w->sock.fd) == 1;
+}
+
+void tls_wire_close(struct tls_wire *w, bool reset)
+{
+    sock_close(&w->sock, reset);
+    free(w->records);
+    w->records = NULL;
 }
 
 bool tls_wire_kernel_sends(SSL *ssl)

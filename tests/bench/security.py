@@ -4,10 +4,12 @@
 With --results only its own section of that page is written anew.  Nothing fails because a machine is slow."""
 import argparse
 import base64
+import concurrent.futures
 import contextlib
 import hmac
 import json
 import os
+import signal
 import statistics
 import subprocess
 import time
@@ -16,13 +18,15 @@ import clients
 import report
 from masters import ratio_row, spread
 from report import Row
-from servers import ROOT, Running, Setup, rig, start_nginx
+from servers import ROOT, Running, Setup, ranges, rig, start_nginx
 
 from bad_clients import FULL, BadClients, bound_mb
+from cluster.release import COMMIT, released_program
 from tls_kit import BYTES, Site, exchange
 
 CIPHER = 'TLS_AES_128_GCM_SHA256'
-ROUNDS = 5
+ROUND_S = 0.17  # wrk looks every 0.1 s whether it is to end
+ROUNDS = 24
 FILES = 64
 HOLD_S = 5
 
@@ -34,31 +38,60 @@ def write_list(folder, lines):
     return path
 
 
-def whole(result):
-    if result['failed']:
-        raise RuntimeError(f'wrk: {result}')
-    return result
+def takes_sigint(pid):
+    with open(f'/proc/{pid}/status') as f:
+        return any(line.startswith('SigCgt') and int(line.split()[1], 16) >> (signal.SIGINT - 1) & 1 for line in f)
 
 
-def get_us(setup, server, names):
-    for seconds in (1, 10):  # a machine may stand still for the whole of a second
-        result = whole(clients.wrk(setup, server, 'get.lua', 16, seconds, [names]))
+@contextlib.contextmanager
+def load(url, connections, script, *arguments):
+    """wrk runs beside the block; afterwards the dict has what it measured.  The first argument is a file in a folder of the run."""
+    env, result = clients.wrk_env(os.path.dirname(arguments[0])), {}
+    with subprocess.Popen(clients.wrk_argv(script, url, connections, clients.LIMIT_S, arguments, threads=1), env={**os.environ, **env},
+                          stdout=subprocess.DEVNULL) as wrk:
+        try:
+            while wrk.poll() is None and not takes_sigint(wrk.pid):
+                time.sleep(0.002)
+            yield result
+        finally:
+            wrk.send_signal(signal.SIGINT)
+    if wrk.returncode == 0:
+        result.update(clients.wrk_result(env))
+    if not result or result['failed']:
+        raise RuntimeError(f'wrk: status {wrk.returncode}, {result}')
+
+
+def request_us(server, round_s, *script):
+    for seconds in (round_s, 4):  # a machine may stand still for a whole round
+        before = server.cpu_s()
+        with load(server.url, 16, *script) as result:
+            time.sleep(seconds)
         if result['n']:
-            return result['server_us']
+            return clients.per_request_us(server.cpu_s() - before, result['n'])
     raise RuntimeError(f'{server.kind} does not answer')
 
 
-def in_turns(setup, *servers_and_lists):
-    """For each server its us of CPU a GET, round by round.  Stops them."""
+def get_us(server, names):
+    # Handshakes must be a small part of a round.
+    return request_us(server, ROUND_S + 0.3 * server.url.startswith('https'), 'get.lua', names)
+
+
+def post_us(server, names):
+    ranges(server.process, names, 1)
+    return request_us(server, ROUND_S, 'post.lua', names, 1024)
+
+
+def in_turns(measure, rounds, *servers_and_lists):
+    """For each server its us of CPU a request, round by round, after one that warms up.  Stops them."""
     runs = [(server, names, []) for server, names in servers_and_lists]
     try:
-        for i in range(ROUNDS):
+        for i in range(1 + rounds):
             for server, names, figures in runs[::-1] if i % 2 else runs:
-                figures.append(get_us(setup, server, names))
+                figures.append(measure(server, names))
     finally:
         for server, _, _ in runs:
             server.stop()
-    return [figures for _, _, figures in runs]
+    return [figures[1:] for _, _, figures in runs]
 
 
 def token(key, fid):
@@ -69,21 +102,21 @@ def token(key, fid):
     return (signed + b'.' + text(hmac.digest(key.encode(), signed, 'sha256'))).decode()
 
 
-def store_with(dfs, read_key):
+def store_with(dfs, read_key=None, size=1024):
     folder = rig.temp_folder()
     key_file = os.path.join(folder, 'cluster.key')
     with open(os.open(key_file, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as f:
         f.write(os.urandom(32).hex() + '\n')
-    s = rig.Server(dfs, folder, env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
-    paths = [s.put(os.urandom(1024)) for _ in range(FILES)]
+    s = rig.Server(dfs, folder, ['-volume.max=60'],
+                   env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
+    paths = [s.put(os.urandom(size)) for _ in range(FILES)]
     if rig.get(f'http://{s.volume}{paths[0]}')[0] != (401 if read_key else 200):
         raise RuntimeError('the store does not ask for tokens as it was told to')
     return Running('dfs', s, f'http://{s.volume}'), write_list(folder, [f'{p} {token(read_key, p[1:])}' if read_key else p for p in paths])
 
 
 def token_row(setup):
-    setup.folder()
-    closed, opened = in_turns(setup, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs, None))
+    closed, opened = in_turns(get_us, 2 * ROUNDS, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs))
     return Row('CPU a GET of 1 KB: more with a token than without', 2, statistics.median(a - b for a, b in zip(closed, opened)),
                unit=' us', detail=f"{spread(closed, 'us')}, without {spread(opened, 'us')}")
 
@@ -100,17 +133,19 @@ def tls_row(setup, size, name, target):
                 nginx.stop()
                 raise RuntimeError(f'{server.kind} speaks {t.cipher()}')
     return ratio_row(f"CPU a GET of {name} over kept-alive TLS, dfs : nginx ({'with' if kernel else 'this kernel has no'} kernel TLS)", target,
-                     *in_turns(setup, (ours, names), (nginx, os.path.join(setup.data, 'list.txt'))))
+                     *in_turns(get_us, ROUNDS // 2, (ours, names), (nginx, os.path.join(setup.data, 'list.txt'))))
 
 
-@contextlib.contextmanager
-def honest_reader(site, server, names, results):
-    """Reads on two connections for HOLD_S, beside the block, and adds its p99 to results."""
-    env = clients.wrk_env(site.folder)
-    with subprocess.Popen(clients.wrk_argv('get.lua', f'https://{server.volume}', 2, HOLD_S, [names], threads=1), env={**os.environ, **env},
-                          stdout=subprocess.DEVNULL):
-        yield
-    results.append(whole(clients.wrk_result(env))['p99'])
+def release_rows(dfs):
+    return [ratio_row(f'without TLS and keys: CPU a {what}, now : before', 1.03,
+                      *in_turns(measure, ROUNDS, *(store_with(program, size=size) for program in (dfs, released_program()))))
+            for what, measure, size in (('GET of 1 KB', get_us, 1024), ('POST of 1 KB', post_us, 1024), ('GET of 1 MB', get_us, 1 << 20))]
+
+
+def when_idle(action):
+    """Runs it, and the threads that it starts, only on cores that nobody else wants."""
+    with concurrent.futures.ThreadPoolExecutor(1, initializer=os.sched_setscheduler, initargs=(0, os.SCHED_IDLE, os.sched_param(0))) as pool:
+        pool.submit(action).result()
 
 
 def timed_row(what, request):
@@ -120,27 +155,32 @@ def timed_row(what, request):
 
 
 def bad_client_rows(dfs):
-    site, p99 = Site(dfs), []
+    site = Site(dfs)
     s = site.server('-idleTimeout=600')  # the first must not be closed before the last has come
     paths, writer = [site.put(s.master, os.urandom(1024)) for _ in range(FILES)], site.client(s.volume)
     names, bad = write_list(site.folder, paths), BadClients(site, s, FULL)
     exchange(writer, paths[0])
-    with honest_reader(site, s, names, p99):
-        pass
-    with contextlib.ExitStack() as stack:
-        with honest_reader(site, s, names, p99):
-            stack.enter_context(bad)
-        newcomer = timed_row('a new connection and a GET, behind the stopped handshakes', lambda: site.ask(s.volume, paths[0]))
-        with honest_reader(site, s, names, p99):
-            held = len(os.listdir(f'/proc/{s.pid}/fd'))
+
+    def reader_beside(action):
+        with load(f'https://{s.volume}', 2, 'paced.lua', names) as result:
+            when_idle(action)
+        return result
+
+    def p99_row(what, r):
+        return Row(f"an honest reader's p99 while they {what} : quiet", 3, report.quotient(r['p99'] or None, quiet['p99']),
+                   detail=f"{r['p99']:.3f} ms : {quiet['p99']:.3f} ms; median {r['p50']:.3f} ms, {r['n']:,} reads")
+
+    quiet, arriving, beginning = map(reader_beside, (lambda: time.sleep(HOLD_S), bad.arrive, bad.begin))
+    with contextlib.closing(bad):
+        newcomer = timed_row('a new connection and a GET, beside the stopped handshakes', lambda: site.ask(s.volume, paths[0]))
+        holding = reader_beside(lambda: time.sleep(HOLD_S))
+        held = len(os.listdir(f'/proc/{s.pid}/fd'))
         write = timed_row('a PUT of 1 KB, beside the stopped uploads', lambda: exchange(writer, paths[0], 'PUT', os.urandom(1024), BYTES))
         memory = s.rss_mb()
     s.end()
-    quiet, arriving, holding = p99
     return [Row('bad clients: most memory', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open'),
-            *(Row(f"an honest reader's p99 while they {what} : quiet", 3, report.quotient(ms or None, quiet),
-                  detail=f'{ms:.3f} ms : {quiet:.3f} ms')
-              for what, ms in (('hold on', holding), ('shake hands, as fast as they can', arriving))), newcomer, write]
+            p99_row('shake hands, as fast as they can', arriving), p99_row('fill all their sockets', beginning), p99_row('hold on', holding),
+            newcomer, write]
 
 
 def main():
@@ -149,11 +189,17 @@ def main():
     a.add_argument('--results', default='')
     o = a.parse_args()
     setup = Setup(os.path.join(o.build, 'dfs'), o.build, 19400)
-    rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *bad_client_rows(setup.dfs)]
-    how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS} rounds in turns, with the least and the greatest; '
-           f'both servers speak {CIPHER}. The bad clients come together, over TLS: {FULL.drips:,} that drip a head, {FULL.handshakes:,} '
+    released_program()
+    rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *release_rows(setup.dfs),
+            *bad_client_rows(setup.dfs)]
+    how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS // 2} to {2 * ROUNDS} short rounds in turns, with '
+           f'the least and the greatest; dfs and nginx speak {CIPHER}. "Before" is the release of commit {COMMIT}. '
+           f'The bad clients come together, over TLS: {FULL.drips:,} that drip a head, {FULL.handshakes:,} '
            f'handshakes that stop half way, {FULL.readers} readers that stop in a file of {FULL.file_mb} MB, {FULL.floods} floods of headers, '
-           f'{FULL.uploads:,} uploads that stop, and a gzip of {FULL.gzip_mb} MB that is written and read.')
+           f'{FULL.uploads:,} uploads that stop, and a gzip of {FULL.gzip_mb} MB that is written and read. '
+           'Drips and handshakes go to the HTTP and gRPC ports of master and volume server, floods to both HTTP ports. '
+           'The bad clients stand for another machine: they have a loopback address of their own, and run only on idle cores (SCHED_IDLE). '
+           'The honest reader has two connections and pauses 1 ms before each read, so that it leaves them those cores.')
     text = '\n'.join([report.SECURITY_HEADING, '', report.machine_text(report.machine(setup.data)), '', how, '', *report.table_of(rows), ''])
     print(text)
     if o.results:

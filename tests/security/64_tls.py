@@ -18,13 +18,12 @@ import threading
 import beside  # noqa: F401
 from kit import Master, VolumeServer, form, preload, raw, run, run_case, wait_quiet
 from rig import PATIENCE_S, Checks, Server, arguments, free_port
-from tls_kit import BYTES, Site, exchange
+from tls_kit import BYTES, Site, exchange, speaks_grpc
 
 o = arguments(__doc__)
 c = Checks()
 rng = random.Random(64)
 RECORD = 16384
-H2_PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 
 
 def ends_well(*processes):
@@ -91,15 +90,6 @@ def bytes_arrive():
     status, text = upload(site, s.master, 'large')
     c.ok('chunks, by our own client', status == 0 and site.ask(s.volume, '/' + json.loads(text)[0]['fid']) == (200, files[large]), text)
     ends_well(s)
-
-
-def speaks_grpc(site, port, shows, protocol='h2'):
-    try:
-        with site.connect(f'127.0.0.1:{port}', site.context(shows, [protocol])) as t:
-            t.sendall(H2_PREFACE)
-            return t.recv(9) != b'' and t.selected_alpn_protocol() == 'h2'
-    except OSError:
-        return False
 
 
 def strangers():

@@ -3,13 +3,14 @@
 `make bench-security` has the full numbers, and the times.
 scale: asan
 """
+import contextlib
 import os
 
 import beside  # noqa: F401
 from bad_clients import SMALL, BadClients, bound_mb
 from kit import wait_quiet
 from rig import Checks, arguments
-from tls_kit import BYTES, Site, dial, exchange
+from tls_kit import BYTES, Site, dial, exchange, speaks_grpc
 
 o = arguments(__doc__)
 c = Checks()
@@ -25,13 +26,18 @@ def descriptors():
 
 
 before, silent = descriptors(), dial(s.volume)
-with bad:
+bad.arrive()
+bad.begin()
+with contextlib.closing(bad):
     c.equal('a kept connection is served', {exchange(honest, path) for _ in range(200)}, {(200, b'honest')})
     c.ok('a new one is served', wait_quiet(lambda: site.ask(s.volume, path) == (200, b'honest')))
+    c.ok('by the master too', wait_quiet(lambda: site.ask(s.master, '/dir/assign')[0] == 200))
+    c.ok('and by gRPC', wait_quiet(lambda: all(speaks_grpc(site, port, 'tls') for port in (s.mgrpc, s.vgrpc))))
     if o.scale == 'full':
         c.equal('one that never shakes hands is closed', silent.recv(1), b'')
         c.ok(f'memory: {s.rss_mb():.0f} MiB of {bound_mb(SMALL):.0f}', s.rss_mb() <= bound_mb(SMALL))
 c.ok('their connections are given back', wait_quiet(lambda: descriptors() < before + SMALL.readers), f'{descriptors()}, before {before}')
 c.equal('and the memory for uploads', exchange(honest, path, 'PUT', bad.noise * 2, BYTES)[0], 201)
-c.ok('the server ends in good order', s.end() == 0, s.log_text()[-6000:])
+bad.stop_half_way()
+c.ok('the server ends in good order, amid handshakes', s.end() == 0, s.log_text()[-6000:])
 c.done()

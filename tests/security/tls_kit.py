@@ -10,11 +10,12 @@ import subprocess
 from rig import PATIENCE_S, Server, temp_folder, wait_for
 
 BYTES = {'Content-Type': 'application/octet-stream'}
+H2_PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 
 
-def dial(addr):
+def dial(addr, source=None):
     host, port = addr.rsplit(':', 1)
-    return socket.create_connection((host, int(port)), PATIENCE_S)
+    return socket.create_connection((host, int(port)), PATIENCE_S, source and (source, 0))
 
 
 class Site:
@@ -76,6 +77,15 @@ class Site:
         if s.p.poll() is not None:
             raise RuntimeError(s.log_text())
         return s
+
+
+def speaks_grpc(site, port, shows, protocol='h2'):
+    try:
+        with site.connect(f'127.0.0.1:{port}', site.context(shows, [protocol])) as t:
+            t.sendall(H2_PREFACE)
+            return t.recv(9) != b'' and t.selected_alpn_protocol() == 'h2'
+    except OSError:
+        return False
 
 
 def exchange(client, path, method='GET', body=None, headers=None):
