@@ -95,7 +95,8 @@ struct volume_server {
     struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
     struct gate gate;
     struct cluster_key cluster_key;
-    struct work_pool *pool; /* inflating, compressing, resolving names, rendering status */
+    struct work_pool *pool; /* compressing, resolving names, rendering status */
+    struct work_pool *inflaters; /* what a few bytes of a client can make last for seconds; they give way to the loops */
     struct work_pool *images; /* waiting for the processes that scale pictures */
     struct server_metrics metrics;
     struct slow_requests slow;

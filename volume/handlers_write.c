@@ -141,11 +141,11 @@ void vs_write_request(struct http_req *r, struct bytes path)
 }
 
 /* ---- the work pool's part ---- */
-static void submit(struct write_op *op, void (*run)(struct work *w), void (*done)(struct work *w))
+static void submit(struct write_op *op, struct work_pool *pool, void (*run)(struct work *w), void (*done)(struct work *w))
 {
     http_req_hold(op->u.r);
     op->work = (struct work){.loop = op->u.l->loop, .privileged = op->u.replicate, .run = run, .done = done};
-    work_submit(op->u.l->server->pool, &op->work);
+    work_submit(pool, &op->work);
 }
 
 static struct write_op *op_of_work(struct work *w)
@@ -186,7 +186,7 @@ static void check_told(struct write_op *op, int rc)
     struct upload *u = &op->u;
     switch (rc) {
     case DFS_EAGAIN:
-        submit(op, run_check, done_check);
+        submit(op, u->replicate ? u->l->server->pool : u->l->server->inflaters, run_check, done_check);
         return;
     case 0:
         op->original_bytes = body_check_text_bytes(&op->check);
@@ -334,7 +334,7 @@ static void choose_compression(struct write_op *op)
     if (op->text == NULL)
         store_needle(op);
     else
-        submit(op, run_compress, done_compress);
+        submit(op, op->u.l->server->pool, run_compress, done_compress);
 }
 
 /* ---- chunk lists ---- */
@@ -380,7 +380,7 @@ static void check_manifest(struct write_op *op)
     if (op->why == NULL)
         reply_failed(op, DFS_ENOMEM);
     else
-        submit(op, run_manifest, done_manifest);
+        submit(op, op->u.l->server->pool, run_manifest, done_manifest);
 }
 
 static void body_complete(struct write_op *op)

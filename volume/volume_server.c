@@ -227,6 +227,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = work_pool_new("vs-work", s->o.loops < WORK_THREADS_MIN ? WORK_THREADS_MIN : s->o.loops, &s->pool);
     if (rc == 0)
+        rc = work_pool_new_giving_way("vs-inflate", s->o.loops, &s->inflaters);
+    if (rc == 0)
         rc = work_pool_new("vs-images", image_threads, &s->images);
     if (rc == 0)
         rc = fence_new(s->store, &s->fence);
@@ -565,7 +567,8 @@ static void close_doors(struct volume_server *s)
         work_pool_free(s->images);
     if (s->pool != NULL)
         work_pool_free(s->pool);
-    s->images = s->pool = NULL;
+    work_pool_free(s->inflaters);
+    s->images = s->pool = s->inflaters = NULL;
     if (s->store != NULL)
         store_stop(s->store);
     for (uint32_t i = 0; i < s->loop_count; i++) {

@@ -7,10 +7,12 @@
 #include "needle/err.h"
 #include "net/http/http_conn.h"
 #include "net/http/http_util.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
 #define SWEEP_MIN_MS 5u
 #define SWEEP_MAX_MS 1000u
+#define READY_STEP_NS 200000u
 
 /* ---- counting ---- */
 
@@ -112,19 +114,32 @@ static void choose_sweep(struct http_lane *lane)
 
 /* ---- taking turns ---- */
 
+static void post_ready(struct http_lane *lane)
+{
+    if (lane->ready_posted || lane->ready_first == NULL)
+        return;
+    lane->ready_posted = true;
+    loop_post(lane->loop, &lane->ready_msg);
+}
+
+/* Those that are ready now, for as long as a step may take: a small request does not wait for a turn of each large answer. */
 static void run_ready(struct loop_msg *msg)
 {
     struct http_lane *lane = CONTAINER_OF(msg, struct http_lane, ready_msg);
-    struct http_conn *c = lane->ready_first;
-    lane->ready_first = lane->ready_last = NULL;
-    lane->ready_posted = false;
-    while (c != NULL) {
-        struct http_conn *next = c->ready_next;
+    const struct http_conn *last = lane->ready_last;
+    uint64_t end_ns = clock_mono_ns() + READY_STEP_NS;
+    bool more;
+    do {
+        struct http_conn *c = lane->ready_first;
+        more = c != last;
+        lane->ready_first = c->ready_next;
+        if (lane->ready_first == NULL)
+            lane->ready_last = NULL;
         c->ready = false;
-        c->ready_next = NULL;
         conn_run(c);
-        c = next;
-    }
+    } while (more && clock_mono_ns() < end_ns);
+    lane->ready_posted = false;
+    post_ready(lane);
 }
 
 void lane_make_ready(struct http_conn *c)
@@ -139,10 +154,7 @@ void lane_make_ready(struct http_conn *c)
     else
         lane->ready_first = c;
     lane->ready_last = c;
-    if (!lane->ready_posted) {
-        lane->ready_posted = true;
-        loop_post(lane->loop, &lane->ready_msg);
-    }
+    post_ready(lane);
 }
 
 /* ---- free lists ---- */

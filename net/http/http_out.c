@@ -271,7 +271,7 @@ static enum sent send_file(struct http_conn *c, struct http_exchange *x, size_t 
 static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
 {
     struct exchange_out *o = &x->out;
-    size_t budget = SEND_BYTES_MAX;
+    size_t budget = c->sock.layer != NULL ? SENDFILE_BYTES_MAX : SEND_BYTES_MAX; /* encrypting takes its time */
     for (;;) {
         if (!o->has_piece && o->source_phase != SOURCE_ENDED) {
             enum flush f = next_piece(c, x);

@@ -10,8 +10,8 @@
 #include "needle/err.h"
 
 #define GIVE_WAY_NICE 5 /* a quarter of a core that one other thread wants */
-/* Since Linux 6.12 a thread that wakes up may interrupt one whose slice is longer; the usual one has up to 3 ms. */
-#define GIVE_WAY_SLICE_NS 4000000u
+/* A thread that wakes up may have to wait for the end of this one's slice.  The shortest there is; Linux heeds it since 6.12. */
+#define GIVE_WAY_SLICE_NS 100000u
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {

@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "net/tls/context.h"
 #include "net/tls/seats.h"
 #include "net/tls/setup.h"
@@ -267,7 +268,8 @@ static void watch_time(struct session *s)
     uint64_t now_ms = clock_mono_ms(), left_ms = s->deadline_ms - now_ms;
     bool sits = s->server && s->phase == SHAKING_HANDS && !s->away;
     uint64_t took_ms = s->client_took_ms + now_ms - s->client_turn_ms;
-    uint64_t look_ms = took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2;
+    /* Spread, so that clients that came together are not all closed in one step of the loop. */
+    uint64_t look_ms = (took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2) + rand_mix64((uintptr_t)s) % (FAIR_MS / 2);
 
     if (now_ms >= s->deadline_ms || (sits && took_ms >= FAIR_MS && seat_is_wanted(&s->seat)))
         set_broken(s, ETIMEDOUT);

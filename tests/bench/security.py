@@ -148,6 +148,12 @@ def when_idle(action):
         pool.submit(action).result()
 
 
+def compute():
+    end = time.monotonic() + HOLD_S / 2
+    while time.monotonic() < end:
+        pass
+
+
 def timed_row(what, request):
     began = time.monotonic()
     status, _ = request()
@@ -166,11 +172,11 @@ def bad_client_rows(dfs):
             when_idle(action)
         return result
 
-    def p99_row(what, r):
-        return Row(f"an honest reader's p99 while they {what} : quiet", 3, report.quotient(r['p99'] or None, quiet['p99']),
+    def p99_row(what, r, target=3):
+        return Row(f"an honest reader's p99 while they {what} : quiet", target, report.quotient(r['p99'] or None, quiet['p99']),
                    detail=f"{r['p99']:.3f} ms : {quiet['p99']:.3f} ms; median {r['p50']:.3f} ms, {r['n']:,} reads")
 
-    quiet, arriving, beginning = map(reader_beside, (lambda: time.sleep(HOLD_S), bad.arrive, bad.begin))
+    quiet, computing, arriving, beginning = map(reader_beside, (lambda: time.sleep(HOLD_S), compute, bad.arrive, bad.begin))
     with contextlib.closing(bad):
         newcomer = timed_row('a new connection and a GET, beside the stopped handshakes', lambda: site.ask(s.volume, paths[0]))
         holding = reader_beside(lambda: time.sleep(HOLD_S))
@@ -180,7 +186,7 @@ def bad_client_rows(dfs):
     s.end()
     return [Row('bad clients: most memory', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open'),
             p99_row('shake hands, as fast as they can', arriving), p99_row('fill all their sockets', beginning), p99_row('hold on', holding),
-            newcomer, write]
+            p99_row('only compute and send nothing, for comparison', computing, None), newcomer, write]
 
 
 def main():

@@ -13,6 +13,7 @@ import signal
 import socket
 import ssl
 import struct
+import subprocess
 import threading
 
 import beside  # noqa: F401
@@ -80,6 +81,10 @@ def bytes_arrive():
     with site.connect(s.volume) as t, t.makefile('rb') as f:
         t.sendall(f'GET {small} HTTP/1.0\r\n\r\n'.encode())
         c.equal('the end is said in TLS', (read_answer(f), f.read()), ((200, b'new'), b''))
+    few = list(files)[-2]
+    said = subprocess.run(['openssl', 's_client', '-quiet', '-tls1_2', '-maxfraglen', '512', '-connect', s.volume],
+                          input=f'GET {few} HTTP/1.0\r\n\r\n'.encode(), capture_output=True, timeout=PATIENCE_S)
+    c.ok('a client that wants the smallest records', said.stdout.endswith(files[few]), said.stderr)
     c.ok('a range', site.ask(s.volume, large, headers={'Range': 'bytes=7-5000006'}) == (206, files[large][7:5000007]))
     c.equal('a refusal reaches a client that still sends', site.ask(s.volume, '/x,y', 'PUT', bytes(3_000_000))[0], 400)
     c.ok('plain HTTP is told what is wrong', b'use https://' in raw(s.volume, b'GET /status HTTP/1.1\r\nHost: x\r\n\r\n')[0])

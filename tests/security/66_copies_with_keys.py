@@ -19,6 +19,7 @@ site, data = Site(o.dfs), random.Random(66).randbytes(700_000)
 site.trust = site.context('tls')
 c.equal('dfs key new', run([o.dfs, 'key', 'new'], cwd=site.folder)[0], 0)
 env = {f'WEED_HTTPS_{role}_CA': site.path('tls/ca.crt') for role in ('MASTER', 'VOLUME')}
+env |= {'WEED_CLUSTER_KEY_FILE': site.path('cluster.key'), 'WEED_JWT_SIGNING_KEY': 'a5' * 32, 'WEED_JWT_SIGNING_READ_KEY': '5a' * 32}
 m = Master(o.dfs, site.folder, ['-repairDelay=1s', '-growth=1'], env=env, wait=False)
 m.says('master at')
 servers = [VolumeServer(o.dfs, f'{m.master}.{m.grpc}', site.folder, env=env, name=f'v{i}', wait=False) for i in range(3)]
@@ -59,8 +60,9 @@ c.ok('but with both', wait_quiet(lambda: site.ask(new.volume, '/' + fid, headers
 dat.flip_bit(file_of(kept), record_at(kept))
 c.ok('a certificate may ask for a scrub', site.ask(kept.volume, '/scrub', 'POST', b'')[0] in (200, 202))
 c.ok('which fetches the damaged file from the sister', wait_quiet(lambda: record_at(kept).data == data), kept.log_text())
-c.equal('dfs balance finds its keys', run([o.dfs, 'balance', f'-master={m.master}'], cwd=site.folder)[0], 0)
+c.equal('dfs balance finds its keys', run([o.dfs, 'balance', f'-master={m.master}'], cwd=site.folder, env=env)[0], 0)
 pages = [site.ask(m.master, '/cluster/status'), *(site.ask(v.volume, '/status') for v in servers)]
-c.equal('no server refused another', [json.loads(page)['Security']['Refused']['key'] for _, page in pages], [0, 0, 0])
+gates = [json.loads(page)['Security'] for _, page in pages]
+c.equal('all have keys, and none refused another', {(x['ClusterKeys'], x['WriteTokens'], x['Refused']['key']) for x in gates}, {(1, True, 0)})
 c.equal('all end in good order', [x.end() for x in (*servers, m)], [0, 0, 0])
 c.done()

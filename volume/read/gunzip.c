@@ -1,7 +1,7 @@
 /* Stored gzip for a client that does not take it.
  *
  * What is little is inflated on the loop, into the loop's own buffer, and answered from there: it holds no memory of its own.  All
- * else is inflated by the work pool a slice at a time, the next when the client has taken the one before, and has a share in the
+ * else is inflated by a work pool a slice at a time, the next when the client has taken the one before, and has a share in the
  * memory for answers.
  *
  * The length must stand in the answer's head, so the text is inflated once to be counted and, unless it fits one buffer, once
@@ -268,12 +268,12 @@ static void resume_feed(struct read_op *op, int rc)
 static int submit(struct gunzip *g)
 {
     struct read_op *op = g->op;
-    if (op->l->server->pool == NULL) /* the server is being freed */
+    if (op->l->server->inflaters == NULL) /* the server is being freed */
         return DFS_ECANCELLED;
     op->pending = true;
     read_op_hold(op);
     g->work = (struct work){.loop = op->l->loop, .run = run_inflate, .done = done_inflate};
-    work_submit(op->l->server->pool, &g->work);
+    work_submit(op->l->server->inflaters, &g->work);
     return 0;
 }
 
