@@ -54,7 +54,7 @@ class Pair(Running):
             raise RuntimeError(result['error'])
         return result
 
-    def system_calls(self, n=2000):
+    def system_calls(self, n=1000):
         """Of both volume servers for one write.  Waiting and waking are left out: their number goes by timing."""
         table = os.path.join(self.folder, 'calls')
         with subprocess.Popen(['strace', '-f', '-c', '-U', 'calls,name', '-e', 'trace=!futex,epoll_wait,epoll_pwait2,poll', '-o', table,
