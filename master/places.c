@@ -105,6 +105,8 @@ static uint32_t enter_folder(struct places *p, const struct data_node *n, const 
     if (n == NULL && k->number != 0)
         return k->number;
     agreed = k->number != 0 && k->number <= a->place_count ? &a->places[k->number - 1] : NULL;
+    if (agreed != NULL && agreed->use == PLACE_REPLACED) /* it is back after all, and is entered anew */
+        agreed = NULL;
     if (k->proposed_at != NULL ? k->proposed_at == n : agreed != NULL && strcmp(agreed->server, server) == 0)
         return k->number;
     e.place.number = k->number != 0 ? k->number : p->count + 1;
@@ -167,4 +169,31 @@ struct data_node *places_server(const struct places *p, uint32_t number)
     if (n == NULL)
         n = topology_find_node(p->topology, bytes_str(a->places[number - 1].server));
     return n != NULL && n->up ? n : NULL;
+}
+
+bool places_is_lost(const struct places *p, const struct agreed_place *place)
+{
+    const struct data_node *n = topology_node_at(p->topology, bytes_str(place->server));
+
+    return place->use != PLACE_REPLACED && place->uuid[0] != '\0' && n != NULL && n->up && n->uuid_count > 0 &&
+           topology_uuid_owner(p->topology, NULL, bytes_str(place->uuid)) == NULL;
+}
+
+uint32_t places_give_up_lost(struct places *p)
+{
+    const struct agreed *a = group_agreed(p->group);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < a->place_count && p->proposed < PLACES_PROPOSED_MAX && load(p); i++) {
+        struct entry e = {.op = ENTRY_PLACE, .place = a->places[i]};
+        struct known_place *k = places_is_lost(p, &e.place) ? get(p, key_of(&e.place)) : NULL;
+
+        e.place.use = PLACE_REPLACED;
+        if (k == NULL || group_propose(p->group, &e, on_entered, p) != 0)
+            continue;
+        k->proposed_at = NULL;
+        p->proposed++;
+        count++;
+    }
+    return count;
 }

@@ -37,4 +37,10 @@ void places_sweep(struct places *p);
 /* The server that has the folder now, or else the one at its last address; NULL when neither is up. */
 struct data_node *places_server(const struct places *p, uint32_t number);
 
+/* While the log has no replica sets, these are all that it knows of a loss.  Lost: its server is up without it, and nobody has
+ * given it up. */
+bool places_is_lost(const struct places *p, const struct agreed_place *place);
+/* Proposes to give up all of those, until they come back; returns how many. */
+uint32_t places_give_up_lost(struct places *p);
+
 #endif

@@ -45,9 +45,24 @@ static void end_array_and_reply(struct master_req *q, struct jsonw *w)
     master_reply_json(q, 200, w);
 }
 
+/* A lone server has nothing to repair from.  False: the request is not answered. */
+static bool give_up_folders(struct master_req *q)
+{
+    uint32_t count = keeper_rules(q->master->keeper) ? 0 : places_give_up_lost(&q->master->grower.plans.places);
+    struct jsonw w;
+
+    if (count == 0)
+        return false;
+    struct speaker s = begin_story(q, &w);
+
+    sayf(&s, "%s waited for no longer.", phrase_count(count, "missing folder is", "missing folders are").text);
+    end_array_and_reply(q, &w);
+    return true;
+}
+
 void copies_repair(struct master_req *q)
 {
-    struct repair *r = planner_of(q);
+    struct repair *r = give_up_folders(q) ? NULL : planner_of(q);
     struct jsonw w;
 
     if (r == NULL)

@@ -118,24 +118,22 @@ static void tell_folder_lost(const struct exam *e, const char *url, enum severit
 
     if (findings_find(e->out, f.kind, url) != NULL)
         return;
-    finding_say(f.what, "%s has come back without a folder that had volumes.", url);
+    finding_say(f.what, "%s has come back without a folder that it had before, and without the files in it.", url);
     finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
+    if (e->census == NULL)
+        finding_say(f.advice, "If that folder was empty, or is gone for good: dfs cluster repair -now -master %s", e->master->self);
     findings_add(e->out, &f);
 }
 
-/* Of a lone server the log has folders, but no volumes.  Once new ones are made, that is taken for a new beginning. */
+/* Of a lone server the log has the folders, but not what was in them. */
 static void examine_places(const struct exam *e)
 {
-    const struct agreed *a = group_agreed(e->master->group);
-    struct topology *t = &e->master->topology;
+    const struct master_server *m = e->master;
+    const struct agreed *a = group_agreed(m->group);
 
-    for (uint32_t i = 0; i < a->place_count; i++) {
-        const struct data_node *n = topology_node_at(t, bytes_str(a->places[i].server));
-
-        if (n != NULL && n->up && n->named_all && n->uuid_count > 0 &&
-            topology_uuid_owner(t, NULL, bytes_str(a->places[i].uuid)) == NULL)
-            tell_folder_lost(e, n->url, t->volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_FINE);
-    }
+    for (uint32_t i = 0; i < a->place_count && sequencer_max_volume_id(m->sequencer) > 0; i++)
+        if (places_is_lost(&m->grower.plans.places, &a->places[i]))
+            tell_folder_lost(e, a->places[i].server, m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
 }
 
 static void examine_slots(const struct exam *e)

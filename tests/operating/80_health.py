@@ -137,11 +137,21 @@ def a_folder_is_gone(c):
     with lone(c) as (story, node, _):
         os.rename(node.data, node.data + '.away')
         story.expect(UNREADABLE, 'folder_gone', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
-        node.restart()
-        story.expect(UNREADABLE, 'folder_gone', 'has come back without a folder')
-        os.rename(node.kill().data, node.data + '.empty')
         os.rename(node.data + '.away', node.data)
-        story.fine('The one file', server=node.start().volume)
+        story.fine(server=node.volume)
+
+
+def a_disk_is_not_mounted(c):
+    with lone(c) as (story, node, _):
+        os.rename(node.kill().data, node.data + '.away')
+        node.start()
+        for verdict in (UNREADABLE, AT_RISK, UNREADABLE):  # the empty one and the old one in turn: each misses the other
+            said = story.expect(verdict, 'folder_gone', 'has come back without a folder')
+            c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster repair .*)', said)[1].split()])[0], 0)
+            story.fine(server=node.volume)
+            for old, new in (('', '.x'), ('.away', ''), ('.x', '.away')):
+                os.rename(node.kill().data + old, node.data + new)
+            node.start()
 
 
 def a_volume_is_broken(c):
@@ -168,10 +178,10 @@ def a_disk_fills_up(c):
     ahead = pathlib.Path(temp_folder(), 'ahead')
     ahead.write_bytes(bytes(8))
     with small_disk() as disk, lone(c, data=disk, env={'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}) as (story, node, _):
-        story.fine(server=node.volume)
-        pathlib.Path(disk, 'other').write_bytes(bytes(10 << 20))
+        story.cluster.wait('its reserve', lambda: 0 < metric(node.volume, 'dfs_volume_space_free_bytes') < 55 << 20)
         with ahead.open('r+b') as f:
             f.write(struct.pack('q', 86400))
+        pathlib.Path(disk, 'other').write_bytes(bytes(10 << 20))
         story.expect(AT_RISK, 'space', 'MB a day that lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
         c.equal('the days left', int(metric(node.master, 'dfs_cluster_space_days_left')), 4)
         pathlib.Path(disk, 'other').unlink()
@@ -283,7 +293,8 @@ def prometheus_answers(c):
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
             'scrape_configs': [{'job_name': 'dfs', 'scheme': 'https', 'tls_config': {'ca_file': 'certs/ca.crt'},
                                 'static_configs': [{'targets': [n.master for n in s.everybody()]}]}]}))
-        stack.callback(Process(['prometheus', f'--web.listen-address={at}'], site.folder, 'prometheus').kill)
+        stack.callback(Process(['prometheus', f'--web.listen-address={at}', '--config.file=prometheus.yml', '--storage.tsdb.path=tsdb'],
+                               site.folder, 'prometheus').kill)
 
         def api(path):
             return json_of(ask(at, '/api/v1/' + path)[2]).get('data', {})
@@ -312,7 +323,7 @@ checks = Checks()
 CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_copy_is_missing, an_old_copy_returns,
          masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
-         a_certificate_ends, prometheus_answers]
+         a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
 side_by_side(checks, CASES, at_once=len(CASES))
 if Story.seconds:  # one of them may be late because the machine was
     print(f'{len(Story.seconds)} changes were told after {max(Story.seconds):.1f} s at most')

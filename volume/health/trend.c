@@ -3,6 +3,8 @@
 #include <string.h>
 
 #define HOUR_S 3600u
+/* What a server takes for itself at its start is no growth. */
+#define SETTLE_S 10u
 #define FIRST_RATE_S 60u
 #define SCORE_SLOW 3u
 #define IDLE_S 6u
@@ -20,6 +22,8 @@ uint64_t fill_trend_note(struct fill_trend *t, uint64_t now_s, uint64_t used_byt
         t->hours[t->count++].used_bytes = used_bytes;
     }
     span_s = now_s - t->hours[0].at_s;
+    if (span_s < SETTLE_S)
+        t->hours[0].used_bytes = used_bytes;
     if (span_s < FIRST_RATE_S || used_bytes <= t->hours[0].used_bytes)
         return 0;
     return (used_bytes - t->hours[0].used_bytes) * HOUR_S / span_s * 24;

@@ -1,0 +1,29 @@
+/* A list of findings as another server tells it: what is taken can be shown in every form, and is taken again by the next one. */
+#include "needle/check.h"
+#include "net/health/forms.h"
+
+#define NOW_S 1800000000u
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct findings told, again;
+    char brief[FINDINGS_BRIEF_MAX];
+    struct metric_text text = {0};
+    struct bytes json;
+    struct jsonw w;
+
+    if (findings_parse(bytes_of(data, size), NOW_S, &told) != 0)
+        return 0;
+    findings_brief(&told, brief);
+    findings_metrics(&told, "cluster", NOW_S, &text);
+    metric_text_release(&text);
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    findings_json(&told, NOW_S, &w);
+    jsonw_object_end(&w);
+    CHECK(jsonw_done(&w, &json) == 0 && findings_parse(json, NOW_S, &again) == 0 && !findings_differ(&told, &again));
+    jsonw_release(&w);
+    return 0;
+}

@@ -1,0 +1,63 @@
+/* The list of findings: its order, its bound, its times and its words. */
+#include "tests/unit/net/unit.h"
+
+#include "net/health/findings.h"
+
+static struct findings all, before;
+
+static void add(enum finding_kind kind, enum severity severity)
+{
+    struct finding f = finding_of(kind, severity, "a:1");
+
+    findings_add(&all, &f);
+}
+
+static void the_gravest_is_never_left_out(void **state)
+{
+    (void)state;
+    findings_clear(&all, 1);
+    for (unsigned i = 0; i < 100; i++)
+        add(FINDING_SLOW, SEVERITY_AT_RISK);
+    add(FINDING_CORRUPT, SEVERITY_UNREADABLE);
+    add(FINDING_SERVER_DOWN, SEVERITY_FINE);
+    assert_int_equal(all.verdict, SEVERITY_UNREADABLE);
+    assert_int_equal(all.list[0].kind, FINDING_CORRUPT);
+    assert_int_equal(all.left_out, 102 - FINDINGS_MAX);
+    assert_int_equal(all.of_kind[FINDING_SLOW], 100);
+    assert_int_equal(all.of_kind[FINDING_SERVER_DOWN], 0);
+}
+
+static void what_lasts_keeps_its_time(void **state)
+{
+    (void)state;
+    findings_init(&before, "a:1", 10);
+    findings_clear(&all, 20);
+    add(FINDING_UNKNOWN, SEVERITY_AT_RISK);
+    add(FINDING_SLOW, SEVERITY_AT_RISK);
+    findings_date(&all, &before, 20);
+    assert_int_equal(all.list[0].since_s, 20);
+    assert_int_equal(all.list[1].since_s, 10);
+}
+
+static void a_command_is_whole_and_ends_its_line(void **state)
+{
+    char text[FINDING_TEXT_MAX] = "";
+
+    (void)state;
+    finding_say(text, "%s in 'a\033\n'.", phrase_files(1048210).text);
+    finding_say(text, "Type: this");
+    finding_say(text, "Type: %620s", "too long");
+    finding_say(text, "Wait.");
+    assert_string_equal(text, "1,048,210 files in 'a?\?'. Type: this\nWait.");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_gravest_is_never_left_out),
+        cmocka_unit_test(what_lasts_keeps_its_time),
+        cmocka_unit_test(a_command_is_whole_and_ends_its_line),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
