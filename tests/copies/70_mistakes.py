@@ -33,7 +33,7 @@ class Story:
 
     def __init__(self, machines, s):
         self.m, self.world, self.s, self.caller, self.master = machines, machines.world, s, Caller(s), s[0]
-        fids = [s.assign()[0] for _ in range(40)]
+        fids = [s.assign()[0] for _ in range(5)]
         self.volume = dat.volume_of(fids[0])
         self.fids = [fid for fid in fids if dat.volume_of(fid) == self.volume]
         self.a, self.b = s.calm().full(self.volume)
@@ -70,14 +70,17 @@ class Story:
         self.caller.read(self.spare, self.fids[0])
 
     def no_spool(self):
-        """Writes go on between the last comparison of a copy and its IN, which a slow master delays."""
-        self.b.end()
-        self.wait_for_members(self.a)
-        with self.m.flushes(self.master, 'slow'), Crowd(lambda rng: self.caller.put(self.a, rng.choice(self.fids)), 1, 0.2, 0):
+        """A write comes between the last comparison of a copy and its IN, which a slow master delays."""
+        self.miss_a_delete()
+        with self.m.flushes(self.master, 'slow'):
             self.b.start()
-            wait_quiet(lambda: self.said(self.b).get('Role') == 'full', MEND_S)
-        for fid in self.fids:
-            self.caller.read(self.b, fid)
+            self.s.wait('the last comparison', lambda: f'volume {self.volume} is filled' in self.b.process.log_text())
+            self.master.freeze()
+        self.caller.put(self.a, self.fids[0])
+        self.part(self.a, self.b)  # so that nothing is mended before the read
+        self.master.thaw()
+        wait_quiet(lambda: self.said(self.b).get('Role') == 'full', MEND_S)
+        wait_quiet(lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE, MEND_S)
 
     def miss_a_delete(self):
         self.b.end()

@@ -15,6 +15,7 @@ from copies import dat
 from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, History, Request
 from copies.store import BINARY
 
+STRETCH_MAX = 5
 STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
 
 
@@ -149,7 +150,7 @@ def watch_machine(history, stretches):
             history.standstills += 1
             history.faults.append((before, last))
         if stretches:
-            history.stretch = max(history.stretch, os.getloadavg()[0] / len(os.sched_getaffinity(0)))
+            history.stretch = max(history.stretch, min(STRETCH_MAX, os.getloadavg()[0] / len(os.sched_getaffinity(0))))
     return Crowd(look, 1, 0.05, 0)
 
 

@@ -56,13 +56,14 @@ def stop(node):
 def bearable_losses(node):
     """All of its files but those of volumes with one copy."""
     single = {path.stem for path in node.dats().values() if path.stat().st_size and dat.replication(path) == '000'}
-    return [path for path in pathlib.Path(node.data).iterdir() if path.stem not in single]
+    return [path for path in pathlib.Path(node.data).rglob('*') if path.is_file() and path.stem not in single]
 
 
 def replace_files(node, files):
     for path in bearable_losses(node):
         path.unlink()
     for path, data in files.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(data)
     sh('sync', '--file-system', node.data)
 

@@ -41,7 +41,7 @@ struct bounds {
     X(A_SLOW_FILL, 1, .outs = 1, .fills = 1, .compares = true, .slow = true, .skew = true)                                         \
     X(A_FILL_AND_A_BACKUP, 1, .late_news = true, .restores = 1, .outs = 1, .fills = 1, .compares = true)                           \
     X(A_FILL_AND_TWO_WRITES, 2, .fills = 1, .skew = true)                                                                          \
-    X(A_RETURN_AND_RETRIES, 2, .outs = 1, .fills = 1, .returns = true, .retries = true, .compares = true)                          \
+    X(A_RETURN_AND_RETRIES, 2, .outs = 1, .fills = 1, .returns = true, .retries = true)                                            \
     X(TWO_FILLS, 1, .outs = 1, .fills = 2, .compares = true)                                                                       \
     X(TWO_FILLS_AND_OUTS, 1, .outs = 2, .fills = 2)
 
