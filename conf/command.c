@@ -1,4 +1,5 @@
 /* Finds a command by its words, and for a word that names none the command that was probably meant. */
+#include <ctype.h>
 #include <limits.h>
 #include <stdint.h>
 #include <string.h>
@@ -19,7 +20,7 @@ unsigned name_distance(const char *a, const char *b)
 
         row[0] = (unsigned)i;
         for (size_t j = 1; j <= nb; j++) {
-            unsigned best = diagonal + (a[i - 1] != b[j - 1]);
+            unsigned best = diagonal + (tolower((unsigned char)a[i - 1]) != tolower((unsigned char)b[j - 1]));
 
             diagonal = row[j];
             if (row[j] + 1 < best)
@@ -74,6 +75,8 @@ const char *command_nearest(const char *of, const char *word)
         const char *name = behind(command_table[i].name, of);
         unsigned d = name != NULL ? name_distance(word, name) : UINT_MAX;
 
+        if (name != NULL && word[0] != '\0' && behind(name, word) != NULL)
+            return command_table[i].name;
         if (d <= best && name != NULL && d < strlen(name)) {
             near = command_table[i].name;
             best = d - (d > 0);

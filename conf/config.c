@@ -6,13 +6,13 @@
 #include <limits.h>
 #include <pwd.h>
 #include <sodium.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
 
+#include "conf/complaint.h"
 #include "conf/option.h"
 #include "needle/check.h"
 #include "net/addr.h"
@@ -57,27 +57,32 @@ void config_release(struct config *c)
     memset(c, 0, sizeof *c);
 }
 
-/* Whether the user set the option of that name whose row has all the bits of `scope`. */
-static bool config_given(const struct config *c, const char *name, unsigned scope)
+int config_init(struct config *c)
 {
-    for (size_t i = 0; i < option_count; i++)
-        if (c->given != NULL && c->given[i] && (option_table[i].scope & scope) == scope &&
-            strcmp(option_table[i].name, name) == 0)
-            return true;
-    return false;
+    memset(c, 0, sizeof *c);
+    master_options_init(&c->master);
+    volume_options_init(&c->volume);
+    benchmark_options_init(&c->bench);
+    mode_options_init(&c->mode);
+    plot_options_init(&c->plot);
+    tool_options_init(&c->tool);
+    c->given = calloc(option_count, sizeof *c->given);
+    return c->given != NULL ? option_defaults(c) : -1;
 }
 
-static int refuse(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-static int refuse(const char *fmt, ...)
+struct option_origin *config_origin(const struct config *c, const char *name, unsigned scope)
 {
-    va_list ap;
+    size_t i = 0;
 
-    fputs("dfs: ", stderr);
-    va_start(ap, fmt);
-    vfprintf(stderr, fmt, ap);
-    va_end(ap);
-    fputc('\n', stderr);
-    return -1;
+    while (i < option_count && ((option_table[i].scope & scope) != scope || strcmp(option_table[i].name, name) != 0))
+        i++;
+    CHECK(i < option_count);
+    return &c->given[i];
+}
+
+static bool config_given(const struct config *c, const char *name, unsigned scope)
+{
+    return config_origin(c, name, scope)->value != NULL;
 }
 
 /* What stands in front of a daemon's option in this command. */
@@ -119,7 +124,7 @@ static const char *keep_folder(struct config *c, const char *text, size_t n)
     const struct passwd *user;
     char path[PATH_MAX];
 
-    if (given == NULL || access(given, F_OK) == 0)
+    if (given == NULL || c->again || access(given, F_OK) == 0)
         return given;
     while (n > 1 && text[n - 1] == ' ')
         n--;
@@ -162,37 +167,60 @@ static int split_list(struct config *c, const char *list, const char *(*keep)(st
     }
 }
 
-static int finish_folders(struct config *c, int cmd)
+static int finish_max(struct config *c, const char *prefix, int dirs)
 {
-    const char *prefix = prefix_of(cmd, "volume.");
-    const char *max[STORE_LOCATIONS_MAX], *keep[STORE_LOCATIONS_MAX];
-    int dirs = split_list(c, c->common.dir, keep_folder, c->volume.dirs, STORE_LOCATIONS_MAX);
-    int maxes = split_list(c, c->common.max, keep_word, max, STORE_LOCATIONS_MAX);
-    int keeps = split_list(c, c->common.min_free, keep_word, keep, STORE_LOCATIONS_MAX);
+    const char *where = config_origin(c, "max", IN_VOLUME)->where, *words[STORE_LOCATIONS_MAX];
+    int n = split_list(c, c->common.max, keep_word, words, STORE_LOCATIONS_MAX);
 
-    if (dirs < 0)
-        return refuse("value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir,
-                      STORE_LOCATIONS_MAX);
-    if (maxes < 0 || (maxes != 1 && maxes != dirs))
-        return refuse("value '%s' of option '-%smax' must be one number, or one for each folder of -dir (%d)",
-                      c->common.max, prefix, dirs);
-    if (keeps < 0 || (keeps != 1 && keeps != dirs))
-        return refuse("value '%s' of option '-%sminFreeSpace' must be one, or one for each folder of -dir (%d)",
-                      c->common.min_free, prefix, dirs);
+    if (n != 1 && n != dirs)
+        return complain(NULL, where, "value '%s' of option '-%smax' must be one number, or one for each folder of -dir (%d)",
+                        c->common.max, prefix, dirs);
     for (int i = 0; i < dirs; i++) {
-        const char *text = max[maxes == 1 ? 0 : i];
+        const char *text = words[n == 1 ? 0 : i];
         char *end;
         unsigned long v = strtoul(text, &end, 10);
 
         if (!isdigit((unsigned char)text[0]) || *end != '\0' || v > 10000000)
-            return refuse("value '%s' of option '-%smax' is no number of volumes", text, prefix);
+            return complain(NULL, where, "value '%s' of option '-%smax' is no number of volumes", text, prefix);
         c->volume.max_volumes[i] = (uint32_t)v;
-        text = keep[keeps == 1 ? 0 : i];
-        if (parse_min_free(text, &c->volume.min_free[i]) != 0)
-            return refuse("value '%s' of option '-%sminFreeSpace' is neither a percentage nor a size such as 5GiB", text, prefix);
     }
-    c->volume.dir_count = (uint32_t)dirs;
     return 0;
+}
+
+static int finish_min_free(struct config *c, const char *prefix, int dirs)
+{
+    const char *where = config_origin(c, "minFreeSpace", IN_VOLUME)->where, *words[STORE_LOCATIONS_MAX];
+    int n = split_list(c, c->common.min_free, keep_word, words, STORE_LOCATIONS_MAX);
+
+    if (n != 1 && n != dirs)
+        return complain(NULL, where, "value '%s' of option '-%sminFreeSpace' must be one, or one for each folder of -dir (%d); "
+                        "a fraction has a decimal point, not a comma", c->common.min_free, prefix, dirs);
+    for (int i = 0; i < dirs; i++)
+        if (parse_min_free(words[i % n], &c->volume.min_free[i]) != 0)
+            return complain(NULL, where, "value '%s' of option '-%sminFreeSpace' is neither a percentage nor a size such as 5GiB",
+                            words[i % n], prefix);
+    return 0;
+}
+
+static int finish_folders(struct config *c, const char *prefix)
+{
+    int rc, dirs = split_list(c, c->common.dir, keep_folder, c->volume.dirs, STORE_LOCATIONS_MAX);
+
+    if (dirs < 0)
+        return complain(NULL, config_origin(c, "dir", IN_VOLUME)->where,
+                        "value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir, STORE_LOCATIONS_MAX);
+    c->volume.dir_count = (uint32_t)dirs;
+    rc = finish_max(c, prefix, dirs);
+    return rc | finish_min_free(c, prefix, dirs);
+}
+
+static int check_grpc_port(const struct config *c, enum command_id daemon, const char *prefix, uint32_t port, uint32_t port_grpc)
+{
+    if (port_grpc != 0 || port <= UINT16_MAX - ADDR_GRPC_PORT_STEP)
+        return 0;
+    return complain(NULL, config_origin(c, "port", command_table[daemon].scopes)->where,
+                    "%s port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", command_table[daemon].name, port,
+                    ADDR_GRPC_PORT_STEP, prefix);
 }
 
 static int finish_volume(struct config *c, int cmd)
@@ -200,6 +228,7 @@ static int finish_volume(struct config *c, int cmd)
     static const uint32_t leveldb_cache[] = {0, 2u << 20, 4u << 20, 8u << 20};
     const char *prefix = prefix_of(cmd, "volume.");
     struct volume_options *v = &c->volume;
+    int rc = check_grpc_port(c, CMD_VOLUME, prefix, v->port, v->port_grpc);
 
     v->ip = c->common.ip;
     v->ip_bind = c->common.ip_bind;
@@ -220,15 +249,13 @@ static int finish_volume(struct config *c, int cmd)
     v->read_check_always = c->common.read_check == 1;
     if (config_given(c, "read.redirect", IN_VOLUME) && !config_given(c, "readMode", IN_VOLUME))
         v->read_mode = c->common.read_redirect ? VOLUME_READ_REDIRECT : VOLUME_READ_LOCAL;
-    if (v->port_grpc == 0 && v->port > UINT16_MAX - ADDR_GRPC_PORT_STEP)
-        return refuse("volume port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", v->port,
-                      ADDR_GRPC_PORT_STEP, prefix);
-    return finish_folders(c, cmd);
+    return rc | finish_folders(c, prefix);
 }
 
 static int finish_master(struct config *c, int cmd)
 {
     struct master_options *m = &c->master;
+    char why[1024];
 
     m->ip = c->common.ip;
     m->ip_bind = c->common.ip_bind;
@@ -239,16 +266,17 @@ static int finish_master(struct config *c, int cmd)
     m->max_connections = c->common.max_connections;
     m->metrics_port = c->common.metrics_port;
     m->metrics_ip = c->common.metrics_ip;
-    if (m->port_grpc == 0 && m->port > UINT16_MAX - ADDR_GRPC_PORT_STEP)
-        return refuse("master port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", m->port,
-                      ADDR_GRPC_PORT_STEP, prefix_of(cmd, "master."));
+    if (check_grpc_port(c, CMD_MASTER, prefix_of(cmd, "master."), m->port, m->port_grpc) != 0)
+        return -1;
     if (m->dir[0] != '\0')
         m->dir = keep_folder(c, m->dir, strlen(m->dir));
     else if (cmd == CMD_MASTER)
-        m->dir = "./data";
+        m->dir = c->common.service ? SERVICE_STATE : "./data";
     if (m->dir == NULL)
-        return refuse("out of memory");
-    return (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m) == 0 ? 0 : -1;
+        return complain(NULL, NULL, "out of memory");
+    if (c->again || (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m, why, sizeof why) == 0)
+        return 0;
+    return complain(NULL, config_origin(c, "peers", IN_MASTER)->where, "%s", why);
 }
 
 /* A master whose gRPC port cannot be guessed is left to the others to name. */
@@ -271,7 +299,7 @@ static int list_masters(struct config *c)
     FILE *list = open_memstream(&text, &n);
 
     if (list == NULL)
-        return refuse("out of memory");
+        return complain(NULL, NULL, "out of memory");
     addr_join(bytes_str(c->common.ip), m->port, own);
     if (c->common.run_master)
         fprintf(list, ",%s.%u", own, m->port_grpc != 0 ? m->port_grpc : m->port + ADDR_GRPC_PORT_STEP);
@@ -281,13 +309,13 @@ static int list_masters(struct config *c)
     else if (n > 0)
         c->volume.masters = config_keep(c, text + 1, n - 1);
     free(text);
-    return c->volume.masters != NULL ? 0 : refuse("out of memory");
+    return c->volume.masters != NULL ? 0 : complain(NULL, NULL, "out of memory");
 }
 
 static int finish_server(struct config *c)
 {
     if (!c->common.run_master && !c->common.run_volume)
-        return refuse("-master=false and -volume=false leave nothing to run");
+        return complain(NULL, NULL, "-master=false and -volume=false leave nothing to run");
     if (c->master.dir[0] == '\0')
         c->master.dir = c->volume.dirs[0];
     return config_given(c, "master", IN_VOLUME) ? 0 : list_masters(c);
@@ -303,6 +331,39 @@ static bool drop_brackets(struct config *c, const char **host)
     return *host != NULL;
 }
 
+static bool holds(const char *folder, const char *name)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s", folder, name);
+    return access(path, F_OK) == 0;
+}
+
+/* The units of earlier releases overrode `dir` in dfs.ini.  A line that was without effect must not lead away from the store, to
+ * folders that were never used.  mark: a file that a used one has. */
+static int check_not_left(const struct config *c, enum command_id daemon, const char *usual, const char *mark)
+{
+    const char *const *folders = daemon == CMD_MASTER ? &c->master.dir : c->volume.dirs;
+
+    for (uint32_t i = 0; i < (daemon == CMD_MASTER ? 1 : c->volume.dir_count); i++)
+        if (holds(folders[i], mark))
+            return 0;
+    if (!holds(usual, mark))
+        return 0;
+    return complain(NULL, config_origin(c, "dir", command_table[daemon].scopes)->where,
+                    "'%s' is in use, and the service would start with nothing in '%s': name the former as `dir` under [%s], or "
+                    "move its files", usual, folders[0], daemon == CMD_MASTER ? "master" : "common");
+}
+
+static int check_service(const struct config *c, int cmd)
+{
+    if (cmd == CMD_MASTER)
+        return check_not_left(c, CMD_MASTER, SERVICE_STATE, "state");
+    if (check_not_left(c, CMD_VOLUME, SERVICE_DATA, "dfs.cluster") != 0)
+        return -1;
+    return cmd == CMD_SERVER && !config_given(c, "dir", IN_MASTER) ? check_not_left(c, CMD_MASTER, SERVICE_DATA, "state") : 0;
+}
+
 int config_finish(struct config *c, int cmd)
 {
     int rc = 0;
@@ -310,12 +371,14 @@ int config_finish(struct config *c, int cmd)
     if (c->common.ip[0] == '\0')
         c->common.ip = "127.0.0.1";
     if (!drop_brackets(c, &c->common.ip) || !drop_brackets(c, &c->common.ip_bind) || !drop_brackets(c, &c->common.metrics_ip))
-        return refuse("out of memory");
+        return complain(NULL, NULL, "out of memory");
+    if (c->common.service && cmd != CMD_MASTER && !config_given(c, "dir", IN_VOLUME))
+        rc = option_set(c, cmd, "dir", SERVICE_DATA, "default of -service");
     if (cmd == CMD_VOLUME || cmd == CMD_SERVER)
-        rc = finish_volume(c, cmd);
-    if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_SERVER))
-        rc = finish_master(c, cmd);
+        rc |= finish_volume(c, cmd);
+    if (cmd == CMD_MASTER || cmd == CMD_SERVER)
+        rc |= finish_master(c, cmd);
     if (rc == 0 && cmd == CMD_SERVER)
         rc = finish_server(c);
-    return rc;
+    return rc == 0 && c->common.service && !c->again ? check_service(c, cmd) : rc;
 }

@@ -9,8 +9,13 @@
 #include "bench/mode.h"
 #include "bench/report/plot.h"
 #include "bench/tools/tool.h"
+#include "conf/option.h"
 #include "master/master_server.h"
 #include "volume/volume_server.h"
+
+#define SETTINGS_STACK_BYTES 65536u /* to be wiped after options were read: a key may be among them */
+#define SERVICE_DATA "/data/dfs"
+#define SERVICE_STATE "/var/lib/dfs"
 
 /* Options that both daemons share. */
 struct common_options {
@@ -36,11 +41,18 @@ struct common_options {
     const char *security_file;
     uint32_t cert_days;
     bool run_master, run_volume;
+    bool service;
     uint32_t stop_timeout_s; /* SIGTERM: time for requests under way */
     bool read_redirect;      /* the older spelling of -readMode */
     int index;               /* memory, leveldb, leveldbMedium, leveldbLarge */
     int offset_bytes;        /* choice: 4, 5 */
     int read_check;          /* choice: auto, always */
+};
+
+struct option_origin {
+    const char *value;      /* as written; NULL: the default holds */
+    const char *where;      /* "file:line", or a variable; NULL: the command line */
+    const char *overridden; /* where it was set before; may be NULL */
 };
 
 struct config {
@@ -55,8 +67,20 @@ struct config {
     char **owned;
     uint32_t owned_count, owned_cap;
     char *secret;
-    uint8_t *given; /* one byte per table row: set by the user */
+    struct option_origin *given; /* one for each row of the table */
+    /* what it was read from */
+    enum command_id cmd;
+    int argc;
+    char **argv;
+    const char *ini_path; /* NULL: none */
+    bool again;           /* by a daemon that runs, and must not wait for a name server or a data disk */
 };
+
+/* All defaults.  0 or -1; config_release() follows either. */
+int config_init(struct config *c);
+
+/* Of the option of that name whose row has all the bits of `scope`, which must exist. */
+struct option_origin *config_origin(const struct config *c, const char *name, unsigned scope);
 
 /* Copies a text and keeps it until config_release(); NULL when out of memory. */
 const char *config_keep(struct config *c, const char *text, size_t n);
@@ -65,7 +89,7 @@ const char *config_keep_secret(struct config *c, const char *text);
 void config_release(struct config *c);
 
 /* Spreads the shared options over the daemons' own, splits lists, and checks what one row cannot see (lists of unequal length,
- * ports that leave 16 bits, unsafe names, ...).  0, or -1 after one line on standard error. */
+ * ports that leave 16 bits, unsafe names, ...).  0, or -1 after a line for each mistake. */
 int config_finish(struct config *c, int cmd);
 
 #endif

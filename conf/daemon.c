@@ -13,6 +13,8 @@
 #include <unistd.h>
 
 #include "conf/security.h"
+#include "conf/service/notify.h"
+#include "conf/service/reload.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -24,8 +26,9 @@
 struct daemon {
     struct loop *loop;
     const struct config *config;
-    void (*stop)(void *arg);
-    void *arg;
+    struct daemon_calls calls;
+    struct reload reload;
+    struct watchdog watchdog;
     int signal_fd;
     struct event event;
     bool event_added, stopping, pid_written;
@@ -97,6 +100,8 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
             log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
             if (open_access_log(d->config) != 0)
                 log_warning("cannot open -accessLog '%s' anew: the old file is written on", d->config->common.access_log);
+            if (!d->stopping)
+                reload_options(&d->reload, d->calls.tune, d->calls.arg);
             security_reload(d->config);
             continue;
         }
@@ -112,7 +117,8 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
         d->stopping = true;
         d->stop_ms = clock_mono_ms();
         log_info("signal %u: stopping", info.ssi_signo);
-        d->stop(d->arg);
+        notify("STOPPING=1");
+        d->calls.stop(d->calls.arg);
     }
 }
 
@@ -131,7 +137,7 @@ static int write_pid_file(const char *path)
     return fclose(f) == 0 ? 0 : -1;
 }
 
-int daemon_new(struct loop *loop, const struct config *c, void (*stop)(void *arg), void *arg, struct daemon **out)
+int daemon_new(struct loop *loop, const struct config *c, struct daemon_calls calls, struct daemon **out)
 {
     struct daemon *d = calloc(1, sizeof *d);
     sigset_t set;
@@ -140,8 +146,8 @@ int daemon_new(struct loop *loop, const struct config *c, void (*stop)(void *arg
         return DFS_ENOMEM;
     d->loop = loop;
     d->config = c;
-    d->stop = stop;
-    d->arg = arg;
+    d->calls = calls;
+    d->reload.started = c;
     taken_signals(&set);
     d->signal_fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
     if (d->signal_fd == -1)
@@ -166,6 +172,8 @@ int daemon_started(struct daemon *d)
     if (write_pid_file(d->config->common.pid_file) != 0)
         return DFS_EIO;
     d->pid_written = true;
+    notify("READY=1");
+    watchdog_start(&d->watchdog, d->loop);
     return 0;
 }
 
@@ -195,6 +203,8 @@ void daemon_free(struct daemon *d)
         write_cpu_summary(d->config->common.cpuprofile);
     if (d->pid_written && d->config->common.pid_file[0] != '\0')
         unlink(d->config->common.pid_file);
+    watchdog_release(&d->watchdog);
+    config_release(&d->reload.latest);
     event_del(&d->event);
     close(d->signal_fd);
     free(d);

@@ -11,12 +11,17 @@ struct daemon;
  * seeds randomness, opens the log.  0 or -1 after one line. */
 int daemon_prepare(const struct config *c);
 
-/* Takes SIGTERM and SIGINT (stop: called once; a second signal ends the process at once), SIGHUP (reopens the log) on the loop.
- * Tells systemd nothing: Type=simple. */
-int daemon_new(struct loop *loop, const struct config *c, void (*stop)(void *arg), void *arg, struct daemon **out);
+struct daemon_calls {
+    void (*stop)(void *arg);                         /* SIGTERM or SIGINT, once; a second signal ends the process at once */
+    void (*tune)(const struct config *c, void *arg); /* SIGHUP has read these options; borrowed for the call */
+    void *arg;
+};
 
-/* Everything runs: writes the pid file.  Not before, since a second daemon that ends because the first has the ports must leave
- * the first one's file alone.  DFS_EIO after one line. */
+/* Takes the signals on the loop.  SIGHUP also opens the log anew, and reads keys.  DFS_ENOMEM, DFS_EIO. */
+int daemon_new(struct loop *loop, const struct config *c, struct daemon_calls calls, struct daemon **out);
+
+/* Everything runs: tells systemd, and writes the pid file.  Not before, since a second daemon that ends because the first has the
+ * ports must leave the first one's file alone.  DFS_EIO after one line. */
 int daemon_started(struct daemon *d);
 
 /* Removes the pid file if it was written, writes the CPU summary that -cpuprofile asked for. */

@@ -14,12 +14,12 @@
 #include "conf/key_file.h"
 #include "conf/option.h"
 #include "conf/security.h"
+#include "conf/service/config_check.h"
 #include "conf/version.h"
 #include "needle/check.h"
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
-#define SETTINGS_STACK_BYTES 65536u
 
 /* SeaweedFS's global flags, which stand before the command; dfs logs to standard error whatever they say. */
 static bool is_global_flag(const char *word, bool *needs_value)
@@ -59,6 +59,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return daemons_run(c, true, false);
     case CMD_VOLUME:
         return daemons_run(c, false, true);
+    case CMD_CONFIG: /* reading was all */
+        return 0;
     case CMD_BENCHMARK:
         return benchmark_run(&c->bench);
     case CMD_OBJECTS:
@@ -99,26 +101,23 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     return EXIT_USAGE;
 }
 
+static int read_settings(struct config *c, enum command_id cmd, const char *config_dir, int argc, char **argv, int *rest)
+{
+    int rc = option_parse(c, cmd, argc, argv, rest);
+
+    if (rc == 0)
+        rc = config_finish(c, cmd);
+    return rc != 0 ? rc : security_start(c, cmd, config_dir);
+}
+
 static int command_main(enum command_id cmd, const char *config_dir, int argc, char **argv)
 {
     struct config c;
     int rest = 0, rc;
 
-    memset(&c, 0, sizeof c);
-    master_options_init(&c.master);
-    volume_options_init(&c.volume);
-    benchmark_options_init(&c.bench);
-    mode_options_init(&c.mode);
-    plot_options_init(&c.plot);
-    tool_options_init(&c.tool);
-    c.given = calloc(option_count, 1);
-    if (c.given == NULL || option_defaults(&c) != 0)
+    if (config_init(&c) != 0)
         return 1;
-    rc = option_parse(&c, cmd, argc, argv, &rest);
-    if (rc == 0)
-        rc = config_finish(&c, cmd);
-    if (rc == 0)
-        rc = security_start(&c, cmd, config_dir);
+    rc = cmd == CMD_CONFIG ? config_check(&c, config_dir, argc, argv) : read_settings(&c, cmd, config_dir, argc, argv, &rest);
     sodium_stackzero(SETTINGS_STACK_BYTES); /* keys have passed through it */
     if (rc > 0) {
         help_command(stdout, cmd);
@@ -153,6 +152,10 @@ static int help_main(int argc, char **argv)
     if (argc == 0 || strcmp(argv[0], "help") == 0 || strcmp(argv[0], "version") == 0 || strcmp(argv[0], "-h") == 0 ||
         strcmp(argv[0], "--help") == 0) {
         help_overview(stdout);
+        return 0;
+    }
+    if (strcmp(argv[0], "-complete") == 0) {
+        help_complete(stdout, argc - 1, argv + 1);
         return 0;
     }
     if (strcmp(argv[0], "-ini") == 0) {

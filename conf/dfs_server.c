@@ -93,6 +93,16 @@ static void on_stop(void *arg)
         on_drain_volume(&p->drain_volume);
 }
 
+static void on_tune(const struct config *c, void *arg)
+{
+    struct process *p = arg;
+
+    if (p->master != NULL)
+        master_server_tune(p->master, &c->master);
+    if (p->volume != NULL)
+        volume_server_tune(p->volume, &c->volume);
+}
+
 static void show_volume_metrics(struct metric_text *out, void *arg)
 {
     struct process *p = arg;
@@ -167,7 +177,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         return 1;
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)
-        rc = daemon_new(p.main_loop, c, on_stop, &p, &p.daemon);
+        rc = daemon_new(p.main_loop, c, (struct daemon_calls){on_stop, on_tune, &p}, &p.daemon);
     if (rc == 0 && with_master)
         rc = start_master(&p, with_volume);
     master_started = rc == 0 && with_master;

@@ -14,5 +14,7 @@ void help_command(FILE *out, enum command_id cmd);
 void help_man(FILE *out, enum command_id cmd);
 /* Every key of dfs.ini with its default, commented out. */
 void help_ini(FILE *out);
+/* For the shells: what the last of the words behind "dfs" may become, a line each.  Nothing where a file's name may stand. */
+void help_complete(FILE *out, int argc, char **argv);
 
 #endif

@@ -8,9 +8,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "conf/complaint.h"
 #include "conf/config.h"
 #include "conf/security_settings.h"
 #include "needle/bytes.h"
@@ -18,26 +20,38 @@
 
 #define LINE_MAX_BYTES 8192
 #define WALK_STACK_BYTES 65536u
+#define LINES_MAX 100000u
+#define NO_PAIR "this is no `name = value`, no section and no comment"
 #define TOO_LONG "a line of more than 8190 bytes" /* and its end, and the zero behind it */
 
 struct text_file {
     FILE *file;
     const char *path;
     unsigned line;
+    char where[1024];     /* "path:line" */
     bool comments_behind; /* a comment may stand behind a value */
-    int rc;               /* not 0: the error has been printed */
+    int rc;               /* not 0: there was a mistake */
     char text[LINE_MAX_BYTES];
 };
 
 struct ini_walk {
-    struct security_settings *security; /* either this, or config and cmd */
-    struct config *config;
+    struct security_settings *security;
+    struct config *config; /* NULL: only [security] is read */
     enum command_id cmd;
     struct text_file in;
     char *rest; /* of the line, still to be handed on */
     char value[LINE_MAX_BYTES]; /* the pieces of it so far */
     bool joining;
+    int section;        /* index of sections[]; -1: an unknown one, which is a mistake once something stands in it */
+    char unknown[1200]; /* its place and name */
+    int meant;          /* the one that it is much like, or -1 */
 };
+
+/* Each takes the options' names as that command does. */
+static const struct {
+    const char *name;
+    enum command_id cmd;
+} sections[] = {{"common", CMD_SERVER}, {"master", CMD_MASTER}, {"volume", CMD_VOLUME}, {"security", CMD_COUNT}};
 
 /* A file that was named, or found, must be readable or the start ends: whoever wrote it does not expect defaults in its place. */
 static FILE *open_file(const char *path)
@@ -46,10 +60,10 @@ static FILE *open_file(const char *path)
     struct stat st;
 
     if (f == NULL) {
-        fprintf(stderr, "dfs: cannot read '%s': %m\n", path);
+        complain(NULL, NULL, "cannot read '%s': %m", path);
     } else if (fstat(fileno(f), &st) == 0 && S_ISDIR(st.st_mode)) {
-        fprintf(stderr, "dfs: cannot read '%s': it is a folder (container engines make one where the file to mount is missing)\n",
-                path);
+        complain(NULL, NULL, "cannot read '%s': it is a folder (container engines make one where the file to mount is missing)",
+                 path);
         fclose(f);
         f = NULL;
     }
@@ -60,7 +74,7 @@ static FILE *open_file(const char *path)
 static int close_file(FILE *f, const char *path, int rc)
 {
     if (rc == 0 && ferror(f)) {
-        fprintf(stderr, "dfs: cannot read '%s' to its end: %s\n", path, strerror(errno));
+        complain(NULL, NULL, "cannot read '%s' to its end: %s", path, strerror(errno));
         rc = -1;
     }
     fclose(f);
@@ -111,30 +125,80 @@ static const char *what_is_no_text(const char *line, bool at_end)
     return NULL;
 }
 
-/* The next line, from its first character that is no blank; NULL at the end, or with t->rc set. */
+static char *trim(char *p)
+{
+    char *end;
+
+    p += strspn(p, " \t");
+    end = p + strlen(p);
+    while (end > p && strchr(" \t\r\n", end[-1]) != NULL)
+        end--;
+    *end = '\0';
+    return p;
+}
+
+/* The next line, from its first character that is no blank; NULL at the end, or where the file is no text. */
 static char *next_line(struct text_file *t)
 {
     const char *wrong;
     char *p = t->text;
 
-    t->line++;
+    snprintf(t->where, sizeof t->where, "%s:%u", t->path, ++t->line);
     if (fgets(t->text, sizeof t->text, t->file) == NULL)
         return NULL;
-    wrong = what_is_no_text(t->text, feof(t->file));
-    if (t->line == 1)
-        p += bytes_skip_bom(bytes_str(p)).p - p;
-    p += strspn(p, " \t");
-    if (wrong == NULL && *p != '#' && *p != ';') {
-        if (t->comments_behind)
-            cut_comment(p);
-        if (has_no_break_space(p))
-            wrong = "a no-break space, as text copied from a web page has: write a blank in its place";
+    wrong = t->line > LINES_MAX ? "too many lines" : what_is_no_text(t->text, feof(t->file));
+    if (wrong != NULL) {
+        t->rc = complain(NULL, t->where, "%s", wrong);
+        return NULL;
     }
-    if (wrong == NULL)
-        return p;
-    fprintf(stderr, "dfs: %s:%u: %s\n", t->path, t->line, wrong);
-    t->rc = -1;
-    return NULL;
+    p += bytes_skip_bom(bytes_str(p)).p - p; /* in any line: files are put together with cat */
+    p += strspn(p, " \t");
+    if (*p == '#' || *p == ';')
+        *p = '\0';
+    if (t->comments_behind)
+        cut_comment(p);
+    if (has_no_break_space(p)) {
+        t->rc = complain(NULL, t->where, "a no-break space, as text copied from a web page has: write a blank in its place");
+        *p = '\0';
+    }
+    return trim(p);
+}
+
+static void enter_section(struct ini_walk *w, char *line)
+{
+    char *end = strchrnul(line, ']');
+    const char *name;
+    int nearest = 0;
+
+    if (*end == '\0')
+        w->in.rc = complain(NULL, w->in.where, "the name of a section must end with ']'");
+    *end = '\0';
+    name = trim(line + 1);
+    for (int i = 1; i < (int)ARRAY_LEN(sections); i++)
+        if (name_distance(name, sections[i].name) < name_distance(name, sections[nearest].name))
+            nearest = i;
+    w->section = nearest;
+    if (name[0] == '\0' || strcasecmp(name, sections[nearest].name) == 0)
+        return;
+    w->section = -1;
+    snprintf(w->unknown, sizeof w->unknown, "%s: unknown section [%.80s]", w->in.where, name);
+    w->meant = name_distance(name, sections[nearest].name) <= 2 ? nearest : -1;
+}
+
+/* The next `name = value`.  inih tells only of the first line that it cannot read, so it is given no others. */
+static char *next_pair(struct ini_walk *w)
+{
+    char *line;
+
+    while ((line = next_line(&w->in)) != NULL) {
+        if (line[0] == '[')
+            enter_section(w, line);
+        else if (strpbrk(line, "=:") != NULL)
+            break;
+        else if (line[0] != '\0')
+            w->in.rc = complain(NULL, w->in.where, NO_PAIR);
+    }
+    return line;
 }
 
 /* Reads a line for inih.  It is counted here, because inih tells its handler no line number.  inih's buffer is small, so a long
@@ -147,7 +211,7 @@ static char *read_line(char *buf, int cap, void *stream)
 
     /* Without the blanks in front, which would make inih take the line for more of the value before it. */
     if (!more)
-        w->rest = next_line(&w->in);
+        w->rest = next_pair(w);
     if (w->rest == NULL)
         return NULL;
     n = strlen(w->rest);
@@ -157,9 +221,9 @@ static char *read_line(char *buf, int cap, void *stream)
             n--;
     }
     if (n == 0 && w->rest[0] != '\0') {
-        fprintf(stderr, "dfs: %s:%u: more than %zu bytes without a comma\n", w->in.path, w->in.line, room);
-        w->in.rc = -1;
-        return NULL;
+        w->in.rc = complain(NULL, w->in.where, "more than %zu bytes without a comma", room);
+        w->rest[0] = '\0';
+        w->joining = false;
     }
     snprintf(buf, (size_t)cap, "%s%.*s\n", more ? " " : "", (int)n, w->rest);
     w->rest = w->rest[n] != '\0' ? w->rest + n : NULL;
@@ -179,20 +243,7 @@ static bool join(struct ini_walk *w, const char **value)
     return !w->joining;
 }
 
-static int section_command(const char *section, enum command_id *out)
-{
-    if (strcmp(section, "master") == 0)
-        *out = CMD_MASTER;
-    else if (strcmp(section, "volume") == 0)
-        *out = CMD_VOLUME;
-    else if (strcmp(section, "common") == 0 || section[0] == '\0')
-        *out = CMD_SERVER;
-    else
-        return -1;
-    return 0;
-}
-
-static bool can_be_read_again(const char *path)
+bool ini_can_be_read_again(const char *path)
 {
     struct stat st;
 
@@ -203,44 +254,37 @@ static int security_pair(struct ini_walk *w, const char *name, const char *value
 {
     char bare[LINE_MAX_BYTES];
 
-    if (w->security != NULL)
-        return security_settings_set(w->security, name, option_unquote(value, bare, sizeof bare), w->in.line);
-    if (can_be_read_again(w->in.path))
+    if (!ini_can_be_read_again(w->in.path))
+        return complain(NULL, w->in.where, "[security] is read more than once, so it must be in a regular file");
+    if (security_settings_set(w->security, name, option_unquote(value, bare, sizeof bare), w->in.line) == 0)
         return 0;
-    fprintf(stderr, "dfs: %s:%u: [security] is read more than once, so it must be in a regular file\n", w->in.path, w->in.line);
-    return -1;
+    return w->config != NULL ? complain(NULL, NULL, "%s", w->security->error) : -1;
 }
 
 static int on_pair(void *user, const char *section, const char *name, const char *value)
 {
     struct ini_walk *w = user;
-    enum command_id in;
-    char where[LINE_MAX_BYTES];
 
-    if (w->in.rc != 0)
-        return 0;
+    (void)section;
     if (!join(w, &value))
         return 1;
-    if (strcmp(section, "security") == 0) {
-        w->in.rc = security_pair(w, name, value);
-        return w->in.rc == 0;
+    if (w->section < 0 && w->config != NULL) {
+        w->in.rc = complain(NULL, w->unknown, "there are [common], [master], [volume] and [security]");
+        w->section = w->meant;
     }
-    if (w->security != NULL)
+    if (w->section < 0)
         return 1;
-    snprintf(where, sizeof where, "%s:%u", w->in.path, w->in.line);
-    if (section_command(section, &in) != 0) {
-        fprintf(stderr, "dfs: %s: unknown section [%s]: there are [common], [master], [volume] and [security]\n", where, section);
-        w->in.rc = -1;
-        return 0;
-    }
     name += strspn(name, "-"); /* as on the command line */
-    w->in.rc = option_set_in_section(w->config, w->cmd, in, name, value, where);
-    return w->in.rc == 0;
+    if (sections[w->section].cmd == CMD_COUNT)
+        w->in.rc |= security_pair(w, name, value);
+    else if (w->config != NULL)
+        w->in.rc |= option_set_in_section(w->config, w->cmd, sections[w->section].cmd, name, value, w->in.where);
+    return 1;
 }
 
 const char *ini_find(const char *path)
 {
-    static const char *const places[] = {"dfs.ini", "/etc/dfs/dfs.ini"};
+    static const char *const places[] = {"dfs.ini", INI_OF_SERVICE};
 
     if (path[0] != '\0')
         return path;
@@ -263,10 +307,8 @@ static int walk_file(struct ini_walk *w)
     setvbuf(w->in.file, buffer, _IOFBF, sizeof buffer);
     bad = ini_parse_stream(read_line, w, on_pair, w);
     rc = close_file(w->in.file, w->in.path, w->in.rc);
-    if (rc == 0 && bad != 0) {
-        fprintf(stderr, "dfs: %s:%d: this is no `name = value`, no section and no comment\n", w->in.path, bad);
-        rc = -1;
-    }
+    if (rc == 0 && bad != 0)
+        rc = complain(NULL, w->in.path, "in one line " NO_PAIR);
     explicit_bzero(buffer, sizeof buffer);
     explicit_bzero(w, sizeof *w);
     sodium_stackzero(WALK_STACK_BYTES);
@@ -276,27 +318,27 @@ static int walk_file(struct ini_walk *w)
 int ini_read(struct config *c, enum command_id cmd, const char *path)
 {
     struct ini_walk w = {.config = c, .cmd = cmd, .in.path = ini_find(path)};
+    struct security_settings *unused;
+    int rc;
 
-    return w.in.path != NULL && (cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME) ? walk_file(&w) : 0;
+    if (w.in.path == NULL || (cmd != CMD_SERVER && cmd != CMD_MASTER && cmd != CMD_VOLUME))
+        return 0;
+    c->ini_path = w.in.path;
+    w.security = unused = sodium_init() != -1 ? sodium_malloc(sizeof *unused) : NULL;
+    if (unused == NULL)
+        return complain(NULL, NULL, "out of memory");
+    security_settings_init(unused);
+    security_settings_begin(unused, w.in.path);
+    rc = walk_file(&w);
+    sodium_free(unused);
+    return rc;
 }
 
 int ini_read_security(struct security_settings *s, const char *path)
 {
     struct ini_walk w = {.security = s, .in.path = path};
 
-    return can_be_read_again(path) ? walk_file(&w) : 0;
-}
-
-static char *trim(char *p)
-{
-    char *end;
-
-    p += strspn(p, " \t");
-    end = p + strlen(p);
-    while (end > p && strchr(" \t\r\n", end[-1]) != NULL)
-        end--;
-    *end = '\0';
-    return p;
+    return ini_can_be_read_again(path) ? walk_file(&w) : 0;
 }
 
 /* Ends the name and returns the value: `name=value`, `name value` or `name: value`, as SeaweedFS reads them. */
@@ -316,9 +358,9 @@ static char *split_pair(char *name)
 
 static int options_line(struct config *c, enum command_id cmd, char *line, const char *where)
 {
-    char *name = trim(line), *value;
+    char *name = line, *value;
 
-    if (name[0] == '\0' || name[0] == '#' || name[0] == ';')
+    if (name[0] == '\0')
         return 0;
     while (*name == '-')
         name++;
@@ -329,15 +371,13 @@ static int options_line(struct config *c, enum command_id cmd, char *line, const
 int options_file_read(struct config *c, enum command_id cmd, const char *path)
 {
     struct text_file t = {.file = open_file(path), .path = path};
-    char buffer[BUFSIZ], where[LINE_MAX_BYTES], *line;
+    char buffer[BUFSIZ], *line;
 
     if (t.file == NULL)
         return -1;
     setvbuf(t.file, buffer, _IOFBF, sizeof buffer); /* no copy of a key on the heap; the stack is wiped before a command runs */
-    while (t.rc == 0 && (line = next_line(&t)) != NULL) {
-        snprintf(where, sizeof where, "%s:%u", path, t.line);
-        t.rc = options_line(c, cmd, line, where);
-    }
+    while ((line = next_line(&t)) != NULL)
+        t.rc |= options_line(c, cmd, line, t.where);
     return close_file(t.file, path, t.rc);
 }
 

@@ -1,18 +1,23 @@
-/* Options from files and from the environment.  Main thread, before anything else starts. */
+/* Options from files and from the environment.  Main thread, at the start and at SIGHUP. */
 #ifndef DFS_CONF_INI_H
 #define DFS_CONF_INI_H
 
 #include "conf/option.h"
 
+#define INI_OF_SERVICE "/etc/dfs/dfs.ini"
+
 /* dfs.ini: sections [common], [master], [volume]; keys are the options' names in the daemon of the section.  path "" looks for
  * ./dfs.ini, then /etc/dfs/dfs.ini, and is content with neither.  Sections of daemons that the command does not start are checked
- * too, and then left alone.  0, or -1 after one line that names file and line, or the file that cannot be read. */
+ * too, and then left alone.  0, or -1 after a line for each mistake, with file and line. */
 int ini_read(struct config *c, enum command_id cmd, const char *path);
 
 /* The file that ini_read() takes for that path; NULL: none. */
 const char *ini_find(const char *path);
 
-/* Only the section [security], which ini_read() passes over; also for clients, and at SIGHUP.  0, or -1 with s->error, or after one
+/* Whether it is a regular file, and no pipe. */
+bool ini_can_be_read_again(const char *path);
+
+/* Only the section [security], which ini_read() only checks; also for clients, and at SIGHUP.  0, or -1 with s->error, or after one
  * line on standard error. */
 struct security_settings;
 int ini_read_security(struct security_settings *s, const char *path);

@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <limits.h>
 #include <math.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "conf/complaint.h"
 #include "conf/config.h"
 #include "conf/ini.h"
 #include "needle/check.h"
@@ -23,6 +23,23 @@ static const char *command_prefix(const struct option *o, enum command_id cmd)
 bool option_applies(const struct option *o, enum command_id cmd)
 {
     return (o->scope & command_table[cmd].scopes) != 0;
+}
+
+bool option_is_shown(const struct option *o, enum command_id cmd)
+{
+    return option_applies(o, cmd) && o->type != OPTION_IGNORED && o->type != OPTION_REFUSED;
+}
+
+bool option_is_secret(const struct option *o)
+{
+    return o->offset == offsetof(struct config, master.key);
+}
+
+const char *option_value(const struct config *c, const struct option *o)
+{
+    const char *given = c->given[o - option_table].value;
+
+    return given != NULL ? given : o->dflt != NULL ? o->dflt : "";
 }
 
 void option_spelling(const struct option *o, enum command_id cmd, char *out, size_t cap)
@@ -89,7 +106,7 @@ static void nearest(enum command_id cmd, const char *name, char *out, size_t cap
         char spelled[OPTION_NAME_MAX + 1];
         unsigned d, bare;
 
-        if (!option_applies(o, cmd) || o->type == OPTION_REFUSED || o->type == OPTION_IGNORED)
+        if (!option_is_shown(o, cmd))
             continue;
         option_spelling(o, cmd, spelled, sizeof spelled);
         d = name_distance(name, spelled);
@@ -103,21 +120,6 @@ static void nearest(enum command_id cmd, const char *name, char *out, size_t cap
     }
     if (best > 2 + strlen(name) / 3)
         out[0] = '\0';
-}
-
-static int complain(enum command_id cmd, const char *where, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-static int complain(enum command_id cmd, const char *where, const char *fmt, ...)
-{
-    va_list ap;
-
-    fprintf(stderr, "dfs %s: ", command_table[cmd].name);
-    if (where != NULL)
-        fprintf(stderr, "%s: ", where);
-    va_start(ap, fmt);
-    vfprintf(stderr, fmt, ap);
-    va_end(ap);
-    fputc('\n', stderr);
-    return -1;
 }
 
 /* The daemon of SeaweedFS that an option belongs to, when dfs has no such daemon: "filer" of "filer.port". */
@@ -135,17 +137,18 @@ static const struct option *refused_group(enum command_id cmd, const char *name)
 
 static int complain_unknown(enum command_id cmd, const char *name, bool twice, const char *where)
 {
+    const char *command = command_table[cmd].name;
     const struct option *group = refused_group(cmd, name);
     char near[OPTION_NAME_MAX + 1];
 
     if (group != NULL)
-        return complain(cmd, where, "option '-%s': %s", name, group->help);
+        return complain(command, where, "option '-%s': %s", name, group->help);
     if (twice)
-        return complain(cmd, where, "option '-%s' is ambiguous here: use -master.%s or -volume.%s", name, name, name);
+        return complain(command, where, "option '-%s' is ambiguous here: use -master.%s or -volume.%s", name, name, name);
     nearest(cmd, name, near, sizeof near);
     if (near[0] == '\0')
-        return complain(cmd, where, "unknown option '-%s'; 'dfs %s -h' lists them", name, command_table[cmd].name);
-    return complain(cmd, where, "unknown option '-%s'; the nearest is -%s", name, near);
+        return complain(command, where, "unknown option '-%s'; 'dfs %s -h' lists them", name, command);
+    return complain(command, where, "unknown option '-%s'; the nearest is -%s", name, near);
 }
 
 void option_type_text(const struct option *o, char *out, size_t cap)
@@ -298,11 +301,6 @@ static const char *store_count(const struct option *o, void *at, uint64_t u)
     return NULL;
 }
 
-static bool is_secret(const struct option *o)
-{
-    return o->offset == offsetof(struct config, master.key);
-}
-
 /* Stores a value; NULL or why not (static, or in buf). */
 static const char *store_value(struct config *c, const struct option *o, const char *text, char *buf, size_t cap)
 {
@@ -347,7 +345,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
         *(uint32_t *)at = ms;
         return NULL;
     case OPTION_TEXT:
-        *(const char **)at = is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
+        *(const char **)at = option_is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
         return *(const char **)at != NULL ? NULL : "out of memory";
     case OPTION_CHOICE:
         choice = choice_index(o->choices, text);
@@ -376,19 +374,63 @@ const char *option_unquote(const char *value, char *buf, size_t cap)
     return buf;
 }
 
-/* value: NULL for one that must not be shown. */
-static int complain_value(enum command_id cmd, const char *where, const char *name, const char *value, const char *why)
+/* What the writer of a value that was refused may have meant, to stand behind the reason. */
+static const char *hint_for(const struct option *o, const char *value)
 {
-    if (value == NULL)
-        return complain(cmd, where, "the value of option '-%s' %s", name, why);
-    return complain(cmd, where, "value '%s' of option '-%s' %s", value, name, why);
+    const char *behind = value + strspn(value, "0123456789");
+    bool whole = o->type == OPTION_U16 || o->type == OPTION_U32 || o->type == OPTION_U64;
+
+    if (behind == value || *behind == '\0')
+        return "";
+    if (*behind == ',' && (o->type == OPTION_DOUBLE || o->type == OPTION_DURATION))
+        return ", with a decimal point, not a comma";
+    return whole ? ", without a unit or separators" : "";
+}
+
+/* Quotes that would become a part of a name, such as that of a new, empty folder. */
+static const char *check_quotes(const char *value)
+{
+    static const char *const curly[] = {"\u201c", "\u201d", "\u201e", "\u2018", "\u2019", "\u00ab", "\x84", "\x91", "\x93"};
+
+    for (size_t i = 0; i < ARRAY_LEN(curly); i++)
+        if (strncmp(value, curly[i], strlen(curly[i])) == 0)
+            return "has the curly quotes of a word processor: write straight ones, or none";
+    if (value[0] == '"' || value[0] == '\'' || strstr(value, "\",") != NULL || strstr(value, "',") != NULL)
+        return "has a stray quote: write one pair around the whole value, or none";
+    return NULL;
+}
+
+static int take_value(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
+                      const char *where)
+{
+    const char *why = where != NULL && !option_is_secret(o) ? check_quotes(value) : NULL;
+    char why_buf[256];
+
+    if (why == NULL)
+        why = store_value(c, o, value, why_buf, sizeof why_buf);
+    if (why == NULL)
+        return 0;
+    if (option_is_secret(o))
+        return complain(command_table[cmd].name, where, "the value of option '-%s' %s", name, why);
+    return complain(command_table[cmd].name, where, "value '%s' of option '-%s' %s%s", value, name, why, hint_for(o, value));
+}
+
+static int note_origin(struct config *c, const struct option *o, const char *value, const char *where)
+{
+    struct option_origin *g = &c->given[o - option_table];
+
+    if (where != NULL && g->where != NULL && strncmp(where, g->where, strcspn(where, ":") + 1) == 0)
+        complain(NULL, where, "note: '%s' is also set at %s, which has no effect now", o->name, g->where);
+    g->overridden = g->where;
+    g->value = option_is_secret(o) && value[0] != '\0' ? OPTION_HIDDEN : config_keep(c, value, strlen(value));
+    g->where = where != NULL ? config_keep(c, where, strlen(where)) : NULL;
+    return g->value != NULL && (where == NULL || g->where != NULL) ? 0 : complain(NULL, NULL, "out of memory");
 }
 
 static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                    const char *where)
 {
-    char why_buf[256], bare[4096];
-    const char *why;
+    char bare[4096];
 
     if (o->type == OPTION_REFUSED) {
         bool wanted = true;
@@ -396,20 +438,15 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
         /* `-filer=false` asks for nothing. */
         if (parse_bool(value, &wanted) && !wanted)
             return 0;
-        return complain(cmd, where, "option '-%s': %s", name, o->help);
+        return complain(command_table[cmd].name, where, "option '-%s': %s", name, o->help);
     }
     if (o->type == OPTION_IGNORED) {
-        fprintf(stderr, "dfs %s: option '-%s' is accepted but does nothing here: %s\n", command_table[cmd].name, name,
-                o->help);
+        if (!c->again)
+            complain(command_table[cmd].name, NULL, "option '-%s' is accepted but does nothing here: %s", name, o->help);
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
-    why = store_value(c, o, value, why_buf, sizeof why_buf);
-    if (why != NULL)
-        return complain_value(cmd, where, name, is_secret(o) ? NULL : value, why);
-    if (c->given != NULL)
-        c->given[o - option_table] = 1;
-    return 0;
+    return take_value(c, cmd, o, name, value, where) != 0 ? -1 : note_origin(c, o, value, where);
 }
 
 int option_set(struct config *c, enum command_id cmd, const char *name, const char *value, const char *where)
@@ -425,11 +462,13 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
 int option_set_in_section(struct config *c, enum command_id cmd, enum command_id section, const char *name, const char *value,
                           const char *where)
 {
-    char why_buf[256], bare[4096];
-    const char *why;
+    char bare[4096];
     bool twice;
     const struct option *o = find(section, name, &twice);
+    enum command_id other = section == CMD_MASTER ? CMD_VOLUME : CMD_MASTER;
 
+    if (o == NULL && section != CMD_SERVER && find(other, name, &(bool){false}) != NULL)
+        return complain(command_table[section].name, where, "option '-%s' belongs under [%s]", name, command_table[other].name);
     if (o == NULL)
         return complain_unknown(section, name, twice, where);
     if (option_applies(o, cmd))
@@ -437,9 +476,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */
     if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED)
         return 0;
-    value = option_unquote(value, bare, sizeof bare);
-    why = store_value(c, o, value, why_buf, sizeof why_buf);
-    return why == NULL ? 0 : complain_value(section, where, name, is_secret(o) ? NULL : value, why);
+    return take_value(c, section, o, name, option_unquote(value, bare, sizeof bare), where);
 }
 
 int option_defaults(struct config *c)
@@ -534,14 +571,14 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             value = i + 1 < end && argv[i + 1][0] != '-' ? argv[++i] : "";
         if (value == NULL) {
             if (++i >= end)
-                return complain(cmd, NULL, "option '-%s' needs a value", name);
+                return complain(command_table[cmd].name, NULL, "option '-%s' needs a value", name);
             value = argv[i];
         }
         if (only != NULL && strcmp(o->name, only) != 0)
             continue;
         if (set_row(c, cmd, o, name, value, NULL) != 0)
             return -1;
-        if (is_secret(o))
+        if (option_is_secret(o))
             hide_value(argv[i], strlen(value));
     }
     *rest = i;
@@ -550,18 +587,19 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
 
 static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
 {
+    const char *command = command_table[cmd].name;
     const char *near;
     int after;
 
     if (rest >= argc || command_table[cmd].args != NULL)
         return 0;
-    near = command_nearest(command_table[cmd].name, argv[rest]);
+    near = command_nearest(command, argv[rest]);
     if (near != NULL)
-        return complain(cmd, NULL, "no mode '%s'; the nearest is %s", argv[rest], near);
+        return complain(command, NULL, "no mode '%s'; the nearest is %s", argv[rest], near);
     after = argc - rest - 1;
     if (after == 0)
-        return complain(cmd, NULL, "'%s' is not an option", argv[rest]);
-    return complain(cmd, NULL, "'%s' is not an option, so the %d word%s behind it %s not read", argv[rest], after,
+        return complain(command, NULL, "'%s' is not an option", argv[rest]);
+    return complain(command, NULL, "'%s' is not an option, so the %d word%s behind it %s not read", argv[rest], after,
                     after == 1 ? "" : "s", after == 1 ? "was" : "were");
 }
 
@@ -569,18 +607,19 @@ int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, i
 {
     int rc;
 
+    c->cmd = cmd;
+    c->argc = argc;
+    c->argv = argv;
     rc = walk(c, cmd, argc, argv, "conf", rest);
     if (rc == 0)
         rc = walk(c, cmd, argc, argv, "options", rest);
     if (rc == 0)
         rc = check_rest(cmd, argc, argv, *rest);
-    if (rc == 0)
-        rc = environment_read(c, cmd);
-    if (rc == 0)
-        rc = ini_read(c, cmd, c->common.conf_file);
-    if (rc == 0 && c->common.options_file[0] != '\0')
-        rc = options_file_read(c, cmd, c->common.options_file);
-    if (rc == 0)
-        rc = walk(c, cmd, argc, argv, NULL, rest);
-    return rc;
+    if (rc != 0)
+        return rc;
+    rc = environment_read(c, cmd);
+    rc |= ini_read(c, cmd, c->common.conf_file);
+    if (c->common.options_file[0] != '\0')
+        rc |= options_file_read(c, cmd, c->common.options_file);
+    return rc | walk(c, cmd, argc, argv, NULL, rest);
 }

@@ -5,7 +5,7 @@
  * `dfs server` an unprefixed name is taken when only one daemon has it.  `-x v`, `-x=v`, `--x=v`; a boolean is `-x` or
  * `-x=false`.  The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, environment, default.
  *
- * Main thread, before anything else starts.  Strings live until config_release(). */
+ * Main thread, at the start and at SIGHUP.  Strings live until config_release(). */
 #ifndef DFS_CONF_OPTION_H
 #define DFS_CONF_OPTION_H
 
@@ -53,6 +53,8 @@ enum option_scope {
     IN_DRAIN = 1 << 18,   /* dfs volume drain */
     IN_ACCEPT = 1 << 19,  /* dfs volume accept */
     IN_STATUS = 1 << 20,  /* dfs status */
+    IN_CONFIG = 1 << 29,  /* what the help of `dfs config check` lists; it takes all options of a daemon */
+    LIVE = 1 << 30,       /* no command: a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
@@ -85,6 +87,7 @@ enum command_id {
     CMD_SERVER,
     CMD_MASTER,
     CMD_VOLUME,
+    CMD_CONFIG,
     CMD_BENCHMARK,
     CMD_OBJECTS,
     CMD_CLEANUP,
@@ -121,8 +124,8 @@ int command_find(int argc, char *const *argv, int *words);
  * ("benchmark objects" for "benchmark" and "objcts"); NULL when none is much like it.  of: "" = the first word. */
 const char *command_nearest(const char *of, const char *word);
 
-/* How many letters are to be put in, left out or changed to make the one of the other; UINT_MAX for what is longer than
- * OPTION_NAME_MAX. */
+/* How many letters are to be put in, left out or changed to make the one of the other, in either case; UINT_MAX for what is
+ * longer than OPTION_NAME_MAX. */
 unsigned name_distance(const char *a, const char *b);
 
 struct config;
@@ -133,7 +136,7 @@ int option_defaults(struct config *c);
 /* Parses argv[0..argc) (what follows the command's name).  *rest is the index of the first word that is no option; a command
  * without `args` refuses such words.  Words of a command that is `mixed` are moved behind its options.  Reads -options
  * and -conf files in their order of precedence.
- * 0; 1 = help was asked for (print it, exit 0); -1 = one line was printed to standard error: exit 2. */
+ * 0; 1 = help was asked for (print it, exit 0); -1 = a line for each mistake was printed: exit 2.  argv is kept. */
 int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, int *rest);
 
 /* One `name=value` from a file: the same rules as on the command line.  where is "file:line" for the message. */
@@ -151,6 +154,16 @@ void option_spelling(const struct option *o, enum command_id cmd, char *out, siz
 
 /* Whether the command takes this row, under its own or a prefixed name. */
 bool option_applies(const struct option *o, enum command_id cmd);
+
+/* Whether it takes it and does something with it. */
+bool option_is_shown(const struct option *o, enum command_id cmd);
+
+/* Whether its value must never be printed. */
+bool option_is_secret(const struct option *o);
+
+/* The value as it was written, or the default; OPTION_HIDDEN for a secret.  Valid until config_release(). */
+const char *option_value(const struct config *c, const struct option *o);
+#define OPTION_HIDDEN "(hidden)"
 
 /* Type as help shows it: "int", "text", "a|b|c", "". */
 void option_type_text(const struct option *o, char *out, size_t cap);

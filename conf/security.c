@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "conf/complaint.h"
 #include "conf/gate_setup.h"
 #include "conf/ini.h"
 #include "conf/security_settings.h"
@@ -151,14 +152,17 @@ static int read_all(struct reading *r, const struct config *c)
 static int add_white_list(struct config *c, const struct setting *list)
 {
     const char *before = c->common.white_list;
+    struct option_origin *origin = config_origin(c, "whiteList", SHARED), own = *origin;
     char *both;
     int n;
 
     started.white_list = "";
     if (!is_server() || list->text[0] == '\0')
         return 0;
+    *origin = (struct option_origin){0}; /* the option only lends its check */
     if (option_set(c, started.cmd, "whiteList", list->text, list->where) != 0)
         return -1;
+    *origin = own;
     started.white_list = c->common.white_list;
     n = asprintf(&both, "%s%s%s", before, before[0] != '\0' ? "," : "", started.white_list);
     if (n == -1)
@@ -213,9 +217,18 @@ int security_start(struct config *c, enum command_id cmd, const char *config_dir
     fine = r != NULL && read_all(r, c) == 0 && add_white_list(c, &r->settings.options.white_list) == 0 &&
            apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
-        fprintf(stderr, "dfs: %s\n", r != NULL ? r->settings.error : "out of memory");
+        complain(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
     sodium_free(r);
     return fine ? 0 : -1;
+}
+
+void security_show(const struct config *c, setting_show_fn *show)
+{
+    struct reading *r = sodium_malloc(sizeof *r);
+
+    if (r != NULL && read_all(r, c) == 0)
+        security_settings_show(&r->settings, show);
+    sodium_free(r);
 }
 
 void security_reload(const struct config *c)

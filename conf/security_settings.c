@@ -98,6 +98,16 @@ int security_settings_refuse(struct security_settings *s, const char *fmt, ...)
     return -1;
 }
 
+void security_settings_show(struct security_settings *s, setting_show_fn *show)
+{
+    for (const struct row *r = rows; r < rows + ARRAY_LEN(rows); r++) {
+        const struct setting *v = setting_of(s, r);
+
+        if (v->text[0] != '\0')
+            show(r->name, r->kind == SECRET ? OPTION_HIDDEN : v->text, r->kind != SWITCH && v != &s->options.white_list, v->where);
+    }
+}
+
 /* ---- values ---- */
 
 static const char *keep(struct security_settings *s, const char *text)

@@ -1,5 +1,5 @@
-/* The names of the settings of security, and one reading of their values.  They are no options: a command line is shown by ps, and
- * options are not read again.  Opens no file.  Main thread. */
+/* The names of the settings of security, and one reading of their values.  They are no options: a command line is shown by ps.
+ * Opens no file.  Main thread. */
 #ifndef DFS_CONF_SECURITY_SETTINGS_H
 #define DFS_CONF_SECURITY_SETTINGS_H
 
@@ -34,6 +34,10 @@ int security_settings_from_toml(struct security_settings *s, struct bytes text);
 
 /* WEED_JWT_SIGNING_KEY for jwt.signing.key, and so on.  0 or -1. */
 int security_settings_from_environment(struct security_settings *s);
+
+/* Calls show() for each setting that was given, with no signing key as its value.  live: a change needs no restart. */
+typedef void setting_show_fn(const char *name, const char *value, bool live, const char *from);
+void security_settings_show(struct security_settings *s, setting_show_fn *show);
 
 /* Writes s->error; returns -1. */
 int security_settings_refuse(struct security_settings *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

@@ -13,6 +13,7 @@
 #include "master/node_reach.h"
 #include "master/repair/repair.h"
 #include "master/sets/keeper.h"
+#include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/listener.h"
@@ -91,6 +92,45 @@ static void on_vacuum_timer(void *arg)
     loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
 }
 
+struct tuning {
+    struct loop_msg msg;
+    struct master_server *master;
+    struct replica_placement placement;
+    struct master_options options; /* its strings are gone */
+};
+
+static void on_tune(struct loop_msg *msg)
+{
+    struct tuning *t = CONTAINER_OF(msg, struct tuning, msg);
+    struct master_server *m = t->master;
+    uint32_t interval_s = t->options.vacuum_interval_s;
+
+    if (interval_s == 0)
+        loop_timer_cancel(&m->vacuum_timer);
+    else if (interval_s != m->options.vacuum_interval_s)
+        loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
+    m->options.vacuum_interval_s = interval_s;
+    m->options.garbage_threshold = t->options.garbage_threshold;
+    m->options.repair_delay_ms = t->options.repair_delay_ms;
+    m->default_placement = t->placement;
+    if (master_leads(m))
+        vacuum_policy_enable(m, !m->vacuum_disabled); /* tells the servers */
+    free(t);
+}
+
+void master_server_tune(struct master_server *m, const struct master_options *o)
+{
+    struct tuning *t = malloc(sizeof *t);
+
+    if (t == NULL) {
+        log_error("the master keeps its options: out of memory");
+        return;
+    }
+    *t = (struct tuning){.msg.run = on_tune, .master = m, .options = *o};
+    CHECK(replica_placement_parse(bytes_str(o->default_replication), &t->placement) == 0);
+    loop_post(m->loop, &t->msg);
+}
+
 static struct group_options group_options_of(const struct master_options *o)
 {
     struct group_options g = {
@@ -110,14 +150,14 @@ static struct group_options group_options_of(const struct master_options *o)
     return g;
 }
 
-int master_peers_check(const struct master_options *o)
+int master_peers_check(const struct master_options *o, char *why, size_t cap)
 {
     struct group_options g = group_options_of(o);
-    char why[GROUP_TEXT_MAX];
-    int rc = group_options_check(&g, why);
+    char text[GROUP_TEXT_MAX];
+    int rc = group_options_check(&g, text);
 
     if (rc != 0)
-        fprintf(stderr, "dfs: %s\n", why);
+        snprintf(why, cap, "%s", text);
     return rc;
 }
 

@@ -9,6 +9,7 @@
 #define DFS_MASTER_MASTER_SERVER_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct loop;
@@ -55,13 +56,16 @@ struct master_options {
 /* Defaults; no pointer is left NULL. */
 void master_options_init(struct master_options *o);
 
-/* Whether a group can work with these options; may look names up.  DFS_EINVAL after one line on standard error. */
-int master_peers_check(const struct master_options *o);
+/* Whether a group can work with these options; may look names up.  DFS_EINVAL, with a line in `why`. */
+int master_peers_check(const struct master_options *o, char *why, size_t cap);
 
 /* Reads (or makes) the state, binds both ports.  o is copied, its strings are borrowed for the server's life.  The HTTP and gRPC
  * servers run on `loop`, which the caller runs.  On failure one log line says what and why: DFS_EBUSY address in use,
  * DFS_EINVAL, DFS_EIO, ... */
 int master_server_new(struct loop *loop, const struct master_options *o, struct master_server **out);
+
+/* Takes those options that can change while it runs; o is borrowed for the call.  Any thread, before a stop begins. */
+void master_server_tune(struct master_server *m, const struct master_options *o);
 
 /* The first step of a stop, once: a leader has another master take over, and goes on serving as a follower.  `done` is called on
  * the loop, never inside, and within a second whatever came of it. */

@@ -534,6 +534,12 @@ static void on_leave(struct loop_msg *msg)
     sets_leave(s->sets, on_left, s);
 }
 
+void volume_server_tune(struct volume_server *s, const struct volume_options *o)
+{
+    budget_set(s->budget, o->background_bytes_per_s);
+    scrub_set_days(s->scrub, o->scrub_days);
+}
+
 void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg)
 {
     s->drained = done;

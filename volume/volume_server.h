@@ -117,6 +117,9 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
  * one log line; then only volume_server_free() may follow.  Thread of new. */
 int volume_server_start(struct volume_server *s);
 
+/* Takes those options that can change while it runs; o is borrowed for the call.  Accept loop's thread. */
+void volume_server_tune(struct volume_server *s, const struct volume_options *o);
+
 /* Leaves the master, stops accepting, lets requests in flight end (at most pre_stop_s).  `done` is called once, on the accept
  * loop, perhaps before this returns.  Accept loop's thread. */
 void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg);

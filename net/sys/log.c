@@ -15,7 +15,7 @@
 
 #define LINE_MAX_BYTES 4096u
 
-enum log_level log_threshold = LOG_INFO;
+_Atomic enum log_level log_threshold = LOG_INFO;
 
 /* Once a file was opened its descriptor number stays the same for good (reopening is a dup3 onto it), so a thread in the
  * middle of a write never holds a closed one. */

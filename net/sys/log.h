@@ -9,7 +9,7 @@
 
 enum log_level { LOG_DEBUG = 0, LOG_INFO, LOG_WARNING, LOG_ERROR };
 
-extern enum log_level log_threshold;
+extern _Atomic enum log_level log_threshold;
 
 /* Use the macros below. */
 void log_printf(enum log_level level, const char *file, int line, const char *fmt, ...)

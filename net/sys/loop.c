@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
+#include <sys/queue.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -23,7 +24,6 @@
 #include "net/sys/thread.h"
 
 #define LOOP_HOOKS_MAX 8u
-#define LOOP_NAME_BYTES 16u
 
 _Static_assert(sizeof(struct event) <= LOOP_TIMER_EVENT_BYTES, "struct loop_timer must hold a struct event");
 _Static_assert(_Alignof(struct event) <= 16, "struct loop_timer aligns its event to 16");
@@ -55,9 +55,14 @@ struct loop {
     /* What other threads write; away from what only the loop touches. */
     _Alignas(64) struct loop_msg *mailbox;
     bool stop;
+    LIST_ENTRY(loop) in_running;
+    struct loop_msg roll_call;
+    bool called; /* roll_call is in the mailbox */
 };
 
 static __thread struct loop *current;
+static LIST_HEAD(, loop) running = LIST_HEAD_INITIALIZER(running);
+static pthread_mutex_t running_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void on_mail(evutil_socket_t fd, short what, void *arg)
 {
@@ -176,8 +181,14 @@ void loop_run(struct loop *loop)
     current = loop;
     if (loop->name[0] != '\0' && getpid() != (pid_t)syscall(SYS_gettid))
         pthread_setname_np(pthread_self(), loop->name);
+    pthread_mutex_lock(&running_lock);
+    LIST_INSERT_HEAD(&running, loop, in_running);
+    pthread_mutex_unlock(&running_lock);
     while (!__atomic_load_n(&loop->stop, __ATOMIC_ACQUIRE))
         step(loop);
+    pthread_mutex_lock(&running_lock);
+    LIST_REMOVE(loop, in_running);
+    pthread_mutex_unlock(&running_lock);
     loop_run_posted(loop);
     __atomic_store_n(&loop->stop, false, __ATOMIC_RELAXED);
     current = NULL;
@@ -230,6 +241,30 @@ void loop_post(struct loop *loop, struct loop_msg *msg)
         loop->own_mail = true;
     else if (head == NULL)
         wake(loop);
+}
+
+static void on_roll_call(struct loop_msg *msg)
+{
+    __atomic_store_n(&CONTAINER_OF(msg, struct loop, roll_call)->called, false, __ATOMIC_RELEASE);
+}
+
+bool loop_roll_call(char silent[LOOP_NAME_BYTES])
+{
+    struct loop *loop;
+    bool all = true;
+
+    pthread_mutex_lock(&running_lock);
+    LIST_FOREACH(loop, &running, in_running) {
+        if (__atomic_exchange_n(&loop->called, true, __ATOMIC_ACQUIRE)) {
+            memcpy(silent, loop->name, LOOP_NAME_BYTES);
+            all = false;
+        } else {
+            loop->roll_call.run = on_roll_call;
+            loop_post(loop, &loop->roll_call);
+        }
+    }
+    pthread_mutex_unlock(&running_lock);
+    return all;
 }
 
 struct loop *loop_current(void)

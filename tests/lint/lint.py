@@ -54,7 +54,8 @@ ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
 FOLDER_MAY_INCLUDE = {
     'needle': set(),
-    'conf': set(),
+    'conf': {'conf/service'},
+    'conf/service': {'conf'},
     'net': {'net/sys', 'net/pb'},
     'net/sys': {'net/ascii.h'},
     'net/tls': {'net', 'net/sys', 'net/auth/security_options.h'},
@@ -134,11 +135,13 @@ DOORS = {
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'master/api/master_status.c': (['fopen'], '/proc/self/statm'),
     'conf/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
-    'conf/config.c': (['access'], 'whether a folder has the very name that was given'),
+    'conf/config.c': (['access'], 'whether a folder has the very name that was given, and has been used'),
     'conf/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
     'conf/key_file.c': (FILE_CALLS, 'the key file, whose mode and owner matter'),
     'conf/dfs.c': (['open'], '/dev/null in place of standard files that are closed'),
     'conf/ini.c': (['fopen', 'access', 'fstat', 'stat'], 'dfs.ini and -options files'),
+    'conf/service/config_check.c': (['stat'], 'whether the folders are there'),
+    'conf/service/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
     'conf/security.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml'),
     'bench/*': (FILE_CALLS, 'files that a client reads, writes and lists'),
 }

@@ -46,12 +46,19 @@ int budget_new(struct store *store, uint64_t bytes_per_s, struct budget **out)
     if (b == NULL)
         return DFS_ENOMEM;
     b->store = store;
-    b->automatic = bytes_per_s == 0;
     pthread_mutex_init(&b->lock, NULL);
-    for (size_t i = 0; i < ARRAY_LEN(b->disks); i++)
-        b->disks[i].bytes_per_s = b->automatic ? BUDGET_FIRST_BYTES_PER_S : bytes_per_s;
+    budget_set(b, bytes_per_s);
     *out = b;
     return 0;
+}
+
+void budget_set(struct budget *b, uint64_t bytes_per_s)
+{
+    pthread_mutex_lock(&b->lock);
+    b->automatic = bytes_per_s == 0;
+    for (size_t i = 0; i < ARRAY_LEN(b->disks); i++)
+        b->disks[i].bytes_per_s = b->automatic ? BUDGET_FIRST_BYTES_PER_S : bytes_per_s;
+    pthread_mutex_unlock(&b->lock);
 }
 
 void budget_stop(struct budget *b)

@@ -13,6 +13,8 @@ struct store;
 /* One budget for each disk of the store, which is borrowed.  bytes_per_s 0 = automatic: the rate halves after a second in which
  * clients had to wait for the disk, and else grows by an eighth.  DFS_ENOMEM. */
 int budget_new(struct store *store, uint64_t bytes_per_s, struct budget **out);
+/* Another rate, as for budget_new().  Any thread. */
+void budget_set(struct budget *b, uint64_t bytes_per_s);
 /* Ends all waiting, now and later.  NULL is fine for both. */
 void budget_stop(struct budget *b);
 void budget_free(struct budget *b);

@@ -47,8 +47,9 @@ struct scrub {
     struct volume_server *server;
     struct store *store;
     struct crew *crew;
-    uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
-    int watch_fd;
+    _Atomic double days;
+    _Atomic uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
+    _Atomic int watch_fd;
     pthread_mutex_t lock;
     uint64_t passes, faulty_passes, read_bytes, mended, last_s;
     uint32_t folder_count;
@@ -455,7 +456,7 @@ void scrub_status(struct scrub *s, struct jsonw *w)
 {
     pthread_mutex_lock(&s->lock);
     jsonw_put_object(w, "Scrub");
-    jsonw_put_double(w, "Days", s->server->o.scrub_days);
+    jsonw_put_double(w, "Days", s->days);
     jsonw_put_u64(w, "Passes", s->passes);
     jsonw_put_u64(w, "ReadBytes", s->read_bytes);
     jsonw_put_array(w, "Copies");
@@ -513,6 +514,14 @@ void scrub_metrics(struct scrub *s, struct metric_text *out)
 
 /* ---- life ---- */
 
+void scrub_set_days(struct scrub *s, double days)
+{
+    s->days = days;
+    s->period_ms = days > 0 ? (uint64_t)(days * 86400e3) + 1 : 0;
+    if (days > 0 && s->watch_fd == -1)
+        s->watch_fd = folder_watch_open(s->store);
+}
+
 int scrub_new(struct volume_server *server, struct scrub **out)
 {
     uint32_t count = store_location_count(server->store);
@@ -523,8 +532,8 @@ int scrub_new(struct volume_server *server, struct scrub **out)
     s->server = server;
     s->store = server->store;
     s->folder_count = count;
-    s->period_ms = server->o.scrub_days > 0 ? (uint64_t)(server->o.scrub_days * 86400e3) + 1 : 0;
-    s->watch_fd = s->period_ms != 0 ? folder_watch_open(s->store) : -1;
+    s->watch_fd = -1;
+    scrub_set_days(s, server->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
     for (uint32_t i = 0; i < count; i++)
         load(s, i);

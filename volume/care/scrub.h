@@ -16,6 +16,8 @@ struct volume_server;
 int scrub_new(struct volume_server *server, struct scrub **out);
 /* Once the store is loading.  DFS_ENOMEM, DFS_ENOTHREAD. */
 int scrub_start(struct scrub *s);
+/* Another -scrubDays.  Thread of scrub_new(). */
+void scrub_set_days(struct scrub *s, double days);
 /* After budget_stop(): ends the threads.  NULL is fine. */
 void scrub_stop(struct scrub *s);
 /* Between store_stop() and store_free(): writes down how far it has come.  NULL is fine. */

@@ -22,13 +22,7 @@ static struct config config;
 static int setup(void **state)
 {
     (void)state;
-    memset(&config, 0, sizeof config);
-    master_options_init(&config.master);
-    volume_options_init(&config.volume);
-    benchmark_options_init(&config.bench);
-    tool_options_init(&config.tool);
-    config.given = calloc(option_count, 1);
-    return option_defaults(&config);
+    return config_init(&config);
 }
 
 static int teardown(void **state)

@@ -1,0 +1,52 @@
+/* See complaint.h. */
+#include "conf/complaint.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/crc.h"
+#include "net/sys/log.h"
+
+#define TEXT_BYTES 10000u
+
+static uint32_t said[100]; /* checksums */
+static size_t said_count;
+static bool to_log;
+
+static bool is_news(uint32_t sum)
+{
+    for (size_t i = 0; i < said_count; i++)
+        if (said[i] == sum)
+            return false;
+    if (said_count == ARRAY_LEN(said))
+        return false;
+    said[said_count++] = sum;
+    return true;
+}
+
+int complain(const char *command, const char *where, const char *fmt, ...)
+{
+    char text[TEXT_BYTES] = "";
+    va_list ap;
+
+    if (where != NULL)
+        snprintf(text, sizeof text / 2, "%s: ", where);
+    va_start(ap, fmt);
+    vsnprintf(text + strlen(text), sizeof text - strlen(text), fmt, ap);
+    va_end(ap);
+    if (!is_news(crc32c(0, text, strlen(text))))
+        return -1;
+    if (to_log)
+        log_warning("%s", text);
+    else
+        fprintf(stderr, "dfs%s%s: %s\n", command != NULL ? " " : "", command != NULL ? command : "", text);
+    return -1;
+}
+
+void complaints_to_log(void)
+{
+    said_count = 0;
+    to_log = true;
+}
