@@ -56,7 +56,8 @@ DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libi
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
 	e2fsprogs iproute2 nftables openssl prometheus
-DEPS_SOAK := dpkg-dev autoconf automake libtool
+DEPS_TEST += dpkg-dev systemd procps xfsprogs zsh
+DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd qemu-system-x86
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
@@ -217,9 +218,21 @@ soak-damage: ## every damaged volume under AddressSanitizer, where `make test` t
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
+SOAKS += soak-deploy soak-array
 SOAK_SECONDS ?= 3600
 soak: deps ## the long runs, seven hours; tests/README.md names each, to be run alone
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
+
+deps-soak:
+	@missing=""; for p in $(DEPS_SOAK); do \
+		dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done; \
+	$(INSTALL_MISSING)
+
+soak-deploy: dfs deps-soak
+	@DFS_TEST_WHOLE=1 python3 tests/operating/82_deploy.py
+
+soak-array: deps-soak
+	@python3 tests/operating/soak_array.py
 
 soak-million: dfs
 	@python3 tests/integration/million.py --dfs ./dfs
@@ -253,10 +266,7 @@ $(B)/dfs-assertions: $(B)/conf/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
 
-build/raft-assertions/libraft.a:
-	@missing=""; for p in $(DEPS_SOAK); do \
-		dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done; \
-	$(INSTALL_MISSING)
+build/raft-assertions/libraft.a: | deps-soak
 	@tests/cluster/raft_with_assertions.sh $(@D)
 
 FUZZ_SECONDS ?= 60
@@ -314,29 +324,33 @@ lint: $(B)/dfs tidy ## clang-tidy, ruff, shellcheck; who may include what, heade
 format: ## clang-format on every C file
 	clang-format -i $(C_SRC) $(wildcard $(addsuffix *.h,$(sort $(dir $(C_SRC)))))
 
-# Where each man page goes, and what else is installed beside the program.
-MAN1 := conf/dfs.1 bench/dfs-benchmark.1
-MAN5 := needle/dfs-format.5 conf/dfs.ini.5
-MAN8 := conf/dfs-server.8 master/dfs-master.8 volume/dfs-volume.8
-UNITS := conf/dfs-server.service conf/dfs-master.service conf/dfs-volume.service
+# What is installed.
+PROGRAM := dfs
+MAN := $(wildcard $(MODULES:%=%/dfs*.[1578]))
+UNITS := $(wildcard conf/*.service conf/package/*.service)
+DOCS := conf/dfs.ini $(filter-out %/DESIGN.md,$(wildcard conf/*.md conf/*.yml conf/*.json conf/*/*.yml conf/*/*.json))
+zshdir = share/zsh/site-functions
+for_zsh = $(DESTDIR)$(prefix)/$(zshdir)/_dfs
+for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs
 mandir = $(DESTDIR)$(prefix)/share/man
 docdir = $(DESTDIR)$(prefix)/share/doc/dfs
 
 man: $(B)/dfs ## write the options' part of the man pages, and conf/dfs.ini, anew
 	@python3 tests/lint/options.py --dfs $(B)/dfs --write
 
-install: dfs ## program, man pages, dfs.ini and systemd units, into $(DESTDIR)$(prefix)
-	install -D -m 0755 dfs $(DESTDIR)$(prefix)/bin/dfs
-	install -d $(mandir)/man1 $(mandir)/man5 $(mandir)/man8 $(docdir)
-	install -m 0644 $(MAN1) $(mandir)/man1
-	install -m 0644 $(MAN5) $(mandir)/man5
-	install -m 0644 $(MAN8) $(mandir)/man8
-	install -m 0644 conf/dfs.ini $(docdir)
+deb: dfs ## a Debian package, left in build/
+	@conf/package/build-deb.sh dfs build
+
+install: $(PROGRAM) ## program, manuals, completion, dfs.ini and systemd units, into $(DESTDIR)$(prefix)
+	install -D -m 0755 $(PROGRAM) $(DESTDIR)$(prefix)/bin/dfs
+	for m in $(MAN); do install -D -m 0644 -t $(mandir)/man$${m##*.} $$m || exit 1; done
+	install -D -m 0644 -t $(docdir) $(DOCS)
+	install -D -m 0644 conf/package/completion.bash $(for_bash)
+	install -D -m 0644 conf/package/completion.zsh $(for_zsh)
 	for u in $(UNITS); do sed 's#/usr/local/bin/dfs#$(prefix)/bin/dfs#' $$u >$(docdir)/$${u##*/} || exit 1; done
 
 uninstall: ## take out what install put there
-	rm -f $(DESTDIR)$(prefix)/bin/dfs $(addprefix $(mandir)/man1/,$(notdir $(MAN1))) \
-		$(addprefix $(mandir)/man5/,$(notdir $(MAN5))) $(addprefix $(mandir)/man8/,$(notdir $(MAN8)))
+	rm -f $(DESTDIR)$(prefix)/bin/dfs $(for_bash) $(for_zsh) $(addprefix $(mandir)/man?/,$(notdir $(MAN)))
 	rm -rf $(docdir)
 
 clean: ## remove everything that was built
@@ -346,6 +360,6 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: soak $(SOAKS) bench-copies bench-masters bench-security
+.PHONY: deb deps-soak soak $(SOAKS) bench-copies bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

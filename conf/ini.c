@@ -157,8 +157,12 @@ static char *next_line(struct text_file *t)
         *p = '\0';
     if (t->comments_behind)
         cut_comment(p);
-    if (has_no_break_space(p)) {
-        t->rc = complain(NULL, t->where, "a no-break space, as text copied from a web page has: write a blank in its place");
+    if (has_no_break_space(p))
+        wrong = "a no-break space, as text copied from a web page has: write a blank in its place";
+    else if (strstr(p, "\u200b") != NULL || strstr(p, "\u202f") != NULL || strstr(p, "\ufeff") != NULL)
+        wrong = "an invisible character, as text copied from a web page has: type the line anew";
+    if (wrong != NULL) {
+        t->rc = complain(NULL, t->where, "%s", wrong);
         *p = '\0';
     }
     return trim(p);
@@ -172,6 +176,8 @@ static void enter_section(struct ini_walk *w, char *line)
 
     if (*end == '\0')
         w->in.rc = complain(NULL, w->in.where, "the name of a section must end with ']'");
+    else if (end[1 + strcspn(end + 1, "=;#")] == '=')
+        complain(NULL, w->in.where, "note: what follows the name of a section is not read: give it its own line");
     *end = '\0';
     name = trim(line + 1);
     for (int i = 1; i < (int)ARRAY_LEN(sections); i++)

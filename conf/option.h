@@ -53,8 +53,8 @@ enum option_scope {
     IN_DRAIN = 1 << 18,   /* dfs volume drain */
     IN_ACCEPT = 1 << 19,  /* dfs volume accept */
     IN_STATUS = 1 << 20,  /* dfs status */
-    IN_CONFIG = 1 << 29,  /* what the help of `dfs config check` lists; it takes all options of a daemon */
-    LIVE = 1 << 30,       /* no command: a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
+    IN_CONFIG = 1 << 24,  /* what the help of `dfs config check` lists; it takes all options of a daemon */
+    LIVE = 1 << 25,       /* no command: a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)

@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "needle/bytes.h"
+#include "net/ascii.h"
 #include "net/sys/log.h"
 
 #define SIGNS_PER_TIMEOUT 4u

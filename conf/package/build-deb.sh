@@ -1,0 +1,48 @@
+#!/bin/sh
+# Makes the Debian package of a program that is built already, and prints its path.  From the top of the tree; needs no root.
+#
+# usage: build-deb.sh PROGRAM FOLDER [VERSION]
+set -eu
+umask 022
+program=$(realpath "$1")
+version=$("$program" version | cut -d ' ' -f 2)
+# The time of the commit makes each later build an upgrade.
+stamp=$(git log -1 --format=%ct 2>/dev/null || date +%s)
+version=${3:-$version+$(date -u -d "@$stamp" +%Y%m%d.%H%M%S)}
+architecture=$(dpkg --print-architecture)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+root=$work/debian/dfs
+doc=$root/usr/share/doc/dfs
+
+MAKEFLAGS='' make -s install PROGRAM="$program" DESTDIR="$root" prefix=/usr zshdir=share/zsh/vendor-completions
+strip --strip-debug "$root/usr/bin/dfs"
+mkdir -p "$root/DEBIAN" "$root/lib/systemd/system" "$root/usr/share/dfs" "$2"
+mv "$doc"/*.service "$root/lib/systemd/system"
+sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty: \./data,#empty: /var/lib/dfs,#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"
+gzip -9nr "$root/usr/share/man"
+install -m 0644 conf/package/copyright "$doc"
+for script in postinst prerm postrm; do
+    install "conf/package/$script.sh" "$root/DEBIAN/$script"
+done
+(cd "$root" && find lib usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
+
+touch "$work/debian/control"
+libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/dfs")
+cat >"$root/DEBIAN/control" <<END
+Package: dfs
+Version: $version
+Architecture: $architecture
+Maintainer: ${DEBFULLNAME:-dfs maintainers} <${DEBEMAIL:-root@localhost}>
+Installed-Size: $(du -sk "$root" | cut -f 1)
+Depends: ${libraries#shlibs:Depends=}, libssl3, passwd, procps
+Recommends: libgd3
+Section: net
+Priority: optional
+Description: distributed blob store
+ Keeps files in append-only volumes on several servers, with copies that are
+ checked and repaired. It speaks the protocols of SeaweedFS.
+END
+package=$2/dfs_${version}_$architecture.deb
+SOURCE_DATE_EPOCH=$stamp dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$package" >/dev/null
+echo "$package"
