@@ -55,11 +55,6 @@ static void raise_open_files(void)
         log_warning("cannot raise the limit of open files to %llu", (unsigned long long)lim.rlim_cur);
 }
 
-static int open_access_log(const struct config *c)
-{
-    return c->common.access_log[0] != '\0' ? log_access_open(c->common.access_log) : 0;
-}
-
 int daemon_prepare(const struct config *c)
 {
     sigset_t set;
@@ -77,7 +72,7 @@ int daemon_prepare(const struct config *c)
             return -1;
         }
     }
-    rc = open_access_log(c);
+    rc = log_access_open(c->common.access_log);
     if (rc != 0) {
         fprintf(stderr, "dfs: cannot open -accessLog '%s': %s\n", c->common.access_log, dfs_err_text(rc));
         return -1;
@@ -89,6 +84,19 @@ int daemon_prepare(const struct config *c)
     return rc != 0 ? -1 : 0;
 }
 
+static void on_hang_up(struct daemon *d)
+{
+    const char *access_log;
+
+    log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
+    if (!d->stopping)
+        reload_options(&d->reload, d->calls.tune, d->calls.arg);
+    access_log = reload_current(&d->reload)->common.access_log;
+    if (log_access_open(access_log) != 0)
+        log_warning("cannot open -accessLog '%s' anew: lines go where they went before", access_log);
+    security_reload(d->config);
+}
+
 static void on_signal(evutil_socket_t fd, short what, void *arg)
 {
     struct daemon *d = arg;
@@ -97,12 +105,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
     (void)what;
     while (read(fd, &info, sizeof info) == (ssize_t)sizeof info) {
         if (info.ssi_signo == SIGHUP) {
-            log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
-            if (open_access_log(d->config) != 0)
-                log_warning("cannot open -accessLog '%s' anew: the old file is written on", d->config->common.access_log);
-            if (!d->stopping)
-                reload_options(&d->reload, d->calls.tune, d->calls.arg);
-            security_reload(d->config);
+            on_hang_up(d);
             continue;
         }
         if (info.ssi_signo == SIGPIPE)

@@ -199,7 +199,8 @@ static void on_close(struct http_req *r)
         q->on_close(r);
     uint64_t took_ns = clock_mono_ns() - r->start_ns;
     server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
-    if (s->o.slow_ms != 0 && took_ns / 1000000 >= s->o.slow_ms)
+    uint32_t slow_ms = __atomic_load_n(&s->o.slow_ms, __ATOMIC_RELAXED);
+    if (slow_ms != 0 && took_ns / 1000000 >= slow_ms)
         phases_tell_slow(r, took_ns);
     http_log_access(r, "volume");
     metric_add(&s->metrics.bytes_in, r->body_bytes);

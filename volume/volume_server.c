@@ -536,6 +536,7 @@ static void on_leave(struct loop_msg *msg)
 
 void volume_server_tune(struct volume_server *s, const struct volume_options *o)
 {
+    __atomic_store_n(&s->o.slow_ms, o->slow_ms, __ATOMIC_RELAXED);
     budget_set(s->budget, o->background_bytes_per_s);
     scrub_set_days(s->scrub, o->scrub_days);
 }

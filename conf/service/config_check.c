@@ -37,7 +37,8 @@ static enum command_id take_daemon(int *argc, char ***argv)
     return cmd;
 }
 
-/* A misspelt folder is no error for a daemon: it makes it. */
+/* A misspelt folder is no error for a daemon: it makes it.  One that no file names may be the default in place of a
+ * line that was refused. */
 static int check_folder(const char *where, const char *path)
 {
     struct stat st;
@@ -46,7 +47,8 @@ static int check_folder(const char *where, const char *path)
         return S_ISDIR(st.st_mode) ? 0 : complain(NULL, where, "'%s' is no folder", path);
     if (errno != ENOENT)
         return complain(NULL, where, "cannot use folder '%s': %s", path, strerror(errno));
-    complain(NULL, where, "note: there is no folder '%s'; a start would make an empty one", path);
+    if (where != NULL)
+        complain(NULL, where, "note: there is no folder '%s'; a start would make an empty one", path);
     return 0;
 }
 

@@ -38,16 +38,20 @@ static bool differs(const struct config *a, const struct config *b, const struct
     return strcmp(option_value(a, o), option_value(b, o)) != 0;
 }
 
+const struct config *reload_current(const struct reload *r)
+{
+    return r->latest.given != NULL ? &r->latest : r->started;
+}
+
 static void tell_changes(const struct reload *r, const struct config *c)
 {
-    const struct config *before = r->latest.given != NULL ? &r->latest : r->started;
     char name[OPTION_NAME_MAX + 1], waiting[512] = "";
 
     for (const struct option *o = option_table; o < option_table + option_count; o++) {
         bool live = (o->scope & LIVE) != 0;
         size_t n = strlen(waiting);
 
-        if (!differs(live ? before : r->started, c, o))
+        if (!differs(live ? reload_current(r) : r->started, c, o))
             continue;
         option_spelling(o, c->cmd, name, sizeof name);
         if (live) {

@@ -10,6 +10,9 @@ struct reload {
     struct config latest; /* zeroed until a reload has gone well; config_release() it at the end */
 };
 
+/* The options whose LIVE rows hold now; valid until the next reload. */
+const struct config *reload_current(const struct reload *r);
+
 /* Calls tune() with the new options, unless they are wrong.  They are borrowed for the call. */
 void reload_options(struct reload *r, void (*tune)(const struct config *c, void *arg), void *arg);
 

@@ -20,6 +20,7 @@ _Atomic enum log_level log_threshold = LOG_INFO;
 /* Once a file was opened its descriptor number stays the same for good (reopening is a dup3 onto it), so a thread in the
  * middle of a write never holds a closed one. */
 static int log_fd = STDERR_FILENO, access_fd = -1;
+static _Atomic bool access_wanted;
 
 static const char *base_name(const char *path)
 {
@@ -131,12 +132,19 @@ int log_open(const char *path)
 
 int log_access_open(const char *path)
 {
-    return open_as(&access_fd, path);
+    int rc = 0;
+
+    /* The descriptor is never closed: another thread may be about to write to it. */
+    if (path[0] != '\0' || access_wanted)
+        rc = open_as(&access_fd, path[0] != '\0' ? path : "/dev/null");
+    if (rc == 0)
+        access_wanted = path[0] != '\0';
+    return rc;
 }
 
 bool log_access_is_open(void)
 {
-    return __atomic_load_n(&access_fd, __ATOMIC_RELAXED) != -1;
+    return access_wanted;
 }
 
 void log_access(const char *line, size_t n)

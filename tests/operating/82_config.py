@@ -106,9 +106,15 @@ def reloading():
     for wrong in ('scrubDays = 5\nscrubDais = 1\n', None):
         c.ok(f'{wrong!r} changes nothing', 'not reloaded' in s.reload(wrong) and s.scrub_days() == 2)
     c.ok('the log has the line', s.says('dfs.ini:2: unknown option'))
+    s.reload(f'slowMs = 1\naccessLog = {folder}/access')
+    wait_for('a slow request in the log', lambda: s.put(bytes(4 << 20)) and 'slow' in s.log_text().split("slowMs is now '1'")[1])
+    wait_for('the access log', lambda: s.assign() and '/dir/assign' in pathlib.Path(folder, 'access').read_text())
     c.equal('a line that is gone is the default again', (s.reload('logLevel = error'), s.scrub_days()), ('STATUS=options reloaded', 14))
-    wait_for('one copy again', lambda: 'fid' in s.assign())
+    s.reload('logLevel = error')  # the one before has ended
+    logged = pathlib.Path(folder, 'access').stat().st_size
+    s.assign()
     c.equal('a quiet end', (s.end(), s.hear(), 'stopped cleanly' in s.log_text()), (0, 'STOPPING=1', False))
+    c.ok('the access log was switched off', pathlib.Path(folder, 'access').stat().st_size == logged)
 
 
 def one_loop_stands_still():
