@@ -337,7 +337,9 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     out->max_key = stats.max_key;
     out->last_modified_s = atomic_load_explicit(&v->last_modified_s, memory_order_relaxed);
     out->last_append_ns = atomic_load_explicit(&v->last_append_seen_ns, memory_order_relaxed);
-    out->alive_until_s = atomic_load(&v->ages_unknown) == 0 ? atomic_load(&v->alive_until_s) : 0;
+    /* A fill brings the oldest files first. */
+    bool ages_known = atomic_load(&v->ages_unknown) == 0 && !ledger_guard(v->ledger).filling;
+    out->alive_until_s = ages_known ? atomic_load(&v->alive_until_s) : 0;
     out->no_write = atomic_load_explicit(&v->no_write, memory_order_acquire);
     out->corrupt_count = atomic_load_explicit(&v->corrupt_count, memory_order_relaxed);
     out->cut_bytes = atomic_load_explicit(&v->cut_bytes, memory_order_relaxed);

@@ -24,6 +24,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
+#include "volume/engine/store_copy.h"
 
 #define VOLUME 7u
 #define MINUTE_NS 60000000000ull
@@ -115,6 +116,22 @@ static void the_time_of_the_file_says_nothing(void **state)
     store_maintain(f->e.store);
     assert_false(served(f));
     assert_false(vrig_exists(f->dir, "7.dat"));
+    engine_close(&f->e);
+}
+
+static void a_half_filled_copy_stays(void **state)
+{
+    struct fixture *f = *state;
+
+    make(f, NEEDLE_V3, 300, 30, time(NULL));
+    engine_open(&f->e, &f->o, 1);
+    for (uint32_t generation = 1; generation <= 2; generation++) {
+        struct copy_guard guard = {.generation = generation, .filling = generation == 1};
+
+        assert_int_equal(store_copy_guard(f->e.store, VOLUME, guard), 0);
+        store_maintain(f->e.store);
+        assert_int_equal(served(f), guard.filling);
+    }
     engine_close(&f->e);
 }
 
@@ -257,6 +274,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(the_time_of_the_file_says_nothing),
+        TEST(a_half_filled_copy_stays),
         TEST(the_youngest_file_may_stand_anywhere),
         TEST(a_delete_does_not_put_it_off),
         TEST(old_versions_go_by_what_they_know),
