@@ -56,8 +56,8 @@ bool choice_allows(const struct choice *c, const struct depot *d)
     there = condition_copy_at(c->volume, d->node);
     if (there != NULL && (c->by_volume_copy || there->role == ROLE_FULL || there->role == ROLE_FILLING))
         return false;
-    if (there != NULL && copy_strays(there)) /* a fill overwrites it */
-        return condition_why_keep(c->volume, there) == NULL;
+    if (there != NULL && copy_strays(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
+        return (there->replica == NULL && there->missing && !copy_is_lost(there)) || condition_why_keep(c->volume, there) == NULL;
     return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && depot_has_room(d, c->volume->bytes);
 }
 

@@ -106,6 +106,14 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     return TRAIT(CHANGING);
 }
 
+/* The fault may be the source's, and an old copy the better one.  So it stays where it is until the others are enough. */
+static int end_fill(const struct step *s, const struct surveyed_copy *c, bool stuck)
+{
+    bool kept = s->volume->full < s->volume->survey.wanted && (!stuck || c->report->agreed_ns != 0);
+
+    return (kept ? keeper_give_up : keeper_retire)(s->repair->master->keeper, s->id, c->place);
+}
+
 /* A filler that takes no writes holds up those of the whole set, so this waits for nobody. */
 static bool give_up_stuck_filler(const struct step *s)
 {
@@ -115,7 +123,7 @@ static bool give_up_stuck_filler(const struct step *s)
 
         if (!copy_fills(c) || (!stuck && planner_now_ms(s->repair) - c->node->depot->progress_ms < STALL_MS))
             continue;
-        if (keeper_retire(s->repair->master->keeper, s->id, c->place) == 0)
+        if (end_fill(s, c, stuck) == 0)
             planner_failed(s->repair, s->concern, c->node, stuck ? c->report->why : "it made no progress");
         return true;
     }
@@ -182,7 +190,7 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     if (v->foreign || !target->keeps_sets)
         rc = loose_copy_begin(s->repair, v, target);
-    else if (there != NULL && there->replica != NULL)
+    else if (there != NULL && (there->replica != NULL || copy_strays(there)))
         rc = keeper_fill(k, s->id, there->place);
     else
         rc = keeper_fill(k, s->id, keeper_place(k, target, depot_best_folder(target->depot)));

@@ -67,7 +67,7 @@ int keeper_fill(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* The copy resigns, goes OUT, and is set aside.  A full member needs as many others as the replication asks for; a filling one, or
  * a copy outside, needs one.  Not for a foreign copy. */
 int keeper_retire(struct keeper *k, uint32_t volume_id, uint32_t place);
-/* Forgets an awaited copy, or a member of a loose set that is away and not the last. */
+/* Forgets an awaited or filling copy, or a member of a loose set that is away and not the last.  Its files stay. */
 int keeper_give_up(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* Makes that copy, whose server is heard, a full member, and takes OUT all that are away.  DFS_EBUSY while they may hold a lease;
  * DFS_EDENIED when it is no full member and one of those is there. */

@@ -546,7 +546,7 @@ int rules_give_up(const struct survey *s, uint32_t place, struct verdict *out)
     if (c == NULL || c->role == ROLE_OUTSIDE)
         return DFS_ENOTFOUND;
     if (count_staying(s) == 0 || (s->set.flags & SET_IS_UNSURE) ||
-        (c->role != ROLE_AWAITED && (holds(c) || !(s->set.flags & SET_IS_LOOSE))))
+        (c->role == ROLE_FULL && (holds(c) || !(s->set.flags & SET_IS_LOOSE))))
         return DFS_EDENIED;
     begin(s, out);
     put(s, out, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
