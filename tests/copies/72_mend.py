@@ -24,6 +24,7 @@ o = arguments(__doc__)
 checks = Checks()
 seed = seed_of('mend')
 FAULTS = preload('sister_faults') if o.scale == 'full' else None  # a sanitizer wants to be loaded first
+BAD_READS = FAULTS and preload('fail_reads')
 SISTER = '/dfs_pb.Sister/'
 MB = 1 << 20
 
@@ -142,17 +143,18 @@ def a_stale_copy(c):
         fids = s.write_many(40, 50000)
         s.agreed()
         s[0].kill()
-        a.end()
         generation = b.sets()[s.id]['Generation']
+        a.freeze()
         for fid, method in (s.fid(), 'PUT'), (fids.pop(), 'PUT'), (fids.pop(), 'DELETE'):
             path = f'/{fid}?type=replicate&gen={generation}&ts_ns={time.time_ns()}'
             c.ok('b alone takes a write', ask(b.volume, path, method, b'x' if method == 'PUT' else None, BINARY)[0] in (201, 202))
         b.end()
+        a.thaw()
         s[0].start()
-        a.start()
         for fid in [*fids[:10], never := s.fid()]:
             s.delete(fid)
         s.verify('it has the deletes, and nothing of its own')
+        c.ok('that is said', 'gives up' in b.log_text())
         c.ok('tombstones are taken over', dat.last_records(b.dats()[s.id])[key_of(never)].deletes)
         c.ok('only the two files are fetched', 100000 < counted(b, 'received_bytes') < 400000, counted(b, 'received_bytes'))
 
@@ -203,6 +205,73 @@ def a_backup_returns(c, when):
             b.start()
             s.delete(fids.pop())
         s.verify('nothing is lost, nothing is back')
+
+
+def a_backup_beside_a_sister_that_crashed(c):
+    with Scene(c) as s:
+        a, b = s.members
+        fids = s.write_many(4)
+        s.agreed()
+        s.leave(a)  # which saves its agreed cut
+        s.whole()
+        backup = s.backup(b)
+        new = s.write_many(3)
+        s.write(fids.pop())
+        s.delete(fids.pop())
+        for node in s[0], a, b:
+            node.kill()
+        s.restore(b, backup)
+        s[0].start()
+        b.start()
+        s.delete(new.pop())
+        s.verify('what came behind the saved cut is kept')
+
+
+def a_torn_cookie(c, rank):
+    with Scene(c) as s:
+        torn = s.members[rank]
+        s[0].kill()
+        s.wait('that no cut can be agreed on', lambda: not any(v.sets()[s.id]['Leased'] for v in s.members))
+        fid, _ = s.write_many(2)
+        with open(torn.kill().dats()[s.id], 'r+b') as f:
+            f.seek(dat.last_records(f.name)[key_of(fid)].offset)
+            f.write(b'torn')
+        torn.start()
+        s.wait('the right cookie on both', lambda: {v.content(s.id)[key_of(fid)].cookie for v in s.members} == {COOKIE})
+        s.verify('equal')
+
+
+def a_bad_sector_in_the_last_copy(c, size):
+    with Scene(c) as s:
+        a, b = s.members
+        empty = s.backup(b)
+        fids = s.write_many(20, size)
+        s.leave(b)
+        s.restore(b, empty)
+        a.env = {'LD_PRELOAD': BAD_READS, 'FAIL_READS': str(a.fault)}
+        a.end()
+        a.start()
+        s.wait('the volume', lambda: a.read(fids[0]) == s.files[fids[0]])
+        hit = {r.key for r in dat.records(a.dats()[s.id]) if 4096 - size < r.offset < 8192}
+        a.fault.write_text('page 1')
+        b.start()
+        s.wait('its IN', lambda: b in s.full(s.id))
+        a.kill()
+        s.wait('that it serves', lambda: s.full(s.id) == [b] and b.sets()[s.id]['Leased'])
+        c.equal('the rest is right, and what is hit is an error',
+                [fid for fid in fids if b.read(fid) != (500 if key_of(fid) in hit else s.files[fid])], [])
+        s.wait('that the leader knows', lambda: s.copies()['CorruptRecords'] == len(hit))
+
+
+def what_a_vacuum_may_have_dropped(c):
+    with Store(o.dfs, server_options=['-scrubDays=0']) as s:
+        a, b = s.volume_nodes
+        plant([a], 1, 10, 3)
+        plant([b], 1, 9, 3, vacuums=1)
+        s.up().wait('that it is said', lambda: 'lacks key a,' in a.log_text() + b.log_text() or s.sets().get(1, {}).get('Generation', 0) > 1)
+        c.ok('it is neither back nor dropped', (len(a.content(1)), len(b.content(1))) == (10, 9) or s.sets()[1]['Generation'] > 1)
+        s.wait('a delete', lambda: a.delete(f'1,0a{COOKIE:08x}') in (202, 404))
+        s.calm()
 
 
 def checked_without_a_master(c):
@@ -299,6 +368,25 @@ def a_target_runs_full(c):
         c.equal('the source stays, alone', (s.full(1), len(a.content(1))), ([a], 60))
 
 
+def an_old_copy_that_cannot_catch_up_stays(c):
+    with Scene(c) as s:
+        b = s.members[1]
+        fids = s.write_many(4)
+        s.agreed()
+        s.leave(b)
+        s.delete(fids.pop())
+        path = b.dats()[s.id]
+        path.chmod(0o444)
+        b.start()
+        s.wait('that the fill is given up', lambda: 'read' in str(s.copies()['History']))
+        generation = s.sets()[s.id]['Generation']
+        s.wait('the next attempt', lambda: s.command('repair', '-now') and s.sets()[s.id]['Generation'] > generation + 1)
+        c.equal('it is not set aside', (b.status().get('SetAside') or [], len(b.content(s.id))), ([], 4))
+        b.end()
+        path.chmod(0o644)
+        s.verify('it catches up')
+
+
 def strangers_are_refused(c):
     with Scene(c) as s:
         a, b = s.members
@@ -366,9 +454,12 @@ def killed_at_each_step(c, who):
         c.ok('every step was tried', spared and step > 8, step)
 
 
-WITH_FAULTS = [(killed_at_each_step, 'source'), (killed_at_each_step, 'filler'), (a_bad_source, 'garbles'), (a_bad_source, 'stops')]
+WITH_FAULTS = [(killed_at_each_step, 'source'), (killed_at_each_step, 'filler'), (a_bad_source, 'garbles'), (a_bad_source, 'stops'),
+               (a_bad_sector_in_the_last_copy, 1000), (a_bad_sector_in_the_last_copy, 20000)]
 side_by_side(checks, [*(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
                       *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
+                      a_backup_beside_a_sister_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
                       rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),
-                      an_expired_file_is_not_fetched, a_target_runs_full, strangers_are_refused], at_once=12)
+                      an_expired_file_is_not_fetched, a_target_runs_full, an_old_copy_that_cannot_catch_up_stays,
+                      strangers_are_refused], at_once=12)
 checks.done()

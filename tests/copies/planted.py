@@ -18,7 +18,7 @@ def crc32c(data):
     return crc ^ 0xffffffff
 
 
-def plant(servers, volume_id, count, size, version=3, minutes=0):
+def plant(servers, volume_id, count, size, version=3, minutes=0, vacuums=0):
     """Replication 001, on the first two servers; the keys 1 to count have so many x each.  Returns the bytes of a record."""
     data, time_bytes = b'x' * size, 8 if version == 3 else 0
     ttl = b'\x18' + (PAST_NS // 10**9).to_bytes(5, 'big') + bytes([minutes, 1])
@@ -27,7 +27,7 @@ def plant(servers, volume_id, count, size, version=3, minutes=0):
     record, row = struct.Struct(f'>IQ{len(middle)}s{time_bytes}s{8 - (12 + len(middle)) % 8}x'), struct.Struct('>QII')
     base, keys = f'{servers[0].data}/{volume_id}', range(1, count + 1)
     with open(base + '.dat', 'wb') as dat, open(base + '.idx', 'wb') as idx:
-        dat.write(bytes([version, 1, 0, 0, 0, 0, 0, 0]))
+        dat.write(bytes([version, 1, 0, 0, 0, vacuums, 0, 0]))
         dat.writelines(record.pack(COOKIE, key, middle, (PAST_NS + key * 1000).to_bytes(8, 'big')) for key in keys)
         idx.writelines(row.pack(key, 1 + (key - 1) * record.size // 8, len(body)) for key in keys)
     pathlib.Path(base + '.vif').write_text(json.dumps({'version': version, 'bytesOffset': 4}))

@@ -38,6 +38,13 @@ static inline uint32_t copy_bucket_of(uint64_t key)
     return (uint32_t)(((key >> 6) * 0x9e3779b97f4a7c15ull) >> 55);
 }
 
+/* Copies that SeaweedFS has made of one upload differ in their times, by a little, and may differ in Size.  So the hash of an
+ * inherited record has no Size, and only this much of its time: 18 minutes. */
+static inline uint64_t copy_rough_time(uint64_t time_ns)
+{
+    return time_ns >> 40;
+}
+
 struct copy_facts {
     bool summed;        /* the digest is known; else store_copy_sum() */
     uint64_t digest;    /* of all that is published */
@@ -47,6 +54,8 @@ struct copy_facts {
     uint64_t closed_ns; /* writes and undos up to this time are refused; an opening closes the time before it */
     uint64_t agreed_ns; /* all members had the same as of this cut; 0 = never */
     uint64_t forgot_ns; /* every tombstone with a later time is still on record */
+    uint64_t opened_ns; /* before this, somebody may have put other files in its place */
+    uint64_t inherited_ns; /* earlier records are inherited; only copies with the same have digests that compare */
 };
 /* Any thread; does not block. */
 int store_copy_facts(struct store *s, uint32_t volume_id, struct copy_facts *out);
@@ -62,9 +71,12 @@ int store_copy_buckets(struct store *s, uint32_t volume_id, uint64_t out[COPY_BU
 int store_copy_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t cut_ns);
 /* Raises forgot_ns, on the disk too: a copy lacks the tombstones that its source had dropped. */
 int store_copy_forget(struct store *s, uint32_t volume_id, uint64_t time_ns);
+/* Raises inherited_ns, after which the digest is unknown. */
+int store_copy_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Computes the digest from the files while writes go on, and keeps that one.  pace() is told the bytes read, may sleep, and ends
  * the work by an error.  *differed: there was another one before.  DFS_ESTALE: a damaged record was replaced meanwhile;
- * DFS_ECORRUPT: the files lack needles of the map. */
+ * DFS_ECORRUPT: the files lack needles of the map.  A few records that cannot be read count as a sister would get them by
+ * `salvages` (store_rows.h). */
 int store_copy_sum(struct store *s, uint32_t volume_id, int (*pace)(void *arg, uint64_t bytes), void *arg, bool *differed);
 
 /* ---- versions from a sister ---- */

@@ -101,6 +101,7 @@ int fetch_records(struct pair *p, const struct copy_row *wanted, uint32_t count,
         return 0;
     f.request.now_s = now_s;
     f.request.more = p->walking;
+    f.request.salvages = p->salvages;
     f.request.keys = calloc(count, sizeof *f.request.keys);
     f.rows = calloc(count, sizeof *f.rows);
     int rc = f.request.keys == NULL || f.rows == NULL ? DFS_ENOMEM : ask_next(&f, &calls[0]);

@@ -20,6 +20,18 @@ static uint64_t mended(const struct pair *p)
     return p->stored + p->given;
 }
 
+static struct copy_past past_of(const DfsPb__CopyStanding *s)
+{
+    return (struct copy_past){s->agreed_ns, s->forgot_ns, s->opened_ns, s->vacuumed};
+}
+
+static void follow_standings(const struct pair *p, struct verdict_rules *rules)
+{
+    rules->mine = past_of(&p->mine);
+    rules->theirs = past_of(&p->theirs);
+    rules->inherited_ns = p->mine.inherited_ns;
+}
+
 /* An unchecked copy gives nothing if a vacuum may have come before it has read the sister's tombstones. */
 static int sweep_side(struct pair *p, struct verdict_rules *rules, enum sweep_side side, const struct row_walk *walk)
 {
@@ -93,19 +105,18 @@ static int level_buckets(struct pair *p, struct verdict_rules *rules)
         rc = meet_step(p, STEP(LOOK), 0); /* a vacuum may have dropped tombstones before the tail was read */
     if (rc != 0)
         return rc;
-    rules->vouched_ns = p->tended->notes.source_lost ? UINT64_MAX : p->mine.agreed_ns;
-    if (p->theirs.forgot_ns > p->mine.agreed_ns)
-        rules->vouched_ns = 0;
+    follow_standings(p, rules);
     rc = sweep_buckets(p, rules, mine_first ? SWEEP_MINE : SWEEP_THEIRS, &walk);
     return rc == 0 ? sweep_buckets(p, rules, mine_first ? SWEEP_THEIRS : SWEEP_MINE, &walk) : rc;
 }
 
-/* A record has changed on a disk since it went into the digest. */
+/* A record has changed on a disk since it went into the digest.  A fill does not end at a record that cannot be read:
+ * after the scrub it takes what is left of it. */
 static int doubt_digests(struct pair *p)
 {
     struct copy_notes *notes = &p->tended->notes;
 
-    if (p->unfit_key != 0)
+    if (p->unfit_key != 0 && (notes->scrubbed || p->view.role != SET_FILLING))
         return pair_fail(p, DFS_ECORRUPT, "the record of key %" PRIx64 " cannot be read on %s, and no sister has it", p->unfit_key,
                          pair_url(p));
     if (notes->scrubbed)
@@ -124,15 +135,19 @@ int level_copies(struct pair *p, bool equal)
     struct verdict_rules rules = {.timeless = p->version != NEEDLE_V3,
                                   .sister_first = p->sister < p->view.rank,
                                   .filling = p->view.role == SET_FILLING,
+                                  .source_lost = p->tended->notes.source_lost,
                                   .by_hash = p->tended->notes.scrubbed};
     uint64_t since_ns = rules.filling ? p->mine.agreed_ns : min_u64(p->mine.agreed_ns, p->theirs.agreed_ns);
     unsigned idle = 0;
 
+    p->salvages = rules.filling && rules.by_hash;
     for (unsigned pass = 0; pass < PASSES_MAX; pass++) {
         uint64_t before = mended(p);
 
         rules.cut_ns = p->cut_ns;
+        follow_standings(p, &rules);
         p->refused = false;
+        p->undecided_key = 0;
         int rc = level_tail(p, &rules, since_ns);
         if (rc != 0 || (equal && mended(p) == before))
             return rc;
@@ -148,6 +163,9 @@ int level_copies(struct pair *p, bool equal)
         idle = mended(p) == before ? idle + 1 : 0;
         if (idle > 0 && p->refused)
             return DFS_EDENIED;
+        if (idle > 0 && p->undecided_key != 0)
+            return pair_fail(p, DFS_ECORRUPT, "either this copy or that on %s lacks key %" PRIx64 ", and may have deleted it "
+                             "before a vacuum: write that file again, or delete it", pair_url(p), p->undecided_key);
         if (idle == IDLE_PASSES)
             return doubt_digests(p);
     }

@@ -5,7 +5,7 @@
 #include "volume/mend/pair.h"
 
 /* Goes on from a meet_at_cut() that has closed a cut and said `equal`.  0: their digests are equal as of a cut behind all that was
- * merged.  After two errors they differ, but this copy has all that it can get: DFS_ECORRUPT, no row explains the rest;
+ * merged.  After two errors they differ, but this copy has all that it can get: DFS_ECORRUPT, no row decides the rest;
  * DFS_EDENIED, the sister does not take it.  Other errors: pair.h. */
 int level_copies(struct pair *p, bool equal);
 

@@ -61,10 +61,12 @@ static int ask_sister(struct pair *p, DfsPb__CompareQuestion *q)
 int meet_step(struct pair *p, DfsPb__CompareStep step, uint64_t cut_ns)
 {
     DfsPb__CompareQuestion q = standing_question(p->id, p->view.generation, step, cut_ns);
-    int rc = ask_sister(p, &q);
 
+    q.inherited_ns = p->inherited_ns;
+    int rc = ask_sister(p, &q);
     if (rc != 0 || p->theirs.outcome == OUTCOME(WRITING))
         return rc;
+    q.inherited_ns = p->theirs.inherited_ns;
     standing_tell(p->mend, NULL, &q, &p->mine);
     return either(p, OUTCOME(NO_MEMBER)) || either(p, OUTCOME(NOT_OPEN)) ? meet_done(p) : pair_holds(p);
 }

@@ -26,6 +26,7 @@ int pair_open(struct mend *m, uint32_t volume_id, struct pair *p)
     if (store_copy_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
         return pair_fail(p, DFS_EAGAIN, "the volume is not open");
     p->opening = facts.opening;
+    p->inherited_ns = facts.inherited_ns;
     p->folder = info.location_index;
     p->version = info.version;
     p->tended = mend_tended(m, volume_id);
@@ -36,7 +37,7 @@ void pair_with(struct pair *p, uint32_t sister)
 {
     CHECK(sister < p->view.count);
     p->sister = sister;
-    p->answered = p->walking = false;
+    p->answered = p->walking = p->salvages = false;
     p->cut_ns = 0;
 }
 

@@ -16,7 +16,7 @@ struct pair {
     struct store *store;
     struct tended *tended;
     struct set_view view;
-    uint64_t opening;
+    uint64_t opening, inherited_ns;
     uint32_t id, folder;
     uint8_t version;
     enum lane long_lane; /* where it goes when it turns out long; LANE_QUICK: nowhere */
@@ -27,11 +27,14 @@ struct pair {
     uint64_t cut_ns;                  /* the last one that both have closed */
     bool walking;                     /* the sister has more pages to list */
     bool refused;                     /* it has not taken what it was given */
+    bool salvages;                    /* it is asked for what is left of records that it cannot read */
 
     uint64_t paced_bytes;
     uint64_t stored, given, expired;  /* versions */
     uint64_t done_bytes, total_bytes; /* of a fill */
     uint64_t unfit_key;               /* of the last record that could be had in no form */
+    uint64_t twins, twin_bytes;       /* verdict_are_twins() */
+    uint64_t undecided_key;           /* of the last VERDICT_UNDECIDED in this pass */
     char why[PAIR_WHY_MAX];
 };
 

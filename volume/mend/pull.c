@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/mend/fetch.h"
 
@@ -115,7 +116,9 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
         return rc; /* the one here may be the last sound one */
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no sister has it sound; it is copied as it is", p->id,
               mine.key, pair_url(p));
-    return merge_as_it_is(r->pull, r->row, record);
+    rc = merge_as_it_is(r->pull, r->row, record);
+    (void)scrub_soon(p->mend->server->scrub, p->id); /* so that the status names it, also when the source has gone */
+    return rc;
 }
 
 static int rescue(struct pull *u, const struct copy_row *row, struct bytes record)
@@ -187,7 +190,7 @@ static int pull_on_terms(struct pull *u, struct copy_row *rows, uint32_t count)
     return rc == 0 ? fetch_records(u->pair, rows, live, u->now_s, store_fetched, u) : rc;
 }
 
-int pull_versions(struct pair *p, struct copy_row *rows, uint32_t count)
+static int pull(struct pair *p, struct copy_row *rows, uint32_t count, uint64_t yields_ns)
 {
     bool filling = p->view.role == SET_FILLING, timeless = p->version != NEEDLE_V3;
     struct pull u = {.pair = p, .now_s = filling || timeless ? 0 : clock_wall_s()};
@@ -200,10 +203,22 @@ int pull_versions(struct pair *p, struct copy_row *rows, uint32_t count)
     u.versions = calloc(count, sizeof *u.versions);
     int rc = u.versions == NULL ? DFS_ENOMEM : store_copy_facts(p->store, p->id, &facts);
     if (rc == 0) {
-        u.terms = (struct copy_terms){p->view.generation, facts.agreed_ns, filling || timeless ? p->cut_ns : 0};
+        u.terms = (struct copy_terms){p->view.generation, facts.agreed_ns, yields_ns};
         rc = pull_on_terms(&u, rows, count);
     }
     free(u.versions);
     atomic_fetch_sub(&p->tended->menders, 1);
     return rc;
+}
+
+int pull_versions(struct pair *p, struct copy_row *rows, uint32_t count)
+{
+    return pull(p, rows, count, p->view.role == SET_FILLING || p->version != NEEDLE_V3 ? p->cut_ns : 0);
+}
+
+int pull_over_torn(struct pair *p, struct copy_row row)
+{
+    log_warning("volume %u: key %" PRIx64 " has another cookie than on %s, as a power cut may leave it; that one is taken", p->id,
+                row.key, pair_url(p));
+    return pull(p, &row, 1, row.time_ns);
 }

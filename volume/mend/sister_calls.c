@@ -77,6 +77,7 @@ static int read_records(struct visit *v)
     struct record_read read = {.offset = v->request->offset,
                                .now_s = min_u64(v->request->now_s, clock_wall_s()),
                                .more = v->request->more,
+                               .salvages = v->request->salvages,
                                .room = min_u64(v->request->bytes_max, mend_step_bytes(v->pair.mend, v->pair.folder))};
 
     if (read.room == 0)

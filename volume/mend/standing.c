@@ -46,6 +46,7 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStandin
     if (!store_volume_info(store, volume_id, &info))
         return false;
     out->version = info.version;
+    out->vacuumed = info.compact_revision != 0;
     out->live_bytes = info.file_bytes - min_u64(info.deleted_bytes, info.file_bytes);
     if ((info.no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0) {
         out->mark = (info.no_write & VOLUME_MARKED) != 0 ? VOLUME_MARK_READONLY : VOLUME_MARK_DELETES_ONLY;
@@ -56,13 +57,13 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStandin
 
 static int take_step(struct volume_server *s, struct tended *t, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
 {
-    if (!mend_time_credible(q->cut_ns))
+    if (!mend_time_credible(max_u64(q->cut_ns, q->inherited_ns)))
         return DFS_ESTALE;
     vs_stamp_seen(s, q->cut_ns);
     switch (q->step) {
     case STEP(LOOK):
-        /* A write of an older generation that is still with the writer goes to no filling member: newest_ns has to cover it. */
-        return store_copy_close(s->store, t->id, 0, NULL);
+        /* It waits for the writer, too: a write of an older generation goes to no filling member, so newest_ns has to cover it. */
+        return store_copy_inherit(s->store, t->id, q->inherited_ns);
     case STEP(CLOSE):
         return vs_oldest_write_ns(s, t->id) <= q->cut_ns ? DFS_EBUSY : store_copy_close(s->store, t->id, q->cut_ns, &out->digest);
     case STEP(AGREE):
@@ -87,6 +88,8 @@ static DfsPb__CompareOutcome outcome_of(struct volume_server *s, struct tended *
     out->newest_ns = facts.newest_ns;
     out->agreed_ns = facts.agreed_ns;
     out->forgot_ns = facts.forgot_ns;
+    out->opened_ns = facts.opened_ns;
+    out->inherited_ns = facts.inherited_ns;
     if (q->step == STEP(LOOK))
         out->digest = facts.digest;
     if (!facts.summed || atomic_load(&t->sum_doubted))

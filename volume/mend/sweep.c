@@ -1,6 +1,7 @@
 /* See sweep.h. */
 #include "volume/mend/sweep.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "needle/err.h"
@@ -10,6 +11,9 @@
 /* Of the records of one Take, unless a single one is larger. */
 #define TAKE_BYTES (4u << 20)
 #define TAKE_BYTES_PER_MS_MIN 100u
+/* Fewer are what writes leave that were sent twice, and are copied. */
+#define TWINS_MAX 64u
+#define TWIN_BYTES_MAX (256u << 20)
 
 struct sweep {
     struct pair *pair;
@@ -25,6 +29,53 @@ static int after_reading(struct pair *p, struct row_page *page, int rc)
     if (rc != 0)
         return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : DFS_EIO, "cannot read this copy: %s", dfs_err_text(rc));
     return pair_pace(p, mend_count_read(p->mend, page));
+}
+
+/* ---- a page with the rows of both ---- */
+
+/* To make all twins equal would write the volume a second time.  The sister follows at the next meeting. */
+static int count_twins(struct sweep *s)
+{
+    struct pair *p = s->pair;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if (verdict_are_twins(s->rules, &s->mine[i], &s->theirs[i])) {
+            p->twins++;
+            p->twin_bytes += s->mine[i].size;
+        }
+    if (p->twins < TWINS_MAX && p->twin_bytes < TWIN_BYTES_MAX)
+        return 0;
+    log_info("volume %u: %s has the same files with other append times, as SeaweedFS leaves them; they stay so", p->id,
+             pair_url(p));
+    int rc = store_copy_inherit(p->store, p->id, s->rules->cut_ns + 1);
+    return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are computed anew");
+}
+
+/* A tombstone is yielded to at once: a look-up by key would not show it, and the record here would pass for a lost one. */
+static int pull_winners(struct sweep *s, enum sweep_side side)
+{
+    struct pair *p = s->pair;
+    uint32_t count = 0, yielded = 0;
+    uint64_t yielded_key = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < s->count && rc == 0; i++) {
+        enum verdict verdict = verdict_of(s->rules, &s->mine[i], &s->theirs[i]);
+        bool yields = verdict == VERDICT_YIELD && (side == SWEEP_MINE || s->theirs[i].kind == ROW_TOMBSTONE);
+
+        if (verdict == VERDICT_PULL || yields)
+            s->chosen[count++] = s->theirs[i];
+        else if (verdict == VERDICT_UNDECIDED)
+            p->undecided_key = s->mine[i].key;
+        else if (verdict == VERDICT_TORN)
+            rc = pull_over_torn(p, s->theirs[i]);
+        if (yields && yielded++ == 0)
+            yielded_key = s->mine[i].key;
+    }
+    if (rc == 0 && yielded > 0)
+        log_warning("volume %u gives up %u versions that %s has not, the first of key %" PRIx64 ": they count as deleted or never "
+                    "acknowledged, and stay in the .dat until its next vacuum", p->id, yielded, pair_url(p), yielded_key);
+    return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
 }
 
 /* ---- the sister's rows ---- */
@@ -71,7 +122,6 @@ static bool only_missed_deletes(const struct sweep *s)
 static int their_page(struct sweep *s)
 {
     struct pair *p = s->pair;
-    uint32_t count = 0;
     int rc = list_theirs(s);
 
     if (rc != 0)
@@ -80,10 +130,9 @@ static int their_page(struct sweep *s)
     for (uint32_t i = 0; i < s->count; i++)
         s->mine[i] = (struct copy_row){.key = s->theirs[i].key};
     rc = after_reading(p, &page, only_missed_deletes(s) ? 0 : store_rows_find(p->store, s->walk.keys_only, &page));
-    for (uint32_t i = 0; i < s->count && rc == 0; i++)
-        if (verdict_of(s->rules, &s->mine[i], &s->theirs[i]) == VERDICT_PULL)
-            s->chosen[count++] = s->theirs[i];
-    return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
+    if (rc == 0)
+        rc = count_twins(s);
+    return rc == 0 ? pull_winners(s, SWEEP_THEIRS) : rc;
 }
 
 /* ---- this copy's rows ---- */
@@ -106,27 +155,33 @@ static int find_theirs(struct sweep *s)
     return rc;
 }
 
-static void note_taken(struct sweep *s, const DfsPb__CopyAnswer *answer)
+/* Of the first `count` chosen rows. */
+static void note_taken(struct sweep *s, uint32_t count, const DfsPb__CopyAnswer *answer)
 {
     struct pair *p = s->pair;
+    uint64_t unagreed = 0;
 
     p->given += answer->taken;
-    if (s->rules->filling && answer->taken > answer->expired && s->rules->vouched_ns != UINT64_MAX) {
+    if (!s->rules->filling || s->rules->source_lost || answer->taken <= answer->expired)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        unagreed += s->chosen[i].time_ns > s->rules->mine.agreed_ns;
+    s->rules->source_lost = p->tended->notes.source_lost = answer->taken > answer->expired + unagreed;
+    if (s->rules->source_lost)
         log_warning("volume %u: %s has lost versions that all copies once had, as a restored backup would; they go back to it",
                     p->id, pair_url(p));
-        s->rules->vouched_ns = UINT64_MAX;
-        p->tended->notes.source_lost = true;
-    }
+    else
+        log_info("volume %u: %s gets %u versions from before its start, which it may have lost", p->id, pair_url(p), answer->taken);
 }
 
 /* A sister with a full disk must not keep this member from getting what that one has. */
-static int await_taken(struct sweep *s, struct pair_call *call)
+static int await_taken(struct sweep *s, uint32_t count, struct pair_call *call)
 {
     const DfsPb__CopyAnswer *answer;
     int rc = pair_call_wait(s->pair, call, &answer);
 
     if (rc == 0)
-        note_taken(s, answer);
+        note_taken(s, count, answer);
     if (rc == 0 || s->rules->filling || s->rules->timeless)
         return rc;
     s->pair->refused = true;
@@ -147,7 +202,7 @@ static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
     if (rc == 0)
         rc = pair_call_begin(s->pair, SISTER_SERVICE "Take", &request, deadline_ms, &call);
     if (rc == 0)
-        rc = await_taken(s, &call);
+        rc = await_taken(s, count, &call);
     pair_call_end(&call);
     free(request.rows.data);
     return rc;
@@ -177,24 +232,19 @@ static int my_page(struct sweep *s)
 {
     struct pair *p = s->pair;
     struct row_page page = {.volume_id = p->id, .count = WIRE_ROWS_MAX, .rows = s->mine};
-    uint32_t count = 0;
     int rc = after_reading(p, &page, store_rows_list(p->store, &s->walk, &page));
 
     s->count = page.count;
     if (rc == 0 && s->count > 0)
         rc = find_theirs(s);
-    uint64_t vouched_ns = s->rules->vouched_ns;
+    if (rc == 0)
+        rc = count_twins(s);
+    bool source_lost = s->rules->source_lost;
     if (rc == 0)
         rc = give(s);
-    if (rc == 0 && s->rules->vouched_ns != vouched_ns && (rc = find_theirs(s)) == 0)
+    if (rc == 0 && s->rules->source_lost != source_lost && (rc = find_theirs(s)) == 0)
         rc = give(s);
-    for (uint32_t i = 0; i < s->count && rc == 0; i++) {
-        enum verdict verdict = verdict_of(s->rules, &s->mine[i], &s->theirs[i]);
-
-        if (verdict == VERDICT_PULL || verdict == VERDICT_YIELD)
-            s->chosen[count++] = s->theirs[i];
-    }
-    return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
+    return rc == 0 ? pull_winners(s, SWEEP_MINE) : rc;
 }
 
 int sweep(struct pair *p, struct verdict_rules *rules, enum sweep_side side, struct row_walk walk)

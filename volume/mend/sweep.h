@@ -10,8 +10,8 @@ enum sweep_side {
     SWEEP_MINE,   /* also gives and yields */
 };
 
-/* A source that turns out to have lost versions is not believed any more where it lacks one: rules->vouched_ns gets no end.
- * Errors: pair.h. */
+/* A source that turns out to have lost versions is not believed any more where it lacks one: rules->source_lost.  Many twins
+ * end the walk with DFS_EAGAIN, and all up to the cut counts as inherited.  Errors: pair.h. */
 int sweep(struct pair *p, struct verdict_rules *rules, enum sweep_side side, struct row_walk walk);
 
 #endif

@@ -39,8 +39,8 @@ static void test_a_filling_copy_yields_all_but_what_was_lost(void **state)
     struct verdict_rules rules = {.cut_ns = 30, .filling = true};
 
     (void)state;
-    for (rules.vouched_ns = 19; rules.vouched_ns <= 20; rules.vouched_ns++) {
-        enum verdict back = rules.vouched_ns == 20 ? VERDICT_GIVE : VERDICT_YIELD;
+    for (rules.mine.agreed_ns = 19; rules.mine.agreed_ns <= 20; rules.mine.agreed_ns++) {
+        enum verdict back = rules.mine.agreed_ns == 20 ? VERDICT_GIVE : VERDICT_YIELD;
 
         assert_int_equal(verdict_of(&rules, newer, none), back);
         assert_int_equal(verdict_of(&rules, newer, older), back);
@@ -50,6 +50,39 @@ static void test_a_filling_copy_yields_all_but_what_was_lost(void **state)
         assert_int_equal(verdict_of(&rules, &rising[4], newer), VERDICT_PULL);
         assert_int_equal(verdict_of(&rules, newer, &(struct copy_row){.kind = ROW_UNREAD}), VERDICT_LEAVE);
     }
+}
+
+static void test_a_source_vouches_only_for_the_time_since_its_opening(void **state)
+{
+    struct verdict_rules rules = {.cut_ns = 30, .filling = true, .mine.agreed_ns = 10, .theirs.opened_ns = 21};
+
+    (void)state;
+    assert_int_equal(verdict_of(&rules, newer, none), VERDICT_GIVE);
+    assert_int_equal(verdict_of(&rules, tombstone, older), VERDICT_GIVE);
+    rules.mine.agreed_ns = 9; /* the source may have taken `older` later, by a slow clock */
+    assert_int_equal(verdict_of(&rules, newer, older), VERDICT_YIELD);
+    rules.theirs.forgot_ns = 19;
+    assert_int_equal(verdict_of(&rules, newer, none), VERDICT_GIVE);
+    rules.theirs.forgot_ns = 20;
+    rules.source_lost = true;
+    assert_int_equal(verdict_of(&rules, newer, none), VERDICT_YIELD);
+}
+
+static void test_of_two_cookies_at_most_one_gives_way(void **state)
+{
+    const struct copy_past pasts[] = {{.opened_ns = 30}, {.opened_ns = 5}, {.opened_ns = 40, .agreed_ns = 20}};
+    struct copy_row other = *newer;
+
+    (void)state;
+    other.hash++;
+    for (size_t a = 0; a < ARRAY_LEN(pasts); a++)
+        for (size_t b = 0; b < ARRAY_LEN(pasts); b++) {
+            struct verdict_rules rules = {.cut_ns = 30, .mine = pasts[a], .theirs = pasts[b]};
+
+            assert_int_equal(verdict_of(&rules, newer, &other), VERDICT_LEAVE);
+            rules.by_hash = true;
+            assert_int_equal(verdict_of(&rules, newer, &other), a < b ? VERDICT_TORN : VERDICT_LEAVE);
+        }
 }
 
 static void test_without_times_the_first_member_wins(void **state)
@@ -70,6 +103,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_full_members_judge_alike),
         cmocka_unit_test(test_a_filling_copy_yields_all_but_what_was_lost),
+        cmocka_unit_test(test_a_source_vouches_only_for_the_time_since_its_opening),
+        cmocka_unit_test(test_of_two_cookies_at_most_one_gives_way),
         cmocka_unit_test(test_without_times_the_first_member_wins),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -45,21 +45,23 @@ static bool fits(struct offer *o, struct bytes record, struct version_id *id)
     return true;
 }
 
-static uint64_t grafted_hash(struct version_id id, const struct version_id *own, unsigned grafts)
+static uint64_t grafted_hash(const struct offer *o, struct version_id id, unsigned grafts)
 {
+    const struct version_id *own = &o->doubt.seen.id;
+
     if ((grafts & GRAFT_TIME) != 0)
         id.time_ns = own->time_ns;
     if ((grafts & GRAFT_COOKIE) != 0)
         id.cookie = own->cookie;
-    return version_hash(&id);
+    return version_hash(&id, o->run->inherited_ns);
 }
 
 static void add_choice(struct offer *o, const struct version_id *id, unsigned grafts, bool witnessed)
 {
     struct doubt *d = &o->doubt;
-    struct choice c = {grafted_hash(*id, &d->seen.id, grafts), o->label, (uint8_t)grafts, .witnessed = witnessed};
+    struct choice c = {grafted_hash(o, *id, grafts), o->label, (uint8_t)grafts, .witnessed = witnessed};
 
-    if (d->seen.state == RECORD_SOUND && c.hash == version_hash(&d->seen.id) && (c.label == d->seen.label || !d->labelled))
+    if (d->seen.state == RECORD_SOUND && c.hash == d->seen.hash && (c.label == d->seen.label || !d->labelled))
         return;
     for (uint32_t i = 0; i < d->choice_count; i++)
         if (d->choices[i].hash == c.hash && d->choices[i].label == c.label) {
@@ -81,12 +83,15 @@ static int note_offer(void *arg, struct bytes record)
 {
     struct offer *o = arg;
     struct doubt *d = &o->doubt;
-    unsigned first = o->run->pass->same_times ? 0 : GRAFT_TIME, intact;
+    unsigned intact;
     struct version_id id;
 
     if (!fits(o, record, &id))
         return DFS_ENOTFOUND;
-    add_choice(o, &id, first, false);
+    if (!o->run->pass->same_times || id.time_ns < o->run->inherited_ns)
+        add_choice(o, &id, GRAFT_TIME, false);
+    if (o->run->pass->same_times)
+        add_choice(o, &id, 0, false);
     if (d->seen.state == RECORD_SOUND)
         return DFS_ENOTFOUND;
     intact = (scrub_time_is_possible(o->run, d->seen.id.time_ns) ? GRAFT_TIME : 0) | (d->seen.header_agrees ? GRAFT_COOKIE : 0);
@@ -177,7 +182,7 @@ static int gather_choices(struct scrub_run *r, struct doubt *d)
 
     *d = o.doubt;
     d->chosen = d->choice_count++;
-    d->choices[d->chosen] = (struct choice){.hash = version_hash(&d->seen.id), .label = d->seen.label, .keeps = true};
+    d->choices[d->chosen] = (struct choice){.hash = d->seen.hash, .label = d->seen.label, .keeps = true};
     return rc;
 }
 
@@ -243,7 +248,7 @@ static bool search(struct scrub_run *r, const struct scrub_bucket *b, const uint
 static void keep_own_labels(struct scrub_run *r, const struct scrub_bucket *b)
 {
     for (struct doubt *d = doubt_at(r, b->doubts); d != NULL; d = doubt_at(r, d->next))
-        if (d->seen.state == RECORD_SOUND && d->choices[d->chosen].hash == version_hash(&d->seen.id))
+        if (d->seen.state == RECORD_SOUND && d->choices[d->chosen].hash == d->seen.hash)
             d->chosen = (uint8_t)(d->choice_count - 1);
 }
 
@@ -289,8 +294,8 @@ static int compare_row(struct scrub_run *r, const struct idx_row *row, struct do
     b->unasked |= d->unasked;
     if (rc != 0 || d->choice_count == 1)
         return rc;
-    b->disputed |= r->pass->same_times && d->choices[0].hash != version_hash(&d->seen.id);
-    b->found -= version_hash(&d->seen.id);
+    b->disputed |= r->pass->same_times && d->choices[0].hash != d->seen.hash;
+    b->found -= d->seen.hash;
     *scrub_labels_for(r, d) -= d->seen.label;
     return scrub_doubt(r, d);
 }
@@ -319,7 +324,7 @@ static int take_offer(void *arg, struct bytes record)
     const struct choice *c = &o->doubt.choices[o->doubt.chosen];
     struct version_id id;
 
-    if (!fits(o, record, &id) || grafted_hash(id, own, c->grafts) != c->hash || o->label != c->label)
+    if (!fits(o, record, &id) || grafted_hash(o, id, c->grafts) != c->hash || o->label != c->label)
         return DFS_ENOTFOUND;
     o->record = malloc(record.n);
     if (o->record == NULL)

@@ -67,14 +67,14 @@ static int look_inside(struct scrub_run *r, struct sighting *s, bool *lost)
 int scrub_look(struct scrub_run *r, const struct idx_row *row, struct sighting *out)
 {
     bool lost = false;
-    int rc;
+    int rc = 0;
 
     *out = (struct sighting){.row = *row, .state = RECORD_MISSING};
     out->id.key = row->key;
     out->id.size = idx_row_deletes(row) ? 0 : row->size;
-    if (needle_offset_bytes(row->offset) + scrub_record_bytes(r, row) > r->dat.end)
-        return 0;
-    rc = look_inside(r, out, &lost);
+    if (needle_offset_bytes(row->offset) + scrub_record_bytes(r, row) <= r->dat.end)
+        rc = look_inside(r, out, &lost);
+    out->hash = version_hash(&out->id, r->inherited_ns);
     if (lost)
         out->state = RECORD_UNREADABLE;
     return rc;

@@ -55,7 +55,7 @@ static int read_row(struct scrub_run *r, const struct idx_row *row, struct doubt
     }
     r->sound_count += d->seen.state == RECORD_SOUND;
     *scrub_labels_for(r, d) += d->seen.label;
-    b->found += d->live ? version_hash(&d->seen.id) : 0;
+    b->found += d->live ? d->seen.hash : 0;
     if (d->live || !dead_needs_mending(r, &d->seen))
         return 0;
     b->labels_unread = true;

@@ -40,6 +40,7 @@ static int see_volume(struct volume *v, void *arg)
     r->dat.end = atomic_load(&r->gen->end);
     r->sb = v->sb;
     r->newest_ns = v->last_append_ns;
+    r->inherited_ns = v->ledger->kept.inherited_ns;
     r->summed = v->ledger->kept.summed;
     r->labels = v->ledger->kept.labels;
     for (uint32_t i = 0; i < COPY_BUCKETS; i++)

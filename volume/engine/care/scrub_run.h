@@ -29,6 +29,7 @@ struct sighting {
     struct idx_row row;
     enum record_state state;
     struct version_id id; /* key and size are the row's */
+    uint64_t hash;        /* of id */
     uint32_t data_crc;    /* of RECORD_BAD_DATA */
     uint16_t label;
     bool header_agrees;
@@ -73,7 +74,7 @@ struct scrub_run {
     struct volume_gen *gen;
     struct platter dat, idx;
     struct superblock sb;
-    uint64_t rows, newest_ns;
+    uint64_t rows, newest_ns, inherited_ns;
     uint8_t *live; /* a bit for each row */
     bool index_sound;
     bool tiles;    /* each record begins where the one before ends: no row's place reaches into another's */

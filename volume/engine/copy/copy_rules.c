@@ -181,10 +181,11 @@ static uint64_t change_of_digest(const struct needle_write *w, const struct need
 {
     struct version_id new = version_id_of(w->volume->sb.version, n);
     struct version_id old = {w->fid.key, w->old.append_at_ns, w->old.cookie, w->old.value.size, w->old.checksum};
+    uint64_t inherited_ns = w->volume->ledger->kept.inherited_ns, gone = w->old.live ? version_hash(&old, inherited_ns) : 0;
 
     if (w->is_delete)
-        return w->old.live ? -version_hash(&old) : 0;
-    return version_hash(&new) - (w->old.live && mistake_for_tests != MISTAKE_DIGEST_BLIND ? version_hash(&old) : 0);
+        return -gone;
+    return version_hash(&new, inherited_ns) - (mistake_for_tests != MISTAKE_DIGEST_BLIND ? gone : 0);
 }
 
 void copy_rules_stored(const struct needle_write *w, const struct needle *n, struct undo_log *undos)

@@ -5,12 +5,14 @@
 #include "volume/engine/copy/ledger.h"
 
 #define PACE_BYTES (1u << 20)
+#define UNREADABLE_MAX 4096u
 
 struct sum {
     struct copy_view view;
     struct ledger_watch watch;
     uint64_t error[COPY_BUCKETS]; /* what the files had at that moment, less what the ledger said */
     uint64_t unseen;              /* needles that were live then */
+    uint64_t may_salvage;         /* so many more of them */
     int (*pace)(void *arg, uint64_t bytes);
     void *arg;
     int rc;
@@ -27,6 +29,7 @@ static int begin_on_writer(struct volume *v, void *arg)
         return rc;
     needle_map_stats(s->view.gen->map, &stats);
     s->unseen = stats.live_count;
+    s->may_salvage = min_u64(stats.live_count / 2, UNREADABLE_MAX);
     for (uint32_t i = 0; i < COPY_BUCKETS; i++)
         s->error[i] = -v->ledger->kept.buckets[i];
     s->watch.dat_bytes = v->append_pos;
@@ -58,6 +61,20 @@ static int tell_pace(struct sum *s)
     return s->pace != NULL && bytes > 0 ? s->pace(s->arg, bytes) : 0;
 }
 
+/* Without a digest no copy is made.  That is too much for a bad sector, and right for a disk that gives nothing. */
+static int read_version(struct sum *s, const struct idx_row *row, struct version_id *out)
+{
+    struct version_reader salvager = {.gen = s->view.gen, .salvages = true};
+    int rc = version_read(&s->view.reader, row, out);
+
+    if (rc != DFS_EIO || s->may_salvage == 0)
+        return rc;
+    s->may_salvage--;
+    rc = version_read(&salvager, row, out);
+    version_reader_release(&salvager);
+    return rc;
+}
+
 static int add_row(void *arg, const struct idx_row *row)
 {
     struct sum *s = arg;
@@ -66,10 +83,10 @@ static int add_row(void *arg, const struct idx_row *row)
 
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    rc = version_read(&s->view.reader, row, &id);
+    rc = read_version(s, row, &id);
     if (rc != 0)
         return rc;
-    s->error[copy_bucket_of(row->key)] += version_hash(&id);
+    s->error[copy_bucket_of(row->key)] += version_hash(&id, s->view.inherited_ns);
     s->unseen--;
     return s->view.reader.read_bytes >= PACE_BYTES ? tell_pace(s) : 0;
 }

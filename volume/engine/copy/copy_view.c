@@ -31,6 +31,7 @@ int copy_view_advance(struct copy_view *view)
         return DFS_EUNAVAILABLE;
     volume_index_flush(v);
     view->rows = v->ledger->rows;
+    view->inherited_ns = v->ledger->kept.inherited_ns;
     ledger_marks(v->ledger, &view->marks);
     return v->idx_behind ? DFS_EBUSY : 0;
 }

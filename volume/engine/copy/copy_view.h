@@ -15,6 +15,7 @@ struct copy_view {
     int idx_fd;
     uint64_t rows;           /* of the .idx: all that the writer had accepted when the view was opened */
     struct time_marks marks; /* of those */
+    uint64_t inherited_ns;
     struct version_reader reader;
     struct epoch_slot *epoch; /* online only while a map is asked */
 };

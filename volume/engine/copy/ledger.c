@@ -62,6 +62,7 @@ void ledger_begin(struct ledger *l, const struct ledger_kept *kept, uint64_t row
     l->steps_from_ns = l->recent_from_ns = kept->newest_ns;
     l->recent_drops++;
     l->opening = unique_number();
+    l->opened_ns = time_later(clock_wall_ns(), kept->newest_ns);
     atomic_store(&l->era, l->opening);
     ledger_show(l);
 }
@@ -77,6 +78,8 @@ void ledger_show(struct ledger *l)
         .newest_ns = l->kept.newest_ns,
         .agreed_ns = l->kept.agreed_ns,
         .forgot_ns = l->kept.forgot_ns,
+        .opened_ns = l->opened_ns,
+        .inherited_ns = l->kept.inherited_ns,
     };
     pthread_mutex_unlock(&l->lock);
 }
@@ -197,6 +200,19 @@ void ledger_replace(struct ledger *l, uint64_t key, const struct needle_value *o
         if (w->rc == 0 && needle_offset_bytes(old->offset) < w->dat_bytes)
             w->rc = needle_map_put(w->replaced, key, old->offset, old->size, NULL, NULL);
     }
+}
+
+void ledger_inherit(struct ledger *l, uint64_t time_ns)
+{
+    if (time_ns <= l->kept.inherited_ns)
+        return;
+    l->kept.inherited_ns = time_ns;
+    l->kept.summed = false;
+    l->steps_from_ns = l->kept.newest_ns;
+    for (struct ledger_watch *w = l->watches; w != NULL; w = w->next)
+        w->rc = DFS_ESTALE;
+    atomic_store(&l->unsaved, true);
+    ledger_show(l);
 }
 
 static void not_remembered(struct ledger *l, uint64_t time_ns)

@@ -34,7 +34,7 @@ struct ledger_watch {
 
 struct ledger {
     struct ledger_kept kept;
-    uint64_t digest, opening, changes;
+    uint64_t digest, opening, opened_ns, changes;
     uint64_t rows;                 /* of the .idx, with those that wait for it */
     uint64_t steps[LEDGER_STEPS];  /* a ring: what the versions of each COPY_CUT_STEP_NS have changed of the digest */
     uint64_t steps_from_ns;        /* it cannot tell of cuts before this */
@@ -92,6 +92,8 @@ void ledger_add(struct ledger *l, uint64_t key, uint64_t time_ns, uint64_t delta
 void ledger_adjust(struct ledger *l, uint32_t bucket, uint64_t delta);
 /* A live record is about to leave the map.  known: its hash was taken off; else the digest is lost. */
 void ledger_replace(struct ledger *l, uint64_t key, const struct needle_value *old, bool known);
+/* See store_copy_inherit(). */
+void ledger_inherit(struct ledger *l, uint64_t time_ns);
 /* Keeps invariant 3 for a new version.  wanted: its time may be asked for. */
 void ledger_remember(struct ledger *l, uint64_t key, uint64_t time_ns, bool wanted);
 /* Takes the times up to this one out of `recent`. */

@@ -11,7 +11,8 @@
  *     1104 4096 the digest's buckets
  *     5200   16 the gap of the labels: from, to
  *     5216 1024 their sums
- *     6240    4 CRC-32C of all before */
+ *     6240    8 the time before which records are inherited
+ *     6248    4 CRC-32C of all before */
 #include "volume/engine/copy/ledger_file.h"
 
 #include <string.h>
@@ -22,6 +23,7 @@
 #define MARKS_AT 80u
 #define BUCKETS_AT (MARKS_AT + 16u * TIME_MARKS_MAX)
 #define LABELS_AT (BUCKETS_AT + 8u * COPY_BUCKETS)
+#define INHERITED_AT (CRC_AT - 8u)
 #define CRC_AT (LEDGER_FILE_BYTES - 4u)
 #define FLAG_SUMMED 1u
 #define FLAG_AWAITING 2u
@@ -56,6 +58,7 @@ void ledger_file_encode(const struct ledger_file *f, uint8_t out[LEDGER_FILE_BYT
     be64_put(out + LABELS_AT + 8, k->labels.gap_to);
     for (size_t i = 0; i < COPY_BUCKETS; i++)
         be16_put(out + LABELS_AT + 16 + 2 * i, k->labels.sums[i]);
+    be64_put(out + INHERITED_AT, k->inherited_ns);
     be32_put(out + CRC_AT, crc32c(0, out, CRC_AT));
 }
 
@@ -83,6 +86,7 @@ int ledger_file_decode(struct bytes in, uint64_t rows, struct ledger_file *out)
         .kept.agreed_ns = be64_get(in.p + 24),
         .kept.forgot_ns = be64_get(in.p + 32),
         .kept.awaited_ns = be64_get(in.p + 40),
+        .kept.inherited_ns = be64_get(in.p + INHERITED_AT),
         .kept.summed = (flags & FLAG_SUMMED) != 0,
         .kept.awaiting = (flags & FLAG_AWAITING) != 0,
         .kept.marks.count = be32_get(in.p + 76),

@@ -9,10 +9,11 @@
 #include "volume/engine/copy/time_marks.h"
 #include "volume/engine/store_copy.h"
 
-#define LEDGER_FILE_BYTES (80u + 16u * TIME_MARKS_MAX + 8u * COPY_BUCKETS + 16u + 2u * COPY_BUCKETS + 4u)
+#define LEDGER_FILE_BYTES (80u + 16u * TIME_MARKS_MAX + 8u * COPY_BUCKETS + 16u + 2u * COPY_BUCKETS + 8u + 4u)
 
 struct ledger_kept {
     uint64_t newest_ns, agreed_ns, forgot_ns; /* as in copy_facts */
+    uint64_t inherited_ns;                    /* the same */
     uint64_t awaited_ns;                      /* the agreed cut when `awaiting` began */
     bool awaiting;
     bool summed;                              /* else the buckets have only what has changed */

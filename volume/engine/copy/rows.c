@@ -38,7 +38,7 @@ static int describe(struct copy_view *view, const struct idx_row *row, bool keys
     if (!deletes) {
         out->kind = ROW_LIVE;
         out->checksum = id.checksum;
-        out->hash = version_hash(&id);
+        out->hash = version_hash(&id, view->inherited_ns);
     }
     return 0;
 }
@@ -212,6 +212,8 @@ static void read_extents(const struct volume_gen *g, struct record_read *read, s
         } else if (end - i > 1) {
             singly = true;
         } else {
+            if (bytes != 0 && read->salvages && volume_gen_salvage(g, to, bytes, at[i].pos) == 0)
+                keep_record(g->version, read, bytes_of(to, bytes), &page->rows[i]);
             i++;
         }
     }

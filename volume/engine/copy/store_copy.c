@@ -128,3 +128,15 @@ int store_copy_forget(struct store *s, uint32_t volume_id, uint64_t time_ns)
 {
     return call(s, volume_id, (struct ledger_call){run_forget, .time_ns = time_ns});
 }
+
+static int run_inherit(struct volume *v, const struct ledger_call *c)
+{
+    if (v->sb.version == NEEDLE_V3)
+        ledger_inherit(v->ledger, c->time_ns);
+    return 0;
+}
+
+int store_copy_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns)
+{
+    return call(s, volume_id, (struct ledger_call){run_inherit, .time_ns = time_ns});
+}

@@ -33,7 +33,7 @@ static int read_at(struct version_reader *r, void *out, size_t n, uint64_t pos)
         return 0;
     }
     r->read_bytes += PAGE_BYTES;
-    return volume_gen_read(r->gen, out, n, pos);
+    return r->salvages ? volume_gen_salvage(r->gen, out, n, pos) : volume_gen_read(r->gen, out, n, pos);
 }
 
 int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out)

@@ -6,6 +6,7 @@
 
 #include "needle/idx.h"
 #include "net/sys/rand.h"
+#include "volume/engine/store_copy.h"
 
 struct volume_gen;
 
@@ -15,13 +16,15 @@ struct version_id {
     uint32_t cookie, size, checksum;
 };
 
-static inline uint64_t version_hash(const struct version_id *id)
+/* inherited_ns: that of the digest which it is for. */
+static inline uint64_t version_hash(const struct version_id *id, uint64_t inherited_ns)
 {
+    bool inherited = id->time_ns < inherited_ns;
     uint64_t h = rand_mix64(id->key);
 
-    h = rand_mix64(h ^ ((uint64_t)id->cookie << 32 | id->size));
+    h = rand_mix64(h ^ ((uint64_t)id->cookie << 32 | (inherited ? 0 : id->size)));
     h = rand_mix64(h ^ id->checksum);
-    return rand_mix64(h ^ id->time_ns);
+    return rand_mix64(h ^ (inherited ? copy_rough_time(id->time_ns) : id->time_ns));
 }
 
 static inline struct version_id version_id_of(uint8_t version, const struct needle *n)
@@ -33,6 +36,7 @@ static inline struct version_id version_id_of(uint8_t version, const struct need
 struct version_reader {
     const struct volume_gen *gen;
     uint64_t read_bytes; /* so far */
+    bool salvages;       /* by volume_gen_salvage() */
 
     /* private */
     uint8_t *window;

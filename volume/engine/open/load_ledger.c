@@ -40,7 +40,7 @@ static int add_new(struct load *l, const struct idx_row *row, void *arg)
     if (rc != 0)
         return rc;
     ledger_add(r->ledger, row->key, l->sb.version == NEEDLE_V3 ? plausible(id.time_ns, r->now_ns) : r->now_ns,
-               live ? version_hash(&id) : 0);
+               live ? version_hash(&id, r->ledger->kept.inherited_ns) : 0);
     r->live_count += live;
     return r->before == NULL ? 0 : needle_map_put(r->before, row->key, needle_offset_of(0), 0, NULL, NULL);
 }
@@ -66,7 +66,7 @@ static int take_off_old(uint64_t key, const struct needle_value *old, void *arg)
 
     if (rc != 0 || old->offset.units8 == 0 || needle_is_filler(&(struct needle_header){id.cookie, key, id.size}))
         return rc;
-    ledger_adjust(r->ledger, copy_bucket_of(key), -version_hash(&id));
+    ledger_adjust(r->ledger, copy_bucket_of(key), -version_hash(&id, r->ledger->kept.inherited_ns));
     r->live_count--;
     return 0;
 }

@@ -99,6 +99,20 @@ int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t po
     return judged(g, disk_read(g->fd, buf, n, pos, NULL), false);
 }
 
+int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
+{
+    for (size_t at = 0, part; at < n; at += part) {
+        part = (size_t)min_u64(n - at, PAGE_BYTES - (pos + at) % PAGE_BYTES);
+        int rc = volume_gen_read(g, (char *)buf + at, part, pos + at);
+
+        if (rc == DFS_EIO)
+            memset((char *)buf + at, 1, part);
+        else if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
 /* Pages that come in from here on will be read by this check, too; but the front of the first page has been read before. */
 int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
                             uint64_t pos)

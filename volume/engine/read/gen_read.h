@@ -22,6 +22,9 @@ int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t po
 /* The same of the next bytes of a record that is being read through (known_records.h); begins: they are its first ones. */
 int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
                             uint64_t pos);
+/* As volume_gen_read(), but a page that cannot be read comes as bytes of 1.  Zeros would verify as an empty file.  These do not,
+ * and as a time they are older than any version. */
+int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
 /* As disk_read_cached(): a loop may call it. */
 int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
 /* One or the other. */

@@ -277,7 +277,7 @@ static bool let_expire(struct vacuum *r, const struct needle *n)
 
     if (!needle_expired(r->gen->version, n, clock_wall_s()) || !let_go(r, id.time_ns))
         return false;
-    r->expired[copy_bucket_of(id.key)] += version_hash(&id);
+    r->expired[copy_bucket_of(id.key)] += version_hash(&id, r->inherited_ns);
     return true;
 }
 
@@ -578,7 +578,7 @@ static int undrop(struct vacuum *r, uint64_t key)
     if (needle_map_delete(r->dropped, key, &old) != 0)
         return 0;
     rc = version_read(&r->reader, &(struct idx_row){key, old.offset, old.size}, &id);
-    r->expired[copy_bucket_of(key)] -= version_hash(&id);
+    r->expired[copy_bucket_of(key)] -= version_hash(&id, r->inherited_ns);
     return rc;
 }
 

@@ -14,6 +14,7 @@ int vacuum_ledger_start(struct vacuum *r)
     if (ledger_bars_vacuum(l))
         return DFS_EBUSY;
     r->reader.gen = r->gen;
+    r->inherited_ns = l->kept.inherited_ns;
     r->keep_after_ns = ledger_keep_after(l);
     ledger_marks(l, &r->marks);
     return 0;
@@ -41,6 +42,7 @@ void vacuum_ledger_publish(const struct vacuum *r)
     for (uint32_t i = 0; i < COPY_BUCKETS; i++)
         ledger_adjust(l, i, -r->expired[i]);
     if (l->digest != before) {
+        l->kept.summed &= r->inherited_ns == l->kept.inherited_ns;
         l->changes++;
         l->steps_from_ns = time_later(l->steps_from_ns, r->forgot_ns);
     }

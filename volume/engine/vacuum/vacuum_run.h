@@ -64,6 +64,7 @@ struct vacuum {
 
     /* for the ledger */
     struct version_reader reader;
+    uint64_t inherited_ns;   /* of the hashes in `expired` */
     uint64_t keep_after_ns;  /* later tombstones and expired needles stay */
     uint64_t forgot_ns;      /* none that was left out is later */
     struct time_marks marks; /* the volume's at the start; each becomes the copy's when its rows are copied */
