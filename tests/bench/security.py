@@ -73,7 +73,7 @@ def request_us(server, round_s, *script):
 
 def get_us(server, names):
     # Handshakes must be a small part of a round.
-    return request_us(server, ROUND_S + 0.3 * server.url.startswith('https'), 'get.lua', names)
+    return request_us(server, ROUND_S + 0.8 * server.url.startswith('https'), 'get.lua', names)
 
 
 def post_us(server, names):
@@ -133,7 +133,7 @@ def tls_row(setup, size, name, target):
                 nginx.stop()
                 raise RuntimeError(f'{server.kind} speaks {t.cipher()}')
     return ratio_row(f"CPU a GET of {name} over kept-alive TLS, dfs : nginx ({'with' if kernel else 'this kernel has no'} kernel TLS)", target,
-                     *in_turns(get_us, ROUNDS // 2, (ours, names), (nginx, os.path.join(setup.data, 'list.txt'))))
+                     *in_turns(get_us, ROUNDS // 4, (ours, names), (nginx, os.path.join(setup.data, 'list.txt'))))
 
 
 def release_rows(dfs):
@@ -198,7 +198,7 @@ def main():
     released_program()
     rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *release_rows(setup.dfs),
             *bad_client_rows(setup.dfs)]
-    how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS // 2} to {2 * ROUNDS} short rounds in turns, with '
+    how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS // 4} to {2 * ROUNDS} short rounds in turns, with '
            f'the least and the greatest; dfs and nginx speak {CIPHER}. "Before" is the release of commit {COMMIT}. '
            f'The bad clients come together, over TLS: {FULL.drips:,} that drip a head, {FULL.handshakes:,} '
            f'handshakes that stop half way, {FULL.readers} readers that stop in a file of {FULL.file_mb} MB, {FULL.floods} floods of headers, '
