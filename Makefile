@@ -55,7 +55,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
-	e2fsprogs iproute2 nftables openssl prometheus
+	chromium e2fsprogs iproute2 nftables openssl prometheus
 DEPS_TEST += dpkg-dev systemd procps xfsprogs zsh
 DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd qemu-system-x86
 DEPS_BENCH := wrk nginx-light strace fio
@@ -91,6 +91,8 @@ $(B)/%.o: %.c
 	@echo "  CC    $<"
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) -c -o $@ $<
+
+$(B)/net/page/frame.o: net/page/page.css net/page/page.js
 
 # Everything may include the generated message headers, so they come first.
 $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check

@@ -75,6 +75,7 @@ struct master_server {
     struct grower grower;
     struct repair *repair;
     struct health *health;
+    struct master_page *page;
     struct http_server *http, *http_admin, *http_metrics;
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */
@@ -145,7 +146,6 @@ extern const struct http_handler master_http_handler, master_metrics_handler;
 void status_dir(struct master_server *m, struct jsonw *w);
 void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
-void status_page(struct master_server *m, struct metric_text *out);
 int master_metrics_init(struct master_server *m);
 /* Resident memory of this process; 0 when it cannot be told. */
 uint64_t master_resident_bytes(void);

@@ -11,6 +11,7 @@
 #include "master/master.h"
 #include "master/membership.h"
 #include "master/node_reach.h"
+#include "master/page/page.h"
 #include "master/repair/repair.h"
 #include "master/sets/keeper.h"
 #include "master/vacuum/vacuum_policy.h"
@@ -338,6 +339,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = health_new(m, &m->health);
     if (rc == 0)
+        rc = master_page_new(m, &m->page);
+    if (rc == 0)
         rc = master_metrics_init(m);
     if (rc == 0)
         rc = start_client(m);
@@ -436,6 +439,7 @@ void master_server_free(struct master_server *m)
         data_node_close(n);
     assign_refuse_all(m);
     jobs_release(&m->jobs);
+    master_page_stop(m->page);
     work_pool_free(m->metrics_pool);
     http_server_free(m->http);
     http_server_free(m->http_admin);
@@ -444,6 +448,7 @@ void master_server_free(struct master_server *m)
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
     keeper_free(m->keeper);
+    master_page_free(m->page);
     health_free(m->health);
     repair_free(m->repair);
     plans_release(&m->grower.plans);

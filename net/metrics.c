@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/metric_tally.h"
 #include "net/number_text.h"
 
 #define METRICS_FIRST_BOUND_NS UINT64_C(100000)
@@ -66,48 +67,61 @@ void metric_observe_ns(struct metric_histogram *h, uint64_t ns)
     __atomic_fetch_add(&h->cell[i].sum_ns, ns, __ATOMIC_RELAXED);
 }
 
-/* All cells together; returns how many were observed. */
-static uint64_t histogram_read(const struct metric_histogram *h, uint64_t bucket[METRICS_BUCKETS + 1], uint64_t *sum_ns)
+void metric_tally_add(struct metric_tally *t, const struct metric_histogram *h)
 {
-    uint64_t count = 0;
-    memset(bucket, 0, (METRICS_BUCKETS + 1) * sizeof *bucket);
-    *sum_ns = 0;
     for (size_t i = 0; i < METRICS_CELLS; i++) {
-        for (size_t k = 0; k <= METRICS_BUCKETS; k++)
-            bucket[k] += __atomic_load_n(&h->cell[i].bucket[k], __ATOMIC_RELAXED);
-        *sum_ns += __atomic_load_n(&h->cell[i].sum_ns, __ATOMIC_RELAXED);
+        for (size_t k = 0; k <= METRICS_BUCKETS; k++) {
+            uint64_t n = __atomic_load_n(&h->cell[i].bucket[k], __ATOMIC_RELAXED);
+            t->bucket[k] += n;
+            t->count += n;
+        }
+        t->sum_ns += __atomic_load_n(&h->cell[i].sum_ns, __ATOMIC_RELAXED);
     }
+}
+
+struct metric_tally metric_tally_since(const struct metric_tally *now, const struct metric_tally *then)
+{
+    struct metric_tally t = {.count = now->count - then->count, .sum_ns = now->sum_ns - then->sum_ns};
     for (size_t k = 0; k <= METRICS_BUCKETS; k++)
-        count += bucket[k];
-    return count;
+        t.bucket[k] = now->bucket[k] - then->bucket[k];
+    return t;
 }
 
-uint64_t metric_observed(const struct metric_histogram *h)
+uint64_t metric_tally_quantile_ns(const struct metric_tally *t, double q)
 {
-    uint64_t bucket[METRICS_BUCKETS + 1], sum_ns;
-    return histogram_read(h, bucket, &sum_ns);
-}
-
-uint64_t metric_observed_ns(const struct metric_histogram *h)
-{
-    uint64_t bucket[METRICS_BUCKETS + 1], sum_ns;
-    histogram_read(h, bucket, &sum_ns);
-    return sum_ns;
-}
-
-uint64_t metric_quantile_ns(const struct metric_histogram *h, double q)
-{
-    uint64_t bucket[METRICS_BUCKETS + 1], sum_ns, seen = 0;
-    uint64_t count = histogram_read(h, bucket, &sum_ns);
-    if (count == 0)
+    uint64_t seen = 0;
+    if (t->count == 0)
         return 0;
-    double want = q * (double)count;
+    double want = q * (double)t->count;
     for (size_t k = 0; k < METRICS_BUCKETS; k++) {
-        seen += bucket[k];
+        seen += t->bucket[k];
         if (seen > 0 && (double)seen >= want)
             return bound_ns(k);
     }
     return bound_ns(METRICS_BUCKETS - 1);
+}
+
+static struct metric_tally tally_of(const struct metric_histogram *h)
+{
+    struct metric_tally t = {0};
+    metric_tally_add(&t, h);
+    return t;
+}
+
+uint64_t metric_observed(const struct metric_histogram *h)
+{
+    return tally_of(h).count;
+}
+
+uint64_t metric_observed_ns(const struct metric_histogram *h)
+{
+    return tally_of(h).sum_ns;
+}
+
+uint64_t metric_quantile_ns(const struct metric_histogram *h, double q)
+{
+    struct metric_tally t = tally_of(h);
+    return metric_tally_quantile_ns(&t, q);
 }
 
 /* ---- text ---- */
@@ -235,21 +249,21 @@ void metric_text_seconds(struct metric_text *t, const char *name, const char *la
 
 void metric_text_histogram(struct metric_text *t, const char *name, const char *labels, const struct metric_histogram *h)
 {
-    uint64_t bucket[METRICS_BUCKETS + 1], sum_ns, seen = 0;
-    uint64_t count = histogram_read(h, bucket, &sum_ns);
+    struct metric_tally all = tally_of(h);
+    uint64_t seen = 0;
     const char *comma = labels[0] != '\0' ? "," : "";
     char text[NUMBER_TEXT_MAX];
 
     for (size_t k = 0; k < METRICS_BUCKETS; k++) {
-        seen += bucket[k];
+        seen += all.bucket[k];
         seconds_text(bound_ns(k), text);
         metric_text_printf(t, "%s_bucket{%s%sle=\"%s\"} %llu\n", name, labels, comma, text, (unsigned long long)seen);
     }
-    metric_text_printf(t, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, labels, comma, (unsigned long long)count);
-    seconds_text(sum_ns, text);
+    metric_text_printf(t, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, labels, comma, (unsigned long long)all.count);
+    seconds_text(all.sum_ns, text);
     metric_text_printf(t, *comma != '\0' ? "%s_sum{%s} %s\n" : "%s_sum%s %s\n", name, labels, text);
     metric_text_printf(t, *comma != '\0' ? "%s_count{%s} %llu\n" : "%s_count%s %llu\n", name, labels,
-                       (unsigned long long)count);
+                       (unsigned long long)all.count);
 }
 
 const char *metric_label_escape(struct bytes value, char *out, size_t cap)

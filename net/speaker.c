@@ -8,7 +8,6 @@
 
 #include "needle/check.h"
 #include "net/jsonw.h"
-#include "net/metrics.h"
 #include "net/number_text.h"
 
 void sayf(const struct speaker *s, const char *fmt, ...)
@@ -25,21 +24,6 @@ void sayf(const struct speaker *s, const char *fmt, ...)
 void say_in_json(void *jsonw, const char *text)
 {
     jsonw_string(jsonw, bytes_str(text));
-}
-
-/* Sentences repeat what other servers have said, and name paths. */
-void say_in_html(void *metric_text, const char *text)
-{
-    metric_text_printf(metric_text, "<p>");
-    while (*text != '\0') {
-        size_t plain = strcspn(text, "<>&");
-
-        metric_text_printf(metric_text, "%.*s", (int)plain, text);
-        text += plain;
-        if (*text != '\0')
-            metric_text_printf(metric_text, "&#%d;", *text++);
-    }
-    metric_text_printf(metric_text, "</p>");
 }
 
 struct phrase phrase_time(uint64_t wall_s)

@@ -18,9 +18,8 @@ struct phrase {
 
 /* Cut to SENTENCE_MAX. */
 void sayf(const struct speaker *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* As `say`: adds a text to the open array of a struct jsonw; a paragraph of HTML to a struct metric_text. */
+/* As `say`: adds a text to the open array of a struct jsonw. */
 void say_in_json(void *jsonw, const char *text);
-void say_in_html(void *metric_text, const char *text);
 
 /* "2026-12-25 00:12:17 UTC"; "3 min"; "since 2026-12-25 00:12:17 UTC (3 min)"; "48.0 MB". */
 struct phrase phrase_time(uint64_t wall_s);

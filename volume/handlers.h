@@ -90,6 +90,7 @@ struct volume_server {
     struct scrub *scrub;
     struct sweeper *sweeper;
     struct checkup *checkup;
+    struct timeline *timeline;
     struct foreign_watch *foreign;
     struct rpc_server *grpc;
     struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */

@@ -211,6 +211,14 @@ uint64_t server_metrics_requests(const struct server_metrics *m, enum http_metho
     return sum;
 }
 
+uint64_t server_metrics_failures(const struct server_metrics *m, enum http_method method)
+{
+    uint64_t sum = 0;
+    for (unsigned c = code_slot(500); c < SERVER_METRICS_CODES - 1; c++)
+        sum += metric_value(&m->requests[method][c]);
+    return sum;
+}
+
 void volume_server_metrics(struct volume_server *s, struct metric_text *out)
 {
     metrics_render(s->metrics.set, out);

@@ -41,5 +41,7 @@ void server_metrics_release(struct server_metrics *m);
 void server_metrics_request(struct server_metrics *m, enum http_method method, int status, uint64_t ns);
 void server_metrics_event(struct server_metrics *m, enum server_event e);
 uint64_t server_metrics_requests(const struct server_metrics *m, enum http_method method);
+/* Those of them that were answered with 500, 503 or 507. */
+uint64_t server_metrics_failures(const struct server_metrics *m, enum http_method method);
 
 #endif

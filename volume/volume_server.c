@@ -21,6 +21,7 @@
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
 #include "volume/health/checkup.h"
+#include "volume/health/page.h"
 #include "volume/heartbeat.h"
 #include "volume/mend/foreign_watch.h"
 #include "volume/mend/mend.h"
@@ -246,6 +247,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         rc = scrub_new(s, &s->scrub);
     if (rc == 0)
         rc = checkup_new(s, &s->checkup);
+    if (rc == 0)
+        rc = timeline_new(s->control, &volume_page_history, s, &s->timeline);
     if (rc == 0)
         rc = fid_turns_new(&s->turns);
     if (rc != 0) {
@@ -611,6 +614,7 @@ void volume_server_free(struct volume_server *s)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
+    timeline_free(s->timeline);
     checkup_free(s->checkup);
     heartbeat_free(s->heartbeat);
     rpc_server_free(s->grpc);

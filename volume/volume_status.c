@@ -1,4 +1,4 @@
-/* Paths with a fixed meaning: health, status, counters, the little page for people, and what release 0.76 asked for. */
+/* Paths with a fixed meaning: health, status, counters, the page for people, and what release 0.76 asked for. */
 #include "volume/volume_status.h"
 
 #include <malloc.h>
@@ -18,6 +18,7 @@
 #include "volume/care/sweeper.h"
 #include "volume/handlers.h"
 #include "volume/health/checkup.h"
+#include "volume/health/page.h"
 #include "volume/heartbeat.h"
 #include "volume/sets/sets_life.h"
 
@@ -304,51 +305,9 @@ static int render_metrics(struct volume_server *s, struct page *p)
     return p->text.failed ? DFS_ENOMEM : 0;
 }
 
-static void html_text(struct metric_text *t, const char *text)
-{
-    for (; *text != '\0'; text++) {
-        if (*text == '<' || *text == '>' || *text == '&' || *text == '"')
-            metric_text_printf(t, "&#%d;", *text);
-        else
-            metric_text_printf(t, "%c", *text);
-    }
-}
-
 static int render_ui(struct volume_server *s, struct page *p)
 {
-    struct volume_info *v = NULL;
-    uint32_t n = 0;
-    int rc = store_snapshot(s->store, &v, &n);
-    if (rc != 0)
-        return rc;
-    qsort(v, n, sizeof *v, by_id);
-    struct metric_text *t = &p->text;
-    metric_text_printf(t, "<!DOCTYPE html><html><head><meta charset=\"utf-8\"><title>dfs volume server</title></head><body>"
-                          "<h1>%s, volume server %s</h1><h2>Folders</h2><table border=\"1\"><tr><th>folder<th>volumes"
-                          "<th>slots<th>bytes<th>free<th>state</tr>", DFS_NAME_AND_VERSION, s->self_url);
-    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info loc;
-        memset(&loc, 0, sizeof loc);
-        store_location_info(s->store, i, &loc);
-        metric_text_printf(t, "<tr><td>");
-        html_text(t, loc.dir != NULL ? loc.dir : "");
-        metric_text_printf(t, "<td>%u<td>%u<td>%lu<td>%lu<td>%s</tr>", loc.volumes, loc.max_volumes,
-                           (unsigned long)loc.total_bytes, (unsigned long)loc.free_bytes,
-                           loc.offline ? "offline" : loc.low_space ? "low on space" : loc.loading ? "loading" : "ok");
-    }
-    metric_text_printf(t, "</table><h2>Volumes</h2><table border=\"1\"><tr><th>id<th>collection<th>size<th>files<th>deleted"
-                          "<th>state</tr>");
-    for (uint32_t i = 0; i < n; i++) {
-        metric_text_printf(t, "<tr><td>%u<td>", v[i].id);
-        html_text(t, v[i].collection);
-        metric_text_printf(t, "<td>%lu<td>%lu<td>%lu<td>", (unsigned long)v[i].dat_bytes, (unsigned long)v[i].live_count,
-                           (unsigned long)v[i].deleted_bytes);
-        html_text(t, v[i].no_write == 0 ? "writable" : v[i].reason[0] != '\0' ? v[i].reason : "read only");
-        metric_text_printf(t, "</tr>");
-    }
-    metric_text_printf(t, "</table></body></html>\n");
-    free(v);
-    return t->failed ? DFS_ENOMEM : 0;
+    return volume_page_write(s, p->r->head.query, &p->text);
 }
 
 /* ---- serving a page ---- */
@@ -436,7 +395,7 @@ void vs_page_health_stats(struct http_req *r)
 
 void vs_page_ui(struct http_req *r)
 {
-    page_start(r, "text/html; charset=utf-8", render_ui);
+    page_start(r, FRAME_TYPE, render_ui);
 }
 
 void vs_page_metrics(struct http_req *r)

@@ -3,6 +3,7 @@
 #include "master/leadership.h"
 #include "master/repair/planner.h"
 #include "needle/check.h"
+#include "net/page/html.h"
 
 static const struct {
     enum trait trait;
@@ -81,9 +82,10 @@ void copies_status_page(const struct master_server *m, struct metric_text *out)
 
     if (!master_leads(m) || has_lone_server(m))
         return;
-    metric_text_printf(out, "<h2>Copies</h2>");
+    metric_text_printf(out, "<section id='copies'><h2>Copies</h2>");
     tell_story(m, &s);
     history_words(&m->repair->history, &s);
+    metric_text_printf(out, "</section>\n");
 }
 
 static void put_metric(struct metric_text *out, const char *name, const char *type, const char *help, uint64_t value)

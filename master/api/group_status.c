@@ -10,6 +10,7 @@
 #include "master/master.h"
 #include "master/relay.h"
 #include "needle/check.h"
+#include "net/page/html.h"
 #include "net/speaker.h"
 #include "net/tls/setup.h"
 
@@ -98,21 +99,27 @@ void group_status_json(const struct master_server *m, struct jsonw *w)
 
 /* ---- the page ---- */
 
+static void write_members(const struct group_view *v, struct metric_text *out)
+{
+    metric_text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th></tr>");
+    for (const struct group_member *member = v->members; member < v->members + v->member_count; member++) {
+        metric_text_printf(out, "<tr><td>");
+        html_server(out, master_name(member->address).text);
+        metric_text_printf(out, "</td><td>%s</td><td class='amount'>%" PRIu64 "</td></tr>", member_state(v, member),
+                           member->last_index);
+    }
+    metric_text_printf(out, "</table>");
+}
+
 void group_status_page(const struct master_server *m, struct metric_text *out)
 {
     const struct group_view *v = group_view(m->group);
 
+    metric_text_printf(out, "<section id='masters'><h2>Masters</h2>");
     group_words(v, loop_wall_s(m->loop), say_in_html, out);
-    if (v->member_count <= 1)
-        return;
-    metric_text_printf(out, "<table><tr><th>master</th><th>state</th><th>entries in its log</th></tr>");
-    for (uint32_t i = 0; i < v->member_count; i++) {
-        struct master_name name = master_name(v->members[i].address);
-
-        metric_text_printf(out, "<tr><td><a href=\"//%s/\">%s</a></td><td>%s</td><td>%" PRIu64 "</td></tr>", name.text,
-                           name.text, member_state(v, &v->members[i]), v->members[i].last_index);
-    }
-    metric_text_printf(out, "</table>");
+    if (v->member_count > 1)
+        write_members(v, out);
+    metric_text_printf(out, "</section>\n");
 }
 
 /* ---- metrics ---- */

@@ -11,6 +11,7 @@
 #include "master/health/health.h"
 #include "master/leadership.h"
 #include "master/lookup.h"
+#include "master/page/page.h"
 #include "master/refusal.h"
 #include "master/sets/listing.h"
 #include "needle/check.h"
@@ -152,13 +153,7 @@ static void run_cluster_health(struct master_req *q)
 
 static void run_page(struct master_req *q)
 {
-    struct metric_text t = {0};
-
-    status_page(q->master, &t);
-    http_reply_begin(q->http, t.failed ? 500 : 200);
-    http_reply_header(q->http, "Content-Type", BYTES_LIT("text/html; charset=utf-8"));
-    http_reply_bytes(q->http, bytes_of(t.data, t.failed ? 0 : t.len));
-    metric_text_release(&t);
+    master_page_serve(q->master->page, q->http);
 }
 
 static void run_metrics(struct master_req *q)
@@ -586,6 +581,8 @@ static void on_close(struct http_req *r)
     http_log_access(r, "master");
     if (q == NULL)
         return;
+    if (q->route != NULL && (q->route->run == master_assign || q->route->run == master_lookup))
+        master_page_time(q->master->page, r);
     if (q->submit != NULL)
         submit_close(q);
     http_params_release(&q->params);

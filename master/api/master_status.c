@@ -1,4 +1,4 @@
-/* Status documents, metrics and the page for browsers. */
+/* Status documents and metrics. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,6 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
-#include "net/sys/clock.h"
 #include "net/tls/setup.h"
 
 uint64_t master_resident_bytes(void)
@@ -119,17 +118,12 @@ static int put_layout(struct volume_layout *l, void *arg)
     return 0;
 }
 
-static bool is_refused(const struct master_server *m, const struct data_node *n)
-{
-    return n->refusal[0] != '\0' && loop_now_ms(m->loop) - n->refused_ms < DATA_NODE_REFUSAL_MS;
-}
-
 /* Servers, and single volumes of servers, that are refused because they are not this cluster's; listed until that is mended. */
 static void put_refused(struct master_server *m, struct jsonw *w)
 {
     jsonw_put_array(w, "Refused");
     for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
-        if (is_refused(m, n)) {
+        if (data_node_is_refused(n, loop_now_ms(m->loop))) {
             jsonw_object(w);
             jsonw_put_str(w, "Url", n->url);
             jsonw_put_str(w, "Reason", n->refusal);
@@ -338,39 +332,6 @@ void status_collection(struct master_server *m, const char *name, bool detail, s
     }
     c.usage = topology_usage(&m->topology, name);
     put_sums(&c);
-}
-
-/* ---- the page ---- */
-
-void status_page(struct master_server *m, struct metric_text *out)
-{
-    struct topology_sums sums;
-
-    topology_sums(&m->topology, &sums);
-    metric_text_printf(out,
-                       "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>dfs master %s</title>"
-                       "<style>body{font:15px sans-serif;margin:2em}table{border-collapse:collapse}td,th{border:1px solid #ccc;"
-                       "padding:.3em .7em;text-align:left}</style></head><body><h1>dfs master %s</h1><p>%s, up %llu s. %u volume "
-                       "server%s up, %u down; %llu volumes, %llu of %llu slots free.</p><table><tr><th>server</th><th>data "
-                       "center</th><th>rack</th><th>volumes</th><th>free slots</th></tr>",
-                       m->self, m->self, DFS_NAME_AND_VERSION, (unsigned long long)(clock_wall_s() - m->start_s), sums.nodes_up,
-                       sums.nodes_up == 1 ? "" : "s", sums.nodes_down, (unsigned long long)sums.volumes,
-                       (unsigned long long)sums.free_slots, (unsigned long long)sums.max_volumes);
-    /* Every text here is an address or a checked name: nothing to escape. */
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
-        const char *state = is_refused(m, n) ? "refused, /dir/status says why; " : n->up ? "" : "down, ";
-
-        metric_text_printf(out, "<tr><td>%s</td><td>%s</td><td>%s</td><td>%u", n->url, n->data_center, n->rack, n->volume_count);
-        if (n->up && n->refused.count > 0)
-            metric_text_printf(out, ", and %u refused, /dir/status says why", n->refused.count);
-        metric_text_printf(out, "</td><td>%s%llu</td></tr>", state, (unsigned long long)data_node_free_slots(n));
-    }
-    metric_text_printf(out, "</table><h2>Masters</h2>");
-    group_status_page(m, out);
-    copies_status_page(m, out);
-    metric_text_printf(out, "<p><a href=\"/cluster/status?pretty=y\">/cluster/status</a> "
-                            "<a href=\"/dir/status?pretty=y\">/dir/status</a> <a "
-                            "href=\"/vol/status?pretty=y\">/vol/status</a> <a href=\"/metrics\">/metrics</a></p></body></html>\n");
 }
 
 /* ---- metrics ---- */

@@ -182,7 +182,7 @@ static void examine_server(const struct exam *e, const struct data_node *n)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;
     }
-    if (n->refusal[0] != '\0' && now_ms - n->refused_ms < DATA_NODE_REFUSAL_MS)
+    if (data_node_is_refused(n, now_ms))
         tell_refused(e, n);
     if (n->up || (n->away && (n->claim.to_all || master_leads(e->master))))
         tell_down(e, n);

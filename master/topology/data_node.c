@@ -47,6 +47,11 @@ void data_node_free(struct data_node *n)
     free(n);
 }
 
+bool data_node_is_refused(const struct data_node *n, uint64_t now_ms)
+{
+    return n->refusal[0] != '\0' && now_ms - n->refused_ms < DATA_NODE_REFUSAL_MS;
+}
+
 bool data_node_takes_data(const struct data_node *n)
 {
     return n->up && !n->maintenance && !n->draining && n->avoided == NULL;

@@ -135,6 +135,8 @@ void data_node_free(struct data_node *n);
 /* Hangs up for good: no new calls. */
 void data_node_close(struct data_node *n);
 
+/* Whether it was refused when it last asked, and still asks. */
+bool data_node_is_refused(const struct data_node *n, uint64_t now_ms);
 /* Whether it is up, and nothing keeps new data from it. */
 bool data_node_takes_data(const struct data_node *n);
 /* Slots for new volumes; 0 when it takes no data. */

@@ -57,6 +57,18 @@ static enum trouble trouble_of(struct volume_server *s, const struct volume_info
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : TROUBLES;
 }
 
+struct volume_verdict volumes_judge(struct volume_server *s, const struct volume_info *v)
+{
+    enum trouble t = trouble_of(s, v);
+    struct volume_verdict verdict = {SEVERITY_FINE, v->no_write == 0 ? "writable" : "read-only"};
+
+    if (t != TROUBLES)
+        verdict = (struct volume_verdict){troubles[t].severity, troubles[t].state};
+    if ((t < LOADING || t == TROUBLES) && v->no_write != 0 && v->reason[0] != '\0')
+        verdict.state = v->reason;
+    return verdict;
+}
+
 static void tell_trouble(const char *server, enum trouble t, const struct volume_info *first, uint32_t count, struct findings *out)
 {
     struct finding f = finding_of(troubles[t].kind, troubles[t].severity, server);

@@ -12,4 +12,12 @@ struct volume_totals {
 /* Volumes whose folder is gone are only counted, in `folders`.  DFS_ENOMEM. */
 int volumes_examine(struct volume_server *s, struct folder_health *folders, struct volume_totals *totals, struct findings *out);
 
+struct volume_info;
+struct volume_verdict {
+    enum severity severity;
+    const char *state; /* static, or the volume's reason */
+};
+/* The same of one volume, in a few words.  Any thread. */
+struct volume_verdict volumes_judge(struct volume_server *s, const struct volume_info *v);
+
 #endif

@@ -1,0 +1,11 @@
+/* A timeline as pictures, each with its figures in words.  Any thread. */
+#ifndef DFS_NET_PAGE_CHARTS_H
+#define DFS_NET_PAGE_CHARTS_H
+
+#include "net/page/timeline.h"
+#include "net/page/view.h"
+
+/* Appends the section, for the span that the view has chosen.  now_s: wall clock. */
+void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct metric_text *out);
+
+#endif

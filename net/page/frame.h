@@ -1,0 +1,26 @@
+/* The page for people, as master and volume server share it: health, capacity, places, history, volumes.  It is one document that
+ * loads nothing.  Its script (page.js) only keeps it fresh.  Any thread. */
+#ifndef DFS_NET_PAGE_FRAME_H
+#define DFS_NET_PAGE_FRAME_H
+
+#include "net/page/table.h"
+#include "net/page/timeline.h"
+
+#define FRAME_TYPE "text/html; charset=utf-8"
+
+struct frame {
+    const char *role, *server; /* "master", "host:port" */
+    uint64_t start_s, now_s;   /* wall clock */
+    const struct view *view;
+    const struct findings *findings;
+    const char *caveat; /* what those leave out; or NULL */
+    struct timeline *timeline;
+    struct table *places, *volumes;
+    const char *const *documents; /* paths of its JSON, and a NULL */
+};
+
+/* Together they append the page.  Between them the caller may add sections of its own. */
+void frame_begin(const struct frame *f, struct metric_text *out);
+void frame_end(const struct frame *f, struct metric_text *out);
+
+#endif

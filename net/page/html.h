@@ -1,0 +1,22 @@
+/* The pieces that the parts of a page share.  Any thread. */
+#ifndef DFS_NET_PAGE_HTML_H
+#define DFS_NET_PAGE_HTML_H
+
+#include "net/health/findings.h"
+#include "net/metrics.h"
+
+/* Appends any bytes as text, fit for an element or for an attribute in quotes.  All that is not a literal goes through here. */
+void html_bytes(struct metric_text *out, struct bytes text);
+/* The same, between two pieces of markup. */
+void html_text(struct metric_text *out, const char *before, const char *text, const char *after);
+/* "host:port", as a link to the page of that server. */
+void html_server(struct metric_text *out, const char *url);
+/* As `say` of a speaker: adds a paragraph to a struct metric_text. */
+void say_in_html(void *metric_text, const char *text);
+/* The class that gives a severity its colour and its sign.  Static. */
+const char *html_class(enum severity severity);
+/* How much of the whole is not free, 0 to 100; and that as a bar. */
+uint64_t percent_used(uint64_t free_bytes, uint64_t total_bytes);
+void html_bar(struct metric_text *out, uint64_t percent);
+
+#endif

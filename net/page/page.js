@@ -1,0 +1,67 @@
+// Keeps the page fresh by fetching it again, and searches while one types.  The server does all the rest.
+'use strict';
+const EVERY_MS = 3000, PATIENCE_MS = 6000, TYPING_MS = 250;
+const REST = 10; // times as long as an answer took: an open page must not keep the master of a large store busy
+const live = document.getElementById('live'), lost = document.getElementById('lost');
+let timer, turn = 0, tookMs = performance.now();
+
+// Text that is being copied stays, unless the verdict changes; the focus stays on its link.
+function renew(part, fresh) {
+  const copying = !getSelection().isCollapsed && part.contains(getSelection().anchorNode);
+  if (!fresh || part.isEqualNode(fresh) || (copying && part.className === fresh.className))
+    return;
+  const focused = part.contains(document.activeElement) && document.activeElement.textContent;
+  part.replaceWith(fresh);
+  [...fresh.querySelectorAll('a')].find(link => link.textContent === focused)?.focus({preventScroll: true});
+}
+
+async function fetchPage() {
+  const began = performance.now(), signal = AbortSignal.timeout(PATIENCE_MS + Math.round(4 * tookMs));
+  const answer = await fetch(location.origin + location.pathname + location.search, {cache: 'no-store', signal});
+  const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  tookMs = performance.now() - began;
+  return answer.ok && page.getElementById('health') ? page : null;
+}
+
+async function refresh() {
+  const mine = turn, page = await fetchPage().catch(() => null);
+  if (mine !== turn)
+    return;
+  const warning = page ? '' : `This server does not answer. What you see is from ${document.querySelector('time').textContent}.`;
+  if (lost.textContent !== warning)
+    lost.textContent = warning;
+  document.title = page ? page.title : `No answer \u00b7 ${document.querySelector('h1').textContent}`;
+  for (const part of document.querySelectorAll('[data-live]'))
+    renew(part, page?.getElementById(part.id));
+  rest();
+}
+
+// An answer that is still on its way is dropped.
+function plan(action, ms) {
+  turn++;
+  clearTimeout(timer);
+  timer = setTimeout(action, ms);
+}
+
+function tick() {
+  if (live.checked)
+    refresh();
+}
+
+function rest() {
+  plan(tick, Math.min(Math.max(EVERY_MS, REST * tookMs), 10 * EVERY_MS));
+}
+
+function search(event) {
+  const field = event.currentTarget.elements[0], url = new URL(location);
+  event.preventDefault();
+  url.searchParams.set(field.name, field.value);
+  history.replaceState(null, '', url);
+  plan(refresh, TYPING_MS);
+}
+
+for (const form of document.forms)
+  form.oninput = form.onsubmit = search;
+live.parentElement.hidden = false;
+live.onchange = () => plan(tick, 0);
+plan(tick, EVERY_MS);

@@ -1,0 +1,138 @@
+#include "volume/health/page.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/page/html.h"
+#include "net/sys/clock.h"
+#include "volume/handlers.h"
+#include "volume/health/checkup.h"
+#include "volume/health/volumes.h"
+
+/* ---- history ---- */
+
+enum { REQUESTS, TRAFFIC, FAILURES, READS, WRITES, FLUSHES };
+
+static void read_counters(void *arg, struct chart_reading *out)
+{
+    static const enum http_method methods[] = {HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE};
+    struct volume_server *s = arg;
+    const struct server_metrics *m = &s->metrics;
+
+    for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
+        bool writes = methods[i] != HTTP_GET && methods[i] != HTTP_HEAD;
+
+        out[REQUESTS].count[writes] += server_metrics_requests(m, methods[i]);
+        out[FAILURES].count[writes] += server_metrics_failures(m, methods[i]);
+        metric_tally_add(&out[writes ? WRITES : READS].times, &m->seconds[methods[i]]);
+    }
+    out[TRAFFIC] = (struct chart_reading){.count = {metric_value(&m->bytes_out), metric_value(&m->bytes_in)}};
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info folder;
+
+        store_location_info(s->store, i, &folder);
+        if (folder.flush_seconds != NULL)
+            metric_tally_add(&out[FLUSHES].times, folder.flush_seconds);
+    }
+}
+
+const struct timeline_form volume_page_history = {
+    read_counters,
+    {[REQUESTS] = {"Requests", CHART_PER_SECOND, {"reads", "writes, deletes"}},
+     [TRAFFIC] = {"Traffic", CHART_BYTES_PER_SECOND, {"sent", "received"}},
+     [FAILURES] = {"Failures (500, 503, 507)", CHART_PER_SECOND, {"reads", "writes, deletes"}},
+     [READS] = {"Time of a read", CHART_SECONDS, {NULL}},
+     [WRITES] = {"Time of a write or delete", CHART_SECONDS, {NULL}},
+     [FLUSHES] = {"Time of a flush", CHART_SECONDS, {NULL}}},
+};
+
+/* ---- tables ---- */
+
+static const struct table_form folders_form = {
+    "folders", "Folders", "Path or state", VIEW_PLACES,
+    {{"Folder", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT},
+     {"Disk", COLUMN_BYTES}, {"Free", COLUMN_BYTES}, {"Used", COLUMN_PERCENT}},
+};
+
+static const struct table_form volumes_form = {
+    "volumes", "Volumes", "Id, collection, state", VIEW_VOLUMES,
+    {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
+     {"Folder", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+};
+
+static void offer_folder(const struct location_info *l, struct table *table)
+{
+    const char *state = l->offline ? "gone" : l->low_space ? "full" : l->loading ? "loading" : "in use";
+    struct table_row row = {
+        .severity = l->offline || l->low_space ? SEVERITY_AT_RISK : SEVERITY_FINE,
+        .unmeasured = l->offline,
+        .cells = {{.text = l->dir_as_given}, {.text = state}, {.number = l->volumes}, {.number = l->free_slots},
+                  {.number = l->total_bytes}, {.number = l->free_bytes},
+                  {.number = percent_used(l->free_bytes, l->total_bytes)}},
+    };
+
+    table_offer(table, &row);
+}
+
+static void offer_volume(struct volume_server *s, const struct volume_info *v, const char *folder, struct table *table)
+{
+    struct volume_verdict verdict = volumes_judge(s, v);
+    char replication[4] = "";
+    struct table_row row = {
+        .severity = verdict.severity,
+        .unmeasured = (v->no_write & (VOLUME_LOADING | VOLUME_BROKEN)) != 0,
+        .cells = {{.number = v->id}, {.text = verdict.state}, {.text = v->collection}, {.text = replication}, {.text = folder},
+                  {.number = v->live_count}, {.number = v->dat_bytes}, {.number = v->deleted_bytes}},
+    };
+
+    if (!row.unmeasured)
+        replica_placement_format(v->placement, replication);
+    table_offer(table, &row);
+}
+
+static int fill_tables(struct volume_server *s, struct table *folders, struct table *volumes)
+{
+    struct volume_info *all;
+    uint32_t count;
+    int rc = store_snapshot(s->store, &all, &count);
+
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info folder;
+
+        store_location_info(s->store, i, &folder);
+        offer_folder(&folder, folders);
+        for (const struct volume_info *v = all; v < all + count; v++)
+            if (v->location_index == i)
+                offer_volume(s, v, folder.dir_as_given, volumes);
+    }
+    free(all);
+    return 0;
+}
+
+int volume_page_write(struct volume_server *s, struct bytes query, struct metric_text *out)
+{
+    static const char *const documents[] = {"/health", "/status", NULL};
+    struct findings *findings = checkup_findings(s);
+    struct table folders, volumes;
+    struct view view;
+    struct frame f = {.role = "volume server", .server = s->self_url, .start_s = s->start_s, .now_s = clock_wall_s(), .view = &view,
+                      .findings = findings, .timeline = s->timeline, .places = &folders, .volumes = &volumes,
+                      .documents = documents, .caveat = "This is one server. A master's page tells of the whole store."};
+    int rc;
+
+    view_parse(&view, query);
+    table_init(&folders, &folders_form, &view);
+    table_init(&volumes, &volumes_form, &view);
+    rc = findings != NULL ? fill_tables(s, &folders, &volumes) : DFS_ENOMEM;
+    if (rc == 0) {
+        frame_begin(&f, out);
+        frame_end(&f, out);
+    }
+    table_release(&volumes);
+    table_release(&folders);
+    free(findings);
+    return out->failed ? DFS_ENOMEM : rc;
+}

@@ -1,0 +1,15 @@
+/* The volume server's page for people. */
+#ifndef DFS_VOLUME_HEALTH_PAGE_H
+#define DFS_VOLUME_HEALTH_PAGE_H
+
+#include "net/page/frame.h"
+
+struct volume_server;
+
+/* What its history keeps; the argument is the server. */
+extern const struct timeline_form volume_page_history;
+
+/* Appends the page that the query asks for.  Not on a loop: it looks at every volume.  DFS_ENOMEM. */
+int volume_page_write(struct volume_server *s, struct bytes query, struct metric_text *out);
+
+#endif
