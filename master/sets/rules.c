@@ -550,6 +550,9 @@ int rules_give_up(const struct survey *s, uint32_t place, struct verdict *out)
         return DFS_EDENIED;
     begin(s, out);
     put(s, out, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
+    /* It misses writes from now on, so it must not count again just by coming back. */
+    if (s->wanted > 1 && count_staying(s) == s->wanted && out->set.count == s->wanted)
+        set_flag(out, SET_IS_TOLD | SET_WAS_STRICT, true);
     conclude(s, out);
     return 0;
 }

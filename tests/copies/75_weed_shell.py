@@ -135,6 +135,20 @@ def a_repeated_undo_spares_a_later_write(c):
         c.ok('the next one stays', s.holds(lambda: theirs.read(fid) == data, 7))
 
 
+def a_replaced_member_stays_out(c):
+    with Mixed(o.dfs, 'dfs', ['dfs', 'weed'], master_options=['-repairDelay=1s']).up() as s:
+        old, theirs = s.volume_nodes
+        s.put(b'\0first')
+        s.bring_up(new := s.add_server())
+        s.wait('a set', lambda: set(s.full(1)) == {old, theirs})
+        old.kill()
+        s.wait('a new member', lambda: set(s.full(1)) == {theirs, new})
+        data = write(s, new, '1,20c0ffee01', b'\0missed')
+        s.bring_up(old)
+        s.wait('its copy to be set aside', lambda: s.command('repair', '-now') and 1 not in old.dats())  # a new copy delays that
+        c.equal('it relays a read', old.read('1,20c0ffee01'), data)
+
+
 def check_disk_and_scrub(c, mix):
     with store(mix).up() as s:
         a, b = s.volume_nodes
@@ -376,7 +390,7 @@ if os.environ.get('DFS_TEST_WHOLE'):
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
              (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
-    cases = [a_repeated_undo_spares_a_later_write,
+    cases = [a_repeated_undo_spares_a_later_write, a_replaced_member_stays_out,
              (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
              a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]

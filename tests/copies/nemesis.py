@@ -305,15 +305,20 @@ class Nemesis:
         self.counts['(servers drained)'] += 1
 
     def upgrade(self):
-        """From the release, one process after the other, in any order."""
+        """From the release, one process after the other, in any order.  No member is replaced meanwhile: a loose set has no leases."""
         for node in self.plan.sample(self.s.everybody(), len(self.s.everybody())):
             time.sleep(self.plan.uniform(1, 3))
             say(f'upgrade {node}')
             with self.caller.fault():
                 stop(node)
                 node.dfs, node.options = self.s.dfs, self.s.options if node in self.s.nodes else self.s.server_options
-                self.s.up(0)
+                node.start(*['-repairDelay=5m'] * (node in self.s.nodes))
+                self.s.settled()
         self.s.up().calm()
+        with self.caller.fault():
+            for node in self.s.nodes:
+                node.restart()
+            self.s.settled()
         self.counts['upgrade'] += 1
 
     # ---- rounds ----
@@ -338,6 +343,7 @@ class Nemesis:
             say('over')
             if len(self.ours()) < len(self.s.volume_nodes):
                 self.s.settled()  # SeaweedFS takes its time to start, and to find a new leader
+                self.command('cluster repair', '-now')  # else a copy too many stays for minutes
         self.s.settled()
         while self.afterwards:
             self.afterwards.pop()()
