@@ -381,7 +381,7 @@ static void take_message(struct grpc_call *call, struct bytes message)
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
     if (n != NULL && hb->checkup.len > 0)
-        node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), loop_wall_s(m->loop));
+        node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), m->loop);
     else if (n != NULL && review(m, n, hb))
         take_beat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);

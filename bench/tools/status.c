@@ -59,7 +59,7 @@ static void tell_silence(const struct survey *s, const struct surveyed *best, in
     uint64_t now_s = clock_wall_s();
 
     if (best == NULL) {
-        finding_say(f.what, "No master answers (%s: %s), so no file can be looked up.", s->masters[0].name, s->masters[0].error);
+        finding_say(f.what, "No master answers (%s: %s), so nothing is known.", s->masters[0].name, s->masters[0].error);
         finding_say(f.advice, "Start the masters, or name them with -master.");
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);

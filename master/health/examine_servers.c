@@ -6,6 +6,8 @@
 
 /* A heartbeat that is so late is missed. */
 #define LATE_MS 2500u
+/* Whatever the master's pulse is: dfs sends its checkup so often, and SeaweedFS its heartbeat. */
+#define USUAL_PULSE_S 5u
 /* A server that nothing depends on any more is mentioned for so long. */
 #define MENTIONED_S 86400u
 
@@ -154,8 +156,10 @@ static void examine_slots(const struct exam *e)
 static bool is_heard(const struct master_server *m, const struct data_node *n)
 {
     bool missed = planner_ready(m->repair) && n->depot != NULL && n->depot->last.absent > 0 && !n->depot->last.heard;
+    uint64_t pulse_s = m->options.pulse_s > USUAL_PULSE_S ? m->options.pulse_s : USUAL_PULSE_S;
+    uint64_t last_ms = n->last_beat_ms > n->health->told_ms ? n->last_beat_ms : n->health->told_ms;
 
-    return n->up && !missed && loop_now_ms(m->loop) < n->last_beat_ms + 1000ull * m->options.pulse_s + LATE_MS;
+    return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
 }
 
 void examine_presence(struct master_server *m)

@@ -15,6 +15,7 @@ struct sole_files {
 struct node_health {
     struct sole_files sole, counting; /* when it was last counted while up; in the count under way */
     uint64_t down_s;                  /* wall clock; 0 while it is heard */
+    uint64_t told_ms;                 /* when its last checkup came */
     uint64_t told_up_ms;              /* all below is of the stream that began then */
     struct capacity capacity;
     uint32_t count;
@@ -24,6 +25,6 @@ struct node_health {
 /* Finds or makes; NULL without memory.  Good until node_health_take(). */
 struct node_health *node_health_of(struct data_node *n);
 /* Keeps the checkup of a heartbeat, if it is one. */
-void node_health_take(struct data_node *n, struct bytes json, uint64_t now_s);
+void node_health_take(struct data_node *n, struct bytes json, const struct loop *loop);
 
 #endif

@@ -278,6 +278,7 @@ def a_certificate_ends(c):
     with Store(o.dfs, 3, 1, [USUAL_PULSE, '-key=' + 'k' * 32], [USUAL_PULSE]) as s:
         site, server = with_tls(s, 10), s.volume_nodes[0].volume
         story = Story(c, s, site)
+        site.assign(s[0].master)
         story.expect(AT_RISK, 'certificate', 'expires in 9 days', *(f'certificate of {n.master}' for n in s.everybody()),
                      server=(server, AT_RISK, 'certificate', 200))
         site.cert('127.0.0.1')
