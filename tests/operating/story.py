@@ -46,7 +46,7 @@ class Story:
             return f'/readyz of {addr} says {status} {text}'
         page = plain(html.unescape(re.sub(r'<[^>]*>', '', self.get(addr, '/ui/index.html')[1])))
         lacks = [x for f in doc['Findings'] for x in (f['What'], f['Doing'], f['Advice']) if plain(x) not in page]
-        if (lacks or plain(doc['Summary']) not in page) and not os.environ.get('NO_PAGE'):
+        if lacks or plain(doc['Summary']) not in page:
             return f'the page of {addr} lacks {lacks or doc["Summary"]}'
         return ''
 
