@@ -14,7 +14,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define LIST_NAME "benchmark_list.txt"
 
 const char *benchmark_version_text = "unknown";
 
@@ -111,13 +110,9 @@ static int make_load(struct bench *b)
 
 static int prepare_list(struct bench *b)
 {
-    const char *tmp = getenv("TMPDIR");
     char error[LIST_FILE_ERROR_MAX];
 
-    if (b->o.list != NULL && b->o.list[0] != '\0')
-        snprintf(b->run.list, sizeof b->run.list, "%s", b->o.list);
-    else
-        snprintf(b->run.list, sizeof b->run.list, "%s/%s", tmp != NULL && tmp[0] != '\0' ? tmp : "/tmp", LIST_NAME);
+    list_file_path(b->o.list, b->run.list, sizeof b->run.list);
     if (b->o.write)
         return list_file_create(&b->list_out, b->run.list, b->o.size_bytes, error) == 0 ? 0 : mode_complain("", "%s", error);
     if (list_read(&b->list, b->run.list, error) != 0)

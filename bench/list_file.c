@@ -16,6 +16,7 @@
 
 #define LINE_MAX_BYTES 4096u
 #define HEAD_LINE "# dfs benchmark: size="
+#define USUAL_NAME "benchmark_list.txt"
 #define ABOUT_SUFFIX ".about"
 
 static int fail(char *error, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
@@ -254,4 +255,14 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
     if (rc == 0)
         look_beside(l, path, l->count > whole_lines);
     return rc;
+}
+
+void list_file_path(const char *given, char *out, size_t cap)
+{
+    const char *tmp = getenv("TMPDIR");
+
+    if (given != NULL && given[0] != '\0')
+        snprintf(out, cap, "%s", given);
+    else
+        snprintf(out, cap, "%s/" USUAL_NAME, tmp != NULL && tmp[0] != '\0' ? tmp : "/tmp");
 }

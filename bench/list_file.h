@@ -28,6 +28,9 @@ struct list_file {
     atomic_bool about_written;
 };
 
+/* The path that was given, or for "" and NULL the usual one. */
+void list_file_path(const char *given, char *out, size_t cap);
+
 /* Creates or truncates.  0, or a negative code with one line in error (no folder, no permission, DFS_EBUSY: another run
  * writes it). */
 int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes, char error[LIST_FILE_ERROR_MAX]);

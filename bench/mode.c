@@ -14,6 +14,7 @@ void mode_options_init(struct mode_options *o)
         .csv = "",
         .svg = "",
         .label = "",
+        .plain_list = "",
         .list_dir = "",
         .run_name = "default",
         .records_name = "",

@@ -22,6 +22,8 @@ struct mode_options {
     uint64_t seed;           /* of contents and of choices; 0 = a random one */
     bool no_verify;          /* do not compare what is read */
     const char *json, *csv, *svg, *label; /* "" = none */
+    bool all_runs;           /* cleanup */
+    const char *plain_list;  /* cleanup: the -list of a plain benchmark, or "" */
     const char *list_dir;    /* folder of R.fids; "" = ~/.cache/dfs/bench */
     const char *run_name;    /* R */
     const char *records_name; /* R of records; "" = a name that no other run has */

@@ -11,6 +11,7 @@
 #include "bench/tools/tool.h"
 #include "conf/option.h"
 #include "master/master_server.h"
+#include "volume/tools/tools.h"
 #include "volume/volume_server.h"
 
 #define SETTINGS_STACK_BYTES 65536u /* to be wiped after options were read: a key may be among them */
@@ -63,6 +64,7 @@ struct config {
     struct mode_options mode;
     struct plot_options plot;
     struct tool_options tool;
+    struct file_tool_options files;
     /* text that the values point into */
     char **owned;
     uint32_t owned_count, owned_cap;

@@ -16,6 +16,7 @@
 #include "conf/security.h"
 #include "conf/service/config_check.h"
 #include "conf/version.h"
+#include "master/group/seed.h"
 #include "needle/check.h"
 #include "volume/read/image_worker.h"
 
@@ -93,6 +94,17 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return tool_drain(&c->tool, argc, argv);
     case CMD_ACCEPT:
         return tool_accept(&c->tool, argc, argv);
+    case CMD_BACKUP:
+        return backup_main(&c->files, argc, argv);
+    case CMD_RESTORE:
+        return restore_main(&c->files, master_seed, argc, argv);
+    case CMD_CHECK:
+    case CMD_FIX:
+        return check_main(&c->files, cmd == CMD_FIX, argc, argv);
+    case CMD_EXPORT:
+        return export_main(&c->files, argc, argv);
+    case CMD_SHOW:
+        return show_main(&c->files, argc, argv);
     case CMD_CERT:
         return cert_main(c->common.cert_days, argc, argv);
     case CMD_COUNT:

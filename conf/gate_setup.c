@@ -78,7 +78,7 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
     bool master = cmd == CMD_MASTER || (cmd == CMD_SERVER && c->common.run_master);
     bool volume = cmd == CMD_VOLUME || (cmd == CMD_SERVER && c->common.run_volume);
 
-    if (!master && !volume && (command_table[cmd].scopes & IN_ORDERS) == 0)
+    if (!master && !volume && (command_table[cmd].scopes & (IN_ORDERS | IN_BACKUP)) == 0)
         return 0;
     if (!again) {
         at_start = (struct gate_settings){

@@ -55,6 +55,10 @@ enum option_scope {
     IN_STATUS = 1 << 20,  /* dfs status */
     IN_CONFIG = 1 << 24,  /* what the help of `dfs config check` lists; it takes all options of a daemon */
     LIVE = 1 << 25,       /* no command: a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
+    IN_BACKUP = 1 << 26,  /* dfs backup */
+    IN_RESTORE = 1 << 27, /* dfs restore */
+    IN_FILES = 1 << 28,   /* dfs check, fix, export */
+    IN_SHOW = 1 << 29,    /* dfs show */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
@@ -103,6 +107,12 @@ enum command_id {
     CMD_BALANCE,
     CMD_DRAIN,
     CMD_ACCEPT,
+    CMD_BACKUP,
+    CMD_RESTORE,
+    CMD_CHECK,
+    CMD_FIX,
+    CMD_EXPORT,
+    CMD_SHOW,
     CMD_CERT,
     CMD_KEY,
     CMD_COUNT

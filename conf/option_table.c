@@ -15,6 +15,7 @@
 #define BENCH(field) offsetof(struct config, bench.field)
 #define MODE(field) offsetof(struct config, mode.field)
 #define PLOT(field) offsetof(struct config, plot.field)
+#define FILES(field) offsetof(struct config, files.field)
 #define TOOL(field) offsetof(struct config, tool.field)
 
 #define MB (1ull << 20)
@@ -152,8 +153,8 @@ const struct option option_table[] = {
      "as the systemd units do: where no folder is named, take " SERVICE_DATA ", and for `dfs master` " SERVICE_STATE, NULL},
     {"conf", NULL, IN_DAEMONS | IN_CONFIG, OPTION_TEXT, COMMON(conf_file), 0, 0, 0, NULL, "", "file",
      "read this dfs.ini; empty: ./dfs.ini or /etc/dfs/dfs.ini if there", NULL},
-    {"security", NULL, IN_DAEMONS | IN_BENCHMARK | IN_TOOLS | IN_MODES | IN_ORDERS, OPTION_TEXT, COMMON(security_file), 0, 0, 0,
-     NULL, "", "file", "read this security.toml; empty: the first one in the folders that `man dfs.ini` names", NULL},
+    {"security", NULL, IN_DAEMONS | IN_BENCHMARK | IN_TOOLS | IN_MODES | IN_ORDERS | IN_BACKUP, OPTION_TEXT, COMMON(security_file),
+     0, 0, 0, NULL, "", "file", "read this security.toml; empty: the first one in the folders that `man dfs.ini` names", NULL},
     {"options", NULL, IN_DAEMONS | IN_BENCHMARK | IN_TOOLS, OPTION_TEXT, COMMON(options_file), 0, 0, 0, NULL, "", "file",
      "read `name=value` lines from a file; the command line wins", NULL},
     {"master", NULL, IN_SERVER, OPTION_BOOL, COMMON(run_master), 0, 0, 0, NULL, "true", NULL, "run a master", NULL},
@@ -376,6 +377,10 @@ const struct option option_table[] = {
     {"n", NULL, IN_MIX, OPTION_U64, MODE(preload), 0, 0, 1e9, NULL, "1000", NULL, "objects written before the clock starts", NULL},
     {"run-name", NULL, IN_LISTED, OPTION_TEXT, MODE(run_name), 0, 0, 0, NULL, "default", "name",
      "whose objects: runs of different names never touch each other's", check_run_name},
+    {"all", NULL, IN_CLEANUP, OPTION_BOOL, MODE(all_runs), 0, 0, 0, NULL, "false", NULL,
+     "the objects of all runs that have ended, and of the last plain `dfs benchmark`", NULL},
+    {"list", NULL, IN_CLEANUP, OPTION_TEXT, MODE(plain_list), 0, 0, 0, NULL, "", "file",
+     "the objects of the plain `dfs benchmark` that had this -list", NULL},
     {"run-name", NULL, IN_RECORDS, OPTION_TEXT, MODE(records_name), 0, 0, 0, NULL, "", "name",
      "under which `benchmark cleanup` finds what the run left; empty: a name of its own, which it tells", check_run_name_or_none},
     {"listDir", NULL, IN_LISTED | IN_RECORDS, OPTION_TEXT, MODE(list_dir), 0, 0, 0, NULL, "", "folder",
@@ -416,6 +421,10 @@ const struct option option_table[] = {
     {"include", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(include), 0, 0, 0, NULL, "", "pattern",
      "with -dir: only files whose name matches", NULL},
     {"dir", NULL, IN_DOWNLOAD, OPTION_TEXT, TOOL(into), 0, 0, 0, NULL, ".", "folder", "where the files go", NULL},
+    {"list", NULL, IN_DOWNLOAD, OPTION_TEXT, TOOL(list), 0, 0, 0, NULL, "", "file",
+     "fetch the files that upload has printed there, under their paths", NULL},
+    {"overwrite", NULL, IN_DOWNLOAD, OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
+     "do not keep another file of the same name as NAME.~1~", NULL},
     {"replication", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(replication), 0, 0, 0, NULL, "", "xyz", "replica placement",
      check_replication},
     {"collection", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name", "collection to write to",
@@ -446,6 +455,20 @@ const struct option option_table[] = {
     {"dryRun", NULL, IN_ACCEPT, OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,
      "only say what may be missing or back", NULL},
     {"file", NULL, IN_KEY, OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "the key file", NULL},
+
+    /* tools for the files of volumes */
+    {"master", "server", IN_BACKUP, OPTION_TEXT, FILES(masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+     "the masters", check_addresses},
+    {"verify", NULL, IN_BACKUP, OPTION_BOOL, FILES(verify), 0, 0, 0, NULL, "false", NULL,
+     "also compare what earlier runs have brought, and fetch again what differs or has rotted", NULL},
+    {"prune", NULL, IN_BACKUP, OPTION_BOOL, FILES(prune), 0, 0, 0, NULL, "false", NULL,
+     "remove the volumes that the store no longer has", NULL},
+    {"dir", NULL, IN_RESTORE, OPTION_TEXT, FILES(dirs), 0, 0, 0, NULL, "", "folder[,folder]", "the data folders to fill", NULL},
+    {"mdir", NULL, IN_RESTORE, OPTION_TEXT, FILES(master_dir), 0, 0, 0, NULL, "", "folder",
+     "the folder of the first master; empty: the first of -dir, or none with -volumes", NULL},
+    {"volumes", NULL, IN_RESTORE | IN_FILES | IN_SHOW, OPTION_TEXT, FILES(volumes), 0, 0, 0, NULL, "", "list",
+     "only these volumes, such as 3,7-12", volume_choice_check},
+    {"rows", NULL, IN_SHOW, OPTION_BOOL, FILES(rows), 0, 0, 0, NULL, "false", NULL, "list the rows of the index", NULL},
 
     /* what deployments of SeaweedFS pass and dfs does not need */
 #define IGNORED_AS(name, alias, scope, why) {name, alias, scope, OPTION_IGNORED, 0, 0, 0, 0, NULL, NULL, NULL, why, NULL}
@@ -513,7 +536,7 @@ const struct command command_table[CMD_COUNT] = {
                        "  dfs benchmark objects|cleanup|mix|records|agent|plot", false},
     [CMD_OBJECTS] = {"benchmark objects", IN_OBJECTS, "SECONDS write|seq|rand", "write or read large objects, a line a second",
                      "dfs benchmark objects 10 write -no-cleanup -run-name a", true},
-    [CMD_CLEANUP] = {"benchmark cleanup", IN_CLEANUP, NULL, "delete what a run of objects, mix or records left",
+    [CMD_CLEANUP] = {"benchmark cleanup", IN_CLEANUP, NULL, "delete what runs of the benchmark left",
                      "dfs benchmark cleanup -run-name a", true},
     [CMD_MIX] = {"benchmark mix", IN_MIX, NULL, "reads, writes and deletes of objects of many sizes",
                  "dfs benchmark mix -rate 2000 -runtime 60s", true},
@@ -539,6 +562,14 @@ const struct command command_table[CMD_COUNT] = {
                    "dfs volume drain -master 127.0.0.1:9333 127.0.0.1:8080", true},
     [CMD_ACCEPT] = {"volume accept", IN_ACCEPT, "ID SERVER", "go on with an old copy of a volume whose others are lost",
                     "dfs volume accept -master 127.0.0.1:9333 7 127.0.0.1:8080", true},
+    [CMD_BACKUP] = {"backup", IN_BACKUP, "BACKUP", "fetch what is new of every volume into a folder, and check it",
+                    "dfs backup -master 127.0.0.1:9333 /backup/dfs", true},
+    [CMD_RESTORE] = {"restore", IN_RESTORE, "BACKUP", "make a new store of a backup", "dfs restore /backup/dfs -dir ./data", true},
+    [CMD_CHECK] = {"check", IN_FILES, "FOLDER|FILE ...", "verify volumes that no server has open", "dfs check ./data", true},
+    [CMD_FIX] = {"fix", IN_FILES, "FOLDER|FILE ...", "mend their indexes and torn ends", "dfs fix ./data/7.dat", true},
+    [CMD_EXPORT] = {"export", IN_FILES, "FOLDER|FILE ...", "write their files as tar", "dfs export ./data > files.tar", true},
+    [CMD_SHOW] = {"show", IN_SHOW, "FOLDER|FILE [FID ...]", "describe them, their rows and records",
+                  "dfs show ./data 3,01637037d6", true},
     [CMD_CERT] = {"cert", IN_CERT, "HOST[,HOST ...] ...", "make certificates for nodes, this machine first, and switch TLS on",
                   "dfs cert 10.0.0.1 10.0.0.2 node3.example,10.0.0.3", true},
     [CMD_KEY] = {"key", IN_KEY, "new | add | drop", "make the key between the servers, or exchange it",

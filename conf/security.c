@@ -178,7 +178,8 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     bool volume = started.cmd == CMD_VOLUME || (started.cmd == CMD_SERVER && c->common.run_volume);
     struct grpc_tls_settings *grpc = &s->options.grpc_client;
 
-    if (started.cmd != CMD_CLUSTER) /* no other tool speaks gRPC, and its user may have no right to these files */
+    /* No other tool speaks gRPC, and its user may have no right to these files. */
+    if (started.cmd != CMD_CLUSTER && started.cmd != CMD_BACKUP)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
     const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL);
     return why == NULL ? 0 : security_settings_refuse(s, "%s", why);

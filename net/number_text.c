@@ -2,9 +2,12 @@
 #include "net/number_text.h"
 
 #include <math.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "needle/check.h"
 
 static size_t put_digits(uint64_t v, char *out)
 {
@@ -57,4 +60,38 @@ size_t number_text_double(double v, char out[NUMBER_TEXT_MAX])
     }
     out[w] = '\0';
     return w;
+}
+
+void number_text_short(double v, char out[NUMBER_TEXT_MAX])
+{
+    int decimals = v >= 99.95 ? 0 : v >= 9.995 ? 1 : v >= 0.9995 ? 2 : 3;
+
+    snprintf(out, NUMBER_TEXT_MAX, "%.*f", decimals, v);
+    if (strchr(out, '.') == NULL)
+        return;
+    for (size_t n = strlen(out); out[n - 1] == '0' || out[n - 1] == '.'; n--) {
+        bool is_point = out[n - 1] == '.';
+        out[n - 1] = '\0';
+        if (is_point)
+            break;
+    }
+}
+
+void number_text_scaled(double v, char out[NUMBER_TEXT_MAX])
+{
+    static const struct {
+        double from;
+        double unit;
+        const char *suffix;
+    } scales[] = {{9.995e11, 1e12, "T"}, {9.995e8, 1e9, "G"}, {9.995e5, 1e6, "M"}, {999.5, 1e3, "k"}};
+    char text[NUMBER_TEXT_MAX];
+
+    for (size_t i = 0; i < ARRAY_LEN(scales); i++) {
+        if (v >= scales[i].from) {
+            number_text_short(v / scales[i].unit, text);
+            snprintf(out, NUMBER_TEXT_MAX, "%.24s%s", text, scales[i].suffix);
+            return;
+        }
+    }
+    number_text_short(v, out);
 }

@@ -14,4 +14,8 @@ size_t number_text_i64(int64_t v, char out[NUMBER_TEXT_MAX]);
 /* The shortest of %.15g, %.16g, %.17g that reads back as the same number ("0.1", "1e+21"); "NaN", "+Inf", "-Inf". */
 size_t number_text_double(double v, char out[NUMBER_TEXT_MAX]);
 
+/* Three digits that matter, without zeros at the end; and the same with k, M, G or T: "950", "1.25k", "20k". */
+void number_text_short(double v, char out[NUMBER_TEXT_MAX]);
+void number_text_scaled(double v, char out[NUMBER_TEXT_MAX]);
+
 #endif

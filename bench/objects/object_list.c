@@ -243,6 +243,16 @@ int object_list_open(struct object_list *l, bool alone, char error[LIST_FILE_ERR
     return rc;
 }
 
+int object_list_open_plain(struct object_list *l, char error[LIST_FILE_ERROR_MAX])
+{
+    if (is_locked(l->path))
+        return fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
+    int rc = list_read(&l->ids, l->path, error);
+    if (rc == 0 && l->ids.foreign)
+        return fail(error, DFS_EINVAL, "nothing says that `dfs benchmark` wrote the files of '%s': they stay", l->path);
+    return rc;
+}
+
 int object_list_unlink(struct object_list *l)
 {
     return unlink(l->path) == 0 || errno == ENOENT ? 0 : DFS_EIO;

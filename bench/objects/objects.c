@@ -1,9 +1,13 @@
 /* `dfs benchmark objects` and `dfs benchmark cleanup`. */
 #include "bench/mode.h"
 
+#include <dirent.h>
+#include <fnmatch.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "bench/mode_run.h"
 #include "bench/objects/object_cleanup.h"
@@ -288,7 +292,7 @@ int mode_objects(const struct mode_options *o, int argc, char **argv)
     return rc;
 }
 
-int mode_cleanup(const struct mode_options *o, int argc, char **argv)
+static int clean_list(const struct mode_options *o, const char *path, bool plain)
 {
     char error[LOAD_ERROR_MAX];
     struct mode_options own = *o;
@@ -297,14 +301,11 @@ int mode_cleanup(const struct mode_options *o, int argc, char **argv)
     struct load *load = NULL;
     int rc;
 
-    (void)argc;
-    (void)argv;
     object_list_init(&list);
     if (mode_run_init(&r, &own, "cleanup") != 0)
         return mode_complain("cleanup", "cannot start the random number generator");
-    rc = object_list_locate(&list, o->list_dir, o->run_name, error);
-    if (rc == 0)
-        rc = object_list_open(&list, true, error);
+    snprintf(list.path, sizeof list.path, "%s", path);
+    rc = plain ? object_list_open_plain(&list, error) : object_list_open(&list, true, error);
     if (rc == 0) {
         struct load_options lo;
         choose_masters(&own, &list);
@@ -316,4 +317,54 @@ int mode_cleanup(const struct mode_options *o, int argc, char **argv)
     mode_run_release(&r);
     object_list_release(&list);
     return rc;
+}
+
+static int is_list(const struct dirent *e)
+{
+    return fnmatch("*.fids", e->d_name, 0) == 0;
+}
+
+static int clean_or_name(const struct mode_options *o, const char *path, bool plain)
+{
+    printf(o->all_runs ? "The run of '%s':\n" : "`dfs benchmark cleanup -all` deletes the objects of '%s'\n", path);
+    return o->all_runs ? clean_list(o, path, plain) : 0;
+}
+
+static int each_run(const struct mode_options *o, const char *folder)
+{
+    char path[OBJECT_LIST_PATH_MAX];
+    struct dirent **names;
+    int status = 0, n = scandir(folder, &names, is_list, alphasort);
+
+    if (n == -1)
+        return mode_complain("cleanup", "cannot read folder '%s'", folder);
+    for (int i = 0; i < n; i++) {
+        snprintf(path, sizeof path, "%s/%s", folder, names[i]->d_name);
+        status |= clean_or_name(o, path, false);
+        free(names[i]);
+    }
+    free(names);
+    list_file_path(o->plain_list, path, sizeof path);
+    if (access(path, F_OK) == 0)
+        status |= clean_or_name(o, path, true);
+    else if (n == 0 && o->all_runs)
+        puts("No run has left a list of objects.");
+    return status;
+}
+
+int mode_cleanup(const struct mode_options *o, int argc, char **argv)
+{
+    char error[LIST_FILE_ERROR_MAX];
+    struct object_list named;
+
+    (void)argc;
+    (void)argv;
+    if (o->plain_list[0] != '\0' && !o->all_runs)
+        return clean_list(o, o->plain_list, true);
+    object_list_init(&named);
+    if (object_list_locate(&named, o->list_dir, o->run_name, error) != 0)
+        return mode_complain("cleanup", "%s", error);
+    bool search = o->all_runs || access(named.path, F_OK) != 0;
+    int status = o->all_runs ? 0 : clean_list(o, named.path, false);
+    return search ? each_run(o, dirname(named.path)) | status : status;
 }

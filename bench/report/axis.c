@@ -7,53 +7,19 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "net/number_text.h"
 
 #define NINES_MIN 2.0
 #define NINES_MAX 7.0
 
 /* ---- numbers as text ---- */
 
-/* Three digits that matter, without zeros at the end. */
-static void short_number(double v, char out[AXIS_LABEL_MAX])
-{
-    int decimals = v >= 99.95 ? 0 : v >= 9.995 ? 1 : v >= 0.9995 ? 2 : 3;
-
-    snprintf(out, AXIS_LABEL_MAX, "%.*f", decimals, v);
-    if (strchr(out, '.') == NULL)
-        return;
-    for (size_t n = strlen(out); out[n - 1] == '0' || out[n - 1] == '.'; n--) {
-        bool is_point = out[n - 1] == '.';
-        out[n - 1] = '\0';
-        if (is_point)
-            break;
-    }
-}
-
-void axis_number(double v, char out[AXIS_LABEL_MAX])
-{
-    static const struct {
-        double from;
-        double unit;
-        const char *suffix;
-    } scales[] = {{9.995e11, 1e12, "T"}, {9.995e8, 1e9, "G"}, {9.995e5, 1e6, "M"}, {999.5, 1e3, "k"}};
-    char text[AXIS_LABEL_MAX];
-
-    for (size_t i = 0; i < ARRAY_LEN(scales); i++) {
-        if (v >= scales[i].from) {
-            short_number(v / scales[i].unit, text);
-            snprintf(out, AXIS_LABEL_MAX, "%.24s%s", text, scales[i].suffix);
-            return;
-        }
-    }
-    short_number(v, out);
-}
-
 void axis_time_ms(double ms, char out[AXIS_LABEL_MAX])
 {
     char text[AXIS_LABEL_MAX];
     double v = ms < 0.9995 ? ms * 1000 : ms < 999.5 ? ms : ms / 1000;
 
-    short_number(v, text);
+    number_text_short(v, text);
     snprintf(out, AXIS_LABEL_MAX, "%.24s %s", text, ms < 0.9995 ? "\xc2\xb5s" : ms < 999.5 ? "ms" : "s");
 }
 

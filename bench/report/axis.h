@@ -38,8 +38,6 @@ void axis_percentile(struct axis *a, uint64_t samples);
 /* The pixel of a value, for what lies beyond the ends that of the end. */
 double axis_px(const struct axis *a, double value);
 
-/* A number with at most three digits that matter and k, M or G: "950", "1.25k", "20k". */
-void axis_number(double v, char out[AXIS_LABEL_MAX]);
 /* A time in ms with its unit: "85 us" (with the Greek letter), "1.25 ms", "2 s". */
 void axis_time_ms(double ms, char out[AXIS_LABEL_MAX]);
 

@@ -9,8 +9,8 @@
 #define DFS_BENCH_REPORT_LIVE_H
 
 #include "bench/load/load.h"
-#include "bench/report/progress.h"
 #include "bench/report/surroundings.h"
+#include "net/progress.h"
 
 struct live {
     struct progress bar;

@@ -8,6 +8,7 @@
 #include "bench/report/plot_page.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/number_text.h"
 
 #define MIB 1048576.0
 /* From requests of this size on, bytes say more than requests. */
@@ -40,7 +41,7 @@ void plot_rate_text(double rate, enum run_measure m, char out[AXIS_LABEL_MAX * 2
     if (m == RUN_BYTES && rate / unit >= 999.5 && rate / unit < 1e6)
         snprintf(number, sizeof number, "%.0f", rate / unit); /* "1040 MiB/s", not "1.04k MiB/s" */
     else
-        axis_number(rate / unit, number);
+        number_text_scaled(rate / unit, number);
     snprintf(out, AXIS_LABEL_MAX * 2, "%s%s", number,
              m == RUN_REQUESTS ? "/s" : unit > MIB ? " GiB/s" : unit < MIB ? " KiB/s" : " MiB/s");
 }
@@ -90,7 +91,7 @@ static void size_text(uint64_t bytes, char *out, size_t cap)
         v /= 1024;
         unit++;
     }
-    axis_number(v, number);
+    number_text_scaled(v, number);
     snprintf(out, cap, "%s %s", number, units[unit]);
 }
 

@@ -14,6 +14,7 @@ void tool_options_init(struct tool_options *o)
         .server = "127.0.0.1:9333",
         .dir = "",
         .into = ".",
+        .list = "",
         .include = "",
         .replication = "",
         .collection = "",

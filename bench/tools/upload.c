@@ -251,7 +251,7 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
 
 /* ---- results ---- */
 
-static void put_result(struct jsonw *w, const char *path, int status, uint64_t size, const struct stored *s)
+static void put_result(struct jsonw *w, const char *path, const char *below, int status, uint64_t size, const struct stored *s)
 {
     char fid[FID_TEXT_MAX], address[ADDR_TEXT_MAX], url[ADDR_TEXT_MAX + FID_TEXT_MAX + 1];
 
@@ -268,15 +268,18 @@ static void put_result(struct jsonw *w, const char *path, int status, uint64_t s
     } else {
         jsonw_put_str(w, "error", tool_last_complaint());
     }
+    if (below != NULL)
+        jsonw_put_str(w, "path", below);
     jsonw_object_end(w);
 }
 
-static int upload_into(struct upload *u, const char *path, struct jsonw *w)
+/* below: the path from the folder of -dir on, or NULL. */
+static int upload_into(struct upload *u, const char *path, const char *below, struct jsonw *w)
 {
     struct stored s = {.addr = NULL};
     uint64_t size = 0;
     int status = store_file(u, path, &size, &s);
-    put_result(w, path, status, size, &s);
+    put_result(w, path, below, status, size, &s);
     return status;
 }
 
@@ -298,7 +301,7 @@ static int upload_files(struct upload *u, int argc, char **argv)
     jsonw_init(&w, false);
     jsonw_array(&w);
     for (int i = 0; i < argc; i++)
-        status |= upload_into(u, argv[i], &w);
+        status |= upload_into(u, argv[i], NULL, &w);
     return print_array(&w) | status;
 }
 
@@ -308,7 +311,7 @@ static int upload_found(struct upload *u, const char *path)
     int status;
     jsonw_init(&w, false);
     jsonw_array(&w);
-    status = upload_into(u, path, &w);
+    status = upload_into(u, path, path + strlen(u->o->dir) + 1, &w);
     return print_array(&w) | status;
 }
 

@@ -19,12 +19,12 @@ BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\
 INI = 'conf/dfs.ini'
 COMMANDS = ('server', 'master', 'volume', 'config check', 'benchmark', 'benchmark objects', 'benchmark cleanup', 'benchmark mix',
             'benchmark records', 'benchmark agent', 'benchmark plot', 'upload', 'download', 'delete', 'cluster', 'key', 'cert',
-            'status', 'balance', 'volume drain', 'volume accept')
+            'status', 'balance', 'volume drain', 'volume accept', 'backup', 'restore', 'check', 'fix', 'export', 'show')
 
 
 def pages():
     """All man pages of the tree, from the root."""
-    return sorted(os.path.relpath(p, ROOT) for p in glob.glob(os.path.join(ROOT, '*', 'dfs*.[158]')))
+    return sorted(os.path.relpath(p, ROOT) for p in glob.glob(os.path.join(ROOT, '*', 'dfs*.[1578]')))
 
 
 def said(dfs, *args):

@@ -50,6 +50,7 @@ struct store_options {
     uint64_t slack_bytes;         /* what a volume takes behind its limit: STORE_SLACK_BYTES but in tests */
     struct min_free min_free[STORE_LOCATIONS_MAX];
     bool read_check_always;
+    bool look_only;               /* for tools: nothing in the folders is made or changed */
     uint64_t vacuum_bytes_per_s;  /* 0 = unbounded */
 };
 void store_options_init(struct store_options *o);

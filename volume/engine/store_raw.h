@@ -31,10 +31,16 @@ int raw_each_row(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const
 int raw_row_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
 
 #define RAW_PIECE_BYTES (1u << 20)
-/* Gives the volume's file with that suffix to fn, in pieces and at least once, up to stop_bytes.  DFS_ENOTFOUND; DFS_EINVAL: a
- * suffix is a dot with letters and digits. */
+/* Gives the bytes [from, to) of the volume's file with that suffix to fn, in pieces and at least once.  DFS_ENOTFOUND; DFS_EINVAL:
+ * a suffix is a dot with letters and digits. */
 typedef int raw_piece_fn(void *arg, struct bytes piece, uint64_t modified_ns);
-int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t stop_bytes, raw_piece_fn *fn, void *arg);
+int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint64_t to, raw_piece_fn *fn, void *arg);
+
+/* A file that is made up as it is read, in whole marks: for each row, what tells its record from other versions of that key, or
+ * zeros.  By these a backup knows the records that it has, wherever a vacuum or another copy has put them. */
+#define RAW_MARKS_SUFFIX ".marks"
+#define RAW_MARK_BYTES 16u
+void raw_mark(const struct needle *n, uint8_t out[RAW_MARK_BYTES]);
 
 /* Stores a file beside a volume, whole or not at all; next() gives the pieces, and an empty one at the end.  DFS_EINVAL as above;
  * DFS_EDENIED: the suffix is that of one of the volume's own files; DFS_EEXIST: another is arriving; DFS_ENOSPC. */

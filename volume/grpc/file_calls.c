@@ -52,6 +52,7 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     m.collection = r->info.collection;
     m.version = vif.version = r->info.version;
     m.forgot_ns = facts.forgot_ns;
+    m.copies_parts = true;
     m.volume_info = &vif;
     vif.bytes_offset = r->offset_width;
     vif.read_only = (r->info.no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0;
@@ -93,7 +94,7 @@ static int send_file(struct rpc *c, struct raw_volume *r, void *arg)
     (void)arg;
     if (q->compaction_revision != ANY_REVISION && q->compaction_revision != r->info.compact_revision)
         return rpc_fail(c, DFS_ESTALE, "volume %u is compacted", q->volume_id);
-    int rc = raw_each_piece(r, q->ext, q->stop_offset, send_piece, &s);
+    int rc = raw_each_piece(r, q->ext, q->start_offset, q->stop_offset, send_piece, &s);
     if (rc == DFS_EINVAL)
         return rpc_fail(c, rc, "invalid file extension '%.64s'", q->ext);
     if (rc != DFS_ENOTFOUND)

@@ -1,11 +1,11 @@
 /* Pictures: ticks that people would choose, labels, texts that are escaped and cut, and pages that end whatever was measured. */
+#include "net/progress.h"
 #include "tests/unit/bench/unit.h"
 
 #include <math.h>
 
 #include "bench/report/axis.h"
 #include "bench/report/plot.h"
-#include "bench/report/progress.h"
 #include "bench/report/svg.h"
 
 static void expect_labels(const struct axis *a, const char *want)

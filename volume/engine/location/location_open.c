@@ -75,6 +75,8 @@ static int serve_read_only(struct disk_location *loc, const char *lock_path)
         return rc;
     }
     loc->read_only = true;
+    if (loc->shared->options.look_only)
+        return 0;
     log_warning("data folder '%s' cannot be written: %s; its volumes are served for reading only, until the next start",
                 loc->dir_as_given, strerror(err));
     return 0;
@@ -86,6 +88,8 @@ static int take_lock(struct disk_location *loc)
     struct stat st;
     int rc = disk_location_path(loc, LOCATION_LOCK_NAME, path);
 
+    if (rc == 0 && loc->shared->options.look_only)
+        return serve_read_only(loc, path);
     if (rc == 0 && disk_stat(loc->dir, &st) == 0 && !disk_mode_writable(&st)) { /* root could, and is not to */
         errno = EACCES;
         return serve_read_only(loc, path);

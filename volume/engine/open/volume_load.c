@@ -421,7 +421,8 @@ static int build(struct load *l)
 /* *map_failed: another kind of map is worth a try. */
 static int load_once(struct volume *v, enum load_map from, bool again, bool *map_failed, char why[256])
 {
-    struct load l = {.v = v, .map_from = from, .again = again, .fd = -1, .idx_fd = -1, .can_write = true};
+    struct load l = {.v = v, .map_from = from, .again = again, .fd = -1, .idx_fd = -1,
+                     .can_write = !v->shared->options.look_only};
     int rc = open_all(&l);
 
     if (rc == 0)

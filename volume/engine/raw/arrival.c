@@ -4,15 +4,13 @@
 #include <stdio.h>
 
 #include "needle/err.h"
-#include "volume/engine/open/dat_scan.h"
 #include "volume/engine/raw/arrival_files.h"
+#include "volume/engine/raw/row_check.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_vif.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define UNWRITTEN_BYTES (8u << 20) /* the flushes of clients' writes wait behind no more than this */
-#define ROWS_AT_ONCE 512u
-#define BAD_KEYS_MAX 256u
 
 /* No second arrival of a volume begins between the renames of the first. */
 static pthread_mutex_t naming = PTHREAD_MUTEX_INITIALIZER;
@@ -87,74 +85,24 @@ int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece
 
 /* ---- verifying ---- */
 
-struct check {
-    struct dat_scan *scan;
-    uint64_t last_pos, last_ns;
-    uint32_t bad_count;
-    uint64_t bad_keys[BAD_KEYS_MAX]; /* whose last row so far points at no sound record */
-};
-
-static int check_row(struct check *k, const struct idx_row *row)
-{
-    struct needle_scan_item item = {.kind = NEEDLE_SCAN_GARBAGE};
-    uint64_t pos = needle_offset_bytes(row->offset), end = k->scan->file_bytes;
-    int rc = pos > 0 && pos < end ? dat_scan_step(k->scan, pos, end, &item) : 0;
-
-    for (uint32_t i = 0; i < k->bad_count; i++)
-        if (k->bad_keys[i] == row->key)
-            k->bad_keys[i] = k->bad_keys[--k->bad_count];
-    if (rc != 0)
-        return rc;
-    if (item.kind != NEEDLE_SCAN_RECORD || !idx_row_agrees(row, &item.header)) {
-        if (!idx_row_deletes(row) && row->key != 0)
-            k->bad_keys[k->bad_count++] = row->key;
-    } else if (pos > k->last_pos) {
-        k->last_pos = pos;
-        k->last_ns = item.needle.append_at_ns;
-    }
-    return k->bad_count == BAD_KEYS_MAX ? DFS_ECORRUPT : 0;
-}
-
-static int check_rows(struct arrival *a, struct dat_scan *scan, unsigned width)
-{
-    uint8_t raw[ROWS_AT_ONCE * IDX_ROW_BYTES_MAX];
-    size_t step = idx_row_bytes(width);
-    uint64_t end = a->bytes[ARRIVAL_IDX];
-    struct check k = {.scan = scan};
-    int rc = end % step == 0 ? 0 : DFS_ECORRUPT;
-
-    for (uint64_t pos = 0; pos < end && rc == 0; pos += ROWS_AT_ONCE * step) {
-        size_t n = (size_t)min_u64(end - pos, ROWS_AT_ONCE * step);
-
-        rc = disk_read(a->fd[ARRIVAL_IDX], raw, n, pos, NULL);
-        for (size_t at = 0; at < n && rc == 0; at += step) {
-            struct idx_row row;
-
-            idx_row_decode(width, raw + at, &row);
-            rc = a->cancelled(a->arg) ? DFS_ECANCELLED : check_row(&k, &row);
-        }
-    }
-    a->last_ns = k.last_ns;
-    if (k.bad_count == 0 || (rc != 0 && rc != DFS_ECORRUPT))
-        return rc;
-    (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %" PRIu32 " more: take another source or delete them",
-                   k.bad_keys[0], k.bad_count - 1);
-    return DFS_ECORRUPT;
-}
-
 static int check_records(struct arrival *a, unsigned width)
 {
-    struct dat_scan scan;
-    int rc = dat_scan_init(&scan, a->fd[ARRIVAL_DAT], a->volume->sb.version, a->bytes[ARRIVAL_DAT]);
+    struct row_check k = {
+        .dat_fd = a->fd[ARRIVAL_DAT],
+        .idx_fd = a->fd[ARRIVAL_IDX],
+        .version = a->volume->sb.version,
+        .width = width,
+        .dat_bytes = a->bytes[ARRIVAL_DAT],
+        .idx_bytes = a->bytes[ARRIVAL_IDX],
+        .cancelled = a->cancelled,
+        .arg = a->arg,
+    };
+    int rc = row_check_run(&k);
 
-    if (rc != 0)
-        return rc;
-    rc = check_rows(a, &scan, width != 0 ? width : 4);
-    if (rc == DFS_ECORRUPT && width == 0)
-        rc = check_rows(a, &scan, 5);
-    if (rc == 0)
-        a->why[0] = '\0';
-    dat_scan_release(&scan);
+    a->last_ns = k.last_ns;
+    if (rc == DFS_ECORRUPT && k.bad_count > 0)
+        (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %u more: take another source or delete them",
+                       k.bad_keys[0], k.bad_count - 1);
     return rc;
 }
 

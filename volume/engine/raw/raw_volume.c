@@ -13,6 +13,7 @@
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define FOUND 1
+#define MARKS_AT_ONCE 512u
 
 struct reader {
     struct raw_volume shown;
@@ -168,7 +169,7 @@ static bool is_suffix(const char *text)
     return n > 1 && n < VOLUME_SUFFIX_MAX && text[n] == '\0';
 }
 
-static int each_piece(struct reader *d, int fd, uint64_t stop_bytes, raw_piece_fn *fn, void *arg)
+static int each_piece(struct reader *d, int fd, uint64_t from, uint64_t to, raw_piece_fn *fn, void *arg)
 {
     struct stat st;
     int rc = disk_fstat(fd, &st);
@@ -177,7 +178,7 @@ static int each_piece(struct reader *d, int fd, uint64_t stop_bytes, raw_piece_f
         return rc != 0 ? rc : DFS_ENOTFOUND;
     bool is_dat = fd == d->view.gen->fd; /* which may have zeros behind its end */
     uint64_t bytes = is_dat ? d->shown.info.dat_bytes : fd == d->view.idx_fd ? d->shown.idx_bytes : (uint64_t)st.st_size;
-    uint64_t pos = 0, end = min_u64(bytes, stop_bytes);
+    uint64_t end = min_u64(bytes, to), pos = min_u64(from, end);
     do {
         size_t n = (size_t)min_u64(end - pos, RAW_PIECE_BYTES);
 
@@ -191,19 +192,60 @@ static int each_piece(struct reader *d, int fd, uint64_t stop_bytes, raw_piece_f
     return rc;
 }
 
-int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t stop_bytes, raw_piece_fn *fn, void *arg)
+void raw_mark(const struct needle *n, uint8_t out[RAW_MARK_BYTES])
+{
+    be64_put(out, n->append_at_ns);
+    be32_put(out + 8, n->cookie);
+    be32_put(out + 12, n->checksum);
+}
+
+struct marks {
+    struct raw_volume *volume;
+    size_t count;
+    uint8_t of_row[MARKS_AT_ONCE][RAW_MARK_BYTES];
+};
+
+static int add_mark(void *arg, const struct idx_row *row)
+{
+    struct marks *m = arg;
+    struct needle n;
+
+    if (idx_row_deletes(row) || raw_read_meta(m->volume, needle_offset_bytes(row->offset), &n) != 0)
+        n = (struct needle){0};
+    raw_mark(&n, m->of_row[m->count++]);
+    return 0;
+}
+
+static int each_mark(struct raw_volume *r, uint64_t row, uint64_t end, raw_piece_fn *fn, void *arg)
+{
+    int rc;
+
+    do {
+        struct marks m = {.volume = r};
+
+        rc = copy_view_each_row(&reader_of(r)->view, row, min_u64(end, row + MARKS_AT_ONCE), add_mark, &m);
+        if (rc == 0)
+            rc = fn(arg, bytes_of(m.of_row, m.count * RAW_MARK_BYTES), 0);
+        row += MARKS_AT_ONCE;
+    } while (rc == 0 && row < end);
+    return rc;
+}
+
+int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint64_t to, raw_piece_fn *fn, void *arg)
 {
     struct reader *d = reader_of(r);
     char path[PATH_BYTES];
     int fd = -1;
 
+    if (strcmp(suffix, RAW_MARKS_SUFFIX) == 0)
+        return each_mark(r, from / RAW_MARK_BYTES, min_u64(r->rows, to / RAW_MARK_BYTES), fn, arg);
     if (strcmp(suffix, ".dat") == 0)
-        return each_piece(d, d->view.gen->fd, stop_bytes, fn, arg);
+        return each_piece(d, d->view.gen->fd, from, to, fn, arg);
     if (strcmp(suffix, ".idx") == 0)
-        return each_piece(d, d->view.idx_fd, stop_bytes, fn, arg);
+        return each_piece(d, d->view.idx_fd, from, to, fn, arg);
     int rc = is_suffix(suffix) ? disk_open(volume_path(d->view.volume, suffix, path), O_RDONLY, &fd) : DFS_EINVAL;
     if (rc == 0)
-        rc = each_piece(d, fd, stop_bytes, fn, arg);
+        rc = each_piece(d, fd, from, to, fn, arg);
     disk_close(&fd);
     return rc;
 }

@@ -1,5 +1,5 @@
 /* A line that is drawn over again. */
-#include "bench/report/progress.h"
+#include "net/progress.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "bench/report/axis.h"
+#include "net/number_text.h"
 
 #define COLUMNS_DEFAULT 80u
 #define COLUMNS_MAX 200u
@@ -60,7 +60,7 @@ static void add(char *out, size_t cap, const char *text)
 
 static void figures(const struct progress_state *s, enum detail detail, char *out, size_t cap)
 {
-    char text[96], number[AXIS_LABEL_MAX];
+    char text[96], number[NUMBER_TEXT_MAX];
 
     out[0] = '\0';
     if (s->bytes_per_s >= 0 && detail >= WITH_ALL) {
@@ -68,7 +68,7 @@ static void figures(const struct progress_state *s, enum detail detail, char *ou
         add(out, cap, text);
     }
     if (s->requests_per_s >= 0 && detail > WITHOUT_RATES) {
-        axis_number(s->requests_per_s, number);
+        number_text_scaled(s->requests_per_s, number);
         snprintf(text, sizeof text, "%s/s", number);
         add(out, cap, text);
     }

@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""dfs backup and dfs restore: what is fetched, what survives a kill, and a store that is lost whole.
+scale: every
+it waits"""
+import json
+import pathlib
+import random
+import re
+import shutil
+
+import beside  # noqa: F401
+from kit import ask, folder_digest, run, seed_of
+from rig import Checks, Server, arguments, temp_folder, wait_for, weed_binary
+
+from cluster.nodes import side_by_side
+from copies import dat
+from copies.dat import key_of, volume_of
+from copies.store import Store
+from security.tls_kit import Site
+
+o = arguments(__doc__)
+checks = Checks()
+seed = seed_of('backup')
+NO_UNDO = []
+
+
+def try_backup(s, folder, *options, wrap=()):
+    return run([*wrap, o.dfs, 'backup', '-master=' + ','.join(n.full for n in s.nodes), folder, *options],
+               env={'LSAN_OPTIONS': 'detect_leaks=0'} if wrap else None)
+
+
+def backup(s, folder, *options):
+    """The bytes that were fetched."""
+    said = []
+    try:
+        s.wait('a backup', lambda: said.append(try_backup(s, folder, *options)) or said[-1][0] == 0)
+    except RuntimeError as e:
+        raise RuntimeError(f'{e}\n{said[-1:]}') from None
+    return sum(int(n) for _, text in said for n in re.findall(r'(\d+) bytes\.', text))
+
+
+def says(c, what, result, status, words):
+    c.ok(what, result[0] == status and words in result[1], result)
+
+
+def delete(s, fid):
+    s.wait('a delete', lambda: any(v.delete(fid) in (202, 404) for v in s.listed(volume_of(fid))))
+
+
+def vacuum(s, volume_id):
+    def revisions():
+        return [v.dats()[volume_id].read_bytes()[4:6] for v in s.servers()]
+    before = revisions()
+    s.wait('a vacuum', lambda: s.ask_leader('/vol/vacuum?garbageThreshold=0') and all(map(bytes.__ne__, before, revisions())))
+
+
+def all_is_lost(c):
+    rng, folder = random.Random(seed), temp_folder() + '/backup'
+    with Store(o.dfs, masters=3, server_options=NO_UNDO).up() as s:
+        files = s.put_many(30, rng, most_bytes=20000)
+        first, second, *_ = files
+        volume_id = volume_of(first)
+        c.ok('the first run fetches all', backup(s, folder) > sum(map(len, files.values())))
+        files |= s.put_many(2, rng, query='collection=photos')
+        delete(s, first)
+        files[first] = 404
+        c.ok('the second what is new', backup(s, folder) < 15000)
+        vacuum(s, volume_id)
+        files[second] = rng.randbytes(len(files[second]))
+        s.wait('an overwrite', lambda: s.servers()[0].write(second, files[second]) in (201, 204))
+        c.ok('a vacuum costs little', backup(s, folder) < 35000)
+        source = s.at(json.loads(pathlib.Path(folder, f'{volume_id}.backup').read_text())['Server'])
+        c.equal('and gives the same records', dat.content(pathlib.Path(folder, f'{volume_id}.dat')), source.content(volume_id))
+        files |= s.put_many(2, rng)
+        source.end()
+        c.ok('so does another copy', backup(s, folder) < 15000)
+        lost = [s.assign('000', f'collection=late&count={n}')[0] for n in (50_000_000, 1)]
+    with Store(o.dfs, masters=3) as s:
+        restore = [o.dfs, 'restore', folder, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir]
+        says(c, 'a part is restored', run([*restore, f'-volumes={volume_id}']), 0, '1 volume is restored')
+        says(c, 'and the rest', run(restore), 0, 'volumes are restored')
+        for node in [*s.nodes, s.volume_nodes[1]]:
+            node.start()
+        new = s.put(b'new', '000')
+        c.ok('no id comes twice, though an empty server is first', all(f(new) > f(x) for x in lost for f in (key_of, volume_of)), (new, lost))
+        s.volume_nodes[0].start()
+        s.wait('second copies', lambda: s.ask_leader('/vol/repair') and all(len(s.full(v)) == 2 for v in set(map(volume_of, files))))
+        for v in s.calm().servers():
+            s.wait(f'all files at {v}', lambda v=v: all(v.read(fid) == data for fid, data in files.items()))
+        says(c, 'the new store does not spoil the old backup', try_backup(s, folder), 1, 'another cluster')
+        s.end()
+        says(c, 'nor a restore the new store', run(restore), 1, 'name an empty folder')
+
+
+def a_kill_before_each_rename(c):
+    rng, folder = random.Random(seed), temp_folder()
+    with Store(o.dfs, servers=1, server_options=NO_UNDO).up(0) as s:
+        first, *_ = s.put_many(5, rng, '000')
+        server, volume_id = s.servers()[0], volume_of(first)
+        name = f'{volume_id}.dat'
+        for vacuumed, kills in ((False, (2, 5)), (True, range(2, 7))):
+            backup(s, folder)
+            old = server.content(volume_id)
+            if vacuumed:
+                delete(s, first)
+                vacuum(s, volume_id)
+            s.put_many(2, rng, '000')
+            new = server.content(volume_id)
+            for n in kills:
+                copy, data = shutil.copytree(folder, temp_folder() + '/copy'), temp_folder()
+                killed = try_backup(s, copy, wrap=['strace', '-o/dev/null', f'-einject=/^rename:signal=KILL:when={n}'])
+                c.equal(f'killed at {n}', killed[0], -9)
+                says(c, 'it can be restored', run([o.dfs, 'restore', copy, '-dir=' + data]), 0, 'restored')
+                c.equal('as it was or as it is', dat.content(pathlib.Path(data, name)), old if n == 2 else new)
+                backup(s, copy)
+                c.equal('the next run goes on', (dat.content(pathlib.Path(copy, name)), list(pathlib.Path(copy).glob('*next*'))), (new, []))
+
+
+def rot_and_absence(c):
+    rng, folder = random.Random(seed), temp_folder()
+    with Store(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        fid, *_ = s.put_many(3, rng, '000')
+        dropped = s.put(b'x', '000', 'collection=old')
+        server, path = s.listed(volume_of(fid))[0], pathlib.Path(folder, f'{volume_of(fid)}.dat')
+        backup(s, folder)
+        sound = path.read_bytes()
+        dat.flip_bit(path, dat.last_records(path)[key_of(fid)])
+        says(c, 'rot in the backup is found', run([o.dfs, 'check', folder]), 1, fid)
+        says(c, 'and told by a restore', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'restored as it is')
+        says(c, 'fix leaves a backup alone', run([o.dfs, 'fix', folder]), 1, '-verify')
+        backup(s, folder, '-verify')
+        c.ok('-verify mends it', path.read_bytes() == sound)
+        dat.flip_bit(server.dats()[volume_of(fid)], dat.last_records(path)[key_of(fid)])
+        backup(s, folder, '-verify')
+        c.ok('rot in the store does not spread', path.read_bytes() == sound)
+        says(c, 'a first run tells of it', try_backup(s, temp_folder()), 1, '1 file is corrupt')
+        c.equal('a collection goes', ask(s[0].master, '/col/delete?collection=old')[0], 204)
+        kept = pathlib.Path(folder, f'old_{volume_of(dropped)}.dat')
+        backup(s, folder)
+        c.ok('its volume stays', kept.exists())
+        backup(s, folder, '-prune')
+        c.ok('until -prune', not kept.exists())
+        server.end()
+        says(c, 'a volume that is away', try_backup(s, folder, '-prune'), 1, 'NOT complete')
+        c.ok('is not pruned', path.read_bytes() == sound)
+        before = folder_digest(server.data)
+        says(c, 'a data folder takes no backup', try_backup(s, server.data), 1, 'it is a data folder')
+        says(c, 'and is none', run([o.dfs, 'restore', server.data, '-dir=' + temp_folder()]), 1, 'dfs.backup')
+        c.equal('it is as it was', folder_digest(server.data), before)
+
+
+def with_keys_and_tls(c):
+    site, folder = Site(o.dfs), temp_folder()
+    server = site.server('-master.growth.copy1=1')
+    path = site.put(server.master, b'secret')
+    server.end()
+    keys = temp_folder()
+    run([o.dfs, 'key', 'new'], cwd=keys)
+    with open(site.path('security.toml'), 'a') as f:
+        f.write(pathlib.Path(keys, 'security.toml').read_text())
+    shutil.copy(keys + '/cluster.key', site.folder)
+    for cwd, start in ((site.folder, site.server), (keys, lambda: Server(o.dfs, keys, ['-dir=' + server.data]))):
+        s = start()
+        command = [o.dfs, 'backup', '-verify', '-master=' + s.master_full, folder]
+        wait_for('a backup', lambda command=command, cwd=cwd: (r := run(command, cwd=cwd))[0] == 0 and ' 0 volumes' not in r[1])
+        c.equal('none without the settings', run(command, cwd=folder)[0], 1)
+        s.end()
+    says(c, 'the file is there', run([o.dfs, 'show', folder, path]), 0, 'live')
+
+
+def from_seaweedfs(c):
+    folder = temp_folder()
+    with Store(o.dfs, servers=1, master_options=['-pulseSeconds=5']) as s:
+        server = s.volume_nodes[0].become_weed(weed_binary())
+        s.up(0)
+        for size in (50000, 100):
+            volume_id = volume_of(s.put(random.Random(seed).randbytes(size), '000'))
+            backup(s, folder)
+            c.equal('the same records', dat.content(pathlib.Path(folder, f'{volume_id}.dat')), server.content(volume_id))
+        c.ok('what has not changed is not fetched', backup(s, folder) < 5000)
+
+
+side_by_side(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, with_keys_and_tls, from_seaweedfs], 5)
+checks.done()

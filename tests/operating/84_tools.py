@@ -1,0 +1,120 @@
+#!/usr/bin/env python3
+"""dfs check, fix, export and show; trees through upload and download; benchmark cleanup -all.
+scale: every"""
+import io
+import json
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import tarfile
+
+import beside  # noqa: F401
+from kit import ask, folder_digest, run, seed_of, volumes_of
+from rig import Checks, Server, arguments, temp_folder
+
+from copies import dat
+
+o = arguments(__doc__)
+c = Checks()
+rng = random.Random(seed_of('tools'))
+work = pathlib.Path(temp_folder())
+TREE = {'a.txt': b'text ' * 999, 'sub/a.txt': b'other', 'sub/deep/' + 'n' * 200: rng.randbytes(3 << 20), 'ü "q".bin': rng.randbytes(99),
+        'nil': b''}
+
+
+def dfs(what, status, words, *argv):
+    got = run([o.dfs, *map(str, argv)], cwd=work, env={'TMPDIR': str(work), 'HOME': str(work)})
+    c.ok(what, got[0] == status and words in got[1] and '\r' not in got[1], got)
+    return got[1]
+
+
+def tree(folder):
+    return {str(p.relative_to(folder)): p.read_bytes() for p in folder.rglob('*') if p.is_file()}
+
+
+def export(folder):
+    p = subprocess.run([o.dfs, 'export', folder], capture_output=True)
+    with tarfile.open(fileobj=io.BytesIO(p.stdout)) as tar:
+        return p.returncode, {m.name: tar.extractfile(m).read() for m in tar}
+
+
+s = Server(o.dfs, options=['-master.growth.copy1=1'])
+master = '-master=' + s.master_full
+
+dfs('a plain run', 0, '', 'benchmark', master, '-n=5', '-c=1', '-read=false')
+dfs('a run of records', 0, 'left', 'benchmark', 'records', master, '-rw=write', '-size=16k', '-bs=4k', '-no-cleanup')
+dfs('cleanup names them', 1, 'benchmark_list.txt', 'benchmark', 'cleanup', master)
+c.equal('-all takes both', dfs('cleanup -all', 0, '', 'benchmark', 'cleanup', '-all', master).count('Removed'), 2)
+c.equal('nothing is left', sum(v['FileCount'] - v['DeleteCount'] for v in volumes_of(s.volume).values()), 0)
+ask(s.master, '/col/delete?collection=benchmark')
+
+for name, data in TREE.items():
+    (work / 'up' / name).parent.mkdir(parents=True, exist_ok=True)
+    (work / 'up' / name).write_bytes(data)
+listed = dfs('a tree goes up', 0, '', 'upload', master, '-dir=up/')
+fids = {x['path']: x['fid'] for line in listed.splitlines() for x in json.loads(line)}
+(work / 'list').write_text(fids['a.txt'] + '\n')
+dfs('cleanup deletes no other files', 1, 'they stay', 'benchmark', 'cleanup', '-list=list', master)
+(work / 'down').mkdir()
+DOWNLOAD = ['download', master, '-list=list', '-dir=down']
+dfs('what is no list', 1, 'is not what', *DOWNLOAD)
+(work / 'list').write_text(listed)
+dfs('it comes down', 0, 'sub/a.txt', *DOWNLOAD)
+c.ok('as it was', tree(work / 'down') == TREE)
+for options in ([], ['-overwrite']):
+    (work / 'down/sub/a.txt').write_bytes(b'mine!')
+    dfs(f'again, with {options}', 0, '', *DOWNLOAD, *options)
+    c.ok('only the file that differed is kept, once', tree(work / 'down') == {**TREE, 'sub/a.txt.~1~': b'mine!'})
+(work / 'down/link').symlink_to(work)
+for path in ('../out', f'{work}/out', 'sub/../../out', 'link/out'):
+    (work / 'list').write_text(json.dumps([{'fileName': 'x', 'fid': fids['a.txt'], 'path': path}]))
+    dfs(f'{path} is refused', 1, path, *DOWNLOAD)
+c.ok('nothing has left the folder', not (work / 'out').exists())
+
+gone = fids.pop('sub/a.txt')
+dfs('a delete', 0, '', 'delete', master, gone)
+for tool in ('check', 'fix', 'export', 'show'):
+    dfs(f'{tool} beside a server', 1, 'in use', tool, s.data)
+    dfs(f'{tool} of nothing', 1, 'No such file', tool, 'nowhere')
+dfs('a wrong list', 2, 'such as', 'check', '-volumes=3-', s.data)
+s.end()
+
+WANT = {fid + ('/' + os.path.basename(path) if TREE[path] else ''): TREE[path] for path, fid in fids.items()}
+fid = fids['a.txt']
+NAME = f'{dat.volume_of(fid)}.dat'
+dfs('check', 0, '4 files are sound', 'check', s.data)
+dfs('show a volume', 0, '000: 1 copy', 'show', f'{s.data}/{NAME}')
+dfs('show a record', 0, 'a.txt', 'show', s.data, fid)
+dfs('show rows', 0, f'deletes {gone}', 'show', '-rows', s.data, gone)
+c.ok('export', export(s.data) == (0, WANT))
+screen, terminal = os.openpty()
+subprocess.run([o.dfs, 'check', s.data], stdout=terminal, stderr=terminal, env={**os.environ, 'TERM': 'xterm'})
+c.ok('a terminal gets a bar', b'check [' in os.read(screen, 4096))
+
+DAMAGE = {
+    'no index': lambda p: p.with_suffix('.idx').unlink(),
+    'half an index': lambda p: os.truncate(p.with_suffix('.idx'), 40),
+    'a torn end': lambda p: p.write_bytes(p.read_bytes() + p.read_bytes()[8:38]),
+    'rot': lambda p: dat.flip_bit(p, dat.last_records(p)[dat.key_of(fid)]),
+}
+for what, spoil in DAMAGE.items():
+    folder = shutil.copytree(s.data, work / what)
+    spoil(folder / NAME)
+    before, rot = tree(folder), what == 'rot'
+    dfs(f'{what}: check', 1, fid if rot else 'dfs fix', 'check', folder)
+    dfs(f'{what}: show', 0, 'WRONG' if rot else 'right', 'show', folder, fid)
+    c.ok(f'{what}: export has the rest', export(folder) == (1, {k: v for k, v in WANT.items() if not (rot and fid in k)}))
+    c.ok(f'{what}: they change nothing', tree(folder) == before)
+    for tool in ('fix', 'check'):
+        dfs(f'{what}: then {tool}', int(rot), f'{4 - rot} files are sound', tool, folder)
+(folder / NAME).write_bytes(b'no volume')
+dfs('no superblock', 1, 'cannot be opened', 'check', folder)
+
+for name in ('mixed', 'v2-mixed', 'vacuumed-idx16'):
+    folder = shutil.copytree(pathlib.Path(__file__).parents[1] / 'fixtures/volumes' / name, work / name)
+    before = folder_digest(folder)
+    dfs(f"SeaweedFS's {name}", 0, 'sound', 'check', folder)
+    c.equal('is left as it is', folder_digest(folder), before)
+c.done()

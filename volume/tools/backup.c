@@ -1,0 +1,173 @@
+/* dfs backup: every volume that the leader knows, each from one of its copies. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/speaker.h"
+#include "net/sys/clock.h"
+#include "volume/tools/catalog.h"
+#include "volume/tools/mirror.h"
+#include "volume/tools/tools.h"
+
+#define TRIES 3 /* a vacuum or a move may come in between */
+#define RETRY_MS 500u
+
+struct backup {
+    const struct file_tool_options *options;
+    struct console console;
+    struct shelf shelf;
+    struct catalog catalog;
+    uint64_t volumes, bytes, fetched_bytes; /* that are up to date */
+};
+
+static const struct shelf_note *find(const struct shelf_note *like, const struct shelf_note *notes, size_t count)
+{
+    return count > 0 ? bsearch(like, notes, count, sizeof *notes, shelf_note_compare) : NULL;
+}
+
+/* A guess at the work, for the progress bar. */
+static uint64_t due_bytes(const struct backup *b, const struct shelf_note *listed)
+{
+    const struct shelf_note *had = b->options->verify ? NULL : find(listed, b->shelf.notes, b->shelf.count);
+    uint64_t bytes = listed->bytes[ARRIVAL_DAT];
+
+    return 1 + (had != NULL && had->bytes[ARRIVAL_DAT] <= bytes ? bytes - had->bytes[ARRIVAL_DAT] : bytes);
+}
+
+/* The copy of the last run goes first: that costs least.  `asked` names who has failed. */
+static int try_copies(struct backup *b, struct mirror *m, char asked[ADDR_TEXT_MAX])
+{
+    struct addr copies[CATALOG_COPIES_MAX];
+    size_t count = 0, first = 0;
+    bool corrupt = false;
+    int rc = catalog_locate(&b->catalog, m->note.id, copies, &count);
+
+    addr_format(&b->catalog.leader, asked);
+    snprintf(m->why, sizeof m->why, "%.200s", b->catalog.why);
+    for (size_t i = 0; i < count; i++) {
+        addr_format(&copies[i], asked);
+        first = strcmp(asked, m->note.server) == 0 ? i : first;
+    }
+    for (size_t i = 0; i < count && (i == 0 || rc != 0); i++) {
+        addr_format(&copies[(first + i) % count], asked);
+        rc = mirror_update(m, &copies[(first + i) % count]);
+        corrupt |= rc == DFS_ECORRUPT;
+    }
+    m->takes_corrupt = corrupt;
+    return rc;
+}
+
+static void back_up_volume(struct backup *b, const struct shelf_note *listed)
+{
+    struct mirror m = {.shelf = &b->shelf, .console = &b->console, .caller = b->catalog.caller, .anew = b->options->verify,
+                       .due_bytes = due_bytes(b, listed), .note = *listed};
+    char asked[ADDR_TEXT_MAX] = "this folder";
+    int rc = DFS_EAGAIN;
+
+    for (unsigned i = 0; i < TRIES && rc != 0 && rc != DFS_ENOSPC && rc != DFS_EDENIED; i++) {
+        clock_sleep_ms((uint64_t)i * RETRY_MS);
+        rc = shelf_settle(&b->shelf, &m.note);
+        if (rc == 0)
+            rc = try_copies(b, &m, asked);
+    }
+    b->console.done_bytes += m.due_bytes;
+    b->fetched_bytes += m.fetched_bytes;
+    if (rc != 0) {
+        console_complain(&b->console, "volume %u is not up to date: %s: %s", listed->id, rc == DFS_ENOSPC ? b->shelf.dir : asked,
+                         m.why[0] != '\0' ? m.why : dfs_err_text(rc));
+        return;
+    }
+    if (m.note.corrupt != 0)
+        console_complain(&b->console, "volume %u has no sound copy: %s corrupt in the backup, too; `dfs check %s` says which",
+                         listed->id, phrase_count(m.note.corrupt, "file is", "files are").text, b->shelf.dir);
+    b->shelf.label.volumes += find(listed, b->shelf.notes, b->shelf.count) == NULL;
+    b->volumes++;
+    b->bytes += m.note.bytes[ARRIVAL_DAT];
+}
+
+/* Only a master of dfs tells a volume that is away from one that was deleted. */
+static void judge_unlisted(struct backup *b, struct shelf_note *n)
+{
+    int rc = shelf_settle(&b->shelf, n);
+
+    if (!catalog_is_gone(&b->catalog, n->id)) {
+        console_complain(&b->console, "volume %u is not up to date: its servers are away", n->id);
+    } else if (!b->options->prune || b->console.status != 0) {
+        console_say(&b->console, "The store no longer has volume %u. It is kept until a run with -prune goes well.", n->id);
+    } else if (rc == 0 && (rc = shelf_remove(&b->shelf, n)) == 0) {
+        console_say(&b->console, "The store no longer has volume %u. It is removed.", n->id);
+        b->shelf.label.volumes--;
+    }
+    if (rc != 0)
+        console_complain(&b->console, "cannot change volume %u in '%s': %s", n->id, b->shelf.dir, dfs_err_text(rc));
+}
+
+static int write_label(struct backup *b)
+{
+    int rc = shelf_write_label(&b->shelf);
+
+    return rc == 0 ? 0 : console_complain(&b->console, "cannot write in '%s': %s", b->shelf.dir, dfs_err_text(rc));
+}
+
+/* Before any volume, so that the label's ids cover all that is here. */
+static int claim_shelf(struct backup *b)
+{
+    const struct shelf_label *now = &b->catalog.ids;
+    struct shelf_label *l = &b->shelf.label;
+
+    if (l->heir_id[0] == '\0')
+        uuid_new(l->heir_id);
+    else if (strcmp(now->cluster_id, l->cluster_id) != 0 && !uuid_succeeds(now->cluster_id, l->cluster_id))
+        return console_complain(&b->console, "'%s' is the backup of another cluster (%s): take a new folder for this one (%s)",
+                                b->shelf.dir, l->cluster_id, now->cluster_id);
+    memcpy(l->cluster_id, now->cluster_id, sizeof l->cluster_id);
+    l->key_ceiling = now->key_ceiling > l->key_ceiling ? now->key_ceiling : l->key_ceiling;
+    l->max_volume_id = now->max_volume_id > l->max_volume_id ? now->max_volume_id : l->max_volume_id;
+    l->volumes = b->shelf.count;
+    return write_label(b);
+}
+
+static void back_up_all(struct backup *b, uint64_t began_s)
+{
+    const struct catalog *k = &b->catalog;
+    struct console *c = &b->console;
+
+    if (k->unavailable > 0)
+        console_complain(c, "%s no current copy that is up", phrase_count(k->unavailable, "volume has", "volumes have").text);
+    if (k->has_shards)
+        console_complain(c, "erasure-coded volumes are left out");
+    for (size_t i = 0; i < k->count; i++)
+        c->total_bytes += due_bytes(b, &k->volumes[i]);
+    for (size_t i = 0; i < k->count; i++)
+        back_up_volume(b, &k->volumes[i]);
+    for (size_t i = 0; i < b->shelf.count; i++)
+        if (find(&b->shelf.notes[i], k->volumes, k->count) == NULL)
+            judge_unlisted(b, &b->shelf.notes[i]);
+    if (c->status == 0)
+        b->shelf.label.complete_s = began_s;
+    write_label(b);
+    console_say(c, "The backup is %s: %s up to date, with %s. Fetched and checked: %" PRIu64 " bytes.",
+                c->status == 0 ? "complete" : "NOT complete", phrase_count(b->volumes, "volume is", "volumes are").text,
+                phrase_bytes(b->bytes).text, b->fetched_bytes);
+}
+
+int backup_main(const struct file_tool_options *o, int argc, char **argv)
+{
+    struct backup b = {.options = o, .shelf.lock_fd = -1};
+    uint64_t began_s = clock_wall_s();
+
+    if (argc != 1)
+        return console_usage("backup", "name one folder for the backup");
+    if (console_start(&b.console, "backup") != 0)
+        return 1;
+    int rc = catalog_open(&b.catalog, o->masters);
+    if (rc != 0)
+        console_complain(&b.console, "cannot ask the masters: %s", b.catalog.why[0] != '\0' ? b.catalog.why : dfs_err_text(rc));
+    else if (b.catalog.servers == 0)
+        console_complain(&b.console, "no volume server is up");
+    else if (shelf_open(&b.shelf, argv[0], true, &b.console) == 0 && claim_shelf(&b) == 0)
+        back_up_all(&b, began_s);
+    shelf_close(&b.shelf);
+    catalog_close(&b.catalog);
+    return b.console.status;
+}

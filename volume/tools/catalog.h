@@ -1,0 +1,34 @@
+/* What a backup asks the masters: which cluster this is, which volumes it has, and where.  Main thread; all calls block. */
+#ifndef DFS_VOLUME_TOOLS_CATALOG_H
+#define DFS_VOLUME_TOOLS_CATALOG_H
+
+#include "net/client/sync_client.h"
+#include "net/grpc/grpc_caller.h"
+#include "volume/tools/shelf.h"
+
+#define CATALOG_COPIES_MAX 16u
+
+struct catalog {
+    const char *masters;
+    struct sync_client *http;
+    struct grpc_caller *caller;
+    struct addr leader;
+    char why[SYNC_ERROR_MAX]; /* of the last failure */
+
+    struct shelf_label ids;     /* cluster, key ceiling and greatest volume id; SeaweedFS tells no ceiling */
+    struct shelf_note *volumes; /* id, collection and length of the .dat; by id */
+    size_t count;
+    uint64_t servers;
+    uint64_t unavailable; /* volumes of which no current copy is up */
+    bool has_shards;
+};
+
+/* `masters` is borrowed.  catalog_close() follows in any case. */
+int catalog_open(struct catalog *k, const char *masters);
+void catalog_close(struct catalog *k);
+/* The servers with a current copy, as of now; at least one. */
+int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_COPIES_MAX], size_t *count);
+/* Whether the leader knows that there is no such volume: its server is not just away. */
+bool catalog_is_gone(struct catalog *k, uint32_t volume_id);
+
+#endif

@@ -1,0 +1,71 @@
+/* dfs check and dfs fix: open each volume, without or with the repairs of a start, and verify each live file. */
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/speaker.h"
+#include "volume/engine/open/dat_scan.h"
+#include "volume/tools/tools.h"
+#include "volume/tools/visit.h"
+
+struct checking {
+    struct visit visit;
+    struct dat_scan scan;
+    uint64_t volumes, sound, corrupt;
+};
+
+static int check_file(struct visit *v, const struct idx_row *row)
+{
+    struct checking *k = CONTAINER_OF(v, struct checking, visit);
+    struct needle_scan_item item;
+    uint64_t pos = needle_offset_bytes(row->offset), end = k->scan.file_bytes;
+    int rc = pos < end ? dat_scan_step(&k->scan, pos, end, &item) : DFS_ECORRUPT;
+
+    if (rc == 0 && item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header)) {
+        k->sound++;
+        return 0;
+    }
+    k->corrupt++;
+    visit_complain_of(v, row, rc != 0 ? rc : DFS_ECORRUPT);
+    return 0;
+}
+
+static int check_volume(struct visit *v)
+{
+    struct checking *k = CONTAINER_OF(v, struct checking, visit);
+    const char *remark = visit_remark(v);
+    uint64_t bytes;
+
+    if (remark[0] != '\0' && !v->mends)
+        console_complain(&v->console, "volume %u needs `dfs fix`: %s", v->info.id, remark);
+    else if (remark[0] != '\0' && v->info.no_write != 0)
+        console_complain(&v->console, "volume %u cannot be mended, and is served for reading only: %s", v->info.id, remark);
+    int rc = disk_size(v->gen->fd, &bytes);
+    if (rc != 0)
+        return rc;
+    disk_drop_cache(v->gen->fd, 0, bytes);
+    rc = dat_scan_init(&k->scan, v->gen->fd, v->info.version, bytes);
+    if (rc == 0)
+        rc = visit_each_file(v, check_file);
+    dat_scan_release(&k->scan);
+    k->volumes++;
+    return rc;
+}
+
+int check_main(const struct file_tool_options *o, bool fix, int argc, char **argv)
+{
+    struct checking k = {.visit = {.volumes = o->volumes, .mends = fix, .use = check_volume}};
+    struct console *c = &k.visit.console;
+
+    if (console_start(c, fix ? "fix" : "check") != 0)
+        return 1;
+    if (argc == 0)
+        return console_usage(c->tool, "name data folders, or files of volumes");
+    for (int i = 0; i < argc; i++)
+        visit_path(&k.visit, argv[i]);
+    if (k.volumes > 0)
+        console_say(c, "In %s, %s sound.", phrase_count(k.volumes, "volume", "volumes").text,
+                    phrase_count(k.sound, "file is", "files are").text);
+    if (k.corrupt > 0)
+        console_say(c, "%s not. A running server mends such files from other copies; without one, write them anew.",
+                    phrase_count(k.corrupt, "file is", "files are").text);
+    return console_clear(c);
+}

@@ -1,0 +1,69 @@
+#include "volume/tools/console.h"
+
+#include <stdarg.h>
+
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+#define DRAW_EVERY_MS 200u
+
+int console_start(struct console *c, const char *tool)
+{
+    *c = (struct console){.tool = tool, .began_ms = clock_mono_ms()};
+    progress_init(&c->bar, stderr);
+    log_threshold = LOG_ERROR;
+    return rand_init() == 0 ? 0 : console_complain(c, "cannot start the random number generator");
+}
+
+void console_progress(struct console *c, uint64_t bytes)
+{
+    if (!c->bar.is_shown || c->total_bytes == 0 || clock_mono_ms() < c->drawn_ms + DRAW_EVERY_MS)
+        return;
+    c->drawn_ms = clock_mono_ms();
+    struct progress_state now = {
+        .what = c->tool,
+        .share = (double)(c->done_bytes + bytes) / (double)c->total_bytes,
+        .elapsed_s = (double)(c->drawn_ms - c->began_ms) / 1000,
+        .requests_per_s = -1,
+        .bytes_per_s = -1,
+    };
+    progress_draw(&c->bar, &now);
+}
+
+int console_clear(struct console *c)
+{
+    progress_clear(&c->bar);
+    return c->status;
+}
+
+void console_say(struct console *c, const char *fmt, ...)
+{
+    va_list ap;
+
+    console_clear(c);
+    va_start(ap, fmt);
+    vprintf(fmt, ap);
+    va_end(ap);
+    putchar('\n');
+    fflush(stdout);
+}
+
+int console_complain(struct console *c, const char *fmt, ...)
+{
+    va_list ap;
+
+    console_clear(c);
+    fprintf(stderr, "dfs %s: ", c->tool);
+    va_start(ap, fmt);
+    vfprintf(stderr, fmt, ap);
+    va_end(ap);
+    fputc('\n', stderr);
+    return c->status = 1;
+}
+
+int console_usage(const char *tool, const char *why)
+{
+    console_complain(&(struct console){.tool = tool}, "%s; see `dfs help %s`", why, tool);
+    return EXIT_USAGE;
+}

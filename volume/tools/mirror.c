@@ -1,0 +1,348 @@
+#include "volume/tools/mirror.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/disk.h"
+#include "volume/engine/map/needle_map.h"
+#include "volume/engine/open/dat_scan.h"
+#include "volume/engine/raw/row_check.h"
+#include "volume/engine/volume_vif.h"
+#include "volume/grpc/calls.h"
+
+#define COMPARED_BYTES 256u /* at the end of a file: they hold the time of the last record, to the nanosecond */
+#define MARKS_AT_ONCE 4096u
+#define COPIED_AT_ONCE 65536u
+
+struct update {
+    struct mirror *mirror;
+    const struct addr *server;
+    struct shelf_note next;
+    uint32_t version;
+    bool copies_parts;
+    bool appends;
+    int fd[ARRIVAL_FILES];
+    struct row_check check;
+};
+
+/* Writing is the first half of the work, and reading back the second. */
+static void show_progress(const struct update *u, unsigned half, uint64_t pos)
+{
+    uint64_t from = u->appends ? u->mirror->note.bytes[ARRIVAL_DAT] : 0;
+    double share = (double)(pos - min_u64(pos, from)) / (double)(u->next.bytes[ARRIVAL_DAT] - from + 1);
+
+    console_progress(u->mirror->console, (uint64_t)((half + share) / 2 * (double)u->mirror->due_bytes));
+}
+
+/* ---- the server ---- */
+
+static int failed(struct update *u, int rc, const char *why)
+{
+    if (rc != 0)
+        snprintf(u->mirror->why, sizeof u->mirror->why, "%s", why);
+    return rc;
+}
+
+static int ask_status(struct update *u)
+{
+    VolumeServerPb__ReadVolumeFileStatusRequest q = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_REQUEST__INIT;
+    struct grpc_ask ask = {.to = u->server, .path = SERVICE "ReadVolumeFileStatus", .request = &q.base,
+                           .response_type = RESPONSE(read_volume_file_status)};
+    ProtobufCMessage *answer;
+
+    q.volume_id = u->next.id;
+    int rc = grpc_caller_ask(u->mirror->caller, &ask, &answer);
+    if (rc != 0)
+        return failed(u, rc, ask.why);
+    const VolumeServerPb__ReadVolumeFileStatusResponse *m = (const void *)answer;
+    uint32_t width = m->volume_info != NULL ? m->volume_info->bytes_offset : 0;
+    addr_format(u->server, u->next.server);
+    u->next.bytes[ARRIVAL_DAT] = m->dat_file_size;
+    u->next.bytes[ARRIVAL_IDX] = m->idx_file_size;
+    u->next.revision = m->compaction_revision;
+    u->next.offset_width = width == 4 || width == 5 ? width : 0;
+    u->version = m->version;
+    u->copies_parts = m->copies_parts && u->next.offset_width != 0;
+    protobuf_c_message_free_unpacked(answer, NULL);
+    return 0;
+}
+
+/* Bytes of a file of the server.  They go to `memory`, or without that to the same place in `fd`. */
+struct range {
+    struct update *update;
+    const char *suffix;
+    uint64_t pos, end;
+    int fd;
+    void *memory;
+};
+
+static int take_piece(void *arg, const ProtobufCMessage *message)
+{
+    struct bytes piece = bytes_in(((const VolumeServerPb__CopyFileResponse *)message)->file_content);
+    struct range *r = arg;
+    int rc = 0;
+
+    if (piece.n == 0 || piece.n > r->end - r->pos)
+        return piece.n == 0 ? 0 : DFS_EPROTO;
+    if (r->memory != NULL)
+        r->memory = mempcpy(r->memory, piece.p, piece.n);
+    else
+        rc = disk_write(r->fd, piece.p, piece.n, r->pos);
+    r->pos += piece.n;
+    r->update->mirror->fetched_bytes += piece.n;
+    if (r->memory == NULL && r->fd == r->update->fd[ARRIVAL_DAT])
+        show_progress(r->update, 0, r->pos);
+    return rc;
+}
+
+static int fetch(struct range r)
+{
+    struct update *u = r.update;
+    VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
+    struct grpc_ask ask = {.to = u->server, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
+    bool is_vif = r.suffix == shelf_suffixes[ARRIVAL_VIF]; /* of any length, or missing */
+
+    q.volume_id = u->next.id;
+    q.collection = u->next.collection;
+    q.compaction_revision = (uint32_t)u->next.revision;
+    q.ext = (char *)(uintptr_t)r.suffix;
+    q.start_offset = r.pos;
+    q.stop_offset = r.end;
+    q.ignore_source_file_not_found = is_vif;
+    int rc = r.pos < r.end ? grpc_caller_each(u->mirror->caller, &ask, take_piece, &r) : 0;
+    return rc == 0 && r.pos < r.end && !is_vif ? failed(u, DFS_ESTALE, "a file has become shorter") : failed(u, rc, ask.why);
+}
+
+static int fetch_to_file(struct update *u, enum arrival_file file, uint64_t from, uint64_t to)
+{
+    return fetch((struct range){u, shelf_suffixes[file], from, to, u->fd[file], NULL});
+}
+
+/* ---- a copy that has only grown ---- */
+
+static int open_file(struct update *u, enum arrival_file file, bool next)
+{
+    char path[PATH_MAX];
+
+    disk_close(&u->fd[file]);
+    shelf_path(u->mirror->shelf, &u->next, (next ? shelf_next_suffixes : shelf_suffixes)[file], path);
+    return disk_open(path, next ? O_RDWR | O_CREAT | O_TRUNC : O_RDWR, &u->fd[file]);
+}
+
+static bool is_same_before(struct update *u, enum arrival_file file, uint64_t end)
+{
+    char ours[COMPARED_BYTES], theirs[COMPARED_BYTES];
+    size_t n = (size_t)min_u64(end, COMPARED_BYTES);
+
+    if (disk_read(u->fd[file], ours, n, end - n, NULL) != 0)
+        return false;
+    if (!u->copies_parts) /* SeaweedFS: all or nothing */
+        return u->next.bytes[file] == u->mirror->note.bytes[file];
+    return fetch((struct range){u, shelf_suffixes[file], end - n, end, -1, theirs}) == 0 && memcmp(ours, theirs, n) == 0;
+}
+
+static bool has_only_grown(struct update *u)
+{
+    const struct shelf_note *old = &u->mirror->note;
+
+    if (old->bytes[ARRIVAL_DAT] == 0 || old->revision != u->next.revision || strcmp(old->server, u->next.server) != 0)
+        return false;
+    for (enum arrival_file f = ARRIVAL_DAT; f <= ARRIVAL_IDX; f++)
+        if (u->next.bytes[f] < old->bytes[f] || open_file(u, f, false) != 0 || !is_same_before(u, f, old->bytes[f]))
+            return false;
+    return is_same_before(u, ARRIVAL_DAT, SUPERBLOCK_BYTES);
+}
+
+static int append(struct update *u)
+{
+    int rc = 0;
+
+    for (enum arrival_file f = ARRIVAL_DAT; f <= ARRIVAL_IDX && rc == 0; f++)
+        rc = fetch_to_file(u, f, u->mirror->note.bytes[f], u->next.bytes[f]);
+    return rc;
+}
+
+/* ---- building anew ---- */
+
+struct build {
+    struct update *update;
+    struct needle_map *old_rows; /* the last record of each key */
+    struct dat_scan old;
+    uint64_t row;  /* of the new index */
+    uint64_t done; /* the new .dat is written so far */
+    uint8_t marks[MARKS_AT_ONCE][RAW_MARK_BYTES];
+};
+
+static int note_old_row(void *arg, const struct idx_row *row)
+{
+    struct build *b = arg;
+    struct needle_value before;
+    bool had;
+
+    if (idx_row_deletes(row) || needle_offset_bytes(row->offset) >= b->old.file_bytes)
+        return 0;
+    return needle_map_put(b->old_rows, row->key, row->offset, row->size, &before, &had);
+}
+
+static int load_old(struct build *b)
+{
+    const struct mirror *m = b->update->mirror;
+    unsigned width = m->note.offset_width == 4 ? 4 : 5;
+    int idx_fd = -1, rc = shelf_read_file(m->shelf, &m->note, ARRIVAL_DAT, &b->old.fd);
+
+    if (rc == 0)
+        rc = dat_scan_init(&b->old, b->old.fd, NEEDLE_V3, m->note.bytes[ARRIVAL_DAT]);
+    if (rc == 0)
+        rc = needle_map_memory_new(NULL, width, 0, &b->old_rows);
+    if (rc == 0)
+        rc = shelf_read_file(m->shelf, &m->note, ARRIVAL_IDX, &idx_fd);
+    if (rc == 0)
+        rc = idx_file_each(idx_fd, width, 0, m->note.bytes[ARRIVAL_IDX], note_old_row, b);
+    disk_close(&idx_fd);
+    return rc;
+}
+
+/* Where the old .dat has that version, and has it sound; else 0. */
+static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8_t mark[RAW_MARK_BYTES])
+{
+    struct needle_scan_item item;
+    struct needle_value value;
+    uint8_t ours[RAW_MARK_BYTES];
+
+    if (idx_row_deletes(row) || needle_map_get(b->old_rows, row->key, &value) != 0 || value.size != row->size)
+        return 0;
+    uint64_t pos = needle_offset_bytes(value.offset);
+    if (dat_scan_time(&b->old, pos, row->size) != be64_get(mark)) /* cheaper than to move the window there */
+        return 0;
+    if (dat_scan_step(&b->old, pos, b->old.file_bytes, &item) != 0 || item.kind != NEEDLE_SCAN_RECORD)
+        return 0;
+    raw_mark(&item.needle, ours);
+    return idx_row_agrees(row, &item.header) && memcmp(ours, mark, sizeof ours) == 0 ? pos : 0;
+}
+
+static int copy_old(struct build *b, uint64_t from, uint64_t to, uint64_t bytes)
+{
+    char piece[COPIED_AT_ONCE];
+    int rc = 0;
+
+    for (uint64_t at = 0; at < bytes && rc == 0; at += sizeof piece) {
+        size_t n = (size_t)min_u64(bytes - at, sizeof piece);
+
+        rc = disk_read(b->old.fd, piece, n, from + at, NULL);
+        if (rc == 0)
+            rc = disk_write(b->update->fd[ARRIVAL_DAT], piece, n, to + at);
+    }
+    b->done = to + bytes;
+    show_progress(b->update, 0, b->done);
+    return rc;
+}
+
+static int fetch_marks(struct build *b)
+{
+    struct update *u = b->update;
+    uint64_t end = min_u64(b->row + MARKS_AT_ONCE, u->next.bytes[ARRIVAL_IDX] / idx_row_bytes((unsigned)u->next.offset_width));
+
+    return fetch((struct range){u, RAW_MARKS_SUFFIX, b->row * RAW_MARK_BYTES, end * RAW_MARK_BYTES, -1, b->marks});
+}
+
+/* Records that are not here add up to one range, which is fetched before the next one that is. */
+static int build_row(void *arg, const struct idx_row *row)
+{
+    struct build *b = arg;
+    int rc = b->row % MARKS_AT_ONCE == 0 ? fetch_marks(b) : 0;
+    uint64_t from = rc == 0 ? find_old(b, row, b->marks[b->row++ % MARKS_AT_ONCE]) : 0;
+
+    if (from == 0)
+        return rc;
+    uint64_t pos = needle_offset_bytes(row->offset), bytes = needle_record_bytes(NEEDLE_V3, row->size);
+    if (pos < b->done || pos + bytes > b->update->next.bytes[ARRIVAL_DAT])
+        return 0;
+    rc = fetch_to_file(b->update, ARRIVAL_DAT, b->done, pos);
+    return rc != 0 ? rc : copy_old(b, from, pos, bytes);
+}
+
+static int build_anew(struct update *u)
+{
+    struct build b = {.update = u, .old.fd = -1};
+    int rc = open_file(u, ARRIVAL_DAT, true);
+
+    if (rc == 0)
+        rc = open_file(u, ARRIVAL_IDX, true);
+    if (rc == 0)
+        rc = fetch_to_file(u, ARRIVAL_IDX, 0, u->next.bytes[ARRIVAL_IDX]);
+    if (rc == 0 && u->copies_parts && u->version == NEEDLE_V3 && load_old(&b) == 0) /* older records have no time to tell them by */
+        rc = idx_file_each(u->fd[ARRIVAL_IDX], (unsigned)u->next.offset_width, 0, u->next.bytes[ARRIVAL_IDX], build_row, &b);
+    needle_map_free(b.old_rows);
+    dat_scan_release(&b.old);
+    disk_close(&b.old.fd);
+    return rc != 0 ? rc : fetch_to_file(u, ARRIVAL_DAT, b.done, u->next.bytes[ARRIVAL_DAT]);
+}
+
+/* ---- the end ---- */
+
+static bool on_row_checked(void *arg)
+{
+    const struct update *u = arg;
+
+    show_progress(u, 1, u->check.last_pos);
+    return false;
+}
+
+static int verify(struct update *u)
+{
+    char head[SUPERBLOCK_BYTES];
+    struct superblock sb;
+
+    if (disk_read(u->fd[ARRIVAL_DAT], head, sizeof head, 0, NULL) != 0 || superblock_decode(bytes_of(head, sizeof head), &sb) != 0)
+        return failed(u, DFS_ECORRUPT, "its superblock is damaged");
+    u->check = (struct row_check){
+        .dat_fd = u->fd[ARRIVAL_DAT],
+        .idx_fd = u->fd[ARRIVAL_IDX],
+        .version = sb.version,
+        .width = (unsigned)u->next.offset_width,
+        .dat_bytes = u->next.bytes[ARRIVAL_DAT],
+        .idx_from = u->appends ? u->mirror->note.bytes[ARRIVAL_IDX] : 0,
+        .idx_bytes = u->next.bytes[ARRIVAL_IDX],
+        .cancelled = on_row_checked,
+        .arg = u,
+    };
+    int rc = row_check_run(&u->check);
+    u->next.corrupt = u->check.bad_count;
+    /* A copy that is in ruins must not take the place of a good backup. */
+    return rc == DFS_ECORRUPT && u->mirror->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX ? 0 : rc;
+}
+
+static int finish(struct update *u)
+{
+    int rc = open_file(u, ARRIVAL_VIF, true);
+
+    if (rc == 0)
+        rc = fetch_to_file(u, ARRIVAL_VIF, 0, VOLUME_VIF_BYTES_MAX);
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++)
+        rc = disk_sync(u->fd[i]);
+    for (int i = ARRIVAL_DAT; i <= ARRIVAL_IDX; i++)
+        disk_drop_cache(u->fd[i], 0, u->next.bytes[i]);
+    if (rc == 0)
+        rc = verify(u);
+    return rc != 0 ? rc : shelf_commit(u->mirror->shelf, &u->next);
+}
+
+int mirror_update(struct mirror *m, const struct addr *server)
+{
+    struct update u = {.mirror = m, .server = server, .next = m->note, .fd = {-1, -1, -1}};
+    int rc = ask_status(&u);
+
+    if (rc != 0)
+        return rc;
+    u.appends = !m->anew && m->note.corrupt == 0 && has_only_grown(&u);
+    m->why[0] = '\0';
+    rc = u.appends ? append(&u) : build_anew(&u);
+    if (rc == 0)
+        rc = finish(&u);
+    for (int i = 0; i < ARRIVAL_FILES; i++)
+        disk_close(&u.fd[i]);
+    int settled = shelf_settle(m->shelf, &m->note);
+    return rc != 0 ? rc : settled;
+}

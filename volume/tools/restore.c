@@ -1,0 +1,185 @@
+/* dfs restore: the volumes of a backup arrive in a store as they would from another server.
+ *
+ * The result is a cluster of its own.  So a restore that is only a drill cannot mix with the store that it came from. */
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/speaker.h"
+#include "net/sys/disk.h"
+#include "volume/engine/store.h"
+#include "volume/tools/choice.h"
+#include "volume/tools/shelf.h"
+#include "volume/tools/tools.h"
+
+#define SLOTS 1000000u /* only room counts */
+
+struct restore {
+    const struct file_tool_options *options;
+    struct console console;
+    struct shelf shelf;
+    struct store *store;
+    char *piece; /* RAW_PIECE_BYTES */
+    uint64_t volumes, files;
+};
+
+static int copy_file(struct restore *r, const struct shelf_note *n, struct arrival *a, enum arrival_file file)
+{
+    uint64_t end = file != ARRIVAL_VIF ? n->bytes[file] : 0;
+    int fd = -1, rc = shelf_read_file(&r->shelf, n, file, &fd);
+
+    if (rc == 0 && file == ARRIVAL_VIF)
+        rc = disk_size(fd, &end);
+    while (rc == 0 && a->bytes[file] < end) {
+        size_t bytes = (size_t)min_u64(end - a->bytes[file], RAW_PIECE_BYTES);
+
+        rc = disk_read(fd, r->piece, bytes, a->bytes[file], NULL);
+        if (rc == 0)
+            rc = arrival_append(a, file, bytes_of(r->piece, bytes));
+        console_progress(&r->console, a->bytes[ARRIVAL_DAT]);
+    }
+    disk_close(&fd);
+    if (rc != 0)
+        snprintf(a->why, sizeof a->why, "its %s: %s", shelf_suffixes[file], rc == DFS_ESHORT ? "cut short" : dfs_err_text(rc));
+    return rc;
+}
+
+static bool never(void *arg)
+{
+    (void)arg;
+    return false;
+}
+
+static void bring(struct restore *r, const struct shelf_note *n)
+{
+    struct arrival a = {.store = r->store, .volume_id = n->id, .collection = n->collection, .cancelled = never,
+                        .expected_bytes = n->bytes[ARRIVAL_DAT] + n->bytes[ARRIVAL_IDX]};
+    int rc = arrival_begin(&a);
+
+    for (enum arrival_file f = ARRIVAL_DAT; f < ARRIVAL_FILES && rc == 0; f++)
+        rc = copy_file(r, n, &a, f);
+    if (rc == 0)
+        rc = arrival_verify(&a);
+    if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */
+        console_complain(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` says what is lost", n->id);
+    if (rc == 0 || rc == DFS_ECORRUPT)
+        rc = arrival_mount(&a);
+    if (rc != 0)
+        console_complain(&r->console, "volume %u is not restored: %s", n->id, a.why[0] != '\0' ? a.why : dfs_err_text(rc));
+    arrival_release(&a);
+}
+
+static void restore_volume(struct restore *r, const struct shelf_note *n)
+{
+    struct volume_info info;
+
+    if (n->bytes[ARRIVAL_DAT] == 0)
+        console_complain(&r->console, "volume %u is not restored: its .backup cannot be read; copy its files by hand", n->id);
+    else if (!store_volume_info(r->store, n->id, &info))
+        bring(r, n);
+    if (store_volume_info(r->store, n->id, &info)) {
+        r->volumes++;
+        r->files += info.live_count;
+    }
+    r->console.done_bytes += n->bytes[ARRIVAL_DAT];
+}
+
+static void restore_all(struct restore *r)
+{
+    const struct shelf *s = &r->shelf;
+    struct console *c = &r->console;
+
+    for (size_t i = 0; i < s->count; i++)
+        c->total_bytes += volume_choice_has(r->options->volumes, s->notes[i].id) ? s->notes[i].bytes[ARRIVAL_DAT] : 0;
+    for (size_t i = 0; i < s->count; i++)
+        if (volume_choice_has(r->options->volumes, s->notes[i].id))
+            restore_volume(r, &s->notes[i]);
+    if (s->count < s->label.volumes)
+        console_complain(c, "%s gone from the backup", phrase_count(s->label.volumes - s->count, "volume is", "volumes are").text);
+    console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,
+                phrase_count(r->files, "file", "files").text);
+    if (s->label.complete_s == 0)
+        console_complain(c, "no run of this backup was complete: files may be missing");
+    else
+        console_say(c, "The last complete backup began at %s.", phrase_time(s->label.complete_s).text);
+}
+
+/* Folders are empty, or are those of a restore that was interrupted. */
+static int check_folders(struct restore *r)
+{
+    for (uint32_t i = 0; i < store_location_count(r->store); i++) {
+        struct location_info folder;
+        struct cluster_mark mark;
+
+        store_location_info(r->store, i, &folder);
+        store_cluster(r->store, i, &mark);
+        if (mark.id[0] != '\0' ? strcmp(mark.id, r->shelf.label.heir_id) != 0 || mark.term != 0 : folder.volumes > 0)
+            return console_complain(&r->console, "a server has used '%s': name an empty folder", folder.dir_as_given);
+    }
+    return 0;
+}
+
+/* The ids are safe before the first volume is there. */
+static int fill_store(struct restore *r, master_seed_fn *seed, const char *master_dir)
+{
+    const struct shelf_label *l = &r->shelf.label;
+    struct cluster_mark mark = {.volume_id = (uint32_t)l->max_volume_id};
+    int rc = master_dir[0] != '\0' ? seed(master_dir, l->heir_id, l->key_ceiling, mark.volume_id) : 0;
+
+    memcpy(mark.id, l->heir_id, sizeof l->heir_id);
+    if (rc == 0)
+        rc = store_join_cluster(r->store, &mark, true);
+    if (rc == 0)
+        rc = store_load_start(r->store);
+    if (rc != 0)
+        return rc;
+    store_load_wait(r->store);
+    restore_all(r);
+    if (master_dir[0] != '\0')
+        console_say(&r->console, "Start with: dfs server -dir %s -master.dir %s", r->options->dirs, master_dir);
+    return 0;
+}
+
+static int restore_into(struct restore *r, master_seed_fn *seed, char *dirs)
+{
+    const struct file_tool_options *o = r->options;
+    struct store_options so;
+    char *rest;
+
+    store_options_init(&so);
+    store_options_min_free(&so, (struct min_free){0});
+    for (char *dir = strtok_r(dirs, ",", &rest); dir != NULL; dir = strtok_r(NULL, ",", &rest)) {
+        if (so.dir_count == STORE_LOCATIONS_MAX)
+            return DFS_ETOOBIG;
+        so.max_volumes[so.dir_count] = SLOTS;
+        so.dirs[so.dir_count++] = dir;
+    }
+    int rc = store_open(&so, &r->store);
+    if (rc != 0)
+        return rc;
+    if (check_folders(r) == 0)
+        rc = fill_store(r, seed, o->master_dir[0] != '\0' || o->volumes[0] != '\0' ? o->master_dir : so.dirs[0]);
+    store_stop(r->store);
+    store_free(r->store);
+    return rc;
+}
+
+int restore_main(const struct file_tool_options *o, master_seed_fn *seed, int argc, char **argv)
+{
+    struct restore r = {.options = o};
+    int rc = 0;
+
+    if (argc != 1 || o->dirs[0] == '\0')
+        return console_usage("restore", "name the folder of the backup, and the new data folders with -dir");
+    if (console_start(&r.console, "restore") != 0)
+        return 1;
+    char *dirs = strdup(o->dirs);
+    r.piece = malloc(RAW_PIECE_BYTES);
+    if (shelf_open(&r.shelf, argv[0], false, &r.console) == 0)
+        rc = dirs != NULL && r.piece != NULL ? restore_into(&r, seed, dirs) : DFS_ENOMEM;
+    if (rc != 0)
+        console_complain(&r.console, "nothing is restored: %s", dfs_err_text(rc));
+    shelf_close(&r.shelf);
+    free(r.piece);
+    free(dirs);
+    return r.console.status;
+}

@@ -1,0 +1,261 @@
+#include "volume/tools/shelf.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <jansson.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/jsonw.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/location_names.h"
+
+#define FORMAT 1
+#define NOTE_SUFFIX ".backup"
+#define JSON_BYTES_MAX 4096u
+
+const char *const shelf_suffixes[ARRIVAL_FILES] = {".dat", ".idx", ".vif"};
+const char *const shelf_next_suffixes[ARRIVAL_FILES] = {".next-dat", ".next-idx", ".next-vif"};
+
+/* ---- label and notes ---- */
+
+struct field {
+    const char *key;
+    size_t offset;
+    size_t text_cap; /* 0: a uint64_t */
+};
+
+static const struct field label_fields[] = {
+    {"Cluster", offsetof(struct shelf_label, cluster_id), UUID_BYTES + 1},
+    {"Heir", offsetof(struct shelf_label, heir_id), UUID_BYTES + 1},
+    {"KeyCeiling", offsetof(struct shelf_label, key_ceiling), 0},
+    {"MaxVolumeId", offsetof(struct shelf_label, max_volume_id), 0},
+    {"CompleteSecond", offsetof(struct shelf_label, complete_s), 0},
+    {"Volumes", offsetof(struct shelf_label, volumes), 0},
+    {0},
+};
+
+static const struct field note_fields[] = {
+    {"Server", offsetof(struct shelf_note, server), ADDR_TEXT_MAX},
+    {"DatBytes", offsetof(struct shelf_note, bytes[ARRIVAL_DAT]), 0},
+    {"IdxBytes", offsetof(struct shelf_note, bytes[ARRIVAL_IDX]), 0},
+    {"Revision", offsetof(struct shelf_note, revision), 0},
+    {"OffsetBytes", offsetof(struct shelf_note, offset_width), 0},
+    {"Corrupt", offsetof(struct shelf_note, corrupt), 0},
+    {"Swapping", offsetof(struct shelf_note, swapping), 0},
+    {0},
+};
+
+static int read_field(const json_t *value, const struct field *f, void *out)
+{
+    if (f->text_cap == 0 && json_is_integer(value) && json_integer_value(value) >= 0)
+        *(uint64_t *)out = (uint64_t)json_integer_value(value);
+    else if (json_is_string(value) && json_string_length(value) < f->text_cap)
+        memcpy(out, json_string_value(value), json_string_length(value) + 1);
+    else
+        return DFS_ECORRUPT;
+    return 0;
+}
+
+static int read_fields(const char *path, const struct field *fields, void *out)
+{
+    char *text;
+    size_t n;
+    int rc = disk_read_file(path, JSON_BYTES_MAX, &text, &n);
+
+    if (rc != 0)
+        return rc;
+    json_t *root = json_loadb(text, n, 0, NULL);
+    if (json_integer_value(json_object_get(root, "Format")) > FORMAT)
+        rc = DFS_EVERSION;
+    for (const struct field *f = fields; f->key != NULL && rc == 0; f++)
+        rc = read_field(json_object_get(root, f->key), f, (char *)out + f->offset);
+    json_decref(root);
+    free(text);
+    return rc;
+}
+
+static int write_fields(const char *path, const struct field *fields, const void *in)
+{
+    struct bytes text;
+    struct jsonw w;
+
+    jsonw_init(&w, true);
+    jsonw_object(&w);
+    jsonw_put_u64(&w, "Format", FORMAT);
+    for (const struct field *f = fields; f->key != NULL; f++) {
+        const void *value = (const char *)in + f->offset;
+
+        if (f->text_cap != 0)
+            jsonw_put_str(&w, f->key, value);
+        else
+            jsonw_put_u64(&w, f->key, min_u64(*(const uint64_t *)value, INT64_MAX));
+    }
+    jsonw_object_end(&w);
+    int rc = jsonw_done(&w, &text);
+    if (rc == 0)
+        rc = disk_replace_file(path, text.p, text.n);
+    jsonw_release(&w);
+    return rc;
+}
+
+static const char *path_of(const struct shelf *s, const char *name, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/%s", s->dir, name);
+    return out;
+}
+
+const char *shelf_path(const struct shelf *s, const struct shelf_note *n, const char *suffix, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/%s%s%u%s", s->dir, n->collection, n->collection[0] != '\0' ? "_" : "", n->id, suffix);
+    return out;
+}
+
+int shelf_write_label(const struct shelf *s)
+{
+    char path[PATH_MAX];
+
+    return write_fields(path_of(s, SHELF_LABEL_NAME, path), label_fields, &s->label);
+}
+
+static int read_note(const struct shelf *s, struct shelf_note *n)
+{
+    char path[PATH_MAX];
+    int rc = read_fields(shelf_path(s, n, NOTE_SUFFIX, path), note_fields, n);
+
+    if (rc != 0)
+        n->bytes[ARRIVAL_DAT] = n->bytes[ARRIVAL_IDX] = n->swapping = 0;
+    return rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc;
+}
+
+/* ---- the folder ---- */
+
+int shelf_note_compare(const void *a, const void *b)
+{
+    const struct shelf_note *x = a, *y = b;
+
+    return x->id != y->id ? (x->id > y->id) - (x->id < y->id) : strcmp(x->collection, y->collection);
+}
+
+static int take_name(const char *name, void *arg)
+{
+    struct shelf *s = arg;
+    struct shelf_note n = {0};
+    struct bytes base, collection;
+
+    if (strcmp(name, LOCATION_UUID_NAME) == 0 || volume_name_id(bytes_str(name), &base) != 0)
+        return s->label.heir_id[0] == '\0' ? DFS_EEXIST : 0;
+    if (!name_strip_suffix(bytes_str(name), NOTE_SUFFIX, &base) || volume_base_parse(base, &collection, &n.id) != 0 ||
+        collection_name_text(collection, n.collection) != 0)
+        return 0;
+    struct shelf_note *more = reallocarray(s->notes, s->count + 1, sizeof *more);
+    if (more == NULL)
+        return DFS_ENOMEM;
+    (void)read_note(s, &n);
+    s->notes = more;
+    s->notes[s->count++] = n;
+    return 0;
+}
+
+int shelf_open(struct shelf *s, const char *dir, bool to_write, struct console *c)
+{
+    char path[PATH_MAX];
+
+    *s = (struct shelf){.dir = dir, .lock_fd = -1};
+    if (dir[0] == '\0' || strlen(dir) >= PATH_MAX - 2 * NAME_MAX)
+        return console_complain(c, "the name of the folder is empty or too long");
+    int rc = to_write ? disk_mkdir(dir) : 0;
+    if (rc == 0)
+        rc = (to_write ? disk_lock : disk_lock_existing)(path_of(s, LOCATION_LOCK_NAME, path), &s->lock_fd);
+    if (rc == DFS_EBUSY || (rc != 0 && to_write))
+        return console_complain(c, "cannot use '%s': %s", dir, rc == DFS_EBUSY ? "another process has it" : strerror(errno));
+    rc = read_fields(path_of(s, SHELF_LABEL_NAME, path), label_fields, &s->label);
+    if (rc == 0 && (!uuid_is_text(bytes_str(s->label.heir_id)) || s->label.max_volume_id > UINT32_MAX))
+        rc = DFS_ECORRUPT;
+    if (rc != 0 && (rc != DFS_ENOTFOUND || !to_write))
+        return console_complain(c, "cannot read '%s', which every backup has: %s", path, dfs_err_text(rc));
+    rc = disk_list(dir, take_name, s);
+    if (rc != 0)
+        return console_complain(c, "cannot use '%s': %s", dir, rc == DFS_EEXIST ? "it is a data folder" : dfs_err_text(rc));
+    if (s->count > 0)
+        qsort(s->notes, s->count, sizeof *s->notes, shelf_note_compare);
+    return 0;
+}
+
+void shelf_close(struct shelf *s)
+{
+    free(s->notes);
+    disk_close(&s->lock_fd);
+}
+
+/* ---- a volume ---- */
+
+int shelf_read_file(const struct shelf *s, const struct shelf_note *n, enum arrival_file file, int *fd)
+{
+    char path[PATH_MAX];
+    int rc = n->swapping != 0 ? disk_open(shelf_path(s, n, shelf_next_suffixes[file], path), O_RDONLY, fd) : DFS_ENOTFOUND;
+
+    return rc != DFS_ENOTFOUND ? rc : disk_open(shelf_path(s, n, shelf_suffixes[file], path), O_RDONLY, fd);
+}
+
+/* The names that a note speaks of are on the disk before it. */
+static int write_note(const struct shelf *s, struct shelf_note *n, bool swapping)
+{
+    char path[PATH_MAX];
+    int rc = disk_sync_folder(s->dir);
+
+    n->swapping = swapping;
+    return rc != 0 ? rc : write_fields(shelf_path(s, n, NOTE_SUFFIX, path), note_fields, n);
+}
+
+int shelf_commit(const struct shelf *s, struct shelf_note *n)
+{
+    char from[PATH_MAX], to[PATH_MAX];
+    int rc = write_note(s, n, true);
+
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
+        rc = disk_rename(shelf_path(s, n, shelf_next_suffixes[i], from), shelf_path(s, n, shelf_suffixes[i], to));
+        rc = rc == DFS_ENOTFOUND ? 0 : rc;
+    }
+    return rc != 0 ? rc : write_note(s, n, false);
+}
+
+static int cut_back(const char *path, uint64_t bytes)
+{
+    struct stat st;
+    int fd = -1;
+
+    if (disk_stat(path, &st) != 0 || (uint64_t)st.st_size <= bytes)
+        return 0;
+    int rc = disk_open(path, O_RDWR, &fd);
+    if (rc == 0)
+        rc = disk_truncate(fd, bytes);
+    disk_close(&fd);
+    return rc;
+}
+
+int shelf_settle(const struct shelf *s, struct shelf_note *n)
+{
+    char path[PATH_MAX];
+    int rc = read_note(s, n);
+
+    if (n->swapping != 0)
+        return shelf_commit(s, n);
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
+        rc = disk_unlink(shelf_path(s, n, shelf_next_suffixes[i], path));
+        if (rc == 0 && i != ARRIVAL_VIF && n->bytes[ARRIVAL_DAT] != 0)
+            rc = cut_back(shelf_path(s, n, shelf_suffixes[i], path), n->bytes[i]);
+    }
+    return rc;
+}
+
+/* The note goes last, so that the next run finds what is left. */
+int shelf_remove(const struct shelf *s, const struct shelf_note *n)
+{
+    char path[PATH_MAX];
+    int rc = 0;
+
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++)
+        rc = disk_unlink(shelf_path(s, n, shelf_suffixes[i], path));
+    return rc != 0 ? rc : disk_unlink(shelf_path(s, n, NOTE_SUFFIX, path));
+}

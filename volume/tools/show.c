@@ -1,0 +1,177 @@
+/* dfs show: superblock, rows and records in words. */
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "needle/fid.h"
+#include "net/ascii.h"
+#include "net/speaker.h"
+#include "net/sys/clock.h"
+#include "volume/engine/raw/row_check.h"
+#include "volume/tools/tools.h"
+#include "volume/tools/visit.h"
+
+struct showing {
+    struct visit visit;
+    bool rows;
+    struct fid fid; /* volume 0 = none is asked for */
+    uint64_t row_number;
+};
+
+static void show_text(const char *label, struct bytes text)
+{
+    if (text.n == 0)
+        return;
+    printf("  %-13s", label);
+    for (size_t i = 0; i < text.n; i++)
+        putchar(ascii_is_control(text.p[i]) ? '?' : text.p[i]);
+    putchar('\n');
+}
+
+static void show_time(const char *label, uint64_t wall_s)
+{
+    if (wall_s != 0)
+        show_text(label, bytes_str(phrase_time(wall_s).text));
+}
+
+static void show_ttl(struct ttl ttl)
+{
+    char text[TTL_TEXT_MAX];
+
+    show_text("time to live", bytes_of(text, ttl_format(ttl, text)));
+}
+
+static void show_superblock(const struct visit *v)
+{
+    const struct volume_info *i = &v->info;
+    char placement[4];
+
+    replica_placement_format(i->placement, placement);
+    printf("Volume %u, %s.dat\n", i->id, v->volume->base);
+    show_text("collection", bytes_str(i->collection));
+    printf("  format       version %u, offsets of %u bytes\n", i->version, v->volume->offset_width);
+    printf("  replication  %s: %s\n", placement, phrase_count(replica_placement_copies(i->placement), "copy", "copies").text);
+    show_ttl(i->ttl);
+    printf("  vacuumed     %s\n", phrase_count(i->compact_revision, "time", "times").text);
+    printf("  length       %" PRIu64 " bytes\n", i->dat_bytes);
+    printf("  files        %" PRIu64 " live; %" PRIu64 " deleted or overwritten, with %s\n", i->live_count, i->delete_count,
+           phrase_bytes(i->deleted_bytes).text);
+    show_time("last write", i->last_append_ns / 1000000000);
+    show_text("remark", bytes_str(i->reason));
+}
+
+static void show_needle(const struct record *r, uint8_t version)
+{
+    const struct needle *n = &r->needle;
+
+    show_text("name", n->name);
+    show_text("type", n->mime);
+    show_text("headers", n->pairs);
+    printf("  data         %u bytes%s%s\n", n->data_bytes, (n->flags & NEEDLE_COMPRESSED) != 0 ? ", compressed" : "",
+           (n->flags & NEEDLE_CHUNK_MANIFEST) != 0 ? ", a list of chunks" : "");
+    printf("  checksum     %08x, %s\n", n->checksum, needle_verify(n, r->data) == 0 ? "right" : "WRONG");
+    show_time("modified", n->last_modified_s);
+    show_time("written", n->append_at_ns / 1000000000);
+    show_ttl(n->ttl);
+    if (needle_expired(version, n, clock_wall_s()))
+        show_text("remark", BYTES_LIT("expired"));
+}
+
+static void show_record(struct visit *v, const struct fid *asked)
+{
+    struct needle_value value;
+    struct record r;
+    char fid[FID_TEXT_MAX];
+
+    fid_format(asked, fid);
+    if (needle_map_get(v->gen->map, asked->key, &value) != 0) {
+        console_complain(&v->console, "there is no file %s: it was never written, or is deleted and vacuumed", fid);
+        return;
+    }
+    struct idx_row row = {asked->key, value.offset, value.size};
+    int rc = visit_read(v, &row, &r);
+    if (rc == 0) {
+        printf("File %s, %s, at byte %" PRIu64 "\n", fid, value.deleted ? "deleted" : "live", needle_offset_bytes(row.offset));
+        if (r.needle.cookie != asked->cookie)
+            printf("  cookie       %08x, NOT the one of this id\n", r.needle.cookie);
+        show_needle(&r, v->info.version);
+    } else {
+        visit_complain_of(v, &row, rc);
+    }
+    free(r.bytes);
+}
+
+static const char *fate_of(const struct visit *v, const struct idx_row *row)
+{
+    struct needle_value now;
+
+    if (needle_map_get(v->gen->map, row->key, &now) != 0)
+        return "not in use";
+    return now.offset.units8 != row->offset.units8 ? "overwritten" : now.deleted ? "deleted" : "live";
+}
+
+static int show_row(void *arg, const struct idx_row *row)
+{
+    struct showing *s = arg;
+    char fid[FID_TEXT_MAX];
+
+    s->row_number++;
+    if (s->fid.volume_id != 0 && row->key != s->fid.key)
+        return 0;
+    visit_fid_of(&s->visit, row, fid);
+    if (idx_row_deletes(row))
+        printf("  row %" PRIu64 ": deletes %s\n", s->row_number, fid);
+    else
+        printf("  row %" PRIu64 ": %s, %u bytes at %" PRIu64 ", %s\n", s->row_number, fid, row->size,
+               needle_offset_bytes(row->offset), fate_of(&s->visit, row));
+    return 0;
+}
+
+static int show_rows(struct showing *s)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    uint64_t bytes;
+    int fd = -1, rc = disk_open(volume_path(s->visit.volume, ".idx", path), O_RDONLY, &fd);
+
+    s->row_number = 0;
+    if (rc == 0)
+        rc = disk_size(fd, &bytes);
+    if (rc == 0)
+        rc = idx_file_each(fd, s->visit.volume->offset_width, 0, bytes, show_row, s);
+    disk_close(&fd);
+    return rc;
+}
+
+static int show_volume(struct visit *v)
+{
+    struct showing *s = CONTAINER_OF(v, struct showing, visit);
+
+    if (s->fid.volume_id != 0)
+        show_record(v, &s->fid);
+    else
+        show_superblock(v);
+    return s->rows ? show_rows(s) : 0;
+}
+
+int show_main(const struct file_tool_options *o, int argc, char **argv)
+{
+    struct showing s = {.visit = {.volumes = o->volumes, .use = show_volume}, .rows = o->rows};
+    char volume[FID_TEXT_MAX];
+
+    if (argc == 0)
+        return console_usage("show", "name a data folder, or a file of a volume");
+    if (console_start(&s.visit.console, "show") != 0)
+        return 1;
+    if (argc == 1)
+        visit_path(&s.visit, argv[0]);
+    for (int i = 1; i < argc; i++) {
+        if (fid_parse_spelled(bytes_str(argv[i]), &s.fid) != 0)
+            return console_usage("show", "only file ids may follow the folder or file");
+        snprintf(volume, sizeof volume, "%u", s.fid.volume_id);
+        s.visit.volumes = volume;
+        visit_path(&s.visit, argv[0]);
+    }
+    return s.visit.console.status;
+}
