@@ -333,17 +333,17 @@ static int clean_or_name(const struct mode_options *o, const char *path, bool pl
 static int each_run(const struct mode_options *o, const char *folder)
 {
     char path[OBJECT_LIST_PATH_MAX];
-    struct dirent **names;
-    int status = 0, n = scandir(folder, &names, is_list, alphasort);
+    struct dirent **lists;
+    int status = 0, n = scandir(folder, &lists, is_list, alphasort);
 
     if (n == -1)
         return mode_complain("cleanup", "cannot read folder '%s'", folder);
     for (int i = 0; i < n; i++) {
-        snprintf(path, sizeof path, "%s/%s", folder, names[i]->d_name);
+        snprintf(path, sizeof path, "%s/%s", folder, lists[i]->d_name);
         status |= clean_or_name(o, path, false);
-        free(names[i]);
+        free(lists[i]);
     }
-    free(names);
+    free(lists);
     list_file_path(o->plain_list, path, sizeof path);
     if (access(path, F_OK) == 0)
         status |= clean_or_name(o, path, true);
