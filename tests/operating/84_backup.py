@@ -21,7 +21,6 @@ from security.tls_kit import Site
 o = arguments(__doc__)
 checks = Checks()
 seed = seed_of('backup')
-NO_UNDO = []
 
 
 def try_backup(s, folder, *options, wrap=()):
@@ -56,7 +55,7 @@ def vacuum(s, volume_id):
 
 def all_is_lost(c):
     rng, folder = random.Random(seed), temp_folder() + '/backup'
-    with Store(o.dfs, masters=3, server_options=NO_UNDO).up() as s:
+    with Store(o.dfs, masters=3).up() as s:
         files = s.put_many(30, rng, most_bytes=20000)
         first, second, *_ = files
         volume_id = volume_of(first)
@@ -94,7 +93,7 @@ def all_is_lost(c):
 
 def a_kill_before_each_rename(c):
     rng, folder = random.Random(seed), temp_folder()
-    with Store(o.dfs, servers=1, server_options=NO_UNDO).up(0) as s:
+    with Store(o.dfs, servers=1).up(0) as s:
         first, *_ = s.put_many(5, rng, '000')
         server, volume_id = s.servers()[0], volume_of(first)
         name = f'{volume_id}.dat'

@@ -85,13 +85,13 @@ static void back_up_volume(struct backup *b, const struct shelf_note *listed)
     b->bytes += m.note.bytes[ARRIVAL_DAT];
 }
 
-/* Only a master of dfs tells a volume that is away from one that was deleted. */
+/* Without replica sets, look-ups do not tell a lost volume from a deleted one. */
 static void judge_unlisted(struct backup *b, struct shelf_note *n)
 {
     int rc = shelf_settle(&b->shelf, n);
 
-    if (!catalog_is_gone(&b->catalog, n->id)) {
-        console_complain(&b->console, "volume %u is not up to date: its servers are away", n->id);
+    if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
+        console_complain(&b->console, "volume %u is not up to date: no server offers it; see `dfs status`", n->id);
     } else if (!b->options->prune || b->console.status != 0) {
         console_say(&b->console, "The store no longer has volume %u. It is kept until a run with -prune goes well.", n->id);
     } else if (rc == 0 && (rc = shelf_remove(&b->shelf, n)) == 0) {
@@ -134,6 +134,8 @@ static void back_up_all(struct backup *b, uint64_t began_s)
 
     if (k->unavailable > 0)
         console_complain(c, "%s no current copy that is up", phrase_count(k->unavailable, "volume has", "volumes have").text);
+    if (k->starting)
+        console_complain(c, "servers are still starting: volumes may be left out");
     if (k->has_shards)
         console_complain(c, "erasure-coded volumes are left out");
     for (size_t i = 0; i < k->count; i++)

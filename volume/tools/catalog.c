@@ -10,18 +10,13 @@
 
 #define TIMEOUT_MS 10000u
 #define ELECTION_TRIES 20
-#define ELECTION_STEP_MS 500u
+#define STEP_MS 500u
 #define LIST_BYTES_MAX (256u << 20)
+#define STARTING_TRIES 40
+#define HEALTH_UNREADABLE 2
 #define FOUND 1
 
 /* ---- the leader ---- */
-
-static int get(struct catalog *k, struct addr at, const char *target, struct sync_answer *a)
-{
-    at.plain = tls_masters_are_plain();
-    int rc = addr_look_up(&at);
-    return rc != 0 ? rc : sync_call(k->http, &(struct sync_request){.addr = &at, .method = HTTP_GET, .target = target}, a);
-}
 
 static struct bytes text_of(const json_t *object, const char *key)
 {
@@ -31,7 +26,7 @@ static struct bytes text_of(const json_t *object, const char *key)
 }
 
 /* NULL when the master does not tell it. */
-static json_t *ask_status(struct catalog *k, struct bytes master)
+static json_t *get(struct catalog *k, struct bytes master, const char *target)
 {
     char said[CALL_REASON_TEXT_MAX];
     json_t *status = NULL;
@@ -39,8 +34,11 @@ static json_t *ask_status(struct catalog *k, struct bytes master)
     struct addr at;
     int rc = addr_parse(master, &at);
 
+    at.plain = tls_masters_are_plain();
     if (rc == 0)
-        rc = get(k, at, "/cluster/status", &a);
+        rc = addr_look_up(&at);
+    if (rc == 0)
+        rc = sync_call(k->http, &(struct sync_request){.addr = &at, .method = HTTP_GET, .target = target}, &a);
     if (rc == 0) {
         status = a.status == 200 ? json_loadb(a.body, a.body_n, 0, NULL) : NULL;
         sync_answer_text(&a, said);
@@ -60,9 +58,9 @@ struct search {
 static int ask_for_leader(struct bytes master, void *arg)
 {
     struct search *s = arg;
-    json_t *first = ask_status(s->catalog, master);
+    json_t *first = get(s->catalog, master, "/cluster/status");
     struct bytes leader = text_of(first, "Leader");
-    json_t *status = addr_parse(leader, &s->catalog->leader) == 0 ? ask_status(s->catalog, leader) : NULL;
+    json_t *status = addr_parse(leader, &s->catalog->leader) == 0 ? get(s->catalog, leader, "/cluster/status") : NULL;
 
     s->answered |= first != NULL;
     if (json_is_true(json_object_get(status, "IsLeader")))
@@ -78,7 +76,7 @@ static json_t *find_leader(struct catalog *k)
     struct search s = {.catalog = k};
 
     for (int i = 0; addr_list_each(bytes_str(k->masters), ask_for_leader, &s) != FOUND && s.answered && i < ELECTION_TRIES; i++)
-        clock_sleep_ms(ELECTION_STEP_MS);
+        clock_sleep_ms(STEP_MS);
     return s.status;
 }
 
@@ -161,6 +159,29 @@ static int list_volumes(struct catalog *k)
     return rc;
 }
 
+/* A leader denies a volume only when its servers have told it all that they have. */
+static bool has_heard_all(struct catalog *k)
+{
+    for (int i = 0; i < STARTING_TRIES; i++) {
+        int rc = catalog_look_up(k, UINT32_MAX);
+
+        if (!dfs_err_retryable(rc))
+            return true;
+        clock_sleep_ms(STEP_MS);
+    }
+    return false;
+}
+
+static bool tells_of_loss(struct catalog *k)
+{
+    char leader[ADDR_TEXT_MAX];
+    json_t *health = get(k, bytes_of(leader, addr_format(&k->leader, leader)), "/cluster/health");
+    bool loss = json_integer_value(json_object_get(health, "Status")) == HEALTH_UNREADABLE;
+
+    json_decref(health);
+    return loss;
+}
+
 int catalog_open(struct catalog *k, const char *masters)
 {
     *k = (struct catalog){.masters = masters};
@@ -177,7 +198,8 @@ int catalog_open(struct catalog *k, const char *masters)
     k->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
     k->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
     json_decref(status);
-    (void)catalog_is_gone(k, UINT32_MAX); /* is answered when a new leader has heard its servers */
+    k->starting = !has_heard_all(k);
+    k->has_loss = tells_of_loss(k);
     return list_volumes(k);
 }
 
@@ -203,6 +225,7 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
     if (rc != 0)
         return rc;
     const MasterPb__LookupVolumeResponse *m = (const void *)answer;
+    bool gone = m->n_volume_id_locations > 0 && strstr(m->volume_id_locations[0]->error, "not found") != NULL;
     *count = 0;
     for (size_t i = 0; m->n_volume_id_locations > 0 && i < m->volume_id_locations[0]->n_locations && i < CATALOG_COPIES_MAX; i++) {
         const MasterPb__Location *at = m->volume_id_locations[0]->locations[i];
@@ -214,18 +237,13 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
         ++*count;
     }
     protobuf_c_message_free_unpacked(answer, NULL);
-    return *count > 0 ? 0 : DFS_EUNAVAILABLE;
+    return *count > 0 ? 0 : gone ? DFS_ENOTFOUND : DFS_EUNAVAILABLE;
 }
 
-bool catalog_is_gone(struct catalog *k, uint32_t volume_id)
+int catalog_look_up(struct catalog *k, uint32_t volume_id)
 {
-    struct sync_answer a;
-    char target[64];
+    struct addr copies[CATALOG_COPIES_MAX];
+    size_t count;
 
-    snprintf(target, sizeof target, "/dir/lookup?volumeId=%u", volume_id);
-    if (get(k, k->leader, target, &a) != 0)
-        return false;
-    bool gone = a.status == 404;
-    sync_answer_release(&a);
-    return gone;
+    return catalog_locate(k, volume_id, copies, &count);
 }

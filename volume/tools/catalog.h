@@ -20,15 +20,17 @@ struct catalog {
     size_t count;
     uint64_t servers;
     uint64_t unavailable; /* volumes of which no current copy is up */
+    bool starting;        /* the list may lack volumes that are not reported yet */
+    bool has_loss;        /* `dfs status` says that something cannot be read */
     bool has_shards;
 };
 
 /* `masters` is borrowed.  catalog_close() follows in any case. */
 int catalog_open(struct catalog *k, const char *masters);
 void catalog_close(struct catalog *k);
-/* The servers with a current copy, as of now; at least one. */
+/* The servers with a current copy, as of now; at least one.  DFS_EUNAVAILABLE: they are away; DFS_ENOTFOUND: no such volume. */
 int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_COPIES_MAX], size_t *count);
-/* Whether the leader knows that there is no such volume: its server is not just away. */
-bool catalog_is_gone(struct catalog *k, uint32_t volume_id);
+/* The code of that alone. */
+int catalog_look_up(struct catalog *k, uint32_t volume_id);
 
 #endif

@@ -93,6 +93,8 @@ static void restore_all(struct restore *r)
     for (size_t i = 0; i < s->count; i++)
         if (volume_choice_has(r->options->volumes, s->notes[i].id))
             restore_volume(r, &s->notes[i]);
+    if (c->total_bytes == 0)
+        console_complain(c, "the backup has no volume that was asked for");
     if (s->count < s->label.volumes)
         console_complain(c, "%s gone from the backup", phrase_count(s->label.volumes - s->count, "volume is", "volumes are").text);
     console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,

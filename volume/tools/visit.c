@@ -12,6 +12,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
 #include "volume/tools/choice.h"
@@ -77,6 +78,12 @@ static int look_at_name(const char *name, void *arg)
     return 0;
 }
 
+static int close_volume(struct volume *volume, void *arg)
+{
+    (void)arg;
+    return volume_close(volume);
+}
+
 static void visit_volume(struct visit *v, struct store *s, uint32_t id)
 {
     v->volume = store_get(s, id);
@@ -88,9 +95,10 @@ static void visit_volume(struct visit *v, struct store *s, uint32_t id)
     if (v->gen == NULL)
         console_complain(&v->console, "volume %u cannot be opened: %s", id, v->info.reason);
     volume_gen_unref(v->gen);
+    int closed = volume_on_writer(v->volume, close_volume, NULL);
+    (void)epoch_reclaim(v->volume->shared->epoch); /* one map at a time is in memory */
     volume_unref(v->volume);
-    int closed = store_unmount(s, id);
-    if (rc == 0 && v->mends && v->gen != NULL)
+    if (rc == 0 && v->mends)
         rc = closed;
     if (rc != 0)
         console_complain(&v->console, "volume %u: %s", id, dfs_err_text(rc));
