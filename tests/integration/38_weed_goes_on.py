@@ -11,6 +11,8 @@ from kit import metric, seed_of, volumes_of
 from rig import PATIENCE_S, Checks, Process, Server, arguments, free_port, get, temp_folder, wait_for, weed_binary
 from peer_grpc import VOLUME, Peer, message
 
+from copies.store import Store
+
 o = arguments(__doc__)
 c = Checks()
 rng = random.Random(seed_of('38_weed_goes_on'))
@@ -77,4 +79,16 @@ volume.channel.close()
 s3.end()
 filer.end()
 c.equal('dfs ends with', s.end(), 0)
+
+# The gateway writes to every replica by itself if it is told of them.
+with Store(o.dfs, master_options=['-defaultReplication=001']).up() as store:
+    filer = weed('filer', f'-master={store.nodes[0].full}', f'-defaultStoreDir={temp_folder()}')
+    s3 = weed('s3', f'-filer={filer.full}', '-port.iceberg=0', '-port.lance=0')
+    url, data = f'http://{s3.addr}/two/a', rng.randbytes(9 << 20)
+    get(f'http://{s3.addr}/two', PATIENCE_S, 'PUT')
+    wait_for('an object in a replica set', lambda: get(url, PATIENCE_S, 'PUT', data, {'Content-Type': 'image/png'})[0] == 200)
+    c.ok('it is read back', get(url)[2] == data)
+    s3.kill()
+    filer.kill()
+    c.equal('its copies are equal', {(x['Loose'], len(store.differences(i))) for i, x in store.calm().sets().items()}, {(False, 0)})
 c.done()
