@@ -11,7 +11,7 @@
 #include "bench/tools/tool.h"
 #include "conf/option.h"
 #include "master/master_server.h"
-#include "volume/tools/tools.h"
+#include "volume/engine/tools/tools.h"
 #include "volume/volume_server.h"
 
 #define SETTINGS_STACK_BYTES 65536u /* to be wiped after options were read: a key may be among them */

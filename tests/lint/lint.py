@@ -47,6 +47,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store_copy',
     'store_raw',
     'store_rows',
+    'tools/tools',
     'mistakes',
 )}
 # Plain values, which those three include.
@@ -67,7 +68,7 @@ FOLDER_MAY_INCLUDE = {
     'net/client': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h', 'net/http'},
     **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
-    'volume/tools': ENGINE | {'volume/grpc/calls.h'},
+    'volume/engine/tools': ENGINE,
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
     'master': {'master/api', 'master/group', 'master/health', 'master/page/page.h', 'master/repair', 'master/sets', 'master/topology',
                'master/vacuum'},

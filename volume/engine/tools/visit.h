@@ -1,11 +1,11 @@
 /* Volumes that no server has open, one after the other.  The engine opens them, so a tool sees what a server would serve.
  * Main thread. */
-#ifndef DFS_VOLUME_TOOLS_VISIT_H
-#define DFS_VOLUME_TOOLS_VISIT_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_VISIT_H
+#define DFS_VOLUME_ENGINE_TOOLS_VISIT_H
 
 #include "needle/fid.h"
+#include "volume/engine/tools/console.h"
 #include "volume/engine/volume.h"
-#include "volume/tools/console.h"
 
 struct visit {
     /* in */

@@ -1,8 +1,8 @@
 /* The commands that work on the files of volumes: backup and restore; check, fix, export and show.  Used by conf only.
  *
  * Each blocks on the main thread, says what failed on standard error, and returns the exit status.  Any of them may be killed. */
-#ifndef DFS_VOLUME_TOOLS_TOOLS_H
-#define DFS_VOLUME_TOOLS_TOOLS_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_TOOLS_H
+#define DFS_VOLUME_ENGINE_TOOLS_TOOLS_H
 
 #include <stdbool.h>
 #include <stdint.h>

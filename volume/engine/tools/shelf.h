@@ -6,15 +6,15 @@
  *   B.next-dat, ...      files that are to take their place; they count from the moment that the note says "Swapping"
  *
  * Label and notes are JSON, and are replaced whole.  All calls block. */
-#ifndef DFS_VOLUME_TOOLS_SHELF_H
-#define DFS_VOLUME_TOOLS_SHELF_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_SHELF_H
+#define DFS_VOLUME_ENGINE_TOOLS_SHELF_H
 
 #include <limits.h>
 
 #include "net/addr.h"
 #include "net/uuid.h"
 #include "volume/engine/store_raw.h"
-#include "volume/tools/console.h"
+#include "volume/engine/tools/console.h"
 
 #define SHELF_LABEL_NAME "dfs.backup"
 

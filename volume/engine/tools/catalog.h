@@ -1,10 +1,10 @@
 /* What a backup asks the masters: which cluster this is, which volumes it has, and where.  Main thread; all calls block. */
-#ifndef DFS_VOLUME_TOOLS_CATALOG_H
-#define DFS_VOLUME_TOOLS_CATALOG_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_CATALOG_H
+#define DFS_VOLUME_ENGINE_TOOLS_CATALOG_H
 
 #include "net/client/sync_client.h"
 #include "net/grpc/grpc_caller.h"
-#include "volume/tools/shelf.h"
+#include "volume/engine/tools/shelf.h"
 
 #define CATALOG_COPIES_MAX 16u
 

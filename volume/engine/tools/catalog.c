@@ -1,4 +1,4 @@
-#include "volume/tools/catalog.h"
+#include "volume/engine/tools/catalog.h"
 
 #include <jansson.h>
 #include <stdlib.h>

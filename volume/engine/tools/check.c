@@ -3,8 +3,8 @@
 #include "needle/err.h"
 #include "net/speaker.h"
 #include "volume/engine/open/dat_scan.h"
-#include "volume/tools/tools.h"
-#include "volume/tools/visit.h"
+#include "volume/engine/tools/tools.h"
+#include "volume/engine/tools/visit.h"
 
 struct checking {
     struct visit visit;

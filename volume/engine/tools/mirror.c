@@ -1,17 +1,16 @@
-#include "volume/tools/mirror.h"
+#include "volume/engine/tools/mirror.h"
 
 #include <fcntl.h>
-#include <inttypes.h>
-#include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/pb/volume.pb-c.h"
 #include "net/sys/disk.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/raw/row_check.h"
 #include "volume/engine/volume_vif.h"
-#include "volume/grpc/calls.h"
 
+#define SERVICE "/volume_server_pb.VolumeServer/"
 #define COMPARED_BYTES 256u /* at the end of a file: they hold the time of the last record, to the nanosecond */
 #define MARKS_AT_ONCE 4096u
 #define COPIED_AT_ONCE 65536u
@@ -49,7 +48,7 @@ static int ask_status(struct update *u)
 {
     VolumeServerPb__ReadVolumeFileStatusRequest q = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_REQUEST__INIT;
     struct grpc_ask ask = {.to = u->server, .path = SERVICE "ReadVolumeFileStatus", .request = &q.base,
-                           .response_type = RESPONSE(read_volume_file_status)};
+                           .response_type = &volume_server_pb__read_volume_file_status_response__descriptor};
     ProtobufCMessage *answer;
 
     q.volume_id = u->next.id;
@@ -80,7 +79,8 @@ struct range {
 
 static int take_piece(void *arg, const ProtobufCMessage *message)
 {
-    struct bytes piece = bytes_in(((const VolumeServerPb__CopyFileResponse *)message)->file_content);
+    const VolumeServerPb__CopyFileResponse *m = (const void *)message;
+    struct bytes piece = bytes_of(m->file_content.data, m->file_content.len);
     struct range *r = arg;
     int rc = 0;
 
@@ -101,7 +101,8 @@ static int fetch(struct range r)
 {
     struct update *u = r.update;
     VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
-    struct grpc_ask ask = {.to = u->server, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
+    struct grpc_ask ask = {.to = u->server, .path = SERVICE "CopyFile", .request = &q.base,
+                           .response_type = &volume_server_pb__copy_file_response__descriptor};
     bool is_vif = r.suffix == shelf_suffixes[ARRIVAL_VIF]; /* of any length, or missing */
 
     q.volume_id = u->next.id;

@@ -1,9 +1,9 @@
-#include "volume/tools/choice.h"
+#include "volume/engine/tools/choice.h"
 
 #include "needle/err.h"
 #include "needle/fid.h"
 #include "net/addr.h"
-#include "volume/tools/tools.h"
+#include "volume/engine/tools/tools.h"
 
 static int range_has(struct bytes range, void *arg)
 {

@@ -1,4 +1,4 @@
-#include "volume/tools/console.h"
+#include "volume/engine/tools/console.h"
 
 #include <stdarg.h>
 

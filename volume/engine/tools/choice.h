@@ -1,6 +1,6 @@
 /* The option -volumes: "3,7-12".  Pure. */
-#ifndef DFS_VOLUME_TOOLS_CHOICE_H
-#define DFS_VOLUME_TOOLS_CHOICE_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_CHOICE_H
+#define DFS_VOLUME_ENGINE_TOOLS_CHOICE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,8 +9,8 @@
 #include "net/ascii.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
-#include "volume/tools/tools.h"
-#include "volume/tools/visit.h"
+#include "volume/engine/tools/tools.h"
+#include "volume/engine/tools/visit.h"
 
 #define TAR_BLOCK 512u
 #define TAR_NUMBER_MAX 077777777777ull

@@ -3,11 +3,11 @@
  * While that copy has only grown, its new bytes are appended.  After a vacuum, or from another copy, the files are built anew
  * beside the old ones: of the records that are here already, and of ranges from the server for the rest.  What was written is read
  * back from the disk and verified before it counts. */
-#ifndef DFS_VOLUME_TOOLS_MIRROR_H
-#define DFS_VOLUME_TOOLS_MIRROR_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
+#define DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
 
 #include "net/grpc/grpc_caller.h"
-#include "volume/tools/shelf.h"
+#include "volume/engine/tools/shelf.h"
 
 struct mirror {
     /* in */

@@ -1,4 +1,4 @@
-#include "volume/tools/visit.h"
+#include "volume/engine/tools/visit.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,8 +15,8 @@
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
-#include "volume/tools/choice.h"
-#include "volume/tools/shelf.h"
+#include "volume/engine/tools/choice.h"
+#include "volume/engine/tools/shelf.h"
 
 struct place {
     struct visit *visit;

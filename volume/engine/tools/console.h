@@ -1,6 +1,6 @@
 /* What a tool tells its user: lines, and on a terminal a bar below them.  Main thread. */
-#ifndef DFS_VOLUME_TOOLS_CONSOLE_H
-#define DFS_VOLUME_TOOLS_CONSOLE_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
+#define DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
 
 #include "net/progress.h"
 

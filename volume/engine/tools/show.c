@@ -10,8 +10,8 @@
 #include "net/speaker.h"
 #include "net/sys/clock.h"
 #include "volume/engine/raw/row_check.h"
-#include "volume/tools/tools.h"
-#include "volume/tools/visit.h"
+#include "volume/engine/tools/tools.h"
+#include "volume/engine/tools/visit.h"
 
 struct showing {
     struct visit visit;

@@ -5,9 +5,9 @@
 #include "needle/err.h"
 #include "net/speaker.h"
 #include "net/sys/clock.h"
-#include "volume/tools/catalog.h"
-#include "volume/tools/mirror.h"
-#include "volume/tools/tools.h"
+#include "volume/engine/tools/catalog.h"
+#include "volume/engine/tools/mirror.h"
+#include "volume/engine/tools/tools.h"
 
 #define TRIES 3 /* a vacuum or a move may come in between */
 #define RETRY_MS 500u

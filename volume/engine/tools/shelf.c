@@ -1,4 +1,4 @@
-#include "volume/tools/shelf.h"
+#include "volume/engine/tools/shelf.h"
 
 #include <errno.h>
 #include <fcntl.h>

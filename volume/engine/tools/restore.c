@@ -7,9 +7,9 @@
 #include "net/speaker.h"
 #include "net/sys/disk.h"
 #include "volume/engine/store.h"
-#include "volume/tools/choice.h"
-#include "volume/tools/shelf.h"
-#include "volume/tools/tools.h"
+#include "volume/engine/tools/choice.h"
+#include "volume/engine/tools/shelf.h"
+#include "volume/engine/tools/tools.h"
 
 #define SLOTS 1000000u /* only room counts */
 
