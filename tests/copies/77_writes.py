@@ -70,6 +70,8 @@ def late_calls_change_nothing(c):
         c.equal('a write that its delete has overtaken', tried(never, f'ts_ns={early_ns}'), ['stale'] * 2)
         c.equal('the undo of an earlier delete', tried(gone, f'{soon}&undo_ns={early_ns}&undo_delete=true'), ['stale'] * 2)
         c.equal('all is as it was', [[v.read(f) for f in (fid, gone, never)] for v in (a, b)], [[b'stands', 404, 404]] * 2)
+        s.wait('the write of a client that goes to each copy itself', lambda: replicate(a, fid, '') == 201)
+        c.equal('has reached both', b.read(fid), b'late')
 
 
 def a_batch_goes_to_each_server(c):

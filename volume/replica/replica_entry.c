@@ -62,8 +62,17 @@ static void on_heard(struct set_wait *wait, int rc)
     http_req_drop(r);
 }
 
-int replica_enter(struct http_req *r, uint32_t volume_id, const struct replica_terms *t, void (*go_on)(struct http_req *r))
+static bool is_full_member(struct http_req *r, uint32_t volume_id)
 {
+    struct set_view set;
+
+    sets_view(vs_of(r)->sets, volume_id, &set);
+    return set.role == SET_FULL;
+}
+
+int replica_enter(struct http_req *r, uint32_t volume_id, struct replica_terms *t, void (*go_on)(struct http_req *r))
+{
+    t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_full_member(r, volume_id);
     int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
     struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;
 

@@ -13,7 +13,10 @@
 bool replica_is_alone(struct volume_server *s, uint32_t volume_id);
 
 /* A replica write is let in when this server is a member of the very generation that it names.  0: it is.  DFS_EAGAIN: the server
- * has yet to hear of that generation; go_on() is called if the write is let in then.  Else, also later, the request is refused. */
-int replica_enter(struct http_req *r, uint32_t volume_id, const struct replica_terms *t, void (*go_on)(struct http_req *r));
+ * has yet to hear of that generation; go_on() is called if the write is let in then.  Else, also later, the request is refused.
+ *
+ * One that names neither a generation nor a time comes from a client that sends its bytes to each copy itself, as SeaweedFS's
+ * gateways can.  It knows of no member that fills, so a full member takes it as relayed. */
+int replica_enter(struct http_req *r, uint32_t volume_id, struct replica_terms *t, void (*go_on)(struct http_req *r));
 
 #endif
