@@ -55,7 +55,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev zlib1g-dev libgd-dev libssl-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
-	chromium e2fsprogs iproute2 nftables openssl prometheus
+	chromium e2fsprogs iproute2 nftables openssl
 DEPS_TEST += dpkg-dev systemd procps xfsprogs zsh
 DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd qemu-system-x86
 DEPS_BENCH := wrk nginx-light strace fio
@@ -154,6 +154,12 @@ deps: ## install what building and testing needs (Debian 12; root or sudo)
 	$(INSTALL_MISSING)
 	@$(HAVE_RAFT) || $(SUDO) sh conf/install-raft.sh
 
+# Unpacked and not installed: the package would start a server on this machine.
+build/prometheus/usr/bin/prometheus:
+	@mkdir -p build/prometheus && cd build/prometheus && \
+		{ apt-get -qq download prometheus || { $(SUDO) apt-get -qq update && apt-get -qq download prometheus; }; } && \
+		dpkg -x prometheus_*.deb . && rm prometheus_*.deb
+
 deps-bench: deps ## what the benchmarks need beside it: a load generator, nginx as a yardstick, fio
 	@missing=""; for p in $(DEPS_BENCH) $(DEPS_MD); do command -v $${p%-light} >/dev/null || test -x /usr/sbin/$${p%-light} || \
 		missing="$$missing $$p"; done; \
@@ -171,7 +177,7 @@ demo: deps ## a store on this machine, a file put and fetched, the benchmark
 unit: $(UNIT_BIN) ## the unit tests (a minute or two)
 	@python3 tests/run.py --build $(B) --only unit/
 
-test: deps ## the whole suite; ends with `N passed, N failed, N skipped`
+test: deps build/prometheus/usr/bin/prometheus ## the whole suite; ends with `N passed, N failed, N skipped`
 	@$(MAKE) --no-print-directory test-here DEVELOPER=1
 
 test-here:

@@ -217,7 +217,7 @@ def client_p99_ms(s, server, seconds=4):
 
 
 def rolling_rows():
-    said = subprocess.run([sys.executable, os.path.join(ROOT, 'tests/copies/70_rolling.py'), '--dfs', DFS], capture_output=True, text=True).stdout
+    said = subprocess.run([sys.executable, f'{ROOT}/tests/copies/70_rolling.py', '--dfs', DFS], capture_output=True, text=True).stdout
     failed, of, again = re.search(r'(\d+) of (\d+) requests fail after one retry; (\d+) needed it', said).groups()
     yield Row('rolling restart of everything: requests that fail after one retry', 0, int(failed), digits=0,
               detail=f'of {int(of):,}; {again} needed the retry')

@@ -294,7 +294,7 @@ def prometheus_answers(c):
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
             'scrape_configs': [{'job_name': 'dfs', 'scheme': 'https', 'tls_config': {'ca_file': 'certs/ca.crt'},
                                 'static_configs': [{'targets': [n.master for n in s.everybody()]}]}]}))
-        stack.callback(Process(['prometheus', f'--web.listen-address={at}', '--config.file=prometheus.yml', '--storage.tsdb.path=tsdb'],
+        stack.callback(Process([PROMETHEUS, f'--web.listen-address={at}', '--config.file=prometheus.yml', '--storage.tsdb.path=tsdb'],
                                site.folder, 'prometheus').kill)
 
         def api(path):
@@ -321,6 +321,7 @@ def prometheus_answers(c):
 
 
 checks = Checks()
+PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpacks it
 CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_copy_is_missing, an_old_copy_returns,
          masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
