@@ -16,7 +16,7 @@ import urllib.parse
 
 import beside  # noqa: F401
 from kit import ask, metric, preload, raw, run, small_disk
-from rig import Checks, Process, arguments, free_port, temp_folder
+from rig import ROOT, Checks, Process, arguments, free_port, temp_folder
 
 from cluster.nodes import Cluster, json_of, side_by_side
 from copies import dat
