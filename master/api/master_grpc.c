@@ -55,7 +55,7 @@ static void free_assign(struct grpc_assign *g)
 static void answer_assign(struct grpc_assign *g, int rc)
 {
     MasterPb__AssignResponse resp = MASTER_PB__ASSIGN_RESPONSE__INIT;
-    MasterPb__Location location;
+    MasterPb__Location storage[LOCATIONS_MAX], *list[LOCATIONS_MAX];
     char fid[FID_TEXT_MAX], token[JWT_TEXT_MAX];
 
     if (rc != 0) {
@@ -73,9 +73,17 @@ static void answer_assign(struct grpc_assign *g, int rc)
     if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(fid), .count = g->assign.count}, token) != 0)
         resp.auth = token;
     resp.count = g->assign.count;
-    /* No `replicas`: SeaweedFS's S3 gateway would write to each by itself, which a strict set refuses. */
-    describe(&location, g->assign.volume->replicas[g->assign.at].node);
-    resp.location = &location;
+    resp.n_replicas = describe_all(storage, list, g->assign.volume);
+    if (g->assign.at < resp.n_replicas) {
+        MasterPb__Location *first = list[0];
+
+        list[0] = list[g->assign.at];
+        list[g->assign.at] = first;
+    }
+    resp.location = list[0];
+    resp.replicas = list + 1;
+    /* SeaweedFS's gateways, which tell the size, would write to each replica, and each passes that on to all the others. */
+    resp.n_replicas = g->assign.expected_bytes != 0 ? 0 : resp.n_replicas - 1;
     if (g->streamed)
         grpc_call_send(g->call, &resp.base);
     else

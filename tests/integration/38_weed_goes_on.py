@@ -36,6 +36,7 @@ c.equal('a bucket', get(f'http://{s3.addr}/bucket', PATIENCE_S, 'PUT')[0], 200)
 
 volume = Peer(f'127.0.0.1:{s.vgrpc}')
 stored, wrong, stop = {}, [], threading.Event()
+sealed, sealed_before = [], {}  # for each writer, how many were when its request began
 WRITERS, FILES, SEALED, REFUSED, LONGEST_S = 4, 80, 40, 5, 60
 
 
@@ -50,6 +51,7 @@ def write(number, where):
         if stop.is_set():
             return
         data, url = r.randbytes(r.choice([100, 20000, 5 << 20])), f'http://{where}/{number}-{i}'
+        sealed_before[number] = len(sealed)
         status, _, text = get(url, 120, 'PUT', data, {'Content-Type': 'application/octet-stream'})
         if status not in (200, 201):
             wrong.append((url, status, text[:300]))
@@ -59,10 +61,10 @@ def write(number, where):
 threads = [threading.Thread(target=write, args=(i, f'{filer.addr}/dir' if i % 2 else f'{s3.addr}/bucket')) for i in range(WRITERS)]
 for t in threads:
     t.start()
-sealed, end = [], time.monotonic() + LONGEST_S
+end = time.monotonic() + LONGEST_S
 while time.monotonic() < end and (refused() < REFUSED or len(stored) < FILES):
     mine = [i for i, v in volumes_of(s.volume).items() if not v['ReadOnly'] and v['FileCount'] > 0]
-    if mine and len(sealed) < SEALED:
+    if mine and len(sealed) < min(SEALED, min(sealed_before.values(), default=0) + 2):  # SeaweedFS tries three volumes
         sealed.append(rng.choice(mine))
         volume.unary(VOLUME + 'VolumeMarkReadonly', message({1: sealed[-1]}))
     time.sleep(0.2)
@@ -91,4 +93,5 @@ with Store(o.dfs, master_options=['-defaultReplication=001']).up() as store:
     s3.kill()
     filer.kill()
     c.equal('its copies are equal', {(x['Loose'], len(store.differences(i))) for i, x in store.calm().sets().items()}, {(False, 0)})
+    c.equal('and were written once', {x['DeleteCount'] for v in store.servers() for x in volumes_of(v.volume).values()}, {0})
 c.done()
