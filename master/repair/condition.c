@@ -12,7 +12,8 @@ bool copy_is_lost(const struct surveyed_copy *c)
 
 bool copy_serves(const struct surveyed_copy *c)
 {
-    return c->role == ROLE_FULL && c->node != NULL && c->replica != NULL && (c->heard || c->foreign) && !copy_is_lost(c);
+    return c->role == ROLE_FULL && c->node != NULL && c->replica != NULL && (c->heard || c->foreign) && !copy_is_lost(c) &&
+           !c->restored;
 }
 
 bool copy_fills(const struct surveyed_copy *c)
@@ -112,6 +113,7 @@ const char *condition_why_keep(const struct condition *v, const struct surveyed_
 {
     /* The members of other sets have every write that was acknowledged. */
     bool larger = v->foreign && c->replica != NULL, sounder = true;
+    bool later = c->role == ROLE_OUTSIDE && !v->loose && !copy_is_lost(c);
 
     if (c->foreign)
         return "its server is one of SeaweedFS, or of an older dfs";
@@ -122,9 +124,12 @@ const char *condition_why_keep(const struct condition *v, const struct surveyed_
     SURVEY_EACH(other, &v->survey) {
         if (other == c || !copy_serves(other))
             continue;
+        later &= c->report->agreed_ns > other->report->agreed_ns;
         sounder &= c->report->corrupt < other->report->corrupt;
         larger = larger && c->replica->file_count > other->replica->file_count;
     }
+    if (later)
+        return "it was compared later than the others, which may come from a backup";
     if (sounder)
         return "it may have records that are corrupt in the others";
     return larger ? "it has more files than the others" : NULL;

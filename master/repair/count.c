@@ -78,6 +78,25 @@ static void count_corrupt(struct repair *r, const struct condition *v, const str
     sayf(&s, "Volume %u has %u of them on %s%s.", v->survey.set.volume_id, c->report->corrupt, c->url, text);
 }
 
+/* Of full members that are there and do not count.  Each may have files that the others lack, so an operator chooses. */
+static bool say_choice(const struct condition *v, const struct speaker *s)
+{
+    const struct surveyed_copy *best = NULL;
+    uint32_t id = v->survey.set.volume_id;
+
+    SURVEY_EACH(c, &v->survey)
+        if (c->role == ROLE_FULL && c->replica != NULL && (c->restored || copy_is_lost(c)) &&
+            (best == NULL || c->replica->size_bytes > best->replica->size_bytes))
+            best = c;
+    if (best == NULL)
+        return false;
+    sayf(s, "Volume %u on %s is %s, or go on with what this copy has: dfs volume accept %u %s", id, best->url,
+         best->restored ? "older than it was, as a backup would be. Start the servers of its other copies"
+                        : "broken, and no sound copy is up. Mend the disks and restart the servers",
+         id, best->url);
+    return true;
+}
+
 static void say_unavailable(struct repair *r, const struct condition *v)
 {
     struct speaker s = planner_speaker(r, &r->round.census.unavailable);
@@ -85,6 +104,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     uint32_t id = v->survey.set.volume_id;
     const char *fate = "which does not serve it";
 
+    if (say_choice(v, &s))
+        return;
     SURVEY_EACH(c, &v->survey) {
         if (c->role == ROLE_FULL)
             last = c;

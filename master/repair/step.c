@@ -99,6 +99,8 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     /* Heartbeat and report come by two streams, and only both tell whether the keeper takes in an operator's copy. */
     if (c->role == ROLE_OUTSIDE && !c->foreign && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
         return TRAIT(CHANGING);
+    if (c->role == ROLE_OUTSIDE && !s->volume->loose && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
+        return TRAIT(CHANGING); /* its agreed cut may not be told yet */
     if (keeper_retire(s->repair->master->keeper, s->id, c->place) == 0 && s->concern->retired_place != c->place) {
         s->concern->retired_place = c->place;
         planner_note(s->repair, (struct event){EVENT_SET_ASIDE, c->url, s->id, 1, why});

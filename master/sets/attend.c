@@ -6,6 +6,7 @@
 #include "master/master.h"
 #include "master/sets/changes.h"
 #include "master/sets/news.h"
+#include "master/sets/past.h"
 #include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
@@ -107,8 +108,10 @@ static void forget_stream(struct attendant *a)
     a->beat = a->answered = 0;
     a->greeted = a->listed = a->briefed = a->overflowed = false;
     news_clear(a);
-    while (!LIST_EMPTY(&a->notes))
+    while (!LIST_EMPTY(&a->notes)) {
+        past_note(LIST_FIRST(&a->notes));
         ledger_forget_copy(LIST_FIRST(&a->notes));
+    }
     for (uint32_t i = 0; i < a->place_count; i++)
         ledger_place(a->keeper, a->places[i])->broken_ms = a->beat_ms;
     ledger_check_server(a);
@@ -223,6 +226,8 @@ static void take_report(struct attendant *a, const DfsPb__CopyReport *r)
         a->overflowed = true;
     else if (!a->keeper->rules && r->state == DFS_PB__COPY_STATE__COPY_DELETED)
         ledger_forget_copy(ledger_copy(a, r->volume_id));
+    else
+        past_note(ledger_copy(a, r->volume_id));
     news_of_set(a, r->volume_id);
 }
 

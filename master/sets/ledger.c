@@ -320,8 +320,12 @@ void ledger_index(struct keeper *k, const struct agreed_set *before, const struc
 void ledger_clear(struct keeper *k)
 {
     CHECK(k->copy_count == 0);
-    while (k->place_count > 0)
-        id_list_release(&k->place_notes[--k->place_count].volumes);
+    while (k->place_count > 0) {
+        struct place_note *p = &k->place_notes[--k->place_count];
+
+        id_list_release(&p->volumes);
+        id_table_release(&p->pasts);
+    }
     id_table_release(&k->volumes);
     id_list_release(&k->touched);
     id_list_release(&k->put_off);

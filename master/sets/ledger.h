@@ -78,6 +78,7 @@ enum place_state {
 struct place_note {
     struct attendant *owner; /* NULL: its server is down */
     struct id_list volumes;  /* whose sets name it */
+    struct id_table pasts;   /* past.c */
     uint64_t promised_ms;    /* no OUT before */
     uint64_t broken_ms;      /* of the last beat of a stream that has ended */
     uint64_t away_ms;

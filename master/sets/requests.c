@@ -1,6 +1,7 @@
 /* What others ask of the keeper: see keeper.h. */
 #include "master/sets/changes.h"
 #include "master/sets/keeper.h"
+#include "master/sets/past.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -88,7 +89,11 @@ int keeper_give_up(struct keeper *k, uint32_t volume_id, uint32_t place)
 
 int keeper_accept(struct keeper *k, uint32_t volume_id, uint32_t place)
 {
-    return ask(k, volume_id, place, rules_accept);
+    int rc = ask(k, volume_id, place, rules_accept);
+
+    if (rc == 0)
+        past_forget(k, volume_id, place);
+    return rc;
 }
 
 int keeper_write_off(struct keeper *k, uint32_t volume_id)

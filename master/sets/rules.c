@@ -42,7 +42,7 @@ static bool holds(const struct surveyed_copy *c)
 
 static bool stays(const struct survey *s, const struct surveyed_copy *c)
 {
-    return c->role == ROLE_FULL && holds(c) && !has_resigned(s, c);
+    return c->role == ROLE_FULL && holds(c) && !has_resigned(s, c) && !c->restored;
 }
 
 static uint32_t count_staying(const struct survey *s)
@@ -396,8 +396,10 @@ static void judge_deserted(const struct survey *s, struct verdict *v)
     uint32_t full = agreed_set_count(&s->set, ROLE_FULL), deleted = 0, resigned = 0;
 
     SURVEY_EACH(c, s) {
-        bool waits = c->role == ROLE_FULL && c->heard && says(s, c, STATE(RESIGNED));
+        bool waits = c->role == ROLE_FULL && c->heard && says(s, c, STATE(RESIGNED)) && !c->restored;
 
+        if (c->restored && full == 1) /* beside another full member it stays unchecked */
+            v->orders[c - s->copies] = ORDER(RESIGN);
         deleted += c->role == ROLE_FULL && is_deleted(c);
         resigned += waits;
         v->changes |= waits && c->retiring;

@@ -2,6 +2,7 @@
 
 #include "master/master.h"
 #include "master/sets/ledger.h"
+#include "master/sets/past.h"
 #include "master/topology/volume_layout.h"
 
 /* The place of the server's copy; 0 = not known. */
@@ -131,6 +132,26 @@ static void disown(struct survey *s)
     }
 }
 
+/* A sister that is here gives a backup what it lacks: a full one by the check, an awaited one by its fill. */
+static void mark_restored(struct keeper *k, struct survey *s)
+{
+    bool full_away = false, other_away = false, other_here = false;
+
+    SURVEY_EACH(c, s) {
+        bool here = c->heard && c->replica != NULL;
+
+        if (c->role == ROLE_OUTSIDE || (c->role == ROLE_FULL && past_went_back(k, s->set.volume_id, c)))
+            continue;
+        if (c->role == ROLE_FULL && here)
+            return;
+        full_away |= c->role == ROLE_FULL;
+        other_away |= c->role == ROLE_AWAITED && !here;
+        other_here |= here;
+    }
+    for (struct surveyed_copy *c = s->copies; c < s->copies + s->count; c++)
+        c->restored = (full_away || (other_away && !other_here)) && c->role == ROLE_FULL && past_went_back(k, s->set.volume_id, c);
+}
+
 bool survey_take(struct keeper *k, uint32_t volume_id, struct survey *out)
 {
     const struct volume_note *note = id_table_find(&k->volumes, volume_id);
@@ -155,5 +176,7 @@ bool survey_take(struct keeper *k, uint32_t volume_id, struct survey *out)
         disown(out);
     }
     out->wanted = agreed_copies(out->replication);
+    if (!(out->set.flags & SET_IS_LOOSE))
+        mark_restored(k, out);
     return found && !(out->set.flags & SET_IS_DELETED);
 }

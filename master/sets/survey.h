@@ -41,6 +41,7 @@ struct surveyed_copy {
     bool elsewhere;                   /* its server has the volume in another folder */
     bool settled;                     /* its server has been up for more than a pulse */
     bool forfeit;                     /* its server is lost or stops, and no lease covers it any more */
+    bool restored;                    /* a full member that is older than it was, while all who may have the rest are away */
 };
 
 struct survey {

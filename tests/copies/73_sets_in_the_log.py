@@ -2,6 +2,7 @@
 """The masters' side of replica sets: who goes out and comes in, leases, look-ups, deleted volumes, and logs that were lost.
 it waits"""
 import json
+import os
 import pathlib
 import shutil
 
@@ -156,6 +157,107 @@ def the_newest_set_counts(c, log):
         c.equal('the delete holds', s.calm() and [a.read(fid), b.read(fid)], [404, 404])
 
 
+def answer(server, fid):
+    status, headers, _ = ask(server.volume, '/' + fid)
+    return 'stale' if status == 200 and 'x-dfs-stale' in map(str.lower, headers) else status
+
+
+def told(s, text):
+    s.wait(f'"{text}" in the status', lambda: text in ' '.join(s.copies().get('Story') or []))
+
+
+def accept(s, fid, server):
+    told(s, f'dfs volume accept {volume_of(fid)} {server.volume}')
+    s.wait('accept', lambda: ask(s[0].master, f'/vol/accept?volumeId={volume_of(fid)}&server={server.volume}&apply=true')[0] == 200)
+    s.wait('a plain answer', lambda: answer(server, fid) == 200)
+
+
+def agreed_file(s):
+    fid = s.put(b'x')
+    last_ns = max(x.time_ns for x in s.volume_nodes[0].content(volume_of(fid)).values())
+    s.wait('a cut behind it', lambda: all(int(v.sets()[volume_of(fid)]['AgreedNs']) >= last_ns for v in s.servers()))
+    return fid
+
+
+def around_a_backup(s, server):
+    """Two files of one volume: the backup has only the first."""
+    old = agreed_file(s)
+    server.end()
+    s.wait('that it is out', lambda: server not in s.full(volume_of(old)))
+    shutil.copytree(server.data, server.data + '.old')
+    server.start()
+    members(s, old, *s.volume_nodes)
+    return old, agreed_file(s.calm())
+
+
+def restore(server):
+    shutil.copytree(server.data + '.old', server.wipe().data, dirs_exist_ok=True)
+    server.start()
+
+
+def a_backup_does_not_count_alone(c, sister, way_out):
+    with store() as s:
+        a, b = s.volume_nodes
+        old, new = around_a_backup(s, b)
+        a.kill()
+        if sister == 'awaited':
+            members(s, old, b)
+        restore(b)
+        told(s, 'as a backup would be')
+        s.wait('a stale answer', lambda: answer(b, old) == 'stale')
+        c.ok('the newer file is not denied', s.holds(lambda: answer(b, new) == 503, 4))
+        if way_out == 'accept':
+            accept(s, old, b)
+        a.start()
+        members(s, old, a, b)
+        c.equal('the sister gives it back', s.calm() and b.read(new), b'x')
+
+
+def a_crash_is_no_backup(c):
+    with store() as s:
+        a, b = s.volume_nodes
+        _, new = around_a_backup(s, b)
+        a.kill()
+        b.kill().start()
+        members(s, new, b)
+        c.ok('it answers alone', s.wait('a plain answer', lambda: answer(b, new) == 200))
+
+
+def the_sister_of_an_unnoticed_backup_is_kept(c):
+    with store() as s:
+        a, b = s.volume_nodes
+        old, _ = around_a_backup(s, b)
+        s[0].kill()
+        a.end()  # which saves its agreed cut
+        restore(b)
+        s[0].start('-repairDelay=1s')
+        third = s.add_server()
+        third.start()
+        members(s, old, b, third)
+        s.calm()
+        a.start()
+        told(s, 'may come from a backup')
+        c.ok('its files stay', volume_of(old) in a.dats())
+
+
+def all_members_are_broken(c):
+    with store() as s:
+        first, second, _ = (s.put(bytes(5000)) for _ in range(3))
+        a, b = s.calm().volume_nodes
+        s[0].kill()
+        for server, size in (a, 7000), (b, 12000):
+            server.end()
+            os.truncate(server.dats()[volume_of(first)], size)
+            server.start()
+        s.wait('that both resign', lambda: all(v.sets().get(volume_of(first), {}).get('Role') == 'outside' for v in (a, b)))
+        s.start().settled()
+        told(s, 'no sound copy is up')
+        s.wait('what they have', lambda: {answer(a, first), answer(b, first), answer(b, second)} == {'stale'})
+        c.ok('the rest is not denied', answer(a, second) != 404)
+        members(s, first, a, b)
+        accept(s, second, b)
+
+
 def a_released_cluster_gets_sets(c):
     fixture = pathlib.Path(__file__).parents[1] / 'fixtures/released/af654dc'
     files = json.loads((fixture / 'copies.json').read_text())
@@ -172,7 +274,9 @@ def a_released_cluster_gets_sets(c):
 
 
 side_by_side(checks, [
+    *((a_backup_does_not_count_alone, sister, way_out) for sister in ('full', 'awaited') for way_out in ('return', 'accept')),
+    a_crash_is_no_backup, the_sister_of_an_unnoticed_backup_is_kept, all_members_are_broken,
     a_stale_copy_is_listed_by_no_master, *((the_newest_set_counts, log) for log in ('lost', 'recovered', 'restored')),
     a_silent_server_is_left, a_folder_keeps_its_place_at_a_new_address, the_only_copy_is_missed_and_may_be_carried,
-    no_lease_without_a_majority, a_deleted_collection_never_returns, a_released_cluster_gets_sets], 10)
+    no_lease_without_a_majority, a_deleted_collection_never_returns, a_released_cluster_gets_sets], 17)
 checks.done()

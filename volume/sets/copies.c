@@ -293,6 +293,7 @@ static void opened(struct copy *c, const struct volume_info *v, const struct cop
     c->checked &= !c->open && v->file_count == 0;
     c->open = true;
     c->opening = facts->opening;
+    c->untold |= c->agreed_ns != facts->agreed_ns;
     c->agreed_ns = facts->agreed_ns;
     c->since_ms = clock_mono_ms();
     if (c->said == STATE(FILLED))

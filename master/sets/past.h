@@ -1,0 +1,15 @@
+/* How far each full member of a strict set has got, as this leader has heard it.  That outlasts the server's stream, so a copy
+ * that returns from a backup is known for one.  Internal to this folder; belongs to the master's loop. */
+#ifndef DFS_MASTER_SETS_PAST_H
+#define DFS_MASTER_SETS_PAST_H
+
+#include "master/sets/ledger.h"
+
+/* With each report, and once more when its stream ends.  Without memory nothing is noted. */
+void past_note(const struct copy_note *c);
+/* Whether the copy has less than it once had on its disk, and has not been compared since. */
+bool past_went_back(struct keeper *k, uint32_t volume_id, const struct surveyed_copy *c);
+/* The copy is taken as it is. */
+void past_forget(struct keeper *k, uint32_t volume_id, uint32_t place);
+
+#endif
