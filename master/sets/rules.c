@@ -570,7 +570,7 @@ int rules_accept(const struct survey *s, uint32_t place, struct verdict *out)
         return DFS_EDENIED;
     begin(s, out);
     SURVEY_EACH(c, s) {
-        if (c == chosen || (stays(s, c) && s->wanted > 1 && is_named(s, c)))
+        if (c == chosen || (c->restored && chosen->restored) || (stays(s, c) && s->wanted > 1 && is_named(s, c)))
             foreign |= c->foreign;
         else if (c->role == ROLE_FULL && !(s->set.flags & SET_IS_LOOSE) && !c->forfeit && !c->foreign && !has_resigned(s, c))
             return DFS_EBUSY;
