@@ -147,7 +147,7 @@ def history(c):
         c.equal('nothing before the first write', points(writes, 'hour'), [])
         s.put(bytes(300_000), '000')
         c.ok('then a point at the end', s.wait('a point', lambda: points(writes, 'hour'))[0] > 110)
-        rate = re.search(r'received .*?peak (.*?)<', source(server.volume))[1]
+        rate = s.wait('a rate', lambda: re.search(r'received .*?peak (.*?)<', source(server.volume)))[1]
         c.ok('its bytes, over some seconds', rate.endswith(' KB/s') and 2 < float(rate.split()[0]) < 300, rate)
         s.wait('the assign', lambda: re.search(r'assigns [^p]*peak .*mean [^p]*peak', source(s[0].master), re.S))
         days_later(2)
