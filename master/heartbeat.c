@@ -58,11 +58,10 @@ static void copy_public_url(struct data_node *n, const char *text)
 }
 
 /* One folder served by two servers would be written by both. */
-static bool refuse_duplicates(struct master_server *m, struct grpc_call *call, const struct data_node *n,
-                              const MasterPb__Heartbeat *hb)
+static bool refuse_duplicates(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    char *uuids[DATA_NODE_UUIDS_MAX];
+    char *uuids[DATA_NODE_UUIDS_MAX], why[DATA_NODE_REFUSAL_MAX];
 
     resp.duplicated_uuids = uuids;
     for (size_t i = 0; i < hb->n_location_uuids && resp.n_duplicated_uuids < DATA_NODE_UUIDS_MAX; i++) {
@@ -70,14 +69,15 @@ static bool refuse_duplicates(struct master_server *m, struct grpc_call *call, c
 
         if (owner == NULL)
             continue;
-        log_error("%s and %s both serve the folder with uuid %.40s: the later one is refused", owner->url, n->url,
-                  hb->location_uuids[i]);
+        snprintf(why, sizeof why, "a folder of this server is served by another one: %.100s has the uuid %.40s too.  If one "
+                 "folder is a copy of the other, stop the copy's server and give it an empty one", owner->url,
+                 hb->location_uuids[i]);
         uuids[resp.n_duplicated_uuids++] = hb->location_uuids[i];
     }
     if (resp.n_duplicated_uuids == 0)
         return false;
     grpc_call_send(call, &resp.base);
-    grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "a folder of this server is served by another one");
+    membership_refuse(m, call, n, why);
     return true;
 }
 

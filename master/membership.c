@@ -88,6 +88,15 @@ static bool accept_cluster(struct master_server *m, const struct node_claim *c, 
     return false;
 }
 
+void membership_refuse(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why)
+{
+    if (strcmp(n->refusal, why) != 0)
+        log_error("volume server %s is refused: %s", n->url, why);
+    snprintf(n->refusal, sizeof n->refusal, "%s", why);
+    n->refused_ms = loop_now_ms(m->loop);
+    grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "%s", why);
+}
+
 static bool judge(struct master_server *m, struct grpc_call *call, struct data_node *n, const struct node_claim *c)
 {
     char why[DATA_NODE_REFUSAL_MAX];
@@ -98,11 +107,7 @@ static bool judge(struct master_server *m, struct grpc_call *call, struct data_n
             sequencer_saw_term(m->sequencer, c->term);
         return true;
     }
-    if (strcmp(n->refusal, why) != 0)
-        log_error("volume server %s is refused: %s", n->url, why);
-    snprintf(n->refusal, sizeof n->refusal, "%s", why);
-    n->refused_ms = loop_now_ms(m->loop);
-    grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "%s", why);
+    membership_refuse(m, call, n, why);
     return false;
 }
 

@@ -37,6 +37,8 @@ struct master_server;
 bool membership_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* Judges a server that has a stream again: with a later beat, or with NULL because our side may have changed.  False as above. */
 bool membership_review(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
+/* Ends the call with the reason, which the status shows; the same one is logged once. */
+void membership_refuse(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why);
 /* A full beat, before its volumes are taken up. */
 void membership_note(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* The server has a volume of this number. */

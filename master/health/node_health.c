@@ -4,6 +4,10 @@
 #include <string.h>
 
 #include "net/health/forms.h"
+#include "net/sys/log.h"
+
+/* More than a checkup is on its way. */
+#define CLOCKS_APART_S 120u
 
 struct node_health *node_health_of(struct data_node *n)
 {
@@ -28,11 +32,30 @@ static void keep(struct data_node *n, const struct findings *told, uint64_t now_
         memcpy(h->list[i].server, n->url, sizeof n->url);
 }
 
+static void compare_clocks(struct data_node *n, struct findings *told, uint64_t now_s)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
+    bool ahead = told->sent_s > now_s, was_off = n->health->clock_off;
+    uint64_t apart_s = ahead ? told->sent_s - now_s : now_s - told->sent_s;
+
+    n->health->clock_off = told->sent_s != 0 && apart_s > CLOCKS_APART_S;
+    if (!n->health->clock_off)
+        return;
+    finding_say(f.what, "The clock of %s is %s %s the master's: files with a ttl, and tokens, expire too %s there.", n->url,
+                phrase_span(apart_s).text, ahead ? "ahead of" : "behind", ahead ? "early" : "late");
+    finding_say(f.advice, "Set both clocks by NTP.");
+    findings_add(told, &f);
+    if (!was_off)
+        log_warning("%s", f.what);
+}
+
 void node_health_take(struct data_node *n, struct bytes json, const struct loop *loop)
 {
     struct findings *told = malloc(sizeof *told);
 
-    if (told != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), told) == 0)
+    if (told != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), told) == 0) {
+        compare_clocks(n, told, loop_wall_s(loop));
         keep(n, told, loop_now_ms(loop));
+    }
     free(told);
 }

@@ -15,6 +15,7 @@ struct sole_files {
 struct node_health {
     struct sole_files sole, counting; /* when it was last counted while up; in the count under way */
     uint64_t down_s;                  /* wall clock; 0 while it is heard */
+    bool clock_off;                   /* at its last checkup */
     uint64_t told_ms;                 /* when its last checkup came */
     uint64_t told_up_ms;              /* all below is of the stream that began then */
     struct capacity capacity;

@@ -39,7 +39,7 @@ const struct surveyed_copy *condition_copy_at(const struct condition *v, const s
     const struct surveyed_copy *found = NULL;
 
     SURVEY_EACH(c, &v->survey)
-        if (c->node == n && (found == NULL || c->role < found->role))
+        if (c->node == n && (found == NULL || c->role < found->role || (found->role == ROLE_AWAITED && found->elsewhere)))
             found = c;
     return found;
 }

@@ -19,7 +19,7 @@ struct condition {
 
 /* Fills in the rest from v->survey. */
 void condition_judge(struct condition *v);
-/* The copy on that server, a member before others; or NULL. */
+/* The copy on that server, a member before others unless it is awaited in the wrong folder; or NULL. */
 const struct surveyed_copy *condition_copy_at(const struct condition *v, const struct data_node *n);
 
 /* A full member that answers readers; a filling one whose server is heard. */

@@ -102,22 +102,24 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     struct speaker s = planner_speaker(r, &r->round.census.unavailable);
     const struct surveyed_copy *last = v->survey.copies, *old = NULL;
     uint32_t id = v->survey.set.volume_id;
-    const char *fate = "which does not serve it";
+    const char *fate = "which does not serve it", *remedy = "write the volume off";
 
     if (say_choice(v, &s))
         return;
     SURVEY_EACH(c, &v->survey) {
         if (c->role == ROLE_FULL)
             last = c;
-        else if (c->replica != NULL && !copy_is_lost(c))
+        else if (!copy_is_lost(c) && (c->replica != NULL || (old == NULL && c->role == ROLE_AWAITED && c->node == NULL)))
             old = c;
     }
+    if (old != NULL)
+        remedy = old->node != NULL ? "go on with an older copy" : "start the server of an older copy, then";
     if (copy_is_lost(last))
         fate = last->folder_gone ? "which has lost the folder" : "where its files are broken";
     else if (last->away_ms != 0)
         fate = "which is away";
-    sayf(&s, "Volume %u was last on %s, %s. If that is for good, %s: dfs volume accept %u %s", id, last->url, fate,
-         old != NULL ? "go on with an older copy" : "write the volume off", id, old != NULL ? old->url : "none");
+    sayf(&s, "Volume %u was last on %s, %s. If that is for good, %s: dfs volume accept %u %s", id, last->url, fate, remedy, id,
+         old != NULL ? old->url : "none");
 }
 
 /* Returns how many of its records were replaced. */

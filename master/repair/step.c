@@ -44,10 +44,18 @@ static bool is_held(const struct step *s)
     return waits(s, s->concern->held_ms, s->repair->master->options.repair_delay_ms);
 }
 
-/* The copy of a server that is there may be unmounted. */
+/* Its server is there, and has not just unmounted it: it has the volume in another folder, knows nothing of it, or says why it is
+ * absent. */
+static bool has_vanished(const struct surveyed_copy *c)
+{
+    bool explained = c->report->state == DFS_PB__COPY_STATE__COPY_ABSENT && c->report->why != NULL;
+
+    return c->role == ROLE_AWAITED && c->heard && !c->foreign && c->missing && (!c->reported || explained);
+}
+
 static bool is_awaited(const struct step *s, const struct surveyed_copy *c)
 {
-    if (copy_is_lost(c) || c->draining || c->place == s->concern->unfilled_place)
+    if (copy_is_lost(c) || has_vanished(c) || c->draining || c->place == s->concern->unfilled_place)
         return false;
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->braked_ms, BRAKE_MS))
         return true;

@@ -62,6 +62,7 @@ struct capacity {
 /* Zeroed, it is empty.  Too large for a stack. */
 struct findings {
     uint64_t made_s;                    /* wall clock: when the oldest of its facts was learnt */
+    uint64_t sent_s;                    /* of one that was parsed: its sender's wall clock; 0 = not told */
     enum severity verdict;              /* of the gravest */
     char summary[2 * FINDING_TEXT_MAX]; /* to be read first */
     struct capacity capacity;

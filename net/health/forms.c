@@ -105,6 +105,7 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
         return DFS_EINVAL;
     }
     findings_clear(out, now_s - min_u64(now_s, number_at(document, "AgeSeconds")));
+    out->sent_s = number_at(document, "SentSecond");
     take_text(document, "Summary", out->summary, sizeof out->summary);
     for (size_t i = 0; i < json_array_size(list) && i < FINDINGS_MAX; i++)
         take_finding(json_array_get(list, i), out);

@@ -58,6 +58,7 @@ static void tell_masters(struct checkup *c, bool again)
     jsonw_init(&w, false);
     jsonw_object(&w);
     findings_json(&c->shown, c->shown.made_s, &w);
+    jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
         heartbeat_tell_checkup(c->server->heartbeat, json, again);

@@ -158,6 +158,8 @@ static void settle(struct copies *t, struct copy *c, bool anew)
     CHECK(role != SET_FULL || (!c->partial && is_at_home(c, c->set)));
     if (set_guard(t, c, role) != 0)
         role = SET_UNKNOWN; /* until the next survey */
+    if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason it passes for unmounted, and is waited for */
+        snprintf(c->why, sizeof c->why, "its files %s", c->present ? "lie in another folder" : "were not there at the start");
     bool news = show(t, c, role, anew) || state != c->state;
     c->untold |= anew || state != c->state;
     c->state = state;

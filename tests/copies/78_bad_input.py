@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+"""What operators do to folders and clocks: nothing is lost, nobody waits in vain, and one line says what is wrong.
+scale: every
+it waits"""
+import pathlib
+import shutil
+import struct
+
+import beside  # noqa: F401
+from kit import preload
+from rig import Checks, arguments
+
+from cluster.nodes import side_by_side
+from cluster.world import preloaded
+from copies.dat import volume_of
+from copies.store import Store
+
+o = arguments(__doc__)
+NEVER = ['-repairDelay=1h']
+
+
+def is_told_once(c, s, text):
+    s.wait(repr(text), lambda: text in str(s.ask_leader('/cluster/health').get('Findings')))
+    c.ok(f'one line says {text!r}', s.holds(lambda: s[0].log_text().count(text) == 1, 0.5), s[0].log_text())
+
+
+def a_backup_lacks_a_volume(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        server = s.volume_nodes[0]
+        backup = shutil.copytree(server.freeze().data, server.data + '.old')
+        server.thaw()
+        fid = s.put(b'newer')
+        s.calm()
+        server.kill().data = backup
+        s.start().calm()
+        c.equal('it is made again at once', len(server.content(volume_of(fid))), 1)
+        server.kill().dats()[volume_of(fid)].unlink()
+        s.start().calm()
+        c.equal('so is a .dat that was removed', len(server.content(volume_of(fid))), 1)
+
+
+def a_volume_is_carried_to_another_folder(c):
+    with Store(o.dfs, master_options=NEVER) as s:
+        server = s.volume_nodes[0]
+        folders = [pathlib.Path(server.data + x) for x in ('', '2')]
+        folders[1].mkdir()
+        server.data = ','.join(map(str, folders))
+        files = f'{volume_of(s.up().put(b"carried"))}.*'
+        s.calm()
+        server.end()
+        new, old = sorted(folders, key=lambda f: any(f.glob(files)))
+        for file in list(old.glob(files)):
+            file.rename(new / file.name)
+        s.start().calm()
+        c.equal('it counts where it lies', [*old.glob(files), *new.glob('*aside*')], [])
+
+
+def a_twin_and_a_wrong_clock(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        first, second = s.volume_nodes
+        fid = s.put(b'kept')
+        twin = s.calm().add_server()
+        shutil.copy(pathlib.Path(first.data, 'vol_dir.uuid'), twin.data)
+        twin.start()
+        is_told_once(c, s, f'{first.volume} has the uuid')
+        twin.kill()
+        clock = pathlib.Path(second.folder, 'clock')
+        clock.write_bytes(struct.pack('q', 3600))
+        second.env = preloaded(second, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        second.restart()
+        is_told_once(c, s, f'The clock of {second.volume}')
+        c.equal('the file', [v.read(fid) for v in s.calm().servers()], [b'kept'] * 2)
+        first.end()
+        s.wait('its OUT', lambda: s.full(volume_of(fid)) == [second])
+        second.end()
+        said = s.wait('advice', lambda: 'dfs volume accept' in (x := s.command('status')[1]) and x)
+        c.ok('a volume with an older copy is not to be written off', f'accept {volume_of(fid)} {first.volume}' in said, said)
+
+
+checks = Checks()
+side_by_side(checks, [a_backup_lacks_a_volume, a_volume_is_carried_to_another_folder, a_twin_and_a_wrong_clock], at_once=2)
+checks.done()
