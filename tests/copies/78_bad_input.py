@@ -55,6 +55,32 @@ def a_volume_is_carried_to_another_folder(c):
         c.equal('it counts where it lies', [*old.glob(files), *new.glob('*aside*')], [])
 
 
+def another_volume_is_put_in_its_place(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        fid, other = (s.put(b'ours', query=f'collection={name}') for name in 'ab')
+        wrong, right = s.calm().servers()
+        s.wait('a later file of that key', lambda: wrong.write(f'{volume_of(other)},{fid.split(",")[1][:-8]}0badc0de', b'theirs') == 201)
+        ours = right.content(volume_of(fid))
+
+        def swap():
+            for file in pathlib.Path(wrong.data).glob('b_*'):
+                shutil.copy(file, file.with_stem(f'a_{volume_of(fid)}'))
+        for stop in wrong.end, wrong.kill:  # it returns to be filled, or as a full member
+            stop()
+            swap()
+            s.start().calm()
+            c.equal('both have ours', [v.content(volume_of(fid)) for v in s.servers()], [ours] * 2)
+        c.equal('the other is kept', len(list(pathlib.Path(wrong.data).glob('a_*aside*dat'))), 2)
+        s[0].kill()
+        s.end()
+        swap()
+        wrong.start()
+        right.start()
+        s.wait('the line', lambda: any('has another volume of this number' in v.process.log_text() for v in s.servers()))
+        c.equal('nobody can tell, so nothing is changed', right.content(volume_of(fid)), ours)
+        c.ok('and the file is not denied', wrong.read(fid) in (b'ours', 503), wrong.read(fid))
+
+
 def a_twin_and_a_wrong_clock(c):
     with Store(o.dfs, master_options=NEVER).up() as s:
         first, second = s.volume_nodes
@@ -78,5 +104,6 @@ def a_twin_and_a_wrong_clock(c):
 
 
 checks = Checks()
-side_by_side(checks, [a_backup_lacks_a_volume, a_volume_is_carried_to_another_folder, a_twin_and_a_wrong_clock], at_once=2)
+side_by_side(checks, [a_backup_lacks_a_volume, a_volume_is_carried_to_another_folder, another_volume_is_put_in_its_place,
+                      a_twin_and_a_wrong_clock], at_once=2)
 checks.done()

@@ -25,7 +25,11 @@ struct copy_row {
     uint64_t hash;    /* its share in the digest */
     uint32_t size, checksum;
     enum row_kind kind;
+    uint32_t cookie; /* of a live row of this server; sisters do not send it */
 };
+
+/* Whether a sister's live row, whose hash was made with that inherited_ns, has this cookie.  Pure. */
+bool copy_row_has_cookie(const struct copy_row *row, uint32_t cookie, uint64_t inherited_ns);
 
 /* Rows of one volume, in the caller's memory. */
 struct row_page {

@@ -12,9 +12,6 @@
 #include "volume/handlers.h"
 #include "volume/mend/fetch.h"
 
-/* 2017: no program wrote times before. */
-#define TIME_LIKELY_FROM_NS (1500000000000 * MEND_NS_PER_MS)
-
 struct pull {
     struct pair *pair;
     struct copy_terms terms;
@@ -83,7 +80,7 @@ static int use_sound(void *arg, struct bytes record)
     if (record.n != needle_record_bytes(r->pull->pair->version, r->row->size))
         return DFS_ENOTFOUND;
     read_ends(r->pull->pair->version, r->row->size, record, &checksum, &time_ns);
-    if (r->time_ns >= TIME_LIKELY_FROM_NS && mend_time_credible(r->time_ns) && !is_that_version(r, r->row->size, checksum, time_ns))
+    if (mend_time_likely(r->time_ns) && !is_that_version(r, r->row->size, checksum, time_ns))
         return DFS_ENOTFOUND;
     r->rc = merge(r->pull, &version, 1);
     return 0;

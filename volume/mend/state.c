@@ -14,6 +14,7 @@
 #define BOOK_BYTES_MIN (64u << 10)
 #define STEPS_PER_S 20u
 #define CLOCK_AHEAD_MAX_NS (366ull * 24 * 3600 * 1000 * MEND_NS_PER_MS)
+#define TIME_LIKELY_FROM_NS (1500000000000 * MEND_NS_PER_MS)
 
 static uint32_t place_of(const struct mend *m, uint32_t volume_id)
 {
@@ -118,4 +119,9 @@ uint32_t mend_step_bytes(struct mend *m, uint32_t folder)
 bool mend_time_credible(uint64_t time_ns)
 {
     return time_ns <= clock_wall_ns() + CLOCK_AHEAD_MAX_NS;
+}
+
+bool mend_time_likely(uint64_t time_ns)
+{
+    return time_ns >= TIME_LIKELY_FROM_NS && mend_time_credible(time_ns);
 }

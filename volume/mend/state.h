@@ -99,5 +99,7 @@ uint64_t mend_count_read(struct mend *m, struct row_page *page);
 uint32_t mend_step_bytes(struct mend *m, uint32_t folder);
 /* Whether a time from a sister or a record can be one.  A wrong one would set the clocks of all servers. */
 bool mend_time_credible(uint64_t time_ns);
+/* The same, and not from before 2017, when no program wrote times. */
+bool mend_time_likely(uint64_t time_ns);
 
 #endif

@@ -14,6 +14,9 @@
 /* Fewer are what writes leave that were sent twice, and are copied. */
 #define TWINS_MAX 64u
 #define TWIN_BYTES_MAX (256u << 20)
+/* How far a file is looked for that both copies have. */
+#define PROBE_ROWS 32u
+#define PROBE_PAGES 8u
 
 struct sweep {
     struct pair *pair;
@@ -227,16 +230,21 @@ static int give(struct sweep *s)
     return rc;
 }
 
-/* Giving comes first: it may show that the source cannot be yielded to. */
-static int my_page(struct sweep *s)
+static int list_mine(struct sweep *s, uint32_t most)
 {
     struct pair *p = s->pair;
-    struct row_page page = {.volume_id = p->id, .count = WIRE_ROWS_MAX, .rows = s->mine};
+    struct row_page page = {.volume_id = p->id, .count = most, .rows = s->mine};
     int rc = after_reading(p, &page, store_rows_list(p->store, &s->walk, &page));
 
     s->count = page.count;
-    if (rc == 0 && s->count > 0)
-        rc = find_theirs(s);
+    return rc == 0 && s->count > 0 ? find_theirs(s) : rc;
+}
+
+/* Giving comes first: it may show that the source cannot be yielded to. */
+static int my_page(struct sweep *s)
+{
+    int rc = list_mine(s, WIRE_ROWS_MAX);
+
     if (rc == 0)
         rc = count_twins(s);
     bool source_lost = s->rules->source_lost;
@@ -260,6 +268,49 @@ int sweep(struct pair *p, struct verdict_rules *rules, enum sweep_side side, str
     do
         rc = side == SWEEP_MINE ? my_page(s) : their_page(s);
     while (rc == 0 && s->walk.next < s->walk.end);
+    free(s);
+    return rc;
+}
+
+/* ---- whether the two are one volume ---- */
+
+/* Rot may leave any cookie, but hardly a likely time with it. */
+static bool is_witness(const struct copy_row *row)
+{
+    return row->kind == ROW_LIVE && mend_time_likely(row->time_ns);
+}
+
+static bool page_shares_a_file(const struct sweep *s, uint32_t *clashes)
+{
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct copy_row *mine = &s->mine[i], *theirs = &s->theirs[i];
+
+        if (!is_witness(mine) || !is_witness(theirs))
+            continue;
+        if (mine->time_ns == theirs->time_ns || copy_row_has_cookie(theirs, mine->cookie, s->pair->theirs.inherited_ns))
+            return true;
+        ++*clashes;
+    }
+    return false;
+}
+
+int sweep_probe(struct pair *p, bool *unrelated)
+{
+    struct sweep *s = malloc(sizeof *s);
+    uint32_t clashes = 0, pages = 0;
+    bool shared;
+    int rc;
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    s->pair = p;
+    s->walk = (struct row_walk){0};
+    memset(s->walk.buckets, 0xff, sizeof s->walk.buckets);
+    do {
+        rc = list_mine(s, PROBE_ROWS);
+        shared = rc == 0 && page_shares_a_file(s, &clashes);
+    } while (rc == 0 && !shared && s->walk.next < s->walk.end && ++pages < PROBE_PAGES);
+    *unrelated = !shared && clashes > 0;
     free(s);
     return rc;
 }

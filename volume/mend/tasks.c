@@ -12,6 +12,7 @@
 #include "volume/handlers.h"
 #include "volume/mend/level.h"
 #include "volume/mend/meet.h"
+#include "volume/mend/sweep.h"
 
 static void report(struct pair *p, DfsPb__CopyState state, const char *why)
 {
@@ -29,6 +30,23 @@ static int take_over_past(struct pair *p, uint64_t forgot_ns)
     if (rc == 0)
         rc = store_copy_agree(p->store, p->id, p->view.generation, p->theirs.agreed_ns);
     return rc == 0 && lacks ? store_copy_forget(p->store, p->id, forgot_ns) : rc;
+}
+
+/* Somebody may have put the files of another cluster's volume in a member's place.  A sister that is checked is believed. */
+static int refuse_another_volume(struct pair *p)
+{
+    bool unrelated = false;
+    int rc = sweep_probe(p, &unrelated);
+
+    if (rc != 0 || !unrelated)
+        return rc;
+    if (!p->theirs.checked)
+        return pair_fail(p, DFS_ECORRUPT, "%s has another volume of this number: stop the server with the wrong one, and move its "
+                         "files away", pair_url(p));
+    rc = pair_fail(p, DFS_EAGAIN, "it is another volume than the one of this number on %s", pair_url(p));
+    log_warning("volume %u leaves its set to be set aside: %s", p->id, p->why);
+    report(p, COPY_STATE(BROKEN), p->why);
+    return rc;
 }
 
 /* ---- the digest ---- */
@@ -122,6 +140,8 @@ static int check_with_sister(struct pair *p)
         return 0;
     p->tended->notes.check_needs_sum |= unsummed;
     rc = meet_at_cut(p, &equal);
+    if (rc == 0 && !equal)
+        rc = refuse_another_volume(p);
     if (rc != 0)
         return rc;
     bool backup = comes_from_backup(&p->mine, &p->theirs);
@@ -233,6 +253,8 @@ int task_fill(struct pair *p)
     p->done_bytes = p->mine.live_bytes;
     p->total_bytes = p->theirs.live_bytes;
     rc = meet_at_cut(p, &equal);
+    if (rc == 0 && !equal)
+        rc = refuse_another_volume(p);
     if (rc == 0)
         rc = level_copies(p, equal);
     if (rc != 0)

@@ -37,7 +37,7 @@ int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct copy_row *row
 
         if (p[32] >= ROW_KINDS || be32_get(p + 24) > NEEDLE_BODY_MAX)
             return DFS_EPROTO;
-        rows[i] = (struct copy_row){be64_get(p), be64_get(p + 8), be64_get(p + 16), be32_get(p + 24), be32_get(p + 28), p[32]};
+        rows[i] = (struct copy_row){be64_get(p), be64_get(p + 8), be64_get(p + 16), be32_get(p + 24), be32_get(p + 28), p[32], 0};
     }
     *count = (uint32_t)n;
     return 0;

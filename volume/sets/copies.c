@@ -243,6 +243,8 @@ void copy_say(struct copies *t, struct copy *c, DfsPb__CopyState state, const ch
         return;
     c->resigned = members_ours(c->set) != NOT_OURS && (state == STATE(RESIGNED) || state == STATE(BROKEN));
     c->checked |= state == STATE(FILLED);
+    c->condemned |= state == STATE(BROKEN);
+    c->broken |= c->condemned;
     c->said = state;
     c->untold = true;
     snprintf(c->why, sizeof c->why, "%s", why);
@@ -253,7 +255,7 @@ void copy_say(struct copies *t, struct copy *c, DfsPb__CopyState state, const ch
 
 static void went(struct copy *c)
 {
-    c->present = c->open = c->broken = c->checked = c->brought = false;
+    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = false;
     c->since_ms = clock_mono_ms();
 }
 
@@ -320,6 +322,7 @@ static void look(struct copies *t, struct copy *c)
         c->broken = (v.no_write & OF_NO_USE & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0)) != 0;
         if (c->broken)
             snprintf(c->why, sizeof c->why, "%s", v.reason);
+        c->broken |= c->condemned;
     }
     copy_settle(t, c);
 }

@@ -38,9 +38,15 @@ static int describe(struct copy_view *view, const struct idx_row *row, bool keys
     if (!deletes) {
         out->kind = ROW_LIVE;
         out->checksum = id.checksum;
+        out->cookie = id.cookie;
         out->hash = version_hash(&id, view->inherited_ns);
     }
     return 0;
+}
+
+bool copy_row_has_cookie(const struct copy_row *row, uint32_t cookie, uint64_t inherited_ns)
+{
+    return row->hash == version_hash(&(struct version_id){row->key, row->time_ns, cookie, row->size, row->checksum}, inherited_ns);
 }
 
 /* ---- walks ---- */
