@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "bench/undo/undo.h"
 #include "conf/cert.h"
 #include "conf/config.h"
 #include "conf/dfs_server.h"
@@ -82,6 +83,10 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return tool_download(&c->tool, argc, argv);
     case CMD_DELETE:
         return tool_delete(&c->tool, argc, argv);
+    case CMD_UNDO:
+        return tool_undo(&c->tool, argc, argv);
+    case CMD_PURGE:
+        return tool_purge(&c->tool, argc, argv);
     case CMD_KEY:
         return key_command(c->common.key_file, argc, argv);
     case CMD_STATUS:

@@ -53,6 +53,8 @@ enum option_scope {
     IN_DRAIN = 1 << 18,   /* dfs volume drain */
     IN_ACCEPT = 1 << 19,  /* dfs volume accept */
     IN_STATUS = 1 << 20,  /* dfs status */
+    IN_UNDO = 1 << 21,    /* dfs undo */
+    IN_PURGE = 1 << 22,   /* dfs purge */
     IN_CONFIG = 1 << 24,  /* what the help of `dfs config check` lists; it takes all options of a daemon */
     LIVE = 1 << 25,       /* no command: a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
     IN_BACKUP = 1 << 26,  /* dfs backup */
@@ -61,7 +63,7 @@ enum option_scope {
     IN_SHOW = 1 << 29,    /* dfs show */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
-#define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE)
+#define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE | IN_UNDO | IN_PURGE)
 #define IN_ORDERS (IN_STATUS | IN_CLUSTER | IN_BALANCE | IN_DRAIN | IN_ACCEPT)
 /* The modes of the benchmark that put load on a store, those that keep a list of it, and all. */
 #define IN_LOADS (IN_OBJECTS | IN_MIX | IN_RECORDS)
@@ -103,6 +105,8 @@ enum command_id {
     CMD_DOWNLOAD,
     CMD_DELETE,
     CMD_STATUS,
+    CMD_UNDO,
+    CMD_PURGE,
     CMD_CLUSTER,
     CMD_BALANCE,
     CMD_DRAIN,

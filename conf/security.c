@@ -179,7 +179,7 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     struct grpc_tls_settings *grpc = &s->options.grpc_client;
 
     /* No other tool speaks gRPC, and its user may have no right to these files. */
-    if (started.cmd != CMD_CLUSTER && started.cmd != CMD_BACKUP)
+    if (started.cmd != CMD_CLUSTER && started.cmd != CMD_BACKUP && started.cmd != CMD_UNDO && started.cmd != CMD_PURGE)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
     const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL);
     return why == NULL ? 0 : security_settings_refuse(s, "%s", why);

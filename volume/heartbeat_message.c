@@ -221,6 +221,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         memset(&loc, 0, sizeof loc);
         store_location_info(s->store, i, &loc);
         total.bytes += loc.total_bytes;
+        loc.free_bytes += loc.attic_bytes; /* no volume or repair is to be refused for them */
         free_bytes.bytes += loc.free_bytes;
         if (loc.uuid != NULL) {
             uuids[m.n_location_uuids++] = text(loc.uuid);

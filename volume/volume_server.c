@@ -66,6 +66,7 @@ void volume_options_init(struct volume_options *o)
     o->read_mode = VOLUME_READ_PROXY;
     o->vacuum_bytes_per_s = so.vacuum_bytes_per_s;
     o->scrub_days = VOLUME_SCRUB_DAYS_DEFAULT;
+    o->undo_days = VOLUME_UNDO_DAYS_DEFAULT;
     o->aside_hours = VOLUME_ASIDE_HOURS_DEFAULT;
     o->slow_ms = VOLUME_SLOW_MS_DEFAULT;
     o->max_connections = VOLUME_MAX_CONNECTIONS_DEFAULT;
@@ -164,6 +165,8 @@ static int open_store(struct volume_server *s)
     so.pool_bytes = o->pool_bytes;
     memcpy(so.min_free, o->min_free, sizeof so.min_free);
     so.read_check_always = o->read_check_always;
+    so.tends_attic = true;
+    so.attic_ns = (uint64_t)(o->undo_days * 86400e9);
     so.vacuum_bytes_per_s = o->vacuum_bytes_per_s;
     return store_open(&so, &s->store);
 }

@@ -25,6 +25,7 @@
 #define VOLUME_SCRUB_DAYS_DEFAULT 14
 #define VOLUME_ASIDE_HOURS_DEFAULT 24
 #define VOLUME_SLOW_MS_DEFAULT 1000u
+#define VOLUME_UNDO_DAYS_DEFAULT 7
 #define VOLUME_LOOPS_MAX 64u
 
 /* What a read does when the volume is not on this server. */
@@ -85,6 +86,7 @@ struct volume_options {
     uint64_t vacuum_bytes_per_s;     /* -compactionMBps; 0 = no bound of its own */
     uint64_t background_bytes_per_s; /* -backgroundMBps, each disk; 0 = automatic */
     double scrub_days;               /* -scrubDays; 0 = never */
+    double undo_days;                /* -undoDays; 0 = nothing is kept */
     double aside_hours;              /* -asideHours: how long a copy that is not needed any more is kept */
 
     uint32_t slow_ms; /* -slowMs: a request that takes so long is logged; 0 = none is */

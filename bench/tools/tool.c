@@ -21,6 +21,7 @@ void tool_options_init(struct tool_options *o)
         .data_center = "",
         .ttl = "",
         .disk = "",
+        .since = "",
         .max_bytes = 4u << 20,
         .timeout_ms = 60000,
         .status_timeout_ms = 5000,

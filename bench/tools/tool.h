@@ -13,6 +13,8 @@ struct tool_options {
     const char *include;     /* upload -dir: pattern of names, as fnmatch(3) */
     const char *replication, *collection, *data_center, *ttl, *disk;
     uint64_t max_bytes;      /* upload: larger files are cut into chunks of this size; 0 = never */
+    const char *since;       /* undo */
+    bool purge_all;
     bool use_public_url;
     bool fsync, overwrite;
     uint32_t timeout_ms;

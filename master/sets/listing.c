@@ -79,6 +79,39 @@ static void put_set(const struct agreed *a, const struct agreed_set *set, struct
     jsonw_object_end(w);
 }
 
+/* Every server that the log knows, and whether all its folders are drained. */
+static void put_servers(const struct agreed *a, struct jsonw *w)
+{
+    jsonw_put_object(w, "Drained");
+    for (uint32_t i = 0; i < a->place_count; i++) {
+        bool first = true, drained = true;
+
+        for (uint32_t k = 0; k < a->place_count && first; k++) {
+            if (strcmp(a->places[k].server, a->places[i].server) != 0)
+                continue;
+            first = k >= i;
+            drained &= a->places[k].use != PLACE_IN_USE;
+        }
+        if (first)
+            jsonw_put_bool(w, a->places[i].server, drained);
+    }
+    jsonw_object_end(w);
+}
+
+/* For `dfs undo` and `dfs purge`: who may have files of that volume, besides its members. */
+static void put_others(const struct agreed *a, uint32_t volume_id, struct jsonw *w)
+{
+    struct agreed_set set;
+
+    put_servers(a, w);
+    if (!agreed_sets_next(&a->sets, volume_id - 1, &set) || set.volume_id != volume_id || !(set.flags & SET_IS_DELETED))
+        return;
+    jsonw_put_array(w, "Leftover");
+    for (uint32_t i = 0; i < set.count; i++)
+        jsonw_string(w, bytes_str(a->places[set.members[i].place - 1].server));
+    jsonw_array_end(w);
+}
+
 void listing_json(const struct agreed *a, uint32_t first, uint32_t last, struct jsonw *w)
 {
     struct agreed_set set = {.volume_id = first > 0 ? first - 1 : 0};
@@ -91,6 +124,8 @@ void listing_json(const struct agreed *a, uint32_t first, uint32_t last, struct 
         if (!(set.flags & SET_IS_DELETED))
             put_set(a, &set, w);
     jsonw_array_end(w);
+    if (first == last)
+        put_others(a, first, w);
     if (count > LISTING_SETS_MAX)
         jsonw_put_u64(w, "Next", set.volume_id);
     jsonw_object_end(w);

@@ -280,15 +280,24 @@ static void found(const struct survey *s, struct verdict *v)
 
 /* ---- deleted volumes ---- */
 
+static bool was_put_there(const struct surveyed_copy *c)
+{
+    return c->role == ROLE_OUTSIDE && (c->report->generation == 0 || c->brought);
+}
+
 /* A copy that neither the set nor its own server knows as a former member was put there since, and is a volume again. */
 static void judge_deleted(const struct survey *s, struct verdict *v)
 {
-    bool remains = s->set.count > 0;
+    bool remains = s->set.count > 0, is_back = false;
 
+    SURVEY_EACH(c, s)
+        is_back |= was_put_there(c) && holds(c);
     SURVEY_EACH(c, s) {
-        if (c->role == ROLE_OUTSIDE && (c->report->generation == 0 || c->brought))
+        if (was_put_there(c))
             continue;
         remains = true;
+        if (is_back && !c->heard && c->draining) /* it will never give its files up */
+            put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
         if (!c->heard)
             continue;
         if (c->missing && !c->elsewhere && (!c->reported || copy_report_says_gone(c->report)))

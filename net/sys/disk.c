@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -156,6 +157,24 @@ int disk_write_zeros(int fd, uint64_t pos, uint64_t n)
     return 0;
 }
 
+static bool (*_Atomic on_full)(dev_t dev);
+
+void disk_on_full(bool (*fn)(dev_t dev))
+{
+    atomic_store(&on_full, fn);
+}
+
+static bool room_was_made(int fd)
+{
+    bool (*make_room)(dev_t dev) = atomic_load(&on_full);
+    int err = errno;
+    struct stat st;
+    bool made = (err == ENOSPC || err == EDQUOT) && make_room != NULL && ops()->fstat(fd, &st) == 0 && make_room(st.st_dev);
+
+    errno = err;
+    return made;
+}
+
 int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos)
 {
     while (count > 0) {
@@ -166,6 +185,8 @@ int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos)
         }
         int batch = count < IOV_MAX ? (int)count : IOV_MAX;
         ssize_t part = RETRY_EINTR(ops()->pwritev(fd, iov, batch, (off_t)pos));
+        if (part == -1 && room_was_made(fd))
+            continue;
         if (part == -1)
             return failed();
         if (part == 0)

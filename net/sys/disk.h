@@ -49,6 +49,9 @@ struct disk_ops {
 void disk_set_ops(const struct disk_ops *ops);
 const struct disk_ops *disk_system_ops(void);
 
+/* When a write finds a device (st_dev) full, fn is called on its thread; true = it has made some room, and the write goes on. */
+void disk_on_full(bool (*fn)(dev_t dev));
+
 #define DISK_FILE_MODE 0640
 #define DISK_FOLDER_MODE 0750
 

@@ -9,7 +9,7 @@ from copies import checker, dat
 from copies.checker import DONE, GONE, Copy, Volume
 from copies.clients import version_in
 
-FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'vol_dir.uuid'}
+FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'vol_dir.uuid'}
 VOLUME_FILE = re.compile(r'(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
 FINDINGS_TOLD, LINES_TOLD = 3, 20
 

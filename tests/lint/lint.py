@@ -37,12 +37,13 @@ MAY_INCLUDE = {
     'conf': set(MODULES),
 }
 # The two halves of volume/, and the headers through which the first uses the second.
-SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'health', 'mend', 'read', 'replica', 'sets'))}
+SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'health', 'mend', 'read', 'recover', 'replica', 'sets'))}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
-    'append', 'care', 'location', 'copy', 'map', 'open', 'raw', 'read', 'vacuum'))}
+    'append', 'attic', 'care', 'location', 'copy', 'map', 'open', 'raw', 'read', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_care',
+    'attic/attic',
     'store_aside',
     'store_copy',
     'store_raw',
@@ -85,6 +86,7 @@ FOLDER_MAY_INCLUDE = {
     'bench/load': {'bench/benchmark.h', 'bench/list_file.h', 'bench/report.h'},
     'bench/report': {'bench/load'},
     'bench/tools': set(),
+    'bench/undo': {'bench/tools'},
     'bench/objects': {'bench', 'bench/load', 'bench/report'},
     'bench/records': {'bench', 'bench/load', 'bench/report', 'bench/objects'},
 }

@@ -19,7 +19,8 @@ BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\
 INI = 'conf/dfs.ini'
 COMMANDS = ('server', 'master', 'volume', 'config check', 'benchmark', 'benchmark objects', 'benchmark cleanup', 'benchmark mix',
             'benchmark records', 'benchmark agent', 'benchmark plot', 'upload', 'download', 'delete', 'cluster', 'key', 'cert',
-            'status', 'balance', 'volume drain', 'volume accept', 'backup', 'restore', 'check', 'fix', 'export', 'show')
+            'status', 'balance', 'volume drain', 'volume accept', 'backup', 'restore', 'check', 'fix', 'export', 'show',
+            'undo', 'purge')
 
 
 def pages():

@@ -108,7 +108,7 @@ struct pace {
 static int keep_pace(void *arg, uint64_t bytes)
 {
     struct pace *p = arg;
-    uint64_t due = min_u64(bytes, p->volume->dat_bytes);
+    uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* those are read again, for the attic */
     int rc = budget_spend(p->budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes);
 
     p->paid_bytes = due;

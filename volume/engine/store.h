@@ -52,6 +52,8 @@ struct store_options {
     bool read_check_always;
     bool look_only;               /* for tools: nothing in the folders is made or changed */
     uint64_t vacuum_bytes_per_s;  /* 0 = unbounded */
+    bool tends_attic;             /* else it stays as it is: tools do not know -undoDays */
+    uint64_t attic_ns;            /* -undoDays; 0 = nothing is kept */
 };
 void store_options_init(struct store_options *o);
 /* The same for all folders. */
@@ -133,6 +135,8 @@ struct location_info {
     const char *uuid;
     uint32_t volumes, max_volumes, free_slots;
     uint64_t total_bytes, free_bytes;
+    uint64_t attic_bytes;  /* kept for undo; they are given back when the room is needed */
+    uint64_t attic_losses; /* how often something was given up before its time */
     bool low_space, offline, loading;
     uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
@@ -158,6 +162,8 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
                    uint8_t version, uint64_t preallocate_bytes, char reason[256]);
 /* Removes the files.  only_empty: DFS_EBUSY when there are live needles. */
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty);
+/* These two leave the files in the attic (attic/attic.h). */
+int store_drop_volume(struct store *s, uint32_t volume_id);
 int store_delete_collection(struct store *s, struct bytes collection, uint32_t *deleted);
 enum volume_mark { VOLUME_MARK_NONE, VOLUME_MARK_READONLY, VOLUME_MARK_DELETES_ONLY };
 /* What an operator wants it to take.  persist: written to .vif, else until it is opened again. */

@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/attic/intake.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store_aside.h"
 #include "volume/engine/store_internal.h"
@@ -212,6 +213,7 @@ struct closing {
     bool (*may)(struct volume *v, void *arg);
     void *arg;
     bool remove; /* its files are to go */
+    bool to_attic;
 };
 
 static bool is_empty(struct volume *v, void *arg)
@@ -322,11 +324,13 @@ static int set_copies_aside(const struct volume *v)
     return rc;
 }
 
-static int delete_closed(struct volume *v)
+static int delete_closed(struct volume *v, bool to_attic)
 {
     struct store *s = v->location->store;
     int rc = set_copies_aside(v);
 
+    if (rc == 0 && to_attic)
+        attic_take_volume(v);
     if (rc == 0)
         rc = volume_remove_files(v);
     if (rc != 0) {
@@ -343,9 +347,8 @@ static int delete_closed(struct volume *v)
     return 0;
 }
 
-int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volume *v, void *arg), void *arg)
+static int close_and_delete(struct store *s, uint32_t volume_id, struct closing closing)
 {
-    struct closing closing = {.may = may, .arg = arg, .remove = true};
     struct volume *v = store_get(s, volume_id);
     int rc;
 
@@ -355,12 +358,22 @@ int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volu
     if (rc == 0) {
         rc = volume_on_writer(v, close_if, &closing);
         if (rc == 0)
-            rc = delete_closed(v);
+            rc = delete_closed(v, closing.to_attic);
         else
             volume_clear_no_write(v, VOLUME_CLOSING);
     }
     volume_unref(v);
     return rc;
+}
+
+int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volume *v, void *arg), void *arg)
+{
+    return close_and_delete(s, volume_id, (struct closing){.may = may, .arg = arg, .remove = true});
+}
+
+int store_drop_volume(struct store *s, uint32_t volume_id)
+{
+    return close_and_delete(s, volume_id, (struct closing){.remove = true, .to_attic = true});
 }
 
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)
@@ -385,7 +398,7 @@ int store_delete_collection(struct store *s, struct bytes collection, uint32_t *
 
         if (strcmp(list[i]->collection, text) != 0)
             continue;
-        one = store_delete_volume(s, list[i]->id, false);
+        one = store_drop_volume(s, list[i]->id);
         if (one == 0)
             done++;
         else if (one != DFS_ENOVOLUME && rc == 0)

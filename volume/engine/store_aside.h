@@ -22,7 +22,7 @@ struct aside {
 /* Of all folders that can be read; *out is malloc'd.  DFS_ENOMEM. */
 int store_list_aside(struct store *s, struct aside **out, uint32_t *count);
 /* The log tells how it went. */
-void store_remove_aside(struct store *s, const struct aside *a);
+int store_remove_aside(struct store *s, const struct aside *a);
 
 /* store_allocate() in that folder alone. */
 int store_allocate_in(struct store *s, uint32_t folder, uint32_t volume_id, struct bytes collection, struct replica_placement rp,

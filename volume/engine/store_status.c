@@ -120,6 +120,8 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .free_slots = disk_location_free_slots(loc),
         .total_bytes = space.total_bytes,
         .free_bytes = space.free_bytes,
+        .attic_bytes = atomic_load(&loc->attic_bytes),
+        .attic_losses = atomic_load(&loc->attic_losses),
         .low_space = atomic_load_explicit(&loc->low_space, memory_order_relaxed),
         .offline = atomic_load_explicit(&loc->offline, memory_order_relaxed),
         .loading = atomic_load(&loc->loaded) < atomic_load(&loc->to_load),
@@ -219,19 +221,25 @@ static void location_metrics(struct store *s, struct metric_text *out)
     static const char rebuilds[] = "SeaweedFS_volumeServer_index_rebuilds_total";
     char name[2 * VOLUME_PATH_MAX];
     struct location_info l;
-    uint64_t max_volumes = 0;
+    uint64_t max_volumes = 0, attic_bytes = 0, attic_losses = 0;
 
     head(out, resource, "Bytes of the file systems of the data folders.");
     for (uint32_t i = 0; i < s->location_count; i++) {
         store_location_info(s, i, &l);
         (void)metric_label_escape(bytes_str(l.dir_as_given), name, sizeof name);
         max_volumes += l.max_volumes;
+        attic_bytes += l.attic_bytes;
+        attic_losses += l.attic_losses;
         /* used is what is not free to us, so that free + used = all. */
         sample(out, resource, "name", name, "all", l.total_bytes);
         sample(out, resource, "name", name, "avail", l.free_bytes);
         sample(out, resource, "name", name, "free", l.free_bytes);
         sample(out, resource, "name", name, "used", l.total_bytes - l.free_bytes);
     }
+    head(out, "dfs_volume_attic_bytes", "Bytes outside the volumes that are kept for dfs undo.");
+    metric_text_u64(out, "dfs_volume_attic_bytes", "", attic_bytes);
+    metric_text_head(out, "dfs_volume_attic_losses_total", "counter", "How often some were given up before -undoDays were over.");
+    metric_text_u64(out, "dfs_volume_attic_losses_total", "", attic_losses);
     head(out, max, "Number of volumes that there are slots for.");
     metric_text_printf(out, "%s %" PRIu64 "\n", max, max_volumes);
     metric_text_printf(out, "# HELP %s Damaged leveldb indexes that were built anew.\n# TYPE %s counter\n%s %" PRIu64 "\n",

@@ -48,7 +48,8 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
     g->dev = st.st_dev;
     g->ino = st.st_ino;
     g->read_ahead_bytes = disk_read_ahead_bytes(st.st_dev);
-    needle_map_share(map, v->shared->epoch);
+    if (map != NULL)
+        needle_map_share(map, v->shared->epoch);
     g->map = map;
     g->revision = revision;
     g->version = v->sb.version;

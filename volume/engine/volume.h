@@ -161,7 +161,7 @@ const char *volume_path(const struct volume *v, const char *suffix, char out[VOL
 void volume_ref(struct volume *v);
 void volume_unref(struct volume *v); /* the last one frees; files are closed, never removed, by it */
 
-/* Makes a generation of an open .dat and map. */
+/* Makes a generation of an open .dat and map; one without a map is never published. */
 int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t revision, uint64_t end, struct volume_gen **out);
 /* Installs g (its reference is taken), retiring the old one.  Loader or writer thread. */
 void volume_publish(struct volume *v, struct volume_gen *g);

@@ -3,9 +3,11 @@
 
 #include "volume/grpc/calls.h"
 #include "volume/mend/sister_calls.h"
+#include "volume/recover/attic_calls.h"
 #include "volume/sets/sets_life.h"
 
 const struct rpc_method *const volume_grpc_tables[] = {
+    attic_calls,
     copy_calls,
     delete_calls,
     file_calls,

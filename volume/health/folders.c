@@ -47,11 +47,12 @@ static void tell_full(const struct visit *v)
 static void examine_space(const struct visit *v, struct min_free keep)
 {
     const struct location_info *l = &v->folder;
+    uint64_t room = l->free_bytes + l->attic_bytes;
     uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
     struct capacity c = {
         .total_bytes = l->total_bytes,
-        .free_bytes = l->low_space ? 0 : l->free_bytes - min_u64(l->free_bytes, share > keep.bytes ? share : keep.bytes),
-        .bytes_per_day = fill_trend_note(&v->health->fill, now_s, l->total_bytes - l->free_bytes),
+        .free_bytes = l->low_space ? 0 : room - min_u64(room, share > keep.bytes ? share : keep.bytes),
+        .bytes_per_day = fill_trend_note(&v->health->fill, now_s, l->total_bytes - min_u64(l->total_bytes, room)),
     };
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
     char words[FINDING_TEXT_MAX];

@@ -52,7 +52,7 @@ const struct timeline_form volume_page_history = {
 static const struct table_form folders_form = {
     "folders", "Folders", "Path or state", VIEW_PLACES,
     {{"Folder", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT},
-     {"Disk", COLUMN_BYTES}, {"Free", COLUMN_BYTES}, {"Used", COLUMN_PERCENT}},
+     {"Disk", COLUMN_BYTES}, {"Free", COLUMN_BYTES}, {"Used", COLUMN_PERCENT}, {"Kept for undo", COLUMN_BYTES}},
 };
 
 static const struct table_form volumes_form = {
@@ -69,7 +69,7 @@ static void offer_folder(const struct location_info *l, struct table *table)
         .unmeasured = l->offline,
         .cells = {{.text = l->dir_as_given}, {.text = state}, {.number = l->volumes}, {.number = l->free_slots},
                   {.number = l->total_bytes}, {.number = l->free_bytes},
-                  {.number = percent_used(l->free_bytes, l->total_bytes)}},
+                  {.number = percent_used(l->free_bytes, l->total_bytes)}, {.number = l->attic_bytes}},
     };
 
     table_offer(table, &row);

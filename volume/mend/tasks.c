@@ -13,6 +13,7 @@
 #include "volume/mend/level.h"
 #include "volume/mend/meet.h"
 #include "volume/mend/sweep.h"
+#include "volume/recover/inherit.h"
 
 static void report(struct pair *p, DfsPb__CopyState state, const char *why)
 {
@@ -242,7 +243,7 @@ static int take_over_mark(struct pair *p)
 int task_fill(struct pair *p)
 {
     uint64_t began_ms = clock_mono_ms();
-    bool equal;
+    bool equal, inherited = false;
 
     if (p->view.role != SET_FILLING)
         return 0;
@@ -256,6 +257,12 @@ int task_fill(struct pair *p)
     if (rc == 0 && !equal)
         rc = refuse_another_volume(p);
     if (rc == 0)
+        rc = level_copies(p, equal);
+    if (rc == 0)
+        rc = inherit_past(p, &inherited);
+    if (rc == 0 && inherited) /* that may have taken long */
+        rc = meet_at_cut(p, &equal);
+    if (rc == 0 && inherited)
         rc = level_copies(p, equal);
     if (rc != 0)
         return rc;

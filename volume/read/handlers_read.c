@@ -105,6 +105,7 @@ static void start(struct read_op *op)
     op->nr.store = op->l->server->store;
     op->nr.loop = op->l->loop;
     op->nr.done = on_read;
+    op->nr.read_attic = op->nr.read_deleted;
     op->started = true;
     op->lasts = false;
     int rc = needle_read_start(&op->nr);

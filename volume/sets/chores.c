@@ -80,7 +80,7 @@ static void sweep(struct chores *h)
         if (!h->swept) /* a crash may have come between two files */
             (void)store_set_leftovers_aside(store, v[i].volume_id);
         if (clock_wall_s() > v[i].since_s + h->aside_s && !is_still_needed(h->table, v[i].volume_id))
-            store_remove_aside(store, &v[i]);
+            (void)store_remove_aside(store, &v[i]);
     }
     h->swept = true;
     free(v);
@@ -102,7 +102,7 @@ static void run_chore(struct work *w)
         rc = store_set_aside(h->table->store, h->volume_id);
         break;
     case CHORE_DROP:
-        rc = store_delete_volume(h->table->store, h->volume_id, false);
+        rc = store_drop_volume(h->table->store, h->volume_id);
         break;
     }
     if (why[0] == '\0')

@@ -15,6 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/attic/box.h"
 #include "volume/engine/copy/copy_rules.h"
 #include "volume/engine/copy/ledger.h"
 #include "volume/engine/file_check.h"
@@ -670,6 +671,8 @@ static int publish_record(struct append_batch *b, struct append_record *r)
     int rc;
 
     copy_rules_stored(w, &r->n, b->undos);
+    for (uint32_t i = 0; i < w->undo.count && !w->undo.of_delete; i++)
+        box_note_refused(b->volume, row.key, w->undo.stamps_ns[i]);
     if (w->is_delete) {
         row.size = IDX_SIZE_TOMBSTONE;
         rc = w->old.live ? needle_map_delete(b->gen->map, row.key, &old) : outcome_of(w);

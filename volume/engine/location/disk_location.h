@@ -72,6 +72,9 @@ struct disk_location {
     _Atomic uint64_t slow_reads;    /* of clients, since start: background work gives way to them */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions;    /* store_suspicions() */
+    atomic_bool has_attic;          /* these four: attic/loft.h */
+    _Atomic uint64_t attic_bytes, attic_losses;
+    struct disk_location *next_attic;
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 

@@ -209,7 +209,7 @@ static int remove_file(const char *name, void *arg)
     return disk_unlink(path);
 }
 
-void store_remove_aside(struct store *s, const struct aside *a)
+int store_remove_aside(struct store *s, const struct aside *a)
 {
     struct removal r = {s->locations[a->folder], a->prefix};
     int rc = store_folder_writable(s, a->folder);
@@ -217,7 +217,10 @@ void store_remove_aside(struct store *s, const struct aside *a)
     if (rc == 0)
         rc = disk_list(r.loc->dir, remove_file, &r);
     if (rc == 0)
+        rc = disk_sync_folder(r.loc->dir);
+    if (rc == 0)
         log_info("removed '%s/%s*', a copy that was set aside", r.loc->dir, a->prefix);
     else
         log_warning("cannot remove '%s/%s*': %s", r.loc->dir, a->prefix, dfs_err_text(rc));
+    return rc;
 }

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "net/sys/log.h"
+#include "volume/engine/attic/loft.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
@@ -35,6 +36,7 @@ static bool judge_space(struct disk_location *loc)
     struct disk_space space;
     bool was = atomic_load(&loc->low_space), low;
 
+    loft_tidy(loc, 0);
     if (disk_location_ask_space(loc, &space) != 0)
         return was;
     low = below(&loc->shared->options.min_free[loc->index], &space, was ? 25 : 0) ||

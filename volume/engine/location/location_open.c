@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/uuid.h"
+#include "volume/engine/attic/loft.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/store_internal.h"
@@ -212,6 +213,7 @@ int disk_location_open(struct store *store, uint32_t index, const char *dir, uin
         return rc;
     }
     location_ballast_adopt(loc);
+    loft_attach(loc);
     disk_location_check(loc);
     *out = loc;
     return 0;
@@ -241,6 +243,7 @@ void disk_location_free(struct disk_location *loc)
 {
     if (loc == NULL)
         return;
+    loft_detach(loc);
     free_pool(&loc->maintenance);
     free_pool(&loc->readers);
     free_pool(&loc->syncers);

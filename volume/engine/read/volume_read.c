@@ -13,6 +13,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/attic/box.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
@@ -183,10 +184,30 @@ static int fetch_blocking(struct needle_read *r)
 
 /* ---- the pool ---- */
 
+/* From here on the box stands in for the .dat. */
+static int locate_in_attic(struct needle_read *r)
+{
+    struct volume_gen *box;
+    struct past found;
+    int rc = box_find(r->volume, r->fid.key, &found, &box);
+
+    if (rc != 0)
+        return rc;
+    volume_gen_unref(r->gen);
+    r->gen = box;
+    r->value = (struct needle_value){.size = found.size, .deleted = true};
+    r->pos = found.pos;
+    r->record_bytes = past_bytes(&found);
+    return 0;
+}
+
 static void run_fetch(struct needle_read *r)
 {
     /* A map in memory was looked at on the loop: pool threads take no part in its epochs. */
-    r->rc = needle_map_may_block(r->gen->map) ? locate(r, r->gen) : 0;
+    r->rc = r->step == NEEDLE_READ_ATTIC ? DFS_ENOTFOUND : needle_map_may_block(r->gen->map) ? locate(r, r->gen) : 0;
+    r->step = NEEDLE_READ_FETCH;
+    if (r->rc == DFS_ENOTFOUND && r->read_attic)
+        r->rc = locate_in_attic(r);
     if (r->rc == 0)
         r->rc = fetch_blocking(r);
 }
@@ -212,6 +233,7 @@ static void run_step(struct work *work)
 
     switch ((enum needle_read_step)r->step) {
     case NEEDLE_READ_FETCH:
+    case NEEDLE_READ_ATTIC:
         run_fetch(r);
         break;
     case NEEDLE_READ_CHECK:
@@ -276,6 +298,15 @@ static int fetch_by_pool(struct needle_read *r, const struct volume_gen *g)
     return DFS_EAGAIN;
 }
 
+static int fetch_from_attic(struct needle_read *r)
+{
+    r->gen = volume_gen_ref(r->volume);
+    if (r->gen == NULL)
+        return refusal(r->volume, NULL);
+    needle_read_submit(r, NEEDLE_READ_ATTIC);
+    return DFS_EAGAIN;
+}
+
 /* ---- the calls ---- */
 
 static int start(struct needle_read *r)
@@ -289,7 +320,7 @@ static int start(struct needle_read *r)
         return fetch_by_pool(r, g);
     rc = locate(r, g);
     if (rc != 0)
-        return rc;
+        return rc == DFS_ENOTFOUND && r->read_attic ? fetch_from_attic(r) : rc;
     if (!read_whole(r)) {
         rc = hold(r, g);
         if (rc != 0)

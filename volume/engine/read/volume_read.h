@@ -16,6 +16,7 @@ static inline bool needle_read_is_large(uint64_t record_bytes)
 /* Goes on with r->step on the reader pool; r->gen is held. */
 enum needle_read_step {
     NEEDLE_READ_FETCH,  /* look up, if the map may block, and read */
+    NEEDLE_READ_ATTIC,  /* the same for a key that the map does not have */
     NEEDLE_READ_CHECK,  /* the CRC of a large record, a part at a time */
     NEEDLE_READ_PIECE,  /* one piece of a large record into the page cache */
     NEEDLE_READ_READY,

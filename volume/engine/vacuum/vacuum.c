@@ -1,6 +1,6 @@
 /* The calls that start, finish and clear a vacuum, and what they ask of the writer thread.
  *
- *   compact   start (writer) -> room? -> copy -> rounds of catching up -> ready (writer)
+ *   compact   start (writer) -> room? -> copy -> the dead to the attic -> rounds of catching up -> ready (writer)
  *   commit    take (writer) -> rounds -> sync -> hold (writer) -> last round, verify, swap -> publish and let go (writer)
  *
  * While the volume is held its writes wait; those of the location's other volumes go on.  Reads never notice. */
@@ -16,6 +16,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/attic/loft.h"
 #include "volume/engine/copy/ledger.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
@@ -320,6 +321,10 @@ static int check_room(const struct vacuum *r, struct vacuum_outcome *out)
     uint64_t need = copy_bytes(r), reserve = location_ballast_bytes(loc);
     int rc = disk_space(loc->dir, &space);
 
+    if (rc == 0 && space.free_bytes < need && space.free_bytes + reserve + atomic_load(&loc->attic_bytes) >= need) {
+        loft_tidy(loc, need);
+        rc = disk_space(loc->dir, &space);
+    }
     if (rc != 0 || space.free_bytes >= need + ROOM_MARGIN_BYTES)
         return rc;
     if (space.free_bytes >= need || (space.free_bytes + reserve >= need && location_ballast_release(loc))) {
@@ -357,6 +362,8 @@ static int compact(struct vacuum *r, struct vacuum_outcome *out)
         rc = vacuum_copy_open(r);
     if (rc == 0)
         rc = vacuum_copy_live(r);
+    if (rc == 0)
+        rc = vacuum_copy_dead(r);
     if (rc == 0)
         rc = catch_up(r);
     if (rc == 0)

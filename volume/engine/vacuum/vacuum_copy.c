@@ -14,6 +14,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/attic/intake.h"
 #include "volume/engine/copy/ledger.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/vacuum/vacuum.h"
@@ -564,6 +565,18 @@ int vacuum_copy_live(struct vacuum *r)
     if (rc == 0)
         r->idx_done = r->idx_end;
     return rc;
+}
+
+static int pace_attic(void *r, uint64_t bytes)
+{
+    return breathe(r, bytes);
+}
+
+int vacuum_copy_dead(struct vacuum *r)
+{
+    int rc = vacuum_copy_flush(r); /* the copy has the first claim to the room */
+
+    return rc == 0 ? attic_take_dead(r->volume, pace_attic, r) : rc;
 }
 
 /* ---- the tail ---- */

@@ -102,6 +102,8 @@ void vacuum_wait_for_old(struct volume *v);
 int vacuum_copy_open(struct vacuum *r);
 /* All that is live up to idx_end, and the tombstones that stay. */
 int vacuum_copy_live(struct vacuum *r);
+/* What that has left out goes to the attic, if it died lately. */
+int vacuum_copy_dead(struct vacuum *r);
 /* What was appended between idx_done and idx_end. */
 int vacuum_copy_tail(struct vacuum *r);
 /* Buffers to the files. */

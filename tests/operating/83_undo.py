@@ -1,0 +1,261 @@
+#!/usr/bin/env python3
+"""dfs undo and dfs purge: through vacuum, restart, repair and a move; dropped collections; a disk that runs low.
+scale: every
+it waits"""
+import gzip
+import json
+import pathlib
+import random
+import shutil
+import time
+
+import beside  # noqa: F401
+from kit import ask, run, small_disk, vacuum
+from rig import Checks, arguments, weed_binary
+from signed import certificates, cluster_key, write_toml
+
+from cluster.nodes import side_by_side
+from copies.dat import volume_of
+from copies.store import BINARY, Store
+
+o = arguments(__doc__)
+checks = Checks()
+MB = 1 << 20
+
+
+def noise(count):
+    return random.Random(count).randbytes(count)
+
+
+def dfs(s, command, *words):
+    return run([o.dfs, *command.split(), '-master=' + s.masters, *words])
+
+
+def expect(c, what, outcome, status, *texts):
+    c.ok(what, outcome[0] == status and all(x in outcome[1] for x in texts), outcome)
+
+
+def first(s, fid):
+    return s.wait('a server', lambda: s.listed(volume_of(fid)))[0]
+
+
+def delete(s, *fids):
+    for fid in fids:
+        s.wait('a delete', lambda fid=fid: first(s, fid).delete(fid) in (202, 404))
+
+
+def write(s, fid, data, headers=BINARY):
+    s.wait('a write', lambda: ask(first(s, fid).volume, '/' + fid, 'PUT', data, headers)[0] in (201, 204))
+
+
+def files_with(s, data, pattern='**/*'):
+    def has(path):
+        try:
+            return data in path.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+    return [p for v in s.volume_nodes for p in pathlib.Path(v.data).glob(pattern) if has(p)]
+
+
+def vacuum_away(s, data):
+    s.wait('the vacuum', lambda: [vacuum(s.leader().master)] and not files_with(s, data, '*.dat'))
+
+
+def everywhere(s, fid):
+    return [v.read(fid) for v in s.calm().listed(volume_of(fid))]
+
+
+def attic_bytes(v):
+    return sum(x['attic_bytes'] for x in v.status()['DiskStatuses'])
+
+
+def put_chunked(s, parts):
+    chunks = [{'fid': s.put(x), 'offset': sum(map(len, parts[:i])), 'size': len(x)} for i, x in enumerate(parts)]
+    fid = s.assign()[0]
+    write(s, fid + '?cm=true', json.dumps({'size': sum(map(len, parts)), 'chunks': chunks}).encode())
+    return fid
+
+
+def it_holds_through_vacuum_restart_repair_and_a_move(c):
+    with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+        files = {s.put(x): x for x in (b'', noise(100), noise(3 * MB), noise(101), noise(102))}
+        empty, small, large, changed, late = files
+        chunked, text = put_chunked(s, [noise(103), noise(104)]), s.assign()[0]
+        write(s, text, gzip.compress(b'text' * 99), {'Content-Type': 'text/x-mine', 'Content-Encoding': 'gzip', 'Seaweed-A': 'b'})
+        files |= {chunked: noise(103) + noise(104), text: b'text' * 99}
+        write(s, changed, b'a mistake')
+        delete(s, empty, large, chunked, text, small)
+        vacuum_away(s, files[small])
+        delete(s, late)
+        a, b = (v.restart() for v in s.volume_nodes)
+        s.calm()
+        c.ok('the space is shown', 3 * MB < attic_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
+        a.kill()
+        heirs = [s.add_server().start()]
+        s.wait('the repair', lambda: set(s.full(volume_of(small))) == {b, *heirs})
+        heirs.append(s.add_server().start())
+        s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
+        s.wait('its end', lambda: all(set(s.full(x)) == set(heirs) for x in s.sets()))
+        b.end()
+        for fid in empty, small, large, late:
+            c.ok('readDeleted has it', everywhere(s, fid + '?readDeleted=true') == [files[fid]] * 2)
+        c.equal('but not for another cookie', everywhere(s, small[:-8] + '00000001?readDeleted=true'), [404] * 2)
+        expect(c, 'a dry run says what it would replace', dfs(s, 'undo', '-dry', *files), 0, 'would come back', 'in place of')
+        c.equal('and does nothing', everywhere(s, small), [404] * 2)
+        for box in pathlib.Path(min(heirs, key=lambda v: v.volume).data).glob('dfs.attic/*.box'):
+            box.write_bytes(box.read_bytes().replace(files[small], bytes(100)))
+        expect(c, 'undo, though one box is damaged', dfs(s, 'undo', *files), 0, small + ' is back')
+        c.equal('all is back on both', [f for f, data in files.items() if everywhere(s, f) != [data] * 2], [])
+        c.equal('whose files agree', s.differences(volume_of(small)), {})
+        headers = {k.lower(): v for k, v in ask(heirs[0].volume, '/' + text)[1].items()}
+        c.equal('with type and pairs', (headers['content-type'], headers['a']), ('text/x-mine', 'b'))
+        dfs(s, 'undo', changed)
+        c.equal('an undo can be undone', everywhere(s, changed), [b'a mistake'] * 2)
+
+
+def since_a_time_with_keys_and_tls(c):
+    with Store(o.dfs, servers=1, server_options=['-index=leveldb']).up(0) as s:
+        write_toml(s[0].folder, certificates(s[0].folder) | cluster_key(s[0].folder))  # for the next start
+        keys = f'-security={s[0].folder}/security.toml'
+        early, gone, changed = (s.put(noise(n), '000') for n in (100, 101, 102))
+        other = s.put(b'other', '000', 'collection=other')
+        delete(s, early)
+        time.sleep(1)
+        since = time.strftime('-since=%H:%M:%S')
+        write(s, changed, b'second')
+        delete(s, other, gone)
+        vacuum_away(s, noise(101))
+        write(s, changed, b'third')
+        v, = s.volume_nodes
+        c.equal('readDeleted', v.read(gone + '?readDeleted=true'), noise(101))
+        for node in s.everybody():
+            node.options = [*node.options, keys]
+            node.restart()
+        s.wait('a dry run', lambda: '3 single files would' in dfs(s, 'undo', keys, since, '-dry')[1])
+        c.ok('the master says who is away', 'does not say' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
+        expect(c, 'not without the keys', dfs(s, 'purge', '-all'), 1, '-security')
+        expect(c, 'one collection', dfs(s, 'undo', keys, since, '-collection=other'), 0, '1 single file came')
+        expect(c, 'the rest', dfs(s, 'undo', keys, since), 0, '2 single files came')
+        expect(c, 'again changes nothing', dfs(s, 'undo', keys, since), 0, '0 single files')
+        c.equal('all is as it was then', [v.read(f) for f in (early, gone, changed, other)], [404, noise(101), noise(102), b'other'])
+        for words in [], ['x'], ['-since=25:00'], ['-since=2999-01-01'], ['-since=2020-02-30'], ['-collection=a', gone]:
+            expect(c, f'undo {words}', dfs(s, 'undo', *words), 2)
+        expect(c, 'purge of nothing', dfs(s, 'purge'), 2)
+        for word, text in (early[:-8] + '00000001', 'id is wrong'), ('99,0100000001', 'no server'), ('-collection=x', 'no server'):
+            expect(c, f'undo {word}', dfs(s, 'undo', keys, word), 1, text)
+
+
+def a_refused_write_stays_away(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        s.put(b'there')
+        fid = s.calm().assign()[0]
+        a, b = s.volume_nodes
+        s[0].freeze()  # or b might be out of the set before the write
+        b.kill()
+        c.ok('it is refused, but was stored', a.write(fid, noise(100)) >= 500 and files_with(s, noise(100)))
+        s[0].thaw()
+        a.restart()
+        b.start()
+        expect(c, 'undo', dfs(s.calm(), 'undo', fid), 1, 'no such version')
+        vacuum_away(s, noise(100))
+        c.equal('no box has it', files_with(s, noise(100)), [])
+
+
+def a_dropped_collection_comes_back(c):
+    with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+        def drop():
+            s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics')[0] < 500 and not a.dats())
+
+        a, b = s.volume_nodes
+        kept, gone = (s.put(noise(n), '001', 'collection=pics') for n in (100, 101))
+        single = s.put(b'single', '000', 'collection=pics')
+        s.calm()
+        drop()
+        expect(c, 'a file of it', dfs(s, 'undo', kept), 1, '-collection')
+        expect(c, 'at once', dfs(s, 'undo', '-collection=pics'), 0, 'with 2 files in 2 copies')
+        c.equal('it is read', everywhere(s, kept) + everywhere(s, single), [noise(100)] * 2 + [b'single'])
+        b.end()
+        delete(s, gone)
+        drop()
+        expect(c, 'while a server is away', dfs(s, 'undo', '-dry', '-collection=pics'), 1, 'waits for ' + b.volume)
+        b.start()
+        s.settled()
+        s.wait('its drop', lambda: not b.dats())
+        expect(c, 'when it is back', dfs(s, 'undo', '-collection=pics'), 0, 'with 1 file in 1 copy')
+        s.wait('the second copy', lambda: dfs(s, 'cluster', '-now', 'repair') and len(s.full(volume_of(kept))) == 2)
+        c.equal('the copy that was behind does not count', everywhere(s, kept) + everywhere(s, gone), [noise(100)] * 2 + [404] * 2)
+        write(s, kept, b'new')
+        drop()
+        s.wait('both', lambda: not b.dats())
+        expect(c, 'purge', dfs(s, 'purge', '-collection=pics'), 0)
+        c.equal('leaves nothing', files_with(s, noise(100)) + files_with(s, noise(101)), [])
+
+
+def a_dropped_collection_has_lost_a_server(c):
+    with Store(o.dfs).up() as s:
+        fid = s.put(b'kept', '001', 'collection=pics')
+        a, b = s.calm().volume_nodes
+        b.kill()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and not a.dats())
+        s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
+        expect(c, 'undo', dfs(s, 'undo', '-collection=pics'), 0, 'in 1 copy')
+        s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
+
+
+def purge_reaches_every_copy(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        secret, spared, live = (s.put(noise(n)) for n in (100, 101, 102))
+        chunked = put_chunked(s, [noise(103), noise(104)])
+        a, b = s.volume_nodes
+        former = s.add_server().start()
+        shutil.copy(a.dats()[volume_of(secret)], f'{former.data}/{volume_of(secret)}.aside-{int(time.time())}-dat')
+        write(s, secret, noise(105))
+        delete(s, spared)
+        vacuum_away(s, noise(101))
+        delete(s, secret, chunked)
+        s.settled()
+        b.end()
+        s.wait('it is missed', lambda: s.listed(volume_of(secret)) == [a])
+        expect(c, 'it names who is away', dfs(s, 'purge', secret), 1, b.volume)
+        b.start()
+        expect(c, 'then', dfs(s.calm(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there')
+        c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
+        expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is back')
+        c.equal('the others are whole', everywhere(s, spared) + everywhere(s, live), [noise(101)] * 2 + [noise(102)] * 2)
+
+
+def the_oldest_make_room(c):
+    with small_disk('64m') as disk, Store(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        v.data = disk
+        s.up(0)
+        fids = []
+        for n in 14, 13, 2:
+            fids.append(s.put(noise(n * MB), '000'))
+            delete(s, fids[-1])
+            vacuum_away(s, noise(n * MB)[:99])
+        c.equal('all three are kept', attic_bytes(v) // MB, 29)
+        c.equal('no write is refused', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
+        c.equal('the newest is left', [dfs(s, 'undo', f)[0] for f in fids], [1, 1, 0])
+
+
+def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
+    with Store(o.dfs, servers=1).up(0) as s:
+        v, = s.volume_nodes
+        kept, gone, options = s.put(b'kept', '000'), s.put(noise(100), '000'), v.options
+        delete(s, gone)
+        vacuum_away(s, noise(100))
+        v.end()
+        expect(c, 'dfs fix', run([o.dfs, 'fix', v.data]), 0)
+        v.become_weed(weed_binary()).start()
+        s.wait('SeaweedFS', lambda: v.read(kept) == b'kept' and 'cannot purge' in dfs(s, 'purge', '-all')[1])
+        c.ok('the box is still there', files_with(s, noise(100)))
+        v.kill().dfs, v.options = o.dfs, [*options, '-undoDays=0.00001']
+        v.start()
+        s.wait('its end', lambda: not files_with(s, noise(100)) and v.read(gone + '?readDeleted=true') == 404)
+
+
+side_by_side(checks, [it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
+                      a_dropped_collection_comes_back, a_dropped_collection_has_lost_a_server, purge_reaches_every_copy,
+                      the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder], 8)
+checks.done()

@@ -1,0 +1,57 @@
+/* What was deleted, overwritten or dropped within -undoDays: the server's view.
+ *
+ * A dead version stays in its .dat until a vacuum, which first puts it into a box (box.h) in the data folder's attic (loft.h).
+ * Nothing of it is kept in memory.  Volumes of versions 1 and 2 store no times, so they have no past versions.
+ *
+ * Calls block, and may bring the errors of store_copy.h. */
+#ifndef DFS_VOLUME_ENGINE_ATTIC_ATTIC_H
+#define DFS_VOLUME_ENGINE_ATTIC_ATTIC_H
+
+#include "needle/collection.h"
+#include "net/past.h"
+
+struct store;
+
+/* ---- versions (versions.c) ---- */
+struct attic_query {
+    uint32_t volume_id;
+    uint64_t since_ns;            /* only what died from then on */
+    bool any_age;                 /* also what is older than -undoDays and still there */
+    const struct past_list *keys; /* sorted; NULL = all */
+};
+/* Calls fn for dead versions, for the live ones of their keys, and for refused writes: in no order, and some twice. */
+int attic_each(struct store *s, const struct attic_query *q, past_fn *fn, void *arg);
+/* Drops from a sorted list what this copy has, or has no use for. */
+int attic_keep_lacking(struct store *s, uint32_t volume_id, struct past_list *list);
+
+/* n bytes from `offset` on, of the records of dead versions laid end to end.  They are not verified. */
+struct attic_span {
+    const struct past *versions;
+    size_t count;
+    uint64_t offset;
+    size_t n;
+};
+#define ATTIC_SPAN_BYTES (1u << 20)
+#define ATTIC_SPAN_VERSIONS 4096u
+typedef int attic_source_fn(void *arg, const struct attic_span *span, char *out);
+/* What is gone or cannot be read comes as zeros.  DFS_ESTALE: a vacuum has moved one since it was listed. */
+int attic_read(struct store *s, uint32_t volume_id, const struct attic_span *span, char *out);
+/* Keeps the dead and refused versions of a list, which is changed.  Where room is short, the oldest are left out. */
+int attic_put(struct store *s, uint32_t volume_id, struct past_list *list, attic_source_fn *source, void *arg);
+
+/* ---- whole volumes (volumes.c) ---- */
+struct attic_volume {
+    uint32_t id;
+    char collection[COLLECTION_NAME_MAX + 1];
+    uint64_t dropped_ns;               /* 0: there are only boxes of it */
+    uint64_t newest_ns, digest, files; /* of a dropped one, where its checkpoint tells */
+};
+/* A volume may come several times.  What fn returns other than 0 ends the walk, and is returned. */
+int attic_each_volume(struct store *s, int (*fn)(void *arg, const struct attic_volume *v), void *arg);
+/* Gives a dropped volume's files their names again, for store_mount().  DFS_ENOTFOUND, DFS_EEXIST. */
+int attic_return(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
+/* Overwrites the versions with the keys and cookies of a sorted list in all boxes; with NULL it removes the boxes.  Dropped copies
+ * of the volume are removed in both cases. */
+int attic_purge(struct store *s, uint32_t volume_id, const struct past_list *files);
+
+#endif

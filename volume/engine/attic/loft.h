@@ -1,0 +1,45 @@
+/* The folder dfs.attic of a data folder: its names and its room.  Internal to the engine.  Calls block.
+ *
+ * A name is TIME-B.SUFFIX, with B as in the volume's files.  TIME has 20 digits, so names are listed oldest first.  It is that of
+ * the latest death in the file, in nanoseconds; the file goes -undoDays after it, or earlier when its disk needs the room. */
+#ifndef DFS_VOLUME_ENGINE_ATTIC_LOFT_H
+#define DFS_VOLUME_ENGINE_ATTIC_LOFT_H
+
+#include "volume/engine/location/disk_location.h"
+
+#define LOFT_PATH_MAX (2 * VOLUME_PATH_MAX)
+#define LOFT_BOX ".box"
+#define LOFT_UNFINISHED ".new"
+#define LOFT_REFUSED ".refused"
+
+struct loft_file {
+    struct disk_location *loc;
+    uint64_t time_ns;
+    uint32_t volume_id;
+    struct bytes base, collection;
+    const char *suffix, *path;
+};
+typedef int loft_file_fn(void *arg, const struct loft_file *file);
+
+/* Between these two, a write of this process that finds the disk full makes room here and is tried again. */
+void loft_attach(struct disk_location *loc);
+void loft_detach(struct disk_location *loc);
+
+/* What died before this time is over. */
+uint64_t loft_horizon_ns(const struct disk_location *loc);
+/* Returns out. */
+const char *loft_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[LOFT_PATH_MAX]);
+/* Makes the folder if need be. */
+int loft_make(struct disk_location *loc);
+/* Makes changes of names durable. */
+int loft_sync(const struct disk_location *loc);
+/* The files of a volume, or with 0 all; each is valid during the call.  What fn returns other than 0 ends the walk. */
+int loft_each(struct disk_location *loc, uint32_t volume_id, loft_file_fn *fn, void *arg);
+
+/* Removes what is over, and counts the rest.  Then it removes the oldest files of the disk until `bytes` can be written without
+ * coming near -minFreeSpace, or none is left. */
+void loft_tidy(struct disk_location *loc, uint64_t bytes);
+/* How many bytes it could take if all older ones went. */
+uint64_t loft_room(struct disk_location *loc);
+
+#endif
