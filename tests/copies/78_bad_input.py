@@ -55,6 +55,16 @@ def a_volume_is_carried_to_another_folder(c):
         c.equal('it counts where it lies', [*old.glob(files), *new.glob('*aside*')], [])
 
 
+def a_folder_is_removed_under_its_server(c):
+    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+        fid = s.put(b'kept')
+        robbed = s.calm().full(volume_of(fid))[0]
+        shutil.rmtree(robbed.freeze().data)
+        robbed.thaw()
+        s.wait('its OUT', lambda: robbed not in s.full(volume_of(fid)))
+        c.equal('no copy is missing or too many', [v.read(fid) for v in s.calm().full(volume_of(fid))], [b'kept'] * 2)
+
+
 def another_volume_is_put_in_its_place(c):
     with Store(o.dfs, master_options=NEVER).up() as s:
         fid, other = (s.put(b'ours', query=f'collection={name}') for name in 'ab')
@@ -105,5 +115,5 @@ def a_twin_and_a_wrong_clock(c):
 
 checks = Checks()
 side_by_side(checks, [a_backup_lacks_a_volume, a_volume_is_carried_to_another_folder, another_volume_is_put_in_its_place,
-                      a_twin_and_a_wrong_clock], at_once=2)
+                      a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock], at_once=2)
 checks.done()

@@ -7,7 +7,8 @@
 
 #include "volume/engine/store.h"
 
-/* Closes the volume and renames its files.  DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY, and what the disk says. */
+/* Closes the volume and renames its files, unless they were removed with their folder.  DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY,
+ * and what the disk says. */
 int store_set_aside(struct store *s, uint32_t volume_id);
 /* The same for files of that id whose .dat is gone.  Nothing is touched while the volume is served or store_has_unserved(). */
 int store_set_leftovers_aside(struct store *s, uint32_t volume_id);

@@ -263,6 +263,7 @@ void copy_deleted(struct copies *t, struct copy *c)
 {
     went(c);
     c->deleted = true;
+    c->scrub.corrupt = 0; /* not those of the next copy here */
     c->partial = is_filling(c->set);
     if (c->set != NULL)
         t->dirty |= 1ull << copy_home(c, c->set);

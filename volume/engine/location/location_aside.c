@@ -107,6 +107,19 @@ static int move_volume(struct move *m, const struct volume *v)
     return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
 }
 
+/* Unlike one on a disk that was only unmounted, it cannot come back. */
+static bool is_unlinked(struct volume *v)
+{
+    struct volume_gen *g = volume_gen_ref(v);
+    struct stat st;
+
+    if (g == NULL)
+        return false;
+    bool unlinked = disk_fstat(g->fd, &st) == 0 && st.st_nlink == 0;
+    volume_gen_unref(g);
+    return unlinked;
+}
+
 int store_set_aside(struct store *s, uint32_t volume_id)
 {
     struct volume *v = store_get(s, volume_id);
@@ -117,10 +130,11 @@ int store_set_aside(struct store *s, uint32_t volume_id)
         return DFS_ENOVOLUME;
     m.loc = v->location;
     rc = store_folder_writable(s, m.loc->index);
-    if (rc == 0)
+    bool removed = rc == DFS_EUNAVAILABLE && is_unlinked(v);
+    if (rc == 0 || removed)
         rc = store_close_for_good(v);
     if (rc == 0) {
-        rc = move_volume(&m, v);
+        rc = removed ? 0 : move_volume(&m, v);
         store_table_remove(s, v);
         (void)move_leftovers(s, m); /* else they only keep the id */
         shared_changed(&s->shared);
