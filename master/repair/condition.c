@@ -109,15 +109,23 @@ bool condition_is_checked(const struct condition *v)
     return v->full == agreed_set_count(&v->survey.set, ROLE_FULL) && (v->traits & (TRAIT(UNCHECKED) | TRAIT(DIFFERING))) == 0;
 }
 
+bool condition_is_unlisted(const struct condition *v, const struct surveyed_copy *c)
+{
+    const struct survey *s = &v->survey;
+
+    return s->wanted > 1 && (s->set.flags & (SET_WAS_STRICT | SET_IS_UNSURE)) == SET_WAS_STRICT && c->replica != NULL &&
+           (copy_serves(c) || copy_strays(c)) && !topo_volume_names(s->volume, c->node);
+}
+
 const char *condition_why_keep(const struct condition *v, const struct surveyed_copy *c)
 {
     /* The members of other sets have every write that was acknowledged. */
     bool larger = v->foreign && c->replica != NULL, sounder = true;
     bool later = c->role == ROLE_OUTSIDE && !v->loose && !copy_is_lost(c);
 
-    if (c->foreign)
+    if (c->foreign && !condition_is_unlisted(v, c))
         return "its server is one of SeaweedFS, or of an older dfs";
-    if (c->role == ROLE_FULL && v->loose)
+    if (c->role == ROLE_FULL && v->loose && !condition_is_unlisted(v, c))
         return "it was never compared with the others";
     if (c->report->generation > v->survey.set.generation)
         return "it is newer than what the masters know";

@@ -193,7 +193,7 @@ static unsigned update_concern(struct repair *r, struct concern *c, const struct
         c->held_ms = planner_now_ms(r);
     if ((traits & OUT_OF_SHAPE) == 0)
         c->held_ms = 0;
-    if ((traits & TRAIT(FILLING)) == 0)
+    if ((traits & TRAIT(FILLING)) == 0 && !(v->foreign && (traits & TRAIT(SURPLUS)) != 0))
         c->asked = NULL;
     if (c->touched || r->round.whole)
         c->rest_rounds = 0;

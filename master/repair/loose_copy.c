@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
+#include "net/sys/log.h"
 
 /* The call may take so long, and a millisecond more for each KB. */
 #define COPY_MS 600000u
@@ -20,10 +21,18 @@ struct loose_copy {
     LIST_ENTRY(loose_copy) entry;
 };
 
+bool loose_copy_is_only_quiet(const struct condition *v, const struct surveyed_copy *c)
+{
+    return v->foreign && c->role == ROLE_FULL && c->replica != NULL && !copy_serves(c) && !copy_is_lost(c);
+}
+
 bool loose_copy_is_safe(const struct repair *r, const struct condition *v)
 {
     if (!v->loose || v->full == 0 || v->full >= v->survey.wanted)
         return false;
+    SURVEY_EACH(c, &v->survey)
+        if (loose_copy_is_only_quiet(v, c))
+            return false;
     SURVEY_EACH(c, &v->survey) {
         const struct data_node *n = c->node != NULL ? c->node : topology_find_node(&r->master->topology, bytes_str(c->url));
 
@@ -137,4 +146,24 @@ void loose_copies_cancel(struct repair *r)
 
     LIST_FOREACH(f, &r->loose_copies, entry)
         cancel(f);
+}
+
+static void on_unmounted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    (void)arg;
+    (void)response;
+    if (status != GRPC_OK)
+        log_warning("cannot unmount a copy that gets no writes: %.*s", BYTES_SHOWN(message, 120));
+}
+
+int loose_copy_unmount(struct repair *r, struct concern *c, struct data_node *n)
+{
+    VolumeServerPb__VolumeUnmountRequest req = VOLUME_SERVER_PB__VOLUME_UNMOUNT_REQUEST__INIT;
+
+    if (c->retry_ms > planner_now_ms(r))
+        return DFS_EBUSY;
+    c->retry_ms = planner_now_ms(r) + REPORTED_MS;
+    req.volume_id = c->volume_id;
+    return data_node_call(n, r->master->loop, "/volume_server_pb.VolumeServer/VolumeUnmount", &req.base,
+                          &volume_server_pb__volume_unmount_response__descriptor, REPORTED_MS, on_unmounted, NULL);
 }

@@ -7,6 +7,8 @@
 
 #include "master/repair/planner.h"
 
+/* Whether that member does not attend, but is still listed: then it gets writes, and its set lacks nothing. */
+bool loose_copy_is_only_quiet(const struct condition *v, const struct surveyed_copy *c);
 /* Whether the set is loose, lacks a copy, and has a member on a server that keeps sets, be it away. */
 bool loose_copy_is_safe(const struct repair *r, const struct condition *v);
 /* Errors as with data_node_leader_channel() and grpc_call_start(). */
@@ -15,5 +17,8 @@ int loose_copy_begin(struct repair *r, const struct condition *v, struct data_no
 bool loose_copy_watch(struct repair *r, const struct condition *v);
 /* This master leads no more. */
 void loose_copies_cancel(struct repair *r);
+/* A foreign server cannot be told to relay, or to set a copy aside.  The files stay.  DFS_EBUSY: the last call is too recent;
+ * other errors as with data_node_call(). */
+int loose_copy_unmount(struct repair *r, struct concern *c, struct data_node *n);
 
 #endif

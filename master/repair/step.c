@@ -1,5 +1,5 @@
 /* Invariants:
- *   a full member is retired only when the others are an exact placement, all there, and found equal;
+ *   a listed member is retired only when the others are an exact placement, all there, and found equal;
  *   no copy is begun that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
@@ -15,6 +15,7 @@
 #define SEARCHES_MAX 2000u
 /* After so many copies in a row that failed, the status asks for an operator. */
 #define FAILURES_TOLD 3u
+#define UNMOUNTED "it is only unmounted, so remove its files there"
 
 struct step {
     struct repair *repair;
@@ -55,6 +56,8 @@ static bool has_vanished(const struct surveyed_copy *c)
 
 static bool is_awaited(const struct step *s, const struct surveyed_copy *c)
 {
+    if (loose_copy_is_only_quiet(s->volume, c))
+        return true;
     if (copy_is_lost(c) || has_vanished(c) || c->draining || c->place == s->concern->unfilled_place)
         return false;
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->braked_ms, BRAKE_MS))
@@ -96,6 +99,7 @@ static bool is_in_other_hands(const struct step *s)
 static unsigned retire(const struct step *s, const struct surveyed_copy *c, const char *why)
 {
     const char *keep = c->role != ROLE_FILLING ? condition_why_keep(s->volume, c) : NULL;
+    int rc;
 
     if (keep != NULL) {
         sayf(&s->blocked, "Volume %u keeps its copy on %s: %s. Look at it; volume.delete of `weed shell` removes it.", s->id,
@@ -107,11 +111,13 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     /* Heartbeat and report come by two streams, and only both tell whether the keeper takes in an operator's copy. */
     if (c->role == ROLE_OUTSIDE && !c->foreign && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
         return TRAIT(CHANGING);
-    if (c->role == ROLE_OUTSIDE && !s->volume->loose && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
+    if (c->role == ROLE_OUTSIDE && !c->foreign && !s->volume->loose && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
         return TRAIT(CHANGING); /* its agreed cut may not be told yet */
-    if (keeper_retire(s->repair->master->keeper, s->id, c->place) == 0 && s->concern->retired_place != c->place) {
+    rc = c->foreign ? loose_copy_unmount(s->repair, s->concern, c->node)
+                    : keeper_retire(s->repair->master->keeper, s->id, c->place);
+    if (rc == 0 && s->concern->retired_place != c->place) {
         s->concern->retired_place = c->place;
-        planner_note(s->repair, (struct event){EVENT_SET_ASIDE, c->url, s->id, 1, why});
+        planner_note(s->repair, (struct event){EVENT_SET_ASIDE, c->url, s->id, 1, c->foreign ? UNMOUNTED : why});
     }
     return TRAIT(CHANGING);
 }
@@ -160,6 +166,31 @@ static unsigned trim(const struct step *s, const struct placement *best)
         outcome |= retire(s, c, copy_is_lost(c) ? c->report->why : "the others are enough");
     }
     return outcome;
+}
+
+static bool listed_are_enough(const struct condition *v)
+{
+    struct data_node *nodes[SURVEY_COPIES_MAX];
+    uint32_t count = 0;
+
+    SURVEY_EACH(c, &v->survey)
+        if (copy_serves(c) && !condition_is_unlisted(v, c))
+            nodes[count++] = c->node;
+    return count >= v->survey.wanted && placement_best(v->rp, nodes, count, count).count == v->survey.wanted;
+}
+
+/* A copy that gets no writes and cannot be filled, or NULL.  `held`: only one that is surely not part of an operator's move. */
+static const struct surveyed_copy *find_left_behind(const struct step *s, bool held)
+{
+    const struct condition *v = s->volume;
+
+    SURVEY_EACH(c, &v->survey) {
+        bool due = !held || c->node == s->concern->asked || (c->foreign && c->role == ROLE_OUTSIDE && !c->brought);
+
+        if (due && (v->foreign || c->foreign) && condition_is_unlisted(v, c) && listed_are_enough(v))
+            return c;
+    }
+    return NULL;
 }
 
 /* Of a loose set that is whole without it.  Where one copy is all that a write needs, the absent one may be the newer. */
@@ -279,6 +310,8 @@ static unsigned decide(const struct step *s)
     struct choice choice = {.volume = v, .concern = s->concern, .with_fillers = true};
     struct placement now = choice_keep(&choice);
     uint32_t wanted = v->survey.wanted;
+    const struct surveyed_copy *behind;
+    bool held;
 
     if (v->full + v->filling < wanted)
         return lack_can_wait(s) ? TRAIT(WAITING) : improve(s, &choice, &now);
@@ -286,7 +319,11 @@ static unsigned decide(const struct step *s)
         return 0;
     if (v->loose && v->full < agreed_set_count(&v->survey.set, ROLE_FULL))
         return forget_absent_member(s);
-    if ((v->brought && waits(s, s->concern->held_ms, BROUGHT_MS)) || ((v->traits & TRAIT(MOVING)) == 0 && is_held(s)))
+    held = (v->brought && waits(s, s->concern->held_ms, BROUGHT_MS)) || ((v->traits & TRAIT(MOVING)) == 0 && is_held(s));
+    behind = find_left_behind(s, held);
+    if (behind != NULL)
+        return retire(s, behind, "the others are enough");
+    if (held)
         return TRAIT(WAITING);
     if (now.count < wanted || (now.hosts < wanted && s->repair->round.many_hosts && why_no_copy(s) == NULL))
         return improve(s, &choice, &now);

@@ -64,6 +64,8 @@ static void add_set(struct keeper *k, struct letter *l, const struct agreed_set 
     p->set.awaits = agreed_set_count(set, ROLE_AWAITED) > 0;
     p->set.full = p->members;
     p->set.n_full = add_members(l, set, ROLE_FULL, p->set.full);
+    if (p->set.loose && (set->flags & SET_WAS_STRICT) && set->replication != 0) /* latecomers get no writes, so they must relay */
+        p->set.n_full = min_u64(p->set.n_full, agreed_copies(set->replication));
     p->set.filling = p->members + p->set.n_full;
     p->set.n_filling = add_members(l, set, ROLE_FILLING, p->set.filling);
     if (p->set.n_filling == 0 || v == NULL || topo_volume_named(v) == 0)

@@ -222,10 +222,43 @@ static bool went_on_purpose(const struct survey *s, const struct surveyed_copy *
     return is_deleted(c) || (c->missing && (c->foreign || (s->expires && !(s->set.flags & SET_IS_TOLD))));
 }
 
-/* One that is only away may be the newest, unless every write has needed a sister that is here. */
-static bool is_replaced(const struct survey *s, const struct surveyed_copy *c)
+/* One that is only away may be the newest, unless every write has needed a sister that is here.  A latecomer has missed writes,
+ * and is no reason to give it up. */
+static bool is_replaced(const struct survey *s, const struct surveyed_copy *c, uint32_t holding)
 {
-    return c->missing || c->folder_gone || (c->node == NULL && s->wanted > 1 && (s->set.flags & SET_WAS_STRICT));
+    if (c->missing || c->folder_gone)
+        return holding >= s->wanted;
+    SURVEY_EACH(o, s)
+        holding -= o->role == ROLE_FULL && holds(o) && !is_named(s, o);
+    return holding >= s->wanted && c->node == NULL && s->wanted > 1 && (s->set.flags & SET_WAS_STRICT);
+}
+
+/* With a member too many, the set must say which ones get the writes: those stand first, and the servers hear of no others. */
+static void tell_loose(const struct survey *s, struct verdict *v)
+{
+    uint32_t named = 0;
+    bool ours = false, brought = false, known = true;
+
+    set_flag(v, SET_IS_TOLD, true);
+    if ((v->set.flags & SET_WAS_STRICT) || agreed_set_count(&v->set, ROLE_FULL) <= s->wanted)
+        return;
+    SURVEY_EACH(c, s) {
+        if (role_now(v, c) != ROLE_FULL)
+            continue;
+        named += holds(c) && is_named(s, c);
+        ours |= holds(c) && !c->foreign;
+        brought |= c->role != ROLE_FULL && holds(c) && (c->brought || c->replica->came_late); /* the report may lag */
+        known &= holds(c) && !c->replica->outdated;
+    }
+    if (named < s->wanted || !ours || !(brought || known))
+        return;
+    SURVEY_EACH(c, s) {
+        if (role_now(v, c) == ROLE_FULL && !is_named(s, c)) {
+            agreed_set_put(&v->set, c->place, ROLE_OUTSIDE);
+            agreed_set_put(&v->set, c->place, ROLE_FULL);
+        }
+    }
+    set_flag(v, SET_WAS_STRICT, true);
 }
 
 static void follow_heartbeats(const struct survey *s, struct verdict *v)
@@ -240,7 +273,7 @@ static void follow_heartbeats(const struct survey *s, struct verdict *v)
     SURVEY_EACH(c, s) {
         if (c->role == ROLE_FULL && went_on_purpose(s, c))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_DELETED);
-        else if (c->role == ROLE_FULL && holding >= s->wanted && is_replaced(s, c))
+        else if (c->role == ROLE_FULL && is_replaced(s, c, holding))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_FOUND);
     }
     if (holding >= s->wanted)
@@ -257,7 +290,7 @@ static void judge_loose(const struct survey *s, struct verdict *v)
     else if (may_tighten(s, v))
         tighten(s, v);
     else if (s->wanted > 1)
-        set_flag(v, SET_IS_TOLD, true);
+        tell_loose(s, v);
 }
 
 static void found(const struct survey *s, struct verdict *v)

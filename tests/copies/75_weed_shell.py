@@ -149,6 +149,35 @@ def a_replaced_member_stays_out(c):
         c.equal('it relays a read', old.read('1,20c0ffee01'), data)
 
 
+def a_latecomer_relays_and_goes(c):
+    """Its copy ends when the set is whole, as that of a replacement does whose member has returned."""
+    with store('dfs:dfs,weed,dfs').up() as s:
+        ours, theirs, late = s.volume_nodes
+        files = volume_on(s, [ours, theirs])
+        since = call(late, 'VolumeCopy', {1: 1, 5: ours.full})[-1][1][0]
+        s.wait('three members', lambda: len(s.full(1)) == 3)
+        files |= {fid: write(s, ours, fid, b'\0missed') for fid in ('1,01c0ffee01', '1,20c0ffee01')}
+        files['1,02c0ffee01'] = delete(s, ours, '1,02c0ffee01')
+        got = {fid: s.wait('an answer', lambda fid=fid: (x := late.read(fid)) != 503 and x) for fid in files}
+        c.equal('wrong files on the latecomer', [fid for fid in files if got[fid] != files[fid]], [])
+        call(late, 'VolumeTailReceiver', {1: 1, 2: since, 3: 1, 4: ours.full})
+        c.equal('it takes the tail of a move', live_data(late), live_data(ours))
+        s.wait('its copy to be set aside', lambda: s.command('repair', '-now') and 1 not in late.dats())
+        lies_on(c, s, [ours, theirs], files)
+
+
+def a_replaced_weed_is_unmounted(c):
+    with Mixed(o.dfs, 'dfs', ['dfs', 'weed', 'dfs'], master_options=['-repairDelay=1s']).up() as s:
+        ours, theirs, new = s.volume_nodes
+        fid = next(iter(volume_on(s, [ours, theirs])))
+        theirs.kill()
+        s.wait('a new member', lambda: set(s.full(1)) == {ours, new})
+        data = write(s, new, fid, b'\0missed')
+        s.bring_up(theirs)
+        s.wait('a relayed read', lambda: theirs.read(fid) == data)
+        c.ok('its files stay', 1 in theirs.dats())
+
+
 def check_disk_and_scrub(c, mix):
     with store(mix).up() as s:
         a, b = s.volume_nodes
@@ -390,8 +419,9 @@ if os.environ.get('DFS_TEST_WHOLE'):
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
              (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
-    cases = [a_repeated_undo_spares_a_later_write, a_replaced_member_stays_out,
+    cases = [a_repeated_undo_spares_a_later_write, a_replaced_member_stays_out, a_latecomer_relays_and_goes, a_replaced_weed_is_unmounted,
              (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
+             (move, 'dfs:dfs,weed,dfs'),
              a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:

@@ -25,6 +25,14 @@ int access_failed(struct rpc *c, uint32_t volume_id, int rc)
 
 /* ---- the copy here ---- */
 
+bool access_is_loose(const struct set_view *set)
+{
+    for (uint32_t i = 0; set->role == SET_OUTSIDE && set->full > 1 && i < set->full; i++)
+        if (set->sisters[i]->foreign)
+            return true;
+    return set->role == SET_LOOSE;
+}
+
 static const char *why_not_whole(const struct set_view *set)
 {
     switch (set->role) {
@@ -50,7 +58,7 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
             return access_failed(c, volume_id, DFS_ENOVOLUME);
         sets_view(c->s->sets, volume_id, &set);
         *generation = set.role == SET_LOOSE ? 0 : set.generation;
-        const char *why = why_not_whole(&set);
+        const char *why = access_is_loose(&set) ? NULL : why_not_whole(&set);
         if (why == NULL)
             return 0;
         if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)

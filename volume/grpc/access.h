@@ -24,4 +24,8 @@ int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_
 /* The same for a source that a request names, which must be another server. */
 int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out);
 
+struct set_view;
+/* Whether the copy is in a loose set, or beside one that is whole without it, as the target of the shell's move is. */
+bool access_is_loose(const struct set_view *set);
+
 #endif

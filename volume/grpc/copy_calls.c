@@ -156,7 +156,7 @@ static int wait_until_it_counts(struct copy *k)
         struct addr self;
         int rc = access_listed(c, k->q->volume_id, c->s->self_url, LISTED_STEP_MS, &self);
         sets_view(c->s->sets, k->q->volume_id, &set);
-        if (rc == 0 || (rc == DFS_ENOTFOUND && set.role == SET_LOOSE))
+        if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_loose(&set)))
             return 0;
         if (rpc_gone(c) || clock_mono_ms() > until_ms)
             return rpc_fail(c, DFS_ESTALE, "volume %u is copied, but no master has taken the copy in yet", k->q->volume_id);

@@ -9,6 +9,7 @@
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
+#include "volume/sets/sets.h"
 
 #define TAIL_PIECE_BYTES (2u << 20)
 #define TAIL_EVERY_MS 1000u
@@ -256,13 +257,15 @@ static int tail_receiver(struct rpc *c)
     const VolumeServerPb__VolumeTailReceiverRequest *q = c->request;
     struct volume_info info;
     struct addr source;
-    uint32_t generation = 0;
+    struct set_view set;
+    uint32_t generation;
     if (!store_volume_info(c->s->store, q->volume_id, &info))
         return rpc_fail(c, DFS_ENOVOLUME, "receiver not found volume id %u", q->volume_id);
     int rc = access_source(c, q->volume_id, q->source_volume_server, &source);
     if (rc == 0)
         rc = access_whole(c, q->volume_id, &generation);
-    if (rc == 0 && generation == 0) /* a full member of a strict set has all that the source has */
+    sets_view(c->s->sets, q->volume_id, &set);
+    if (rc == 0 && access_is_loose(&set)) /* a full member of a strict set has all that the source has */
         rc = follow(c, &source, info.version);
     return rc != 0 ? rc : rpc_send(c, NULL);
 }
