@@ -135,6 +135,22 @@ def a_repeated_undo_spares_a_later_write(c):
         c.ok('the next one stays', s.holds(lambda: theirs.read(fid) == data, 7))
 
 
+def a_first_undo_spares_a_later_write(c):
+    with store('dfs:dfs,weed,dfs').up() as s, ThreadPoolExecutor(1) as pool:
+        ours, theirs, slow = s.volume_nodes
+        fid = next(iter(volume_on(s, s.volume_nodes)))
+        slow.freeze()
+        failing = pool.submit(ours.write, fid, b'\0failed')
+        s.wait('its arrival', lambda: failing.done() or ours.read(fid) == theirs.read(fid) == b'\0failed')
+        for v in ours, theirs:  # as a client does that writes to each copy
+            data = write(s, v, fid + '?type=replicate', b'\0later')
+        if failing.done():  # a slow machine: the undo may have crossed it
+            print('SKIP a first undo: the later write came too late')
+            return
+        c.equal('the first write fails', failing.result(), 500)
+        c.ok('the later one stays', s.holds(lambda: theirs.read(fid) == data, 1))
+
+
 def a_replaced_member_stays_out(c):
     with Mixed(o.dfs, 'dfs', ['dfs', 'weed'], master_options=['-repairDelay=1s']).up() as s:
         old, theirs = s.volume_nodes
@@ -421,7 +437,7 @@ if os.environ.get('DFS_TEST_WHOLE'):
 else:
     cases = [a_repeated_undo_spares_a_later_write, a_replaced_member_stays_out, a_latecomer_relays_and_goes, a_replaced_weed_is_unmounted,
              (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
-             (move, 'dfs:dfs,weed,dfs'),
+             (move, 'dfs:dfs,weed,dfs'), a_first_undo_spares_a_later_write,
              a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:

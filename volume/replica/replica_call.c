@@ -405,8 +405,8 @@ static void on_own_version(struct needle_read *r, int rc)
     }
 }
 
-/* A later write may have been acknowledged since the first try.  Then this server has it, too. */
-static void undo_repeat(void *arg)
+/* A later write may have been acknowledged since the one that failed.  Then this server has it, too. */
+static void undo_try(void *arg)
 {
     struct undo *u = arg;
     struct vs_loop *l = u->queue->l;
@@ -421,7 +421,7 @@ static void undo_repeat(void *arg)
         on_own_version(&u->own, rc);
 }
 
-static bool is_foreign(const struct replica_call *s)
+bool replica_call_is_foreign(const struct replica_call *s)
 {
     struct set_view set;
     sets_view(s->owner->l->server->sets, s->owner->fid.volume_id, &set);
@@ -487,7 +487,7 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
         goto lost;
     u->queue = q;
     u->fid = of->owner->fid;
-    u->blind = is_foreign(of);
+    u->blind = replica_call_is_foreign(of);
     u->confirms = in_doubt && of->sister == NULL ? UNDO_CONFIRMS : 0;
     u->call.addr = of->addr;
     u->call.sister = of->sister;
@@ -497,7 +497,7 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     u->call.deadline_ms = REPLICA_DEADLINE_MS;
     u->call.target_len = target.n < REPLICA_TARGET_MAX ? target.n : REPLICA_TARGET_MAX;
     memcpy(u->call.target, target.p, u->call.target_len);
-    loop_timer_init(&u->timer, q->l->loop, undo_repeat, u);
+    loop_timer_init(&u->timer, q->l->loop, undo_try, u);
     if (meta != NULL) {
         if (undo_body(u, meta, data) != 0) {
             undo_free(u);
@@ -508,7 +508,7 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     u->next = q->first;
     q->first = u;
     q->count++;
-    undo_send(u);
+    undo_try(u);
     return;
 lost:
     server_metrics_event(&q->l->server->metrics, EVENT_UNDO_LOST);

@@ -94,6 +94,46 @@ void take_back_release(struct replicated_write *w)
 }
 
 /* ---- going back ---- */
+static struct replica_terms undo_terms(const struct replicated_write *w)
+{
+    return (struct replica_terms){
+        .durability = w->asked.durability,
+        .stamp_ns = vs_stamp(w->l->server),
+        .generation = w->generation,
+        .explicit_ts = w->had_before,
+        .undo = w->tried,
+    };
+}
+
+static void undo_replicas(struct replicated_write *w, struct replica_terms terms, bool foreign)
+{
+    char target[REPLICA_TARGET_MAX];
+    bool restore = w->had_before;
+    terms.durability = DURABILITY_GROUP;
+    size_t n = replica_target(&w->fid, restore ? &w->before.needle : NULL, &terms, target);
+    for (uint32_t i = 0; i < w->replica_count; i++) {
+        struct replica_call *t = &w->replicas[i];
+        if (replica_call_did_nothing(t) || replica_call_is_foreign(t) != foreign)
+            continue;
+        if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
+            server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+            log_error("%s keeps the new version of %u,%" PRIx64 ": it had one before, this server had none", t->url,
+                      w->fid.volume_id, w->fid.key);
+            continue;
+        }
+        server_metrics_event(&w->l->server->metrics, EVENT_UNDO);
+        undo_queue_add(w->l->undos, t, bytes_of(target, n), restore ? &w->before.needle : NULL,
+                       restore ? w->before.data : BYTES_NONE);
+    }
+}
+
+/* SeaweedFS carries out any undo.  Only now does the copy here tell whether a later write has come. */
+static void end_with_foreign(struct replicated_write *w)
+{
+    undo_replicas(w, undo_terms(w), true);
+    w->step_done(w, w->rc);
+}
+
 static void on_local_undone(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
@@ -102,7 +142,7 @@ static void on_local_undone(struct late_write *late, int rc)
         server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
         log_error("cannot take back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
     }
-    w->step_done(w, w->rc);
+    end_with_foreign(w);
 }
 
 static void undo_local(struct replicated_write *w, int rc)
@@ -143,43 +183,15 @@ static bool is_all_untouched(const struct replicated_write *w)
     return !w->local_was_done;
 }
 
-static void undo_replicas(struct replicated_write *w, struct replica_terms terms)
-{
-    char target[REPLICA_TARGET_MAX];
-    bool restore = w->had_before;
-    terms.durability = DURABILITY_GROUP;
-    size_t n = replica_target(&w->fid, restore ? &w->before.needle : NULL, &terms, target);
-    for (uint32_t i = 0; i < w->replica_count; i++) {
-        struct replica_call *t = &w->replicas[i];
-        if (replica_call_did_nothing(t))
-            continue;
-        if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
-            server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
-            log_error("%s keeps the new version of %u,%" PRIx64 ": it had one before, this server had none", t->url,
-                      w->fid.volume_id, w->fid.key);
-            continue;
-        }
-        server_metrics_event(&w->l->server->metrics, EVENT_UNDO);
-        undo_queue_add(w->l->undos, t, bytes_of(target, n), restore ? &w->before.needle : NULL,
-                       restore ? w->before.data : BYTES_NONE);
-    }
-}
-
 /* Takes the write back: on the replicas by the queue of undos, on this server now. */
 static void undo_all(struct replicated_write *w)
 {
     struct volume_server *s = w->l->server;
-    struct replica_terms terms = {
-        .durability = w->asked.durability,
-        .stamp_ns = vs_stamp(s),
-        .generation = w->generation,
-        .explicit_ts = w->had_before,
-        .undo = w->tried,
-    };
+    struct replica_terms terms = undo_terms(w);
     struct needle_write *n = &w->local.w;
-    undo_replicas(w, terms);
+    undo_replicas(w, terms, false);
     if (!w->local_was_done || (w->is_delete && !w->had_before)) {
-        w->step_done(w, w->rc);
+        end_with_foreign(w);
         return;
     }
     memset(&w->local, 0, sizeof w->local);
