@@ -16,11 +16,6 @@
 #define MEND_SUSPECTS_MAX 64u
 #define MEND_NS_PER_MS 1000000ull
 
-static inline uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 enum task { TASK_NONE, TASK_SUM, TASK_CHECK, TASK_FILL, TASK_MEND, TASK_ROUND };
 
 /* Each task begins in the quick lane and changes when it has moved some MB.  The others never take all workers together. */

@@ -19,7 +19,7 @@ static uint64_t raise_to(_Atomic uint64_t *v, uint64_t least, uint64_t step)
 {
     uint64_t was = atomic_load_explicit(v, memory_order_relaxed), next;
     do {
-        next = was + step > least ? was + step : least;
+        next = max_u64(was + step, least);
     } while (next != was && !atomic_compare_exchange_weak_explicit(v, &was, next, memory_order_relaxed, memory_order_relaxed));
     return next;
 }

@@ -138,8 +138,8 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
 
 static void assign_time(struct append_batch *b, struct needle_write *w, uint64_t now_ns)
 {
-    w->stamped_ns = w->append_at_ns != 0 || w->merged != NULL ? w->append_at_ns : time_later(now_ns, b->end_ns + 1);
-    b->end_ns = time_later(b->end_ns, w->stamped_ns);
+    w->stamped_ns = w->append_at_ns != 0 || w->merged != NULL ? w->append_at_ns : max_u64(now_ns, b->end_ns + 1);
+    b->end_ns = max_u64(b->end_ns, w->stamped_ns);
 }
 
 /* A sister's record is written from where it is. */
@@ -349,7 +349,7 @@ static int take_strict(struct append_batch *b, struct needle_write *w, uint64_t 
         take_unchanged(b, w, w->append_at_ns != 0 ? w->append_at_ns : w->old.append_at_ns);
         return 0;
     }
-    return rc != 0 ? rc : place(b, w, time_later(now_ns, copy_rules_time_to_pass(b->volume) + 1));
+    return rc != 0 ? rc : place(b, w, max_u64(now_ns, copy_rules_time_to_pass(b->volume) + 1));
 }
 
 /* Into the batch, or answered. */

@@ -343,11 +343,6 @@ static void fail_locked(struct writeback_file *f, int rc)
     set_positions_locked(f, f->written_pos, f->written_pos, f->written_pos);
 }
 
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 void writeback_attach(struct writeback *wb, struct writeback_file *f, int fd, uint64_t pos)
 {
     void (*on_error)(struct writeback_file *file, int rc) = f->on_error;

@@ -90,7 +90,7 @@ static uint64_t unused_time(const struct volume *v, const struct past_list *list
     struct stat st;
 
     for (size_t i = 0; i < list->count; i++)
-        time_ns = time_later(time_ns, list->v[i].died_ns);
+        time_ns = max_u64(time_ns, list->v[i].died_ns);
     while (disk_stat(loft_path(v, time_ns, LOFT_BOX, path), &st) == 0 ||
            disk_stat(loft_path(v, time_ns, LOFT_UNFINISHED, path), &st) == 0)
         time_ns++;

@@ -59,7 +59,7 @@ int attic_each(struct store *s, const struct attic_query *q, past_fn *fn, void *
 
     if (rc != 0)
         return rc;
-    uint64_t since_ns = q->any_age ? q->since_ns : time_later(q->since_ns, loft_horizon_ns(l.view.volume->location));
+    uint64_t since_ns = q->any_age ? q->since_ns : max_u64(q->since_ns, loft_horizon_ns(l.view.volume->location));
     for (size_t i = 0; q->keys != NULL && i < q->keys->count && rc == 0; i++)
         rc = show_live(&l, q->keys->v[i].key);
     if (rc == 0)

@@ -60,7 +60,7 @@ static void prepare(struct merge *g, struct merged *m, struct copy_version *v)
         .volume = g->volume,
         .fid = {.volume_id = g->volume->id, .key = v->key},
         .is_delete = v->record.n == 0,
-        .append_at_ns = time_later(g->version == NEEDLE_V3 ? v->time_ns : 0, COPY_TIME_MIN_NS),
+        .append_at_ns = max_u64(g->version == NEEDLE_V3 ? v->time_ns : 0, COPY_TIME_MIN_NS),
         .durability = DURABILITY_GROUP, /* a torn record with a row would count in the digest as a whole one */
         .privileged = true,
         .merged = m,
@@ -182,7 +182,7 @@ static int begin_on_writer(struct volume *v, void *arg)
     g->version = v->sb.version;
     if (ledger_guard(v->ledger).filling)
         ledger_close(v->ledger, g->call.terms.yields_ns);
-    g->now_ns = time_later(clock_wall_ns(), copy_rules_time_to_pass(v));
+    g->now_ns = max_u64(clock_wall_ns(), copy_rules_time_to_pass(v));
     return 0;
 }
 

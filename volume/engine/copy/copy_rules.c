@@ -131,7 +131,7 @@ static int judge_against_tombstone(const struct needle_write *w)
         return DFS_EEXIST;
     if (!has_times(w))
         return gives_way(w, here_ns) ? 0 : DFS_EEXIST;
-    m->after_ns = w->is_delete ? w->append_at_ns - 1 : time_later(w->append_at_ns, m->call->terms.yields_ns);
+    m->after_ns = w->is_delete ? w->append_at_ns - 1 : max_u64(w->append_at_ns, m->call->terms.yields_ns);
     if (here_ns != 0 || l->recent_from_ns <= m->after_ns)
         return here_ns > m->after_ns ? DFS_EEXIST : 0;
     if (m->tombstone_ns > m->after_ns)
@@ -174,7 +174,7 @@ int copy_rules_judge(struct needle_write *w, const struct undo_log *undos)
 
 uint64_t copy_rules_time_to_pass(const struct volume *v)
 {
-    return time_later(v->ledger->kept.newest_ns, atomic_load(&v->ledger->closed_ns));
+    return max_u64(v->ledger->kept.newest_ns, atomic_load(&v->ledger->closed_ns));
 }
 
 static uint64_t change_of_digest(const struct needle_write *w, const struct needle *n)
@@ -198,7 +198,7 @@ void copy_rules_stored(const struct needle_write *w, const struct needle *n, str
                                                  w->old.live, w->merged != NULL});
     /* Where a later version has given way, the ring cannot tell any more what was there before that one. */
     if (old_max_ns > w->stamped_ns)
-        l->steps_from_ns = time_later(l->steps_from_ns, old_max_ns);
+        l->steps_from_ns = max_u64(l->steps_from_ns, old_max_ns);
     if (w->old.live)
         ledger_replace(l, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= l->kept.newest_ns);
     ledger_add(l, n->key, w->stamped_ns, change_of_digest(w, n));

@@ -62,7 +62,7 @@ void ledger_begin(struct ledger *l, const struct ledger_kept *kept, uint64_t row
     l->steps_from_ns = l->recent_from_ns = kept->newest_ns;
     l->recent_drops++;
     l->opening = unique_number();
-    l->opened_ns = time_later(clock_wall_ns(), kept->newest_ns);
+    l->opened_ns = max_u64(clock_wall_ns(), kept->newest_ns);
     atomic_store(&l->era, l->opening);
     ledger_show(l);
 }
@@ -185,7 +185,7 @@ void ledger_add(struct ledger *l, uint64_t key, uint64_t time_ns, uint64_t delta
     }
     if (step + LEDGER_STEPS > newest)
         l->steps[step % LEDGER_STEPS] += delta;
-    l->kept.newest_ns = time_later(l->kept.newest_ns, time_ns);
+    l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
     ledger_adjust(l, copy_bucket_of(key), delta);
     l->rows++;
     l->changes++;
@@ -217,7 +217,7 @@ void ledger_inherit(struct ledger *l, uint64_t time_ns)
 
 static void not_remembered(struct ledger *l, uint64_t time_ns)
 {
-    l->recent_from_ns = time_later(l->recent_from_ns, time_ns);
+    l->recent_from_ns = max_u64(l->recent_from_ns, time_ns);
     l->recent_drops += time_ns != 0;
 }
 

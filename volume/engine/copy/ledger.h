@@ -54,11 +54,6 @@ struct ledger {
     struct copy_facts shown;
 };
 
-static inline uint64_t time_later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* No checksum covers a record's time.  One that lies over a year ahead is damage, and must not set the clocks of the whole set. */
 static inline bool ledger_time_may_be(uint64_t time_ns, uint64_t now_ns)
 {

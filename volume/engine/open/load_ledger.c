@@ -79,7 +79,7 @@ static int replay(struct load *l, const struct volume_gen *g, uint64_t live_coun
 
     if (r.ledger == NULL)
         return DFS_ENOMEM;
-    r.now_ns = time_later(clock_wall_ns(), f->kept.newest_ns);
+    r.now_ns = max_u64(clock_wall_ns(), f->kept.newest_ns);
     ledger_begin(r.ledger, &f->kept, rows_of(l, from));
     if (f->kept.summed && live_count != f->live_count + rows_of(l, l->idx_bytes - from))
         rc = needle_map_memory_new(NULL, l->width_out, 0, &r.before);
@@ -90,7 +90,7 @@ static int replay(struct load *l, const struct volume_gen *g, uint64_t live_coun
     if (rc == 0 && r.before != NULL)
         rc = needle_map_each(r.before, false, take_off_old, &r);
     if (l->sb.version == NEEDLE_V3) /* the last record need not be the latest */
-        l->last_append_ns = time_later(l->last_append_ns, r.ledger->kept.newest_ns);
+        l->last_append_ns = max_u64(l->last_append_ns, r.ledger->kept.newest_ns);
     f->kept = r.ledger->kept;
     f->live_count = r.live_count;
     needle_map_free(r.before);
@@ -109,7 +109,7 @@ static void keep_cuts_only(const struct load *l, struct ledger_kept *k)
     k->summed = false;
     k->marks.count = 0;
     k->labels = (struct labels){0};
-    k->newest_ns = time_later(k->newest_ns, time_later(now_ns, plausible(l->last_append_ns, now_ns)));
+    k->newest_ns = max_u64(k->newest_ns, max_u64(now_ns, plausible(l->last_append_ns, now_ns)));
 }
 
 static void begin_unknown(const struct load *l, struct ledger_file *f)
@@ -117,7 +117,7 @@ static void begin_unknown(const struct load *l, struct ledger_file *f)
     /* Whoever made these files may have left out tombstones: a vacuum up to when it wrote them, a copy up to its last record. */
     uint64_t vacuumed_ns = l->sb.compact_revision != 0 ? (l->modified_s + 1) * NS_PER_S : 0;
 
-    *f = (struct ledger_file){.kept.forgot_ns = plausible(time_later(l->last_append_ns, vacuumed_ns), clock_wall_ns())};
+    *f = (struct ledger_file){.kept.forgot_ns = plausible(max_u64(l->last_append_ns, vacuumed_ns), clock_wall_ns())};
     keep_cuts_only(l, &f->kept);
 }
 
@@ -157,5 +157,5 @@ void load_ledger(struct load *l, const struct volume_gen *g)
         f.kept.summed = true;
     }
     ledger_begin(l->v->ledger, &f.kept, rows_of(l, l->idx_bytes));
-    ledger_close(l->v->ledger, time_later(clock_wall_ns(), time_later(f.closed_ns, f.kept.newest_ns)));
+    ledger_close(l->v->ledger, max_u64(clock_wall_ns(), max_u64(f.closed_ns, f.kept.newest_ns)));
 }

@@ -268,7 +268,7 @@ static bool let_go(struct vacuum *r, uint64_t time_ns)
         time_ns = r->rows_ns;
     if (time_ns > r->keep_after_ns)
         return false;
-    r->forgot_ns = time_later(r->forgot_ns, time_ns);
+    r->forgot_ns = max_u64(r->forgot_ns, time_ns);
     return true;
 }
 

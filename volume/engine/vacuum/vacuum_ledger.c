@@ -29,7 +29,7 @@ int vacuum_ledger_save(struct vacuum *r)
     if (ledger_guard(l).filling || r->forgot_ns > ledger_keep_after(l))
         return DFS_EBUSY; /* its set has changed meanwhile */
     if (mistake_for_tests != MISTAKE_VACUUM_DROPS_TOMBSTONES)
-        l->kept.forgot_ns = time_later(l->kept.forgot_ns, r->forgot_ns);
+        l->kept.forgot_ns = max_u64(l->kept.forgot_ns, r->forgot_ns);
     ledger_show(l);
     return ledger_guard(l).generation != 0 ? volume_index_save_ledger(v, &heir) : 0;
 }
@@ -44,7 +44,7 @@ void vacuum_ledger_publish(const struct vacuum *r)
     if (l->digest != before) {
         l->kept.summed &= r->inherited_ns == l->kept.inherited_ns;
         l->changes++;
-        l->steps_from_ns = time_later(l->steps_from_ns, r->forgot_ns);
+        l->steps_from_ns = max_u64(l->steps_from_ns, r->forgot_ns);
     }
     ledger_drop_recent(l, r->forgot_ns); /* a tombstone that no sister can be given must not beat her record */
     l->kept.marks = r->marks;
