@@ -71,8 +71,13 @@ static void tell(struct attics *a, struct holdings volume, const struct past *fi
         count += p->kind == PAST_DEAD && p->written_ns != last_ns;
         last_ns = p->written_ns;
     }
+    const char *remark = "";
+    if (live)
+        remark = " The file itself is still there: to remove it, `dfs delete` it and purge again.";
+    else if (count == 0)
+        remark = " Nothing is kept under this id: it is gone already, or the id is wrong.";
     printf("%s: %s %s.%s\n", attics_fid(volume, file).text, phrase_count(count, "past version", "past versions").text, verb(a),
-           live ? " The file itself is still there: to remove it, `dfs delete` it and purge again." : "");
+           remark);
 }
 
 static void purge_files(struct attics *a, struct holdings volume, const struct past_list *files)

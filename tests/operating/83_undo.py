@@ -220,6 +220,7 @@ def purge_reaches_every_copy(c):
         b.start()
         expect(c, 'then', dfs(s.calm(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there')
         c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
+        expect(c, 'an id that has nothing', dfs(s, 'purge', secret), 0, 'or the id is wrong')
         expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is back')
         c.equal('the others are whole', everywhere(s, spared) + everywhere(s, live), [noise(101)] * 2 + [noise(102)] * 2)
 
