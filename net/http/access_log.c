@@ -4,21 +4,36 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
 #define PATH_SHOWN 512u
+#define COOKIE_DIGITS 8u
 
-/* So that no client can end the field or the line. */
-static void escape(struct bytes path, char out[PATH_SHOWN])
+static size_t end_of_hex(struct bytes path, size_t from)
 {
-    size_t n = 0;
+    while (from < path.n && ascii_hex(path.p[from]) >= 0)
+        from++;
+    return from;
+}
 
-    for (size_t i = 0; i < path.n && n + sizeof "%00" <= PATH_SHOWN; i++) {
+/* The path is not parsed: an id that is spelled wrong still has its cookie. */
+void http_logged_path(struct bytes path, char *out, size_t cap)
+{
+    size_t n = 0, hex_from = 0, hex_end = 0;
+
+    for (size_t i = 0; i < path.n && n + sizeof "%00" <= cap; i++) {
         unsigned char c = (unsigned char)path.p[i];
 
-        if (c <= ' ' || c > '~' || c == '"' || c == '\\')
-            n += (size_t)snprintf(out + n, PATH_SHOWN - n, "%%%02X", c);
+        if (i >= hex_end) {
+            hex_from = i;
+            hex_end = end_of_hex(path, i);
+        }
+        if (hex_end - hex_from > COOKIE_DIGITS && hex_end - i <= COOKIE_DIGITS)
+            out[n++] = 'x';
+        else if (c <= ' ' || c > '~' || c == '"' || c == '\\')
+            n += (size_t)snprintf(out + n, cap - n, "%%%02X", c);
         else
             out[n++] = (char)c;
     }
@@ -35,7 +50,7 @@ static void write_line(struct http_req *r, const char *daemon)
 
     gmtime_r(&now, &tm);
     strftime(when, sizeof when, "%d/%b/%Y:%T", &tm);
-    escape(r->head.path, path);
+    http_logged_path(r->head.path, path, sizeof path);
     n = snprintf(line, sizeof line, "%s - - [%s +0000] \"%.*s %s HTTP/1.%d\" %d %" PRIu64 " %" PRIu64 " %.6f %.*s %s\n",
                  http_req_peer(r), when, BYTES_SHOWN(r->head.method_text, 16), path, r->head.minor, http_logged_status(r),
                  r->sent_bytes, r->body_bytes, (double)(clock_mono_ns() - r->start_ns) / 1e9, BYTES_SHOWN(id, 128), daemon);

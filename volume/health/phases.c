@@ -81,11 +81,13 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
     struct bytes id = http_req_id(r);
     const char *between = ":";
     struct fid_path path;
+    char shown[100];
 
+    http_logged_path(r->head.path, shown, sizeof shown);
     if (fid_parse_path(r->head.path, &path) == 0)
         metric_text_printf(&t, "%" PRIu32 ",%" PRIx64, path.fid.volume_id, path.fid.key);
     else
-        metric_text_printf(&t, "%.*s", BYTES_SHOWN(r->head.path, 100));
+        metric_text_printf(&t, "%s", shown);
     metric_text_printf(&t, " from %s, status %d, took %" PRIu64 " ms", http_req_peer(r), http_logged_status(r),
                        took_ns / NS_PER_MS);
     for (enum phase i = 0; i < PHASES; i++) {
