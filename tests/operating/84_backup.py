@@ -113,6 +113,8 @@ def a_kill_before_each_rename(c):
                 c.equal('as it was or as it is', dat.content(pathlib.Path(data, name)), old if n == 2 else new)
                 backup(s, copy)
                 c.equal('the next run goes on', (dat.content(pathlib.Path(copy, name)), list(pathlib.Path(copy).glob('*next*'))), (new, []))
+                if n == 2:
+                    says(c, 'an older restore does not pass for it', run([o.dfs, 'restore', copy, '-dir=' + data]), 1, 'earlier restore')
 
 
 def rot_and_absence(c):

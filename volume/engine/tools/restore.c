@@ -76,6 +76,8 @@ static void restore_volume(struct restore *r, const struct shelf_note *n)
         console_complain(&r->console, "volume %u is not restored: its .backup cannot be read; copy its files by hand", n->id);
     else if (!store_volume_info(r->store, n->id, &info))
         bring(r, n);
+    else if (info.dat_bytes != n->bytes[ARRIVAL_DAT] || info.compact_revision != n->revision)
+        console_complain(&r->console, "volume %u of an earlier restore differs from the backup: name an empty folder", n->id);
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
