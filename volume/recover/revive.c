@@ -24,9 +24,9 @@ static int take_new_place(void *arg, const struct past *p)
     return 0;
 }
 
-static int read_record(struct store *store, uint32_t volume_id, struct past *p, char *record)
+static int read_record(struct store *store, uint32_t volume_id, struct past *p, char *record, size_t n)
 {
-    struct attic_span span = {.versions = p, .count = 1, .n = past_bytes(p)};
+    struct attic_span span = {.versions = p, .count = 1, .n = n};
     struct attic_query again = {.volume_id = volume_id, .keys = &(struct past_list){.v = p, .count = 1}};
     int rc = attic_read(store, volume_id, &span, record);
 
@@ -34,6 +34,23 @@ static int read_record(struct store *store, uint32_t volume_id, struct past *p, 
         return rc;
     rc = attic_each(store, &again, take_new_place, p);
     return rc == 0 ? attic_read(store, volume_id, &span, record) : rc;
+}
+
+/* The size comes from the request, so no memory is taken before the disk says the same.  *record: malloc'd; NULL if it does not. */
+static int load_record(struct store *store, uint32_t volume_id, struct past *p, char **record)
+{
+    uint8_t head[NEEDLE_HEADER_BYTES];
+    struct needle_header h;
+    int rc = read_record(store, volume_id, p, (char *)head, sizeof head);
+
+    *record = NULL;
+    if (rc != 0)
+        return rc;
+    needle_header_decode(head, &h);
+    if (h.key != p->key || h.size != p->size)
+        return 0;
+    *record = malloc(past_bytes(p));
+    return *record == NULL ? DFS_ENOMEM : read_record(store, volume_id, p, *record, past_bytes(p));
 }
 
 static bool is_that_version(const struct past *p, const char *record, struct needle *n, struct bytes *data)
@@ -48,12 +65,12 @@ int revive_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n,
     struct bytes data;
     struct needle n;
     struct past p;
+    char *record;
 
     if (q->rows.len != PAST_ROW_BYTES || past_decode(q->rows.data, &p) != 0 || p.key == 0)
         return rpc_fail(c, DFS_EINVAL, "the request names no version");
-    char *record = malloc(past_bytes(&p));
-    int rc = record == NULL ? DFS_ENOMEM : read_record(c->s->store, q->volume_id, &p, record);
-    if (rc == 0 && is_that_version(&p, record, &n, &data))
+    int rc = load_record(c->s->store, q->volume_id, &p, &record);
+    if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))
         rc = use(c, &n, data);
     else if (rc == 0)
         rc = rpc_fail(c, DFS_ECORRUPT, "the version that was kept is damaged or gone");
