@@ -22,8 +22,6 @@
 #include "volume/engine/volume_remove.h"
 
 #define NS_PER_S 1000000000ull
-/* Between two looks at bandwidth, cancelling and progress. */
-#define BREATHER_BYTES (1u << 20)
 #define PACE_SLEEP_MAX_MS 100u
 
 /* ---- the copy's files ---- */
