@@ -16,7 +16,7 @@ def released_program(commit=COMMIT):
     if not os.path.exists(program):
         sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
         if sources.returncode != 0:
-            raise RuntimeError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
+            raise LookupError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
         os.makedirs(folder, exist_ok=True)
         subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
         level = [] if commit == COMMIT else ['OPT=-Og']  # only the first is measured

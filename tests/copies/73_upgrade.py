@@ -12,7 +12,10 @@ from copies.store import Store
 
 o = arguments(__doc__)
 checks = Checks()
-OLD = released_program(BEFORE_SETS)
+try:
+    OLD = released_program(BEFORE_SETS)
+except LookupError as why:
+    checks.skip_all(why)
 
 
 def swap(s, program, *nodes):

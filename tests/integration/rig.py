@@ -50,6 +50,11 @@ class Checks:
                 print('FAIL', name, detail, flush=True)
         return bool(good)
 
+    def skip_all(self, why):
+        """Ends the script: this machine or checkout cannot run it."""
+        print(f'SKIP {why}\n0 passed, 0 failed, 1 skipped')
+        sys.exit(0)
+
     def equal(self, name, got, want):
         return self.ok(name, got == want, f'got {got!r}, want {want!r}')
 
@@ -83,7 +88,7 @@ def arguments(description):
     return o
 
 
-_given = set()
+_given, _giving = set(), threading.Lock()
 
 
 def free_port():
@@ -92,16 +97,15 @@ def free_port():
     lane = int(os.environ.get('DFS_TEST_LANE', '0'))
     while True:
         p = 20000 + lane % 6 * 2000 + random.randrange(0, 2000, 2)
-        if p in _given:
-            continue
-        try:
-            for kind in (socket.SOCK_STREAM,):
-                s = socket.socket(socket.AF_INET, kind)
+        with _giving, socket.socket() as s:
+            if p in _given:
+                continue
+            s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # a child of another thread may hold this socket until its exec
+            try:
                 s.bind(('127.0.0.1', p))
-                s.close()
-        except OSError:
-            continue
-        _given.add(p)
+            except OSError:
+                continue
+            _given.add(p)
         return p
 
 

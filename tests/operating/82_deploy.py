@@ -21,6 +21,8 @@ from operating.container import Container, commands_of, output
 
 o = arguments(__doc__)
 c = Checks()
+if os.geteuid() != 0:
+    c.skip_all('containers with systemd need root')
 seed = seed_of('deploy')
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
 WEED, RELEASE = (weed_binary(), released_program(BEFORE_SETS)) if WHOLE else (None, None)
