@@ -1,4 +1,5 @@
 /* A power cut at each step of a vacuum, a purge, a drop and its undo loses no past version. */
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <setjmp.h>
@@ -12,6 +13,7 @@
 
 #include "needle/err.h"
 #include "tests/support/engine.h"
+#include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
 #include "volume/engine/attic/attic.h"
@@ -168,11 +170,36 @@ static void test_a_damaged_row_costs_one_version(void **state)
     free(attic);
 }
 
+static void test_a_read_error_fails_a_purge_and_costs_nothing(void **state)
+{
+    char dir[PATH_MAX];
+    struct engine e;
+    uint64_t nth = 0;
+
+    (void)state;
+    fault_install(NULL);
+    write_history(&e, new_path(dir), MANY);
+    assert_int_equal(vacuum(e.store), 0);
+    for (bool failed = true; failed;) {
+        int id = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .path_has = ".box", .first = ++nth, .err = EIO});
+
+        failed = purge(e.store) != 0;
+        assert_int_equal(failed, fault_hits(id));
+        fault_clear();
+    }
+    assert_true(nth > 2);
+    for (uint64_t key = 1; key <= MANY; key++)
+        assert_int_equal(times_kept(e.store, key), key != PURGED);
+    engine_close(&e);
+    fault_remove();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_power_cut_at_each_step),
         cmocka_unit_test(test_a_damaged_row_costs_one_version),
+        cmocka_unit_test(test_a_read_error_fails_a_purge_and_costs_nothing),
     };
 
     root = tmpdir_new("attic");

@@ -117,6 +117,8 @@ int box_write(struct volume *v, const struct past_list *list, attic_source_fn *s
     free(buf);
     if (rc == DFS_ENOTFOUND) /* it was removed under our hands */
         return DFS_ENOSPC;
+    if (rc != 0 && fd == -1)
+        log_warning("cannot make a file in '%s/dfs.attic': %s", v->location->dir, dfs_err_text(rc));
     return rc == 0 ? loft_sync(v->location) : rc;
 }
 
@@ -149,20 +151,24 @@ struct rows {
     int fd;
     uint64_t bytes, first_pos, count;
     uint64_t pos; /* of the row that is being shown */
+    bool strict;  /* a read that fails is an error, and not damage to step over */
 };
 
 static int rows_open(const char *path, int flags, bool is_box, struct rows *r)
 {
     uint8_t head[HEAD_BYTES];
 
-    *r = (struct rows){.fd = -1, .first_pos = is_box ? HEAD_BYTES : 0};
+    *r = (struct rows){.fd = -1, .first_pos = is_box ? HEAD_BYTES : 0, .strict = flags != O_RDONLY};
     int rc = disk_open(path, flags, &r->fd);
     if (rc == 0)
         rc = disk_size(r->fd, &r->bytes);
     r->count = r->bytes / PAST_ROW_BYTES;
     if (rc != 0 || !is_box)
         return rc;
-    bool sound = disk_read(r->fd, head, sizeof head, 0, NULL) == 0 && be64_get(head) == MAGIC;
+    rc = disk_read(r->fd, head, sizeof head, 0, NULL);
+    if (r->strict && rc != 0 && rc != DFS_ESHORT)
+        return rc;
+    bool sound = rc == 0 && be64_get(head) == MAGIC;
     r->count = sound && be64_get(head + 8) <= r->count ? be64_get(head + 8) : 0;
     return 0;
 }
@@ -194,9 +200,11 @@ static int rows_walk(struct rows *r, uint64_t from, uint64_t last_key, past_fn *
         size_t n = min_u64(r->count - from, PIECE_ROWS) * PAST_ROW_BYTES;
 
         r->pos = r->first_pos + from * PAST_ROW_BYTES;
-        bool read = disk_read(r->fd, piece, n, r->pos, NULL) == 0;
+        int read_rc = disk_read(r->fd, piece, n, r->pos, NULL);
+        if (r->strict && read_rc != 0 && read_rc != DFS_ESHORT)
+            return read_rc;
         for (size_t at = 0; at < n && rc == 0; at += PAST_ROW_BYTES, r->pos += PAST_ROW_BYTES) {
-            if (!read || past_decode(piece + at, &p) != 0 || p.pos + past_bytes(&p) > r->bytes)
+            if (read_rc != 0 || past_decode(piece + at, &p) != 0 || p.pos + past_bytes(&p) > r->bytes)
                 continue;
             if (p.key > last_key)
                 return 0;
