@@ -135,6 +135,14 @@ def rot_and_absence(c):
         backup(s, folder, '-verify')
         c.ok('rot in the store does not spread', path.read_bytes() == sound)
         says(c, 'a first run tells of it', try_backup(s, temp_folder()), 1, '1 file is corrupt')
+        with open(server.dats()[volume_of(fid)], 'r+b') as f:  # the cookie too, by which a record is known again
+            cookie = bytes.fromhex(fid[-8:])
+            f.seek(sound.index(cookie))
+            f.write(bytes([cookie[0] ^ 1]))
+        says(c, 'rot in its mark is refused', try_backup(s, folder, '-verify'), 1, 'sound in the backup')
+        c.ok('and does not spread', path.read_bytes() == sound)
+        with open(server.dats()[volume_of(fid)], 'r+b') as f:
+            f.write(sound)
         c.equal('a collection goes', ask(s[0].master, '/col/delete?collection=old')[0], 204)
         kept = pathlib.Path(folder, f'old_{volume_of(dropped)}.dat')
         backup(s, folder)

@@ -187,14 +187,14 @@ static int note_old_row(void *arg, const struct idx_row *row)
     return needle_map_put(b->old_rows, row->key, row->offset, row->size, &before, &had);
 }
 
-static int load_old(struct build *b)
+static int load_old(struct build *b, uint8_t version)
 {
     const struct mirror *m = b->update->mirror;
     unsigned width = m->note.offset_width == 4 ? 4 : 5;
     int idx_fd = -1, rc = shelf_read_file(m->shelf, &m->note, ARRIVAL_DAT, &b->old.fd);
 
     if (rc == 0)
-        rc = dat_scan_init(&b->old, b->old.fd, NEEDLE_V3, m->note.bytes[ARRIVAL_DAT]);
+        rc = dat_scan_init(&b->old, b->old.fd, version, m->note.bytes[ARRIVAL_DAT]);
     if (rc == 0)
         rc = needle_map_memory_new(NULL, width, 0, &b->old_rows);
     if (rc == 0)
@@ -203,6 +203,13 @@ static int load_old(struct build *b)
         rc = idx_file_each(idx_fd, width, 0, m->note.bytes[ARRIVAL_IDX], note_old_row, b);
     disk_close(&idx_fd);
     return rc;
+}
+
+static void release_old(struct build *b)
+{
+    needle_map_free(b->old_rows);
+    dat_scan_release(&b->old);
+    disk_close(&b->old.fd);
 }
 
 /* Where the old .dat has that version, and has it sound; else 0. */
@@ -273,11 +280,9 @@ static int build_anew(struct update *u)
         rc = open_file(u, ARRIVAL_IDX, true);
     if (rc == 0)
         rc = fetch_to_file(u, ARRIVAL_IDX, 0, u->next.bytes[ARRIVAL_IDX]);
-    if (rc == 0 && u->copies_parts && u->version == NEEDLE_V3 && load_old(&b) == 0) /* older records have no time to tell them by */
+    if (rc == 0 && u->copies_parts && u->version == NEEDLE_V3 && load_old(&b, NEEDLE_V3) == 0) /* older records have no time */
         rc = idx_file_each(u->fd[ARRIVAL_IDX], (unsigned)u->next.offset_width, 0, u->next.bytes[ARRIVAL_IDX], build_row, &b);
-    needle_map_free(b.old_rows);
-    dat_scan_release(&b.old);
-    disk_close(&b.old.fd);
+    release_old(&b);
     return rc != 0 ? rc : fetch_to_file(u, ARRIVAL_DAT, b.done, u->next.bytes[ARRIVAL_DAT]);
 }
 
@@ -289,6 +294,29 @@ static bool on_row_checked(void *arg)
 
     show_progress(u, 1, u->check.last_pos);
     return false;
+}
+
+static bool holds_sound(struct build *b, uint64_t key)
+{
+    struct needle_scan_item item;
+    struct needle_value value;
+
+    return needle_map_get(b->old_rows, key, &value) == 0 &&
+           dat_scan_step(&b->old, needle_offset_bytes(value.offset), b->old.file_bytes, &item) == 0 &&
+           item.kind == NEEDLE_SCAN_RECORD && item.header.key == key && item.header.size == value.size;
+}
+
+/* A record whose mark is damaged, or whose server sends none, was fetched though it is here: ours may be the last sound one. */
+static int spare_sound_records(struct update *u)
+{
+    struct build b = {.update = u, .old.fd = -1};
+    bool held = false;
+
+    if (!u->appends && u->mirror->note.bytes[ARRIVAL_DAT] > 0 && load_old(&b, u->check.version) == 0)
+        for (uint32_t i = 0; i < u->check.bad_count && !held; i++)
+            held = holds_sound(&b, u->check.bad_keys[i]);
+    release_old(&b);
+    return failed(u, held ? DFS_ECORRUPT : 0, "a file is corrupt there and sound in the backup; write it again or delete it");
 }
 
 static int verify(struct update *u)
@@ -312,7 +340,8 @@ static int verify(struct update *u)
     int rc = row_check_run(&u->check);
     u->next.corrupt = u->check.bad_count;
     /* A copy that is in ruins must not take the place of a good backup. */
-    return rc == DFS_ECORRUPT && u->mirror->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX ? 0 : rc;
+    bool takes = rc == DFS_ECORRUPT && u->mirror->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX;
+    return takes ? spare_sound_records(u) : rc;
 }
 
 static int finish(struct update *u)
