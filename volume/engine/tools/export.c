@@ -1,6 +1,8 @@
 /* dfs export: the live files of volumes as GNU tar on standard output, each as "FID/NAME", or as "FID" when it has no name. */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <tar.h>
 #include <unistd.h>
 
@@ -25,6 +27,15 @@ _Static_assert(sizeof(struct tar_header) == TAR_BLOCK, "a header is one block");
 
 static const char zeros[2 * TAR_BLOCK];
 
+/* The cause of the first write that failed.  stdout does not keep it. */
+static int write_errno;
+
+static void put(const void *p, size_t n)
+{
+    if (n > 0 && fwrite(p, n, 1, stdout) != 1 && write_errno == 0)
+        write_errno = errno;
+}
+
 static void put_entry(char type, struct bytes name, uint64_t time_s, struct bytes content)
 {
     struct tar_header h = {.mode = "0000644", .uid = "0000000", .gid = "0000000", .type = type, .magic = "ustar  "};
@@ -37,10 +48,9 @@ static void put_entry(char type, struct bytes name, uint64_t time_s, struct byte
     for (size_t i = 0; i < sizeof h; i++)
         sum += ((const uint8_t *)&h)[i];
     snprintf(h.sum, sizeof h.sum, "%06o", sum & 0777777);
-    fwrite(&h, sizeof h, 1, stdout);
-    if (content.n > 0)
-        fwrite(content.p, content.n, 1, stdout);
-    fwrite(zeros, (TAR_BLOCK - content.n % TAR_BLOCK) % TAR_BLOCK, 1, stdout);
+    put(&h, sizeof h);
+    put(content.p, content.n);
+    put(zeros, (TAR_BLOCK - content.n % TAR_BLOCK) % TAR_BLOCK);
 }
 
 /* A stored name comes from a client: it must not lead anywhere. */
@@ -111,7 +121,8 @@ int export_main(const struct file_tool_options *o, int argc, char **argv)
         return 1;
     for (int i = 0; i < argc; i++)
         visit_path(&v, argv[i]);
-    if (fwrite(zeros, sizeof zeros, 1, stdout) != 1 || fflush(stdout) != 0 || ferror(stdout) != 0)
-        console_complain(&v.console, "cannot write all of the archive");
+    put(zeros, sizeof zeros);
+    if (fflush(stdout) != 0 || ferror(stdout) != 0)
+        console_complain(&v.console, "cannot write all of the archive: %s", strerror(write_errno != 0 ? write_errno : errno));
     return console_clear(&v.console);
 }
