@@ -58,7 +58,7 @@ static void say_waiting(const struct census *c, const struct speaker *s)
         return;
     if (c->braked_by > 0)
         sayf(s, "%u servers went together, so for an hour only volumes that are down to one copy are repaired.", c->braked_by);
-    sayf(s, "The repair of %s begins in %s if it is still needed then; to begin at once: dfs cluster repair -now",
+    sayf(s, "The repair of %s begins in %s if it is still needed and a server fits; to begin at once: dfs cluster repair -now",
          phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
          phrase_span(c->due_s > s->now_s ? c->due_s - s->now_s : 0).text);
 }
