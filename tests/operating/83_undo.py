@@ -89,7 +89,8 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         delete(s, late)
         a, b = (v.restart() for v in s.volume_nodes)
         s.calm()
-        c.ok('the space is shown', 3 * MB < attic_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
+        s.wait('the space is shown',
+               lambda: 3 * MB < attic_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
         a.kill()
         heirs = [s.add_server().start()]
         s.wait('the repair', lambda: set(s.full(volume_of(small))) == {b, *heirs})
@@ -121,7 +122,7 @@ def since_a_time_with_keys_and_tls(c):
         other = s.put(b'other', '000', 'collection=other')
         delete(s, early)
         time.sleep(1)
-        since = time.strftime('-since=%H:%M:%S')
+        since = time.strftime('-since=%H:%M:%S', time.localtime(time.time()))  # strftime's own clock lags by a tick
         write(s, changed, b'second')
         delete(s, other, gone)
         vacuum_away(s, noise(101))
@@ -132,7 +133,7 @@ def since_a_time_with_keys_and_tls(c):
             node.options = [*node.options, keys]
             node.restart()
         s.wait('a dry run', lambda: '3 single files would' in dfs(s, 'undo', keys, since, '-dry')[1])
-        c.ok('the master says who is away', 'does not say' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
+        s.wait('the master says who is away', lambda: 'does not say' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
         expect(c, 'not without the keys', dfs(s, 'purge', '-all'), 1, '-security')
         expect(c, 'one collection', dfs(s, 'undo', keys, since, '-collection=other'), 0, '1 single file came')
         expect(c, 'the rest', dfs(s, 'undo', keys, since), 0, '2 single files came')
@@ -171,6 +172,7 @@ def a_dropped_collection_comes_back(c):
         single = s.put(b'single', '000', 'collection=pics')
         s.calm()
         drop()
+        s.wait('both', lambda: not b.dats())
         expect(c, 'a file of it', dfs(s, 'undo', kept), 1, '-collection')
         expect(c, 'at once', dfs(s, 'undo', '-collection=pics'), 0, 'with 2 files in 2 copies')
         c.equal('it is read', everywhere(s, kept) + everywhere(s, single), [noise(100)] * 2 + [b'single'])
@@ -235,7 +237,7 @@ def the_oldest_make_room(c):
             fids.append(s.put(noise(n * MB), '000'))
             delete(s, fids[-1])
             vacuum_away(s, noise(n * MB)[:99])
-        c.equal('all three are kept', attic_bytes(v) // MB, 29)
+        s.wait('all three are kept', lambda: attic_bytes(v) // MB == 29)
         c.equal('no write is refused', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
         c.equal('the newest is left', [dfs(s, 'undo', f)[0] for f in fids], [1, 1, 0])
 
