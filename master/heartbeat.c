@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/grpc_serve.h"
 #include "master/assign.h"
 #include "master/greeting.h"
 #include "master/health/node_health.h"
@@ -28,11 +29,6 @@
 #define MISSED_BEATS_MAX 3u
 /* A server that talks only to the leader waits here so long for an election.  Then it tries the others: we may be cut off. */
 #define LEADERLESS_MS 5000u
-
-static struct master_server *master_of(struct grpc_call *call)
-{
-    return grpc_call_server_arg(call);
-}
 
 /* Names come from the network and go into status documents, comparisons and other clients' messages: odd ones become the
  * default. */
@@ -367,7 +363,7 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
 
 static void take_message(struct grpc_call *call, struct bytes message)
 {
-    struct master_server *m = master_of(call);
+    struct master_server *m = master_of_call(call);
     struct data_node *n = grpc_call_user(call);
     MasterPb__Heartbeat *hb = (MasterPb__Heartbeat *)grpc_unpack(&master_pb__heartbeat__descriptor, message);
 
@@ -392,7 +388,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     if (grpc_call_user(call) != NULL)
         take_message(call, message);
     else
-        reception_add(&master_of(call)->reception, call, message, take_message);
+        reception_add(&master_of_call(call)->reception, call, message, take_message);
 }
 
 static void on_half_close(struct grpc_call *call)
@@ -407,9 +403,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     (void)status;
     (void)message;
     if (n == NULL)
-        reception_forget(&master_of(call)->reception, call);
+        reception_forget(&master_of_call(call)->reception, call);
     else if (n->stream == call)
-        node_down(master_of(call), n, "its heartbeat stream has ended");
+        node_down(master_of_call(call), n, "its heartbeat stream has ended");
 }
 
 const struct grpc_call_ops heartbeat_ops = {

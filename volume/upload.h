@@ -11,7 +11,6 @@
 
 /* A form may be so much longer than the file in it. */
 #define UPLOAD_FORM_SLACK (1u << 20)
-#define UPLOAD_PAIRS_MAX 256u
 
 struct upload {
     struct http_req *r;
