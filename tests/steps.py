@@ -15,7 +15,7 @@ class Step:
 # meets one.
 SIGNALS = ':'.join(f'handle_{x}=2' for x in ('segv', 'sigbus', 'sigill', 'sigfpe')) + ':handle_abort=1'
 ASAN_ENV = {
-    'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0:exitcode=99:detect_stack_use_after_return=0:' + SIGNALS,
+    'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0:exitcode=99:detect_stack_use_after_return=0:verify_asan_link_order=0:' + SIGNALS,
     'UBSAN_OPTIONS': 'print_stacktrace=1:halt_on_error=1',
 }
 SUPPRESSIONS = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'support', 'tsan.supp')
