@@ -295,9 +295,10 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
 
-bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; writes bench/RESULTS.md (half an hour, nothing else running)
+bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; writes bench/RESULTS.md (40 minutes, nothing else running)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/bench.py --build $(B) --results bench/RESULTS.md --plot bench/cliff.svg
+	@python3 tests/bench/large.py --build $(B) --results bench/RESULTS.md --cliff-from build/bench/records.jsonl
 	@python3 tests/bench/replicas.py --build $(B) --results bench/RESULTS.md
 	@python3 tests/bench/security.py --build $(B) --results bench/RESULTS.md
 	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
@@ -305,6 +306,10 @@ bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; write
 bench-masters: deps-bench ## only its last section: takeovers, a single master beside the last release, a fleet of servers
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
+
+bench-large: deps-bench ## only its section on objects of 1 MB (eleven minutes, 45 GB of disk)
+	@$(SUBMAKE) dfs
+	@python3 tests/bench/large.py --build $(B) --results bench/RESULTS.md
 
 bench-copies: deps-bench ## only its section on two copies, and on mending them (four minutes)
 	@$(SUBMAKE) dfs
@@ -368,6 +373,6 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: deb deps-soak soak $(SOAKS) bench-copies bench-masters bench-security
+.PHONY: deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -13,6 +13,7 @@ import os
 import resource
 import shutil
 import statistics
+import subprocess
 import sys
 import time
 
@@ -66,13 +67,17 @@ def by_wrk_get(setup, sizes, kind, size, connections):
     else:
         server = servers.start_store(setup, kind)
     try:
-        if kind in STORES:
+        if kind not in ('nginx', 'floor'):
             clients.dfs_benchmark(setup, server, 'write', size, count, 16)
-            settle_needles(setup)
+            # what was written past the page cache is hot only once it has been read
+            clients.dfs_benchmark(setup, server, 'read', size, count, 16, ['-readSequentially'])
+        settle_needles(setup)
         lines = os.path.join(setup.data, 'list.txt')
         # one pass unmeasured: caches of descriptors and pages are warm for all
         clients.wrk(setup, server, 'get.lua', connections, 1, [lines])
-        return {'read': clients.wrk(setup, server, 'get.lua', connections, sizes.wrk_s, [lines]), 'rss_mb': server.rss_mb()}
+        before = server.disk_read_bytes()
+        r = clients.wrk(setup, server, 'get.lua', connections, sizes.wrk_s, [lines])
+        return {'read': {**r, 'disk_share': report.quotient(server.disk_read_bytes() - before, r['n'] * size)}, 'rss_mb': server.rss_mb()}
     finally:
         server.stop()
 
@@ -192,6 +197,9 @@ def brief(record):
                        f"client {r['client_us']:.1f} us" + (f", {r['failed']:.0f} FAILED" if r['failed'] else ''))
     if 'calls' in record:
         out.append(f"{record['calls']['calls']:.2f} calls/request {record['calls']['names']}")
+    if 'pages' in record:
+        out.append('{age} pages cost {before_us:.0f} us a MB before, {after_us:.0f} after, {used_us:.0f} just freed'.format(**record['pages']) +
+                   ('' if record['pages']['proven'] else ': NOT PROVEN'))
     out += [f'{k} {record[k]}' for k in record if k in ('skipped', 'error', 'figures')]
     return '; '.join(out)
 
@@ -205,6 +213,23 @@ def warm_up(setup, sizes, test):
             function(setup, sizes, kind)
         except (special.Unavailable, RuntimeError, OSError, ValueError, KeyError, statistics.StatisticsError) as e:
             print(f'warming up with {test} {kind}: {e!r}', file=sys.stderr, flush=True)
+
+
+def measure(setup, sizes, function, record):
+    """One run; the record, which names it, gets its figures or why there are none."""
+    try:
+        setup.folder()  # first: freeing the blocks of the run before is work for the disk, too
+        servers.settle()
+        clients.other_shares.clear()
+        record.update(function(setup, sizes, record['kind']))
+    except special.Unavailable as e:
+        record['skipped'] = str(e)
+    except (RuntimeError, OSError, ValueError, KeyError, subprocess.SubprocessError) as e:
+        record['error'] = repr(e)[-1000:]
+    if clients.other_shares:
+        record['others'] = max(clients.other_shares)
+    print(f"{time.strftime('%H:%M:%S')} {record['test']} {record['kind']} {record['round']}: {brief(record)}", file=sys.stderr, flush=True)
+    return record
 
 
 def run(options, setup, sizes):
@@ -223,21 +248,10 @@ def run(options, setup, sizes):
                 if number > 0 and not every_round:
                     continue
                 for kind in kinds:
-                    record = {'test': test, 'kind': kind, 'round': number}
-                    try:
-                        servers.settle()
-                        clients.other_shares.clear()
-                        record.update(function(setup, sizes, kind))
-                    except special.Unavailable as e:
-                        record['skipped'] = str(e)
-                    except (RuntimeError, OSError, ValueError, KeyError, statistics.StatisticsError) as e:
-                        record['error'] = repr(e)[-1000:]
-                        bad += 1
-                    if clients.other_shares:
-                        record['others'] = max(clients.other_shares)
+                    record = measure(setup, sizes, function, {'test': test, 'kind': kind, 'round': number})
+                    bad += 'error' in record
                     records.write(json.dumps(record) + '\n')
                     records.flush()
-                    print(f"{time.strftime('%H:%M:%S')} {test} {kind} {number}: {brief(record)}", file=sys.stderr, flush=True)
     return bad
 
 

@@ -29,7 +29,7 @@ def machine_busy_s():
 other_shares = []
 
 
-def run_measured(argv, server, folder, env=None, use_pty=False):
+def run_measured(argv, server, folder, env=None, use_pty=False, limit_s=LIMIT_S):
     """(output, seconds, server's CPU s, client's CPU s) of a client run to its end."""
     log = os.path.join(folder, 'client.log')
     commands.note(argv, folder)
@@ -41,7 +41,7 @@ def run_measured(argv, server, folder, env=None, use_pty=False):
     p = subprocess.Popen(argv, stdout=writer, stderr=writer, stdin=subprocess.DEVNULL, cwd=folder, env={**os.environ, **(env or {})})
     os.close(writer)
     text = b''
-    while time.monotonic() < start + LIMIT_S:
+    while time.monotonic() < start + limit_s:
         if not select.select([reader], [], [], 1)[0]:
             continue
         try:
@@ -69,6 +69,14 @@ def per_request_us(seconds, n):
     return seconds / n * 1e6 if n else None
 
 
+def of_phase(r):
+    """A phase of a report of `dfs benchmark` as a result, without CPU times."""
+    p = r['latency_ms']['percentiles']
+    return {'requests_per_s': r['requests_per_s'], 'bytes_per_s': r['bytes_per_s'], 'n': r['completed'] + r['failed'],
+            'failed': r['failed'], 'p50': p['50'], 'p99': p['99'], 'p999': p['99.9'], 'max': p['100'],
+            'series': [s['completed'] / s['seconds'] for s in r['series']], 'seconds': r['seconds'], 'error': r['first_error']}
+
+
 def dfs_benchmark(setup, server, phase, size, n, c, options=()):
     """One phase of `dfs benchmark`: 'write' or 'read'."""
     folder = setup.data
@@ -77,14 +85,9 @@ def dfs_benchmark(setup, server, phase, size, n, c, options=()):
             os.path.join(folder, 'list.txt'), '-json', report, '-read=false' if phase == 'write' else '-write=false', *options]
     _, _, server_s, client_s = run_measured(argv, server, folder)
     with open(report) as f:
-        r = json.load(f)['phases'][0]
+        r = of_phase(json.load(f)['phases'][0])
     os.unlink(report)
-    p = r['latency_ms']['percentiles']
-    done = r['completed'] + r['failed']
-    return {'requests_per_s': r['requests_per_s'], 'bytes_per_s': r['bytes_per_s'], 'n': done, 'failed': r['failed'],
-            'p50': p['50'], 'p99': p['99'], 'p999': p['99.9'], 'max': p['100'], 'server_us': per_request_us(server_s, done),
-            'client_us': per_request_us(client_s, done), 'series': [s['completed'] / s['seconds'] for s in r['series']],
-            'seconds': r['seconds'], 'error': r['first_error']}
+    return {**r, 'server_us': per_request_us(server_s, r['n']), 'client_us': per_request_us(client_s, r['n'])}
 
 
 def weed_benchmark(setup, server, phase, size, n, c):

@@ -5,22 +5,38 @@ import shutil
 import subprocess
 
 import commands
-from special import Unavailable
+from slowdisk import Unavailable
+
+
+def job_of(folder, *options):
+    """What fio reports of one job."""
+    if shutil.which('fio') is None:
+        raise Unavailable('no fio')
+    argv = ['fio', '--name=job', f'--directory={folder}', '--output-format=json', *options]
+    commands.note(argv, folder)
+    text = subprocess.run(argv, capture_output=True, text=True, timeout=300, check=True).stdout
+    return json.loads(text[text.index('{'):])['jobs'][0]
+
+
+def large_writes(folder, total_bytes, depth, options):
+    """Bytes a second of writes of 1 MiB into a new file.  fio preallocates it unless told otherwise: ext4 takes direct writes that make
+    a file longer one by one, whatever the depth."""
+    job = job_of(folder, '--rw=write', '--bs=1m', f'--size={total_bytes}', '--ioengine=libaio', f'--iodepth={depth}', *options)
+    return job['write']['bw_bytes']
+
+
+def flush_ms(folder):
+    """The cheapest write that is durable: one block over an old one, and fdatasync."""
+    job = job_of(folder, '--rw=write', '--bs=4k', '--size=8m', '--overwrite=1', '--fdatasync=1', '--runtime=2')
+    return 1000 / job['write']['iops']
 
 
 def run(folder, rw, block, jobs, job_bytes, seconds=0, mix_read=50):
     """{'read': ..., 'write': ...} of one fio run with synchronous direct I/O, each with iops, bytes_per_s, avg_us; seconds 0: each
     block once.  The files stay for the next run."""
-    if shutil.which('fio') is None:
-        raise Unavailable('no fio')
-    argv = ['fio', '--name=job', f'--directory={folder}', '--output-format=json', f'--rw={rw}', f'--bs={block}', f'--numjobs={jobs}',
-            f'--size={job_bytes}', '--ioengine=psync', '--direct=1', '--fallocate=none', '--nrfiles=1', '--group_reporting',
-            f'--rwmixread={mix_read}', '--invalidate=1']
-    if seconds:
-        argv += [f'--runtime={seconds}', '--time_based']
-    commands.note(argv, folder)
-    text = subprocess.run(argv, capture_output=True, text=True, timeout=300, check=True).stdout
-    job = json.loads(text[text.index('{'):])['jobs'][0]
+    job = job_of(folder, f'--rw={rw}', f'--bs={block}', f'--numjobs={jobs}', f'--size={job_bytes}', '--ioengine=psync', '--direct=1',
+                 '--fallocate=none', '--nrfiles=1', '--group_reporting', f'--rwmixread={mix_read}', '--invalidate=1',
+                 *([f'--runtime={seconds}', '--time_based'] if seconds else []))
     out = {}
     for kind in ('read', 'write'):
         k = job[kind]

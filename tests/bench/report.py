@@ -82,6 +82,11 @@ class Records:
         return self.median(test, kind, 'figures', name)
 
 
+def read_records(path):
+    with open(path) as f:
+        return Records([json.loads(line) for line in f])
+
+
 def quotient(a, b):
     return a / b if a is not None and b else None
 
@@ -161,7 +166,7 @@ def benchmark_rows(r):
         out.append(Row(f"1 MB write, server CPU, {'`group`' if kind == 'dfs' else '`none`'} : weed", 0.3,
                        r.ratio(('1m16', kind, 'write', 'server_us'), ('1m16', 'weed', 'write', 'server_us')),
                        detail=f"{us(r, '1m16', kind, 'write')} us : {us(r, '1m16', 'weed', 'write')} us"))
-    out.append(Row('1 MB hot GET, server CPU, dfs : nginx', 1.1,
+    out.append(Row('1 MB hot GET, server CPU, dfs : nginx', 1.0,
                    r.ratio(('get1m16', 'dfs', 'read', 'server_us'), ('get1m16', 'nginx', 'read', 'server_us')),
                    detail=f"{us(r, 'get1m16', 'dfs', 'read')} us : {us(r, 'get1m16', 'nginx', 'read')} us"))
     disk, ours = r.figure('fio', 'fio', 'direct_mb_s'), r.median('1m16', 'dfs', 'write', 'bytes_per_s')
@@ -173,7 +178,7 @@ def benchmark_rows(r):
 def cliff_rows(r, test='cliff', where=''):
     f = lambda name, kind='dfs': r.figure(test, kind, name)  # noqa: E731
     weed = '' if f('median', 'weed') is None else ', weed {:.2f}'
-    out = [Row(f'cliff{where}: slowest second : median', 0.85, f('slowest_to_median'), at_most=False,
+    out = [Row(f'cliff{where}: slowest second : median', 0.9, f('slowest_to_median'), at_most=False,
                detail=f"{f('slowest') or 0:.0f} : {f('median') or 0:.0f} objects/s" + (weed and weed.format(f('slowest_to_median', 'weed')))),
            Row(f'cliff{where}: slowest second : best three', 0.8, f('slowest_to_best3'), at_most=False,
                detail=f"best three {f('best3') or 0:.0f}/s" + (weed and weed.format(f('slowest_to_best3', 'weed')))),
@@ -305,6 +310,12 @@ def others_line(r):
             f'{max(v):.0%} (kernel threads that write to the disk, and whatever else ran).')
 
 
+def not_measured(r):
+    notes = [f"- {x['test']} {x['kind']}: {'skipped, ' + x['skipped'] if 'skipped' in x else x['error']}" for x in r.rows
+             if 'skipped' in x or 'error' in x]
+    return notes and ['Not measured:', '', *dict.fromkeys(notes), '']
+
+
 def warm_line(r):
     w = r.head.get('warmed')
     if not w:
@@ -316,8 +327,8 @@ def warm_line(r):
 
 # What stands between these two lines was written by hand, and stays when the page is written again.
 NOTE_BEGIN, NOTE_END = '<!-- A note by hand, kept when this page is written again. -->', '<!-- End of the note. -->'
-# The last sections, in their order, which replicas.py, security.py and masters.py write.
-COPIES_HEADING, SECURITY_HEADING, MASTERS_HEADING = OWN_SECTIONS = '## Copies', '## Security', '## Masters'
+# The last sections, in their order, which large.py, replicas.py, security.py and masters.py write.
+LARGE_HEADING, COPIES_HEADING, SECURITY_HEADING, MASTERS_HEADING = OWN_SECTIONS = '## Large objects', '## Copies', '## Security', '## Masters'
 
 
 def read_page(path):
@@ -334,29 +345,34 @@ def read_page(path):
     return rest, sections
 
 
+def with_note(text, before):
+    """The text with the note of the one before, behind the line that names the machine."""
+    note = re.search(re.escape(NOTE_BEGIN) + '.*?' + re.escape(NOTE_END), before, re.S)
+    if not note:
+        return text
+    head, machine_line, rest = text.split('\n\n', 2)
+    return '\n\n'.join((head, machine_line, note.group(0), rest))
+
+
 def write_section(path, section):
     """Its first line says which."""
     rest, sections = read_page(path)
-    sections[section.partition('\n')[0]] = '\n' + section
+    heading = section.partition('\n')[0]
+    sections[heading] = '\n' + with_note(section, sections[heading])
     with open(path, 'w') as f:
         f.write(rest + ''.join(sections.values()))
 
 
 def write_page(path, text):
-    """Writes a page of results in place of the one before, whose note is taken over, behind the line that names the machine."""
+    """Writes a page of results in place of the one before."""
     before, sections = read_page(path)
-    note = re.search(re.escape(NOTE_BEGIN) + '.*?' + re.escape(NOTE_END), before, re.S)
-    if note:
-        head, machine_line, rest = text.split('\n\n', 2)
-        text = '\n\n'.join((head, machine_line, note.group(0), rest))
     with open(path, 'w') as f:
-        f.write(text + ''.join(sections.values()))
+        f.write(with_note(text, before) + ''.join(sections.values()))
 
 
 def make(path):
     """(text of RESULTS.md, SVG of the cliff test or None) of a file of records."""
-    with open(path) as f:
-        r = Records([json.loads(line) for line in f])
+    r = read_records(path)
     m = r.head['machine']
     text = ['# What `make bench` measured', '',
             f"{m['model']}, {m['cores']} cores, {m['memory_gib']} GiB, Linux {m['kernel']}, {m['filesystem']}; nginx {m['nginx']}; "
@@ -364,10 +380,7 @@ def make(path):
             f"Commands: `make {'bench-quick' if r.head['quick'] else 'bench'}` ({r.head['rounds']} round{'s' if r.head['rounds'] > 1 else ''}, "
             'interleaved: each test runs all servers in turn).', '', others_line(r), '', warm_line(r), '', '## Against the targets', '',
             *target_table(r), '']
-    notes = [f"- {x['test']} {x['kind']}: {'skipped, ' + x['skipped'] if 'skipped' in x else x['error']}" for x in r.rows
-             if 'skipped' in x or 'error' in x]
-    if notes:
-        text += ['Not measured:', '', *dict.fromkeys(notes), '']
+    text += not_measured(r)
     text += ['## All figures', '', LEGEND, '', *figure_table(r), '']
     calls = call_table(r)
     if calls:

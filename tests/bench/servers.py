@@ -16,7 +16,8 @@ import rig  # noqa: E402
 
 VOLUME_LIMIT_MB = 2048
 IP = '127.0.0.1'
-COPIES_OF_DFS = {'dfs': [], 'dfs-none': ['-volume.durability=none'], 'dfs-growth1': ['-master.growth=1']}
+COPIES_OF_DFS = {'dfs': [], 'dfs-none': ['-volume.durability=none'], 'dfs-growth1': ['-master.growth=1'],
+                 'dfs-on': ['-volume.writeCache=on'], 'dfs-off': ['-volume.writeCache=off']}
 
 
 class Setup:
@@ -27,7 +28,7 @@ class Setup:
         self.mport, self.mgrpc, self.vport, self.vgrpc, self.other = (port + i for i in range(5))
         self.master, self.volume = f'{IP}:{self.mport}', f'{IP}:{self.vport}'
         self.master_of_weed = f'{IP}:{self.mport}.{self.mgrpc}'
-        self.weed = None
+        self.weed = self.before = None  # the programs of SeaweedFS and of the last release
 
     def folder(self):
         """A folder of this run alone; the one before is gone."""
@@ -107,6 +108,13 @@ class Running:
                 pass
         return total
 
+    def disk_read_bytes(self):
+        total = 0
+        for pid in self.pids():
+            with open(f'/proc/{pid}/io') as f:
+                total += int(re.search(r'^read_bytes: (\d+)', f.read(), re.M).group(1))
+        return total
+
     def stop(self):
         if self.clean_stop:
             self.process.end()
@@ -140,6 +148,8 @@ def start_store(setup, kind, extra=()):
               f'-master.volumeSizeLimitMB={VOLUME_LIMIT_MB}', *ports]
     if kind == 'weed':
         process = rig.Process([setup.weed, '-logdir', folder, *shared], folder, kind)
+    elif kind == 'before':
+        process = rig.Process([setup.before, *shared, *extra], folder, kind)
     else:
         process = rig.Process([setup.dfs, *shared, *COPIES_OF_DFS[kind], *extra], folder, kind)
     commands.note(process.argv, folder)
@@ -168,13 +178,14 @@ NGINX_TLS = ''' ssl; ssl_certificate {0}/node.crt; ssl_certificate_key {0}/node.
 
 
 def start_nginx(setup, size, count, certificates=None):
-    """Static files of the sizes that the benchmark writes; their names are in list.txt."""
+    """Static files of the sizes that the benchmark writes; their names are in list.txt.  Each is written by one call, which gives it
+    the large folios that are cheapest to send."""
     setup.check_ports()
     folder = setup.folder()
     os.makedirs(os.path.join(folder, 'www'))
     with open(os.path.join(folder, 'list.txt'), 'w') as names:
         for i in range(count):
-            with open(os.path.join(folder, 'www', str(i)), 'wb') as f:
+            with open(os.path.join(folder, 'www', str(i)), 'wb', buffering=0) as f:
                 f.write(os.urandom(size + i % 64))
             names.write(f'{i}\n')
     conf = os.path.join(folder, 'nginx.conf')

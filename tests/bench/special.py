@@ -1,8 +1,6 @@
 """Tests that are not a plain benchmark run: slow disks, cold reads, idle connections, start-up."""
-import json
 import os
 import re
-import shutil
 import socket
 import statistics
 import subprocess
@@ -10,6 +8,7 @@ import threading
 import time
 
 import clients
+import fio
 import servers
 from servers import rig
 from slowdisk import SlowDisk, Unavailable
@@ -68,9 +67,9 @@ class bounded_memory:
                 time.sleep(0.2)
 
 
-def steadiness(series):
+def steadiness(series, least_s=4):
     """Of whole seconds: the slowest against the median, and against the best three."""
-    if len(series) < 4:
+    if len(series) < least_s:
         raise RuntimeError('too short a run to say how steady it was')
     best = statistics.mean(sorted(series)[-3:])
     median = statistics.median(series)
@@ -79,13 +78,13 @@ def steadiness(series):
             'seconds_at_zero': sum(v == 0 for v in series)}
 
 
-def cliff(setup, _sizes, kind, raid10=False):
+def cliff(setup, _sizes, kind, raid10=False, objects=CLIFF_OBJECTS):
     """Objects of 1 MB by 16 clients (`dfs benchmark` for both servers) until far more was written than pages may be dirty."""
     with on_disk(setup, dirty_mb=CLIFF_DIRTY_MB, write_mb_s=CLIFF_MB_S, raid10=raid10):
         server = servers.start_store(setup, kind)
         with bounded_memory(server.process.p.pid, CLIFF_MEMORY_MB):
             try:
-                w = clients.dfs_benchmark(setup, server, 'write', CLIFF_OBJECT_BYTES, CLIFF_OBJECTS, 16)
+                w = clients.dfs_benchmark(setup, server, 'write', CLIFF_OBJECT_BYTES, objects, 16)
                 return {'write': w, 'figures': steadiness(w['series']), 'rss_mb': server.rss_mb()}
             finally:
                 server.stop()
@@ -277,11 +276,5 @@ def map_growth(setup, _sizes, _kind):
 
 def disk_limit(setup, _sizes, _kind):
     """What the disk takes of 1 MB writes at a depth of 16 into a growing file, by fio."""
-    if shutil.which('fio') is None:
-        raise Unavailable('no fio')
-    folder = setup.folder()
-    text = subprocess.run(['fio', '--name=grow', f'--directory={folder}', '--output-format=json', '--rw=write', '--bs=1m', '--size=3g',
-                           '--ioengine=libaio', '--iodepth=16', '--direct=1', '--fallocate=none', '--end_fsync=1'],
-                          capture_output=True, text=True, timeout=180, check=True).stdout
-    job = json.loads(text[text.index('{'):])['jobs'][0]
-    return {'figures': {'direct_mb_s': job['write']['bw_bytes'] / 1e6}}
+    bytes_per_s = fio.large_writes(setup.folder(), 3 << 30, 16, ['--direct=1', '--fallocate=none', '--end_fsync=1'])
+    return {'figures': {'direct_mb_s': bytes_per_s / 1e6}}

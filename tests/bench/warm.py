@@ -16,9 +16,13 @@ PIECE_BYTES = 64 << 20
 PAGE_BYTES = 4096
 
 
-def free_bytes():
+def meminfo_bytes(name):
     with open('/proc/meminfo') as f:
-        return int(re.search(r'^MemFree:\s+(\d+)', f.read(), re.M).group(1)) * 1024
+        return int(re.search(rf'^{name}:\s+(\d+)', f.read(), re.M).group(1)) * 1024
+
+
+def free_bytes():
+    return meminfo_bytes('MemFree')
 
 
 def touch(pieces, end, touched):

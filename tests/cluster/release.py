@@ -8,10 +8,12 @@ COMMIT = 'b64e86f'
 BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
 
 
-def released_program(commit=COMMIT):
-    """Its path; a variable of the environment names one that is there already."""
+def released_program(commit=COMMIT, measured=False):
+    """Its path; a variable of the environment names one that is there already.  The first release, and one that is to be measured, is
+    optimised as this program is; any other is built quickly."""
+    quickly = commit != COMMIT and not measured
     variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
-    folder = os.path.join(ROOT, 'build', 'released', commit)
+    folder = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
     program = os.environ.get(variable) or os.path.join(folder, 'dfs')
     if not os.path.exists(program):
         sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
@@ -19,7 +21,7 @@ def released_program(commit=COMMIT):
             raise LookupError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
         os.makedirs(folder, exist_ok=True)
         subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
-        level = [] if commit == COMMIT else ['OPT=-Og']  # only the first is measured
+        level = ['OPT=-Og'] if quickly else []
         subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},
                        stdout=subprocess.DEVNULL, check=True)
     return os.path.abspath(program)

@@ -1,0 +1,98 @@
+"""Chooses which pages the kernel hands out next, and finds out which they are.
+
+The host of a virtual machine may take free memory back within seconds.  A page that it has to make again is *new*, and its first touch
+costs several times that of a *used* one.  The kernel hands out first what was freed last.  So this process holds all used pages, which
+leaves only new ones, and for a run on used pages frees them as they are needed.  Freeing them all beforehand would not do: the host
+would take them during the run, and hold up the machine meanwhile.
+"""
+import contextlib
+import mmap
+import threading
+import time
+
+from warm import SPARED_BYTES, free_bytes, meminfo_bytes
+
+PIECE_BYTES = 32 << 20
+NEW_FACTOR = 2         # pages that cost this many times what used ones do are new
+NEW_IN_A_ROW = 6       # pieces: used ones may lie behind a few new ones
+MOST_BYTES = 12 << 30  # are searched for new pages
+AHEAD_BYTES = 384 << 20
+LOST_BYTES_PER_S = 128 << 20  # of those freed ahead, to the host
+HOST_BYTES_PER_S = 1 << 30    # about how fast it takes memory back
+
+_held = []
+
+
+def take(pieces):
+    """Adds the next pages to that list; microseconds that they cost, for each MB."""
+    start = time.perf_counter()
+    pieces.append(mmap.mmap(-1, PIECE_BYTES, flags=mmap.MAP_PRIVATE | mmap.MAP_POPULATE))
+    return (time.perf_counter() - start) * 1e12 / PIECE_BYTES
+
+
+def next_us(pieces):
+    return sorted(take(pieces) for _ in range(3))[1]
+
+
+def just_freed_us():
+    return min(take([]) for _ in range(5))
+
+
+def release():
+    """Frees what is held, and gives the host time to take it."""
+    seconds = len(_held) * PIECE_BYTES / HOST_BYTES_PER_S
+    _held.clear()
+    time.sleep(seconds)
+
+
+def hold_used(limit_us, least_bytes, spared_bytes):
+    """Takes pages until only new ones come and it has enough.  If none come, it holds nothing."""
+    if free_bytes() < 2 * spared_bytes:
+        release()
+    in_a_row = 0
+    for _ in range(min(free_bytes() - spared_bytes, MOST_BYTES) // PIECE_BYTES):
+        in_a_row = in_a_row + 1 if take(_held) >= limit_us else 0
+        if in_a_row >= NEW_IN_A_ROW and len(_held) * PIECE_BYTES >= least_bytes:
+            return
+    _held.clear()
+
+
+@contextlib.contextmanager
+def feeding():
+    """Frees held pages a little ahead of the growth of the page cache."""
+    done, start, cached, pieces = threading.Event(), time.monotonic(), meminfo_bytes('Cached'), len(_held)
+
+    def feed():
+        due = AHEAD_BYTES + meminfo_bytes('Cached') - cached + int((time.monotonic() - start) * LOST_BYTES_PER_S)
+        del _held[max(0, pieces - due // PIECE_BYTES):]
+
+    def go_on():
+        while not done.wait(0.02):
+            feed()
+    feed()
+    thread = threading.Thread(target=go_on)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@contextlib.contextmanager
+def of_age(age, run_bytes):
+    """What runs inside gets 'new' or 'used' pages.  Yields what the next pages cost before and after it; 'proven' if both were of that
+    age.  Memory stays held until release()."""
+    found, probed, new = {'age': age, 'used_us': just_freed_us()}, [], age == 'new'
+    limit_us = NEW_FACTOR * found['used_us']
+    hold_used(limit_us, 0 if new else run_bytes + 4 * AHEAD_BYTES, run_bytes + SPARED_BYTES)
+    with contextlib.nullcontext() if new else feeding():
+        found['before_us'] = next_us(probed)
+        yield found
+        if new:
+            for _ in range(6):  # past what the client has freed by ending
+                take(probed)
+        else:
+            del _held[-3:]  # the probe is fed as the page cache was, if anything is left
+        found['after_us'] = next_us(probed)
+    found['proven'] = all((found[when] >= limit_us) == new for when in ('before_us', 'after_us'))
