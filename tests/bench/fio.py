@@ -8,20 +8,21 @@ import commands
 from slowdisk import Unavailable
 
 
-def job_of(folder, *options):
+def job_of(folder, *options, env=None):
     """What fio reports of one job."""
     if shutil.which('fio') is None:
         raise Unavailable('no fio')
     argv = ['fio', '--name=job', f'--directory={folder}', '--output-format=json', *options]
     commands.note(argv, folder)
-    text = subprocess.run(argv, capture_output=True, text=True, timeout=300, check=True).stdout
+    text = subprocess.run(argv, capture_output=True, text=True, timeout=300, check=True, env={**os.environ, **(env or {})}).stdout
     return json.loads(text[text.index('{'):])['jobs'][0]
 
 
-def large_writes(folder, total_bytes, depth, options):
+def large_writes(folder, total_bytes, depth, options, huge_pages=False):
     """Bytes a second of writes of 1 MiB into a new file.  fio preallocates it unless told otherwise: ext4 takes direct writes that make
     a file longer one by one, whatever the depth."""
-    job = job_of(folder, '--rw=write', '--bs=1m', f'--size={total_bytes}', '--ioengine=libaio', f'--iodepth={depth}', *options)
+    job = job_of(folder, '--rw=write', '--bs=1m', f'--size={total_bytes}', '--ioengine=libaio', f'--iodepth={depth}', *options,
+                 env={'GLIBC_TUNABLES': 'glibc.malloc.hugetlb=1'} if huge_pages else None)
     return job['write']['bw_bytes']
 
 

@@ -27,8 +27,6 @@ from kit import metric
 from cluster.release import BEFORE_SETS, released_program
 
 CLIENTS = 16
-FIO = {'fio-direct': ['--direct=1'], 'fio-flushed': ['--direct=1', f'--fdatasync={CLIENTS}'],
-       'fio-buffered': ['--end_fsync=1', '--invalidate=0']}
 LEAD_S = 0.5  # the large load begins so much earlier than the small one, and ends as much later
 SEED_OPTIONS = ['-master.volumeSizeLimitMB=60000', '-master.volumePreallocate', '-volume.max=0']  # the last is the default
 SEED_LIMIT_S = 3600
@@ -41,11 +39,14 @@ class Sizes:
     def __init__(self, scale):
         def scaled(n):
             return max(1, round(n * scale))
-        self.large, self.large_cached, self.burst = scaled(2000), scaled(800), 100
+        self.large, self.large_short, self.burst = scaled(2000), scaled(800), 100
         self.small, self.small_of_weed = scaled(30000), scaled(8000)
-        self.fill_large, self.wrk_s, self.beside_s = scaled(300), scaled(2), scaled(3)
+        self.fill_large, self.wrk_s, self.beside_s = scaled(300), scaled(2), scaled(2)
         self.steady_per_s = 200
         self.cliff, self.seed = scaled(special.CLIFF_OBJECTS), scaled(40000)
+
+    def objects(self, kind):
+        return self.large if kind in ('dfs', 'before', 'fio-direct', 'fio-direct-huge') else self.large_short
 
 
 @contextlib.contextmanager
@@ -75,11 +76,21 @@ def read_back(setup, server, n):
     return {**r, 'disk_share': (server.disk_read_bytes() - before) / (n * MB)}
 
 
+def direct_writes(setup, sizes, kind):
+    """They fill no page cache; what counts is where their buffers lie."""
+    options, huge = ['--direct=1', *([f'--fdatasync={CLIENTS}'] if 'flushed' in kind else [])], kind.endswith('-huge')
+    with contextlib.nullcontext() if huge else pages.scattered():
+        return {'figures': {'bytes_per_s': fio.large_writes(setup.data, sizes.objects(kind) * MB, CLIENTS, options, huge)}}
+
+
 def large_writes(setup, sizes, kind, age):
-    n = sizes.large_cached if kind in ('weed', 'weed-by-dfs', 'dfs-on', 'fio-buffered') else sizes.large
-    if kind in FIO:
+    if kind in large_report.DIRECT:
+        return direct_writes(setup, sizes, kind)
+    n = sizes.objects(kind)
+    if kind == 'fio-buffered':
         with pages.of_age(age, n * MB) as found:
-            return {'figures': {'bytes_per_s': fio.large_writes(setup.data, n * MB, CLIENTS, FIO[kind])}, 'pages': found}
+            bytes_per_s = fio.large_writes(setup.data, n * MB, CLIENTS, ['--end_fsync=1', '--invalidate=0'])
+        return {'figures': {'bytes_per_s': bytes_per_s}, 'pages': found}
     with store(setup, kind) as server, pages.of_age(age, n * MB) as found:
         out = {'write': write(setup, server, kind, MB, n), 'pages': found}
         if age == 'new' and kind in ('dfs', 'before'):
@@ -155,7 +166,7 @@ def seed(setup, sizes, kind):
 
 # name: (servers, function of (setup, sizes, kind))
 TESTS = {
-    'new': (('fio-flushed', 'fio-direct', 'dfs', 'dfs-off', 'weed', 'weed-by-dfs', 'before', 'dfs-on', 'fio-buffered'),
+    'new': ((*large_report.DIRECT, 'dfs', 'dfs-off', 'weed', 'weed-by-dfs', 'before', 'dfs-on', 'fio-buffered'),
             lambda s, z, k: large_writes(s, z, k, 'new')),
     'used': (('fio-buffered', 'dfs-on', 'before', 'dfs', 'dfs-off', 'weed'), lambda s, z, k: large_writes(s, z, k, 'used')),
     'steady': (('dfs', 'before'), lambda s, z, k: small_beside_large(s, z, k, z.steady_per_s)),

@@ -5,10 +5,11 @@ import pages
 import report
 from report import Row, cell, quotient
 
+DIRECT = {'fio-direct': 'fio direct, no flush', 'fio-flushed': 'fio direct, fdatasync every 16 writes',
+          'fio-direct-huge': 'fio direct from huge pages, no flush', 'fio-flushed-huge': 'fio direct from huge pages, with fdatasync'}
 NAMES = {'dfs': 'dfs', 'dfs-on': 'dfs `-writeCache on`', 'dfs-off': 'dfs `-writeCache off`', 'before': 'before', 'weed': 'weed',
-         'weed-by-dfs': 'weed with the client of dfs', 'fio-direct': 'fio direct, no flush',
-         'fio-flushed': 'fio direct, fdatasync every 16 writes', 'fio-buffered': 'fio buffered, one flush at the end',
-         'nginx-mib': 'nginx with files of 1 MiB, which fit one folio'}
+         'weed-by-dfs': 'weed with the client of dfs', 'fio-buffered': 'fio buffered, one flush at the end',
+         'nginx-mib': 'nginx with files of 1 MiB, which fit one folio', **DIRECT}
 # field: (unit, divisor, digits)
 UNITS = {'bytes_per_s': (' MB/s', 1e6, 0), 'requests_per_s': ('/s', 1, 0), 'server_us': (' us', 1, 0), 'p99': (' ms', 1, 1)}
 
@@ -20,8 +21,10 @@ PAGES = '''The host of a virtual machine may take free memory back. A page that 
 benchmark holds all used pages, which leaves new ones; for a run on used pages it frees them as the page cache grows. Before and
 after each run it times the first touch of the next pages: they are new if that costs at least {factor} times as much as for pages just
 freed. A run is proven if both probes agree with its name, and only proven runs count; a machine without such a host has no new pages.
-A run writes {large:,} MB; those of weed, `-writeCache on` and buffered fio write {large_cached:,}. fio writes one preallocated file, by
-libaio at a depth of {clients}; without direct I/O the kernel takes those writes one by one.'''
+
+dfs, before and direct fio without flushes write {large:,} MB a run, the others {large_short:,}. fio writes one preallocated file, by libaio
+at a depth of {clients}; without direct I/O the kernel takes those writes one by one. Direct writes fill no page cache, but their speed
+depends on whether the buffers are in one piece: fio gets scattered pages of 4 KB, or asks for huge pages.'''
 
 
 def counts(record):
@@ -50,7 +53,7 @@ def both(r, test, op, field, digits=0, others=('before',)):
 
 
 def write_rows(r):
-    targets = {'fio-direct': 0.8, 'fio-flushed': None, 'weed': 3, 'weed-by-dfs': None, 'before': None}
+    targets = {**dict.fromkeys(DIRECT), 'fio-direct': 0.8, 'weed': 3, 'weed-by-dfs': None, 'before': None}
     return [*(against(r, '1 MB writes, new pages', target, 'new', other, 'bytes_per_s') for other, target in targets.items()),
             against(r, '1 MB writes, new pages, server CPU', 0.25, 'new', 'weed', 'server_us'),
             against(r, '1 MB writes, used pages', 1, 'used', 'before', 'bytes_per_s'),

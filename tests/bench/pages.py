@@ -16,7 +16,8 @@ PIECE_BYTES = 32 << 20
 NEW_FACTOR = 2         # pages that cost this many times what used ones do are new
 NEW_IN_A_ROW = 6       # pieces: used ones may lie behind a few new ones
 MOST_BYTES = 12 << 30  # are searched for new pages
-AHEAD_BYTES = 384 << 20
+CLIENT_BYTES = 448 << 20      # a client may free so much by ending: the probe after the run looks past that
+AHEAD_BYTES = 384 << 20       # are freed before they are needed
 LOST_BYTES_PER_S = 128 << 20  # of those freed ahead, to the host
 HOST_BYTES_PER_S = 1 << 30    # about how fast it takes memory back
 
@@ -90,9 +91,19 @@ def of_age(age, run_bytes):
         found['before_us'] = next_us(probed)
         yield found
         if new:
-            for _ in range(6):  # past what the client has freed by ending
+            for _ in range(CLIENT_BYTES // PIECE_BYTES):
                 take(probed)
         else:
             del _held[-3:]  # the probe is fed as the page cache was, if anything is left
         found['after_us'] = next_us(probed)
     found['proven'] = all((found[when] >= limit_us) == new for when in ('before_us', 'after_us'))
+
+
+@contextlib.contextmanager
+def scattered():
+    """What starts inside gets pages that are no neighbours, as on a machine that has run for long.  A virtual disk may take a direct
+    write several times as fast from memory that happens to be in one piece."""
+    with mmap.mmap(-1, 2 * CLIENT_BYTES, flags=mmap.MAP_PRIVATE | mmap.MAP_POPULATE) as memory:
+        for at in range(0, len(memory), 2 * mmap.PAGESIZE):
+            memory.madvise(mmap.MADV_DONTNEED, at, mmap.PAGESIZE)
+        yield
