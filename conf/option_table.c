@@ -231,6 +231,8 @@ const struct option option_table[] = {
      "when a write is answered: from memory, from memory with at most -dirtyMB unwritten, or when it is on the disk", NULL},
     {"dirtyMB", NULL, IN_VOLUME, OPTION_U64, VOLUME(dirty_bytes), MB, 4, 65536, NULL, "64", "MB",
      "bytes of each folder that may wait to be written back", NULL},
+    {"writeCache", NULL, IN_VOLUME, OPTION_CHOICE, VOLUME(write_cache), 0, 0, 0, "auto|on|off", "auto", NULL,
+     "whether files of 256 KB and more are written through the page cache; auto: while that is cheap, or they are read soon", NULL},
     {"zeroAheadMB", NULL, IN_VOLUME, OPTION_U64, VOLUME(zero_ahead_bytes), MB, 0, 64, NULL, "1", "MB",
      "small writes that are flushed go over zeros, at most so many at a time ahead of a volume's data; 0: never", NULL},
     {"stageMB", NULL, IN_VOLUME, OPTION_U64, VOLUME(stage_bytes), MB, 1, 1024, NULL, "16", "MB",

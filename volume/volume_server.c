@@ -160,6 +160,7 @@ static int open_store(struct volume_server *s)
     so.durability = (int)o->durability;
     so.offset_width = o->offset_width;
     so.dirty_bytes = o->dirty_bytes;
+    so.write_cache = o->write_cache;
     so.zero_ahead_bytes = o->zero_ahead_bytes;
     so.stage_bytes = o->stage_bytes;
     so.pool_bytes = o->pool_bytes;

@@ -72,6 +72,7 @@ struct volume_options {
     /* writing */
     enum durability durability;  /* -durability none|paced|group */
     uint64_t dirty_bytes;        /* -dirtyMB */
+    int write_cache;             /* enum write_cache_mode */
     uint64_t zero_ahead_bytes;   /* -zeroAheadMB */
     uint64_t stage_bytes;        /* -stageMB */
     uint64_t pool_bytes;         /* -poolMB */

@@ -114,6 +114,7 @@ static void put_pacing(struct jsonw *w, const struct location_info *loc)
     jsonw_put_double(w, "flush_p50_ms", (double)metric_quantile_ns(loc->flush_seconds, 0.50) / 1e6);
     jsonw_put_double(w, "flush_p99_ms", (double)metric_quantile_ns(loc->flush_seconds, 0.99) / 1e6);
     jsonw_put_u64(w, "flush_errors", loc->flush_errors);
+    jsonw_put_u64(w, "direct_bytes", loc->direct_bytes);
     jsonw_object_end(w);
 }
 

@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/memory.h"
 
 /* idle -> ready -> running -> ready ..; ready or running -> ending -> idle. */
 enum state { IDLE, READY, RUNNING, ENDING };
@@ -222,7 +223,7 @@ static int plan_locked(struct agent_session *s, const struct agent_plan *p, char
 
     if (s->state != IDLE || s->quit)
         REFUSE(DFS_EBUSY, "busy with another session");
-    rc = record_need_fits(&need, record_memory_available(), false, error);
+    rc = record_need_fits(&need, memory_room("").available_bytes, false, error);
     if (rc != 0)
         return rc;
     s->plan = *p;
@@ -342,7 +343,7 @@ void agent_session_state(struct agent_session *s, struct bytes session, uint64_t
     jsonw_put_u64(w, "runs", mine ? s->runs : 0);
     jsonw_put_str(w, "error", mine ? s->error : "");
     jsonw_put_str(w, "master", s->o->masters);
-    jsonw_put_u64(w, "available_bytes", record_memory_available());
+    jsonw_put_u64(w, "available_bytes", memory_room("").available_bytes);
     jsonw_put_array(w, "seconds");
     for (size_t i = from; mine && i < s->seconds_n && i - from < AGENT_SECONDS_MAX; i++) {
         jsonw_array(w);

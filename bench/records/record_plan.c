@@ -113,21 +113,6 @@ int record_need_fits(const struct record_need *n, uint64_t available_bytes, bool
            record_size_text(available_bytes, b));
 }
 
-uint64_t record_memory_available(void)
-{
-    char line[128];
-    unsigned long long kb = 0;
-    FILE *f = fopen("/proc/meminfo", "re");
-
-    if (f == NULL)
-        return 0;
-    while (kb == 0 && fgets(line, sizeof line, f) != NULL)
-        if (sscanf(line, "MemAvailable: %llu kB", &kb) != 1)
-            kb = 0;
-    fclose(f);
-    return (uint64_t)kb << 10;
-}
-
 int record_list_parse(struct bytes text, uint32_t max, uint32_t out[RECORD_LIST_MAX], uint32_t *count)
 {
     uint32_t list[RECORD_LIST_MAX], n = 0;

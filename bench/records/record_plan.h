@@ -63,9 +63,6 @@ struct record_need record_plan_need(const struct record_plan *p);
  * servers take theirs from the same memory. */
 int record_need_fits(const struct record_need *n, uint64_t available_bytes, bool with_server, char error[RECORD_ERROR_MAX]);
 
-/* Memory that this machine can still give, in bytes; 0 = unknown.  Reads /proc/meminfo. */
-uint64_t record_memory_available(void);
-
 /* "1,4,16,64": each between 1 and max, at most RECORD_LIST_MAX (else DFS_ETOOBIG).  DFS_EINVAL. */
 int record_list_parse(struct bytes text, uint32_t max, uint32_t out[RECORD_LIST_MAX], uint32_t *count);
 

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/memory.h"
 
 #define EXIT_USAGE 2
 #define OPS_STEPS 7u
@@ -111,7 +112,7 @@ static int announce(struct records *r)
     if (mode_reach_master(&r->run) != 0)
         return 1;
     mode_run_begin(&r->run);
-    if (record_need_fits(&need, record_memory_available(), r->run.around.all_local, error) != 0)
+    if (record_need_fits(&need, memory_room("").available_bytes, r->run.around.all_local, error) != 0)
         return records_complain("%s", error);
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "bench/records/record_report.h"
 #include "bench/records/records_run.h"
 #include "needle/err.h"
+#include "net/sys/memory.h"
 
 #define EXIT_USAGE 2
 
@@ -181,7 +182,7 @@ static int check_need(const struct grid *g)
     need.client_bytes *= g->fleet != NULL ? record_fleet_local(g->fleet) : 1;
     need.index_bytes *= clients;
     need.needles *= clients;
-    if (record_need_fits(&need, record_memory_available(), g->r->run.around.all_local, error) != 0)
+    if (record_need_fits(&need, memory_room("").available_bytes, g->r->run.around.all_local, error) != 0)
         return records_complain("%s", error);
     return 0;
 }

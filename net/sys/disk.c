@@ -4,11 +4,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/vfs.h>
+#include <unistd.h>
 
+#include "needle/bytes.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/eintr.h"
@@ -206,6 +210,21 @@ int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos)
     return 0;
 }
 
+/* Since Linux 6.6 tmpfs accepts O_DIRECT, and copies into its pages all the same. */
+int disk_direct_block(int fd, uint32_t *bytes)
+{
+    struct statfs fs;
+    struct stat st;
+
+    if (ops()->fstat(fd, &st) == -1 || fstatfs(fd, &fs) == -1)
+        return failed();
+    uint64_t block = max_u64((uint64_t)st.st_blksize, (uint64_t)sysconf(_SC_PAGESIZE));
+    if (fs.f_type == TMPFS_MAGIC || DISK_DIRECT_BLOCK_MAX % block != 0)
+        return DFS_EUNSUPPORTED;
+    *bytes = (uint32_t)block;
+    return 0;
+}
+
 /* ---- flush ---- */
 
 int disk_datasync(int fd)
@@ -251,6 +270,11 @@ int disk_preallocate(int fd, uint64_t pos, uint64_t n)
     if (n == 0)
         return 0;
     return done_or_failed(RETRY_EINTR(ops()->fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)pos, (off_t)n)));
+}
+
+int disk_extend(int fd, uint64_t pos, uint64_t n)
+{
+    return done_or_failed(RETRY_EINTR(ops()->fallocate(fd, 0, (off_t)pos, (off_t)n)));
 }
 
 int disk_truncate(int fd, uint64_t n)

@@ -73,6 +73,11 @@ int disk_write_zeros(int fd, uint64_t pos, uint64_t n);
 /* Consumes iov (it is changed).  Any count; split by IOV_MAX inside. */
 int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos);
 
+/* What place and length of a direct write to that file are multiples of, so that it shares neither a block nor a page with other
+ * writes.  DFS_EUNSUPPORTED: the file lies in memory, or its blocks are odd or too large. */
+#define DISK_DIRECT_BLOCK_MAX (128u << 10)
+int disk_direct_block(int fd, uint32_t *bytes);
+
 /* One call each, never repeated: an error means that written bytes may be lost, whatever a second call would say. */
 int disk_datasync(int fd);
 int disk_sync(int fd);
@@ -83,6 +88,8 @@ void disk_drop_cache(int fd, uint64_t pos, uint64_t n);
 
 /* fallocate(KEEP_SIZE).  DFS_EUNSUPPORTED where the file system cannot. */
 int disk_preallocate(int fd, uint64_t pos, uint64_t n);
+/* The same, and the file is at least pos + n long afterwards.  No byte of it changes. */
+int disk_extend(int fd, uint64_t pos, uint64_t n);
 int disk_truncate(int fd, uint64_t n);
 int disk_size(int fd, uint64_t *n);
 int disk_stat(const char *path, struct stat *out); /* DFS_ENOTFOUND */

@@ -229,6 +229,10 @@ static int do_zero(struct sim_inode *i, int fd, int mode, uint64_t pos, uint64_t
 {
     if ((mode & FALLOC_FL_KEEP_SIZE) != 0)
         n = pos >= i->size ? 0 : pos + n > i->size ? i->size - pos : n;
+    if (mode == 0 && pos < i->size) { /* what is there stays */
+        n = pos + n > i->size ? pos + n - i->size : 0;
+        pos = i->size;
+    }
     struct sim_op *op = op_new(i, SIM_ZERO, pos, n);
     save_old(i, fd, op, n);
     if (n == 0 || fallocate(fd, mode, (off_t)pos, (off_t)n) == -1) {

@@ -389,7 +389,7 @@ static int ask_admission(struct stage *s, uint64_t wanted)
 }
 
 /* Bytes of the next n that may be taken in memory mode now, in *room; DFS_EAGAIN when none and the caller must wait. */
-static int memory_room(struct stage *s, size_t n, size_t *room)
+static int admitted_room(struct stage *s, size_t n, size_t *room)
 {
     if (s->bytes >= s->let_in) {
         int rc = ask_admission(s, admission_wanted(s, n));
@@ -419,7 +419,7 @@ static int append_memory(struct stage *s, struct bytes in, size_t *took)
         spill_start(s);
         return s->rc;
     }
-    rc = memory_room(s, in.n, &room);
+    rc = admitted_room(s, in.n, &room);
     if (rc != 0)
         return rc;
     rc = body_append(&s->body, bytes_of(in.p, room), took);

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/append/direct.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/vacuum.h"
@@ -92,7 +93,8 @@ int store_open(const struct store_options *o, struct store **out)
     if (rc == 0)
         rc = store_table_init(s);
     if (rc == 0)
-        rc = chunk_pool_new(o->pool_bytes, o->pool_bytes / STORE_CHUNKS_RESERVED_DIV, &s->chunks);
+        rc = chunk_pool_new(o->pool_bytes - o->dir_count * direct_memory_bytes(o), o->pool_bytes / STORE_CHUNKS_RESERVED_DIV,
+                            &s->chunks);
     if (rc == 0)
         rc = work_pool_new("store-admin", STORE_ADMIN_THREADS, &s->admin);
     if (rc == 0)

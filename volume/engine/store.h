@@ -33,6 +33,9 @@ struct min_free {
  * must find room to copy the volume. */
 #define STORE_SLACK_BYTES (4ull << 30)
 
+/* Whether large records go through the page cache: append/write_cache.h. */
+enum write_cache_mode { WRITE_CACHE_AUTO, WRITE_CACHE_ON, WRITE_CACHE_OFF };
+
 struct store_options {
     const char *dirs[STORE_LOCATIONS_MAX]; /* borrowed for store_open() */
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* 0 = by free space: disk_location_max_volumes() */
@@ -40,11 +43,12 @@ struct store_options {
     enum needle_map_kind index_kind;
     uint32_t leveldb_cache_bytes; /* each volume */
     int durability;               /* enum durability */
+    int write_cache;              /* enum write_cache_mode */
     unsigned offset_width;        /* of new volumes: 4 or 5 */
     uint64_t dirty_bytes;         /* -dirtyMB */
     uint64_t zero_ahead_bytes;    /* -zeroAheadMB */
     uint64_t stage_bytes;         /* -stageMB: larger bodies wait in a file */
-    uint64_t pool_bytes;          /* -poolMB: all chunks together */
+    uint64_t pool_bytes;          /* -poolMB: all chunks together, and the pieces of direct writes */
     uint64_t cut_keep_bytes;
     uint64_t size_limit_bytes;    /* until the master says otherwise */
     uint64_t slack_bytes;         /* what a volume takes behind its limit: STORE_SLACK_BYTES but in tests */
@@ -138,7 +142,7 @@ struct location_info {
     uint64_t attic_bytes;  /* kept for undo; they are given back when the room is needed */
     uint64_t attic_losses; /* how often something was given up before its time */
     bool low_space, offline, loading;
-    uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors;
+    uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors, direct_bytes;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
     const struct metric_histogram *read_seconds;  /* of reads that the page cache could not answer */
     const struct metric_histogram *queue_seconds; /* that those reads, and all writes, waited for their turn */

@@ -11,6 +11,7 @@ int shared_init(struct store_shared *s, const struct store_options *o)
     atomic_init(&s->size_limit_bytes, o->size_limit_bytes);
     pthread_mutex_init(&s->preallocating, NULL);
     pthread_mutex_init(&s->lock, NULL);
+    write_cache_init(&s->write_cache, "");
     return epoch_new(&s->epoch);
 }
 
@@ -23,6 +24,7 @@ void shared_release(struct store_shared *s)
     }
     if (s->epoch != NULL)
         epoch_free(s->epoch);
+    write_cache_release(&s->write_cache);
     pthread_mutex_destroy(&s->lock);
     pthread_mutex_destroy(&s->preallocating);
 }

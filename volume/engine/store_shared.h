@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "net/sys/loop.h"
+#include "volume/engine/append/write_cache.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/store.h"
 
@@ -38,6 +39,7 @@ struct store_shared {
     atomic_bool preallocates;
     atomic_bool stopping;
     pthread_mutex_t preallocating; /* taken alone: see preallocate.c */
+    struct write_cache write_cache;
 
     /* private; these only grow, and are read without the lock */
     pthread_mutex_t lock; /* taken alone */

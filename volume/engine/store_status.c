@@ -130,6 +130,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .paced_ns = wb.paced_ns,
         .waiting = wb.waiting,
         .flush_errors = wb.flush_errors,
+        .direct_bytes = atomic_load_explicit(&loc->direct_bytes, memory_order_relaxed),
         .flush_seconds = wb.flush_seconds,
         .read_seconds = &loc->read_seconds,
         .queue_seconds = &loc->queue_seconds,
@@ -247,7 +248,7 @@ static void location_metrics(struct store *s, struct metric_text *out)
 }
 
 /* The speed of each folder's disk, and how writes are held to it. */
-enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS, QUEUES, PACING_FAMILIES };
+enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS, QUEUES, DIRECT, PACING_FAMILIES };
 
 static void pacing_sample(struct metric_text *out, const char *name, enum pacing_family family, const struct location_info *l)
 {
@@ -279,6 +280,9 @@ static void pacing_sample(struct metric_text *out, const char *name, enum pacing
     case QUEUES:
         metric_text_histogram(out, name, labels, l->queue_seconds);
         break;
+    case DIRECT:
+        metric_text_u64(out, name, labels, l->direct_bytes);
+        break;
     case PACING_FAMILIES:
         break;
     }
@@ -297,6 +301,7 @@ static void pacing_metrics(struct store *s, struct metric_text *out)
         [FLUSHES] = {"SeaweedFS_volumeServer_flush_seconds", "histogram", "Time of flushes."},
         [READS] = {"dfs_volume_disk_read_seconds", "histogram", "Time of reads that the page cache could not answer."},
         [QUEUES] = {"dfs_volume_disk_queue_seconds", "histogram", "Time that reads and writes waited for their turn."},
+        [DIRECT] = {"dfs_volume_direct_write_bytes_total", "counter", "Bytes that were written past the page cache."},
     };
     struct location_info l;
 

@@ -226,7 +226,7 @@ int volume_close(struct volume *v)
     int rc;
 
     CHECK(writer_is_current(v->location->inbox));
-    CHECK(v->appends.flight == NULL);
+    CHECK(v->appends.flight_count == 0);
     if (g == NULL)
         return 0;
     (void)volume_file_check_open(v, g, v->append_pos, false); /* sealed or cut a moment ago, it is to stay as it is */

@@ -292,7 +292,7 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct ledger_
     if (v->location->read_only)
         return 0; /* nothing has changed, and nothing may */
     volume_index_flush(v);
-    if (v->idx_behind || (v->vacuum != NULL && !beside_vacuum) || v->appends.flight != NULL)
+    if (v->idx_behind || (v->vacuum != NULL && !beside_vacuum) || v->appends.flight_count > 0)
         return DFS_EBUSY;
     if ((atomic_load(&v->no_write) & (VOLUME_FLUSH_FAILED | VOLUME_OFFLINE)) != 0)
         return DFS_EIO; /* what is on the disk is not known */

@@ -1,10 +1,10 @@
-/* One batch of writes to one volume: places and times are assigned, the bytes written, and then published or taken back.
+/* One batch of writes to one volume: places and times are assigned, and when batch_write.c is done, published or taken back.
  *
  * INVARIANTS
  *   1. Nothing of the volume changes before append_batch_finish(): a batch that fails leaves it as it found it.
  *   2. Places rise by exactly the record's length, times strictly, both in the order of the batch; but a late replica write,
  *      one in a strict set and a sister's version keep the time that they were given.
- *   3. A key stands in a batch once: what comes for it later waits for the next batch and sees what this one made of it. */
+ *   3. A key stands once in all batches that are under way: what comes for it later waits, and sees what became of it. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +21,6 @@
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
-#include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
@@ -29,14 +28,10 @@
 
 /* Heads, trails and small records of one batch. */
 #define BUF_BYTES ((1u << 20) + APPEND_COPY_MAX + NEEDLE_TRAILER_MAX)
-_Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
-/* Long bodies are written up to the next multiple of this of the file: the page cache then takes large folios, which have to begin
- * at a multiple of their length. */
-#define CUT_BYTES CHUNK_BYTES
 
 bool append_publish_early_for_tests;
 
-int append_batch_new(struct append_queue *q, struct undo_log *undos, struct append_batch **out)
+int append_batch_new(struct append_queue *q, struct undo_log *undos, struct direct *direct, struct append_batch **out)
 {
     struct append_batch *b = calloc(1, sizeof *b);
 
@@ -44,6 +39,7 @@ int append_batch_new(struct append_queue *q, struct undo_log *undos, struct appe
         return DFS_ENOMEM;
     b->queue = q;
     b->undos = undos;
+    b->direct = direct;
     b->records = malloc(APPEND_BATCH_RECORDS_MAX * sizeof *b->records);
     b->iov = malloc(APPEND_IOV_MAX * sizeof *b->iov);
     b->buf = malloc(BUF_BYTES);
@@ -124,7 +120,7 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
     if (needle_write_is_replica(w) && stop != UINT64_MAX)
         stop += stop / REPLICA_SLACK_SHARE;
     needle_map_stats(b->gen->map, &stats);
-    reserve = (stats.live_count + b->count + 1) * NEEDLE_TOMBSTONE_MAX;
+    reserve = (stats.live_count + b->count_ahead + b->count + 1) * NEEDLE_TOMBSTONE_MAX;
     if (b->end_pos >= stop && !may_pass_limit(w))
         seal(v, b->end_pos);
     else if (end + reserve > idx_addressable_end(v->offset_width))
@@ -211,7 +207,7 @@ static bool has_room(const struct append_batch *b, const struct needle_write *w)
     /* What is tried again after a full disk goes alone: see try_again(). */
     if (b->count > 0 && b->records[0].w->retried != w->retried)
         return false;
-    if (b->count == APPEND_BATCH_RECORDS_MAX || b->buf_used + buf_bytes(n, w) > BUF_BYTES)
+    if (b->count_ahead + b->count == APPEND_BATCH_RECORDS_MAX || b->buf_used + buf_bytes(n, w) > BUF_BYTES)
         return false;
     return b->count == 0 || b->end_pos - b->start_pos + n <= APPEND_BATCH_BYTES_MAX;
 }
@@ -294,6 +290,8 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     }
     b->end_pos += r->record_bytes;
     b->count++;
+    if (needle_read_is_large(r->record_bytes))
+        b->large_bytes += r->record_bytes;
     promise(b, w, r->record_bytes);
     return 0;
 }
@@ -374,28 +372,38 @@ static void answer_all(struct append_batch *b, struct volume_appends *a, int rc)
         a->tail = NULL;
 }
 
+/* An empty batch behind those that are under way. */
+static void begin_batch(struct append_batch *b, struct volume *v)
+{
+    *b = (struct append_batch){
+        .queue = b->queue, .undos = b->undos, .direct = b->direct, .records = b->records, .buf = b->buf, .iov = b->iov,
+        .volume = v, .gen = volume_gen_peek(v), .end_pos = v->append_pos, .end_ns = v->last_append_ns,
+    };
+    append_queue_clear_keys(b->queue);
+    for (uint32_t i = 0; i < v->appends.flight_count; i++) {
+        const struct append_batch *ahead = v->appends.flights[i];
+
+        for (uint32_t k = 0; k < ahead->count; k++)
+            (void)append_queue_mark_key(b->queue, ahead->records[k].w->fid.key);
+        b->count_ahead += ahead->count;
+        b->end_pos = ahead->end_pos;
+        b->end_ns = ahead->end_ns;
+    }
+    b->start_pos = b->written_pos = b->end_pos;
+}
+
 bool append_batch_fill(struct append_batch *b, struct volume *v)
 {
     struct volume_appends *a = &v->appends;
     struct writer_cmd *before = NULL, **link = &a->head, *cmd;
     uint64_t now_ns = clock_wall_ns();
 
-    CHECK(a->flight == NULL && !a->held);
-    b->volume = v;
-    b->gen = volume_gen_peek(v);
-    b->start_pos = b->end_pos = b->written_pos = v->append_pos;
-    b->start_ns = b->end_ns = v->last_append_ns;
-    b->count = b->at = 0;
-    b->at_off = 0;
-    b->write_ns = b->sync_ns = 0;
-    b->buf_used = 0;
-    b->spoiled = NULL;
-    b->sync = b->paced = b->published = false;
+    CHECK(!a->held);
+    begin_batch(b, v);
     if (b->gen == NULL) {
         answer_all(b, a, DFS_EUNAVAILABLE);
         return false;
     }
-    append_queue_clear_keys(b->queue);
     while ((cmd = *link) != NULL && cmd->run == append_queue_run_write) {
         struct needle_write *w = needle_write_of(cmd);
         if (!has_room(b, w))
@@ -413,169 +421,7 @@ bool append_batch_fill(struct append_batch *b, struct volume *v)
     return b->count > 0;
 }
 
-/* ---- the bytes ---- */
-
-/* One call's worth of pieces. */
-struct call {
-    size_t count;
-    size_t bytes;
-    bool bounced; /* the bounce buffer is in it */
-};
-
-static void add_piece(struct append_batch *b, struct call *c, const char *p, size_t n)
-{
-    struct iovec *last = &b->iov[c->count];
-
-    if (c->count > 0 && (char *)last[-1].iov_base + last[-1].iov_len == p) {
-        last[-1].iov_len += n;
-    } else {
-        *last = (struct iovec){(void *)p, n};
-        c->count++;
-    }
-    c->bytes += n;
-}
-
-/* How far a long body may go in this call: 1 to CUT_BYTES. */
-static size_t bytes_to_cut(const struct append_batch *b, const struct call *c)
-{
-    return CUT_BYTES - (size_t)((b->written_pos + c->bytes) % CUT_BYTES);
-}
-
-/* The next part of a body that was not copied. */
-static int add_body(struct append_batch *b, struct call *c, const struct append_record *r)
-{
-    const struct stage *stage = r->w->stage;
-    uint64_t off = b->at_off - r->head_bytes;
-    size_t n = bytes_to_cut(b, c);
-
-    if (stage_in_memory(stage)) {
-        struct bytes piece = stage_piece(stage, (size_t)(off / CHUNK_BYTES));
-        size_t in = (size_t)(off % CHUNK_BYTES);
-        n = piece.n - in < n ? piece.n - in : n;
-        add_piece(b, c, piece.p + in, n);
-    } else {
-        char *bounce = append_queue_bounce(b->queue);
-        uint64_t left = r->n.data_bytes - off;
-        int rc;
-
-        n = left < n ? (size_t)left : n;
-        if (off == 0)
-            b->staged = stage_reader_of(stage);
-        rc = stage_reader_next(&b->staged, bounce, n);
-        if (rc != 0) {
-            b->spoiled = r->w;
-            return rc;
-        }
-        add_piece(b, c, bounce, n);
-        c->bounced = true;
-    }
-    b->at_off += n;
-    return 0;
-}
-
-static void add_ready_made(struct append_batch *b, struct call *c, const struct append_record *r)
-{
-    size_t left = (size_t)(r->record_bytes - b->at_off), n = bytes_to_cut(b, c);
-
-    add_piece(b, c, r->head + b->at_off, left < n ? left : n);
-    b->at_off = left <= n ? 0 : b->at_off + n;
-    b->at += left <= n;
-}
-
-static int add_long(struct append_batch *b, struct call *c, const struct append_record *r)
-{
-    uint64_t data_end = (uint64_t)r->head_bytes + r->n.data_bytes;
-
-    if (is_ready_made(r->w)) {
-        add_ready_made(b, c, r);
-        return 0;
-    }
-    if (b->at_off == 0) {
-        add_piece(b, c, r->head, r->head_bytes);
-        b->at_off = r->head_bytes;
-    }
-    if (b->at_off < data_end) {
-        int rc = add_body(b, c, r);
-        if (rc != 0)
-            return rc;
-    }
-    if (b->at_off == data_end) {
-        add_piece(b, c, r->trail, r->trail_bytes);
-        b->at++;
-        b->at_off = 0;
-    }
-    return 0;
-}
-
-/* Small records together; a long body from cut to cut. */
-static int gather(struct append_batch *b, struct call *c)
-{
-    *c = (struct call){0};
-    while (b->at < b->count && c->count + 4 <= APPEND_IOV_MAX && c->bytes < APPEND_CALL_BYTES) {
-        const struct append_record *r = &b->records[b->at];
-        if (r->record_bytes <= APPEND_COPY_MAX) {
-            if (r->record_bytes > 0)
-                add_piece(b, c, r->head, r->head_bytes);
-            b->at++;
-            continue;
-        }
-        int rc = add_long(b, c, r);
-        if (rc != 0)
-            return rc;
-        if (c->bounced || bytes_to_cut(b, c) == CUT_BYTES)
-            break;
-    }
-    return 0;
-}
-
-/* Turns end between records, or in the middle of a long one. */
-static bool turn_goes_on(const struct append_batch *b, uint64_t turn_end)
-{
-    if (b->at == b->count)
-        return false;
-    return b->written_pos < turn_end || (b->at_off > 0 && b->records[b->at].record_bytes <= APPEND_WHOLE_MAX);
-}
-
-/* Somebody may have cut the file: a write behind its end would make it long again and hide what is gone.  A file whose front was
- * written over is found by the check after the sync, and here when there will be none. */
-static int begin_writing(struct append_batch *b)
-{
-    int rc;
-
-    if (volume_file_check_open(b->volume, b->gen, b->start_pos, !b->sync) != 0)
-        return DFS_EUNAVAILABLE;
-    if ((atomic_load_explicit(&b->volume->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
-        return DFS_EREADONLY;
-    rc = volume_index_reserve(b->volume, b->count);
-    if (rc != 0)
-        return rc;
-    volume_gen_part_of_page(b->gen, b->start_pos);
-    volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
-    if (b->sync)
-        zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
-    return 0;
-}
-
-int append_batch_write(struct append_batch *b, bool *done)
-{
-    uint64_t turn_end = b->written_pos + APPEND_TURN_BYTES;
-    int begun = b->written_pos == b->start_pos ? begin_writing(b) : 0;
-
-    if (begun != 0)
-        return begun;
-    while (turn_goes_on(b, turn_end)) {
-        struct call c;
-        int rc = gather(b, &c);
-        if (rc == 0 && c.count > 0)
-            rc = disk_writev(b->gen->fd, b->iov, c.count, b->written_pos);
-        if (rc != 0)
-            return rc;
-        b->written_pos += c.bytes;
-    }
-    writeback_wrote(&b->gen->wb, b->written_pos, b->paced);
-    *done = b->at == b->count;
-    return 0;
-}
+/* ---- the end of it ---- */
 
 /* What is answered must be there at the next start: synced, and in the file that the next start will open. */
 int append_batch_sync(struct append_batch *b)
@@ -586,8 +432,6 @@ int append_batch_sync(struct append_batch *b)
         return rc == DFS_EUNAVAILABLE ? DFS_EIO : rc; /* that code would mean that the file is gone */
     return volume_file_check(b->volume, b->gen, b->end_pos);
 }
-
-/* ---- the end of it ---- */
 
 /* The file as it was. */
 static int take_back(struct append_batch *b)
@@ -662,6 +506,14 @@ static int settle_map(const struct append_batch *b, int rc)
     return 0;
 }
 
+/* What went past the cache will come from the disk, and has to be checked then. */
+static void publish_large(const struct append_batch *b, const struct append_record *r)
+{
+    if (b->route == APPEND_CACHED && (r->w->merged == NULL || r->w->merged->sound))
+        known_records_add(&b->gen->known, r->pos, r->record_bytes);
+    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key);
+}
+
 static int publish_record(struct append_batch *b, struct append_record *r)
 {
     struct needle_write *w = r->w;
@@ -680,8 +532,8 @@ static int publish_record(struct append_batch *b, struct append_record *r)
         rc = needle_map_put(b->gen->map, row.key, row.offset, row.size, &old, &had);
         w->replaced = had && !old.deleted;
         expiry_note_put(b->volume, b->gen->version, &r->n);
-        if (needle_read_is_large(r->record_bytes) && (w->merged == NULL || w->merged->sound))
-            known_records_add(&b->gen->known, r->pos, r->record_bytes);
+        if (needle_read_is_large(r->record_bytes))
+            publish_large(b, r);
     }
     if (rc == DFS_ENOMEM) /* the map and the ledger have parted */
         b->volume->ledger->kept.summed = false;
@@ -745,14 +597,6 @@ static void seal_if_full(const struct append_batch *b)
         shared_changed(v->shared);
 }
 
-void append_batch_fail(struct append_batch *b, int rc)
-{
-    log_error("cannot append to '%s.dat' at %" PRIu64 ": %s", b->volume->base, b->written_pos, dfs_err_text(rc));
-    if (rc == DFS_ENOSPC)
-        disk_location_found_full(b->volume->location);
-    take_back_all(b, rc);
-}
-
 /* What was neither its own write nor its own flush, a record has spent behind others. */
 static void note_waits(const struct append_batch *b)
 {
@@ -769,23 +613,31 @@ static void note_waits(const struct append_batch *b)
     }
 }
 
-void append_batch_finish(struct append_batch *b, int sync_rc)
+void append_batch_synced(struct append_batch *b, int rc, uint64_t took_ns)
+{
+    b->state = rc == 0 ? APPEND_DONE : APPEND_FAILED;
+    b->rc = rc;
+    b->sync_ns = took_ns;
+    if (rc == 0 || rc == DFS_EUNAVAILABLE)
+        return;
+    /* The kernel reports a lost page only once, so nothing may be appended behind it. */
+    volume_flush_failed(b->volume, "cannot sync '%s.dat' at %" PRIu64 ": %s", b->volume->base, b->end_pos, dfs_err_text(rc));
+    b->rc = DFS_EIO;
+}
+
+void append_batch_fail(struct append_batch *b, int rc)
+{
+    append_batch_end_run(b);
+    note_waits(b);
+    take_back_all(b, rc);
+}
+
+void append_batch_finish(struct append_batch *b)
 {
     struct volume *v = b->volume;
 
-    CHECK(v->appends.flight == b);
+    CHECK(v->appends.flights[0] == b && b->state == APPEND_DONE);
     note_waits(b);
-    if (sync_rc == DFS_EUNAVAILABLE) {
-        take_back_all(b, sync_rc);
-        return;
-    }
-    if (sync_rc != 0) {
-        /* The kernel reports a lost page only once, so nothing may be appended behind it. */
-        volume_flush_failed(v, "cannot sync '%s.dat' at %" PRIu64 ": %s", v->base, b->end_pos,
-                            dfs_err_text(sync_rc));
-        take_back_all(b, DFS_EIO);
-        return;
-    }
     if (b->sync) {
         v->appends.synced_pos = b->end_pos;
         writeback_synced(&b->gen->wb, b->end_pos);
@@ -795,6 +647,6 @@ void append_batch_finish(struct append_batch *b, int sync_rc)
     for (uint32_t i = 0; i < b->count; i++)
         append_queue_answer(b->queue, b->records[i].w, b->records[i].w->rc);
     seal_if_full(b);
-    if ((atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_SEALED) != 0)
+    if (v->appends.flight_count == 1 && (atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_SEALED) != 0)
         zero_ahead_cut(v);
 }

@@ -19,7 +19,9 @@
 /* Batches under way in one location; further volumes wait for a turn. */
 #define BATCHES_MAX 32u
 /* Batches kept for the next use. */
-#define BATCHES_KEPT 4u
+#define BATCHES_KEPT 8u
+/* Less than this is written in no time: it waits for the end of the sync before it, and saves the calls of a batch. */
+#define OVERLAP_MIN_BYTES (64u << 10)
 /* Loops whose answers are chained; more are posted one by one. */
 #define CHAINS_MAX 32u
 /* Twice as many as a batch has records; a power of two. */
@@ -53,18 +55,19 @@ struct append_queue {
     /* the writer's own */
     bool stop;
     struct writer_cmd *todo, *todo_last; /* taken out of the inbox, behind a command that waits for all */
-    struct volume *listed, *listed_last;
+    struct volume *listed, *listed_last; /* each with a reference */
     struct append_batch *unsynced;       /* written in this round */
     uint32_t unsynced_count;
     uint64_t sync_ns;                    /* how long the last one took */
-    uint32_t batches, syncing, kept, held;
+    uint32_t batches, kept, held;
     bool starved;                        /* a volume in the list has to wait for a batch to become free */
-    struct volume *aside, *aside_last;   /* whose batch has to wait for the disk: too much is dirty */
+    struct volume *aside, *aside_last;   /* whose batch has to wait for the disk */
     uint64_t large_aside_ns;             /* when a large one was put aside, and none has gone on since; 0 = none was */
     struct append_batch *free;
     struct answer_chain chains[CHAINS_MAX];
     uint32_t chain_count;
     char *bounce;
+    struct direct *direct;
     struct key_slot keys[KEY_SLOTS];
     uint64_t key_round;
     uint32_t rounds;
@@ -74,6 +77,16 @@ struct append_queue {
     _Alignas(64) struct writer_cmd cleaner_cmd; /* "less is dirty" */
     atomic_bool cleaner_sent;
 };
+
+static struct append_batch *last_flight(const struct volume *v)
+{
+    return v->appends.flight_count == 0 ? NULL : v->appends.flights[v->appends.flight_count - 1];
+}
+
+static uint32_t batches_under_way(const struct append_queue *q)
+{
+    return q->batches - q->kept;
+}
 
 /* ---- in ---- */
 
@@ -139,6 +152,8 @@ void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc)
     w->rc = rc;
     w->next = NULL;
     w->last_ns = copy_rules_apply(w) ? copy_rules_time_to_pass(w->volume) : w->volume->last_append_ns;
+    if (last_flight(w->volume) != NULL)
+        w->last_ns = max_u64(w->last_ns, last_flight(w->volume)->end_ns);
     volume_unref(w->volume);
     if (w->merged != NULL) {
         if (--w->merged->call->unanswered == 0)
@@ -194,6 +209,7 @@ static void list(struct append_queue *q, struct volume *v)
 
     if (a->listed)
         return;
+    volume_ref(v);
     a->listed = true;
     a->next = NULL;
     if (q->listed == NULL)
@@ -203,6 +219,7 @@ static void list(struct append_queue *q, struct volume *v)
     q->listed_last = v;
 }
 
+/* The list's reference is the caller's. */
 static struct volume *unlist(struct append_queue *q)
 {
     struct volume *v = q->listed;
@@ -213,10 +230,51 @@ static struct volume *unlist(struct append_queue *q)
     return v;
 }
 
+/* Whether what waits for v may have its turn now.  Half of the location's batches are left to volumes that have none. */
+static bool is_ready(const struct append_queue *q, const struct volume *v)
+{
+    const struct volume_appends *a = &v->appends;
+    const struct append_batch *last = last_flight(v);
+
+    if (a->head == NULL || a->held)
+        return false;
+    if (last == NULL)
+        return true;
+    if (a->head->run != append_queue_run_write || last->state == APPEND_WRITING || last->state == APPEND_FAILED ||
+        a->flight_count == APPEND_FLIGHTS_MAX || batches_under_way(q) >= BATCHES_MAX / 2)
+        return false;
+    return a->flights[0]->state == APPEND_WRITTEN || a->arrived_bytes >= OVERLAP_MIN_BYTES;
+}
+
 static void list_if_ready(struct append_queue *q, struct volume *v)
 {
-    if (v->appends.head != NULL && v->appends.flight == NULL && !v->appends.held)
+    if (is_ready(q, v))
         list(q, v);
+}
+
+static void put_aside(struct append_queue *q, struct volume *v)
+{
+    if (v->appends.listed) /* by a command of this turn */
+        return;
+    v->appends.next = NULL;
+    if (q->aside == NULL)
+        q->aside = v;
+    else
+        q->aside_last->appends.next = v;
+    q->aside_last = v;
+}
+
+/* The disk has done something: those who wait for it ask again, in order. */
+static void list_all_aside(struct append_queue *q)
+{
+    struct volume *v = q->aside;
+
+    q->aside = q->aside_last = NULL;
+    while (v != NULL) {
+        struct volume *next = v->appends.next;
+        list(q, v);
+        v = next;
+    }
 }
 
 static void give(struct append_queue *q, struct writer_cmd *cmd)
@@ -229,13 +287,15 @@ static void give(struct append_queue *q, struct writer_cmd *cmd)
     else
         a->tail->next = cmd;
     a->tail = cmd;
+    if (cmd->run == append_queue_run_write)
+        a->arrived_bytes += needle_write_of(cmd)->meta.data_bytes;
     list_if_ready(q, cmd->volume);
 }
 
 void append_queue_hold(struct volume *v)
 {
     CHECK(writer_is_current(v->location->inbox));
-    CHECK(v->appends.flight == NULL && !v->appends.held);
+    CHECK(v->appends.flight_count == 0 && !v->appends.held);
     v->appends.held = true;
     v->location->appends->held++;
 }
@@ -258,7 +318,7 @@ static struct append_batch *get_batch(struct append_queue *q)
     if (b != NULL) {
         q->free = b->next_free;
         q->kept--;
-    } else if (q->batches == BATCHES_MAX || append_batch_new(q, &q->undos, &b) != 0) {
+    } else if (q->batches == BATCHES_MAX || append_batch_new(q, &q->undos, q->direct, &b) != 0) {
         return NULL;
     } else {
         q->batches++;
@@ -278,28 +338,82 @@ static void put_batch(struct append_queue *q, struct append_batch *b)
     q->kept++;
 }
 
-static void end_batch(struct append_queue *q, struct append_batch *b)
+static void end_batch(struct append_queue *q, struct volume *v, uint32_t at)
 {
-    struct volume *v = b->volume;
+    struct volume_appends *a = &v->appends;
 
-    v->appends.flight = NULL;
-    put_batch(q, b);
-    list_if_ready(q, v);
+    put_batch(q, a->flights[at]);
+    for (a->flight_count--; at < a->flight_count; at++)
+        a->flights[at] = a->flights[at + 1];
+    volume_unref(v);
+}
+
+/* Ends the batches whose time has come.  Those that fail go from the back, once nothing can land behind the cut.  The caller holds
+ * a reference of v. */
+static void settle(struct append_queue *q, struct volume *v)
+{
+    struct volume_appends *a = &v->appends;
+
+    while (a->flight_count > 0 && a->flights[0]->state == APPEND_DONE) {
+        append_batch_finish(a->flights[0]);
+        end_batch(q, v, 0);
+    }
+    while (a->flight_count > 0 && a->flights[0]->state == APPEND_FAILED) {
+        struct append_batch *last = a->flights[a->flight_count - 1];
+
+        last->state = APPEND_FAILED;
+        if (direct_under_way(&last->run))
+            break;
+        append_batch_fail(last, a->flights[0]->rc);
+        end_batch(q, v, a->flight_count - 1);
+    }
+}
+
+/* The disk has done something for v. */
+static void go_on(struct append_queue *q, struct volume *v)
+{
+    list_all_aside(q); /* first, since v may be there */
+    volume_ref(v);
+    settle(q, v);
+    if (v->appends.flight_count > 0 || is_ready(q, v))
+        list(q, v);
     volume_unref(v);
     post_answers(q);
 }
 
 /* ---- syncs ---- */
 
+/* One for all batches of v that wait for it, unless one is under way.  It begins at the end of the round. */
+static void plan_sync(struct append_queue *q, const struct volume *v)
+{
+    const struct volume_appends *a = &v->appends;
+    struct append_batch *last = a->flights[0];
+
+    if (a->flight_count == 0 || last->state != APPEND_WRITTEN)
+        return;
+    for (uint32_t i = 0; i < a->flight_count; i++) {
+        if (a->flights[i]->state != APPEND_WRITTEN)
+            continue;
+        last = a->flights[i];
+        last->state = APPEND_SYNCING;
+        if (append_publish_early_for_tests && i == 0)
+            append_batch_publish(last);
+    }
+    last->next_free = q->unsynced;
+    q->unsynced = last;
+    q->unsynced_count++;
+}
+
 static void on_synced(struct writer_cmd *cmd)
 {
     struct append_batch *b = CONTAINER_OF(cmd, struct append_batch, cmd);
+    const struct volume_appends *a = &b->volume->appends;
 
-    CHECK(b->queue->syncing > 0);
-    b->queue->syncing--;
     b->queue->sync_ns = b->sync_ns;
-    append_batch_finish(b, b->sync_rc);
-    end_batch(b->queue, b);
+    for (uint32_t i = 0; i < a->flight_count; i++)
+        if (a->flights[i]->state == APPEND_SYNCING)
+            append_batch_synced(a->flights[i], b->sync_rc, b->sync_ns);
+    go_on(b->queue, b->volume);
 }
 
 static void sync_batch(struct append_batch *b)
@@ -320,7 +434,7 @@ static void run_sync(struct work *work)
 
 static bool idle_otherwise(const struct append_queue *q)
 {
-    return q->listed == NULL && q->todo == NULL && q->syncing == 0 && q->aside == NULL && writer_inbox_empty(q->inbox);
+    return q->listed == NULL && q->todo == NULL && batches_under_way(q) == 1 && writer_inbox_empty(q->inbox);
 }
 
 /* All at once: each file has its own sync, and the file system's journal merges what they wait for. */
@@ -333,16 +447,11 @@ static void start_syncs(struct append_queue *q)
     while (q->unsynced != NULL) {
         struct append_batch *b = q->unsynced;
         q->unsynced = b->next_free;
-        if (append_publish_early_for_tests)
-            append_batch_publish(b);
         if (here) {
             sync_batch(b);
-            q->sync_ns = b->sync_ns;
-            append_batch_finish(b, b->sync_rc);
-            end_batch(q, b);
+            on_synced(&b->cmd);
             continue;
         }
-        q->syncing++;
         b->cmd = (struct writer_cmd){.run = on_synced, .at_once = true};
         b->work = (struct work){.run = run_sync, .privileged = true}; /* every thread of the pool takes those */
         work_submit(q->loc->syncers, &b->work);
@@ -368,22 +477,25 @@ static bool run_commands(struct volume *v)
 }
 
 /* A batch for v, if one can be made.  It keeps a reference of the volume. */
-static struct append_batch *start_batch(struct append_queue *q, struct volume *v)
+static void start_batch(struct append_queue *q, struct volume *v)
 {
+    struct volume_appends *a = &v->appends;
     struct append_batch *b = get_batch(q);
 
     if (b == NULL) {
         q->starved = true;
-        return NULL;
+        a->arrived_bytes = 0;
+        return;
     }
-    if (!append_batch_fill(b, v)) {
+    bool filled = append_batch_fill(b, v);
+    if (a->head == NULL || !filled) /* what was passed over has to wait for the batches ahead */
+        a->arrived_bytes = 0;
+    if (!filled) {
         put_batch(q, b);
-        post_answers(q);
-        return NULL;
+        return;
     }
     volume_ref(v);
-    v->appends.flight = b;
-    return b;
+    a->flights[a->flight_count++] = b;
 }
 
 /* Any thread. */
@@ -395,29 +507,21 @@ static void on_cleaner(void *arg)
         writer_post(q->inbox, &q->cleaner_cmd);
 }
 
-/* Those who wait for the disk ask again, in order. */
 static void run_cleaner(struct writer_cmd *cmd)
 {
     struct append_queue *q = CONTAINER_OF(cmd, struct append_queue, cleaner_cmd);
-    struct volume *v = q->aside;
 
     atomic_store(&q->cleaner_sent, false);
-    q->aside = q->aside_last = NULL;
-    while (v != NULL) {
-        struct volume *next = v->appends.next;
-        list(q, v);
-        v = next;
-    }
+    list_all_aside(q);
 }
 
-static void put_aside(struct append_queue *q, struct volume *v)
+/* What has landed may still be in the disk's own cache, so it counts as dirty until it is flushed like the rest. */
+static void on_landed(struct direct_run *run)
 {
-    v->appends.next = NULL;
-    if (q->aside == NULL)
-        q->aside = v;
-    else
-        q->aside_last->appends.next = v;
-    q->aside_last = v;
+    struct append_batch *b = CONTAINER_OF(run, struct append_batch, run);
+
+    writeback_wrote(&b->gen->wb, run->landed_pos, false);
+    go_on(b->queue, b->volume);
 }
 
 /* Whether there is room among the dirty bytes for the batch's next turn. */
@@ -433,7 +537,7 @@ static bool may_write(struct append_queue *q, const struct append_batch *b)
         all = false;
         left = APPEND_TURN_BYTES_MAX;
     }
-    may = writeback_may_write(q->loc->writeback, left < APPEND_TURN_BYTES_MAX ? left : APPEND_TURN_BYTES_MAX, all);
+    may = writeback_may_write(q->loc->writeback, min_u64(left, APPEND_TURN_BYTES_MAX) + direct_bytes_under_way(q->direct), all);
     if (!small && may)
         q->large_aside_ns = 0;
     else if (!small && q->large_aside_ns == 0)
@@ -441,47 +545,25 @@ static bool may_write(struct append_queue *q, const struct append_batch *b)
     return may;
 }
 
-static void write_batch(struct append_queue *q, struct append_batch *b)
+static bool is_writing(const struct volume *v)
 {
-    uint64_t began_ns = clock_mono_ns();
-    bool done = false;
-    int rc;
+    const struct append_batch *last = last_flight(v);
 
-    if (!may_write(q, b)) {
-        put_aside(q, b->volume);
-        return;
-    }
-    rc = append_batch_write(b, &done);
-    b->write_ns += clock_mono_ns() - began_ns;
-    if (rc != 0) {
-        append_batch_fail(b, rc);
-        end_batch(q, b);
-    } else if (!done) {
-        list(q, b->volume);
-    } else if (b->sync) {
-        b->next_free = q->unsynced;
-        q->unsynced = b;
-        q->unsynced_count++;
-    } else {
-        append_batch_finish(b, 0);
-        end_batch(q, b);
-    }
+    return last != NULL && last->state == APPEND_WRITING;
 }
 
 static void turn(struct append_queue *q, struct volume *v)
 {
-    struct append_batch *b = v->appends.flight;
+    if (is_ready(q, v) && run_commands(v))
+        start_batch(q, v);
+    bool waits = is_writing(v) && !(may_write(q, last_flight(v)) && append_batch_write(last_flight(v)));
 
-    /* Its writes hold it alive until they are answered, which may be below. */
-    volume_ref(v);
-    if (b == NULL && run_commands(v)) {
-        b = start_batch(q, v);
-        if (b == NULL)
-            list_if_ready(q, v);
-    }
-    if (b != NULL)
-        write_batch(q, b);
-    volume_unref(v);
+    settle(q, v);
+    plan_sync(q, v);
+    if (waits)
+        put_aside(q, v);
+    else if (is_writing(v) || is_ready(q, v))
+        list(q, v);
 }
 
 /* One turn for each volume that stands in the list now. */
@@ -493,6 +575,8 @@ static void round_of_turns(struct append_queue *q)
         struct volume *v = unlist(q);
         bool end = v == last;
         turn(q, v);
+        volume_unref(v);
+        post_answers(q);
         if (end)
             break;
     }
@@ -521,12 +605,17 @@ static void take_inbox(struct append_queue *q)
     }
 }
 
+static bool is_quiet(const struct append_queue *q)
+{
+    return q->listed == NULL && batches_under_way(q) == 0 && q->held == 0;
+}
+
 /* Hands out what was taken, up to a command that has to wait for the whole location. */
 static void dispatch(struct append_queue *q)
 {
     while (q->todo != NULL) {
         struct writer_cmd *cmd = q->todo;
-        if (cmd->volume == NULL && (q->listed != NULL || q->syncing > 0 || q->held > 0 || q->aside != NULL))
+        if (cmd->volume == NULL && !is_quiet(q))
             return;
         q->todo = cmd->next;
         if (cmd->volume != NULL)
@@ -536,20 +625,25 @@ static void dispatch(struct append_queue *q)
     }
 }
 
-/* Nothing can be done before something comes in: a write, a command, the end of a sync. */
+static bool any_listed_under_way(const struct append_queue *q)
+{
+    const struct volume *v = q->listed;
+
+    while (v != NULL && v->appends.flight_count == 0)
+        v = v->appends.next;
+    return v != NULL;
+}
+
+/* Nothing can be done before something comes in: a write, a command, the end of a sync or of a direct write. */
 static void sleep_if_idle(struct append_queue *q)
 {
-    bool starved = q->starved;
+    bool starved = q->starved && q->kept == 0;
 
     q->starved = false;
-    if (q->syncing == 0 && q->held == 0 && q->aside == NULL && (q->listed != NULL || q->todo != NULL || q->stop)) {
-        if (starved) /* not even memory for one batch */
-            clock_sleep_ms(STARVED_SLEEP_MS);
-        return;
-    }
-    if (q->listed != NULL && !starved)
-        return; /* more to write meanwhile */
-    writer_inbox_sleep(q->inbox);
+    if (starved && batches_under_way(q) == 0)
+        clock_sleep_ms(STARVED_SLEEP_MS); /* not even memory for one batch */
+    else if (starved ? !any_listed_under_way(q) : q->listed == NULL && !(is_quiet(q) && (q->todo != NULL || q->stop)))
+        writer_inbox_sleep(q->inbox);
 }
 
 static void *writer_main(void *arg)
@@ -563,7 +657,7 @@ static void *writer_main(void *arg)
     for (;;) {
         take_inbox(q);
         dispatch(q);
-        if (q->stop && q->todo == NULL && q->listed == NULL && q->aside == NULL && q->syncing == 0 && q->held == 0)
+        if (q->stop && q->todo == NULL && is_quiet(q))
             break;
         round_of_turns(q);
         if (++q->rounds % ROUNDS_PER_RECLAIM == 0)
@@ -586,7 +680,7 @@ int append_queue_new(struct disk_location *loc, struct append_queue **out)
     q->cleaner_cmd = (struct writer_cmd){.run = run_cleaner, .at_once = true};
     writeback_set_writer(loc->writeback, on_cleaner, q);
     q->bounce = aligned_alloc(4096, CHUNK_BYTES);
-    if (q->bounce == NULL) {
+    if (q->bounce == NULL || direct_new(loc, on_landed, &q->direct) != 0) {
         append_queue_free(q);
         return DFS_ENOMEM;
     }
@@ -632,6 +726,7 @@ void append_queue_free(struct append_queue *q)
         q->free = b->next_free;
         append_batch_free(b);
     }
+    direct_free(q->direct);
     undo_log_release(&q->undos);
     free(q->bounce);
     free(q);

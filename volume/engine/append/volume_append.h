@@ -1,8 +1,9 @@
-/* What the loop's half of a write (volume_write.c) and the writer's half (append_queue.c, append_batch.c) tell each other.
- * Internal to the engine. */
+/* What the loop's half of a write (volume_write.c) and the writer's half (append_queue.c, append_batch.c, batch_write.c) tell each
+ * other.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
 #define DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
 
+#include "volume/engine/append/direct.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"
 
@@ -26,16 +27,17 @@ void append_queue_write(struct append_queue *q, struct needle_write *w); /* any 
 /* From a command of w's volume: in front of all that waits.  Takes a reference of the volume. */
 void append_queue_write_next(struct needle_write *w);
 
-#define APPEND_BATCH_RECORDS_MAX 1024u
+#define APPEND_BATCH_RECORDS_MAX 1024u /* also of all batches of a volume together */
 #define APPEND_BATCH_BYTES_MAX (16u << 20)
 
 /* Bytes written for one volume before others have their turn. */
 #define APPEND_TURN_BYTES (1u << 20)
-/* Records up to this are not divided between turns: a MB and what stands around it. */
+/* In `paced`, records up to this are not divided between turns: a MB and what stands around it. */
 #define APPEND_WHOLE_MAX ((1u << 20) + CHUNK_BYTES)
-/* One call writes at most this of small records, or one chunk of a long one. */
+/* One call writes up to the next multiple of this in the file.  The page cache then takes large folios, which have to begin at a
+ * multiple of their length, and are cheaper to fill and to send. */
 #define APPEND_CALL_BYTES (1u << 20)
-/* The longest turn: it was almost over, then came a call of small records with the begin of a longer one. */
+/* The longest turn: it was almost over, then came a call that ended in a record. */
 #define APPEND_TURN_BYTES_MAX (APPEND_TURN_BYTES + APPEND_CALL_BYTES + APPEND_WHOLE_MAX)
 /* Records up to this are put together in one buffer; the bodies of longer ones are written from where they are staged. */
 #define APPEND_COPY_MAX (16u << 10)
@@ -49,21 +51,41 @@ struct append_record {
     uint32_t head_bytes, trail_bytes;
 };
 
+enum append_state {
+    APPEND_WRITING,
+    APPEND_WRITTEN, /* and waits for a sync to begin */
+    APPEND_SYNCING,
+    APPEND_DONE,    /* published once those ahead of it are */
+    APPEND_FAILED,  /* taken back then, with all behind it */
+};
+
+enum append_route {
+    APPEND_UNDECIDED,
+    APPEND_CACHED,
+    APPEND_DIRECT, /* its run has begun */
+    APPEND_REST,   /* and has ended: what is left goes through the cache */
+};
+
 /* Writes of one volume that are under way together. */
 struct append_batch {
     struct append_batch *next_free;
     struct append_queue *queue;
     struct undo_log *undos; /* the queue's */
+    struct direct *direct;  /* the same */
     struct volume *volume;
     struct volume_gen *gen; /* the writer's own: it is the only one that could exchange it */
     uint64_t start_pos, end_pos, written_pos;
-    uint64_t start_ns, end_ns; /* last append time before and after */
+    uint64_t large_bytes; /* of large records */
+    uint64_t end_ns;      /* last append time with it */
+    enum append_state state;
+    int rc;     /* why it has failed */
     bool sync;  /* answered after an fdatasync */
     bool paced; /* what is answered before is to be flushed soon */
     bool published;
 
     struct append_record *records;
     uint32_t count;
+    uint32_t count_ahead; /* records of the volume that were under way when it was filled */
     uint32_t at;    /* record that is being written */
     uint64_t at_off; /* bytes of it that are */
     struct stage_reader staged;   /* its body, when that is in a file */
@@ -71,32 +93,42 @@ struct append_batch {
     char *buf;      /* heads, trails, small records */
     size_t buf_used;
     struct iovec *iov;
+    enum append_route route;
+    struct direct_run run;
 
     uint64_t write_ns;     /* how long its turns took */
+    uint64_t turn_end_ns;
     int sync_rc;
     uint64_t sync_ns;      /* how long it took */
-    struct work work;      /* the sync */
+    struct work work;      /* the sync, which is for those ahead of it, too */
     struct writer_cmd cmd; /* "the sync is done" */
 };
 
 /* ---- append_batch.c; writer thread ---- */
-int append_batch_new(struct append_queue *q, struct undo_log *undos, struct append_batch **out);
+int append_batch_new(struct append_queue *q, struct undo_log *undos, struct direct *direct, struct append_batch **out);
 void append_batch_free(struct append_batch *b);
 /* Takes from the volume's waiting writes as many as fit and may go together, assigns places and times; those that are refused
  * are answered.  False when nothing is left to do for it. */
 bool append_batch_fill(struct append_batch *b, struct volume *v);
-/* Writes the next part; *done when all is written. */
-int append_batch_write(struct append_batch *b, bool *done);
-/* The write failed: the file is cut back to what it was, and the writes are answered (tombstones may go back into the queue). */
-void append_batch_fail(struct append_batch *b, int rc);
 /* Any thread. */
 int append_batch_sync(struct append_batch *b);
-/* After the write, and the sync if there was one: publishes and answers; after a failed sync, takes back and refuses. */
-void append_batch_finish(struct append_batch *b, int sync_rc);
+/* A sync that began after the batch was written has ended. */
+void append_batch_synced(struct append_batch *b, int rc, uint64_t took_ns);
+/* The volume's last batch, of which no piece is under way: the file is cut back to where it began, and the writes are answered
+ * (tombstones may go back into the queue). */
+void append_batch_fail(struct append_batch *b, int rc);
+/* The volume's first batch: publishes and answers. */
+void append_batch_finish(struct append_batch *b);
 /* Part of finish; in front of the sync only where a test proves that this loses data. */
 void append_batch_publish(struct append_batch *b);
 
-/* ---- append_queue.c, for append_batch.c ---- */
+/* ---- batch_write.c; writer thread ---- */
+/* Writes the next part, and moves b->state on when that was the last or has failed.  False: a direct piece has to land first. */
+bool append_batch_write(struct append_batch *b);
+/* If it has a run; no piece of that is under way. */
+void append_batch_end_run(struct append_batch *b);
+
+/* ---- append_queue.c, for those two ---- */
 void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc);
 /* One buffer of CHUNK_BYTES for bodies that are staged in a file. */
 char *append_queue_bounce(struct append_queue *q);

@@ -508,23 +508,11 @@ static bool choose_locked(struct writeback *wb, struct task *out)
     return false;
 }
 
-static int carry_out(const struct writeback *wb, const struct task *t, int fd)
+static int carry_out(const struct task *t, int fd)
 {
-    uint64_t n = t->to - t->from;
-    int rc = 0;
-    switch (t->action) {
-    case START:
-        return disk_writeback_start(fd, t->from, n);
-    case WAIT:
-        rc = disk_writeback_wait(fd, t->from, n);
-        break;
-    case SYNC:
-        rc = disk_datasync(fd);
-        break;
-    }
-    if (rc == 0 && wb->options.drop_behind)
-        disk_drop_cache(fd, t->from, n);
-    return rc;
+    if (t->action == SYNC)
+        return disk_datasync(fd);
+    return (t->action == START ? disk_writeback_start : disk_writeback_wait)(fd, t->from, t->to - t->from);
 }
 
 static void tell_if_slow(const struct writeback *wb, uint64_t ns)
@@ -568,7 +556,7 @@ static void flush_one_locked(struct writeback *wb, const struct task *t)
     f->busy = true;
     pthread_mutex_unlock(&wb->lock);
 
-    int rc = carry_out(wb, t, fd);
+    int rc = carry_out(t, fd);
     int err = errno;
     uint64_t took_ns = clock_mono_ns() - use.began_ns;
     tell_if_slow(wb, took_ns);

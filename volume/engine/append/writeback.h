@@ -29,7 +29,6 @@ struct writeback_options {
     uint64_t window_bytes;  /* -dirtyMB; at least WRITEBACK_WINDOW_MIN */
     bool datasync;          /* close each window of any file with fdatasync (paced) */
     uint32_t max_age_ms;    /* of dirty bytes before they are flushed anyway; 0 = WRITEBACK_AGE_DEFAULT_MS */
-    bool drop_behind;       /* give pages back once clean */
 };
 
 /* One file that is written to; embedded in its owner (a volume generation), all of it private but on_error.  Must be detached

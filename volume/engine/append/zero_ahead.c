@@ -15,6 +15,8 @@
 #define STEP_MIN ((uint64_t)128 << 10)
 /* A batch longer than this is not written over zeros. */
 #define BATCH_MAX ((uint64_t)128 << 10)
+/* Nor are so many after it: where long and short ones mix, the long ones would cover the zeros, and be written twice. */
+#define PAUSE_BATCHES 16u
 
 void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, uint64_t most_bytes)
 {
@@ -22,7 +24,16 @@ void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, u
     uint64_t step = a->zero_step == 0 ? STEP_MIN : a->zero_step, to;
     int fd = volume_gen_peek(v)->fd;
 
-    if (most_bytes == 0 || end_pos == start_pos || end_pos <= a->zero_end || end_pos - start_pos > BATCH_MAX)
+    if (end_pos - start_pos > BATCH_MAX) {
+        a->zero_pause = PAUSE_BATCHES;
+        a->zero_step = 0;
+        return;
+    }
+    if (a->zero_pause > 0) {
+        a->zero_pause--;
+        return;
+    }
+    if (most_bytes == 0 || end_pos == start_pos || end_pos <= a->zero_end)
         return;
     if (step > most_bytes)
         step = most_bytes;

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/engine/append/direct.h"
 #include "volume/engine/care/scrub_run.h"
 
 static int may_write(const struct scrub_run *r)
@@ -88,11 +89,14 @@ static int compare(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint
 
 int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n)
 {
-    int rc = may_write(r);
+    int rc;
 
     CHECK(pos + n <= r->dat.end);
+    direct_pause(r->volume);
+    rc = may_write(r);
     if (rc == 0)
         rc = compare(r, pos, bytes, n, true);
+    direct_resume(r->volume);
     if (rc == 0)
         rc = volume_gen_sync_or_mark(r->gen);
     return rc == 0 ? compare(r, pos, bytes, n, false) : rc;

@@ -70,6 +70,7 @@ struct disk_location {
     uint32_t identity_cursor;       /* next volume whose file is looked at */
     _Atomic uint64_t loaded, to_load;
     _Atomic uint64_t slow_reads;    /* of clients, since start: background work gives way to them */
+    _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions;    /* store_suspicions() */
     atomic_bool has_attic;          /* these four: attic/loft.h */

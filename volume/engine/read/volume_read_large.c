@@ -223,6 +223,8 @@ void needle_read_check_part(struct needle_read *r)
 
 int needle_read_large_ready(struct needle_read *r)
 {
+    if (!r->meta_only)
+        write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     if (r->meta_only || (r->record_bytes <= PROBE_LOOP_MAX && known_and_resident(r)))
         return 0;
     needle_read_submit(r, NEEDLE_READ_CHECK);

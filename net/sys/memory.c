@@ -1,0 +1,73 @@
+#include "net/sys/memory.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/bytes.h"
+#include "needle/check.h"
+
+/* Where a limit stands, in both versions of control groups. */
+static const struct limit {
+    const char *line; /* in /proc/self/cgroup, in front of the group's path */
+    const char *mount, *most, *used;
+} limits[] = {
+    {"0::", "/sys/fs/cgroup", "memory.max", "memory.current"},
+    {"0::", "/sys/fs/cgroup", "memory.high", "memory.current"},
+    {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.usage_in_bytes"},
+};
+
+/* The rest of the first line that has `key`, inside `line`; NULL when there is none. */
+static char *text_behind(const char *folder, const char *name, const char *key, char line[PATH_MAX])
+{
+    FILE *f = snprintf(line, PATH_MAX, "%s/%s", folder, name) < PATH_MAX ? fopen(line, "re") : NULL;
+    char *at = NULL;
+
+    if (f == NULL)
+        return NULL;
+    while (at == NULL && fgets(line, PATH_MAX, f) != NULL)
+        at = strstr(line, key);
+    fclose(f);
+    if (at == NULL)
+        return NULL;
+    *strchrnul(at, '\n') = '\0';
+    return at + strlen(key);
+}
+
+static uint64_t number_behind(const char *folder, const char *name, const char *key, uint64_t otherwise)
+{
+    char line[PATH_MAX], *text = text_behind(folder, name, key, line), *end = text;
+    uint64_t n = text == NULL ? 0 : strtoull(text, &end, 10);
+
+    return end == text ? otherwise : n;
+}
+
+/* Each group above ours limits us, too.  In a container only the top one may be there. */
+static void apply_limit(struct memory_room *room, const char *root, const struct limit *l)
+{
+    char line[PATH_MAX], folder[PATH_MAX];
+    const char *group = text_behind(root, "proc/self/cgroup", l->line, line);
+
+    if (group == NULL || snprintf(folder, sizeof folder, "%s%s%s/", root, l->mount, group) >= PATH_MAX)
+        return;
+    for (char *top = folder + strlen(root) + strlen(l->mount), *slash; (slash = strrchr(top, '/')) != NULL;) {
+        *slash = '\0';
+        uint64_t most = number_behind(folder, l->most, "", UINT64_MAX), used = number_behind(folder, l->used, "", 0);
+
+        room->free_bytes = min_u64(room->free_bytes, most - min_u64(most, used));
+        room->available_bytes = min_u64(room->available_bytes, most);
+    }
+}
+
+struct memory_room memory_room(const char *root)
+{
+    struct memory_room room = {
+        .free_bytes = number_behind(root, "proc/meminfo", "MemFree:", 0) << 10,
+        .available_bytes = number_behind(root, "proc/meminfo", "MemAvailable:", 0) << 10,
+    };
+
+    for (size_t i = 0; i < ARRAY_LEN(limits); i++)
+        apply_limit(&room, root, &limits[i]);
+    return room;
+}

@@ -1,0 +1,263 @@
+/* The bytes of a batch, turn by turn: through the page cache, or past it.
+ *
+ * A direct batch has three parts: up to the first block boundary through the cache, then the whole blocks as a run (direct.h), and
+ * the rest through the cache once all of the run has landed. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/append/volume_append.h"
+#include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/file_check.h"
+#include "volume/engine/flush_mark.h"
+#include "volume/engine/preallocate.h"
+#include "volume/engine/read/gen_read.h"
+
+_Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
+_Static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a whole block");
+
+/* ---- the batch as one row of bytes ---- */
+
+/* The record that has the next byte; there is one. */
+static const struct append_record *next_record(struct append_batch *b)
+{
+    while (b->at_off == b->records[b->at].record_bytes) {
+        b->at++;
+        b->at_off = 0;
+        CHECK(b->at < b->count);
+    }
+    return &b->records[b->at];
+}
+
+static int next_of_body(struct append_batch *b, const struct append_record *r, size_t most, char *spare, struct bytes *out)
+{
+    const struct stage *stage = r->w->stage;
+    uint64_t off = b->at_off - r->head_bytes;
+
+    if (stage_in_memory(stage)) {
+        struct bytes piece = stage_piece(stage, (size_t)(off / CHUNK_BYTES));
+        *out = bytes_of(piece.p + off % CHUNK_BYTES, piece.n - off % CHUNK_BYTES);
+        return 0;
+    }
+    if (off == 0)
+        b->staged = stage_reader_of(stage);
+    *out = bytes_of(spare, (size_t)min_u64(min_u64(most, CHUNK_BYTES), r->n.data_bytes - off));
+    int rc = stage_reader_next(&b->staged, spare, out->n);
+    if (rc != 0)
+        b->spoiled = r->w;
+    return rc;
+}
+
+/* The next 1 to `most` bytes, where they are.  Those of a staging file are read into `spare`, a chunk at most. */
+static int next_bytes(struct append_batch *b, size_t most, char *spare, struct bytes *out)
+{
+    const struct append_record *r = next_record(b);
+    uint64_t left = r->record_bytes - b->at_off;
+    int rc = 0;
+
+    if (b->at_off < r->head_bytes)
+        *out = bytes_of(r->head + b->at_off, (size_t)(r->head_bytes - b->at_off));
+    else if (left <= r->trail_bytes)
+        *out = bytes_of(r->trail + (r->trail_bytes - left), (size_t)left);
+    else
+        rc = next_of_body(b, r, most, spare, out);
+    out->n = (size_t)min_u64(out->n, most);
+    b->at_off += out->n;
+    return rc;
+}
+
+static int copy_next(void *batch, char *to, size_t n)
+{
+    struct bytes part;
+
+    for (char *end = to + n; to < end; to += part.n) {
+        int rc = next_bytes(batch, (size_t)(end - to), to, &part);
+        if (rc != 0)
+            return rc;
+        if (part.p != to)
+            memcpy(to, part.p, part.n);
+    }
+    return 0;
+}
+
+/* ---- through the cache ---- */
+
+/* One system call, which goes no further than `end`. */
+static int write_call(struct append_batch *b, uint64_t end)
+{
+    char *bounce = append_queue_bounce(b->queue);
+    uint64_t pos = b->written_pos, stop = min_u64(end, pos - pos % APPEND_CALL_BYTES + APPEND_CALL_BYTES);
+    size_t count = 0;
+    int rc;
+
+    while (pos < stop && count < APPEND_IOV_MAX) {
+        struct iovec *next = &b->iov[count];
+        struct bytes part;
+
+        rc = next_bytes(b, (size_t)min_u64(stop - pos, CHUNK_BYTES - pos % CHUNK_BYTES), bounce, &part);
+        if (rc != 0)
+            return rc;
+        if (count > 0 && (char *)next[-1].iov_base + next[-1].iov_len == part.p)
+            next[-1].iov_len += part.n;
+        else
+            b->iov[count++] = (struct iovec){(void *)part.p, part.n};
+        pos += part.n;
+        if (part.p == bounce)
+            break;
+    }
+    rc = disk_writev(b->gen->fd, b->iov, count, b->written_pos);
+    if (rc == 0)
+        b->written_pos = pos;
+    return rc;
+}
+
+/* A window of `paced` may close behind any turn, so there a turn ends with a record: see promise(). */
+static int write_cached(struct append_batch *b, uint64_t end)
+{
+    uint64_t turn_end = min_u64(end, b->written_pos + APPEND_TURN_BYTES);
+    int rc = 0;
+
+    while (rc == 0 && b->written_pos < turn_end)
+        rc = write_call(b, end);
+    if (rc == 0 && b->paced && !b->sync && b->at_off > 0)
+        turn_end = min_u64(end, b->written_pos + b->records[b->at].record_bytes - b->at_off);
+    while (rc == 0 && b->written_pos < turn_end)
+        rc = write_call(b, turn_end);
+    if (rc == 0)
+        writeback_wrote(&b->gen->wb, b->written_pos, b->paced);
+    return rc;
+}
+
+/* Small records go the way of the large ones around them. */
+static bool is_mostly_large(const struct append_batch *b)
+{
+    return b->large_bytes > (b->end_pos - b->start_pos) / 2;
+}
+
+static int write_cached_and_tell_cost(struct append_batch *b)
+{
+    uint64_t from = b->written_pos, began_ns = clock_thread_cpu_ns();
+    int rc = write_cached(b, b->end_pos);
+
+    write_cache_took(&b->volume->shared->write_cache, b->written_pos - from, clock_thread_cpu_ns() - began_ns);
+    return rc;
+}
+
+/* ---- past it ---- */
+
+static bool goes_direct(const struct append_batch *b)
+{
+    struct store_shared *s = b->volume->shared;
+
+    if (!is_mostly_large(b) || s->options.write_cache == WRITE_CACHE_ON)
+        return false;
+    return s->options.write_cache == WRITE_CACHE_OFF || !write_cache_takes(&s->write_cache, b->large_bytes, clock_mono_ms());
+}
+
+void append_batch_end_run(struct append_batch *b)
+{
+    if (b->route != APPEND_DIRECT)
+        return;
+    direct_end(b->direct, &b->run);
+    b->route = APPEND_REST;
+}
+
+/* Bytes that the disk did not take are a failed flush, as they would have been on their way from the cache.  Where only this way of
+ * writing has failed, all is written again the other way. */
+static int settle_run(struct append_batch *b)
+{
+    int rc = b->run.rc;
+
+    append_batch_end_run(b);
+    if (rc == DFS_EIO)
+        volume_flush_failed(b->volume, "cannot write '%s.dat' at %" PRIu64 ": %s", b->volume->base, b->start_pos, dfs_err_text(rc));
+    if (rc == 0 || rc == DFS_EIO || rc == DFS_ENOSPC)
+        return rc;
+    b->written_pos = b->start_pos;
+    b->at = 0;
+    b->at_off = 0;
+    writeback_wrote(&b->gen->wb, b->start_pos, false);
+    volume_gen_part_of_page(b->gen, b->start_pos);
+    return 0;
+}
+
+static int write_direct(struct append_batch *b, bool *waits)
+{
+    struct direct_run *run = &b->run;
+    int rc = b->written_pos < run->start_pos ? write_cached(b, run->start_pos) : 0;
+
+    if (rc != 0)
+        return rc;
+    if (run->rc != 0 || run->sent_pos == run->end_pos) {
+        *waits = direct_under_way(run);
+        return *waits ? 0 : settle_run(b);
+    }
+    if (direct_may_send(b->direct))
+        rc = direct_send(b->direct, run, copy_next, b);
+    else
+        *waits = true;
+    b->written_pos = run->sent_pos;
+    return rc;
+}
+
+/* ---- turns ---- */
+
+/* Somebody may have cut the file: a write behind its end would make it long again and hide what is gone.  A file whose front was
+ * written over is found by the check after the sync, and here when there will be none. */
+static int begin_writing(struct append_batch *b)
+{
+    int rc;
+
+    if (volume_file_check_open(b->volume, b->gen, b->start_pos, !b->sync) != 0)
+        return DFS_EUNAVAILABLE;
+    if ((atomic_load_explicit(&b->volume->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
+        return DFS_EREADONLY;
+    rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
+    if (rc != 0)
+        return rc;
+    volume_gen_part_of_page(b->gen, b->start_pos);
+    volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
+    if (b->sync)
+        zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
+    b->route = APPEND_CACHED;
+    if (goes_direct(b) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
+        b->route = APPEND_DIRECT;
+        b->sync |= b->paced; /* pieces end in the middle of records: see promise() */
+    }
+    return 0;
+}
+
+static int write_turn(struct append_batch *b, bool *waits)
+{
+    int rc = b->route == APPEND_UNDECIDED ? begin_writing(b) : 0;
+
+    if (rc != 0)
+        return rc;
+    if (b->route == APPEND_DIRECT)
+        return write_direct(b, waits);
+    return b->route == APPEND_CACHED && is_mostly_large(b) ? write_cached_and_tell_cost(b) : write_cached(b, b->end_pos);
+}
+
+bool append_batch_write(struct append_batch *b)
+{
+    /* Between the turns of a run the disk is writing. */
+    uint64_t began_ns = b->route == APPEND_DIRECT ? b->turn_end_ns : clock_mono_ns();
+    bool waits = false;
+
+    CHECK(b->state == APPEND_WRITING);
+    b->rc = write_turn(b, &waits);
+    b->turn_end_ns = clock_mono_ns();
+    b->write_ns += b->turn_end_ns - began_ns;
+    if (b->rc != 0) {
+        log_error("cannot append to '%s.dat' at %" PRIu64 ": %s", b->volume->base, b->written_pos, dfs_err_text(b->rc));
+        if (b->rc == DFS_ENOSPC)
+            disk_location_found_full(b->volume->location);
+        b->state = APPEND_FAILED;
+    } else if (b->route != APPEND_DIRECT && b->written_pos == b->end_pos) {
+        b->state = b->sync ? APPEND_WRITTEN : APPEND_DONE;
+    }
+    return !waits;
+}

@@ -1,0 +1,240 @@
+#include "volume/engine/append/direct.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/location/disk_location.h"
+
+/* Under way in one folder. */
+#define PIECES_MAX 8u
+#define PIECE_BYTES ((size_t)1 << 20)
+#define HUGE_PAGE_BYTES ((size_t)2 << 20)
+/* Pieces take at most this part of -dirtyMB, and of -poolMB. */
+#define PIECES_PART 4u
+
+struct direct_piece {
+    struct direct *direct;
+    struct direct_run *run;
+    struct direct_piece *next; /* in its run, or among the free ones */
+    uint64_t pos;
+    size_t bytes;
+    int rc;
+    bool landed;
+    struct work work;
+    struct writer_cmd cmd;
+};
+
+struct direct {
+    struct disk_location *loc;
+    void (*on_landed)(struct direct_run *run);
+    struct work_pool *threads;
+    char *memory; /* of all pieces */
+    uint32_t depth;
+    uint32_t block_bytes; /* 0: not asked yet */
+    bool refused;         /* by the file system: not tried again */
+    uint64_t bytes_under_way;
+    struct direct_piece *free, pieces[PIECES_MAX];
+};
+
+uint64_t direct_memory_bytes(const struct store_options *o)
+{
+    uint64_t fit = min_u64(o->dirty_bytes, o->pool_bytes / max_u64(o->dir_count, 1)) / PIECES_PART / PIECE_BYTES;
+
+    return o->write_cache == WRITE_CACHE_ON ? 0 : min_u64(fit, PIECES_MAX) * PIECE_BYTES;
+}
+
+static void free_piece(struct direct *d, struct direct_piece *p)
+{
+    *p = (struct direct_piece){.direct = d, .next = d->free};
+    d->free = p;
+}
+
+int direct_new(struct disk_location *loc, void (*on_landed)(struct direct_run *run), struct direct **out)
+{
+    struct direct *d = calloc(1, sizeof *d);
+
+    if (d == NULL)
+        return DFS_ENOMEM;
+    d->loc = loc;
+    d->on_landed = on_landed;
+    d->depth = (uint32_t)(direct_memory_bytes(&loc->shared->options) / PIECE_BYTES);
+    for (uint32_t i = d->depth; i-- > 0;)
+        free_piece(d, &d->pieces[i]);
+    *out = d;
+    return 0;
+}
+
+void direct_free(struct direct *d)
+{
+    if (d == NULL)
+        return;
+    CHECK(d->bytes_under_way == 0);
+    if (d->threads != NULL)
+        work_pool_free(d->threads);
+    free(d->memory);
+    free(d);
+}
+
+uint64_t direct_bytes_under_way(const struct direct *d)
+{
+    return d->bytes_under_way;
+}
+
+/* ---- runs ---- */
+
+static void note_refusal(struct direct *d, int rc)
+{
+    if (d->refused || (rc != DFS_EINVAL && rc != DFS_EUNSUPPORTED))
+        return;
+    d->refused = true;
+    log_info("'%s' takes no direct writes: large files go through the page cache", d->loc->dir_as_given);
+}
+
+/* In huge pages a piece is one segment of one request.  In small ones it is 256, more than many devices take in a request. */
+static int start_threads(struct direct *d)
+{
+    if (d->memory == NULL) {
+        void *memory;
+
+        if (posix_memalign(&memory, HUGE_PAGE_BYTES, d->depth * PIECE_BYTES) != 0)
+            return DFS_ENOMEM;
+        (void)madvise(memory, d->depth * PIECE_BYTES, MADV_HUGEPAGE);
+        d->memory = memory;
+    }
+    return work_pool_new("direct", d->depth, &d->threads);
+}
+
+/* A descriptor for each run, so that a volume at rest has no second one. */
+static int open_again(const struct volume_gen *g, int *fd)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+    int rc = disk_open(volume_path(g->volume, ".dat", path), O_WRONLY | O_DIRECT, fd);
+
+    if (rc != 0 || (disk_fstat(*fd, &st) == 0 && st.st_dev == g->dev && st.st_ino == g->ino))
+        return rc;
+    disk_close(fd);
+    return DFS_ESTALE;
+}
+
+bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_gen *g, uint64_t from, uint64_t to)
+{
+    int rc = 0;
+
+    if (d->depth == 0 || d->refused || atomic_load(&g->volume->appends.direct_pauses) > 0)
+        return false;
+    *run = (struct direct_run){.fd = -1};
+    if (d->block_bytes == 0)
+        rc = disk_direct_block(g->fd, &d->block_bytes);
+    if (rc == 0 && d->threads == NULL)
+        rc = start_threads(d);
+    if (rc == 0)
+        rc = open_again(g, &run->fd);
+    note_refusal(d, rc);
+    if (rc != 0)
+        return false;
+    run->start_pos = run->landed_pos = run->sent_pos = (from + d->block_bytes - 1) / d->block_bytes * d->block_bytes;
+    run->end_pos = to - to % d->block_bytes;
+    CHECK(run->start_pos < run->end_pos);
+    return true;
+}
+
+void direct_end(struct direct *d, struct direct_run *run)
+{
+    CHECK(!direct_under_way(run));
+    note_refusal(d, run->rc);
+    disk_close(&run->fd);
+}
+
+/* ---- pieces ---- */
+
+static char *memory_of(const struct direct_piece *p)
+{
+    return p->direct->memory + (size_t)(p - p->direct->pieces) * PIECE_BYTES;
+}
+
+static void on_piece_back(struct writer_cmd *cmd)
+{
+    struct direct_piece *p = CONTAINER_OF(cmd, struct direct_piece, cmd);
+    struct direct_run *run = p->run;
+    struct direct *d = p->direct;
+
+    p->landed = true;
+    if (p != run->first)
+        return;
+    while ((p = run->first) != NULL && p->landed) {
+        run->first = p->next;
+        run->landed_pos += p->bytes;
+        d->bytes_under_way -= p->bytes;
+        if (p->rc == 0)
+            atomic_fetch_add_explicit(&d->loc->direct_bytes, p->bytes, memory_order_relaxed);
+        else if (run->rc == 0)
+            run->rc = p->rc;
+        free_piece(d, p);
+    }
+    d->on_landed(run);
+}
+
+/* Pool thread. */
+static void write_piece(struct work *work)
+{
+    struct direct_piece *p = CONTAINER_OF(work, struct direct_piece, work);
+    const struct direct_run *run = p->run;
+
+    /* ext4 and XFS do writes that make a file longer one at a time.  That is all that is lost if this fails, or comes late. */
+    if (p->pos == run->start_pos && p->pos + p->bytes < run->end_pos)
+        (void)disk_extend(run->fd, p->pos, run->end_pos - p->pos);
+    p->rc = disk_write(run->fd, memory_of(p), p->bytes, p->pos);
+    writer_post(p->direct->loc->inbox, &p->cmd);
+}
+
+bool direct_may_send(const struct direct *d)
+{
+    return d->free != NULL;
+}
+
+int direct_send(struct direct *d, struct direct_run *run, int (*fill)(void *arg, char *to, size_t n), void *arg)
+{
+    struct direct_piece *p = d->free;
+    size_t bytes = (size_t)min_u64(run->end_pos - run->sent_pos, PIECE_BYTES);
+    int rc;
+
+    CHECK(p != NULL && bytes > 0);
+    rc = fill(arg, memory_of(p), bytes);
+    if (rc != 0)
+        return rc;
+    d->free = p->next;
+    *p = (struct direct_piece){.direct = d, .run = run, .pos = run->sent_pos, .bytes = bytes};
+    *(run->first == NULL ? &run->first : &run->last->next) = p;
+    run->last = p;
+    run->sent_pos += bytes;
+    d->bytes_under_way += bytes;
+    p->cmd = (struct writer_cmd){.run = on_piece_back, .at_once = true};
+    p->work = (struct work){.run = write_piece, .privileged = true}; /* every thread of the pool takes those */
+    work_submit(d->threads, &p->work);
+    return 0;
+}
+
+/* ---- other writers of the file ---- */
+
+/* As a command of the volume, it runs when no batch is under way. */
+static int count_pause(struct volume *v, void *arg)
+{
+    (void)arg;
+    atomic_fetch_add(&v->appends.direct_pauses, 1);
+    return 0;
+}
+
+void direct_pause(struct volume *v)
+{
+    (void)volume_on_writer(v, count_pause, NULL);
+}
+
+void direct_resume(struct volume *v)
+{
+    atomic_fetch_sub(&v->appends.direct_pauses, 1);
+}
