@@ -6,6 +6,7 @@ leaves only new ones, and for a run on used pages frees them as they are needed.
 would take them during the run, and hold up the machine meanwhile.
 """
 import contextlib
+import functools
 import mmap
 import threading
 import time
@@ -13,7 +14,7 @@ import time
 from warm import SPARED_BYTES, free_bytes, meminfo_bytes
 
 PIECE_BYTES = 32 << 20
-NEW_FACTOR = 2         # pages that cost this many times what used ones do are new
+NEW_FACTOR = 2.5       # pages that cost this many times what used ones do are new
 NEW_IN_A_ROW = 6       # pieces: used ones may lie behind a few new ones
 MOST_BYTES = 12 << 30  # are searched for new pages
 CLIENT_BYTES = 448 << 20      # a client may free so much by ending: the probe after the run looks past that
@@ -35,8 +36,10 @@ def next_us(pieces):
     return sorted(take(pieces) for _ in range(3))[1]
 
 
+@functools.cache
 def just_freed_us():
-    return min(take([]) for _ in range(5))
+    """The least of many tries: too high a figure would let new pages pass for used ones."""
+    return min(take([]) for _ in range(40))
 
 
 def release():
