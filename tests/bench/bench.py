@@ -198,7 +198,8 @@ def brief(record):
     if 'calls' in record:
         out.append(f"{record['calls']['calls']:.2f} calls/request {record['calls']['names']}")
     if 'pages' in record:
-        out.append('{age} pages cost {before_us:.0f} us a MB before, {after_us:.0f} after, {used_us:.0f} just freed'.format(**record['pages']) +
+        out.append('{age} pages cost {before_us:.0f} us a MB before, {during_us:.0f} during, '
+                   '{after_us:.0f} after, {used_us:.0f} just freed'.format(**record['pages']) +
                    ('' if record['pages']['proven'] else ': NOT PROVEN'))
     out += [f'{k} {record[k]}' for k in record if k in ('skipped', 'error', 'figures')]
     return '; '.join(out)

@@ -18,9 +18,9 @@ Both run in `group`; weed does not flush, and has its own benchmark as client un
 {rounds} rounds in turns, with the least and the greatest; a ratio is the median of those of the rounds. The cliff test and the run of
 {seed:,} objects are made once; the latter on preallocated volumes of 60,000 MB. Each file of nginx is written by one call.'''
 PAGES = '''The host of a virtual machine may take free memory back. A page that it has to make again is *new*, any other is *used*. The
-benchmark holds all used pages, which leaves new ones; for a run on used pages it frees them as the page cache grows. Before and
-after each run it times the first touch of the next pages: they are new if that costs at least {factor} times as much as for pages just
-freed. A run is proven if both probes agree with its name, and only proven runs count; a machine without such a host has no new pages.
+benchmark holds all used pages, which leaves new ones; for a run on used pages it frees them as the page cache grows. Before, during
+and after each run it times the first touch of the next pages: they are new if that costs at least {factor} times as much as for pages just
+freed. A run is proven if all three probes agree with its name, and only proven runs count; a machine without such a host has no new pages.
 
 dfs, before and direct fio without flushes write {large:,} MB a run, the others {large_short:,}. fio writes one preallocated file, by libaio
 at a depth of {clients}; without direct I/O the kernel takes those writes one by one. Direct writes fill no page cache, but their speed
@@ -109,7 +109,7 @@ def seed_row(r, op):
 
 
 def pages_table(every, proven):
-    out = ['| pages | writer | speed | server CPU | p99 | first touch of a MB, us: before, after, just freed | runs proven |',
+    out = ['| pages | writer | speed | server CPU | p99 | first touch of a MB, us: before, during, after, just freed | runs proven |',
            '| --- ' * 7 + '|']
     for age in ('new', 'used'):
         for kind, name in NAMES.items():
@@ -117,7 +117,7 @@ def pages_table(every, proven):
             if runs:
                 r = proven if any(runs) else every
                 figures = ' | '.join(spread(r, key_of(age, kind, 'write', x)) for x in ('bytes_per_s', 'server_us', 'p99'))
-                probes = ' / '.join(cell(r.median(age, kind, 'pages', x), 0) for x in ('before_us', 'after_us', 'used_us'))
+                probes = ' / '.join(cell(r.median(age, kind, 'pages', x), 0) for x in ('before_us', 'during_us', 'after_us', 'used_us'))
                 out.append(f"| {age if any(runs) else 'not ' + age} | {name} | {figures} | {probes} | {sum(runs)} of {len(runs)} |")
     return out
 

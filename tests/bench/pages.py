@@ -8,6 +8,8 @@ would take them during the run, and hold up the machine meanwhile.
 import contextlib
 import functools
 import mmap
+import statistics
+import tempfile
 import threading
 import time
 
@@ -18,8 +20,8 @@ NEW_FACTOR = 2.5       # pages that cost this many times what used ones do are n
 NEW_IN_A_ROW = 6       # pieces: used ones may lie behind a few new ones
 MOST_BYTES = 12 << 30  # are searched for new pages
 CLIENT_BYTES = 448 << 20      # a client may free so much by ending: the probe after the run looks past that
-AHEAD_BYTES = 384 << 20       # are freed before they are needed
-LOST_BYTES_PER_S = 128 << 20  # of those freed ahead, to the host
+AHEAD_BYTES = 1536 << 20      # are freed early: each core keeps some hundred MB of freed pages, which make no large folios
+LOST_BYTES_PER_S = 256 << 20  # of those freed ahead, to the host
 HOST_BYTES_PER_S = 1 << 30    # about how fast it takes memory back
 
 _held = []
@@ -62,18 +64,14 @@ def hold_used(limit_us, least_bytes, spared_bytes):
 
 
 @contextlib.contextmanager
-def feeding():
-    """Frees held pages a little ahead of the growth of the page cache."""
-    done, start, cached, pieces = threading.Event(), time.monotonic(), meminfo_bytes('Cached'), len(_held)
-
-    def feed():
-        due = AHEAD_BYTES + meminfo_bytes('Cached') - cached + int((time.monotonic() - start) * LOST_BYTES_PER_S)
-        del _held[max(0, pieces - due // PIECE_BYTES):]
+def every(seconds, step):
+    """Calls it now, and then on a thread."""
+    done = threading.Event()
 
     def go_on():
-        while not done.wait(0.02):
-            feed()
-    feed()
+        while not done.wait(seconds):
+            step()
+    step()
     thread = threading.Thread(target=go_on)
     thread.start()
     try:
@@ -83,23 +81,49 @@ def feeding():
         thread.join()
 
 
+def feeding():
+    """Frees held pages ahead of the growth of the page cache."""
+    start, cached, pieces = time.monotonic(), meminfo_bytes('Cached'), len(_held)
+
+    def feed():
+        due = AHEAD_BYTES + meminfo_bytes('Cached') - cached + int((time.monotonic() - start) * LOST_BYTES_PER_S)
+        del _held[max(0, pieces - due // PIECE_BYTES):]
+    return every(0.02, feed)
+
+
+@contextlib.contextmanager
+def sampling():
+    """Yields a list that gets what a MB of page cache costs meanwhile, in microseconds of CPU.  Its large folios come from other lists
+    of the kernel than the single pages of take()."""
+    costs, block = [], b'\1' * (1 << 20)
+    with tempfile.TemporaryFile(buffering=0) as f:
+        def sample():
+            start = time.thread_time()
+            f.write(block)
+            costs.append((time.thread_time() - start) * 1e12 / len(block))
+        with every(0.1, sample):
+            yield costs
+
+
 @contextlib.contextmanager
 def of_age(age, run_bytes):
-    """What runs inside gets 'new' or 'used' pages.  Yields what the next pages cost before and after it; 'proven' if both were of that
-    age.  Memory stays held until release()."""
+    """What runs inside gets 'new' or 'used' pages.  Yields what the next pages cost before, during and after it; 'proven' if all were
+    of that age.  Memory stays held until release()."""
     found, probed, new = {'age': age, 'used_us': just_freed_us()}, [], age == 'new'
     limit_us = NEW_FACTOR * found['used_us']
-    hold_used(limit_us, 0 if new else run_bytes + 4 * AHEAD_BYTES, run_bytes + SPARED_BYTES)
+    hold_used(limit_us, 0 if new else run_bytes + 2 * AHEAD_BYTES, run_bytes + SPARED_BYTES)
     with contextlib.nullcontext() if new else feeding():
         found['before_us'] = next_us(probed)
-        yield found
+        with sampling() as costs:
+            yield found
+        found['during_us'] = statistics.mean(costs)
         if new:
             for _ in range(CLIENT_BYTES // PIECE_BYTES):
                 take(probed)
         else:
             del _held[-3:]  # the probe is fed as the page cache was, if anything is left
         found['after_us'] = next_us(probed)
-    found['proven'] = all((found[when] >= limit_us) == new for when in ('before_us', 'after_us'))
+    found['proven'] = all((found[when] >= limit_us) == new for when in ('before_us', 'during_us', 'after_us'))
 
 
 @contextlib.contextmanager
