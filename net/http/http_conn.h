@@ -185,7 +185,7 @@ struct exchange_out {
     uint64_t source_left; /* HTTP_LENGTH_UNKNOWN */
     struct http_piece piece;
     enum source_phase source_phase;
-    bool has_piece, framed;
+    bool has_piece, framed, corked;
 };
 
 struct arena_block {

@@ -11,6 +11,8 @@
 
 /* Copying so much costs less than the vector of a sendmsg() does. */
 #define JOIN_BYTES_MAX 4096u
+/* The end of a body that does not wait for another turn. */
+#define SMALL_REST_BYTES 4096u
 #define SOURCE_WHY_MAX 128u
 
 /* What one attempt to send came to. */
@@ -268,6 +270,19 @@ static enum sent send_file(struct http_conn *c, struct http_exchange *x, size_t 
     return p->bytes == 0 ? SENT_ALL : SENT_PART;
 }
 
+static void set_cork(struct http_conn *c, struct exchange_out *o, bool on)
+{
+    if (o->corked != on)
+        sock_cork(&c->sock, on);
+    o->corked = on;
+}
+
+/* sendfile(2) cannot be told that more follows, so without a cork each piece would end in a small packet. */
+static bool wants_cork(const struct http_conn *c, const struct exchange_out *o)
+{
+    return o->has_piece && o->piece.is_file && o->source_left > 0 && c->sock.layer == NULL;
+}
+
 static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
 {
     struct exchange_out *o = &x->out;
@@ -278,6 +293,8 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
             if (f != FLUSH_DONE)
                 return f;
         }
+        if (wants_cork(c, o))
+            set_cork(c, o, true);
         enum sent s = send_memory(c, x, &budget);
         if (s == SENT_ALL && o->has_piece && o->piece.is_file)
             s = send_file(c, x, &budget);
@@ -288,7 +305,9 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
         if (o->source_phase == SOURCE_ENDED)
             return FLUSH_DONE;
         o->has_piece = false;
-        if (budget == 0)
+        if (o->source_left <= SMALL_REST_BYTES)
+            budget += (size_t)o->source_left;
+        else if (budget == 0)
             return FLUSH_YIELD;
     }
 }
@@ -298,7 +317,10 @@ enum flush out_flush(struct http_conn *c, struct http_exchange *x)
     struct exchange_out *o = &x->out;
     if (o->source_phase == SOURCE_WAITS)
         return FLUSH_WAIT;
-    return o->rest != NULL ? flush_rest(c, x) : flush_source(c, x);
+    enum flush f = o->rest != NULL ? flush_rest(c, x) : flush_source(c, x);
+    if (f != FLUSH_FAILED && (o->source == NULL || o->source_phase == SOURCE_WAITS)) /* nothing follows at once */
+        set_cork(c, o, false);
+    return f;
 }
 
 void http_source_ready(struct http_req *r)

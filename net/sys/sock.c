@@ -259,6 +259,11 @@ int sock_end_sending(struct sock *s)
     return shutdown(s->fd, SHUT_WR);
 }
 
+void sock_cork(struct sock *s, bool on)
+{
+    set_option(s->fd, IPPROTO_TCP, TCP_CORK, on);
+}
+
 void sock_bound_unsent(struct sock *s, int bytes)
 {
     set_option(s->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, bytes);

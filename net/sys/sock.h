@@ -123,6 +123,8 @@ ssize_t sock_send_file(struct sock *s, int file, uint64_t pos, size_t n);
 /* The other end is told that no more will come; receiving goes on. */
 int sock_end_sending(struct sock *s);
 
+/* While it is on, only full packets leave; the rest follows when it goes off, or after 200 ms. */
+void sock_cork(struct sock *s, bool on);
 /* How many bytes may wait in the socket beyond what the other end's window takes; 0: the system's bound. */
 void sock_bound_unsent(struct sock *s, int bytes);
 /* Sent bytes that are not acknowledged for so long break the connection. */
