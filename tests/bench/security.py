@@ -4,7 +4,6 @@
 With --results only its own section of that page is written anew.  Nothing fails because a machine is slow."""
 import argparse
 import base64
-import concurrent.futures
 import contextlib
 import hmac
 import json
@@ -142,10 +141,15 @@ def release_rows(dfs):
             for what, measure, size in (('GET of 1 KB', get_us, 1024), ('POST of 1 KB', post_us, 1024), ('GET of 1 MB', get_us, 1 << 20))]
 
 
-def when_idle(action):
-    """Runs it, and the threads that it starts, only on cores that nobody else wants."""
-    with concurrent.futures.ThreadPoolExecutor(1, initializer=os.sched_setscheduler, initargs=(0, os.SCHED_IDLE, os.sched_param(0))) as pool:
-        pool.submit(action).result()
+@contextlib.contextmanager
+def on_cores(cores):
+    """The block runs on these cores, and what it starts stays there."""
+    before = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, cores)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
 
 
 def compute():
@@ -162,14 +166,17 @@ def timed_row(what, request):
 
 def bad_client_rows(dfs):
     site = Site(dfs)
-    s = site.server('-idleTimeout=600')  # the first must not be closed before the last has come
+    cores = sorted(os.sched_getaffinity(0))
+    ours, theirs = cores[:-1] or cores, cores[-1:]
+    with on_cores(ours):
+        s = site.server('-idleTimeout=600', f'-volume.loops={len(ours)}')  # the first must not be closed before the last has come
     paths, writer = [site.put(s.master, os.urandom(1024)) for _ in range(FILES)], site.client(s.volume)
     names, bad = write_list(site.folder, paths), BadClients(site, s, FULL)
     exchange(writer, paths[0])
 
     def reader_beside(action):
-        with load(f'https://{s.volume}', 2, 'paced.lua', names) as result:
-            when_idle(action)
+        with on_cores(ours), load(f'https://{s.volume}', 2, 'paced.lua', names) as result, on_cores(theirs):
+            action()
         return result
 
     def p99_row(what, r, target=3):
@@ -204,8 +211,8 @@ def main():
            f'handshakes that stop half way, {FULL.readers} readers that stop in a file of {FULL.file_mb} MB, {FULL.floods} floods of headers, '
            f'{FULL.uploads:,} uploads that stop, and a gzip of {FULL.gzip_mb} MB that is written and read. '
            'Drips and handshakes go to the HTTP and gRPC ports of master and volume server, floods to both HTTP ports. '
-           'The bad clients stand for another machine: they have a loopback address of their own, and run only on idle cores (SCHED_IDLE). '
-           'The honest reader has two connections and pauses 1 ms before each read, so that it leaves them those cores.')
+           'The bad clients stand for another machine: they have a loopback address and a core of their own. '
+           'The honest reader shares the other cores with the server, has two connections and pauses 1 ms before each read.')
     text = '\n'.join([report.SECURITY_HEADING, '', report.machine_text(report.machine(setup.data)), '', how, '', *report.table_of(rows), ''])
     print(text)
     if o.results:
