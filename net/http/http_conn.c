@@ -235,6 +235,10 @@ static bool read_some(struct http_conn *c)
         return linger_read(c);
     if (c->x == NULL)
         return head_read(c);
+    if (conn_body_needs_turn(c)) {
+        c->more = true;
+        return true;
+    }
     return conn_buffered(c) > 0 || body_read(c, c->x);
 }
 

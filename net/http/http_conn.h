@@ -35,6 +35,7 @@
 #define LANE_KEPT_BYTES_MAX (4u * 1024u * 1024u) /* body bytes held for handlers that cannot take them now */
 #define LANE_SPARE_BUFFERS 64u
 #define LANE_SPARE_EXCHANGES 64u
+#define LANE_CROWD 256u                        /* with so many connections, large bodies move only in turns */
 #define RUN_STEPS_MAX 64u                      /* of one connection before the others have their turn */
 #define READ_BYTES_MAX (256u * 1024u)          /* of one connection in one go */
 #define SEND_BYTES_MAX (512u * 1024u)
@@ -79,6 +80,8 @@ struct http_lane {
     struct http_conn *ready_first, *ready_last; /* have more to do, but let others go first */
     struct loop_msg ready_msg;
     bool ready_posted;
+    uint64_t ready_since_ns;
+    const struct http_conn *in_turn; /* the one of them that runs now; only compared */
 
     struct loop_msg drain_msg;
     bool draining;
@@ -242,6 +245,23 @@ static inline bool conn_is_gone(const struct http_conn *c)
 static inline uint32_t conn_buffered(const struct http_conn *c)
 {
     return c->buf_len - c->buf_pos;
+}
+
+static inline bool lane_is_crowded(const struct http_lane *lane)
+{
+    return __atomic_load_n(&lane->connections, __ATOMIC_RELAXED) >= LANE_CROWD;
+}
+
+/* Whether a body of which so much is left has to wait for a turn (lane_make_ready()).  Otherwise hundreds of transfers that can all
+ * go on would make one step of the loop, and a small request would wait for them all. */
+static inline bool conn_needs_turn(const struct http_conn *c, uint64_t left_bytes)
+{
+    return left_bytes > READ_BUFFER_BYTES && lane_is_crowded(c->lane) && c->lane->in_turn != c;
+}
+
+static inline bool conn_body_needs_turn(const struct http_conn *c)
+{
+    return conn_needs_turn(c, c->x->req.head.chunked ? HTTP_LENGTH_UNKNOWN : c->x->body.left);
 }
 
 /* What became of body bytes. */

@@ -117,6 +117,17 @@ void exchange_fed(struct http_conn *c, struct http_exchange *x, enum feed f)
     }
 }
 
+/* There is more of the body in the socket.  While it waits for a turn, the loop is not told so again and again. */
+static enum step step_receive(struct http_conn *c, struct http_exchange *x)
+{
+    bool waits = conn_body_needs_turn(c);
+
+    sock_wait_recv(&c->sock, !waits);
+    if (waits)
+        return STEP_YIELD;
+    return body_read(c, x) ? STEP_AGAIN : STEP_WAIT;
+}
+
 /* What of the body is in the buffer already. */
 static enum step step_body(struct http_conn *c, struct http_exchange *x)
 {
@@ -147,9 +158,7 @@ static enum step step_body(struct http_conn *c, struct http_exchange *x)
         conn_refuse(c, 400, "request body was cut short");
         return STEP_AGAIN;
     }
-    if (c->more) /* the buffer was full: there is more in the socket */
-        return body_read(c, x) ? STEP_AGAIN : STEP_WAIT;
-    return STEP_WAIT;
+    return c->more ? step_receive(c, x) : STEP_WAIT;
 }
 
 static enum step answer_forgotten(struct http_conn *c, struct http_exchange *x)

@@ -119,7 +119,16 @@ static void post_ready(struct http_lane *lane)
     if (lane->ready_posted || lane->ready_first == NULL)
         return;
     lane->ready_posted = true;
+    lane->ready_since_ns = clock_mono_ns();
     loop_post(lane->loop, &lane->ready_msg);
+}
+
+/* However long the small requests of a crowd keep the loop, a third of its time is left for turns. */
+static uint64_t end_of_turns_ns(const struct http_lane *lane)
+{
+    uint64_t now_ns = clock_mono_ns(), share_ns = (now_ns - lane->ready_since_ns) / 2;
+
+    return now_ns + (lane_is_crowded(lane) && share_ns > READY_STEP_NS ? share_ns : READY_STEP_NS);
 }
 
 /* Those that are ready now, for as long as a step may take: a small request does not wait for a turn of each large answer. */
@@ -127,7 +136,7 @@ static void run_ready(struct loop_msg *msg)
 {
     struct http_lane *lane = CONTAINER_OF(msg, struct http_lane, ready_msg);
     const struct http_conn *last = lane->ready_last;
-    uint64_t end_ns = clock_mono_ns() + READY_STEP_NS;
+    uint64_t end_ns = end_of_turns_ns(lane);
     bool more;
     do {
         struct http_conn *c = lane->ready_first;
@@ -136,7 +145,9 @@ static void run_ready(struct loop_msg *msg)
         if (lane->ready_first == NULL)
             lane->ready_last = NULL;
         c->ready = false;
+        lane->in_turn = c;
         conn_run(c);
+        lane->in_turn = NULL;
     } while (more && clock_mono_ns() < end_ns);
     lane->ready_posted = false;
     post_ready(lane);

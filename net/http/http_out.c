@@ -317,6 +317,10 @@ enum flush out_flush(struct http_conn *c, struct http_exchange *x)
     struct exchange_out *o = &x->out;
     if (o->source_phase == SOURCE_WAITS)
         return FLUSH_WAIT;
+    if (o->source != NULL && conn_needs_turn(c, o->source_left)) {
+        sock_wait_send(&c->sock, false);
+        return FLUSH_YIELD;
+    }
     enum flush f = o->rest != NULL ? flush_rest(c, x) : flush_source(c, x);
     if (f != FLUSH_FAILED && (o->source == NULL || o->source_phase == SOURCE_WAITS)) /* nothing follows at once */
         set_cork(c, o, false);

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
+#include "net/http/http_conn.h"
 #include "net/sys/clock.h"
 #include "tests/support/http_rig.h"
 
@@ -326,6 +327,26 @@ static void test_length_that_never_comes(void **state)
     rig_close(fd);
 }
 
+/* There large bodies are received in turns. */
+static void test_the_same_in_a_crowd(void **state)
+{
+    int idle[LANE_CROWD];
+    for (size_t i = 0; i < LANE_CROWD; i++)
+        idle[i] = rig_connect(&rig);
+    test_small_rest_is_skipped(state); /* first: it counts from the start of the server */
+    test_identity_sizes(state);
+    test_head_views_outlive_the_body(state);
+    test_expect_continue(state);
+    test_large_rest_closes_readably(state);
+    test_uploads_side_by_side(state);
+    test_length_that_never_comes(state);
+    for (size_t i = 0; i < LANE_CROWD; i++) {
+        rig_send(idle[i], "GET /hello" H "\r\n");
+        rig_expect(idle[i], 200, "hello");
+        rig_close(idle[i]);
+    }
+}
+
 int main(void)
 {
     pattern = malloc(PATTERN_BYTES);
@@ -345,6 +366,7 @@ int main(void)
         T(test_refusal_is_readable),
         T(test_uploads_side_by_side),
         T(test_length_that_never_comes),
+        T(test_the_same_in_a_crowd),
     };
     int rc = cmocka_run_group_tests_name("http_body", tests, NULL, NULL);
     free(pattern);

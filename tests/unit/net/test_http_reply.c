@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
+#include "net/http/http_conn.h"
 #include "net/sys/clock.h"
 #include "tests/support/http_rig.h"
 
@@ -292,6 +293,24 @@ static void test_slow_reader(void **state)
     }
 }
 
+/* A cork that was left on holds each answer's end for 200 ms; one quick answer shows that there is none. */
+static void test_the_end_of_a_file_is_not_held_back(void **state)
+{
+    (void)state;
+    for (int chunked = 0; chunked < 2; chunked++) {
+        int fd = rig_connect(&rig);
+        bool quick = false;
+        for (int i = 0; i < 50 && !quick; i++) {
+            uint64_t began_ms = clock_mono_ms();
+            rig_send(fd, "GET /source?len=900&piece=300&file=1%s" H "\r\n", chunked ? "&chunked=1" : "");
+            expect_pattern(fd, 900);
+            quick = clock_mono_ms() - began_ms < 150;
+        }
+        assert_true(quick);
+        rig_close(fd);
+    }
+}
+
 /* What a full socket did not take of a file is asked for again, when its pages may be gone; that the file cannot be read is told. */
 static void test_files_are_given_back(void **state)
 {
@@ -370,6 +389,18 @@ static void test_status_table(void **state)
     assert_string_equal(http_status_text(799), "Unknown");
 }
 
+/* There large bodies are sent in turns. */
+static void test_the_same_in_a_crowd(void **state)
+{
+    int idle[LANE_CROWD];
+    for (size_t i = 0; i < LANE_CROWD; i++)
+        idle[i] = rig_connect(&rig);
+    test_files_are_given_back(state);
+    test_the_end_of_a_file_is_not_held_back(state);
+    for (size_t i = 0; i < LANE_CROWD; i++)
+        rig_close(idle[i]);
+}
+
 int main(void)
 {
     pattern = malloc(PATTERN_BYTES);
@@ -388,6 +419,8 @@ int main(void)
         T(test_source_fails_half_way),
         T(test_source_fails_at_once),
         T(test_slow_reader),
+        T(test_the_end_of_a_file_is_not_held_back),
+        T(test_the_same_in_a_crowd),
         T(test_files_are_given_back),
         T(test_reader_leaves),
         T(test_readers_side_by_side),
