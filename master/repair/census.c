@@ -108,6 +108,13 @@ void census_say_moves(const struct census *c, const struct speaker *s)
         census_say_drain(&c->drained.first[i], s);
 }
 
+static void say_awaited(const struct census_server *a, const struct speaker *s)
+{
+    if (a->volumes > 0)
+        sayf(s, "%s tombstones and expired files until %s is back and compared. If it is gone for good: dfs volume drain %s",
+             phrase_count(a->volumes, "volume keeps", "volumes keep").text, a->url, a->url);
+}
+
 void census_words(const struct census *c, const struct speaker *s)
 {
     say_count(s, c->with[TRAIT_UNAVAILABLE], "volume has", "volumes have", "no current copy on any server that is up");
@@ -121,6 +128,7 @@ void census_words(const struct census *c, const struct speaker *s)
     say_examples(s, &c->blocked);
     census_say_comparisons(c, s);
     census_say_moves(c, s);
+    say_awaited(&c->awaited, s);
     if (census_settled(c))
         say_count(s, c->volumes, "volume has all its", "volumes have all their", "copies, each in its place");
     if (c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)

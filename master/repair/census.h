@@ -59,6 +59,7 @@ struct census {
     bool locked;
     struct census_servers absent;  /* with the volumes that lack a copy because of each */
     struct census_servers drained; /* with what each has still */
+    struct census_server awaited;  /* one that whole volumes wait for */
     struct census_examples unavailable, blocked, corrupt;
 };
 

@@ -148,6 +148,22 @@ static uint64_t count_copies(struct repair *r, const struct condition *v)
     return mended;
 }
 
+/* Returns whether the volume is whole, and yet awaits a copy. */
+static bool count_awaited(struct census_server *first, const struct condition *v)
+{
+    bool any = false;
+
+    SURVEY_EACH(c, &v->survey) {
+        if (c->role != ROLE_AWAITED || c->heard || !v->survey.doubted || v->full < v->survey.wanted)
+            continue;
+        if (first->volumes == 0)
+            snprintf(first->url, sizeof first->url, "%s", c->url);
+        first->volumes += strcmp(first->url, c->url) == 0;
+        any = true;
+    }
+    return any;
+}
+
 /* It is made, or the volume has changed so that it makes no sense any more. */
 static bool move_is_over(const struct concern *c, const struct condition *v)
 {
@@ -216,6 +232,7 @@ void count_volume(struct repair *r, uint32_t volume_id)
     if (planner_look(r, volume_id, &v)) {
         c = row != NULL ? *row : c;
         c.in_sums = count_copies(r, &v) > 0;
+        c.in_sums |= count_awaited(&r->round.census.awaited, &v);
         c.traits = (uint16_t)update_concern(r, &c, &v);
         c.urgency = urgency_of(r, &v, c.traits);
         count_traits(&r->round.census, c.traits);

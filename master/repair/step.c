@@ -125,7 +125,8 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
 /* The fault may be the source's, and an old copy the better one.  So it stays where it is until the others are enough. */
 static int end_fill(const struct step *s, const struct surveyed_copy *c, bool stuck)
 {
-    bool kept = s->volume->full < s->volume->survey.wanted && (!stuck || c->report->agreed_ns != 0);
+    const struct condition *v = s->volume;
+    bool kept = (v->full < v->survey.wanted || v->survey.doubted) && (!stuck || c->report->agreed_ns != 0);
 
     return (kept ? keeper_give_up : keeper_retire)(s->repair->master->keeper, s->id, c->place);
 }
@@ -157,7 +158,7 @@ static unsigned trim(const struct step *s, const struct placement *best)
         return 0;
     SURVEY_EACH(c, &v->survey) {
         bool spare = copy_serves(c) ? !placement_has(stay.nodes, stay.count, c->node) && v->filling == 0
-                     : copy_fills(c) ? c->node != s->concern->to && !c->brought
+                     : copy_fills(c) ? c->node != s->concern->to && !c->brought && !v->survey.doubted
                                      : copy_strays(c);
 
         if (!spare || (outcome & TRAIT(CHANGING)) != 0)

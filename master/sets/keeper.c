@@ -10,6 +10,7 @@
 #include "master/sets/changes.h"
 #include "master/sets/listing.h"
 #include "master/sets/news.h"
+#include "master/sets/past.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -131,6 +132,7 @@ static void review(struct keeper *k, uint32_t volume_id)
     if (agreed_sets_find(&k->agreed->sets, volume_id, &s.set) && agreed_set_count(&s.set, ROLE_FILLING) > 0)
         relist(k, volume_id);
     survey_take(k, volume_id, &s);
+    past_find_witnesses(&s);
     if (is_being_deleted(k, &s))
         ledger_put_off(k, volume_id);
     else if (!s.changing)

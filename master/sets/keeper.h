@@ -1,6 +1,6 @@
 /* The keeper of the replica sets (master/sets/DESIGN.md).  On every master it has look-ups go by the log.  On the leader it hears
  * the servers, gives leases, and makes the changes that need no choice: it founds sets, takes lost members OUT, fills a copy that
- * is back or was brought, takes filled ones IN, and awaits nobody once a set is whole.  Where a new copy goes, and which one is
+ * is back or was brought, takes filled ones IN, and says how long a lost one is awaited.  Where a new copy goes, and which one is
  * too many, it is told.
  *
  * Belongs to the master's loop. */

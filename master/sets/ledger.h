@@ -56,6 +56,7 @@ struct copy_note {
     uint8_t order; /* DfsPb__OrderKind: the last one */
     uint8_t folder;
     bool retiring, brought;
+    bool witness; /* past.h */
     struct copy_report report;
 };
 

@@ -30,7 +30,7 @@ static void follow_cuts(struct past *p, struct heard_cut now)
         p->last = now;
 }
 
-void past_note(const struct copy_note *c)
+void past_note(struct copy_note *c)
 {
     const struct attendant *a = c->attendant;
     const struct copy_report *r = &c->report;
@@ -39,6 +39,7 @@ void past_note(const struct copy_note *c)
     struct agreed_set set;
     struct past *p;
 
+    c->witness &= sound || r->state == DFS_PB__COPY_STATE__COPY_DIFFERS;
     if (!k->rules || c->folder >= a->place_count || !agreed_sets_find(&k->agreed->sets, c->volume_id, &set))
         return;
     if ((set.flags & (SET_IS_LOOSE | SET_IS_DELETED)) || agreed_set_role(&set, a->places[c->folder]) != ROLE_FULL) {
@@ -55,6 +56,16 @@ void past_note(const struct copy_note *c)
         p->saved_ns = min_u64(p->saved_ns, r->agreed_ns);
     }
     follow_cuts(p, (struct heard_cut){r->agreed_ns, a->beat_ms});
+}
+
+void past_find_witnesses(const struct survey *s)
+{
+    if (agreed_set_count(&s->set, ROLE_FULL) < s->set.count)
+        return;
+    SURVEY_EACH(c, s)
+        if (c->role == ROLE_FULL && c->reported && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND &&
+            c->report->generation == s->set.generation)
+            ledger_copy(c->node->attendant, s->set.volume_id)->witness = true;
 }
 
 bool past_went_back(struct keeper *k, uint32_t volume_id, const struct surveyed_copy *c)

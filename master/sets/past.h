@@ -6,7 +6,10 @@
 #include "master/sets/ledger.h"
 
 /* With each report, and once more when its stream ends.  Without memory nothing is noted. */
-void past_note(const struct copy_note *c);
+void past_note(struct copy_note *c);
+/* With each review.  A witness was sound while all members were full, and has been open and heard ever since.  So it has all that
+ * was acknowledged to those who have left. */
+void past_find_witnesses(const struct survey *s);
 /* Whether the copy has less than it once had on its disk, and has not been compared since. */
 bool past_went_back(struct keeper *k, uint32_t volume_id, const struct surveyed_copy *c);
 /* The copy is taken as it is. */

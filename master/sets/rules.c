@@ -136,10 +136,19 @@ static void conclude(const struct survey *s, struct verdict *v)
         check_strict(s, v);
 }
 
+/* It may be the only one with files that a backup lacks.  While it is awaited the members keep their tombstones, so its fill can
+ * tell those files from deleted ones.  The set must keep room for a filler. */
+static bool may_know_more(const struct survey *s, const struct surveyed_copy *c)
+{
+    if (!s->doubted || c->retiring || c->draining || c->folder_gone || s->set.count == AGREED_MEMBERS_MAX)
+        return false;
+    return !c->heard || (is_of_use(c) && !c->foreign && !c->elsewhere && (c->reported || !c->missing));
+}
+
 static void stop_awaiting(const struct survey *s, struct verdict *v)
 {
     SURVEY_EACH(c, s)
-        if (role_now(v, c) == ROLE_AWAITED)
+        if (role_now(v, c) == ROLE_AWAITED && !may_know_more(s, c))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
 }
 
@@ -376,7 +385,7 @@ static bool loosen_for_foreign(const struct survey *s, struct verdict *v)
 
 static void take_out(const struct survey *s, struct verdict *v, const struct surveyed_copy *c)
 {
-    bool is_stand_in = c->role == ROLE_FILLING && agreed_set_count(&s->set, ROLE_AWAITED) > 0;
+    bool is_stand_in = c->role == ROLE_FILLING && agreed_set_count(&s->set, ROLE_AWAITED) > 0 && !s->doubted;
 
     if (is_deleted(c))
         put(s, v, c, ROLE_OUTSIDE, CAUSE_DELETED);
@@ -409,7 +418,7 @@ static void judge_members(const struct survey *s, struct verdict *v, uint32_t st
             take_out(s, v, c);
         else if (c->report->state == STATE(BROUGHT) && !c->retiring && can_be_filled(s, c))
             put(s, v, c, ROLE_FILLING, CAUSE_BROUGHT);
-        else if (c->role == ROLE_AWAITED && staying < s->wanted && can_be_filled(s, c))
+        else if (c->role == ROLE_AWAITED && (staying < s->wanted || may_know_more(s, c)) && can_be_filled(s, c))
             put(s, v, c, ROLE_FILLING, CAUSE_BACK);
         else if (c->role == ROLE_AWAITED && (is_deleted(c) || c->report->state == STATE(BROKEN)))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);

@@ -38,6 +38,7 @@ static void add_what_it_says(struct survey *s, struct surveyed_copy *c, const st
     c->reported = true;
     c->retiring = note->retiring;
     c->brought = note->brought;
+    s->doubted &= !(note->witness && c->role == ROLE_FULL);
 }
 
 static void add_copy(struct keeper *k, struct survey *s, uint32_t place, enum copy_role role)
@@ -164,6 +165,7 @@ bool survey_take(struct keeper *k, uint32_t volume_id, struct survey *out)
     out->changing = note != NULL && note->changing;
     out->being_made = agreed_plan(k->agreed, volume_id) != NULL;
     out->partial = false;
+    out->doubted = !(out->set.flags & SET_IS_LOOSE) && agreed_copies(out->replication) > 1;
     out->count = 0;
     for (uint32_t i = 0; i < out->set.count; i++)
         add_copy(k, out, out->set.members[i].place, out->set.members[i].role);

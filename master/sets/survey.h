@@ -54,6 +54,7 @@ struct survey {
     uint32_t wanted;            /* copies, by its replication */
     bool changing;              /* a change of the set is on its way into the log */
     bool partial;               /* a copy is left out: its folder is not known yet */
+    bool doubted;               /* no full member is a witness (past.h): all of them may stem from a backup */
     uint32_t count;
     struct surveyed_copy copies[SURVEY_COPIES_MAX]; /* set.members in their order, then those outside */
 };

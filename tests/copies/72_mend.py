@@ -227,6 +227,41 @@ def a_backup_beside_a_sister_that_crashed(c):
         s.verify('what came behind the saved cut is kept')
 
 
+def a_backup_is_believed(c, how):
+    """A new leader cannot know it for one."""
+    with Scene(c) as s:
+        a, b = s.members
+        changed, again, deleted, early = s.write_many(4)
+        s.delete(early)
+        if how == 'without its checkpoint':
+            s.drop_tombstones()
+        s.delete(again)
+        backup = s.backup(b)
+        for fid in changed, again, None:
+            s.write(fid)
+        s[0].kill()
+        a.kill()
+        s.restore(b.kill(), backup)
+        if how == 'without its checkpoint':
+            b.dats()[s.id].with_suffix('.ckp').unlink()
+            b.dats()[s.id].touch()
+        s[0].start()
+        b.start()
+        s.delete(deleted)
+        if how == 'and its sister replaced':
+            third = s.add_server().start()
+            s.wait('a new copy', lambda: s.command('repair', '-now') and third in s.full(s.id))
+            s.write()
+            s.agreed()
+            s.wait('a vacuum', lambda: [vacuum(s[0].master)] and all(r.deletes for r in dat.records(b.dats()[s.id]) if r.key == key_of(deleted)))
+            s[0].restart()
+        a.start()
+        s.wait('its return', lambda: 'is filled from' in a.process.log_text() or s.id not in a.dats())
+        s.wait('two copies', lambda: sum(s.id in v.dats() for v in s.servers()) == 2)
+        s.members = s.calm().full(s.id)
+        s.verify('nothing is lost, nothing is back')
+
+
 def a_torn_cookie(c, rank):
     with Scene(c) as s:
         torn = s.members[rank]
@@ -456,7 +491,8 @@ def killed_at_each_step(c, who):
 
 WITH_FAULTS = [(killed_at_each_step, 'source'), (killed_at_each_step, 'filler'), (a_bad_source, 'garbles'), (a_bad_source, 'stops'),
                (a_bad_sector_in_the_last_copy, 1000), (a_bad_sector_in_the_last_copy, 20000)]
-side_by_side(checks, [*(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
+side_by_side(checks, [*((a_backup_is_believed, how) for how in ('and its sister replaced', 'without its checkpoint', 'for a moment')),
+                      *(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
                       *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
                       a_backup_beside_a_sister_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
                       rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),

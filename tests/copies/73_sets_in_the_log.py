@@ -234,7 +234,9 @@ def the_sister_of_an_unnoticed_backup_is_kept(c):
         third = s.add_server()
         third.start()
         members(s, old, b, third)
-        s.calm()
+        told(s.calm(), f'dfs volume drain {a.volume}')
+        s.wait('that it is given up',
+               lambda: s[0].get(f'/vol/drain?server={a.volume}&apply=true') and not s.sets()[volume_of(old)]['Awaited'])
         a.start()
         told(s, 'may come from a backup')
         c.ok('its files stay', volume_of(old) in a.dats())

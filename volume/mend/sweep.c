@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/attic/attic.h"
 #include "volume/mend/pull.h"
 
 /* Of the records of one Take, unless a single one is larger. */
@@ -25,6 +26,7 @@ struct sweep {
     uint32_t count; /* of this page */
     struct copy_row mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
     uint64_t keys[WIRE_ROWS_MAX];
+    struct past_list past; /* this copy's versions of the keys whose verdicts depend on them */
 };
 
 static int after_reading(struct pair *p, struct row_page *page, int rc)
@@ -35,6 +37,43 @@ static int after_reading(struct pair *p, struct row_page *page, int rc)
 }
 
 /* ---- a page with the rows of both ---- */
+
+static enum verdict verdict_if(const struct sweep *s, uint32_t i, bool succeeds)
+{
+    struct verdict_rules rules = *s->rules;
+
+    rules.succeeds = succeeds;
+    return verdict_of(&rules, &s->mine[i], &s->theirs[i]);
+}
+
+static enum verdict verdict_at(const struct sweep *s, uint32_t i)
+{
+    struct past_list past = past_of_key(&s->past, s->mine[i].key);
+    bool succeeds = false;
+
+    for (size_t k = 0; k < past.count; k++)
+        succeeds |= past.v[k].written_ns == s->theirs[i].time_ns || past.v[k].died_ns == s->theirs[i].time_ns;
+    return verdict_if(s, i, succeeds);
+}
+
+/* It reads the whole index, but only where a crash has cost this copy its last agreed cuts and the source was opened since. */
+static int recall_past(struct sweep *s)
+{
+    struct past_list keys = {0};
+    struct attic_query q = {.volume_id = s->pair->id, .any_age = true, .keys = &keys};
+    int rc = 0;
+
+    s->past.count = 0;
+    for (uint32_t i = 0; i < s->count && s->rules->filling && rc == 0; i++)
+        if (verdict_if(s, i, false) != verdict_if(s, i, true))
+            rc = past_add(&keys, &(struct past){.key = s->mine[i].key, .kind = PAST_LIVE});
+    past_sort(&keys);
+    if (rc == 0 && keys.count > 0)
+        rc = attic_each(s->pair->store, &q, past_add, &s->past);
+    past_sort(&s->past);
+    free(keys.v);
+    return rc;
+}
 
 /* To make all twins equal would write the volume a second time.  The sister follows at the next meeting. */
 static int count_twins(struct sweep *s)
@@ -63,7 +102,7 @@ static int pull_winners(struct sweep *s, enum sweep_side side)
     int rc = 0;
 
     for (uint32_t i = 0; i < s->count && rc == 0; i++) {
-        enum verdict verdict = verdict_of(s->rules, &s->mine[i], &s->theirs[i]);
+        enum verdict verdict = verdict_at(s, i);
         bool yields = verdict == VERDICT_YIELD && (side == SWEEP_MINE || s->theirs[i].kind == ROW_TOMBSTONE);
 
         if (verdict == VERDICT_PULL || yields)
@@ -135,6 +174,8 @@ static int their_page(struct sweep *s)
     rc = after_reading(p, &page, only_missed_deletes(s) ? 0 : store_rows_find(p->store, s->walk.keys_only, &page));
     if (rc == 0)
         rc = count_twins(s);
+    if (rc == 0)
+        rc = recall_past(s);
     return rc == 0 ? pull_winners(s, SWEEP_THEIRS) : rc;
 }
 
@@ -218,7 +259,7 @@ static int give(struct sweep *s)
     int rc = 0;
 
     for (uint32_t i = 0; i < s->count && rc == 0 && !s->pair->refused; i++) {
-        if (verdict_of(s->rules, &s->mine[i], &s->theirs[i]) == VERDICT_GIVE) {
+        if (verdict_at(s, i) == VERDICT_GIVE) {
             s->chosen[count++] = s->mine[i];
             bytes += s->mine[i].size;
         }
@@ -247,6 +288,8 @@ static int my_page(struct sweep *s)
 
     if (rc == 0)
         rc = count_twins(s);
+    if (rc == 0)
+        rc = recall_past(s);
     bool source_lost = s->rules->source_lost;
     if (rc == 0)
         rc = give(s);
@@ -265,9 +308,11 @@ int sweep(struct pair *p, struct verdict_rules *rules, enum sweep_side side, str
     s->pair = p;
     s->rules = rules;
     s->walk = walk;
+    s->past = (struct past_list){0};
     do
         rc = side == SWEEP_MINE ? my_page(s) : their_page(s);
     while (rc == 0 && s->walk.next < s->walk.end);
+    free(s->past.v);
     free(s);
     return rc;
 }

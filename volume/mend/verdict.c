@@ -44,7 +44,7 @@ static bool source_may_have_lost(const struct verdict_rules *rules, const struct
         return false;
     if (rules->source_lost || (agreed_ns != 0 && mine->time_ns <= agreed_ns))
         return true;
-    return mine->time_ns < rules->theirs.opened_ns && theirs->time_ns <= agreed_ns;
+    return mine->time_ns < rules->theirs.opened_ns && (theirs->time_ns <= agreed_ns || rules->succeeds);
 }
 
 /* Only a power cut tears a header, and only that of a record which nobody had agreed on or acknowledged.  The copy that has been

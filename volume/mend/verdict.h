@@ -20,6 +20,7 @@ struct verdict_rules {
     bool by_hash;      /* both have been scrubbed, so what differs in the hash alone is judged too */
     bool filling;      /* this copy is filled from the sister */
     bool source_lost;  /* which has turned out to lack versions that were agreed on */
+    bool succeeds;     /* of one key: this copy has had the sister's version, and replaced it */
 };
 
 enum verdict {

@@ -116,8 +116,9 @@ static int set_guard(struct copies *t, const struct copy *c, enum set_role role)
     struct copy_guard g = {.generation = 0};
     if (c->set == NULL)
         return 0;
+    bool awaits = c->set->awaits || c->set->count > c->set->full; /* one that is back needs the tombstones until its IN */
     if (role != SET_LOOSE)
-        g = (struct copy_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, c->set->awaits};
+        g = (struct copy_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
     return store_copy_guard(t->store, c->id, g);
 }
 

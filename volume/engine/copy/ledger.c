@@ -137,6 +137,16 @@ static uint64_t step_of(uint64_t time_ns)
     return time_ns / COPY_CUT_STEP_NS + (time_ns % COPY_CUT_STEP_NS != 0);
 }
 
+/* The date may be that of a restore.  A copy that returns would then give up all that was written since the backup. */
+static void withdraw_guess(struct ledger *l)
+{
+    if (l->kept.agreed_ns != 0 || l->kept.forgot_ns != l->guessed_ns || l->last_record_ns >= l->guessed_ns)
+        return;
+    l->kept.forgot_ns = l->last_record_ns;
+    atomic_store(&l->unsaved, true);
+    ledger_show(l);
+}
+
 /* Before the agreed cut moves or is relied on: so it is still the one at which the guard began to await. */
 static void follow_guard(struct ledger *l)
 {
@@ -147,6 +157,8 @@ static void follow_guard(struct ledger *l)
     if (awaits && !l->kept.awaiting)
         l->kept.awaited_ns = l->kept.agreed_ns;
     l->kept.awaiting = awaits;
+    if (awaits && !ledger_guard(l).filling)
+        withdraw_guess(l);
 }
 
 static uint64_t with_margin(uint64_t cut_ns)
@@ -204,6 +216,7 @@ void ledger_replace(struct ledger *l, uint64_t key, const struct needle_value *o
 
 void ledger_inherit(struct ledger *l, uint64_t time_ns)
 {
+    follow_guard(l); /* each comparison begins here */
     if (time_ns <= l->kept.inherited_ns)
         return;
     l->kept.inherited_ns = time_ns;

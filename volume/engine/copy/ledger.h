@@ -35,6 +35,8 @@ struct ledger_watch {
 struct ledger {
     struct ledger_kept kept;
     uint64_t digest, opening, opened_ns, changes;
+    uint64_t guessed_ns;           /* the forgot_ns that this opening has taken from the date of the .dat; or 0 */
+    uint64_t last_record_ns;       /* in that .dat */
     uint64_t rows;                 /* of the .idx, with those that wait for it */
     uint64_t steps[LEDGER_STEPS];  /* a ring: what the versions of each COPY_CUT_STEP_NS have changed of the digest */
     uint64_t steps_from_ns;        /* it cannot tell of cuts before this */

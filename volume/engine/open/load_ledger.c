@@ -118,6 +118,8 @@ static void begin_unknown(const struct load *l, struct ledger_file *f)
     uint64_t vacuumed_ns = l->sb.compact_revision != 0 ? (l->modified_s + 1) * NS_PER_S : 0;
 
     *f = (struct ledger_file){.kept.forgot_ns = plausible(max_u64(l->last_append_ns, vacuumed_ns), clock_wall_ns())};
+    l->v->ledger->guessed_ns = f->kept.forgot_ns;
+    l->v->ledger->last_record_ns = l->last_append_ns;
     keep_cuts_only(l, &f->kept);
 }
 
