@@ -174,6 +174,7 @@ def accept(s, fid, server):
 
 def agreed_file(s):
     fid = s.put(b'x')
+    s.calm()
     last_ns = max(x.time_ns for x in s.volume_nodes[0].content(volume_of(fid)).values())
     s.wait('a cut behind it', lambda: all(int(v.sets()[volume_of(fid)]['AgreedNs']) >= last_ns for v in s.servers()))
     return fid

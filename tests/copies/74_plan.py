@@ -124,6 +124,7 @@ def a_rack_loses_power(c):
         two, urgent = one_volume(s, '010', f'dataNode={rack[0].volume}')
         three, patient = one_volume(s, '020', f'dataNode={rack[1].volume}')
         spare = s.add_server('r4').start()
+        s.settled()
         for v in rack:
             v.kill()
         s.wait('the last copy to get a sister', lambda: len(set(s.full(urgent)) - set(rack)) == 2)
@@ -196,7 +197,8 @@ def an_old_copy_is_accepted(c):
         s.wait('one member', lambda: s.full(volume) == [lost])
         lost.wipe().start()
         old.start()
-        status, said = told(s, f'dfs volume accept {volume} {old.volume}')
+        told(s, 'which has lost the folder')
+        status, said = told(s, f'go on with an older copy: dfs volume accept {volume} {old.volume}')
         c.ok('the status promises nothing', status == 3 and 'Nothing is lost' not in said, said)
         status, said = dfs(s, 'volume accept', volume, old.volume, '-dryRun')
         c.ok('a dry run warns', status == 0 and 'may be back' in said and s.full(volume) == [lost], said)

@@ -57,7 +57,7 @@ def fill(s, count=30, replication='001'):
     files = {f'{volume_of(first)},{key_of(first) + i:x}{first[-8:]}': rng.randbytes(1_500_000 if i == 4 else 700) for i in range(count)}
     for fid, data in files.items():
         s.wait('a write', lambda fid=fid, data=data: ask(server.volume, '/' + fid, 'POST', *form(data))[0] in (201, 204))
-    return files, [Copy(v, volume_of(first)) for v in s.listed(volume_of(first))]
+    return files, [Copy(v, volume_of(first)) for v in s.calm().listed(volume_of(first))]
 
 
 def flipped_bytes_are_mended_with_nobody_asking(c):

@@ -10,7 +10,7 @@ import shutil
 import time
 
 import beside  # noqa: F401
-from kit import ask, run, small_disk, vacuum
+from kit import ask, nodes_of, run, small_disk, vacuum
 from rig import Checks, arguments, weed_binary
 from signed import certificates, cluster_key, write_toml
 
@@ -179,6 +179,7 @@ def a_dropped_collection_comes_back(c):
         b.end()
         delete(s, gone)
         drop()
+        s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master))
         expect(c, 'while a server is away', dfs(s, 'undo', '-dry', '-collection=pics'), 1, 'waits for ' + b.volume)
         b.start()
         s.settled()
