@@ -4,17 +4,20 @@ scale: every
 it waits"""
 import gzip
 import json
+import os
 import pathlib
 import random
 import shutil
+import struct
 import time
 
 import beside  # noqa: F401
-from kit import ask, nodes_of, run, small_disk, vacuum
+from kit import ask, metric, nodes_of, preload, run, small_disk, vacuum
 from rig import Checks, arguments, weed_binary
 from signed import certificates, cluster_key, write_toml
 
 from cluster.nodes import side_by_side
+from cluster.world import preloaded
 from copies.dat import volume_of
 from copies.store import BINARY, Store
 
@@ -59,6 +62,13 @@ def files_with(s, data, pattern='**/*'):
 
 def vacuum_away(s, data):
     s.wait('the vacuum', lambda: [vacuum(s.leader().master)] and not files_with(s, data, '*.dat'))
+
+
+def boxed(s, data):
+    fid = s.put(data, '000')
+    delete(s, fid)
+    vacuum_away(s, data[:99])
+    return fid
 
 
 def everywhere(s, fid):
@@ -233,14 +243,51 @@ def the_oldest_make_room(c):
         v, = s.volume_nodes
         v.data = disk
         s.up(0)
-        fids = []
-        for n in 14, 13, 2:
-            fids.append(s.put(noise(n * MB), '000'))
-            delete(s, fids[-1])
-            vacuum_away(s, noise(n * MB)[:99])
+        fids = [boxed(s, noise(n * MB)) for n in (14, 13, 2)]
         s.wait('all three are kept', lambda: attic_bytes(v) // MB == 29)
         c.equal('no write is refused', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
         c.equal('the newest is left', [dfs(s, 'undo', f)[0] for f in fids], [1, 1, 0])
+
+
+def a_snapshot_holds_the_room(c):
+    with small_disk('32m') as disk, Store(o.dfs, servers=1, server_options=['-minFreeSpace=8MiB']) as s:
+        v, = s.volume_nodes
+        v.data, attic = disk, pathlib.Path(disk, 'dfs.attic')
+        s.up(0)
+        for n in range(4):
+            boxed(s, noise(MB + n))
+        snapshot = shutil.copytree(attic, f'{disk}/snapshot', copy_function=os.link)
+        pathlib.Path(disk, 'other').write_bytes(bytes(shutil.disk_usage(disk).free - 4 * MB))
+        s.wait('a look at the space', lambda: 'is low on space' in v.log_text())
+        c.equal('two have gone, and it is said', (len(os.listdir(attic)), 'frees no room' in v.log_text()), (2, True))
+        shutil.rmtree(snapshot)
+        s.wait('that the rest makes room', lambda: not os.listdir(attic))
+
+
+def the_clock_jumps_a_month(c):
+    with Store(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        clock = pathlib.Path(v.folder, 'clock')
+        clock.write_bytes(bytes(8))
+        v.env = preloaded(v, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        fids = [boxed(s.up(0), noise(100)), s.put(noise(101), '000')]
+        delete(s, fids[1])
+        with clock.open('r+b') as f:
+            f.write(struct.pack('q', 30 * 86400))
+        vacuum_away(s, noise(101))
+        for what in 'both are kept', 'also by a start':
+            s.wait('the line', lambda: 'clock has jumped' in v.process.log_text() and v.read(fids[0]) == 404)
+            c.equal(what, [v.read(fid + '?readDeleted=true') for fid in fids], [noise(100), noise(101)])
+            v.restart()
+
+
+def the_attic_cannot_be_written(c):
+    with Store(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        pathlib.Path(v.data, 'dfs.attic').touch()  # which stops root, too
+        boxed(s.up(0), noise(100))
+        c.ok('the vacuum tells what it has cost',
+             'dfs.attic cannot be written' in v.log_text() and metric(v.volume, 'dfs_volume_attic_losses_total'))
 
 
 def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
@@ -261,5 +308,6 @@ def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
 
 side_by_side(checks, [it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
                       a_dropped_collection_comes_back, a_dropped_collection_has_lost_a_server, purge_reaches_every_copy,
-                      the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder], 8)
+                      the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
+                      the_clock_jumps_a_month, the_attic_cannot_be_written], 11)
 checks.done()

@@ -18,7 +18,7 @@
 #define HEADROOM_BYTES (1ull << 30)
 
 /* All folders of the process, because several may share a disk.  Read-locked while files go, so that a slow disk holds up no
- * other.  Taken last. */
+ * other.  Only the lock of the brakes is taken under it. */
 static pthread_rwlock_t attached_lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct disk_location *attached;
 
@@ -41,7 +41,7 @@ const char *loft_path(const struct volume *v, uint64_t time_ns, const char *suff
 
 uint64_t loft_horizon_ns(const struct disk_location *loc)
 {
-    uint64_t now_ns = clock_wall_ns(), span_ns = loc->shared->options.attic_ns;
+    uint64_t span_ns = loc->shared->options.attic_ns, now_ns = brakes_time_ns(&loc->attic_brakes, span_ns);
 
     return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, span_ns);
 }
@@ -55,7 +55,7 @@ int loft_make(struct disk_location *loc)
         rc = disk_mkdir(folder_of(loc, folder));
     if (rc == 0)
         atomic_store(&loc->has_attic, true);
-    return rc;
+    return rc == DFS_EEXIST ? DFS_EREADONLY : rc;
 }
 
 int loft_sync(const struct disk_location *loc)
@@ -93,8 +93,9 @@ int loft_each(struct disk_location *loc, uint32_t volume_id, loft_file_fn *fn, v
 {
     char folder[LOFT_PATH_MAX];
     struct stat st;
+    int rc = atomic_load(&loc->has_attic) ? disk_stat(folder_of(loc, folder), &st) : DFS_ENOTFOUND;
 
-    if (!atomic_load(&loc->has_attic) || disk_stat(folder_of(loc, folder), &st) == DFS_ENOTFOUND)
+    if (rc == DFS_ENOTFOUND || (rc == 0 && !S_ISDIR(st.st_mode)))
         return 0;
     return disk_list(folder, visit, &(struct walk){loc, volume_id, fn, arg});
 }
@@ -122,19 +123,50 @@ static int note_oldest(void *arg, const struct loft_file *f)
     return STOP;
 }
 
-static bool remove_oldest(dev_t dev)
+static uint64_t free_bytes_of(const struct disk_location *loc)
+{
+    struct disk_space space;
+
+    return disk_space(loc->dir, &space) == 0 ? space.free_bytes : 0;
+}
+
+/* `first` has the brakes of all folders on its disk. */
+static bool remove_oldest_locked(struct disk_location *first)
 {
     struct oldest o = {.loc = NULL};
+    struct stat st;
+
+    for (struct disk_location *loc = first; loc != NULL; loc = loc->next_attic)
+        if (loc->dev == first->dev && !loc->read_only)
+            (void)loft_each(loc, 0, note_oldest, &o);
+    if (o.loc == NULL || disk_stat(o.path, &st) != 0)
+        return false;
+    uint64_t before = free_bytes_of(o.loc);
+    if (!brakes_allow_removal(&first->attic_brakes, before) || disk_unlink(o.path) != 0)
+        return false;
+    uint64_t after = free_bytes_of(o.loc);
+    (void)loft_sync(o.loc); /* some file systems free the blocks only then */
+    after = max_u64(after, free_bytes_of(o.loc));
+    brakes_note_removal(&first->attic_brakes, (uint64_t)st.st_blocks * S_BLKSIZE, before, after);
+    atomic_fetch_add(&o.loc->attic_losses, 1);
+    log_warning("'%s' is removed before -undoDays are over: its disk needs the room", o.path);
+    if (!brakes_allow_removal(&first->attic_brakes, after))
+        log_warning("removing files from '%s/" NAME "' frees no room, as under a snapshot: the others stay for now", o.loc->dir);
+    return true;
+}
+
+static bool remove_oldest(dev_t dev)
+{
+    bool removed = false;
 
     pthread_rwlock_rdlock(&attached_lock);
-    for (struct disk_location *loc = attached; loc != NULL; loc = loc->next_attic)
-        if (loc->dev == dev && !loc->read_only)
-            (void)loft_each(loc, 0, note_oldest, &o);
-    bool removed = o.loc != NULL && disk_unlink(o.path) == 0;
-    if (removed) {
-        atomic_fetch_add(&o.loc->attic_losses, 1);
-        log_warning("'%s' is removed before -undoDays are over: its disk needs the room", o.path);
-        (void)loft_sync(o.loc); /* some file systems free the blocks only then */
+    struct disk_location *first = attached;
+    while (first != NULL && first->dev != dev)
+        first = first->next_attic;
+    if (first != NULL) {
+        pthread_mutex_lock(&first->attic_brakes.lock);
+        removed = remove_oldest_locked(first);
+        pthread_mutex_unlock(&first->attic_brakes.lock);
     }
     pthread_rwlock_unlock(&attached_lock);
     return removed;
@@ -180,11 +212,14 @@ static void take_stock(struct disk_location *loc)
 void loft_tidy(struct disk_location *loc, uint64_t bytes)
 {
     struct disk_space space;
+    uint64_t span_ns = loc->shared->options.attic_ns;
     bool removed = false;
 
+    if (span_ns != 0 && brakes_follow_clock(&loc->attic_brakes, span_ns))
+        log_warning("the clock has jumped ahead, or the server was down for long: '%s' keeps what it has for undo", loc->dir);
     take_stock(loc);
-    while (loc->shared->options.attic_ns != 0 && disk_space(loc->dir, &space) == 0 &&
-           space.free_bytes < bytes + kept_free(loc, &space) && remove_oldest(loc->dev))
+    while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&
+           remove_oldest(loc->dev))
         removed = true;
     if (removed)
         take_stock(loc);
@@ -198,6 +233,29 @@ static int remove_unfinished(void *arg, const struct loft_file *f)
     return strcmp(f->suffix, LOFT_UNFINISHED) == 0 && !f->loc->read_only ? disk_unlink(f->path) : 0;
 }
 
+struct ages {
+    uint64_t oldest_ns, newest_ns;
+};
+
+static int note_age(void *arg, const struct loft_file *f)
+{
+    struct ages *a = arg;
+
+    if (strcmp(f->suffix, LOFT_REFUSED) != 0)
+        *a = (struct ages){min_u64(a->oldest_ns, f->time_ns), f->time_ns};
+    return 0;
+}
+
+/* A file that should have gone long ago shows a jump since the server last ran.  Then only the newest one tells the time. */
+static uint64_t time_at_start(struct disk_location *loc)
+{
+    uint64_t now_ns = clock_wall_ns(), span_ns = loc->shared->options.attic_ns;
+    struct ages a = {now_ns, now_ns};
+
+    (void)loft_each(loc, 0, note_age, &a);
+    return now_ns - a.oldest_ns > span_ns + brakes_jump_ns(span_ns) ? a.newest_ns : now_ns;
+}
+
 void loft_attach(struct disk_location *loc)
 {
     char folder[LOFT_PATH_MAX];
@@ -207,6 +265,8 @@ void loft_attach(struct disk_location *loc)
         return;
     atomic_store(&loc->has_attic, disk_stat(folder_of(loc, folder), &st) != DFS_ENOTFOUND);
     (void)loft_each(loc, 0, remove_unfinished, NULL);
+    brakes_set_time(&loc->attic_brakes, time_at_start(loc));
+    pthread_mutex_init(&loc->attic_brakes.lock, NULL);
     pthread_rwlock_wrlock(&attached_lock);
     loc->next_attic = attached;
     attached = loc;
@@ -221,7 +281,9 @@ void loft_detach(struct disk_location *loc)
     pthread_rwlock_wrlock(&attached_lock);
     while (*link != NULL && *link != loc)
         link = &(*link)->next_attic;
-    if (*link != NULL)
+    if (*link != NULL) {
         *link = loc->next_attic;
+        pthread_mutex_destroy(&loc->attic_brakes.lock);
+    }
     pthread_rwlock_unlock(&attached_lock);
 }

@@ -29,7 +29,7 @@ void loft_detach(struct disk_location *loc);
 uint64_t loft_horizon_ns(const struct disk_location *loc);
 /* Returns out. */
 const char *loft_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[LOFT_PATH_MAX]);
-/* Makes the folder if need be. */
+/* Makes the folder if need be.  DFS_EREADONLY also when something else has its name. */
 int loft_make(struct disk_location *loc);
 /* Makes changes of names durable. */
 int loft_sync(const struct disk_location *loc);
@@ -37,7 +37,7 @@ int loft_sync(const struct disk_location *loc);
 int loft_each(struct disk_location *loc, uint32_t volume_id, loft_file_fn *fn, void *arg);
 
 /* Removes what is over, and counts the rest.  Then it removes the oldest files of the disk until `bytes` can be written without
- * coming near -minFreeSpace, or none is left. */
+ * coming near -minFreeSpace, none is left, or that frees nothing (brakes.h). */
 void loft_tidy(struct disk_location *loc, uint64_t bytes);
 /* How many bytes it could take if all older ones went. */
 uint64_t loft_room(struct disk_location *loc);

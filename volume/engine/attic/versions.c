@@ -204,14 +204,17 @@ static int put(struct volume *v, struct past_list *list, attic_source_fn *source
         return 0;
     loft_tidy(v->location, keep_what_fits(list, name_fits(v) ? loft_room(v->location) : 0));
     int rc = list->count > 0 ? box_write(v, list, source, arg) : 0;
-    size_t lost = rc == DFS_ENOSPC ? wanted : wanted - list->count;
+    bool lasts = rc == DFS_ENOSPC || rc == DFS_EREADONLY; /* to wait for its end would stop every vacuum and repair */
+    size_t lost = lasts ? wanted : wanted - list->count;
     if (lost > 0) {
+        const char *why = rc == DFS_EREADONLY ? "dfs.attic cannot be written" : "there is no room";
+
         atomic_fetch_add(&v->location->attic_losses, 1);
         log_warning("%zu deleted or overwritten files of '%s' are not kept for undo: %s", lost, v->base,
-                    name_fits(v) ? "there is no room" : "its name is too long");
+                    name_fits(v) ? why : "its name is too long");
     }
     loft_tidy(v->location, 0);
-    return rc == DFS_ENOSPC ? 0 : rc;
+    return lasts ? 0 : rc;
 }
 
 int attic_put(struct store *s, uint32_t volume_id, struct past_list *list, attic_source_fn *source, void *arg)
@@ -248,13 +251,13 @@ static int read_paced(void *arg, const struct attic_span *span, char *out)
     return rc == 0 ? read_span(t->view.gen, span, out) : rc;
 }
 
-/* A vacuum that was not committed has left its box. */
+/* A vacuum that was not committed has left its box.  Where that may not be read, its versions are boxed twice. */
 static int take(void *arg, struct past_list *dead)
 {
     struct taking *t = arg;
     int rc = dead->count == 0 ? t->pace(t->arg, 0) : box_each(t->view.volume, first_death_ns(dead), NULL, strike, dead);
 
-    return rc == 0 ? put(t->view.volume, dead, read_paced, t) : rc;
+    return rc == 0 || rc == DFS_EREADONLY ? put(t->view.volume, dead, read_paced, t) : rc;
 }
 
 int attic_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), void *arg)

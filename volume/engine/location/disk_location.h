@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include "net/sys/work.h"
+#include "volume/engine/attic/brakes.h"
 #include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/append/writer_inbox.h"
@@ -73,9 +74,10 @@ struct disk_location {
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions;    /* store_suspicions() */
-    atomic_bool has_attic;          /* these four: attic/loft.h */
+    atomic_bool has_attic;          /* these five: attic/loft.h */
     _Atomic uint64_t attic_bytes, attic_losses;
     struct disk_location *next_attic;
+    struct attic_brakes attic_brakes;
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 
