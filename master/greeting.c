@@ -8,12 +8,8 @@
 #include "master/master.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
-
-static char *text(const char *s)
-{
-    return (char *)(uintptr_t)s; /* protobuf-c does not change what it packs */
-}
 
 int greeting_mandate(const void *arg, struct mandate *out)
 {
@@ -36,10 +32,10 @@ void greeting_send(struct master_server *m, const struct data_node *n)
     resp.takes_updates = true;
     resp.keeps_sets = n->keeps_sets;
     resp.preallocate = m->options.volume_preallocate;
-    resp.leader = master_leads(m) ? m->self_grpc : text(view->leader);
-    resp.cluster_key = text(sequencer_cluster_key(m->sequencer));
+    resp.leader = master_leads(m) ? m->self_grpc : pb_text(view->leader);
+    resp.cluster_key = pb_text(sequencer_cluster_key(m->sequencer));
     if (master_leads(m) && n->told_cluster) {
-        resp.cluster_id = text(sequencer_cluster_id(m->sequencer));
+        resp.cluster_id = pb_text(sequencer_cluster_id(m->sequencer));
         resp.known_volume_id = sequencer_told_volume_id(m->sequencer);
     }
     if (greeting_mandate(m, &mandate) == 0)
@@ -49,7 +45,7 @@ void greeting_send(struct master_server *m, const struct data_node *n)
     group.mandate = shown;
     group.masters = masters;
     for (uint32_t i = 0; i < view->member_count; i++)
-        masters[group.n_masters++] = view->members[i].self ? m->self_grpc : text(view->members[i].address);
+        masters[group.n_masters++] = view->members[i].self ? m->self_grpc : pb_text(view->members[i].address);
     if (!group.member && view->leader[0] != '\0') /* its list may be empty, or old */
         masters[group.n_masters++] = resp.leader;
     resp.group = n->claim.to_all ? &group : NULL;
@@ -60,7 +56,7 @@ bool greeting_redirect(struct master_server *m, struct grpc_call *call)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
 
-    resp.leader = text(group_view(m->group)->leader);
+    resp.leader = pb_text(group_view(m->group)->leader);
     if (master_leads(m) || resp.leader[0] == '\0')
         return false;
     grpc_call_send(call, &resp.base);

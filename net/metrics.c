@@ -32,11 +32,6 @@ void metric_add(struct metric_counter *c, uint64_t n)
     __atomic_fetch_add(&c->cell[cell_index()].v, n, __ATOMIC_RELAXED);
 }
 
-void metric_sub(struct metric_counter *c, uint64_t n)
-{
-    metric_add(c, -n);
-}
-
 uint64_t metric_value(const struct metric_counter *c)
 {
     uint64_t v = 0;
@@ -289,7 +284,7 @@ const char *metric_label_escape(struct bytes value, char *out, size_t cap)
 
 /* ---- the set ---- */
 
-enum kind { KIND_COUNTER, KIND_GAUGE, KIND_HISTOGRAM, KIND_COLLECTOR };
+enum kind { KIND_COUNTER, KIND_HISTOGRAM, KIND_COLLECTOR };
 
 struct entry {
     enum kind kind;
@@ -342,11 +337,6 @@ int metrics_counter(struct metrics *m, const char *name, const char *labels, con
     return metrics_push(m, (struct entry){.kind = KIND_COUNTER, .name = name, .labels = labels, .help = help, .counter = c});
 }
 
-int metrics_gauge(struct metrics *m, const char *name, const char *labels, const char *help, struct metric_counter *c)
-{
-    return metrics_push(m, (struct entry){.kind = KIND_GAUGE, .name = name, .labels = labels, .help = help, .counter = c});
-}
-
 int metrics_histogram(struct metrics *m, const char *name, const char *labels, const char *help, struct metric_histogram *h)
 {
     return metrics_push(m, (struct entry){.kind = KIND_HISTOGRAM, .name = name, .labels = labels, .help = help, .histogram = h});
@@ -363,9 +353,6 @@ static void render_entry(const struct entry *e, struct metric_text *out)
     case KIND_COUNTER:
         metric_text_u64(out, e->name, e->labels, metric_value(e->counter));
         break;
-    case KIND_GAUGE:
-        metric_text_i64(out, e->name, e->labels, (int64_t)metric_value(e->counter));
-        break;
     case KIND_HISTOGRAM:
         metric_text_histogram(out, e->name, e->labels, e->histogram);
         break;
@@ -377,7 +364,7 @@ static void render_entry(const struct entry *e, struct metric_text *out)
 
 void metrics_render(struct metrics *m, struct metric_text *out)
 {
-    static const char *const kinds[] = {[KIND_COUNTER] = "counter", [KIND_GAUGE] = "gauge", [KIND_HISTOGRAM] = "histogram"};
+    static const char *const kinds[] = {[KIND_COUNTER] = "counter", [KIND_HISTOGRAM] = "histogram"};
 
     /* A name's samples may have been registered far apart, so the first one gathers the others; a few hundred entries. */
     for (size_t i = 0; i < m->n; i++)

@@ -1,8 +1,8 @@
 /* Counters, gauges and histograms, and their Prometheus text.
  *
  * A metric is static storage registered once; adding is a relaxed atomic on a cell of the calling thread, so the hot path
- * shares no cache line.  Label values are fixed at registration ("type=\"GET\"", alphabetical order, no blanks).  Gauges that are
- * derived from state are produced by collectors when the text is asked for. */
+ * shares no cache line.  Label values are fixed at registration ("type=\"GET\"", alphabetical order, no blanks).  Gauges are
+ * produced by collectors when the text is asked for. */
 #ifndef DFS_NET_METRICS_H
 #define DFS_NET_METRICS_H
 
@@ -31,8 +31,6 @@ struct metric_histogram {
 
 /* Any thread. */
 void metric_add(struct metric_counter *c, uint64_t n);
-/* A counter that is registered as a gauge may also go down; its value is then a signed number. */
-void metric_sub(struct metric_counter *c, uint64_t n);
 uint64_t metric_value(const struct metric_counter *c);
 void metric_observe_ns(struct metric_histogram *h, uint64_t ns);
 /* Number and sum of what was observed. */
@@ -74,7 +72,6 @@ void metrics_free(struct metrics *m);
 /* Register; name, labels (may be "") and help must outlive the set.  Before threads start, or under the owner's loop.
  * DFS_ENOMEM. */
 int metrics_counter(struct metrics *m, const char *name, const char *labels, const char *help, struct metric_counter *c);
-int metrics_gauge(struct metrics *m, const char *name, const char *labels, const char *help, struct metric_counter *c);
 int metrics_histogram(struct metrics *m, const char *name, const char *labels, const char *help,
                       struct metric_histogram *h);
 /* fn appends complete lines (with their # HELP / # TYPE) on the thread that asks. */

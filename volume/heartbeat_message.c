@@ -7,16 +7,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/beat_digest.h"
+#include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 #include "volume/handlers.h"
 #include "volume/sets/sets_life.h"
-
-static int by_id(const void *a, const void *b)
-{
-    const struct volume_info *x = a, *y = b;
-    return x->id < y->id ? -1 : x->id > y->id;
-}
 
 /* A volume whose superblock has not been read yet cannot be told: the master would file it under the wrong replication and ttl, and
  * a master of SeaweedFS never moves it again.  It is told when it is loaded; until then only its collection is. */
@@ -34,18 +29,14 @@ static int drop_unknown(struct heartbeat_report *r)
 
 static void count_partial(struct heartbeat_report *r, bool keep)
 {
-    for (uint32_t i = r->n; i-- > 0;) {
-        if (!sets_is_partial(r->s->sets, r->v[i].id))
-            continue;
-        r->partial++;
-        if (!keep)
-            r->v[i] = r->v[--r->n];
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < r->n; i++) {
+        bool partial = sets_is_partial(r->s->sets, r->v[i].id);
+        r->partial += partial;
+        if (keep || !partial)
+            r->v[kept++] = r->v[i];
     }
-}
-
-static char *text(const char *s)
-{
-    return (char *)(uintptr_t)s; /* protobuf-c does not change what it packs */
+    r->n = kept;
 }
 
 /* A volume at its limit takes what ids were given out for, but gets no new ones.  So it is told as read-only, which every master
@@ -60,7 +51,7 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct volu
     master_pb__volume_information_message__init(m);
     m->id = v->id;
     m->size = v->dat_bytes;
-    m->collection = text(v->collection);
+    m->collection = pb_text(v->collection);
     m->file_count = v->file_count;
     m->delete_count = v->delete_count;
     m->deleted_byte_count = v->deleted_bytes;
@@ -74,13 +65,11 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct volu
     m->disk_id = v->location_index;
 }
 
-static int sort_and_digest(struct heartbeat_report *r)
+static int add_digests(struct heartbeat_report *r)
 {
     r->digests = calloc(r->n + 1, sizeof *r->digests);
     if (r->digests == NULL)
         return DFS_ENOMEM;
-    if (r->n > 0)
-        qsort(r->v, r->n, sizeof *r->v, by_id);
     for (uint32_t i = 0; i < r->n; i++) {
         MasterPb__VolumeInformationMessage m;
         fill_volume(&m, &r->v[i], is_full(&r->v[i], r->limit_bytes));
@@ -102,7 +91,7 @@ int heartbeat_report_new(struct volume_server *s, bool with_partial, struct hear
     if (rc == 0)
         rc = drop_unknown(r);
     if (rc == 0)
-        rc = sort_and_digest(r);
+        rc = add_digests(r);
     if (rc != 0) {
         heartbeat_report_free(r);
         return rc;
@@ -127,7 +116,7 @@ static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct 
 {
     master_pb__volume_short_information_message__init(m);
     m->id = v->id;
-    m->collection = text(v->collection);
+    m->collection = pb_text(v->collection);
     m->replica_placement = replica_placement_to_byte(v->placement);
     m->version = v->version;
     m->ttl = ttl_to_u32(v->ttl);
@@ -138,21 +127,21 @@ static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct 
 
 static void fill_node(MasterPb__Heartbeat *m, const struct volume_server *s)
 {
-    m->ip = text(s->o.ip);
+    m->ip = pb_text(s->o.ip);
     m->port = s->o.port;
-    m->public_url = text(s->public_url);
+    m->public_url = pb_text(s->public_url);
     m->grpc_port = s->o.port_grpc;
-    m->data_center = text(s->o.data_center);
-    m->rack = text(s->o.rack);
-    m->id = text(s->o.id);
+    m->data_center = pb_text(s->o.data_center);
+    m->rack = pb_text(s->o.rack);
+    m->id = pb_text(s->o.id);
 }
 
 static MasterPb__Allegiance allegiance_message(const struct heartbeat_allegiance *a)
 {
     MasterPb__Allegiance m = MASTER_PB__ALLEGIANCE__INIT;
-    m.cluster_id = text(a->known.cluster_id);
+    m.cluster_id = pb_text(a->known.cluster_id);
     m.term = a->known.term;
-    m.leader = text(a->leader);
+    m.leader = pb_text(a->leader);
     return m;
 }
 
@@ -194,7 +183,7 @@ static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now
     m->loading = now->loading;
     m->loading_collections = now->unnamed.names;
     m->n_loading_collections = now->unnamed.n;
-    m->no_room = text(now->no_room);
+    m->no_room = pb_text(now->no_room);
 }
 
 /* Adds all that there is to say of the server itself. */
@@ -224,7 +213,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         loc.free_bytes += loc.attic_bytes; /* no volume or repair is to be refused for them */
         free_bytes.bytes += loc.free_bytes;
         if (loc.uuid != NULL) {
-            uuids[m.n_location_uuids++] = text(loc.uuid);
+            uuids[m.n_location_uuids++] = pb_text(loc.uuid);
             room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
         }
         store_cluster(s->store, i, &marks[i]);

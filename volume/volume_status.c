@@ -171,12 +171,6 @@ static int put_taken(struct jsonw *w, struct volume_server *s)
     return 0;
 }
 
-static int by_id(const void *a, const void *b)
-{
-    const struct volume_info *x = a, *y = b;
-    return x->id < y->id ? -1 : x->id > y->id;
-}
-
 static int render_status(struct volume_server *s, struct page *p)
 {
     struct volume_info *v = NULL;
@@ -184,7 +178,6 @@ static int render_status(struct volume_server *s, struct page *p)
     int rc = store_snapshot(s->store, &v, &n);
     if (rc != 0)
         return rc;
-    qsort(v, n, sizeof *v, by_id);
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);

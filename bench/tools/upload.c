@@ -62,12 +62,6 @@ static void make_texts(struct upload *u)
     rand_text(u->boundary);
 }
 
-static const char *base_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    return slash != NULL ? slash + 1 : path;
-}
-
 static struct bytes mime_of(const char *name)
 {
     struct bytes mime = http_mime_by_ext(http_name_ext(bytes_str(name)));
@@ -201,13 +195,13 @@ static int store_chunks(struct upload *u, const char *path, int fd, uint64_t siz
         char name[NAME_BYTES_MAX + 32];
         c->offset = done * u->o->max_bytes;
         c->bytes = size - c->offset < u->o->max_bytes ? size - c->offset : u->o->max_bytes;
-        snprintf(name, sizeof name, "%.255s-%zu", base_name(path), done + 1);
+        snprintf(name, sizeof name, "%.255s-%zu", basename(path), done + 1);
         status = read_piece(u, path, fd, c->offset, (size_t)c->bytes);
         if (status == 0)
             status = store(u, name, BYTES_LIT("application/octet-stream"), bytes_of(u->buffer, (size_t)c->bytes), false, &c->at);
     }
     if (status == 0)
-        status = store_manifest(u, base_name(path), size, chunks, count, out);
+        status = store_manifest(u, basename(path), size, chunks, count, out);
     /* The one that failed too: it may have arrived all the same. */
     for (size_t i = 0; status != 0 && i < count && chunks[i].at.addr != NULL; i++)
         take_back(u, &chunks[i].at);
@@ -217,7 +211,7 @@ static int store_chunks(struct upload *u, const char *path, int fd, uint64_t siz
 
 static int store_whole(struct upload *u, const char *path, int fd, uint64_t size, struct stored *out)
 {
-    const char *name = base_name(path);
+    const char *name = basename(path);
     if (size >= FILE_BYTES_MAX)
         return tool_complain(TOOL, "cannot store '%s' in one piece: it is 2 GB or more; set -maxMB", path);
     if (read_piece(u, path, fd, 0, (size_t)size) != 0)
@@ -256,7 +250,7 @@ static void put_result(struct jsonw *w, const char *path, const char *below, int
     char fid[FID_TEXT_MAX], address[ADDR_TEXT_MAX], url[ADDR_TEXT_MAX + FID_TEXT_MAX + 1];
 
     jsonw_object(w);
-    jsonw_put_str(w, "fileName", base_name(path));
+    jsonw_put_str(w, "fileName", basename(path));
     if (status == 0) {
         fid_format(&s->fid, fid);
         addr_format(s->addr, address);

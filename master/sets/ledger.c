@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/order.h"
 
 #define WHY_BYTES_MAX 300u
 #define COPIES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
@@ -34,20 +35,13 @@ static void id_list_remove(struct id_list *l, uint32_t id)
     }
 }
 
-static int by_id(const void *a, const void *b)
-{
-    const uint32_t *x = a, *y = b;
-
-    return *x < *y ? -1 : *x > *y;
-}
-
 void id_list_tidy(struct id_list *l)
 {
     uint32_t kept = 1;
 
     if (l->count == 0)
         return;
-    qsort(l->ids, l->count, sizeof *l->ids, by_id);
+    qsort(l->ids, l->count, sizeof *l->ids, order_by_u32);
     for (uint32_t i = 1; i < l->count; i++)
         if (l->ids[i] != l->ids[kept - 1])
             l->ids[kept++] = l->ids[i];
@@ -56,7 +50,7 @@ void id_list_tidy(struct id_list *l)
 
 uint32_t id_list_position(const struct id_list *l, uint32_t id)
 {
-    const uint32_t *found = bsearch(&id, l->ids, l->count, sizeof id, by_id);
+    const uint32_t *found = bsearch(&id, l->ids, l->count, sizeof id, order_by_u32);
 
     CHECK(found != NULL);
     return (uint32_t)(found - l->ids);

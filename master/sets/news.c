@@ -6,6 +6,7 @@
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
 
 /* ---- one message ---- */
@@ -21,11 +22,6 @@ struct letter {
     struct id_list places;
     bool failed;
 };
-
-static char *unconst(const char *text)
-{
-    return (char *)(uintptr_t)text; /* protobuf-c does not change what it packs */
-}
 
 /* Pointers to `count` zeroed elements, which lie behind them in the same allocation. */
 static void *new_array(struct letter *l, size_t count, size_t element_bytes)
@@ -83,8 +79,8 @@ static void describe_place(struct keeper *k, const struct agreed_place *place, D
     struct data_node *n = topology_node_at(k->topology, bytes_str(place->server));
 
     dfs_pb__place__init(out);
-    out->uuid = unconst(place->uuid);
-    out->url = unconst(place->server);
+    out->uuid = pb_text(place->uuid);
+    out->url = pb_text(place->server);
     if (n == NULL || !(n->up || n->away))
         return;
     out->public_url = n->public_url;

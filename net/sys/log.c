@@ -22,12 +22,6 @@ _Atomic enum log_level log_threshold = LOG_INFO;
 static int log_fd = STDERR_FILENO, access_fd = -1;
 static _Atomic bool access_wanted;
 
-static const char *base_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    return slash != NULL ? slash + 1 : path;
-}
-
 static size_t write_prefix(char *line, enum log_level level, const char *file, int at)
 {
     uint64_t ns = clock_wall_ns();
@@ -35,7 +29,7 @@ static size_t write_prefix(char *line, enum log_level level, const char *file, i
     struct tm tm = {0};
     localtime_r(&s, &tm);
     int n = snprintf(line, 128, "%c%02d%02d %02d:%02d:%02d.%06u %.40s:%d ", "DIWE"[level & 3], tm.tm_mon + 1, tm.tm_mday,
-                     tm.tm_hour, tm.tm_min, tm.tm_sec, (unsigned)(ns / 1000 % 1000000), base_name(file), at);
+                     tm.tm_hour, tm.tm_min, tm.tm_sec, (unsigned)(ns / 1000 % 1000000), basename(file), at);
     return n > 0 ? (size_t)n : 0;
 }
 

@@ -112,12 +112,6 @@ int store_open(const struct store_options *o, struct store **out)
 
 /* ---- stop ---- */
 
-static int close_on_writer(struct volume *v, void *arg)
-{
-    (void)arg;
-    return volume_close(v);
-}
-
 /* One that is under way keeps the volume from a clean end: it is told to give up, and its thread needs a moment for that. */
 static int end_vacuum(struct volume *v, void *arg)
 {
@@ -149,7 +143,7 @@ static void close_volumes(struct store *s)
     }
     end_vacuums(list, count);
     for (uint32_t i = 0; i < count; i++) {
-        int rc = volume_on_writer(list[i], close_on_writer, NULL);
+        int rc = volume_on_writer(list[i], volume_close_on_writer, NULL);
 
         if (rc != 0)
             log_error("volume %" PRIu32 " was not closed cleanly: %s", list[i]->id, dfs_err_text(rc));

@@ -115,7 +115,7 @@ static inline unsigned store_fill_step(uint64_t limit_bytes, uint64_t size_bytes
     return step < 12 ? 0 : step > 16 ? 16 : (unsigned)step;
 }
 
-/* All volumes; *out is malloc'd.  Any thread. */
+/* All volumes, by id; *out is malloc'd.  Any thread. */
 int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count);
 uint64_t store_max_key(struct store *s);
 

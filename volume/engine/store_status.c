@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/clock.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
@@ -28,6 +29,8 @@ int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count)
     store_volumes_free(list, all);
     if (infos == NULL)
         return DFS_ENOMEM;
+    _Static_assert(offsetof(struct volume_info, id) == 0, "sorted by it");
+    qsort(infos, n, sizeof *infos, order_by_u32);
     *out = infos;
     *count = n;
     return 0;

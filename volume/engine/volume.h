@@ -214,6 +214,8 @@ int volume_load_again(struct volume *v, bool in_memory, char why[256]);
 int volume_create(struct volume *v, const struct superblock *sb, uint64_t preallocate_bytes);
 /* Clean close: index rows, sync, checkpoint, tail of zeros cut, preallocation beyond a sealed end given back.  Writer thread. */
 int volume_close(struct volume *v);
+/* The same, for volume_on_writer(). */
+int volume_close_on_writer(struct volume *v, void *unused);
 
 /* ---- map_rebuild.c: a map that fails is a cache that is built anew ---- */
 /* needle_map_get() in a published map.  An error of the map's own starts its rebuild and is DFS_ELOADING. */

@@ -240,3 +240,9 @@ int volume_close(struct volume *v)
     disk_close(&v->idx_fd);
     return rc;
 }
+
+int volume_close_on_writer(struct volume *v, void *unused)
+{
+    (void)unused;
+    return volume_close(v);
+}

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
@@ -49,12 +50,6 @@ static bool is_ours(struct volume_server *s, uint32_t volume_id, struct set_view
     return foreign;
 }
 
-static int by_id(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return (x > y) - (x < y);
-}
-
 static void forget_all(struct foreign_watch *w)
 {
     for (uint32_t i = 0; i < w->count; i++)
@@ -69,12 +64,12 @@ static void watch_only(struct foreign_watch *w, uint32_t *ids, uint32_t count)
     if (list == NULL)
         return;
     for (uint32_t i = 0; i < count; i++) {
-        struct watched *old = w->count > 0 ? bsearch(&ids[i], w->volumes, w->count, sizeof *old, by_id) : NULL;
+        struct watched *old = w->count > 0 ? bsearch(&ids[i], w->volumes, w->count, sizeof *old, order_by_u32) : NULL;
         list[i] = old != NULL ? *old : (struct watched){.id = ids[i]};
         if (old != NULL)
             old->memory.doubts = NULL;
     }
-    qsort(list, count, sizeof *list, by_id);
+    qsort(list, count, sizeof *list, order_by_u32);
     forget_all(w);
     w->volumes = list;
     w->count = count;

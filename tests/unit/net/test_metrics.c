@@ -18,8 +18,6 @@ static void test_counter(void **state)
     metric_add(&c, 5);
     metric_add(&c, 7);
     assert_int_equal(metric_value(&c), 12);
-    metric_sub(&c, 20);
-    assert_true((int64_t)metric_value(&c) == -8);
 }
 
 static struct metric_counter shared;
@@ -92,14 +90,14 @@ static void test_render(void **state)
     char dir[] = "./v/\\x\"y";
     assert_int_equal(metrics_new(&m), 0);
     assert_int_equal(metrics_counter(m, "req_total", "code=\"200\",type=\"GET\"", "Requests.", &get), 0);
-    assert_int_equal(metrics_gauge(m, "in_flight", "", "Now.", &up), 0);
+    assert_int_equal(metrics_counter(m, "io_total", "", "Now.", &up), 0);
     assert_int_equal(metrics_counter(m, "req_total", "code=\"201\",type=\"POST\"", "Requests.", &post), 0);
-    assert_int_equal(metrics_gauge(m, "in_flight", "x=\"y\"", "Now.", &down), 0);
+    assert_int_equal(metrics_counter(m, "io_total", "x=\"y\"", "Now.", &down), 0);
     assert_int_equal(metrics_histogram(m, "secs", "type=\"GET\"", "Time.", &h), 0);
     assert_int_equal(metrics_histogram(m, "plain", "", "Time.", &plain), 0);
     assert_int_equal(metrics_collector(m, collect, dir), 0);
     metric_add(&get, 3);
-    metric_sub(&down, 2);
+    metric_add(&down, 2);
     metric_observe_ns(&h, 150000);
     metric_observe_ns(&h, UINT64_C(2000000000));
     metrics_render(m, &t);
@@ -107,7 +105,7 @@ static void test_render(void **state)
     assert_int_equal(strlen(t.data), t.len);
     assert_ptr_equal(strstr(t.data, "# HELP req_total Requests.\n# TYPE req_total counter\n"
                                     "req_total{code=\"200\",type=\"GET\"} 3\nreq_total{code=\"201\",type=\"POST\"} 0\n"
-                                    "# HELP in_flight Now.\n# TYPE in_flight gauge\nin_flight 0\nin_flight{x=\"y\"} -2\n"
+                                    "# HELP io_total Now.\n# TYPE io_total counter\nio_total 0\nio_total{x=\"y\"} 2\n"
                                     "# HELP secs Time.\n# TYPE secs histogram\nsecs_bucket{type=\"GET\",le=\"0.0001\"} 0\n"
                                     "secs_bucket{type=\"GET\",le=\"0.0002\"} 1\n"), t.data);
     assert_non_null(strstr(t.data, "\nsecs_bucket{type=\"GET\",le=\"1.6384\"} 1\nsecs_bucket{type=\"GET\",le=\"3.2768\"} 2\n"));

@@ -78,12 +78,6 @@ static int look_at_name(const char *name, void *arg)
     return 0;
 }
 
-static int close_volume(struct volume *volume, void *arg)
-{
-    (void)arg;
-    return volume_close(volume);
-}
-
 static void visit_volume(struct visit *v, struct store *s, uint32_t id)
 {
     v->volume = store_get(s, id);
@@ -95,7 +89,7 @@ static void visit_volume(struct visit *v, struct store *s, uint32_t id)
     if (v->gen == NULL)
         console_complain(&v->console, "volume %u cannot be opened: %s", id, v->info.reason);
     volume_gen_unref(v->gen);
-    int closed = volume_on_writer(v->volume, close_volume, NULL);
+    int closed = volume_on_writer(v->volume, volume_close_on_writer, NULL);
     (void)epoch_reclaim(v->volume->shared->epoch); /* one map at a time is in memory */
     volume_unref(v->volume);
     if (rc == 0 && v->mends)
@@ -103,13 +97,6 @@ static void visit_volume(struct visit *v, struct store *s, uint32_t id)
     if (rc != 0)
         console_complain(&v->console, "volume %u: %s", id, dfs_err_text(rc));
     v->console.done_bytes += v->info.dat_bytes;
-}
-
-static int by_id(const void *a, const void *b)
-{
-    const struct volume_info *x = a, *y = b;
-
-    return (x->id > y->id) - (x->id < y->id);
 }
 
 static int visit_store(const struct place *p, struct store *s)
@@ -125,8 +112,6 @@ static int visit_store(const struct place *p, struct store *s)
     free(taken);
     if (rc == 0)
         rc = store_snapshot(s, &all, &count);
-    if (rc == 0 && count > 0)
-        qsort(all, count, sizeof *all, by_id);
     for (uint32_t i = 0; rc == 0 && i < count && ferror(stdout) == 0; i++)
         if (is_chosen(p, all[i].id))
             visit_volume(p->visit, s, all[i].id);
