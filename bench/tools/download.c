@@ -233,6 +233,21 @@ static int download_list(struct download *d, const char *list)
     return status;
 }
 
+/* Makes it if need be, and those above it.  -1 with errno. */
+static int open_folder(const char *dir)
+{
+    char part[PATH_MAX];
+
+    for (size_t n = 1, all = strlen(dir); n <= all && n < sizeof part; n++) {
+        if (n < all && dir[n] != '/')
+            continue;
+        snprintf(part, sizeof part, "%.*s", (int)n, dir);
+        if (mkdir(part, 0777) != 0 && errno != EEXIST)
+            return -1;
+    }
+    return open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
 int tool_download(const struct tool_options *o, int argc, char **argv)
 {
     struct download d = {.dir = o->into != NULL && o->into[0] != '\0' ? o->into : ".", .dir_fd = -1, .overwrite = o->overwrite};
@@ -240,7 +255,7 @@ int tool_download(const struct tool_options *o, int argc, char **argv)
 
     if (argc == 0 && o->list[0] == '\0')
         return tool_usage("download", "name the ids to fetch, or a -list");
-    d.dir_fd = open(d.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    d.dir_fd = open_folder(d.dir);
     if (d.dir_fd == -1)
         return tool_complain("download", "cannot use folder '%s': %s", d.dir, strerror(errno));
     d.done = calloc((size_t)argc + 1, sizeof *d.done);

@@ -157,6 +157,12 @@ static int take_name(const char *name, void *arg)
     return 0;
 }
 
+static int find_stranger(const char *name, void *arg)
+{
+    (void)arg;
+    return strcmp(name, LOCATION_LOCK_NAME) == 0 || strcmp(name, "lost+found") == 0 ? 0 : DFS_EEXIST;
+}
+
 int shelf_open(struct shelf *s, const char *dir, bool to_write, struct console *c)
 {
     char path[PATH_MAX];
@@ -177,6 +183,8 @@ int shelf_open(struct shelf *s, const char *dir, bool to_write, struct console *
     rc = disk_list(dir, take_name, s);
     if (rc != 0)
         return console_complain(c, "cannot use '%s': %s", dir, rc == DFS_EEXIST ? "it is a data folder" : dfs_err_text(rc));
+    if (s->label.heir_id[0] == '\0' && disk_list(dir, find_stranger, NULL) == DFS_EEXIST)
+        console_say(c, "'%s' is not empty, and is no backup. A new one is begun beside the files that are there.", dir);
     if (s->count > 0)
         qsort(s->notes, s->count, sizeof *s->notes, shelf_note_compare);
     return 0;
