@@ -10,6 +10,7 @@ import random
 import select
 import shutil
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import beside  # noqa: F401
@@ -20,6 +21,8 @@ from signed import certificates, cluster_key, write_toml
 
 from cluster.nodes import side_by_side
 from copies import dat
+from copies.checker import DONE, GONE, Request, wrong_reads
+from copies.clients import Caller, bytes_of
 from copies.dat import key_of, volume_of
 from copies.mixed import WEED, WEED_FETCHES, Mixed, call, content_of, file_of, refusal
 
@@ -149,6 +152,25 @@ def a_first_undo_spares_a_later_write(c):
             return
         c.equal('the first write fails', failing.result(), 500)
         c.ok('the later one stays', s.holds(lambda: theirs.read(fid) == data, 1))
+
+
+def a_put_and_a_delete_cross(c, mix):
+    """Each copy gets them in another order.  SeaweedFS then drops the next delete, also towards a server of its own."""
+    with store(mix).up() as s:
+        first, second = s.volume_nodes
+        caller, fid = Caller(s), '1,20c0ffee01'
+        volume_on(s, s.volume_nodes)
+        caller.put(first, fid)
+        began, data, here = time.monotonic(), bytes_of(fid, 99), fid + '?type=replicate'
+        c.equal('all are taken', [second.delete(here), first.write(here, data), second.write(here, data), first.delete(here)],
+                [202, 201, 201, 202])
+        crossed = [caller.note(Request('write', fid, 'both', began, time.monotonic(), DONE, x)) for x in (99, GONE)]
+        said, left = caller.delete(first, fid).said, caller.read(second, fid).version
+        c.equal('the next delete', (said[:3], left), ('404', 99 if first.weed else GONE))
+        c.equal('the checker allows that', list(wrong_reads(caller.history)), [])
+        if first.weed:
+            caller.history.requests.remove(crossed[1])
+            c.equal('but no 404 without the overlap', len(list(wrong_reads(caller.history))), 1)
 
 
 def a_replaced_member_stays_out(c):
@@ -438,6 +460,7 @@ else:
     cases = [a_repeated_undo_spares_a_later_write, a_replaced_member_stays_out, a_latecomer_relays_and_goes, a_replaced_weed_is_unmounted,
              (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
              (move, 'dfs:dfs,weed,dfs'), a_first_undo_spares_a_later_write,
+             *((a_put_and_a_delete_cross, mix) for mix in ('dfs:weed,weed', 'dfs:dfs,weed')),
              a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:

@@ -76,6 +76,8 @@ class Caller:
 
     def delete(self, server, fid, listed=True):
         r, status, headers, _ = self.ask('write', fid, server, 'DELETE', '/' + fid)
+        if status == 404 and server.dfs == server.weed:  # it has only looked at its own copy, and told no other
+            return self.note(r._replace(kind='read', outcome=DONE, version=GONE, said='404 to a delete'))
         reason = headers.get('x-dfs-reason')
         return self.note_write(r._replace(version=GONE), reason, status == 202 or (status == 404 and reason != 'volume'), listed)
 

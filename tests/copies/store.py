@@ -30,7 +30,7 @@ class VolumeNode(Node):
 
     def __init__(self, dfs, name, options, env, host):
         super().__init__(dfs, name, 'volume', options, env, host)
-        self.volume, self.center, self.rack = f'{host}:{self.port}', 'dc1', 'r1'
+        self.volume, self.center, self.rack, self.weed = f'{host}:{self.port}', 'dc1', 'r1', None
         pathlib.Path(self.data).mkdir()
 
     def argv(self, *options):
@@ -41,7 +41,7 @@ class VolumeNode(Node):
     def become_weed(self, weed):
         """From its next start on."""
         self.dfs, self.options = weed, ['-max=50', '-minFreeSpace=0', '-preStopSeconds=0']
-        self.reports_to_leader_only = True
+        self.weed, self.reports_to_leader_only = weed, True
         return self
 
     def wipe(self):
