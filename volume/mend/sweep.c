@@ -161,6 +161,17 @@ static bool only_missed_deletes(const struct sweep *s)
     return s->rules->filling;
 }
 
+/* A tombstone in a backup may be older than an acknowledged file here, and only the record's time tells. */
+static bool may_have_outdated_deletes(const struct sweep *s)
+{
+    uint64_t before_ns = min_u64(s->pair->theirs.opened_ns, s->pair->mine.newest_ns);
+
+    for (uint32_t i = 0; i < s->count && !s->rules->timeless; i++)
+        if (s->theirs[i].kind == ROW_TOMBSTONE && s->theirs[i].time_ns < before_ns)
+            return true;
+    return false;
+}
+
 static int their_page(struct sweep *s)
 {
     struct pair *p = s->pair;
@@ -171,7 +182,10 @@ static int their_page(struct sweep *s)
     struct row_page page = {.volume_id = p->id, .count = s->count, .rows = s->mine};
     for (uint32_t i = 0; i < s->count; i++)
         s->mine[i] = (struct copy_row){.key = s->theirs[i].key};
-    rc = after_reading(p, &page, only_missed_deletes(s) ? 0 : store_rows_find(p->store, s->walk.keys_only, &page));
+    bool needs_times = may_have_outdated_deletes(s);
+    if (needs_times || !only_missed_deletes(s))
+        rc = store_rows_find(p->store, s->walk.keys_only && !needs_times, &page);
+    rc = after_reading(p, &page, rc);
     if (rc == 0)
         rc = count_twins(s);
     if (rc == 0)
