@@ -192,6 +192,7 @@ def a_latecomer_relays_and_goes(c):
     with store('dfs:dfs,weed,dfs').up() as s:
         ours, theirs, late = s.volume_nodes
         files = volume_on(s, [ours, theirs])
+        s.wait('a set', lambda: len(s.full(1)) == 2)
         since = call(late, 'VolumeCopy', {1: 1, 5: ours.full})[-1][1][0]
         s.wait('three members', lambda: len(s.full(1)) == 3)
         files |= {fid: write(s, ours, fid, b'\0missed') for fid in ('1,01c0ffee01', '1,20c0ffee01')}
@@ -208,6 +209,7 @@ def a_replaced_weed_is_unmounted(c):
     with Mixed(o.dfs, 'dfs', ['dfs', 'weed', 'dfs'], master_options=['-repairDelay=1s']).up() as s:
         ours, theirs, new = s.volume_nodes
         fid = next(iter(volume_on(s, [ours, theirs])))
+        s.wait('a set', lambda: len(s.full(1)) == 2)
         theirs.kill()
         s.wait('a new member', lambda: set(s.full(1)) == {ours, new})
         data = write(s, new, fid, b'\0missed')
