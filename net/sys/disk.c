@@ -210,16 +210,29 @@ int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos)
     return 0;
 }
 
-/* Since Linux 6.6 tmpfs accepts O_DIRECT, and copies into its pages all the same. */
-int disk_direct_block(int fd, uint32_t *bytes)
+/* Some accept O_DIRECT and use the cache all the same: tmpfs, btrfs for the sake of its checksums, ext4 with data=journal. */
+static bool only_pretends_direct(int fd)
 {
     struct statfs fs;
+
+#ifdef STATX_DIOALIGN
+    struct statx stx;
+
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &stx) == 0 && (stx.stx_mask & STATX_DIOALIGN) != 0 &&
+        stx.stx_dio_offset_align == 0)
+        return true;
+#endif
+    return fstatfs(fd, &fs) == 0 && (fs.f_type == TMPFS_MAGIC || (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC);
+}
+
+int disk_direct_block(int fd, uint32_t *bytes)
+{
     struct stat st;
 
-    if (ops()->fstat(fd, &st) == -1 || fstatfs(fd, &fs) == -1)
+    if (ops()->fstat(fd, &st) == -1)
         return failed();
     uint64_t block = max_u64((uint64_t)st.st_blksize, (uint64_t)sysconf(_SC_PAGESIZE));
-    if (fs.f_type == TMPFS_MAGIC || DISK_DIRECT_BLOCK_MAX % block != 0)
+    if (only_pretends_direct(fd) || DISK_DIRECT_BLOCK_MAX % block != 0)
         return DFS_EUNSUPPORTED;
     *bytes = (uint32_t)block;
     return 0;

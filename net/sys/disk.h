@@ -74,7 +74,7 @@ int disk_write_zeros(int fd, uint64_t pos, uint64_t n);
 int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos);
 
 /* What place and length of a direct write to that file are multiples of, so that it shares neither a block nor a page with other
- * writes.  DFS_EUNSUPPORTED: the file lies in memory, or its blocks are odd or too large. */
+ * writes.  DFS_EUNSUPPORTED: the file system would use the cache anyway, or its blocks are odd or too large. */
 #define DISK_DIRECT_BLOCK_MAX (128u << 10)
 int disk_direct_block(int fd, uint32_t *bytes);
 

@@ -130,6 +130,7 @@ DOORS = {
     'net/sys/disk_posix.c': (FILE_CALLS, 'the table of file calls itself'),
     'net/sys/clock.c': (CLOCK_CALLS, 'the clock'),
     'net/sys/thread.c': (['clock_gettime'], "the kernel's own time, for the end of a wait"),
+    'net/sys/memory.c': (['fopen'], '/proc and /sys'),
     'net/sys/rand.c': (RANDOM_CALLS, 'the source of randomness'),
     'net/sys/sock.c': ([*SOCKET_CALLS, 'close', 'pread'], 'sockets, and files that sendfile() cannot take'),
     'net/sys/log.c': (['open', 'write', 'writev', 'close'], 'log lines'),

@@ -109,6 +109,9 @@ static void a_large_write_in_a_window_and_past_it(void **state)
     put(f, 1, 1000);
     put(f, 2, LARGE_BYTES - 1000); /* longer than what is left of it */
     put(f, 3, 1000);
+    assert_int_equal(ahead(f), 0); /* another large one may come */
+    for (uint64_t key = 4; key < 20; key++)
+        put(f, key, 1000);
     assert_true(ahead(f) > 0);
     check(f, 1, 1000);
     check(f, 2, LARGE_BYTES - 1000);

@@ -122,7 +122,7 @@ static int write_cached(struct append_batch *b, uint64_t end)
 
     while (rc == 0 && b->written_pos < turn_end)
         rc = write_call(b, end);
-    if (rc == 0 && b->paced && !b->sync && b->at_off > 0)
+    if (rc == 0 && b->paced && !b->sync && b->at_off > 0 && b->records[b->at].record_bytes <= APPEND_WHOLE_MAX)
         turn_end = min_u64(end, b->written_pos + b->records[b->at].record_bytes - b->at_off);
     while (rc == 0 && b->written_pos < turn_end)
         rc = write_call(b, turn_end);
@@ -154,7 +154,10 @@ static bool goes_direct(const struct append_batch *b)
 
     if (!is_mostly_large(b) || s->options.write_cache == WRITE_CACHE_ON)
         return false;
-    return s->options.write_cache == WRITE_CACHE_OFF || !write_cache_takes(&s->write_cache, b->large_bytes, clock_mono_ms());
+    if (s->options.write_cache == WRITE_CACHE_OFF)
+        return true;
+    /* What is answered from memory is not made to wait for the disk. */
+    return b->sync && !write_cache_takes(&s->write_cache, b->large_bytes, clock_mono_ms());
 }
 
 void append_batch_end_run(struct append_batch *b)
@@ -195,7 +198,7 @@ static int write_direct(struct append_batch *b, bool *waits)
         *waits = direct_under_way(run);
         return *waits ? 0 : settle_run(b);
     }
-    if (direct_may_send(b->direct))
+    if (direct_may_send(b->direct, run))
         rc = direct_send(b->direct, run, copy_next, b);
     else
         *waits = true;

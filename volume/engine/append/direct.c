@@ -21,7 +21,7 @@ struct direct_piece {
     struct direct_run *run;
     struct direct_piece *next; /* in its run, or among the free ones */
     uint64_t pos;
-    size_t bytes;
+    size_t bytes; /* 0: it makes the file as long as the run */
     int rc;
     bool landed;
     struct work work;
@@ -35,7 +35,7 @@ struct direct {
     char *memory; /* of all pieces */
     uint32_t depth;
     uint32_t block_bytes; /* 0: not asked yet */
-    bool refused;         /* by the file system: not tried again */
+    bool refused;         /* not tried again */
     uint64_t bytes_under_way;
     struct direct_piece *free, pieces[PIECES_MAX];
 };
@@ -125,7 +125,12 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
 {
     int rc = 0;
 
-    if (d->depth == 0 || d->refused || atomic_load(&g->volume->appends.direct_pauses) > 0)
+    if (d->depth == 0 && !d->refused) {
+        log_warning("-poolMB leaves no memory for direct writes to '%s': give it %u for each folder", d->loc->dir_as_given,
+                    PIECES_MAX * PIECES_PART);
+        d->refused = true;
+    }
+    if (d->refused || atomic_load(&g->volume->appends.direct_pauses) > 0)
         return false;
     *run = (struct direct_run){.fd = -1};
     if (d->block_bytes == 0)
@@ -140,6 +145,7 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
     run->start_pos = run->landed_pos = run->sent_pos = (from + d->block_bytes - 1) / d->block_bytes * d->block_bytes;
     run->end_pos = to - to % d->block_bytes;
     CHECK(run->start_pos < run->end_pos);
+    run->grows_first = run->end_pos - run->start_pos > PIECE_BYTES;
     return true;
 }
 
@@ -179,31 +185,42 @@ static void on_piece_back(struct writer_cmd *cmd)
     d->on_landed(run);
 }
 
+/* ext4 and XFS do writes that make a file longer one at a time; that is all that is lost if it cannot be made longer here.  XFS
+ * would wait for the dirty end of the file with the lock held that sendfile() needs on the loops, so that is waited for first. */
+static int grow_file(const struct direct_run *run)
+{
+    int rc = disk_writeback_wait(run->fd, run->start_pos - 1, 1);
+
+    if (rc == 0)
+        (void)disk_extend(run->fd, run->start_pos, run->end_pos - run->start_pos);
+    return rc;
+}
+
 /* Pool thread. */
 static void write_piece(struct work *work)
 {
     struct direct_piece *p = CONTAINER_OF(work, struct direct_piece, work);
-    const struct direct_run *run = p->run;
+    struct writeback *wb = p->direct->loc->writeback;
+    uint64_t began_ns = writeback_direct_begins(wb);
 
-    /* ext4 and XFS do writes that make a file longer one at a time.  That is all that is lost if this fails, or comes late. */
-    if (p->pos == run->start_pos && p->pos + p->bytes < run->end_pos)
-        (void)disk_extend(run->fd, p->pos, run->end_pos - p->pos);
-    p->rc = disk_write(run->fd, memory_of(p), p->bytes, p->pos);
+    p->rc = p->bytes == 0 ? grow_file(p->run) : disk_write(p->run->fd, memory_of(p), p->bytes, p->pos);
+    writeback_direct_ends(wb, began_ns);
     writer_post(p->direct->loc->inbox, &p->cmd);
 }
 
-bool direct_may_send(const struct direct *d)
+bool direct_may_send(const struct direct *d, const struct direct_run *run)
 {
-    return d->free != NULL;
+    return d->free != NULL && (run->first == NULL || run->first->bytes > 0);
 }
 
 int direct_send(struct direct *d, struct direct_run *run, int (*fill)(void *arg, char *to, size_t n), void *arg)
 {
     struct direct_piece *p = d->free;
-    size_t bytes = (size_t)min_u64(run->end_pos - run->sent_pos, PIECE_BYTES);
+    size_t bytes = run->grows_first ? 0 : (size_t)min_u64(run->end_pos - run->sent_pos, PIECE_BYTES);
     int rc;
 
-    CHECK(p != NULL && bytes > 0);
+    CHECK(direct_may_send(d, run) && run->sent_pos < run->end_pos);
+    run->grows_first = false;
     rc = fill(arg, memory_of(p), bytes);
     if (rc != 0)
         return rc;

@@ -29,6 +29,7 @@ struct direct_run {
     uint64_t start_pos, end_pos;
     uint64_t landed_pos, sent_pos;     /* all before the first has come back; all before the second is under way */
     int rc;                            /* of the first piece that failed */
+    bool grows_first;                  /* the file is still to be made longer */
     struct direct_piece *first, *last; /* under way */
 };
 
@@ -45,7 +46,7 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
 /* No piece of it is under way; it need not be complete. */
 void direct_end(struct direct *d, struct direct_run *run);
 /* False: not before a piece of any run has landed. */
-bool direct_may_send(const struct direct *d);
+bool direct_may_send(const struct direct *d, const struct direct_run *run);
 /* Sends the run's next piece, whose bytes `fill` puts together; fails only when that does. */
 int direct_send(struct direct *d, struct direct_run *run, int (*fill)(void *arg, char *to, size_t n), void *arg);
 /* Of all runs. */

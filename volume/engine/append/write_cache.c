@@ -10,6 +10,8 @@
 #define UNUSED_PART 4u
 /* A MB takes 0.2 to 0.4 ms into pages at hand, and 1.4 ms or more into those that a virtual machine's host has to make. */
 #define CHEAP_NS_PER_KB 700u
+/* Only writing tells what pages cost: it is tried again when so much has gone past the cache. */
+#define PROBE_BYTES ((uint64_t)1 << 30)
 
 void write_cache_init(struct write_cache *c, const char *root)
 {
@@ -37,6 +39,11 @@ static void look_at_memory_locked(struct write_cache *c, uint64_t now_ms)
     atomic_store(&c->reach_bytes, max_u64(c->memory.available_bytes / 2, WRITE_CACHE_BURST_BYTES));
 }
 
+static bool memory_is_unused_locked(const struct write_cache *c)
+{
+    return c->memory.free_bytes > c->memory.available_bytes / UNUSED_PART;
+}
+
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
 {
     pthread_mutex_lock(&c->lock);
@@ -46,7 +53,9 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
         c->credit_at_ms = now_ms;
     }
     earn_locked(c, READ_EARNS * atomic_exchange(&c->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
-    bool takes = c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
+    bool takes = c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES) ||
+                 (c->passed_bytes >= PROBE_BYTES && memory_is_unused_locked(c));
+    c->passed_bytes = takes ? 0 : c->passed_bytes + bytes;
     c->credit_bytes -= min_u64(c->credit_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
@@ -57,7 +66,7 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
 void write_cache_took(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns)
 {
     pthread_mutex_lock(&c->lock);
-    if (cpu_ns <= (bytes >> 10) * CHEAP_NS_PER_KB && c->memory.free_bytes > c->memory.available_bytes / UNUSED_PART)
+    if (cpu_ns <= (bytes >> 10) * CHEAP_NS_PER_KB && memory_is_unused_locked(c))
         earn_locked(c, 2 * bytes, WRITE_CACHE_BURST_BYTES);
     pthread_mutex_unlock(&c->lock);
 }

@@ -29,6 +29,7 @@ struct write_cache {
     struct memory_room memory;
     uint64_t memory_until_ms;
     uint64_t credit_bytes, credit_at_ms;
+    uint64_t passed_bytes; /* since the cache last took some */
     _Atomic uint64_t written_bytes, asked_bytes;
     _Atomic uint64_t reach_bytes;                  /* of later writes that a record would outlast in memory */
     _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, and the MB written before it; 0 = none */

@@ -442,6 +442,25 @@ void writeback_synced(struct writeback_file *f, uint64_t pos)
     pthread_mutex_unlock(&wb->lock);
 }
 
+uint64_t writeback_direct_begins(struct writeback *wb)
+{
+    pthread_mutex_lock(&wb->lock);
+    uint64_t now_ns = clock_mono_ns();
+    if (wb->flushing++ == 0)
+        wb->moved_ns = now_ns;
+    pthread_mutex_unlock(&wb->lock);
+    return now_ns;
+}
+
+void writeback_direct_ends(struct writeback *wb, uint64_t began_ns)
+{
+    pthread_mutex_lock(&wb->lock);
+    wb->flushing--;
+    wb->moved_ns = clock_mono_ns();
+    metric_observe_ns(&wb->flush_seconds, wb->moved_ns - began_ns);
+    pthread_mutex_unlock(&wb->lock);
+}
+
 /* ---- the flusher ---- */
 
 struct task {

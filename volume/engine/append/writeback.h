@@ -75,6 +75,10 @@ int writeback_datasync(struct writeback *wb, struct writeback_file *f, int fd);
 /* All bytes of f up to pos are on the disk (the writer did its own fdatasync). */
 void writeback_synced(struct writeback_file *f, uint64_t pos);
 
+/* Around a write past the cache, which tells as much as a flush about a disk that is slow or stands still.  Any thread. */
+uint64_t writeback_direct_begins(struct writeback *wb);
+void writeback_direct_ends(struct writeback *wb, uint64_t began_ns);
+
 /* Whether the writer may write n more bytes now, so that no more than the window is ever dirty.  False: on_cleaner is called once
  * when less is dirty; then ask again.  What is more than the whole window may be written when nothing is dirty.  all: up to the
  * whole window, else three quarters of it: small writes go on beside a file of gigabytes.  Writer thread. */
@@ -122,7 +126,7 @@ struct writeback_stats {
     uint64_t waiting;  /* uploads held back now */
     uint64_t flush_errors;
     uint64_t stalled_ns; /* for so long flushes are under way, and none has ended */
-    const struct metric_histogram *flush_seconds; /* of the flusher and of writeback_datasync(); lives as long as wb */
+    const struct metric_histogram *flush_seconds; /* of the flusher, syncs and direct writes; lives as long as wb */
 };
 void writeback_stats(const struct writeback *wb, struct writeback_stats *out);
 

@@ -18,7 +18,7 @@
 uint64_t load_keep_left(const struct load *l)
 {
     uint64_t bound = l->v->shared->options.cut_keep_bytes;
-    uint64_t kept = atomic_load(&l->v->cut_bytes);
+    uint64_t kept = l->keeps_anew ? 0 : atomic_load(&l->v->cut_bytes);
 
     if (bound > VOLUME_CUT_KEEP_MAX)
         bound = VOLUME_CUT_KEEP_MAX;

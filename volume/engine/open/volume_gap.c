@@ -13,7 +13,7 @@
  *                                          records that may not be believed: left as it is, and the volume takes no writes
  *
  * In the tail behind all rows and behind the last checkpoint, damage is what a power cut leaves of writes that nobody was told of:
- * a batch is acknowledged when it is synced as a whole, and the next begins after that.  There everything that does not verify is
+ * a batch is acknowledged when it and all in front of it are synced as a whole.  There everything that does not verify is
  * dead, and so is a record that may not be believed; the volume goes on.  Elsewhere damage is no power cut's: what stands behind
  * it was acknowledged, and to overlook it would bring back what was deleted. */
 #include <inttypes.h>
@@ -431,6 +431,7 @@ static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item 
     if (nature == NATURE_TORN)
         return on_torn(g, pos);
     rc = find_chain(g, resync_from, &found, &listed);
+    g->load->keeps_anew = is_recent(g, pos) && listed != 0;
     if (rc == 0) {
         *next = found;
         g->find = GAP_RESYNC;
@@ -442,7 +443,9 @@ static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item 
         return settle_middle(g, pos, g->to, item, nature, listed);
     if (listed != 0 && !is_recent(g, pos))
         return leave_damage(g, pos, g->to, listed);
-    return nature == NATURE_ZEROS && resync_from == g->to ? cut_zeros(g, pos) : cut_tail(g, pos, false);
+    /* Direct writes make the file longer first, so a record that they did not finish need not pass its end. */
+    bool half_written = is_recent(g, pos) && listed == 0;
+    return nature == NATURE_ZEROS && resync_from == g->to ? cut_zeros(g, pos) : cut_tail(g, pos, half_written);
 }
 
 int load_scan_gap(struct load *l, uint64_t from, uint64_t to, const struct gap_sink *sink)

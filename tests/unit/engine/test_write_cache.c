@@ -1,0 +1,146 @@
+/* What -writeCache auto decides, on machines that are made of files; and that the engine tells it what happens. */
+#include "tests/unit/engine/unit.h"
+#include "volume/engine/append/write_cache.h"
+#include "volume/engine/store_internal.h"
+
+#define MB ((uint64_t)1 << 20)
+#define BURST (WRITE_CACHE_BURST_BYTES / MB)
+#define CHEAP_NS 300000u
+#define DEAR_NS 2000000u
+#define ROOMY "MemTotal: 33554432 kB\nMemFree: 8388608 kB\nMemAvailable: 16777216 kB\n"
+
+static void set_file(const struct fixture *f, const char *name, const char *text)
+{
+    char *path = tmpdir_path(f->dir, name);
+
+    for (char *slash = path + strlen(f->dir); (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
+        *slash = '\0';
+        assert_int_equal(disk_mkdir(path), 0);
+    }
+    assert_int_equal(disk_replace_file(path, text, strlen(text)), 0);
+    free(path);
+}
+
+static int setup(void **state)
+{
+    *state = fixture_new("write-cache", MB);
+    set_file(*state, "proc/meminfo", ROOMY);
+    fixture_open(*state, 1);
+    return 0;
+}
+
+/* Files of a MB. */
+struct load {
+    uint64_t pause_ms, dear_until;  /* pages are cheap from that file on */
+    uint64_t read_each, read_after; /* every n-th is read ten times, so many writes later; 0: none is */
+    uint64_t readers_until;         /* 0: they stay */
+};
+
+/* How many of the last 1,000 of 4,000 go through the cache. */
+static uint64_t cached(const struct fixture *f, struct load l)
+{
+    struct write_cache *c = calloc(1, sizeof *c);
+    uint64_t count = 0;
+
+    write_cache_init(c, f->dir);
+    for (uint64_t key = 1; key <= 4000; key++) {
+        bool takes = write_cache_takes(c, MB, key * l.pause_ms);
+        bool reads = l.read_each != 0 && key % l.read_each == 0 && (l.readers_until == 0 || key < l.readers_until);
+
+        assert_true(takes || key > BURST);
+        if (takes)
+            write_cache_took(c, MB, key < l.dear_until ? DEAR_NS : CHEAP_NS);
+        write_cache_watch(c, VOLUME, key);
+        for (int i = 0; reads && i < 10; i++)
+            write_cache_asked(c, VOLUME, key - l.read_after, MB);
+        count += takes && key > 3000;
+    }
+    write_cache_release(c);
+    free(c);
+    return count;
+}
+
+static void only_a_heavy_load_on_dear_or_scarce_pages_goes_past(void **state)
+{
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .dear_until = UINT64_MAX}), 1000);
+    assert_in_range(cached(*state, (struct load){.pause_ms = 2, .dear_until = UINT64_MAX}), 0, 1);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .dear_until = 1000}), 1000);
+    set_file(*state, "proc/meminfo", "MemFree: 200000 kB\nMemAvailable: 16777216 kB\n");
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2}), 0);
+}
+
+static void readers_bring_the_cache_back(void **state)
+{
+    struct load l = {.pause_ms = 2, .dear_until = UINT64_MAX, .read_each = 3, .read_after = 1000};
+
+    assert_int_equal(cached(*state, l), 1000);
+    l.readers_until = 1900;
+    assert_in_range(cached(*state, l), 0, 1);
+    l.readers_until = 0;
+    l.read_each = 100;
+    assert_in_range(cached(*state, l), 0, 50);
+    l.read_each = 1;
+    set_file(*state, "proc/meminfo", "MemFree: 1000000 kB\nMemAvailable: 1000000 kB\n"); /* they come too late for that */
+    assert_in_range(cached(*state, l), 0, 1);
+}
+
+static void expect_room(const struct fixture *f, uint64_t free_bytes, uint64_t available_bytes)
+{
+    assert_int_equal(memory_room(f->dir).free_bytes, free_bytes);
+    assert_int_equal(memory_room(f->dir).available_bytes, available_bytes);
+}
+
+static void control_groups_limit_memory(void **state)
+{
+    const struct fixture *f = *state;
+
+    set_file(f, "proc/self/cgroup", "4:memory:/not/here\n0::/a.slice/dfs.service\n");
+    set_file(f, "sys/fs/cgroup/a.slice/dfs.service/memory.max", "max\n");
+    expect_room(f, 8192 * MB, 16384 * MB);
+    set_file(f, "sys/fs/cgroup/a.slice/memory.high", "5000\n");
+    set_file(f, "sys/fs/cgroup/a.slice/memory.current", "1000\n");
+    expect_room(f, 4000, 5000);
+    set_file(f, "sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n");
+    set_file(f, "sys/fs/cgroup/memory/memory.usage_in_bytes", "3100\n");
+    expect_room(f, 0, 3000);
+    set_file(f, "proc/meminfo", "");
+    expect_room(f, 0, 0);
+}
+
+static bool put_goes_direct(struct fixture *f, uint64_t key)
+{
+    const struct disk_location *loc = f->e.store->locations[0];
+    uint64_t before = atomic_load(&loc->direct_bytes);
+
+    assert_int_equal(engine_put(&f->e, fid_of(key), f->data, MB), 0);
+    return atomic_load(&loc->direct_bytes) > before;
+}
+
+static void the_engine_follows_its_readers(void **state)
+{
+    struct fixture *f = *state;
+    struct write_cache *c;
+
+    c = &f->e.store->shared.write_cache;
+    assert_false(put_goes_direct(f, 1));
+    if (disk_direct_block(volume_gen_peek(store_find(f->e.store, VOLUME))->fd, &(uint32_t){0}) != 0)
+        skip(); /* temporary files are in memory here */
+    /* All credit is spent in a far future, so that the time which this test takes earns none. */
+    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, (uint64_t)1 << 44));
+    assert_true(put_goes_direct(f, 2));
+    assert_true(put_goes_direct(f, 3));
+    assert_int_equal(engine_check(&f->e, fid_of(2), f->data, MB), 0);
+    assert_false(put_goes_direct(f, 4));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(only_a_heavy_load_on_dear_or_scarce_pages_goes_past, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(readers_bring_the_cache_back, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(control_groups_limit_memory, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(the_engine_follows_its_readers, setup, fixture_free),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
