@@ -424,7 +424,7 @@ const struct option option_table[] = {
     {"dir", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(dir), 0, 0, 0, NULL, "", "folder", "upload all files below it", NULL},
     {"include", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(include), 0, 0, 0, NULL, "", "pattern",
      "with -dir: only files whose name matches", NULL},
-    {"dir", NULL, IN_DOWNLOAD, OPTION_TEXT, TOOL(into), 0, 0, 0, NULL, ".", "folder", "where the files go; it is made if need be", NULL},
+    {"dir", NULL, IN_DOWNLOAD, OPTION_TEXT, TOOL(into), 0, 0, 0, NULL, ".", "folder", "where the files go; made if need be", NULL},
     {"list", NULL, IN_DOWNLOAD, OPTION_TEXT, TOOL(list), 0, 0, 0, NULL, "", "file",
      "fetch the files that upload has printed there, under their paths", NULL},
     {"overwrite", NULL, IN_DOWNLOAD, OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,

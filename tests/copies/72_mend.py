@@ -253,11 +253,12 @@ def a_backup_is_believed(c, how):
             s.wait('a new copy', lambda: s.command('repair', '-now') and third in s.full(s.id))
             s.write()
             s.agreed()
-            s.wait('a vacuum', lambda: [vacuum(s[0].master)] and all(r.deletes for r in dat.records(b.dats()[s.id]) if r.key == key_of(deleted)))
+            s.wait('a vacuum',
+                   lambda: [vacuum(s[0].master)] and all(r.deletes for r in dat.records(b.dats()[s.id]) if r.key == key_of(deleted)))
             s[0].restart()
         a.start()
         s.wait('its return', lambda: 'is filled from' in a.process.log_text() or s.id not in a.dats())
-        s.wait('two copies', lambda: sum(s.id in v.dats() for v in s.servers()) == 2)
+        s.wait('two copies', lambda: s.command('repair', '-now') and sum(s.id in v.dats() for v in s.servers()) == 2)
         s.members = s.calm().full(s.id)
         s.verify('nothing is lost, nothing is back')
 

@@ -10,10 +10,10 @@
 #include <sys/types.h>
 
 #include "net/sys/work.h"
-#include "volume/engine/attic/brakes.h"
 #include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/append/writer_inbox.h"
+#include "volume/engine/attic/brakes.h"
 #include "volume/engine/cluster_mark.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/volume.h"
