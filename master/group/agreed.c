@@ -303,7 +303,7 @@ int agreed_apply(struct agreed *a, const struct entry *e)
             a->level = e->level;
         break;
     case ENTRY_SETS:
-        return a->level >= LEVEL_SETS ? agreed_sets_change(&a->sets, e->changes, a->place_count) : 0;
+        return a->level >= LEVEL_SETS && !a->skips_sets ? agreed_sets_change(&a->sets, e->changes, a->place_count) : 0;
     case ENTRY_DROP:
         agreed_sets_drop(&a->sets, e->collection);
         break;
@@ -325,19 +325,30 @@ static void encode_without_sets(const struct agreed *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_LOCK, .lock = a->locks[i]}, out);
 }
 
-void agreed_encode(const struct agreed *a, struct codec *out)
+bool agreed_encode_part(const struct agreed *a, uint32_t *cursor, struct codec *out)
 {
     struct codec changes = {0};
     struct agreed_set set;
+    bool more;
 
-    encode_without_sets(a, out);
-    for (bool more = agreed_sets_next(&a->sets, 0, &set); more && out->rc == 0; changes.n = 0) {
-        for (; more && changes.n < SET_CHANGES_BYTES_MAX; more = agreed_sets_next(&a->sets, set.volume_id, &set))
-            set_change_code(&changes, &(uint32_t){0}, &set);
-        out->rc = changes.rc;
-        entry_encode(&(struct entry){.op = ENTRY_SETS, .changes = codec_written(&changes)}, out);
+    if (*cursor == 0)
+        encode_without_sets(a, out);
+    while ((more = agreed_sets_next(&a->sets, *cursor, &set)) && changes.n < SET_CHANGES_BYTES_MAX) {
+        set_change_code(&changes, &(uint32_t){0}, &set);
+        *cursor = set.volume_id;
     }
+    if (changes.rc != 0)
+        out->rc = changes.rc;
+    else if (changes.n != 0)
+        entry_encode(&(struct entry){.op = ENTRY_SETS, .changes = codec_written(&changes)}, out);
     codec_release(&changes);
+    return more && out->rc == 0;
+}
+
+void agreed_encode(const struct agreed *a, struct codec *out)
+{
+    for (uint32_t cursor = 0; agreed_encode_part(a, &cursor, out);)
+        continue;
 }
 
 int agreed_apply_bytes(struct agreed *a, struct bytes in)

@@ -1,8 +1,8 @@
 /* What the masters agree on, and the entries of their log that change it.
  *
  * Applying an entry is a pure function of the state and the entry, so all masters that have applied the same entries hold the same
- * bytes.  The log's thread has one copy, for snapshots; the master's loop has another (group_agreed()).  A copy belongs to one
- * thread.
+ * bytes.  The master's loop has one copy (group_agreed()).  The log's thread has one as of the last snapshot, and a current one
+ * without sets.  A copy belongs to one thread.
  *
  *   OFFSET  SIZE  AN ENTRY (big endian)
  *   0       2     op
@@ -83,6 +83,7 @@ struct agreed {
     struct agreed_plan *plans;   /* those that are neither made nor given up, by rising volume id */
     struct agreed_lock *locks;
     struct agreed_sets sets;
+    bool skips_sets; /* its owner has no use for them: they stay empty */
     uint32_t place_count, plan_count, lock_count;
     uint32_t place_cap, plan_cap, lock_cap;
 };
@@ -133,6 +134,8 @@ const struct agreed_lock *agreed_lock(const struct agreed *a, const char *name);
 
 /* Appends a snapshot: entries that make this state of an empty one; out->rc tells of failure. */
 void agreed_encode(const struct agreed *a, struct codec *out);
+/* The same in parts, about 8 KB each but for the first.  *cursor begins at 0; false: that was the last, or out->rc is set. */
+bool agreed_encode_part(const struct agreed *a, uint32_t *cursor, struct codec *out);
 /* A checksum for comparing masters; 0 without memory.  Takes time by the size of the state without its sets. */
 uint32_t agreed_digest(const struct agreed *a);
 void agreed_release(struct agreed *a);

@@ -109,7 +109,7 @@ static void send_held(struct consensus *c)
 
 static void send_message(struct consensus *c, const struct raft_message *m)
 {
-    struct codec out = {0};
+    struct codec out = {0}, state = {0};
     struct raft_wire w;
 
     w.message = *m;
@@ -119,13 +119,17 @@ static void send_message(struct consensus *c, const struct raft_message *m)
             w.entries[i] = *journal_get(c->journal, m->append_entries.prev_log_index + 1 + i);
     } else if (m->type == RAFT_INSTALL_SNAPSHOT) {
         CHECK(m->install_snapshot.last_index == c->journal->snapshot.index);
+        agreed_encode(&c->journal->base->state, &state);
+        out.rc = state.rc;
         w.snapshot = c->journal->snapshot;
+        w.snapshot.state = codec_written(&state);
     } else if (m->type == RAFT_REQUEST_VOTE_RESULT && m->request_vote_result.term < c->journal->term) {
         /* The library refuses a pre-vote for its old term and keeps ours to itself.  If the candidate has the better log, neither
          * of us could ever be elected. */
         w.message.request_vote_result.term = c->journal->term;
     }
     raft_wire_code(&out, &w);
+    codec_release(&state);
     if (out.rc == 0)
         send_or_hold(c, m->server_id, codec_written(&out));
     codec_release(&out);
@@ -142,13 +146,20 @@ static void apply(struct consensus *c, struct bytes entries, bool anew)
 {
     if (anew)
         agreed_release(&c->state);
+    c->state.skips_sets = true;
     if (ok(c, agreed_apply_bytes(&c->state, entries)))
         c->options.applied(c->options.arg, entries, anew);
 }
 
 static void apply_snapshot(struct consensus *c)
 {
-    apply(c, c->journal->snapshot.state, true);
+    struct codec state = {0};
+
+    if (c->journal->base != NULL)
+        agreed_encode(&c->journal->base->state, &state);
+    if (ok(c, state.rc))
+        apply(c, codec_written(&state), true);
+    codec_release(&state);
     c->applied = c->journal->snapshot.index;
     find_roster(c);
 }
@@ -242,16 +253,10 @@ static void begin_to_lead(struct consensus *c)
 static void take_snapshot(struct consensus *c)
 {
     struct raft_event event = {.type = RAFT_SNAPSHOT, .snapshot.trailing = c->options.snapshot_entries / 2};
-    struct snapshot s = {.index = c->applied, .term = journal_get(c->journal, c->applied)->term};
-    struct codec state = {0};
 
-    s.roster_index = journal_roster(c->journal, s.index, &s.roster);
-    agreed_encode(&c->state, &state);
-    s.state = codec_written(&state);
-    if (state.rc == 0 && journal_compact(c->journal, &s, event.snapshot.trailing) == 0 &&
-        ok(c, to_metadata(&s, &event.snapshot.metadata)))
+    if (journal_may_compact(c->journal) && ok(c, journal_compact(c->journal, c->applied, event.snapshot.trailing)) &&
+        ok(c, to_metadata(&c->journal->snapshot, &event.snapshot.metadata)))
         step(c, &event, NULL, NULL);
-    codec_release(&state);
 }
 
 /* Short when the leader is known to be gone.  Longer with each election that fails: votes wait for disks, which may be slow. */

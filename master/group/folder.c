@@ -175,14 +175,33 @@ static int set_log_aside(struct folder *f)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static int replace_log(struct folder *f, struct bytes log)
+static int write_piece(void *arg, uint64_t at, struct bytes piece)
 {
-    char path[PATH_MAX];
-    int rc = disk_replace_file(path_of(f, "raft/log", path), log.p, log.n);
+    struct folder *f = arg;
+
+    f->log_bytes += piece.n;
+    return disk_write(f->log_fd, piece.p, piece.n, at);
+}
+
+static int replace_log(struct folder *f, struct journal_write *log)
+{
+    char path[PATH_MAX], tmp[PATH_MAX];
+    int rc;
 
     disk_close(&f->log_fd);
-    f->log_bytes = log.n;
-    return rc != 0 ? rc : disk_open(path, O_WRONLY, &f->log_fd);
+    f->log_bytes = 0;
+    rc = disk_open(path_of(f, "raft/log.tmp", tmp), O_WRONLY | O_CREAT | O_TRUNC, &f->log_fd);
+    if (rc == 0)
+        rc = journal_write_whole(log, write_piece, f);
+    if (rc == 0)
+        rc = disk_sync(f->log_fd);
+    if (rc == 0)
+        rc = disk_rename(tmp, path_of(f, "raft/log", path));
+    if (rc == 0)
+        return disk_sync_folder(path_of(f, "raft", path));
+    disk_close(&f->log_fd);
+    (void)disk_unlink(tmp);
+    return rc;
 }
 
 static int append_log(struct folder *f, struct bytes log)
@@ -237,19 +256,20 @@ bool folder_spend_reserve(struct folder *f)
 int folder_write(struct folder *f, struct folder_write *w)
 {
     char path[PATH_MAX];
-    int rc = w->log.rc;
+    bool whole = w->log.base != NULL;
+    int rc = w->log.bytes.rc;
 
-    if (rc == 0 && w->whole)
+    if (rc == 0 && whole)
         rc = disk_mkdir(path_of(f, "raft", path));
     if (rc == 0 && w->state[0] != '\0') /* syncs the folder, too */
         rc = disk_replace_file(path_of(f, "state", path), w->state, strlen(w->state));
-    else if (rc == 0 && w->whole)
+    else if (rc == 0 && whole)
         rc = disk_sync_folder(f->dir);
     if (rc == 0 && w->set_aside)
         rc = set_log_aside(f);
     w->set_aside &= rc != 0;
-    if (rc == 0 && w->log.n != 0)
-        rc = (w->whole ? replace_log : append_log)(f, codec_written(&w->log));
+    if (rc == 0 && w->log.bytes.n != 0)
+        rc = whole ? replace_log(f, &w->log) : append_log(f, codec_written(&w->log.bytes));
     if (rc == 0 && !f->used)
         f->used = disk_write(f->lock_fd, "used\n", 5, 0) == 0;
     if (rc == 0 && !f->reserved && clock_mono_ms() >= f->reserve_ms)

@@ -27,8 +27,7 @@ struct folder {
 struct folder_write {
     char state[STATE_TEXT_MAX]; /* "" = it stays */
     bool set_aside;             /* the log that is there; cleared when that is done */
-    struct codec log;           /* journal_take(); empty = nothing */
-    bool whole;
+    struct journal_write log;   /* empty = nothing */
 };
 
 /* Makes the folder when it is missing, and locks it; `dir` is borrowed.  DFS_EBUSY: another master has it.  These three log why

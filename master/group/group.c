@@ -2,6 +2,7 @@
  * what it has applied, its view, and the requests that have ended. */
 #include "master/group/group.h"
 
+#include <malloc.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -91,6 +92,8 @@ static void take_news(struct group *g, struct news *news)
     if (g->out_of_memory)
         g->view = (struct group_view){.role = GROUP_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
     codec_release(&news->entries);
+    if (news->anew) /* a snapshot was read, by a thread whose freed memory no other one would use */
+        malloc_trim(0);
     free(news);
 }
 

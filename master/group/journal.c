@@ -11,6 +11,7 @@
 #define HEAD_BYTES (JOURNAL_MARK_AT + JOURNAL_MARK_BYTES)
 #define RECORD_HEAD_BYTES 8u
 #define ENTRY_BYTES_MAX 8192u
+#define PIECE_BYTES (64u << 10)
 
 /* ---- in memory ---- */
 
@@ -54,14 +55,28 @@ uint64_t journal_roster(const struct journal *j, uint64_t index, struct roster *
     return j->snapshot.roster_index;
 }
 
+/* Those behind the snapshot. */
+static int apply_entries(const struct journal *j, uint64_t last, struct agreed *to)
+{
+    int rc = 0;
+
+    for (uint64_t index = j->snapshot.index + 1; rc == 0 && index <= last; index++)
+        if (journal_get(j, index)->kind == JOURNAL_COMMAND)
+            rc = agreed_apply_bytes(to, journal_get(j, index)->data);
+    return rc;
+}
+
 int journal_replay(const struct journal *j, struct agreed *out)
 {
-    int rc = agreed_apply_bytes(out, j->snapshot.state);
+    struct codec state = {0};
+    int rc;
 
-    for (uint64_t index = j->snapshot.index + 1; rc == 0 && index <= journal_last(j); index++)
-        if (journal_get(j, index)->kind == JOURNAL_COMMAND)
-            rc = agreed_apply_bytes(out, journal_get(j, index)->data);
-    return rc;
+    if (j->base == NULL)
+        return j->snapshot.index != 0 ? DFS_ENOMEM : 0;
+    agreed_encode(&j->base->state, &state);
+    rc = state.rc != 0 ? state.rc : agreed_apply_bytes(out, codec_written(&state));
+    codec_release(&state);
+    return rc != 0 ? rc : apply_entries(j, journal_last(j), out);
 }
 
 void journal_set_vote(struct journal *j, uint64_t term, uint64_t vote)
@@ -103,36 +118,59 @@ int journal_put(struct journal *j, uint64_t index, const struct journal_entry *e
     return 0;
 }
 
-static int set_snapshot(struct journal *j, const struct snapshot *s)
+static void leave_base(struct journal_base **base)
 {
-    struct bytes state;
-
-    if (copy_bytes(s->state, &state) != 0)
-        return DFS_ENOMEM;
-    free_bytes(j->snapshot.state);
-    j->snapshot = *s;
-    j->snapshot.state = state;
-    j->whole = true;
-    return 0;
+    if (*base != NULL && --(*base)->users == 0) {
+        agreed_release(&(*base)->state);
+        free(*base);
+    }
+    *base = NULL;
 }
 
 int journal_install(struct journal *j, const struct snapshot *s)
 {
-    if (set_snapshot(j, s) != 0)
+    struct journal_base *base = calloc(1, sizeof *base);
+    int rc;
+
+    if (base == NULL)
         return DFS_ENOMEM;
+    base->users = 1;
+    rc = agreed_apply_bytes(&base->state, s->state);
+    if (rc != 0) {
+        leave_base(&base);
+        return rc;
+    }
+    leave_base(&j->base);
+    j->base = base;
+    j->snapshot = *s;
+    j->snapshot.state = BYTES_NONE;
+    j->whole = true;
     cut_behind(j, 0);
     j->before = j->commit = s->index;
     j->promises++;
     return 0;
 }
 
-int journal_compact(struct journal *j, const struct snapshot *s, uint32_t trailing)
+bool journal_may_compact(const struct journal *j)
 {
-    uint32_t gone = s->index > j->before + trailing ? (uint32_t)(s->index - trailing - j->before) : 0;
+    return j->base != NULL && j->base->users == 1;
+}
 
-    CHECK(s->index > j->snapshot.index && s->index <= j->commit);
-    if (set_snapshot(j, s) != 0)
-        return DFS_ENOMEM;
+int journal_compact(struct journal *j, uint64_t index, uint32_t trailing)
+{
+    uint32_t gone = index > j->before + trailing ? (uint32_t)(index - trailing - j->before) : 0;
+    struct snapshot s = {.index = index, .term = journal_get(j, index)->term};
+    int rc;
+
+    CHECK(index > j->snapshot.index && index <= j->commit && journal_may_compact(j));
+    rc = apply_entries(j, index, &j->base->state);
+    if (rc != 0) {
+        leave_base(&j->base);
+        return rc;
+    }
+    s.roster_index = journal_roster(j, index, &s.roster);
+    j->snapshot = s;
+    j->whole = true;
     for (uint32_t i = 0; i < gone; i++)
         free_bytes(j->entries[i].data);
     j->count -= gone;
@@ -145,7 +183,7 @@ void journal_release(struct journal *j)
 {
     cut_behind(j, 0);
     free(j->entries);
-    free_bytes(j->snapshot.state);
+    leave_base(&j->base);
     memset(j, 0, sizeof *j);
 }
 
@@ -232,41 +270,80 @@ static void end_record(struct codec *out, size_t body_at)
     be32_put(out->out + body_at - 4, crc32c(0, out->out + body_at, out->n - body_at));
 }
 
-static void write_beginning(struct journal *j, struct codec *out)
+/* journal_write_whole() ends this record. */
+static void write_beginning(struct journal *j, struct journal_write *w)
 {
     uint8_t head[HEAD_BYTES] = MAGIC;
-    size_t body_at;
 
     be32_put(head + 8, FORMAT);
     be32_put(head + 12, crc32c(0, head, 12));
-    codec_append(out, bytes_of(head, sizeof head));
-    body_at = begin_record(out);
-    code_owner(out, j);
-    snapshot_code(out, &j->snapshot);
-    end_record(out, body_at);
+    codec_append(&w->bytes, bytes_of(head, sizeof head));
+    begin_record(&w->bytes);
+    code_owner(&w->bytes, j);
+    snapshot_code(&w->bytes, &j->snapshot);
+    w->base_at = w->bytes.n;
+    w->base = j->base;
+    w->base->users++;
 }
 
-bool journal_take(struct journal *j, struct codec *out)
+void journal_take(struct journal *j, struct journal_write *out)
 {
-    bool whole = j->whole;
-    uint64_t behind = whole ? j->snapshot.index : j->taken;
+    uint64_t behind = j->whole ? j->snapshot.index : j->taken;
     struct write_head h = {j->term, j->vote, j->commit, behind + 1, (uint32_t)(journal_last(j) - behind)};
     size_t body_at;
 
-    CHECK(out->n == 0 && j->snapshot.index != 0 && behind >= j->before);
-    if (whole)
+    CHECK(out->bytes.n == 0 && j->base != NULL && behind >= j->before);
+    if (j->whole)
         write_beginning(j, out);
-    body_at = begin_record(out);
-    code_write_head(out, &h);
+    body_at = begin_record(&out->bytes);
+    code_write_head(&out->bytes, &h);
     for (uint32_t i = 0; i < h.count; i++)
-        journal_entry_code(out, &j->entries[behind - j->before + i]);
-    end_record(out, body_at);
-    if (whole && out->rc == 0)
-        journal_mark(out->n, out->out + JOURNAL_MARK_AT);
+        journal_entry_code(&out->bytes, &j->entries[behind - j->before + i]);
+    end_record(&out->bytes, body_at);
     j->whole = false;
     j->taken = journal_last(j);
     j->promises_taken = j->promises;
-    return whole;
+}
+
+/* Counts *bytes and *crc on. */
+static int put_base(const struct journal_write *w, journal_piece_fn *put, void *arg, uint32_t *bytes, uint32_t *crc)
+{
+    struct codec piece = {0};
+    uint32_t cursor = 0;
+    int rc = 0;
+
+    for (bool more = true; more && rc == 0; piece.n = 0) {
+        while (more && piece.n < PIECE_BYTES)
+            more = agreed_encode_part(&w->base->state, &cursor, &piece);
+        rc = piece.rc != 0 ? piece.rc : put(arg, w->base_at + *bytes, codec_written(&piece));
+        *crc = crc32c(*crc, piece.out, piece.n);
+        *bytes += (uint32_t)piece.n;
+    }
+    codec_release(&piece);
+    return rc;
+}
+
+int journal_write_whole(struct journal_write *w, journal_piece_fn *put, void *arg)
+{
+    const size_t body_at = HEAD_BYTES + RECORD_HEAD_BYTES, before_base = w->base_at - body_at;
+    uint8_t *file = w->bytes.out;
+    uint32_t bytes = 0, crc = 0;
+    int rc = w->bytes.rc != 0 ? w->bytes.rc : put_base(w, put, arg, &bytes, &crc);
+
+    if (rc != 0)
+        return rc;
+    be32_put(file + w->base_at - sizeof bytes, bytes); /* the state is the last field of its record */
+    be32_put(file + HEAD_BYTES, (uint32_t)before_base + bytes);
+    be32_put(file + HEAD_BYTES + 4, crc32c_combine(crc32c(0, file + body_at, before_base), crc, bytes));
+    journal_mark(w->bytes.n + bytes, file + JOURNAL_MARK_AT);
+    rc = put(arg, 0, bytes_of(file, w->base_at));
+    return rc != 0 ? rc : put(arg, w->base_at + bytes, bytes_of(file + w->base_at, w->bytes.n - w->base_at));
+}
+
+void journal_write_release(struct journal_write *w)
+{
+    codec_release(&w->bytes);
+    leave_base(&w->base);
 }
 
 void journal_written(struct journal *j, bool flushed)

@@ -45,7 +45,20 @@ struct snapshot {
     uint64_t index, term;
     uint64_t roster_index;
     struct roster roster;
-    struct bytes state; /* agreed_encode() */
+    struct bytes state; /* agreed_encode(); empty in a journal, which has it decoded */
+};
+
+/* The state of a journal's snapshot.  Its bytes would take as much memory again, so they are made only to be written or sent. */
+struct journal_base {
+    struct agreed state;
+    uint32_t users; /* the journal, and a write; with two it does not change */
+};
+
+/* Zeroed, it is empty. */
+struct journal_write {
+    struct codec bytes;
+    struct journal_base *base; /* NULL: the bytes go behind the end of the file; else they are all of it but this state */
+    size_t base_at;            /* where that belongs */
 };
 
 /* Zeroed, it is empty and of no group.  It has copies of all bytes that it is given. */
@@ -57,6 +70,7 @@ struct journal {
     uint64_t term, vote;
     uint64_t commit; /* entries up to it are known to be committed; on the disk it may lag */
     struct snapshot snapshot;
+    struct journal_base *base;     /* NULL without a snapshot */
     struct journal_entry *entries; /* [0] has index `before` + 1; some may be covered by the snapshot */
     uint64_t before;
     uint32_t count, cap;
@@ -89,17 +103,25 @@ int journal_replay(const struct journal *j, struct agreed *out);
 void journal_set_vote(struct journal *j, uint64_t term, uint64_t vote);
 /* Makes it the last entry, with that index.  DFS_ECORRUPT: a gap, a falling term, or in place of a committed one; DFS_ENOMEM. */
 int journal_put(struct journal *j, uint64_t index, const struct journal_entry *e);
-/* A snapshot in place of everything.  DFS_ENOMEM. */
+/* A snapshot in place of everything.  Fails as agreed_apply_bytes() does, and changes nothing then. */
 int journal_install(struct journal *j, const struct snapshot *s);
-/* A snapshot of its own entries; the last `trailing` of those stay in memory, for members that lag a little.  DFS_ENOMEM. */
-int journal_compact(struct journal *j, const struct snapshot *s, uint32_t trailing);
+/* Not while a write reads the snapshot. */
+bool journal_may_compact(const struct journal *j);
+/* Moves the snapshot on to that committed entry; the last `trailing` ones stay in memory, for members that lag a little.
+ * DFS_ENOMEM: the snapshot is lost, and nothing may be written any more. */
+int journal_compact(struct journal *j, uint64_t index, uint32_t trailing);
 
 /* Whether a write is due, and whether all promises are on the disk. */
 bool journal_dirty(const struct journal *j);
 bool journal_promises_kept(const struct journal *j);
-/* The bytes of the next write, into an empty writer.  True: they are the whole file; else they go behind its end.  One at a time:
- * journal_written() comes next. */
-bool journal_take(struct journal *j, struct codec *out);
+/* The next write, into an empty one; out->bytes.rc tells of failure.  One at a time: journal_written() comes next. */
+void journal_take(struct journal *j, struct journal_write *out);
+/* Gives `put` the file that a write with a base stands for: in pieces, not in their order.  Any thread, also after the journal has
+ * gone.  DFS_ENOMEM, or the first failure of `put`. */
+typedef int journal_piece_fn(void *arg, uint64_t at, struct bytes piece);
+int journal_write_whole(struct journal_write *w, journal_piece_fn *put, void *arg);
+/* On the journal's thread.  It is empty again. */
+void journal_write_release(struct journal_write *w);
 /* After a failure nothing in the file is trusted: the next write is a whole one. */
 void journal_written(struct journal *j, bool flushed);
 /* What stands at JOURNAL_MARK_AT once so many bytes are flushed. */

@@ -268,10 +268,10 @@ int node_propose(struct node *n, const struct entry *e)
 static void run_write(struct work *w)
 {
     struct node *n = CONTAINER_OF(w, struct node, work);
+    bool appends = n->write.log.bytes.n != 0 && n->write.log.base == NULL;
 
     n->write_rc = folder_write(&n->folder, &n->write);
-    n->again_at_once = n->write_rc == DFS_ENOSPC ? folder_spend_reserve(&n->folder)
-                                                 : n->write_rc == DFS_ESTALE && n->write.log.n != 0 && !n->write.whole;
+    n->again_at_once = n->write_rc == DFS_ENOSPC ? folder_spend_reserve(&n->folder) : n->write_rc == DFS_ESTALE && appends;
 }
 
 static void note_failed_write(struct node *n)
@@ -292,7 +292,7 @@ static void on_written(struct work *w)
     struct node *n = CONTAINER_OF(w, struct node, work);
 
     n->writing = false;
-    codec_release(&n->write.log);
+    journal_write_release(&n->write.log);
     if (n->write_rc != 0) {
         note_failed_write(n);
     } else if (n->disk_rc != 0) {
@@ -318,7 +318,7 @@ static void start_write(struct node *n)
     n->writing = true;
     n->writing_id = with_log ? n->journal.self_id : 0;
     if (with_log)
-        n->write.whole = journal_take(&n->journal, &n->write.log);
+        journal_take(&n->journal, &n->write.log);
     work_submit(n->writer, &n->work);
 }
 

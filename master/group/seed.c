@@ -10,7 +10,7 @@
 static int write_state(struct folder *f, const char *cluster_id, uint64_t key_ceiling, uint32_t max_volume_id)
 {
     struct agreed_ids ids = {.key_ceiling = key_ceiling, .max_volume_id = max_volume_id};
-    struct folder_write w = {.whole = false};
+    struct folder_write w = {0};
 
     snprintf(ids.cluster_id, sizeof ids.cluster_id, "%s", cluster_id);
     cluster_key_make(ids.cluster_key);

@@ -17,6 +17,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
+#include "tests/support/journal_bytes.h"
 
 enum { A, B, C, D, E, MASTERS };
 #define ALL ((1u << MASTERS) - 1)
@@ -113,7 +114,7 @@ static bool move_disk(int i, bool works)
     if (m->disk_stands || last(i) == 0 || (m->write.n == 0 && !journal_dirty(&m->journal)))
         return false;
     if (m->write.n == 0) {
-        m->whole = journal_take(&m->journal, &m->write);
+        m->whole = journal_take_bytes(&m->journal, &m->write);
         return true;
     }
     if (works || rand_below(2) == 0) {
@@ -263,7 +264,7 @@ static void make_group(int voters, uint32_t snapshot_entries)
     roster_put(&s.roster, &(struct member){.id = ID(A), .role = MEMBER_VOTER});
     *j = (struct journal){.group_id = 1, .self_id = ID(A), .term = 1};
     assert_int_equal(journal_install(j, &s), 0);
-    journal_take(j, &sim.m[A].file);
+    journal_take_bytes(j, &sim.m[A].file);
     for (int i = 0; i < MASTERS; i++)
         restart(i);
     for (int i = B; i < MASTERS; i++) {
@@ -482,7 +483,7 @@ static void an_entry_of_a_newer_program_is_never_skipped(void **state)
     applied = at(A)->applied;
     assert_int_equal(consensus_propose(at(A), &(struct entry){.op = ENTRY_LEVEL + 100}), 0);
     assert_int_equal(propose(A), 0);
-    journal_take(&sim.m[A].journal, &sim.m[A].write);
+    journal_take_bytes(&sim.m[A].journal, &sim.m[A].write);
     journal_written(&sim.m[A].journal, true);
     consensus_written(at(A));
     assert_int_equal(at(A)->rc, DFS_EVERSION);

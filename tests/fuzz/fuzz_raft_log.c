@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "net/sys/rand.h"
+#include "tests/support/journal_bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -38,7 +39,7 @@ static void write_all(struct consensus *c, struct codec *file)
     struct codec bytes = {0};
     struct journal again = {0};
 
-    if (journal_take(c->journal, &bytes))
+    if (journal_take_bytes(c->journal, &bytes))
         codec_release(file);
     codec_append(file, codec_written(&bytes));
     codec_release(&bytes);
