@@ -45,6 +45,7 @@ struct round {
     bool many_hosts;  /* servers run on more than one */
     uint32_t cursor;  /* a volume id */
     uint32_t urgency; /* that it acts on */
+    uint32_t touches; /* since it began, of volumes that were not on the docket */
     uint32_t deleted, searches;
     uint64_t done_bytes, work_ns;
     struct census census;

@@ -19,6 +19,8 @@
 #define GATHER_POLL_MS 20u
 #define WHOLE_EVERY_MS 600000u
 #define RATE_AFTER_MS 1000u
+/* With more between two rounds all volumes are counted, which takes no row for those that are well. */
+#define TOUCHES_MAX 16384u
 
 /* ---- what the keeper tells ---- */
 
@@ -26,8 +28,21 @@ static void on_touched(void *arg, uint32_t volume_id)
 {
     struct repair *r = arg;
 
-    if (r->reign != 0)
+    if (r->reign == 0)
+        return;
+    if (id_table_find(&r->docket, volume_id) != NULL || r->round.touches++ < TOUCHES_MAX) {
         planner_touch(r, volume_id);
+    } else {
+        r->whole_ms = 0;
+        planner_stir(r);
+    }
+}
+
+static bool is_well(struct repair *r, uint32_t volume_id)
+{
+    struct condition v;
+
+    return planner_look(r, volume_id, &v) && (v.traits & ~TRAIT(UNCHECKED)) == 0;
 }
 
 static void note_filled(struct repair *r, struct concern *c, const char *url)
@@ -47,7 +62,8 @@ static void note_filled(struct repair *r, struct concern *c, const char *url)
 static void on_changed(void *arg, uint32_t volume_id, uint32_t place, enum copy_role from, enum copy_role to, enum set_cause cause)
 {
     struct repair *r = arg;
-    struct concern *c = r->reign != 0 ? planner_touch(r, volume_id) : NULL;
+    bool matters = r->reign != 0 && !(cause == CAUSE_FOUND && from == ROLE_OUTSIDE && is_well(r, volume_id));
+    struct concern *c = matters ? planner_touch(r, volume_id) : NULL;
     const char *url = group_agreed(r->master->group)->places[place - 1].server;
 
     if (c == NULL)
@@ -170,6 +186,8 @@ static bool servers_are_coming(const struct repair *r)
 {
     bool coming = lookup_starting(r->master);
 
+    if (coming && r->master->reception.bytes > 0)
+        return true;
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
         coming |= n->up && n->keeps_sets && !keeper_hears(n);
     return coming && planner_now_ms(r) - r->reign_ms < GATHER_MS;

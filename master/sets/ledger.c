@@ -8,6 +8,12 @@
 
 #define WHY_BYTES_MAX 300u
 #define COPIES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
+#define BLOCK_IDS 32u
+
+struct touched_block {
+    uint32_t number; /* volume id / BLOCK_IDS + 1 */
+    uint32_t bits;
+};
 
 /* ---- lists of ids ---- */
 
@@ -80,24 +86,21 @@ struct volume_note *ledger_volume(struct keeper *k, uint32_t volume_id)
 
 static void drop_if_blank(struct keeper *k, const struct volume_note *v)
 {
-    if (!v->touched && !v->put_off && !v->changing && v->copies == NULL)
+    if (!v->put_off && !v->changing && v->copies == NULL)
         id_table_remove(&k->volumes, v->id);
-}
-
-static void enlist(struct keeper *k, struct id_list *l, uint32_t volume_id, bool *listed)
-{
-    if (!*listed)
-        *listed = id_list_add(l, volume_id);
-    k->short_of_memory |= !*listed;
 }
 
 void ledger_touch(struct keeper *k, uint32_t volume_id)
 {
-    struct volume_note *v = k->rules ? ledger_volume(k, volume_id) : NULL;
+    struct touched_block *b;
 
-    if (v == NULL)
+    if (!k->rules)
         return;
-    enlist(k, &k->touched, volume_id, &v->touched);
+    b = id_table_get(&k->touched, volume_id / BLOCK_IDS + 1, sizeof *b);
+    if (b == NULL || (b->bits == 0 && !id_list_add(&k->blocks, b->number)))
+        k->short_of_memory = true;
+    else
+        b->bits |= 1u << volume_id % BLOCK_IDS;
     ledger_wake(k);
 }
 
@@ -105,24 +108,31 @@ void ledger_put_off(struct keeper *k, uint32_t volume_id)
 {
     struct volume_note *v = ledger_volume(k, volume_id);
 
-    if (v != NULL)
-        enlist(k, &k->put_off, volume_id, &v->put_off);
+    if (v == NULL || v->put_off)
+        return;
+    v->put_off = id_list_add(&k->put_off, volume_id);
+    k->short_of_memory |= !v->put_off;
 }
 
 /* The newest first: a new volume does not wait behind the million of a takeover. */
 uint32_t ledger_take_touched(struct keeper *k)
 {
-    struct volume_note *v;
+    struct touched_block *b;
+    const struct volume_note *v;
     uint32_t id;
 
-    if (k->touched.count == 0) {
-        id_list_release(&k->touched);
+    if (k->blocks.count == 0) {
+        id_list_release(&k->blocks);
         return 0;
     }
-    id = k->touched.ids[--k->touched.count];
+    b = id_table_find(&k->touched, k->blocks.ids[k->blocks.count - 1]);
+    id = (b->number - 1) * BLOCK_IDS + (uint32_t)__builtin_ctz(b->bits);
+    b->bits &= b->bits - 1;
+    if (b->bits == 0)
+        id_table_remove(&k->touched, k->blocks.ids[--k->blocks.count]);
     v = id_table_find(&k->volumes, id);
-    v->touched = false;
-    drop_if_blank(k, v);
+    if (v != NULL)
+        drop_if_blank(k, v);
     return id;
 }
 
@@ -321,7 +331,8 @@ void ledger_clear(struct keeper *k)
         id_table_release(&p->pasts);
     }
     id_table_release(&k->volumes);
-    id_list_release(&k->touched);
+    id_table_release(&k->touched);
+    id_list_release(&k->blocks);
     id_list_release(&k->put_off);
     k->short_of_memory = false;
 }

@@ -62,7 +62,7 @@ struct copy_note {
 
 struct volume_note {
     uint32_t id;
-    bool touched, put_off, changing;
+    bool put_off, changing;
     struct copy_note *copies;
 };
 
@@ -106,7 +106,9 @@ struct keeper {
 
     struct id_table volumes; /* of volume_note */
     uint64_t copy_count;
-    struct id_list touched, put_off;
+    struct id_table touched; /* a bit for each volume, in blocks: a takeover touches millions */
+    struct id_list blocks;   /* those, in the order of their first touch */
+    struct id_list put_off;
     struct place_note *place_notes; /* [number - 1] */
     uint32_t place_count;
     SLIST_HEAD(, attendant) due;
