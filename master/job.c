@@ -149,12 +149,21 @@ const struct job *job_on_volume(const struct jobs *js, const struct topo_volume 
     return NULL;
 }
 
+static int mark(struct topo_volume *v, const char *taken_as)
+{
+    struct volume_work w = topo_volume_work(v);
+
+    w.taken_as = taken_as;
+    return topo_volume_set_work(v, w);
+}
+
 int job_take(struct job *j, struct topo_volume *v)
 {
     CHECK(j->state == JOB_RUNNING && j->volume_id == 0);
     if (job_on_volume(j->jobs, v) != NULL)
         return DFS_EBUSY;
-    v->taken_as = j->kind->volume_is;
+    if (mark(v, j->kind->volume_is) != 0)
+        return DFS_ENOMEM;
     j->volume_id = v->id;
     topology_refresh(j->jobs->topology, v);
     return 0;
@@ -167,7 +176,7 @@ void job_leave(struct job *j)
     j->volume_id = 0;
     if (v == NULL)
         return;
-    v->taken_as = NULL;
+    (void)mark(v, NULL);
     topology_refresh(j->jobs->topology, v);
 }
 

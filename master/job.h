@@ -93,7 +93,7 @@ void job_wait(struct job *j, struct job_waiter *w);
 /* Forgets a waiter, also one that does not wait. */
 void job_unwait(struct job_waiter *w);
 
-/* One volume at a time.  DFS_EBUSY: job_on_volume() is not NULL. */
+/* One volume at a time.  DFS_EBUSY: job_on_volume() is not NULL; DFS_ENOMEM. */
 int job_take(struct job *j, struct topo_volume *v);
 /* Also when the volume is gone, and when none was taken. */
 void job_leave(struct job *j);

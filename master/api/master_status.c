@@ -97,6 +97,11 @@ static void put_ttl(struct jsonw *w, struct ttl ttl)
     jsonw_put_string(w, "ttl", bytes_of(text, ttl_format(ttl, text)));
 }
 
+static void put_id(const struct topo_volume *v, void *arg)
+{
+    jsonw_u64(arg, v->id);
+}
+
 static int put_layout(struct volume_layout *l, void *arg)
 {
     struct jsonw *w = arg;
@@ -109,8 +114,7 @@ static int put_layout(struct volume_layout *l, void *arg)
     jsonw_put_str(w, "replication", rp);
     put_ttl(w, l->ttl);
     jsonw_put_array(w, "writables");
-    for (uint32_t i = 0; i < l->writable_count; i++)
-        jsonw_u64(w, l->writable[i]->id);
+    volume_layout_each_writable(l, put_id, w);
     jsonw_array_end(w);
     jsonw_put_str(w, "collection", l->collection);
     jsonw_put_str(w, "diskType", "hdd");

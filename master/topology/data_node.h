@@ -66,6 +66,7 @@ struct data_node {
     char rack[PLACE_NAME_MAX + 1];
     struct node_uuid *uuids;       /* of its folders: topology_set_uuids() */
     uint32_t uuid_count;
+    uint32_t number;               /* from 1, in the order in which the topology has met them */
 
     bool up;                       /* topology_node_up(), topology_node_down() */
     bool away;                     /* it was up, and is down */

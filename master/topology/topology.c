@@ -16,6 +16,8 @@
 #define DIGEST_UNTOLD 1u
 #define INLINE_REPLICAS_MAX 3u
 
+_Static_assert(sizeof(struct topo_volume) + sizeof(struct replica) <= 120, "with one more byte malloc takes 16 MB more a million");
+
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
 {
     return volume_id & (t->bucket_count - 1); /* ids are given out in a row */
@@ -44,12 +46,38 @@ static void drop_due(struct topo_volume *v)
     v->due = NULL;
 }
 
+struct volume_work topo_volume_work(const struct topo_volume *v)
+{
+    const struct volume_work *w = id_table_find(&v->layout->topology->work, v->id);
+
+    return w != NULL ? *w : (struct volume_work){0};
+}
+
+int topo_volume_set_work(struct topo_volume *v, struct volume_work to)
+{
+    struct id_table *table = &v->layout->topology->work;
+    struct volume_work *w;
+
+    if (to.taken_as == NULL && to.vacuum_backoff == NULL) {
+        if (id_table_find(table, v->id) != NULL)
+            id_table_remove(table, v->id);
+        return 0;
+    }
+    w = id_table_get(table, v->id, sizeof *w);
+    if (w == NULL)
+        return DFS_ENOMEM;
+    to.volume_id = v->id;
+    *w = to;
+    return 0;
+}
+
 static void free_volume(struct topo_volume *v)
 {
     drop_due(v);
     if (v->replicas != v->inline_replicas)
         free(v->replicas);
-    free(v->vacuum_backoff);
+    free(topo_volume_work(v).vacuum_backoff);
+    (void)topo_volume_set_work(v, (struct volume_work){0});
     free(v);
 }
 
@@ -85,6 +113,7 @@ void topology_release(struct topology *t)
         t->nodes = n->next;
         data_node_free(n);
     }
+    id_table_release(&t->work);
     free(t->buckets);
     free(t->layouts);
     free(t->node_array);
@@ -150,6 +179,7 @@ int topology_node(struct topology *t, const struct addr *addr, struct data_node 
             n->next->prev = n;
         t->nodes = n;
         t->node_array[t->node_count++] = n;
+        n->number = t->node_count;
     }
     *out = n;
     return 0;
@@ -299,7 +329,6 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
         grow_table(t);
     v->id = r->id;
     v->layout = l;
-    v->writable_index = -1;
     v->inline_count = inline_count;
     v->replicas = v->inline_replicas;
     b = bucket_of(t, v->id);
@@ -350,6 +379,11 @@ bool topo_volume_names(const struct topo_volume *v, const struct data_node *n)
         if (v->replicas[i].node == n)
             return true;
     return false;
+}
+
+bool topo_volume_is_behind(const struct topo_volume *v)
+{
+    return v->behind != 0 && topo_volume_names(v, v->layout->topology->node_array[v->behind - 1]);
 }
 
 uint64_t topo_volume_size(const struct topo_volume *v)
@@ -414,7 +448,7 @@ static void consult_set(struct topology *t, struct topo_volume *v)
         t->sets.judge(t->sets.arg, v);
     if (!v->by_set)
         return;
-    v->behind = NULL;
+    v->behind = 0;
     v->inside_count = 0;
     for (uint32_t i = 0; i < v->replica_count; i++) {
         struct replica r = v->replicas[i];
@@ -522,7 +556,7 @@ static void note_behind(struct topo_volume *v, const struct data_node *n)
 {
     if (v->replica_count > topo_volume_named(v) && topo_volume_names(v, n) &&
         is_ahead(topo_volume_replica(v, n), &v->replicas[v->replica_count - 1]))
-        v->behind = v->replicas[v->replica_count - 1].node;
+        v->behind = v->replicas[v->replica_count - 1].node->number;
 }
 
 /* The copy at `one` is one too many.  It takes the place of one that clients are told of, if it is ahead of that. */
@@ -538,8 +572,8 @@ static void rank(struct topo_volume *v, uint32_t one)
         return;
     v->replicas[one] = v->replicas[at];
     v->replicas[at] = newer;
-    if (v->behind == v->replicas[one].node)
-        v->behind = NULL;
+    if (v->behind == v->replicas[one].node->number)
+        v->behind = 0;
 }
 
 /* After each report: the first one of a server that has just opened the volume has no numbers. */
@@ -712,9 +746,9 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->read_only = r->read_only;
     rep->can_delete = r->can_delete;
     rep->placement = r->placement;
-    rep->compact_revision = r->compact_revision;
-    rep->modified_s = r->modified_s;
-    rep->disk_id = r->disk_id;
+    rep->compact_revision = (uint16_t)r->compact_revision;
+    rep->modified_s = r->modified_s > 0 ? (uint32_t)min_u64((uint64_t)r->modified_s, UINT32_MAX) : 0;
+    rep->disk_id = (uint16_t)min_u64(r->disk_id, UINT16_MAX);
     rep->located = !r->fresh;
     rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;
     rep->seen_beat = r->fresh ? n->beat_seq + 1 : n->beat_seq;
@@ -783,8 +817,8 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
     refused_copies_remove(&n->refused, volume_id);
     if (v == NULL || topo_volume_replica(v, n) == NULL)
         return;
-    if (v->behind == n)
-        v->behind = NULL;
+    if (v->behind == n->number)
+        v->behind = 0;
     drop_replica(t, n, v);
     /* It was removed and is not just away: servers that were refused because of it may have its number now. */
     for (struct data_node *o = t->refused; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_refused)

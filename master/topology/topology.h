@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "master/group/id_table.h"
 #include "master/topology/data_node.h"
 #include "master/topology/volume_room.h"
 #include "needle/bytes.h"
@@ -43,11 +44,11 @@ struct volume_report {
 struct replica {
     struct data_node *node;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
-    int64_t modified_s;
     struct lane *lane; /* that it stands in while the volume is writable; or NULL */
     uint32_t lane_index;
-    uint32_t compact_revision;
-    uint32_t disk_id;
+    uint32_t modified_s;
+    uint16_t compact_revision; /* as wide as in a superblock */
+    uint16_t disk_id;
     uint32_t digest;    /* of its last report, while that is what we hold */
     uint32_t seen_beat; /* node->beat_seq of the last full beat that named it, or that may miss it */
     struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
@@ -66,23 +67,28 @@ struct volume_due {
     LIST_ENTRY(volume_due) entry;
 };
 
+/* What work on a volume leaves with it. */
+struct volume_work {
+    uint32_t volume_id;
+    const char *taken_as;                  /* why a job keeps writes from it, a static text; or NULL */
+    struct vacuum_backoff *vacuum_backoff; /* while its vacuum fails, else NULL; freed with the volume */
+};
+
 /* There may be millions, so what few of them need is allocated apart. */
 struct topo_volume {
     uint32_t id;
     uint32_t replica_count;
-    int32_t writable_index;         /* in layout->writable, or -1 */
+    uint32_t behind;                /* number of a server: see topo_volume_is_behind(); or 0 */
     uint8_t version;
     uint8_t inline_count;           /* of inline_replicas */
     uint8_t inside_count;           /* by_set: replicas that are not outside; they stand first */
+    bool writable : 1;              /* counted in layout->writable_count, and its named copies stand in lanes */
     bool nearly_full : 1;           /* counted in layout->nearly_full_count */
     bool by_set : 1;                /* its replica set says which copies count, not their sizes */
     bool incomplete : 1;            /* by_set: a write would not reach all that it needs */
     struct volume_layout *layout;
     struct replica *replicas;       /* inline_replicas, until there are more */
     struct volume_due *due;         /* or NULL */
-    const char *taken_as;           /* why a job keeps writes from it, a static text; or NULL */
-    const struct data_node *behind; /* whose copy, once one too many, stands in for a newer one that is away; or NULL */
-    struct vacuum_backoff *vacuum_backoff; /* while its vacuum fails, else NULL; freed with the volume */
     struct topo_volume *next;       /* hash chain */
     struct replica inline_replicas[];
 };
@@ -104,6 +110,7 @@ struct topology {
     struct data_node *refused;    /* those of which a copy was ever refused */
     struct topo_volume **buckets;
     uint32_t bucket_count, volume_count;
+    struct id_table work;           /* of volume_work */
     struct volume_layout **layouts; /* hash table of chains */
     uint32_t layout_count;
     uint64_t size_limit_bytes;
@@ -171,6 +178,12 @@ struct replica *topo_volume_replica(struct topo_volume *v, const struct data_nod
  * they are told of the full members, and there may be none. */
 uint32_t topo_volume_named(const struct topo_volume *v);
 bool topo_volume_names(const struct topo_volume *v, const struct data_node *n);
+/* Whether a copy that was once one too many stands in for a newer one that is away. */
+bool topo_volume_is_behind(const struct topo_volume *v);
+/* Zeros for most volumes. */
+struct volume_work topo_volume_work(const struct topo_volume *v);
+/* DFS_ENOMEM, but only where it was zeros and is not to be. */
+int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
 /* Greatest size that a replica reports. */
 uint64_t topo_volume_size(const struct topo_volume *v);
 

@@ -80,7 +80,6 @@ void volume_layout_free(struct volume_layout *l)
 {
     if (l == NULL)
         return;
-    free(l->writable);
     lanes_release(&l->open);
     lanes_release(&l->brimming);
     free(l->growth);
@@ -92,12 +91,13 @@ void volume_layout_free(struct volume_layout *l)
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v)
 {
     uint64_t size = topo_volume_size(v);
+    const char *taken_as = topo_volume_work(v).taken_as;
 
-    if (v->taken_as != NULL)
-        return v->taken_as;
+    if (taken_as != NULL)
+        return taken_as;
     if (v->by_set ? v->incomplete : v->replica_count < replica_placement_copies(v->layout->placement))
         return "missing copies";
-    if (v->behind != NULL && topo_volume_names(v, v->behind))
+    if (topo_volume_is_behind(v))
         return "its newest copy is away";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (v->replicas[i].node->maintenance)
@@ -159,34 +159,23 @@ static bool stand_in_lanes(struct volume_layout *l, struct topo_volume *v)
     return true;
 }
 
-static bool put_in(struct volume_layout *l, struct topo_volume *v)
+static void put_in(struct volume_layout *l, struct topo_volume *v)
 {
-    if (l->writable_count == l->writable_cap) {
-        uint32_t cap = l->writable_cap == 0 ? 8 : l->writable_cap * 2;
-        struct topo_volume **grown = realloc(l->writable, cap * sizeof *grown);
-
-        if (grown == NULL)
-            return false;
-        l->writable = grown;
-        l->writable_cap = cap;
-    }
-    v->writable_index = (int32_t)l->writable_count;
-    l->writable[l->writable_count++] = v;
+    if (v->writable)
+        return;
+    v->writable = true;
+    l->writable_count++;
     if (topo_volume_size(v) < brim_bytes(l))
         l->newest = v;
-    return true;
 }
 
 void volume_layout_remove(struct volume_layout *l, struct topo_volume *v)
 {
-    uint32_t at = (uint32_t)v->writable_index;
-
-    if (v->writable_index < 0)
+    if (!v->writable)
         return;
-    CHECK(at < l->writable_count && l->writable[at] == v);
-    l->writable[at] = l->writable[--l->writable_count];
-    l->writable[at]->writable_index = (int32_t)at;
-    v->writable_index = -1;
+    CHECK(l->writable_count > 0);
+    v->writable = false;
+    l->writable_count--;
     set_nearly_full(l, v, false);
     for (uint32_t i = 0; i < v->replica_count; i++)
         volume_layout_leave_lane(&v->replicas[i]);
@@ -202,7 +191,10 @@ void volume_layout_update(struct topology *t, struct topo_volume *v)
 
     if (volume_layout_why_not(t, v) != NULL) {
         volume_layout_remove(l, v);
-    } else if ((v->writable_index < 0 && !put_in(l, v)) || !stand_in_lanes(l, v)) {
+        return;
+    }
+    put_in(l, v);
+    if (!stand_in_lanes(l, v)) {
         volume_layout_remove(l, v);
         v->replicas[0].node->wants_list = true; /* no memory: its next report tries again */
     }
@@ -397,7 +389,7 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
         w->more_bytes = half;
     v = choose(l, w);
     if (v != NULL) {
-        CHECK(v->layout == l && v->writable_index >= 0); /* a lane may not outlive what it hands out */
+        CHECK(v->layout == l && v->writable); /* a lane may not outlive what it hands out */
         hand_out(v, w->count, expected_bytes);
         note_demand(&l->demand, w->count, each, w->now_ms);
     }
@@ -508,6 +500,23 @@ enum layout_need volume_layout_need(struct volume_layout *l, const struct place_
     if (guessed == 0 || room_sizes_trusted(&l->sizes))
         return LAYOUT_NEEDS_SOON;
     return guessed <= LAYOUT_GUESSED_MAX ? LAYOUT_NEEDS_PERHAPS : LAYOUT_NEEDS_NONE;
+}
+
+static void each_in(const struct lanes *set, void (*fn)(const struct topo_volume *v, void *arg), void *arg)
+{
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct lane *lane = set->sorted[LANES_BY_URL][i];
+
+        for (uint32_t k = 0; k < lane->count; k++)
+            if (lane->volumes[k]->replicas[0].lane == lane)
+                fn(lane->volumes[k], arg);
+    }
+}
+
+void volume_layout_each_writable(const struct volume_layout *l, void (*fn)(const struct topo_volume *v, void *arg), void *arg)
+{
+    each_in(&l->open, fn, arg);
+    each_in(&l->brimming, fn, arg);
 }
 
 int volume_layout_each(struct topology *t, int (*fn)(struct volume_layout *l, void *arg), void *arg)

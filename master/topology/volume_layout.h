@@ -45,10 +45,9 @@ struct volume_layout {
     char collection[COLLECTION_NAME_MAX + 1]; /* as text: needle/collection.h */
     struct replica_placement placement;
     struct ttl ttl;
-    const struct topology *topology;
+    struct topology *topology;
     uint32_t volume_count; /* all of this layout */
-    struct topo_volume **writable;
-    uint32_t writable_count, writable_cap;
+    uint32_t writable_count;
     uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
     struct lanes open, brimming;  /* writable ones that report less than 15/16 of it, and the others, which pile up in time */
     struct topo_volume *newest;   /* the last one that became writable and open; or NULL */
@@ -103,6 +102,8 @@ void volume_layout_leave_lane(struct replica *r);
 /* Why a volume does not take writes, for refusals: a short static text; NULL when it does. */
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v);
 
+/* Calls fn once for each writable volume, disk by disk. */
+void volume_layout_each_writable(const struct volume_layout *l, void (*fn)(const struct topo_volume *v, void *arg), void *arg);
 /* Calls fn for every layout; its non-zero return ends the walk and is returned. */
 int volume_layout_each(struct topology *t, int (*fn)(struct volume_layout *l, void *arg), void *arg);
 

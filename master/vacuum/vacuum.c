@@ -348,9 +348,11 @@ static bool is_driven(const struct vacuum_run *r, const struct topo_volume *v, u
 
 static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v)
 {
+    const struct vacuum_backoff *backoff = topo_volume_work(v).vacuum_backoff;
+
     if (job_on_volume(&r->master->jobs, v) != NULL)
         return false;
-    if (v->behind != NULL && topo_volume_names(v, v->behind))
+    if (topo_volume_is_behind(v))
         return false; /* an older copy stands in: the newest one is away */
     if (r->scope.only_volume != 0)
         return true;
@@ -359,12 +361,12 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     /* Sizes here are a heartbeat old: good enough for the clock, not for someone who has just deleted. */
     if (r->scope.asked_for)
         return true;
-    if (vacuum_backoff_waits(v->vacuum_backoff, loop_now_ms(r->master->loop)))
+    if (vacuum_backoff_waits(backoff, loop_now_ms(r->master->loop)))
         return false;
     for (uint32_t i = 0; i < v->replica_count; i++)
         if (is_driven(r, v, i) && (v->replicas[i].delete_count > 0 || v->replicas[i].deleted_bytes > 0))
             return true;
-    return v->vacuum_backoff != NULL && v->vacuum_backoff->heard_ms == 0; /* to see whether the trouble is over */
+    return backoff != NULL && backoff->heard_ms == 0; /* to see whether the trouble is over */
 }
 
 static void start_check(struct vacuum_try *t, const struct topo_volume *v)

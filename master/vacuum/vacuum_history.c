@@ -27,36 +27,50 @@ void vacuum_history_done(struct master_server *m, uint32_t volume_id, double gar
 void vacuum_history_failed(struct master_server *m, uint32_t volume_id, const char *why)
 {
     struct topo_volume *v = topology_find(&m->topology, volume_id);
+    struct volume_work w;
 
     note(&m->vacuums, (struct vacuum_result){.volume_id = volume_id}, why);
     if (v == NULL)
         return;
     m->vacuums.any_failing = true;
-    if (vacuum_backoff_failed(&v->vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, why))
+    w = topo_volume_work(v);
+    if (vacuum_backoff_failed(&w.vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, why))
         log_warning("no vacuum of volume %u: %s; it is tried again less and less often", v->id, why);
+    if (topo_volume_set_work(v, w) != 0)
+        (void)vacuum_backoff_clear(&w.vacuum_backoff);
+}
+
+/* Returns whether it had one. */
+static bool end_backoff(struct topo_volume *v)
+{
+    struct volume_work w = topo_volume_work(v);
+
+    return vacuum_backoff_clear(&w.vacuum_backoff) && topo_volume_set_work(v, w) == 0;
 }
 
 void vacuum_history_sound(struct master_server *m, uint32_t volume_id)
 {
     struct topo_volume *v = topology_find(&m->topology, volume_id);
 
-    if (v != NULL && vacuum_backoff_clear(&v->vacuum_backoff))
+    if (v != NULL && end_backoff(v))
         log_info("volume %u: nothing is in the way of its vacuum any more", v->id);
 }
 
 static void hear_failure(struct master_server *m, struct topo_volume *v, const char *url, const MasterPb__VacuumResult *told)
 {
+    struct vacuum_backoff *b = topo_volume_work(v).vacuum_backoff;
     char why[VACUUM_WHY_BYTES];
 
     (void)snprintf(why, sizeof why, "compaction at %.40s: %.160s", url, told->why);
-    if (v->vacuum_backoff == NULL || v->vacuum_backoff->failures < told->failures)
+    if (b == NULL || b->failures < told->failures)
         vacuum_history_failed(m, v->id, why);
-    if (v->vacuum_backoff == NULL)
+    b = topo_volume_work(v).vacuum_backoff;
+    if (b == NULL)
         return;
-    if (v->vacuum_backoff->failures < told->failures)
-        v->vacuum_backoff->failures = told->failures;
-    v->vacuum_backoff->heard_ms = loop_now_ms(m->loop);
-    v->vacuum_backoff->until_ms = loop_now_ms(m->loop) + min_u64((uint64_t)told->next_try_seconds * 1000, VACUUM_BACKOFF_MAX_MS);
+    if (b->failures < told->failures)
+        b->failures = told->failures;
+    b->heard_ms = loop_now_ms(m->loop);
+    b->until_ms = loop_now_ms(m->loop) + min_u64((uint64_t)told->next_try_seconds * 1000, VACUUM_BACKOFF_MAX_MS);
 }
 
 void vacuum_history_hear(struct master_server *m, const struct data_node *n, const MasterPb__VacuumResult *told)
@@ -82,11 +96,11 @@ struct failing_list {
 
 static void put_failing(struct topo_volume *v, void *arg)
 {
-    const struct vacuum_backoff *b = v->vacuum_backoff;
+    const struct vacuum_backoff *b = topo_volume_work(v).vacuum_backoff;
     struct failing_list *l = arg;
 
     if (b != NULL && b->heard_ms != 0 && l->now_ms > b->heard_ms + HEARD_MS)
-        (void)vacuum_backoff_clear(&v->vacuum_backoff);
+        (void)end_backoff(v);
     else if (b != NULL && l->count++ < FAILING_SHOWN)
         vacuum_backoff_status(b, v->id, l->now_ms, l->w);
 }

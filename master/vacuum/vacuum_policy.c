@@ -15,7 +15,7 @@
  * needs the tombstones of the others. */
 static bool is_left_alone(const struct topo_volume *v, const struct data_node *n)
 {
-    return !topo_volume_names(v, n) || (v->behind != NULL && topo_volume_names(v, v->behind)) ||
+    return !topo_volume_names(v, n) || topo_volume_is_behind(v) ||
            v->replica_count < replica_placement_copies(v->layout->placement);
 }
 

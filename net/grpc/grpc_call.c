@@ -334,6 +334,8 @@ static struct bytes read_messages(struct grpc_call *call, struct bytes in)
             break;
         }
         give_message(call, message);
+        if (call->flow == CALL_PAUSED) /* thousands may wait, each with the buffer of a long message */
+            grpc_reader_release(&call->reader);
     }
     return listens(call) ? in : BYTES_NONE;
 }

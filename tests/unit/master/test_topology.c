@@ -221,7 +221,7 @@ static void an_older_copy_that_stands_in_takes_no_writes(void **state)
     topology_node_down(&topology, a);
     assert_true(topo_volume_names(v, b));
     assert_non_null(volume_layout_why_not(&topology, v));
-    assert_int_equal(v->writable_index, -1);
+    assert_false(v->writable);
     topology_node_up(&topology, a);
     assert_int_equal(report(a, 7, "", "000", 8, false), 0); /* just opened: its numbers come with the next beat */
     assert_non_null(volume_layout_why_not(&topology, v));

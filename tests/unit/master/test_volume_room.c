@@ -377,7 +377,7 @@ static void a_node_in_maintenance_gets_nothing_new(void **state)
     report(a, 1, 1, 8, 0, 0);
     assert_int_equal(volume_growth_place(&g, l->placement, &anywhere, out, &count, reason, sizeof reason), 0);
     assert_ptr_equal(out[0], a);
-    assert_int_equal(topology_find(&topology, 1)->writable_index >= 0, 1);
+    assert_true(topology_find(&topology, 1)->writable);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
