@@ -284,7 +284,7 @@ int agreed_apply(struct agreed *a, const struct entry *e)
         agreed_ids_merge(&a->ids, &e->ids);
         break;
     case ENTRY_PLACE:
-        return put_place(a, &e->place);
+        return a->brief ? 0 : put_place(a, &e->place);
     case ENTRY_PLAN:
         return put_plan(a, &e->plan);
     case ENTRY_MADE:
@@ -303,7 +303,7 @@ int agreed_apply(struct agreed *a, const struct entry *e)
             a->level = e->level;
         break;
     case ENTRY_SETS:
-        return a->level >= LEVEL_SETS && !a->skips_sets ? agreed_sets_change(&a->sets, e->changes, a->place_count) : 0;
+        return a->level >= LEVEL_SETS && !a->brief ? agreed_sets_change(&a->sets, e->changes, a->place_count) : 0;
     case ENTRY_DROP:
         agreed_sets_drop(&a->sets, e->collection);
         break;

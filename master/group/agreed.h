@@ -2,7 +2,7 @@
  *
  * Applying an entry is a pure function of the state and the entry, so all masters that have applied the same entries hold the same
  * bytes.  The master's loop has one copy (group_agreed()).  The log's thread has one as of the last snapshot, and a current one
- * without sets.  A copy belongs to one thread.
+ * that is brief.  A copy belongs to one thread.
  *
  *   OFFSET  SIZE  AN ENTRY (big endian)
  *   0       2     op
@@ -83,7 +83,7 @@ struct agreed {
     struct agreed_plan *plans;   /* those that are neither made nor given up, by rising volume id */
     struct agreed_lock *locks;
     struct agreed_sets sets;
-    bool skips_sets; /* its owner has no use for them: they stay empty */
+    bool brief; /* it keeps no places, and so no plans and sets: its owner has no use for them */
     uint32_t place_count, plan_count, lock_count;
     uint32_t place_cap, plan_cap, lock_cap;
 };

@@ -146,7 +146,7 @@ static void apply(struct consensus *c, struct bytes entries, bool anew)
 {
     if (anew)
         agreed_release(&c->state);
-    c->state.skips_sets = true;
+    c->state.brief = true;
     if (ok(c, agreed_apply_bytes(&c->state, entries)))
         c->options.applied(c->options.arg, entries, anew);
 }

@@ -28,7 +28,7 @@ struct consensus_options {
 
 struct consensus {
     /* For the owner to read. */
-    struct agreed state; /* without sets */
+    struct agreed state; /* brief */
     uint64_t applied;
     struct roster roster; /* the latest in the log, committed or not */
     uint64_t roster_index;
