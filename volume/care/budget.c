@@ -170,3 +170,14 @@ uint64_t budget_rate(struct budget *b, uint32_t folder)
     pthread_mutex_unlock(&b->lock);
     return rate;
 }
+
+bool budget_goes_unused(struct budget *b, uint32_t folder)
+{
+    const struct disk_budget *d = &b->disks[store_disk_of(b->store, folder)];
+    bool unused;
+
+    pthread_mutex_lock(&b->lock);
+    unused = d->booked_until_ns + CREDIT_NS < clock_mono_ns();
+    pthread_mutex_unlock(&b->lock);
+    return unused;
+}

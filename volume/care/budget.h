@@ -2,6 +2,7 @@
 #ifndef DFS_VOLUME_CARE_BUDGET_H
 #define DFS_VOLUME_CARE_BUDGET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #define BUDGET_FIRST_BYTES_PER_S (128ull << 20)
@@ -26,5 +27,7 @@ enum budget_use { BUDGET_COPY, BUDGET_VACUUM, BUDGET_SCRUB };
 int budget_spend(struct budget *b, uint32_t folder, enum budget_use use, uint64_t bytes);
 /* Bytes a second that the disk of that folder is allowed at present. */
 uint64_t budget_rate(struct budget *b, uint32_t folder);
+/* Whether the work on that disk is further behind this rate than it may make up for. */
+bool budget_goes_unused(struct budget *b, uint32_t folder);
 
 #endif

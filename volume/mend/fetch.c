@@ -4,6 +4,10 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "volume/care/budget.h"
+#include "volume/handlers.h"
+
+#define STEP_BYTES_MIN (128u << 10)
 
 struct fetch {
     struct pair *pair;
@@ -21,12 +25,12 @@ struct fetch {
 static int ask_next(struct fetch *f, struct pair_call *call)
 {
     DfsPb__CopyRequest *r = &f->request;
-    uint64_t bytes = 0;
+    uint64_t bytes = 0, step = STEP_BYTES_MIN + f->pair->step_more_bytes;
 
     r->bytes_max = mend_step_bytes(f->pair->mend, f->pair->folder);
     r->offset = f->large_bytes;
     r->n_keys = 0;
-    for (uint32_t i = f->next; i < f->count && bytes < r->bytes_max; i++) {
+    for (uint32_t i = f->next; i < f->count && bytes < min_u64(step, r->bytes_max); i++) {
         r->keys[r->n_keys++] = f->wanted[i].key;
         bytes += needle_record_bytes(f->pair->version, f->wanted[i].size);
     }
@@ -73,6 +77,15 @@ static int read_answer(struct fetch *f, const DfsPb__CopyAnswer *answer, uint32_
     return 0;
 }
 
+/* Clients wait behind a step, on both servers, so it is small.  It grows where flushes or round trips would cost the rate. */
+static void adapt_step(struct pair *p)
+{
+    if (budget_goes_unused(p->mend->server->budget, p->folder))
+        p->step_more_bytes = min_u64(p->step_more_bytes + (STEP_BYTES_MIN + p->step_more_bytes) / 4, WIRE_RECORD_BYTES_MAX);
+    else
+        p->step_more_bytes -= p->step_more_bytes / 16;
+}
+
 static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *next)
 {
     const DfsPb__CopyAnswer *answer;
@@ -86,6 +99,7 @@ static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *n
         rc = ask_next(f, next);
     if (rc == 0 && count > 0)
         rc = f->got(f->arg, f->rows, count, records);
+    adapt_step(f->pair);
     if (rc == 0)
         rc = pair_pace(f->pair, answer->records.len);
     pair_call_end(call);

@@ -30,6 +30,7 @@ struct pair {
     bool salvages;                    /* it is asked for what is left of records that it cannot read */
 
     uint64_t paced_bytes;
+    uint64_t step_more_bytes; /* fetch.c: what a step takes beyond the least */
     uint64_t stored, given, expired;  /* versions */
     uint64_t done_bytes, total_bytes; /* of a fill */
     uint64_t unfit_key;               /* of the last record that could be had in no form */

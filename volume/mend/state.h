@@ -90,7 +90,7 @@ bool mend_change_lane(struct mend *m, struct tended *t, enum lane lane);
 int mend_pace(struct mend *m, uint32_t folder, uint64_t bytes);
 /* Counts what was read for the page since the last call; returns how much of it is to be booked. */
 uint64_t mend_count_read(struct mend *m, struct row_page *page);
-/* How many bytes of records to move in one step on that folder's disk. */
+/* How many bytes of records may move in one step on that folder's disk. */
 uint32_t mend_step_bytes(struct mend *m, uint32_t folder);
 /* Whether a time from a sister or a record can be one.  A wrong one would set the clocks of all servers. */
 bool mend_time_credible(uint64_t time_ns);
