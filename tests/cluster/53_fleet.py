@@ -77,6 +77,22 @@ def lists_and_news():
         c.equal('the master ends', g.end(), {})
 
 
+def many_volumes_change_at_once():
+    volumes = 20000  # of a server: more than the planner puts on its docket for being touched
+
+    def counted(unavailable):
+        copies = g[0].status().get('Copies', {})
+        return (copies.get('Volumes'), copies.get('Unavailable')) == (2 * volumes, unavailable)
+
+    with Cluster(o.dfs, 1, 'master', [PATIENT]).start() as g, Fleet(BUILD, g, 2, volumes, pulse_s=1) as fleet:
+        c.ok('every volume gets a set', g.wait('the sets', lambda: counted(0)))
+        fleet('off', 1)
+        c.ok('all volumes of a large server are missed', g.wait('the loss', lambda: counted(volumes)))
+        fleet('on', 1)
+        c.ok('and found again', g.wait('the return', lambda: counted(0)))
+        c.equal('the master ends', g.end(), {})
+
+
 def a_real_server_sends_changes():
     m = Master(o.dfs, options=[PATIENT])
     v = VolumeServer(o.dfs, m.full, options=['-pulseSeconds=1', '-max=50'])
@@ -103,6 +119,6 @@ def a_real_server_sends_changes():
     c.equal('both end', (v.end(), m.end()), (0, 0))
 
 
-for case in (three_masters_follow_the_fleet, lists_and_news, a_real_server_sends_changes):
+for case in (three_masters_follow_the_fleet, lists_and_news, many_volumes_change_at_once, a_real_server_sends_changes):
     run_case(c, case)
 c.done()

@@ -8,6 +8,7 @@
 
 #include "master/group/agreed.h"
 #include "needle/err.h"
+#include "tests/support/journal_bytes.h"
 
 static struct agreed a;
 
@@ -116,13 +117,61 @@ static void a_million_go_through_a_snapshot(void **state)
     agreed_release(&again);
 }
 
+static uint32_t digest_of_file(struct codec *file)
+{
+    struct journal j = {0};
+    struct agreed read = {0};
+    uint32_t digest;
+
+    assert_int_equal(journal_parse(codec_written(file), &j), 0);
+    assert_int_equal(journal_replay(&j, &read), 0);
+    digest = agreed_digest(&read);
+    agreed_release(&read);
+    journal_release(&j);
+    codec_release(file);
+    return digest;
+}
+
+static void a_snapshot_moves_on_and_outlasts_its_journal(void **state)
+{
+    struct snapshot s = {.index = JOURNAL_FIRST_INDEX, .term = 1, .roster_index = 1};
+    struct journal j = {.group_id = 1, .self_id = 1, .term = 1};
+    struct entry drop = {ENTRY_DROP, .collection = set_of(1, 1, 1).collection};
+    struct journal_write w = {0};
+    struct codec bytes = {0};
+
+    (void)state;
+    for (uint32_t id = 1; id <= 10000; id++) /* several pieces */
+        change(0, set_of(id, 1, 1 + id % 5));
+    agreed_encode(&a, &bytes);
+    s.state = codec_written(&bytes);
+    roster_put(&s.roster, &(struct member){.id = 1, .role = MEMBER_VOTER});
+    assert_int_equal(journal_install(&j, &s), 0);
+    codec_release(&bytes);
+    assert_true(journal_take_bytes(&j, &bytes));
+    assert_int_equal(digest_of_file(&bytes), agreed_digest(&a));
+
+    agreed_apply(&a, &drop);
+    entry_encode(&drop, &bytes);
+    assert_int_equal(journal_put(&j, s.index + 1, &(struct journal_entry){1, JOURNAL_COMMAND, codec_written(&bytes)}), 0);
+    codec_release(&bytes);
+    j.commit++;
+    assert_int_equal(journal_compact(&j, j.commit, 0), 0);
+    journal_take(&j, &w);
+    assert_false(journal_may_compact(&j));
+    journal_release(&j);
+    assert_int_equal(journal_write_whole(&w, journal_bytes_put, &bytes), 0);
+    journal_write_release(&w);
+    assert_int_equal(digest_of_file(&bytes), agreed_digest(&a));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_change_needs_the_generation_that_it_names), TEST(a_drop_voids_what_was_on_its_way), TEST(its_bytes_stay),
-        TEST(a_million_go_through_a_snapshot),
+        TEST(a_million_go_through_a_snapshot), TEST(a_snapshot_moves_on_and_outlasts_its_journal),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
