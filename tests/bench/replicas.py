@@ -83,7 +83,7 @@ def in_turns(pairs, rounds, size, n):
 
 def write_rows():
     with contextlib.ExitStack() as stack:
-        ours, before, weed = (stack.enter_context(contextlib.closing(Pair(p))) for p in (DFS, released_program(BEFORE_SETS), rig.weed_binary()))
+        ours, before, weed = (stack.enter_context(contextlib.closing(Pair(p))) for p in (DFS, BEFORE, rig.weed_binary()))
         yield ratio_row('CPU a new file of 1 KB, with sets and digests : before', 1.02,
                         *(x['server_us'] for x in in_turns([ours, before], 15, 1024, 5000)))
         calls = ours.system_calls(), before.system_calls()
@@ -146,7 +146,7 @@ def thousand_volumes_rows():
 
         def memory_mb():
             return Running('dfs', server.process, '').rss_mb('RssAnon')
-        server.dfs, options, server.options = released_program(BEFORE_SETS), server.options, ['-max=2000', '-loops=1']
+        server.dfs, options, server.options = BEFORE, server.options, ['-max=2000', '-loops=1']
         server.start()
         s.wait('its volumes', lambda: '1000 volumes in' in server.log_text())
         before_mb = memory_mb()
@@ -191,6 +191,7 @@ def fill_rows():
         with store(f'-backgroundMBps={FILL_MBPS}', servers=3, delay='1s') as s:
             count = 6 * FILL_MBPS * MB // size
             total = count * plant(s.volume_nodes, 1, count, size)
+            os.sync()
             agreed(s.up(), 1)
             source, gone, target = s.volume_nodes
             at_rest = client_p99_ms(s, source)
@@ -228,7 +229,7 @@ a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.p
 a.add_argument('--only', default='', help='the parts with this word in their names')
 a.add_argument('--results', default='')
 o = a.parse_args()
-DFS = os.path.join(o.build, 'dfs')
+DFS, BEFORE = os.path.join(o.build, 'dfs'), released_program(BEFORE_SETS, measured=True)
 PARTS = write_rows, stopped_sister_rows, thousand_volumes_rows, missed_deletes_rows, one_needle_rows, fill_rows, rolling_rows
 rows = [row for part in PARTS if o.only in part.__name__ for row in part()]
 how = (f'Command: `make bench-copies`; all on loopback and on one disk. "Before" is commit {BEFORE_SETS}. Writes have replication 001 and come '
