@@ -85,7 +85,8 @@ def many_volumes_change_at_once():
         return (copies.get('Volumes'), copies.get('Unavailable')) == (2 * volumes, unavailable)
 
     with Cluster(o.dfs, 1, 'master', [PATIENT]).start() as g, Fleet(BUILD, g, 2, volumes, pulse_s=1) as fleet:
-        c.ok('every volume gets a set', g.wait('the sets', lambda: counted(0)))
+        fleet.wait_known()
+        g.wait('every set', lambda: len(get_json(f'http://{g[0].master}/vol/sets')['Sets']) == 2 * volumes)
         fleet('off', 1)
         c.ok('all volumes of a large server are missed', g.wait('the loss', lambda: counted(volumes)))
         fleet('on', 1)
