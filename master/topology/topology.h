@@ -9,13 +9,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/group/id_table.h"
 #include "master/topology/data_node.h"
 #include "master/topology/volume_room.h"
 #include "needle/bytes.h"
 #include "needle/collection.h"
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
+#include "net/id_table.h"
 #include "net/vacuum_backoff.h"
 
 struct lane;

@@ -1,4 +1,4 @@
-#include "master/group/id_table.h"
+#include "net/id_table.h"
 
 #include <stdlib.h>
 #include <string.h>
