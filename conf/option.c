@@ -446,6 +446,11 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
+    if ((o->scope & WAS_IGNORED) != 0 && choice_index(o->choices, value) < 0) {
+        if (!c->again)
+            complain(command_table[cmd].name, where, "option '-%s' does nothing unless it is one of %s", name, o->choices);
+        return 0;
+    }
     return take_value(c, cmd, o, name, value, where) != 0 ? -1 : note_origin(c, o, value, where);
 }
 
@@ -474,7 +479,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     if (option_applies(o, cmd))
         return set_row(c, cmd, o, name, value, where);
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */
-    if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED)
+    if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED || (o->scope & WAS_IGNORED) != 0)
         return 0;
     return take_value(c, section, o, name, option_unquote(value, bare, sizeof bare), where);
 }
@@ -567,7 +572,7 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             value = "true";
         if (value == NULL && o->type == OPTION_IGNORED && o->dflt != NULL)
             value = "true";
-        if (value == NULL && o->type == OPTION_IGNORED)
+        if (value == NULL && (o->type == OPTION_IGNORED || (o->scope & WAS_IGNORED) != 0))
             value = i + 1 < end && argv[i + 1][0] != '-' ? argv[++i] : "";
         if (value == NULL) {
             if (++i >= end)

@@ -128,6 +128,7 @@ BANNED_EVENT = re.compile(r'\b(evhttp_\w+|bufferevent_\w+|evthread_use_pthreads|
 # The doors to the world: file -> calls it may make, and why.
 DOORS = {
     'net/sys/disk_posix.c': (FILE_CALLS, 'the table of file calls itself'),
+    'net/sys/disk.c': (['statx', 'fstatfs'], 'what kind of file system it is; a failure changes nothing'),
     'net/sys/clock.c': (CLOCK_CALLS, 'the clock'),
     'net/sys/thread.c': (['clock_gettime'], "the kernel's own time, for the end of a wait"),
     'net/sys/memory.c': (['fopen'], '/proc and /sys'),

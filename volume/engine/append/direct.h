@@ -57,7 +57,7 @@ static inline bool direct_under_way(const struct direct_run *run)
     return run->first != NULL;
 }
 
-/* Around writes into the middle of v's .dat: waits for its pieces, and lets no run begin.  Any thread that may wait for the writer. */
+/* Around writes into the middle of v's .dat: waits for its pieces, and lets no run begin.  Neither a loop nor the writer. */
 void direct_pause(struct volume *v);
 void direct_resume(struct volume *v);
 

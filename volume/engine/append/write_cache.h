@@ -1,6 +1,6 @@
 /* Whether large records are worth a place in the page cache: `-writeCache auto`.
  *
- * They go through the cache while it has credit.  Every large record spends its length, whichever way it goes, and credit comes from
+ * They go through the cache while it has credit.  Each large record spends its length, whichever way it goes.  Credit comes from
  *   time          a light load, and the begin of a burst, stay in memory
  *   cheap pages   while memory lies unused and is quick to fill, the cache costs nobody anything
  *   readers       a record that is asked for while memory could still hold it earns four times its length, once
