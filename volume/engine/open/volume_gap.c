@@ -12,10 +12,10 @@
  *   anything else                          at the end: cut when all of it can be kept aside; in the middle, or when it holds
  *                                          records that may not be believed: left as it is, and the volume takes no writes
  *
- * In the tail behind all rows and behind the last checkpoint, damage is what a power cut leaves of writes that nobody was told of:
- * a batch is acknowledged when it and all in front of it are synced as a whole.  There everything that does not verify is
- * dead, and so is a record that may not be believed; the volume goes on.  Elsewhere damage is no power cut's: what stands behind
- * it was acknowledged, and to overlook it would bring back what was deleted. */
+ * In the tail behind all rows and behind the last checkpoint, damage is what a power cut or a kill leaves of writes that nobody was
+ * told of: a batch is acknowledged when it is synced as a whole, with all before it.  There everything that does not verify is
+ * dead, and so is a record that may not be believed, and all behind the place where stepping ends; the volume goes on.  Elsewhere
+ * damage is no crash's: what stands behind it was acknowledged, and to overlook it would bring back what was deleted. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -33,6 +33,8 @@
 #define LOST_PARTS 4u
 /* Records without a body that are told by what stands behind them, in one gap: each costs a pass over the rest of it. */
 #define NO_BODY_MAX 16
+/* The least that a disk writes, or leaves unwritten. */
+#define SECTOR_BYTES 512u
 
 struct gap {
     struct load *load;
@@ -382,8 +384,6 @@ static int settle_middle(struct gap *g, uint64_t from, uint64_t to, const struct
 {
     bool dead = false;
 
-    if (is_recent(g, from))
-        return cover(g, from, to, listed != 0);
     if (nature == NATURE_ZEROS) {
         uint64_t zeros_end;
         int rc = dat_scan_zeros(&g->load->scan, from, to, &zeros_end);
@@ -416,6 +416,39 @@ static int on_torn(struct gap *g, uint64_t pos)
     return rc == 0 ? leave_damage(g, pos, g->to, listed) : rc;
 }
 
+/* Whether a sector that begins in [from, to) is all zeros, as one that was never written is. */
+static int has_hole(struct gap *g, uint64_t from, uint64_t to, bool *hole)
+{
+    uint64_t pos = (from + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES, zeros_end;
+    int rc = 0;
+
+    for (*hole = false; rc == 0 && !*hole && pos < to && pos + SECTOR_BYTES <= g->to; pos += SECTOR_BYTES) {
+        rc = dat_scan_zeros(&g->load->scan, pos, pos + SECTOR_BYTES, &zeros_end);
+        *hole = rc == 0 && zeros_end == pos + SECTOR_BYTES;
+    }
+    return rc;
+}
+
+/* No record is believed behind recent damage.  The file may end anywhere inside a blob whose header has not landed, and the records
+ * in that blob would verify up to the end. */
+static int cut_recent(struct gap *g, uint64_t pos, const struct needle_scan_item *item, enum nature nature)
+{
+    uint64_t found;
+    bool hole = false;
+    int rc;
+
+    if (nature == NATURE_TORN && g->load->sb.version != NEEDLE_V1)
+        return cut_tail(g, pos, true);
+    /* Direct writes make the file longer first, so a record that they did not finish need not pass its end. */
+    rc = dat_scan_resync(&g->load->scan, pos + NEEDLE_ALIGN, g->to, &found);
+    if (rc == DFS_ENOTFOUND)
+        return cut_tail(g, pos, true);
+    g->load->keeps_anew = true;
+    if (rc == 0)
+        rc = has_hole(g, pos, pos + (nature == NATURE_BAD ? item->record_bytes : SECTOR_BYTES), &hole);
+    return rc != 0 ? rc : cut_tail(g, pos, hole);
+}
+
 /* At pos stands no record.  *next is where stepping goes on, or g->to. */
 static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item *item, uint64_t *next)
 {
@@ -426,12 +459,14 @@ static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item 
     *next = g->to;
     if (rc != 0)
         return rc;
-    if (!is_recent(g, pos))
-        g->recent_from = UINT64_MAX; /* what is found behind it is as old as the damage, as far as anybody knows */
+    if (g->at_end && nature == NATURE_ZEROS && resync_from == g->to)
+        return cut_zeros(g, pos);
+    if (is_recent(g, pos))
+        return cut_recent(g, pos, item, nature);
+    g->recent_from = UINT64_MAX; /* what is found behind it is as old as the damage, as far as anybody knows */
     if (nature == NATURE_TORN)
         return on_torn(g, pos);
     rc = find_chain(g, resync_from, &found, &listed);
-    g->load->keeps_anew = is_recent(g, pos) && listed != 0;
     if (rc == 0) {
         *next = found;
         g->find = GAP_RESYNC;
@@ -441,11 +476,7 @@ static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item 
         return rc;
     if (!g->at_end)
         return settle_middle(g, pos, g->to, item, nature, listed);
-    if (listed != 0 && !is_recent(g, pos))
-        return leave_damage(g, pos, g->to, listed);
-    /* Direct writes make the file longer first, so a record that they did not finish need not pass its end. */
-    bool half_written = is_recent(g, pos) && listed == 0;
-    return nature == NATURE_ZEROS && resync_from == g->to ? cut_zeros(g, pos) : cut_tail(g, pos, half_written);
+    return listed != 0 ? leave_damage(g, pos, g->to, listed) : cut_tail(g, pos, false);
 }
 
 int load_scan_gap(struct load *l, uint64_t from, uint64_t to, const struct gap_sink *sink)
