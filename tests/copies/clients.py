@@ -15,13 +15,14 @@ from copies import dat
 from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, History, Request
 from copies.store import BINARY
 
+LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
 STRETCH_MAX = 5
 STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
 
 
 def bytes_of(fid, version):
     rng = random.Random(f'{fid} {version}')
-    return f'{fid} {version} '.encode() + rng.randbytes(rng.randrange(64, 200000 if rng.random() < 0.03 else 4000))
+    return f'{fid} {version} '.encode() + rng.randbytes(rng.randrange(64, LARGE_BYTES if rng.random() < 0.03 else 4000))
 
 
 def version_in(fid, data):

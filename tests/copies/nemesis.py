@@ -19,7 +19,7 @@ from copies.store import Store
 REPAIR_DELAY_S = 4
 MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', f'-repairDelay={REPAIR_DELAY_S}s']
 SERVER_OPTIONS = ['-max=100', '-scrubDays=0.0001', '-asideHours=0.001']
-NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours')  # the release does not know them
+NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours', '-writeCache')  # the release does not know them
 PLACEMENTS = ('000', '001', '010', '002')
 # Five servers cannot leave room to move every placement: each layout does for some.
 LAYOUTS = ((('r1', 'r1', 'r1', 'r2', 'dc2/r1'), PLACEMENTS), (('r1', 'r1', 'r1', 'r1', 'r2'), PLACEMENTS),
@@ -391,6 +391,8 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
         say(', '.join(f'{n} is {n.host}' for n in s.everybody()))
         if len(machines.images) < len(s.everybody()):
             say('without root and loop devices a power cut is only a kill')
+        for node in s.volume_nodes[::2]:
+            node.options = [*node.options, '-writeCache=off']
         if weed:
             s.volume_nodes[2].become_weed(weed).env = None
             s.is_settled = settled_but_for_differences

@@ -1,0 +1,834 @@
+/* Direct writes, and batches that overlap.  The disk holds pieces and flushes (held_disk.h), and the test ends them one by one: first
+ * in chosen orders and with each error, then by a seed until the process is killed or the power is cut.
+ *
+ * DFS_CRASH_RUNS and DFS_CRASH_SEED set how many of those runs there are and where they begin.  A seed repeats the choices, though
+ * not the timing. */
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
+#include "tests/support/held_disk.h"
+#include "tests/support/simdisk.h"
+#include "tests/support/volume_rig.h"
+#include "tests/unit/engine/unit.h"
+#include "volume/engine/append/volume_append.h"
+#include "volume/engine/store_care.h"
+
+#define DAT "3.dat"
+#define MIB ((size_t)1 << 20)
+#define BLOCK 4096u
+#define SMALL 1000u
+#define ONE_PIECE 300000u
+#define THREE_PIECES (2 * MIB + ONE_PIECE)
+#define WRITES_MAX 256u
+#define KEYS 16u /* of a seeded run; blobs contain records of these and of as many others */
+#define PATIENCE_MS 120000u
+#define WELL ((struct held_fate){0})
+
+/* It aborts: with calls held, no later test could begin. */
+#define AWAIT(condition) \
+    for (uint64_t end_ms = clock_mono_ms() + PATIENCE_MS; !(condition); usleep(100)) \
+    CHECK(clock_mono_ms() < end_ms)
+
+struct write {
+    struct engine_op op;
+    atomic_bool answered;
+    bool seen; /* by a reader */
+};
+
+static struct {
+    char *base, *dir;
+    unsigned cuts;
+    struct simdisk *sim;
+    uint32_t block_bytes;
+    struct store_options o;
+    struct engine e;
+    struct write writes[WRITES_MAX];
+    uint32_t count;
+} s;
+
+static char noise[10 * MIB];
+static struct rig_volume inner;
+
+/* ---- the scene ---- */
+
+static void plug_disk(void)
+{
+    s.sim = simdisk_new(s.dir);
+    simdisk_activate(s.sim);
+    fault_install(simdisk_ops());
+    held_disk_install(fault_ops(), s.block_bytes);
+    s.o.dirs[0] = s.dir;
+}
+
+/* Options may be changed between this and open_store(). */
+static void prepare(void)
+{
+    memset(&s, 0, sizeof s);
+    s.base = tmpdir_new("direct");
+    s.dir = tmpdir_path(s.base, "0");
+    s.block_bytes = BLOCK;
+    CHECK(disk_mkdir(s.dir) == 0);
+    engine_options(&s.o, s.dir);
+    s.o.write_cache = WRITE_CACHE_OFF;
+}
+
+static void open_store(unsigned holds)
+{
+    plug_disk();
+    engine_open(&s.e, &s.o, 1);
+    assert_int_equal(engine_allocate(&s.e, VOLUME), 0);
+    held_disk_hold(holds);
+}
+
+static void begin(unsigned holds)
+{
+    prepare();
+    open_store(holds);
+}
+
+static uint32_t unanswered(void)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < s.count; i++)
+        n += !atomic_load(&s.writes[i].answered);
+    return n;
+}
+
+static void let_all_go(void)
+{
+    held_disk_hold(0);
+    AWAIT(unanswered() == 0);
+}
+
+static void kill_store(void)
+{
+    simdisk_kill(s.sim);
+    let_all_go();
+    if (s.e.store != NULL)
+        engine_close(&s.e);
+    assert_int_equal(held_disk_counts().open_direct, 0);
+}
+
+static void kill_and_open(void)
+{
+    kill_store();
+    simdisk_restart(s.sim);
+    engine_open(&s.e, &s.o, 1);
+}
+
+static void cut_power_and_open(uint64_t seed, enum simdisk_mode mode)
+{
+    kill_store();
+    free(s.dir);
+    CHECK(asprintf(&s.dir, "%s/%u", s.base, ++s.cuts) != -1);
+    simdisk_crash(s.sim, seed, mode, s.dir);
+    simdisk_free(s.sim);
+    plug_disk();
+    engine_open(&s.e, &s.o, 1);
+}
+
+static void end(void)
+{
+    kill_store();
+    simdisk_free(s.sim);
+    free(s.dir);
+    tmpdir_free(s.base);
+}
+
+/* ---- writes ---- */
+
+static void on_answer(struct engine_op *op)
+{
+    atomic_store(&CONTAINER_OF(op, struct write, op)->answered, true);
+}
+
+/* Of 0 bytes: a delete.  No two puts have the same content. */
+static struct write *new_write(uint64_t key, size_t n)
+{
+    CHECK(s.count < WRITES_MAX);
+    struct write *w = &s.writes[s.count++];
+
+    w->op = (struct engine_op){
+        .kind = n == 0 ? ENGINE_DELETE : ENGINE_PUT, .fid = fid_of(key), .data = noise + s.count, .n = n, .then = on_answer};
+    return w;
+}
+
+static struct write *start(struct write *w)
+{
+    engine_start(&s.e, 0, &w->op);
+    return w;
+}
+
+static struct write *put(uint64_t key, size_t n)
+{
+    return start(new_write(key, n));
+}
+
+static int answer_to(const struct write *w)
+{
+    AWAIT(atomic_load(&w->answered));
+    return w->op.rc;
+}
+
+static int read_back(const struct write *w)
+{
+    return engine_check(&s.e, w->op.fid, w->op.data, w->op.n);
+}
+
+/* ---- what the writer has in hand ---- */
+
+struct look {
+    struct writer_cmd cmd;
+    struct volume *volume;
+    uint32_t batches, written, writes_waiting, commands_waiting;
+};
+
+static void on_look(struct writer_cmd *cmd)
+{
+    struct look *l = CONTAINER_OF(cmd, struct look, cmd);
+    const struct volume_appends *a = &l->volume->appends;
+
+    l->batches = a->flight_count;
+    for (uint32_t i = 0; i < a->flight_count; i++)
+        l->written += a->flights[i]->state == APPEND_WRITING ? 0 : a->flights[i]->count;
+    for (const struct writer_cmd *c = a->head; c != NULL; c = c->next)
+        ++*(c->run == append_queue_run_write ? &l->writes_waiting : &l->commands_waiting);
+}
+
+static struct look look_at(struct volume *v)
+{
+    struct look l = {.cmd = {.run = on_look, .at_once = true}, .volume = v};
+
+    writer_run(v->location->inbox, &l.cmd);
+    return l;
+}
+
+static struct look look(void)
+{
+    struct volume *v = store_get(s.e.store, VOLUME);
+    struct look l = look_at(v);
+
+    volume_unref(v);
+    return l;
+}
+
+static void await_held(unsigned kind, uint32_t count)
+{
+    AWAIT(held_disk_count(kind) >= count);
+}
+
+/* Gives the writer time for what it must not do. */
+static void linger(void)
+{
+    clock_sleep_ms(2);
+    (void)look();
+}
+
+static unsigned no_write(void)
+{
+    struct volume_info info;
+
+    vrig_info(s.e.store, VOLUME, &info);
+    return info.no_write;
+}
+
+/* The first n writes are answered, can be read and have rows; nothing shows of the others. */
+static void assert_published(uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++)
+        assert_int_equal(answer_to(&s.writes[i]), 0);
+    linger();
+    for (uint32_t i = 0; i < s.count; i++)
+        assert_int_equal(read_back(&s.writes[i]), i < n ? 0 : DFS_ENOTFOUND);
+    assert_int_equal(unanswered(), s.count - n);
+    assert_int_equal(vrig_file_bytes(s.dir, "3.idx"), n * idx_row_bytes(s.o.offset_width));
+}
+
+/* So many writes have failed; all others outlive a power cut, and the volume goes on. */
+static void end_with_failures(uint32_t failures)
+{
+    let_all_go();
+    cut_power_and_open(0, SIMDISK_DROP_ALL);
+    for (const struct write *w = s.writes; w < s.writes + s.count; w++) {
+        failures -= w->op.rc != 0;
+        assert_int_equal(read_back(w), w->op.rc == 0 ? 0 : DFS_ENOTFOUND);
+    }
+    assert_int_equal(failures, 0);
+    assert_true(vrig_tiles(s.dir, "3", NEEDLE_V3, s.o.offset_width));
+    assert_int_equal(no_write() & ~(unsigned)VOLUME_SEALED, 0);
+    end();
+}
+
+/* Key 1 waits for its flush, and key 2 for three pieces. */
+static void hold_flush_and_pieces(void)
+{
+    held_disk_hold(HELD_FLUSH);
+    put(1, ONE_PIECE);
+    await_held(HELD_FLUSH, 1);
+    held_disk_hold(HELD_FLUSH | HELD_PIECE);
+    put(2, THREE_PIECES);
+    await_held(HELD_PIECE, 3);
+}
+
+/* ---- order ---- */
+
+static void eight_pieces_are_under_way_and_land_backwards(void **state)
+{
+    (void)state;
+    for (int staged = 0; staged < 2; staged++) {
+        prepare();
+        s.o.stage_bytes = staged ? CHUNK_BYTES : sizeof noise;
+        open_store(HELD_PIECE | HELD_FLUSH);
+        put(1, 8 * MIB + ONE_PIECE);
+        await_held(HELD_PIECE, 8);
+        put(2, SMALL);
+        for (uint32_t left = 8; left > 0; left--) {
+            assert_published(0);
+            assert_int_equal(held_disk_count(HELD_PIECE), left);
+            held_disk_end(HELD_PIECE, left - 1, WELL);
+        }
+        held_disk_hold(HELD_FLUSH);
+        await_held(HELD_FLUSH, 1);
+        assert_published(0);
+        assert_int_equal(held_disk_counts().pieces, 9);
+        end_with_failures(0);
+    }
+}
+
+static void batches_written_during_a_flush_wait_for_the_next(void **state)
+{
+    (void)state;
+    for (int mode = WRITE_CACHE_ON; mode <= WRITE_CACHE_OFF; mode++) {
+        prepare();
+        s.o.write_cache = mode;
+        open_store(HELD_FLUSHED);
+        for (uint32_t key = 1; key <= APPEND_FLIGHTS_MAX; key++) {
+            put(key, ONE_PIECE);
+            AWAIT(look().written == key);
+            await_held(HELD_FLUSHED, 1);
+        }
+        assert_true(vrig_file_bytes(s.dir, DAT) > APPEND_FLIGHTS_MAX * ONE_PIECE);
+        assert_int_equal(held_disk_counts().pieces, mode == WRITE_CACHE_OFF ? APPEND_FLIGHTS_MAX : 0);
+        put(9, ONE_PIECE);
+        assert_published(0);
+        assert_int_equal(look().batches, APPEND_FLIGHTS_MAX);
+        held_disk_end(HELD_FLUSHED, 0, WELL);
+        assert_published(1);
+        end_with_failures(0);
+    }
+}
+
+static void many_small_records_are_written_during_a_flush(void **state)
+{
+    (void)state;
+    begin(HELD_FLUSHED);
+    put(1, ONE_PIECE);
+    await_held(HELD_FLUSHED, 1);
+    while (s.count < 200)
+        put(s.count + 1, SMALL);
+    AWAIT(look().written > 100);
+    assert_true(vrig_file_bytes(s.dir, DAT) > ONE_PIECE + 100 * SMALL);
+    assert_published(0);
+    end_with_failures(0);
+}
+
+static void a_key_stands_in_one_batch_at_a_time(void **state)
+{
+    (void)state;
+    begin(0);
+    hold_flush_and_pieces();
+    struct write *stranger = new_write(1, ONE_PIECE);
+    stranger->op.fid.cookie++;
+    start(stranger);
+    const struct write *again = put(1, ONE_PIECE), *gone = put(2, 0), *other = put(3, ONE_PIECE);
+    AWAIT(look().writes_waiting == 4);
+    held_disk_hold(HELD_FLUSH);
+    AWAIT(look().written >= 3);
+    assert_published(0);
+    let_all_go();
+    assert_int_equal(stranger->op.rc, DFS_ECOOKIE);
+    assert_int_equal(gone->op.rc, 0);
+    cut_power_and_open(0, SIMDISK_DROP_ALL);
+    assert_int_equal(read_back(again), 0);
+    assert_int_equal(read_back(gone), DFS_ENOTFOUND);
+    assert_int_equal(read_back(other), 0);
+    end();
+}
+
+static void the_seal_cuts_nothing_that_is_under_way(void **state)
+{
+    (void)state;
+    prepare();
+    s.o.size_limit_bytes = 5 * MIB; /* with room for blocks asked for ahead, which a seal gives back */
+    open_store(0);
+    hold_flush_and_pieces();
+    held_disk_hold(HELD_FLUSH);
+    put(3, 3 * MIB);
+    AWAIT(look().written == 3);
+    assert_int_equal(answer_to(put(4, ONE_PIECE)), DFS_EFULL);
+    assert_int_equal(no_write(), VOLUME_SEALED);
+    end_with_failures(1);
+}
+
+static void more_volumes_are_busy_than_there_are_batches(void **state)
+{
+    const uint32_t volumes = 40;
+
+    (void)state;
+    begin(HELD_PIECE);
+    for (uint32_t i = 1; i < volumes; i++)
+        assert_int_equal(engine_allocate(&s.e, VOLUME + i), 0);
+    for (uint32_t i = 0; i < 2 * volumes; i++) {
+        struct write *w = new_write(1 + i, i < volumes + 8 ? ONE_PIECE : SMALL);
+
+        w->op.fid.volume_id += i % volumes;
+        start(w);
+    }
+    AWAIT(held_disk_counts().open_direct == 32);
+    for (uint32_t i = 0; i < 24; i++) {
+        await_held(HELD_PIECE, 8);
+        held_disk_end(HELD_PIECE, i * 5 % 8, WELL);
+    }
+    end_with_failures(0);
+}
+
+/* Records begin and end on a boundary, and right before and behind one. */
+static void pieces_are_whole_blocks_or_there_are_none(void **state)
+{
+    static const struct {
+        uint32_t bytes;
+        bool direct;
+    } blocks[] = {{512, true}, {BLOCK, true}, {DISK_DIRECT_BLOCK_MAX, true}, {3 * BLOCK, false}, {5000, false}, {MIB, false}};
+    static const int ends[] = {0, 0, -8, 8, 16, 0};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(blocks); i++) {
+        prepare();
+        s.block_bytes = blocks[i].bytes;
+        open_store(0);
+        for (size_t k = 0; k < ARRAY_LEN(ends); k++) {
+            uint64_t end_pos = (k + 1) * 3 * DISK_DIRECT_BLOCK_MAX + (uint64_t)ends[k], around_data = 40;
+
+            assert_int_equal(answer_to(put(k + 1, end_pos - vrig_file_bytes(s.dir, DAT) - around_data)), 0);
+            assert_int_equal(vrig_file_bytes(s.dir, DAT), end_pos);
+        }
+        assert_int_equal(held_disk_counts().pieces, blocks[i].direct ? ARRAY_LEN(ends) : 0);
+        assert_int_equal(held_disk_counts().misaligned, 0);
+        end_with_failures(0);
+    }
+}
+
+/* ---- errors ---- */
+
+static void a_failed_open_or_fallocate_fails_no_write(void **state)
+{
+    static const struct {
+        enum fault_call call;
+        int err;
+        uint64_t pieces; /* with one of the next write */
+    } cases[] = {{FAULT_OPEN, EMFILE, 1}, {FAULT_OPEN, EINVAL, 0}, {FAULT_FALLOCATE, EOPNOTSUPP, 4}, {FAULT_FALLOCATE, ENOSPC, 4}};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        begin(0);
+        int rule = fault_add(&(struct fault_rule){.calls = FAULT(cases[i].call), .path_has = DAT, .every = 1, .err = cases[i].err});
+        assert_int_equal(answer_to(put(1, THREE_PIECES)), 0);
+        assert_true(fault_hits(rule) > 0);
+        fault_clear();
+        assert_int_equal(answer_to(put(2, ONE_PIECE)), 0);
+        assert_int_equal(held_disk_counts().pieces, cases[i].pieces);
+        end_with_failures(0);
+    }
+}
+
+static void a_head_that_the_disk_refuses_is_a_failed_flush(void **state)
+{
+    (void)state;
+    begin(0);
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_SYNC_FILE_RANGE), .path_has = DAT, .every = 1, .err = EIO});
+    assert_int_equal(answer_to(put(1, THREE_PIECES)), DFS_EIO);
+    assert_int_equal(no_write(), VOLUME_FLUSH_FAILED);
+    end_with_failures(1);
+}
+
+static void a_middle_piece_fails(void **state)
+{
+    static const struct {
+        struct held_fate fate;
+        int rc;
+    } cases[] = {
+        {{EIO, BLOCK}, DFS_EIO}, {{ENOSPC, BLOCK}, DFS_ENOSPC}, {{EINVAL, 0}, 0}, {{ENOMEM, 0}, 0}, {{0, BLOCK}, 0}, {{0, 700}, 0},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
+        int rc = cases[i / 2].rc;
+
+        prepare();
+        s.o.stage_bytes = i % 2 ? CHUNK_BYTES : sizeof noise;
+        open_store(0);
+        hold_flush_and_pieces();
+        held_disk_end(HELD_PIECE, 1, cases[i / 2].fate);
+        held_disk_end(HELD_PIECE, 0, WELL);
+        held_disk_hold(HELD_PIECE);
+        assert_published(1);
+        let_all_go();
+        assert_int_equal(s.writes[1].op.rc, rc);
+        assert_true(vrig_tiles(s.dir, "3", NEEDLE_V3, s.o.offset_width));
+        assert_int_equal(no_write(), rc == DFS_EIO ? VOLUME_FLUSH_FAILED : 0);
+        put(3, ONE_PIECE);
+        end_with_failures((uint32_t)(rc != 0) + (rc == DFS_EIO));
+    }
+}
+
+static void a_failed_flush_waits_for_the_pieces_behind_it(void **state)
+{
+    (void)state;
+    begin(0);
+    assert_int_equal(answer_to(put(9, ONE_PIECE)), 0);
+    hold_flush_and_pieces();
+    simdisk_fail_sync(s.sim, 1);
+    held_disk_hold(HELD_PIECE);
+    AWAIT(no_write() == VOLUME_FLUSH_FAILED);
+    held_disk_end(HELD_PIECE, 0, WELL);
+    assert_published(1);
+    let_all_go();
+    assert_true(vrig_tiles(s.dir, "3", NEEDLE_V3, s.o.offset_width));
+    kill_and_open();
+    end_with_failures(2);
+}
+
+static void a_staging_file_fails_between_two_pieces(void **state)
+{
+    (void)state;
+    prepare();
+    s.o.stage_bytes = MIB;
+    open_store(HELD_PIECE);
+    const struct write *spoiled = put(1, 9 * MIB);
+    await_held(HELD_PIECE, 8);
+    put(2, ONE_PIECE);
+    int rule = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .err = EIO});
+    held_disk_end(HELD_PIECE, 0, WELL);
+    AWAIT(fault_hits(rule) == 1);
+    assert_published(0);
+    let_all_go();
+    assert_int_equal(spoiled->op.rc, DFS_EIO);
+    end_with_failures(1);
+}
+
+/* ---- others who want the file ---- */
+
+static void *vacuum_main(void *arg)
+{
+    CHECK(store_vacuum_commit(s.e.store, VOLUME, 0, NULL) == 0);
+    return arg;
+}
+
+static void *remount_main(void *arg)
+{
+    CHECK(store_unmount(s.e.store, VOLUME) == 0 && store_mount(s.e.store, VOLUME) == 0);
+    return arg;
+}
+
+static void *stop_main(void *arg)
+{
+    store_stop(s.e.store);
+    return arg;
+}
+
+static void vacuum_unmount_and_stop_wait_for_what_is_under_way(void **state)
+{
+    void *(*const mains[])(void *) = {vacuum_main, remount_main, stop_main};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(mains); i++) {
+        pthread_t thread;
+
+        begin(0);
+        assert_int_equal(answer_to(put(9, ONE_PIECE)), 0);
+        assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
+        hold_flush_and_pieces();
+        CHECK(pthread_create(&thread, NULL, mains[i], NULL) == 0);
+        held_disk_hold(HELD_PIECE);
+        clock_sleep_ms(30);
+        assert_int_equal(pthread_tryjoin_np(thread, NULL), EBUSY);
+        let_all_go();
+        CHECK(pthread_join(thread, NULL) == 0);
+        if (mains[i] != stop_main) {
+            assert_int_equal(answer_to(put(3, ONE_PIECE)), 0);
+            assert_int_equal(held_disk_counts().pieces, 6);
+        }
+        end_with_failures(0);
+    }
+}
+
+static int scrub_pace(void *arg, uint64_t bytes)
+{
+    (void)arg, (void)bytes;
+    return 0;
+}
+
+static void scrub_found(void *arg, uint64_t key, bool mended, const char *what)
+{
+    (void)arg, (void)what;
+    CHECK(key == 1 && mended);
+}
+
+/* The scrub is about to write. */
+static int fetch_beside_pieces(void *record, uint64_t key, scrub_use_fn *use, void *use_arg)
+{
+    if (s.count == 1) {
+        put(key + 1, THREE_PIECES);
+        await_held(HELD_PIECE, 3);
+    }
+    return use(use_arg, *(struct bytes *)record);
+}
+
+static void *scrub_main(void *record)
+{
+    struct scrub_pass pass = {VOLUME, .pace = scrub_pace, .fetch = fetch_beside_pieces, .found = scrub_found, .arg = record};
+
+    CHECK(store_scrub(s.e.store, &pass) == 0);
+    return NULL;
+}
+
+static void the_scrub_writes_between_runs(void **state)
+{
+    pthread_t thread;
+    size_t n;
+
+    (void)state;
+    begin(0);
+    assert_int_equal(answer_to(put(1, ONE_PIECE)), 0);
+    char *sound = vrig_read_file(s.dir, DAT, &n);
+    struct bytes record = bytes_of(sound + SUPERBLOCK_BYTES, n - SUPERBLOCK_BYTES);
+    vrig_overwrite(s.dir, DAT, n - 100, "damage", 6);
+    held_disk_hold(HELD_PIECE);
+    CHECK(pthread_create(&thread, NULL, scrub_main, &record) == 0);
+    await_held(HELD_PIECE, 3);
+    AWAIT(look().commands_waiting > 0);
+    put(3, THREE_PIECES); /* its turn comes when the scrub's does */
+    AWAIT(look().writes_waiting == 1);
+    for (int i = 0; i < 3; i++)
+        held_disk_end(HELD_PIECE, 0, WELL);
+    AWAIT(unanswered() == 0 || held_disk_count(HELD_PIECE) > 0);
+    clock_sleep_ms(20);
+    let_all_go();
+    CHECK(pthread_join(thread, NULL) == 0);
+    uint64_t pieces = held_disk_counts().pieces;
+    assert_int_equal(answer_to(put(4, ONE_PIECE)), 0);
+    assert_int_equal(held_disk_counts().pieces, pieces + 1);
+    free(sound);
+    end_with_failures(0);
+}
+
+/* ---- kills and power cuts ---- */
+
+static uint64_t seed, draws;
+static struct {
+    uint32_t acks, pieces, wrong;
+} totals;
+
+static uint32_t draw(uint64_t n)
+{
+    return (uint32_t)(rand_mix64(seed << 32 | ++draws) % n);
+}
+
+/* Its content is a part of a volume, whose records stand on the grid of the outer one. */
+static struct write *with_records(struct write *w)
+{
+    w->op.data = inner.dat + 4 + (size_t)NEEDLE_ALIGN * s.count;
+    return w;
+}
+
+static void start_any(void)
+{
+    static const size_t least[] = {0, SMALL, SMALL, 70000, ONE_PIECE, ONE_PIECE, ONE_PIECE, MIB + ONE_PIECE};
+    uint64_t key = 1 + draw(KEYS);
+    size_t n = least[draw(ARRAY_LEN(least))];
+
+    for (const struct write *w = s.writes; w < s.writes + s.count; w++)
+        if (w->op.fid.key == key && !atomic_load(&w->answered))
+            return;
+    struct write *w = new_write(key, n + draw(n + 1));
+    if (draw(3) == 0)
+        w->op.write.durability = DURABILITY_GROUP;
+    start(draw(2) == 0 ? with_records(w) : w);
+}
+
+static void end_any(unsigned kinds, struct held_fate fate)
+{
+    uint32_t count = held_disk_count(kinds);
+
+    if (count > 0)
+        held_disk_end(kinds, draw(count), fate);
+}
+
+static bool is_promised(const struct write *w, bool power_was_cut)
+{
+    bool flushed = s.o.durability == DURABILITY_GROUP || w->op.write.durability == DURABILITY_GROUP ||
+                   (s.o.durability == DURABILITY_PACED && w->op.n > APPEND_WHOLE_MAX);
+
+    return (w->seen || (atomic_load(&w->answered) && w->op.rc == 0)) && (flushed || !power_was_cut);
+}
+
+/* A key has what the newest promised write made of it, or a later one. */
+static void judge(uint64_t key, bool power_was_cut, const char *when)
+{
+    uint32_t oldest = s.count;
+    char *got = NULL;
+    size_t n = 0;
+
+    while (oldest > 0 && !(s.writes[oldest - 1].op.fid.key == key && is_promised(&s.writes[oldest - 1], power_was_cut)))
+        oldest--;
+    int rc = engine_get(&s.e, fid_of(key), &got, &n);
+    bool right = oldest == 0 && rc == DFS_ENOTFOUND;
+
+    for (struct write *w = s.writes + (oldest > 0 ? oldest - 1 : 0); w < s.writes + s.count && !right; w++) {
+        if (w->op.fid.key != key)
+            continue;
+        if (rc == DFS_ECORRUPT) /* a row without its bytes, of what was answered before its flush */
+            right = is_promised(w, false) && !is_promised(w, power_was_cut);
+        else if (w->op.n == 0)
+            right = rc == DFS_ENOTFOUND;
+        else if (rc == 0 && n == w->op.n && memcmp(got, w->op.data, n) == 0)
+            right = w->seen = true;
+    }
+    free(got);
+    totals.wrong += !right;
+    if (!right)
+        print_error("seed %" PRIu64 ", %s: key %" PRIu64 ": %s, %zu bytes\n", seed, when, key, dfs_err_name(rc), n);
+}
+
+static void judge_all(bool power_was_cut, const char *when)
+{
+    for (uint64_t key = 1; key <= 2 * KEYS; key++)
+        judge(key, power_was_cut, when);
+    if (answer_to(put(2 * KEYS + 1, ONE_PIECE)) == 0)
+        return;
+    print_error("seed %" PRIu64 ", %s: the volume takes no writes: %x\n", seed, when, no_write());
+    totals.wrong++;
+}
+
+/* Flushes end more slowly than pieces, so that batches pile up. */
+static void load(void)
+{
+    for (uint32_t steps = 2 + draw(16); steps > 0; steps--) {
+        for (uint32_t n = draw(3); n > 0 && unanswered() < 7; n--)
+            start_any();
+        AWAIT(held_disk_count(HELD_ANY) > 0 || unanswered() == 0);
+        judge(1 + draw(KEYS), false, "under load");
+        usleep(300);
+        end_any(draw(3) == 0 ? HELD_ANY : HELD_PIECE | HELD_EXTEND, WELL);
+        if (draw(4) == 0)
+            end_any(HELD_FLUSH | HELD_FLUSHED, WELL);
+    }
+    for (uint32_t tries = draw(4) * 10; tries > 0 && held_disk_count(HELD_PIECE) < 2; tries--) {
+        if (unanswered() < 7)
+            start_any();
+        usleep(300);
+        end_any(draw(4) == 0 ? HELD_ANY : HELD_EXTEND, WELL);
+    }
+    totals.pieces += held_disk_count(HELD_PIECE);
+    for (uint32_t n = draw(3); n > 0; n--)
+        end_any(HELD_PIECE, (struct held_fate){.bytes = (size_t)BLOCK * draw(400)});
+    assert_int_equal(held_disk_counts().misaligned, 0);
+    totals.acks += s.count - unanswered();
+}
+
+static uint64_t setting(const char *name, uint64_t otherwise)
+{
+    const char *text = getenv(name);
+
+    return text == NULL ? otherwise : strtoull(text, NULL, 10);
+}
+
+static void nothing_is_lost_or_made_up(void **state)
+{
+    static const enum durability durabilities[] = {DURABILITY_GROUP, DURABILITY_PACED, DURABILITY_GROUP, DURABILITY_NONE};
+    uint64_t first = setting("DFS_CRASH_SEED", 1), runs = setting("DFS_CRASH_RUNS", 60);
+
+    (void)state;
+    for (seed = first; seed < first + runs; seed++) {
+        draws = 0;
+        prepare();
+        s.o.durability = (int)durabilities[seed % ARRAY_LEN(durabilities)];
+        s.o.stage_bytes = draw(3) == 0 ? CHUNK_BYTES : sizeof noise;
+        s.o.dirty_bytes = draw(4) == 0 ? WRITEBACK_WINDOW_MIN << draw(2) : s.o.dirty_bytes;
+        s.o.cut_keep_bytes = draw(2) == 0 ? BLOCK : s.o.cut_keep_bytes;
+        open_store(HELD_PIECE | HELD_EXTEND | (draw(2) == 0 ? HELD_FLUSH : HELD_FLUSHED));
+        load();
+        if (draw(2) == 0) {
+            kill_and_open();
+            judge_all(false, "killed");
+        }
+        cut_power_and_open(seed, SIMDISK_RANDOM);
+        judge_all(true, "after the power cut");
+        end();
+    }
+    print_message("%" PRIu64 " runs: %u writes answered, %u pieces under way at their ends\n", runs, totals.acks, totals.pieces);
+    assert_int_equal(totals.wrong, 0);
+}
+
+/* One batch of three blobs that contain records, and every choice of its four pieces. */
+static void a_kill_makes_no_files_of_the_records_in_a_blob(void **state)
+{
+    (void)state;
+    for (seed = 0; seed < 1u << 4; seed++) {
+        prepare();
+        s.o.cut_keep_bytes = BLOCK; /* too little for any tail */
+        open_store(HELD_PIECE);
+        put(1, ONE_PIECE);
+        await_held(HELD_PIECE, 1);
+        for (uint64_t key = 2; key <= 4; key++)
+            start(with_records(new_write(key, MIB + 50000)));
+        AWAIT(look().writes_waiting == 3);
+        held_disk_end(HELD_PIECE, 0, WELL);
+        await_held(HELD_PIECE, 4);
+        for (uint32_t piece = 4; piece-- > 0;)
+            if (seed >> piece & 1)
+                held_disk_end(HELD_PIECE, piece, WELL);
+        kill_and_open();
+        judge_all(false, "killed");
+        end();
+    }
+    assert_int_equal(totals.wrong, 0);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(eight_pieces_are_under_way_and_land_backwards),
+        cmocka_unit_test(batches_written_during_a_flush_wait_for_the_next),
+        cmocka_unit_test(many_small_records_are_written_during_a_flush),
+        cmocka_unit_test(a_key_stands_in_one_batch_at_a_time),
+        cmocka_unit_test(the_seal_cuts_nothing_that_is_under_way),
+        cmocka_unit_test(more_volumes_are_busy_than_there_are_batches),
+        cmocka_unit_test(pieces_are_whole_blocks_or_there_are_none),
+        cmocka_unit_test(a_failed_open_or_fallocate_fails_no_write),
+        cmocka_unit_test(a_head_that_the_disk_refuses_is_a_failed_flush),
+        cmocka_unit_test(a_middle_piece_fails),
+        cmocka_unit_test(a_failed_flush_waits_for_the_pieces_behind_it),
+        cmocka_unit_test(a_staging_file_fails_between_two_pieces),
+        cmocka_unit_test(vacuum_unmount_and_stop_wait_for_what_is_under_way),
+        cmocka_unit_test(the_scrub_writes_between_runs),
+        cmocka_unit_test(a_kill_makes_no_files_of_the_records_in_a_blob),
+        cmocka_unit_test(nothing_is_lost_or_made_up),
+    };
+
+    log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
+    CHECK(rand_init() == 0 && setenv("CMOCKA_TEST_ABORT", "1", 1) == 0);
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    engine_fill(noise, sizeof noise, 1);
+    vrig_volume_init(&inner, NEEDLE_V3, 5);
+    for (uint32_t i = 0; inner.dat_bytes < 3 * MIB; i++)
+        vrig_put(&inner, 1 + i % (2 * KEYS), COOKIE, noise + MIB + i, 500 + draw(3000));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
