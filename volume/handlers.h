@@ -46,7 +46,7 @@ struct vs_door {
 };
 
 /* More than the replicas that one server has.  Two whose hashes take the same place cost a form each time, nothing else. */
-#define BARE_REPLICAS_MAX 256u
+#define REPLICA_MAKES_MAX 256u
 
 /* What belongs to one HTTP loop; its thread only. */
 struct vs_loop {
@@ -65,7 +65,7 @@ struct vs_loop {
     struct undo_queue *undos;
     struct sister_watch *watch;
     struct replica_suspects suspects;
-    uint64_t bare_replicas[BARE_REPLICAS_MAX]; /* replica_call.c: hashes of their addresses */
+    uint64_t replica_makes[REPLICA_MAKES_MAX]; /* replica_call.c: hashes of their addresses */
     bool started;
 };
 

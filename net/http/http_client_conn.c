@@ -108,10 +108,12 @@ void client_conn_detach(struct client_conn *conn)
 void client_conn_close(struct client_conn *conn)
 {
     CHECK(!conn->dead);
+    /* After a plain close the kernel goes on sending: a request that was given up could arrive behind later ones. */
+    bool given_up = conn->call != NULL && !conn->answer_begun;
     client_conn_detach(conn);
     if (conn->state == CONN_IDLE)
         idle_remove(conn);
-    sock_close(&conn->sock, false);
+    sock_close(&conn->sock, given_up);
     wheel_cancel(&conn->client->wheel, &conn->timeout);
     all_remove(conn);
     conn->dead = true;

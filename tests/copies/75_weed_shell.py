@@ -125,17 +125,44 @@ def fall_behind(s, v, change):
     s.bring_up(v)
 
 
-def a_repeated_undo_spares_a_later_write(c):
+def no_undo_goes_to_weed(c, mix):
+    """A write through SeaweedFS has reached its own copy, and reaches ours only after another one has failed."""
+    with store(mix) as s:
+        ours, theirs = s.volume_nodes
+        ours.options = [*ours.options, '-loops=1']  # each loop learns the make for itself
+        volume_on(s.up(), s.volume_nodes)
+        fid, data = '1,20c0ffee01', b'\0acknowledged'
+        write(s, theirs, fid + '?type=replicate', data)
+        theirs.freeze()
+        c.equal('a write fails', ours.write(fid, b'\0failed'), 500)
+        s.bring_up(theirs.kill())
+        c.ok('the file is not deleted', s.holds(lambda: theirs.read(fid) != 404, 4))
+        write(s, ours, fid, data)
+        c.ok('the next write stays', s.holds(lambda: theirs.read(fid) == data, 3))
+
+
+def a_refused_write_reaches_every_copy(c):
+    with store('dfs:dfs,weed').up() as s:
+        ours, theirs = s.volume_nodes
+        fid = next(iter(volume_on(s, s.volume_nodes)))
+        theirs.freeze()
+        c.equal('a write fails', ours.write(fid, b'\0failed'), 500)
+        s.bring_up(theirs.kill())
+        s.wait('equal copies', lambda: ours.read(fid) == theirs.read(fid) != 404)
+
+
+def a_copy_that_lacks_a_file_deletes_none(c):
+    """Going back to nothing would leave a tombstone as the latest version."""
     with store('dfs:dfs,weed').up() as s:
         ours, theirs = s.volume_nodes
         volume_on(s, s.volume_nodes)
         fid = '1,20c0ffee01'
-        theirs.freeze()
-        c.equal('a write fails', ours.write(fid, b'\0failed'), 500)
-        s.bring_up(theirs.kill())
-        s.wait('its undo', lambda: f'DELETE URL:/{fid}' in theirs.process.log_text())  # it is said again after 5 s
-        data = write(s, ours, fid, b'\0acknowledged')
-        c.ok('the next one stays', s.holds(lambda: theirs.read(fid) == data, 7))
+        write(s, theirs, fid + '?type=replicate', b'\0missed')
+        call(theirs, 'VolumeMarkReadonly', {1: 1})
+        c.ok('a write fails', ours.write(fid, b'\0failed') >= 400)
+        call(theirs, 'VolumeMarkWritable', {1: 1})
+        s.wait('equal copies', lambda: ours.read(fid) == theirs.read(fid))
+        c.ok('the file is there', theirs.read(fid) in (b'\0missed', b'\0failed'))
 
 
 def a_first_undo_spares_a_later_write(c):
@@ -147,9 +174,6 @@ def a_first_undo_spares_a_later_write(c):
         s.wait('its arrival', lambda: failing.done() or ours.read(fid) == theirs.read(fid) == b'\0failed')
         for v in ours, theirs:  # as a client does that writes to each copy
             data = write(s, v, fid + '?type=replicate', b'\0later')
-        if failing.done():  # a slow machine: the undo may have crossed it
-            print('SKIP a first undo: the later write came too late')
-            return
         c.equal('the first write fails', failing.result(), 500)
         c.ok('the later one stays', s.holds(lambda: theirs.read(fid) == data, 1))
 
@@ -459,9 +483,10 @@ if os.environ.get('DFS_TEST_WHOLE'):
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
              (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
-    cases = [a_repeated_undo_spares_a_later_write, a_replaced_member_stays_out, a_latecomer_relays_and_goes, a_replaced_weed_is_unmounted,
+    cases = [a_refused_write_reaches_every_copy, a_replaced_member_stays_out, a_latecomer_relays_and_goes, a_replaced_weed_is_unmounted,
              (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
-             (move, 'dfs:dfs,weed,dfs'), a_first_undo_spares_a_later_write,
+             (move, 'dfs:dfs,weed,dfs'), a_first_undo_spares_a_later_write, a_copy_that_lacks_a_file_deletes_none,
+             *((no_undo_goes_to_weed, mix) for mix in ('dfs:dfs,weed', 'weed:dfs,weed')),
              *((a_put_and_a_delete_cross, mix) for mix in ('dfs:weed,weed', 'dfs:dfs,weed')),
              a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]

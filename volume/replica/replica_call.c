@@ -13,29 +13,29 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
-/* ---- who takes bare bytes: learned from answers, kept for each loop ---- */
-static uint64_t *bare_place(const struct replica_call *s, uint64_t *name)
+/* ---- what program a replica is: learned from its answers to writes, kept for each loop ---- */
+enum make { MAKE_UNKNOWN, MAKE_OTHER, MAKE_DFS_FORMS, MAKE_DFS_BARE, MAKES };
+
+/* The place holds the sum of the name and the make. */
+static uint64_t *make_place(const struct replica_call *s, uint64_t *name)
 {
     uint64_t h = s->addr.port;
     for (const char *p = s->addr.host; *p != '\0'; p++)
         h = rand_mix64(h ^ (unsigned char)*p);
-    *name = h | 1;
-    return &s->l->bare_replicas[h / 2 % BARE_REPLICAS_MAX];
+    *name = h - h % MAKES;
+    return &s->l->replica_makes[h / MAKES % REPLICA_MAKES_MAX];
 }
 
-static bool is_known_bare(const struct replica_call *s)
+static enum make known_make(const struct replica_call *s)
 {
-    uint64_t name;
-    return *bare_place(s, &name) == name;
+    uint64_t name, *place = make_place(s, &name);
+    return *place - name < MAKES ? (enum make)(*place - name) : MAKE_UNKNOWN;
 }
 
-static void note_bare(const struct replica_call *s)
+static void note_make(const struct replica_call *s)
 {
-    uint64_t name, *place = bare_place(s, &name);
-    if (s->takes_bare)
-        *place = name;
-    else if (*place == name)
-        *place = 0;
+    uint64_t name, *place = make_place(s, &name);
+    *place = name + (s->takes_bare ? MAKE_DFS_BARE : s->is_dfs ? MAKE_DFS_FORMS : MAKE_OTHER);
 }
 
 /* ---- a call ---- */
@@ -177,7 +177,7 @@ static bool try_again(struct replica_call *s, int rc)
 {
     bool unknown = rc == 0 && s->bare && !s->takes_bare;
     if (unknown)
-        note_bare(s);
+        note_make(s);
     if (!unknown && (rc != DFS_ECLOSED || s->retried))
         return false;
     s->retried = true;
@@ -198,7 +198,7 @@ static void call_ended(struct replica_call *s, int rc, int status)
         judge_delete(s, status);
         return;
     }
-    note_bare(s);
+    note_make(s);
     if (status == 200 || status == 201 || status == 204)
         judge_write(s, status);
     else
@@ -249,7 +249,7 @@ static int call_now(struct replica_call *s, bool fresh)
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};
-    s->bare = s->body != NULL && is_known_bare(s);
+    s->bare = s->body != NULL && known_make(s) == MAKE_DFS_BARE;
     char key[CLUSTER_KEY_LINE_MAX];
     struct http_call_request req = {
         .addr = &s->addr,
@@ -307,6 +307,19 @@ bool replica_call_did_nothing(const struct replica_call *s)
     return !s->touched && !s->in_doubt && (s->rc == DFS_EUNAVAILABLE || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION || s->refused);
 }
 
+bool replica_call_may_be_seaweedfs(const struct replica_call *s)
+{
+    struct set_view set;
+    enum make make = known_make(s);
+    if (s->sister != NULL || s->is_dfs || make == MAKE_DFS_FORMS || make == MAKE_DFS_BARE)
+        return false;
+    sets_view(s->l->server->sets, s->owner->fid.volume_id, &set);
+    for (uint32_t i = 0; i < set.count; i++)
+        if (set.sisters[i]->foreign && strcmp(set.sisters[i]->at.url, s->url) == 0)
+            return true;
+    return make == MAKE_OTHER;
+}
+
 /* ---- undos ---- */
 struct undo {
     struct replica_call call; /* first: undo_done() gets the undo from it */
@@ -317,10 +330,6 @@ struct undo {
     char *data;
     uint32_t tries;
     uint32_t confirms; /* said so often more: what is undone may still be on its way */
-    uint32_t crc;      /* of the data */
-    bool blind;        /* the replica may carry it out whatever it has by then */
-    struct fid fid;
-    struct needle_read own;
 };
 struct undo_queue {
     struct vs_loop *l;
@@ -382,53 +391,13 @@ static void undo_done(struct replica_call *s)
     undo_again(u);
 }
 
-static void undo_send(struct undo *u)
-{
-    u->tries++;
-    if (call_now(&u->call, u->tries > 1) != 0)
-        undo_again(u);
-}
-
-static void on_own_version(struct needle_read *r, int rc)
-{
-    struct undo *u = CONTAINER_OF(r, struct undo, own);
-    bool restores = u->call.body != NULL;
-    bool due = rc == 0 ? restores && r->data_crc == u->crc : !restores;
-    needle_read_release(r);
-    if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&u->queue->l->server->stopping)) {
-        u->tries++;
-        undo_again(u);
-    } else if (due) {
-        undo_send(u);
-    } else {
-        undo_remove(u);
-    }
-}
-
-/* A later write may have been acknowledged since the one that failed.  Then this server has it, too. */
 static void undo_try(void *arg)
 {
     struct undo *u = arg;
-    struct vs_loop *l = u->queue->l;
-    if (!u->blind) {
-        undo_send(u);
-        return;
-    }
-    u->own = (struct needle_read){
-        .store = l->server->store, .loop = l->loop, .fid = u->fid, .meta_only = true, .skip_cookie = true, .done = on_own_version};
-    int rc = needle_read_start(&u->own);
-    if (rc != DFS_EAGAIN)
-        on_own_version(&u->own, rc);
-}
-
-bool replica_call_is_foreign(const struct replica_call *s)
-{
-    struct set_view set;
-    sets_view(s->owner->l->server->sets, s->owner->fid.volume_id, &set);
-    for (uint32_t i = 0; i < set.count; i++)
-        if (set.sisters[i]->foreign && strcmp(set.sisters[i]->at.url, s->url) == 0)
-            return true;
-    return false;
+    u->tries++;
+    bool unsafe = u->call.sister == NULL && known_make(&u->call) == MAKE_OTHER; /* it may have shown its make only now */
+    if (unsafe || call_now(&u->call, u->tries > 1) != 0)
+        undo_again(u);
 }
 
 /* How much of "/3,01637037d6?..." a log may show: the cookie would open the file to its readers. */
@@ -468,9 +437,9 @@ static int undo_body(struct undo *u, const struct needle *meta, struct bytes dat
     if (data.n > 0)
         memcpy(u->data, data.p, data.n);
     copy = bytes_of(u->data, data.n);
-    u->crc = crc32c(0, u->data, data.n);
+    uint32_t crc = crc32c(0, u->data, data.n);
     char key[CLUSTER_KEY_LINE_MAX];
-    int rc = replica_body_init(&u->body, meta, cluster_key_line(&u->queue->l->server->cluster_key, key), &copy, 1, data.n, u->crc);
+    int rc = replica_body_init(&u->body, meta, cluster_key_line(&u->queue->l->server->cluster_key, key), &copy, 1, data.n, crc);
     for (int bare = 0; bare < 2 && rc == 0; bare++)
         rc = replica_body_request(&u->body, bare != 0, &headers, &pieces, &count);
     u->body.meta = NULL; /* and the key's line: all is made of them */
@@ -486,8 +455,6 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     if (u == NULL)
         goto lost;
     u->queue = q;
-    u->fid = of->owner->fid;
-    u->blind = replica_call_is_foreign(of);
     u->confirms = in_doubt && of->sister == NULL ? UNDO_CONFIRMS : 0;
     u->call.addr = of->addr;
     u->call.sister = of->sister;

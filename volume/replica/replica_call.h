@@ -66,14 +66,14 @@ void replica_call_release(struct replica_call *s);
 
 /* It certainly did nothing, in no round. */
 bool replica_call_did_nothing(const struct replica_call *s);
-/* Whether the set says that it goes to SeaweedFS, or to dfs from before sets. */
-bool replica_call_is_foreign(const struct replica_call *s);
+/* It has answered as another make, or the set calls it foreign and it has not answered as dfs. */
+bool replica_call_may_be_seaweedfs(const struct replica_call *s);
 
 #define UNDO_CONFIRMS 2u
 #define UNDO_CONFIRM_MS 5000u
 /* meta NULL: a delete; else a write of data.  Copies all.  Tried now and, until it is answered, again with growing pauses.
  * In a loose set the undo of a call that was not answered is said again, twice: that call may arrive behind it.
- * To a foreign replica it is sent only while this server has the version that it puts back. */
+ * It is not sent to a server that has answered a write as another make. */
 void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
                     struct bytes data);
 

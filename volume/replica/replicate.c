@@ -390,6 +390,7 @@ static void add_replica(struct replicated_write *w, const struct volume_location
 {
     struct replica_call *t = &w->replicas[w->replica_count++];
     replica_call_init(t, w, at);
+    t->l = w->l;
     t->sister = sister;
     t->touched = w->rounds > 0;
 }

@@ -13,6 +13,7 @@
  * Going back must not remove a version that was acknowledged.  So writes of one needle by this server take turns (fid_turns.h), and
  * what was read as the version before is what the write replaces; an undo says which stamps it takes back, and a server that has
  * another version by then keeps it; and where a write of another first server came between, nothing is taken back.
+ * SeaweedFS knows no such condition: with it among the replicas, no undo is sent, and the refused write may stay.
  *
  * Embedded in its owner, zeroed before use.  Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_REPLICATE_H

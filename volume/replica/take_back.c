@@ -105,7 +105,7 @@ static struct replica_terms undo_terms(const struct replicated_write *w)
     };
 }
 
-static void undo_replicas(struct replicated_write *w, struct replica_terms terms, bool foreign)
+static void undo_replicas(struct replicated_write *w, struct replica_terms terms)
 {
     char target[REPLICA_TARGET_MAX];
     bool restore = w->had_before;
@@ -113,7 +113,7 @@ static void undo_replicas(struct replicated_write *w, struct replica_terms terms
     size_t n = replica_target(&w->fid, restore ? &w->before.needle : NULL, &terms, target);
     for (uint32_t i = 0; i < w->replica_count; i++) {
         struct replica_call *t = &w->replicas[i];
-        if (replica_call_did_nothing(t) || replica_call_is_foreign(t) != foreign)
+        if (replica_call_did_nothing(t))
             continue;
         if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
             server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
@@ -127,13 +127,6 @@ static void undo_replicas(struct replicated_write *w, struct replica_terms terms
     }
 }
 
-/* SeaweedFS carries out any undo.  Only now does the copy here tell whether a later write has come. */
-static void end_with_foreign(struct replicated_write *w)
-{
-    undo_replicas(w, undo_terms(w), true);
-    w->step_done(w, w->rc);
-}
-
 static void on_local_undone(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
@@ -142,7 +135,7 @@ static void on_local_undone(struct late_write *late, int rc)
         server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
         log_error("cannot take back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
     }
-    end_with_foreign(w);
+    w->step_done(w, w->rc);
 }
 
 static void undo_local(struct replicated_write *w, int rc)
@@ -175,12 +168,20 @@ static void stage_before(void *arg)
     undo_local(w, rc);
 }
 
-static bool is_all_untouched(const struct replicated_write *w)
+static bool may_be_on_a_replica(const struct replicated_write *w)
 {
     for (uint32_t i = 0; i < w->replica_count; i++)
         if (!replica_call_did_nothing(&w->replicas[i]))
-            return false;
-    return !w->local_was_done;
+            return true;
+    return false;
+}
+
+static bool may_involve_seaweedfs(const struct replicated_write *w)
+{
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        if (replica_call_may_be_seaweedfs(&w->replicas[i]))
+            return true;
+    return false;
 }
 
 /* Takes the write back: on the replicas by the queue of undos, on this server now. */
@@ -189,9 +190,9 @@ static void undo_all(struct replicated_write *w)
     struct volume_server *s = w->l->server;
     struct replica_terms terms = undo_terms(w);
     struct needle_write *n = &w->local.w;
-    undo_replicas(w, terms, false);
+    undo_replicas(w, terms);
     if (!w->local_was_done || (w->is_delete && !w->had_before)) {
-        end_with_foreign(w);
+        w->step_done(w, w->rc);
         return;
     }
     memset(&w->local, 0, sizeof w->local);
@@ -283,13 +284,18 @@ void take_back(struct replicated_write *w, void (*done)(struct replicated_write 
     w->step_done = done;
     w->tried.of_delete = w->is_delete;
     w->tried.before_ns = w->had_before ? w->before.needle.append_at_ns : 0;
-    if (w->unchanged || is_all_untouched(w)) { /* nobody has anything new */
+    if (w->unchanged || (!w->local_was_done && !may_be_on_a_replica(w))) { /* nobody has anything new */
         w->step_done(w, w->rc);
         return;
     }
     /* The write may yet reach a sister, and win there.  An older one must not be acknowledged after it has failed. */
     if (w->generation != 0 && w->local_rc != 0)
         store_copy_shut(w->l->server->store, w->fid.volume_id, w->stamp_ns);
+    /* SeaweedFS carries out an undo whatever it has by then.  In a set, the comparison would bring it one that was done here. */
+    if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
+        give_up_before(w, "on SeaweedFS that could remove another write");
+        return;
+    }
     if (w->unchecked) { /* it may come from a backup, and would be put back with a new time */
         give_up_before(w, "this copy has not been compared yet");
         return;

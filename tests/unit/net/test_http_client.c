@@ -637,6 +637,35 @@ static void test_early_answer(void **state)
     free(big);
 }
 
+/* Only a reset makes the kernel drop what it has not delivered yet. */
+static void test_giving_up_resets(void **state)
+{
+    (void)state;
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t at_bytes = sizeof at;
+    int listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0), fd = -1;
+    assert_int_equal(bind(listener, (struct sockaddr *)&at, at_bytes), 0);
+    assert_int_equal(listen(listener, 1), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &at_bytes), 0);
+    struct addr silent = addr;
+    silent.port = ntohs(at.sin_port);
+    for (int tries = 0; tries < 100 && fd == -1; tries++) { /* the deadline may pass before it connects */
+        struct probe p = {0};
+        struct http_call_request r = request(&p, HTTP_DELETE, "/late");
+        r.addr = &silent;
+        r.deadline_ms = 30;
+        assert_int_equal(start_request(&p, &r), 0);
+        run();
+        assert_int_equal(p.rc, DFS_ETIMEOUT);
+        fd = accept(listener, NULL, NULL);
+    }
+    struct pollfd end = {.fd = fd};
+    assert_int_equal(poll(&end, 1, PATIENCE_MS), 1);
+    assert_true(end.revents & POLLERR);
+    close(fd);
+    close(listener);
+}
+
 static void test_deadline(void **state)
 {
     (void)state;
@@ -972,6 +1001,7 @@ int main(void)
         T(test_protocol),   T(test_refused_requests), T(test_stale), T(test_idle_close),   T(test_early_answer),
         T(test_idle_timeout), T(test_stall), T(test_other_deadline), T(test_small_reads), T(test_stale_unsent),
         T(test_deadline),   T(test_connect),       T(test_cancel),   T(test_body_refused), T(test_pause),
+        T(test_giving_up_resets),
         T(test_crowd),      T(test_free_busy),     T(test_many_addresses), T(test_retry_after),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
