@@ -157,12 +157,13 @@ def a_copy_that_lacks_a_file_deletes_none(c):
         ours, theirs = s.volume_nodes
         volume_on(s, s.volume_nodes)
         fid = '1,20c0ffee01'
-        write(s, theirs, fid + '?type=replicate', b'\0missed')
+        for data in b'\0missed', b'\0missed again':  # copies with one row each count as equal
+            write(s, theirs, fid + '?type=replicate', data)
         call(theirs, 'VolumeMarkReadonly', {1: 1})
         c.ok('a write fails', ours.write(fid, b'\0failed') >= 400)
         call(theirs, 'VolumeMarkWritable', {1: 1})
         s.wait('equal copies', lambda: ours.read(fid) == theirs.read(fid))
-        c.ok('the file is there', theirs.read(fid) in (b'\0missed', b'\0failed'))
+        c.ok('the file is there', theirs.read(fid) in (data, b'\0failed'))
 
 
 def a_first_undo_spares_a_later_write(c):

@@ -2,6 +2,9 @@
 #include "tests/unit/net/script_server.h"
 #include "tests/unit/net/unit.h"
 
+#include <netinet/in.h>
+#include <poll.h>
+
 #include "needle/err.h"
 #include "net/http/http_client.h"
 #include "net/sys/clock.h"
