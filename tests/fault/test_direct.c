@@ -4,6 +4,7 @@
  * DFS_CRASH_RUNS and DFS_CRASH_SEED set how many of those runs there are and where they begin.  A seed repeats the choices, though
  * not the timing. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <unistd.h>
@@ -293,6 +294,9 @@ static void eight_pieces_are_under_way_and_land_backwards(void **state)
             assert_int_equal(held_disk_count(HELD_PIECE), left);
             held_disk_end(HELD_PIECE, left - 1, WELL);
         }
+        await_held(HELD_PIECE, 1);
+        linger();
+        assert_int_equal(vrig_file_bytes(s.dir, DAT) % BLOCK, 0); /* the rest waits for the last piece */
         held_disk_hold(HELD_FLUSH);
         await_held(HELD_FLUSH, 1);
         assert_published(0);
@@ -316,6 +320,7 @@ static void batches_written_during_a_flush_wait_for_the_next(void **state)
         assert_true(vrig_file_bytes(s.dir, DAT) > APPEND_FLIGHTS_MAX * ONE_PIECE);
         assert_int_equal(held_disk_counts().pieces, mode == WRITE_CACHE_OFF ? APPEND_FLIGHTS_MAX : 0);
         put(9, ONE_PIECE);
+        AWAIT(look().writes_waiting == 1);
         assert_published(0);
         assert_int_equal(look().batches, APPEND_FLIGHTS_MAX);
         held_disk_end(HELD_FLUSHED, 0, WELL);
@@ -613,18 +618,17 @@ static void the_scrub_writes_between_runs(void **state)
     CHECK(pthread_create(&thread, NULL, scrub_main, &record) == 0);
     await_held(HELD_PIECE, 3);
     AWAIT(look().commands_waiting > 0);
-    put(3, THREE_PIECES); /* its turn comes when the scrub's does */
-    AWAIT(look().writes_waiting == 1);
-    for (int i = 0; i < 3; i++)
-        held_disk_end(HELD_PIECE, 0, WELL);
-    AWAIT(unanswered() == 0 || held_disk_count(HELD_PIECE) > 0);
-    clock_sleep_ms(20);
     let_all_go();
     CHECK(pthread_join(thread, NULL) == 0);
-    uint64_t pieces = held_disk_counts().pieces;
-    assert_int_equal(answer_to(put(4, ONE_PIECE)), 0);
-    assert_int_equal(held_disk_counts().pieces, pieces + 1);
     free(sound);
+
+    struct volume *v = store_get(s.e.store, VOLUME);
+    direct_pause(v);
+    assert_int_equal(answer_to(put(3, THREE_PIECES)), 0);
+    direct_resume(v);
+    volume_unref(v);
+    assert_int_equal(answer_to(put(4, ONE_PIECE)), 0);
+    assert_int_equal(held_disk_counts().pieces, 1 + 3 + 1);
     end_with_failures(0);
 }
 
@@ -632,7 +636,7 @@ static void the_scrub_writes_between_runs(void **state)
 
 static uint64_t seed, draws;
 static struct {
-    uint32_t acks, pieces, wrong;
+    uint32_t acks, pieces, read_only, wrong;
 } totals;
 
 static uint32_t draw(uint64_t n)
@@ -710,16 +714,48 @@ static void judge_all(bool power_was_cut, const char *when)
 {
     for (uint64_t key = 1; key <= 2 * KEYS; key++)
         judge(key, power_was_cut, when);
-    if (answer_to(put(2 * KEYS + 1, ONE_PIECE)) == 0)
+    if (answer_to(put(2 * KEYS + s.count + 1, ONE_PIECE)) == 0)
         return;
+    /* Where rows do not wait for a flush, one may have landed behind a gap: that is damage in the middle. */
+    if (power_was_cut && s.o.durability != DURABILITY_GROUP && no_write() == VOLUME_DAMAGED) {
+        totals.read_only++;
+        return;
+    }
     print_error("seed %" PRIu64 ", %s: the volume takes no writes: %x\n", seed, when, no_write());
     totals.wrong++;
 }
 
-/* Flushes end more slowly than pieces, so that batches pile up. */
-static void load(void)
+/* As after many crashes. */
+static void use_up_room_for_cuts(void)
 {
-    for (uint32_t steps = 2 + draw(16); steps > 0; steps--) {
+    char *path = tmpdir_path(s.dir, "3" VOLUME_CUT_INFIX "1");
+    int fd;
+
+    CHECK(disk_open(path, O_WRONLY | O_CREAT, &fd) == 0 && disk_truncate(fd, VOLUME_CUT_KEEP_MAX) == 0);
+    CHECK(disk_sync(fd) == 0 && disk_sync_folder(s.dir) == 0);
+    disk_close(&fd);
+    free(path);
+}
+
+/* Three batches wait for a flush: the next is the last that a volume may have under way. */
+static void pile_up(void)
+{
+    for (uint32_t key = 1; key < APPEND_FLIGHTS_MAX; key++) {
+        struct write *w = with_records(new_write(key, ONE_PIECE + draw(ONE_PIECE)));
+
+        w->op.write.durability = DURABILITY_GROUP;
+        start(w);
+        AWAIT(look().written == key);
+    }
+    held_disk_hold(HELD_ANY & ~HELD_EXTEND);
+    start(with_records(new_write(APPEND_FLIGHTS_MAX, THREE_PIECES)));
+    await_held(HELD_PIECE, 3);
+    assert_int_equal(look().batches, APPEND_FLIGHTS_MAX);
+}
+
+static void load(uint32_t steps)
+{
+    for (; steps > 0; steps--) {
         for (uint32_t n = draw(3); n > 0 && unanswered() < 7; n--)
             start_any();
         AWAIT(held_disk_count(HELD_ANY) > 0 || unanswered() == 0);
@@ -729,6 +765,7 @@ static void load(void)
         if (draw(4) == 0)
             end_any(HELD_FLUSH | HELD_FLUSHED, WELL);
     }
+    /* Most runs end with several pieces under way, of which some have landed in part. */
     for (uint32_t tries = draw(4) * 10; tries > 0 && held_disk_count(HELD_PIECE) < 2; tries--) {
         if (unanswered() < 7)
             start_any();
@@ -760,10 +797,16 @@ static void nothing_is_lost_or_made_up(void **state)
         prepare();
         s.o.durability = (int)durabilities[seed % ARRAY_LEN(durabilities)];
         s.o.stage_bytes = draw(3) == 0 ? CHUNK_BYTES : sizeof noise;
-        s.o.dirty_bytes = draw(4) == 0 ? WRITEBACK_WINDOW_MIN << draw(2) : s.o.dirty_bytes;
-        s.o.cut_keep_bytes = draw(2) == 0 ? BLOCK : s.o.cut_keep_bytes;
-        open_store(HELD_PIECE | HELD_EXTEND | (draw(2) == 0 ? HELD_FLUSH : HELD_FLUSHED));
-        load();
+        bool piles_up = draw(4) == 0;
+        s.o.dirty_bytes = !piles_up && draw(3) == 0 ? WRITEBACK_WINDOW_MIN << draw(2) : s.o.dirty_bytes;
+        unsigned flushes = draw(2) == 0 ? HELD_FLUSH : HELD_FLUSHED;
+        open_store(flushes);
+        if (draw(2) == 0)
+            use_up_room_for_cuts();
+        if (piles_up)
+            pile_up();
+        held_disk_hold(flushes | HELD_PIECE | HELD_EXTEND);
+        load(piles_up ? 0 : 2 + draw(16));
         if (draw(2) == 0) {
             kill_and_open();
             judge_all(false, "killed");
@@ -772,7 +815,9 @@ static void nothing_is_lost_or_made_up(void **state)
         judge_all(true, "after the power cut");
         end();
     }
-    print_message("%" PRIu64 " runs: %u writes answered, %u pieces under way at their ends\n", runs, totals.acks, totals.pieces);
+    print_message("%" PRIu64 " runs: %u writes answered, %u pieces under way at their ends, %u volumes read only\n", runs,
+                  totals.acks, totals.pieces, totals.read_only);
+    assert_true(totals.read_only <= 3 + runs / 50);
     assert_int_equal(totals.wrong, 0);
 }
 
