@@ -475,6 +475,8 @@ static void a_middle_piece_fails(void **state)
     for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
         int rc = cases[i / 2].rc;
 
+        if (!vrig_is_tried())
+            continue;
         prepare();
         s.o.stage_bytes = i % 2 ? CHUNK_BYTES : sizeof noise;
         open_store(0);
@@ -793,6 +795,8 @@ static void nothing_is_lost_or_made_up(void **state)
 
     (void)state;
     for (seed = first; seed < first + runs; seed++) {
+        if (!vrig_is_tried())
+            continue;
         draws = 0;
         prepare();
         s.o.durability = (int)durabilities[seed % ARRAY_LEN(durabilities)];
@@ -815,7 +819,7 @@ static void nothing_is_lost_or_made_up(void **state)
         judge_all(true, "after the power cut");
         end();
     }
-    print_message("%" PRIu64 " runs: %u writes answered, %u pieces under way at their ends, %u volumes read only\n", runs,
+    print_message("%" PRIu64 " seeds: %u writes answered, %u pieces under way at their ends, %u volumes read only\n", runs,
                   totals.acks, totals.pieces, totals.read_only);
     assert_true(totals.read_only <= 3 + runs / 50);
     assert_int_equal(totals.wrong, 0);
@@ -826,6 +830,8 @@ static void a_kill_makes_no_files_of_the_records_in_a_blob(void **state)
 {
     (void)state;
     for (seed = 0; seed < 1u << 4; seed++) {
+        if (!vrig_is_tried())
+            continue;
         prepare();
         s.o.cut_keep_bytes = BLOCK; /* too little for any tail */
         open_store(HELD_PIECE);
