@@ -125,12 +125,40 @@ static void so_is_a_last_record_that_does_not_hold(void **state)
     }
 }
 
+/* Rows were lost, and so was a sector.  More stands behind it than could be kept aside, so none of that may be cut. */
+static void many_whole_records_behind_a_sector_of_zeros_stay(void **state)
+{
+    const uint64_t size = 1 << 20, last = 3 + VOLUME_CUT_KEEP_MAX / size;
+    struct rig_volume b;
+    struct store *s;
+
+    (void)state;
+    dir = tmpdir_new("behind");
+    vrig_volume_init(&b, NEEDLE_V3, 5);
+    vrig_put_n(&b, 1, size);
+    vrig_write(&b, dir, "7", true);
+    vrig_close(vrig_open(dir));
+    uint64_t hole = b.dat_bytes;
+    for (uint64_t key = 2; key <= last; key++) {
+        vrig_put_n(&b, key, size);
+        vrig_drop_row(&b);
+    }
+    memset(b.dat + hole, 0, 4096);
+    vrig_write(&b, dir, "7", true);
+    vrig_volume_release(&b);
+    s = vrig_open(dir);
+    assert_true(vrig_holds(s, 7, 3, size) && vrig_holds(s, 7, last, size));
+    vrig_close(s);
+    tmpdir_free(dir);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(zeros_alone_are_cut_without_a_look_at_all_rows),
         cmocka_unit_test(anything_but_zeros_is_looked_into),
         cmocka_unit_test(so_is_a_last_record_that_does_not_hold),
+        cmocka_unit_test(many_whole_records_behind_a_sector_of_zeros_stay),
     };
     int rc;
 

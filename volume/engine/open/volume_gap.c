@@ -14,8 +14,8 @@
  *
  * In the tail behind all rows and behind the last checkpoint, damage is what a power cut or a kill leaves of writes that nobody was
  * told of: a batch is acknowledged when it is synced as a whole, with all before it.  There everything that does not verify is
- * dead, and so is a record that may not be believed, and all behind the place where stepping ends; the volume goes on.  Elsewhere
- * damage is no crash's: what stands behind it was acknowledged, and to overlook it would bring back what was deleted. */
+ * dead, and so is a record that may not be believed, and up to 64 MB behind the place where stepping ends; the volume goes on.
+ * Elsewhere damage is no crash's: what stands behind it was acknowledged, and to overlook it would bring back what was deleted. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -384,6 +384,8 @@ static int settle_middle(struct gap *g, uint64_t from, uint64_t to, const struct
 {
     bool dead = false;
 
+    if (is_recent(g, from))
+        return cover(g, from, to, listed != 0);
     if (nature == NATURE_ZEROS) {
         uint64_t zeros_end;
         int rc = dat_scan_zeros(&g->load->scan, from, to, &zeros_end);
@@ -437,13 +439,13 @@ static int cut_recent(struct gap *g, uint64_t pos, const struct needle_scan_item
     bool hole = false;
     int rc;
 
-    if (nature == NATURE_TORN && g->load->sb.version != NEEDLE_V1)
-        return cut_tail(g, pos, true);
     /* Direct writes make the file longer first, so a record that they did not finish need not pass its end. */
     rc = dat_scan_resync(&g->load->scan, pos + NEEDLE_ALIGN, g->to, &found);
     if (rc == DFS_ENOTFOUND)
         return cut_tail(g, pos, true);
     g->load->keeps_anew = true;
+    if (rc == 0 && nature == NATURE_TORN && g->load->sb.version != NEEDLE_V1)
+        return cut_tail(g, pos, true);
     if (rc == 0)
         rc = has_hole(g, pos, pos + (nature == NATURE_BAD ? item->record_bytes : SECTOR_BYTES), &hole);
     return rc != 0 ? rc : cut_tail(g, pos, hole);
@@ -461,9 +463,11 @@ static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item 
         return rc;
     if (g->at_end && nature == NATURE_ZEROS && resync_from == g->to)
         return cut_zeros(g, pos);
-    if (is_recent(g, pos))
+    /* A longer tail could not be kept aside, and has more than was under way: whole records there have only lost their rows. */
+    if (is_recent(g, pos) && g->to - pos <= VOLUME_CUT_KEEP_MAX)
         return cut_recent(g, pos, item, nature);
-    g->recent_from = UINT64_MAX; /* what is found behind it is as old as the damage, as far as anybody knows */
+    if (!is_recent(g, pos))
+        g->recent_from = UINT64_MAX; /* what is found behind it is as old as the damage, as far as anybody knows */
     if (nature == NATURE_TORN)
         return on_torn(g, pos);
     rc = find_chain(g, resync_from, &found, &listed);
@@ -476,7 +480,7 @@ static int on_damage(struct gap *g, uint64_t pos, const struct needle_scan_item 
         return rc;
     if (!g->at_end)
         return settle_middle(g, pos, g->to, item, nature, listed);
-    return listed != 0 ? leave_damage(g, pos, g->to, listed) : cut_tail(g, pos, false);
+    return listed != 0 ? leave_damage(g, pos, g->to, listed) : cut_tail(g, pos, is_recent(g, pos));
 }
 
 int load_scan_gap(struct load *l, uint64_t from, uint64_t to, const struct gap_sink *sink)
