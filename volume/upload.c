@@ -57,7 +57,7 @@ static bool is_half_type(struct bytes v)
 /* A media type that browsers take for one, with whatever parameters. */
 static bool is_type(struct bytes v)
 {
-    struct bytes rest = v, type, half;
+    struct bytes rest = v, type = BYTES_NONE, half;
     if (v.n == 0 || v.n > NEEDLE_MIME_MAX || !http_is_value(v))
         return false;
     bytes_split(&rest, ';', &type);

@@ -140,6 +140,7 @@ static void run_ready(struct loop_msg *msg)
     bool more;
     do {
         struct http_conn *c = lane->ready_first;
+        CHECK(c != NULL); /* only this loop takes any out */
         more = c != last;
         lane->ready_first = c->ready_next;
         if (lane->ready_first == NULL)

@@ -179,6 +179,7 @@ static enum flush end_source(struct http_conn *c, struct exchange_out *o, int rc
 static enum flush next_piece(struct http_conn *c, struct http_exchange *x)
 {
     struct exchange_out *o = &x->out;
+    CHECK(o->source != NULL);
     o->source_phase = SOURCE_ASKED;
     int rc = o->source->next(o->source, &o->piece);
     if (x->req.dead)

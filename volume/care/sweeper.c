@@ -347,6 +347,7 @@ void sweeper_tell(struct sweeper *w, struct grpc_call *stream)
     pthread_mutex_lock(&w->lock);
     prune_notes_locked(w);
     LIST_FOREACH(n, &w->notes, entry) {
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was pruned has left the list */
         bool again = n->backoff != NULL && beat.n_vacuums < TOLD_MAX / 2; /* the other half is for news */
 
         if (!w->following || beat.n_vacuums == TOLD_MAX || !(n->untold || again))
