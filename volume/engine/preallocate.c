@@ -93,7 +93,10 @@ void volume_preallocate_ahead(struct volume *v, uint64_t start_pos, uint64_t end
     uint64_t from = start_pos > a->room_end ? start_pos : a->room_end, to, step = a->room_step == 0 ? ROOM_MIN : a->room_step;
     struct disk_space space;
 
-    if (end_pos - start_pos < LARGE_BATCH || end_pos <= a->room_end || end_pos <= v->preallocated_bytes)
+    if (end_pos <= v->preallocated_bytes)
+        return;
+    atomic_fetch_add_explicit(&v->location->grown_bytes, end_pos - start_pos, memory_order_relaxed);
+    if (end_pos - start_pos < LARGE_BATCH || end_pos <= a->room_end)
         return;
     to = end_pos + step;
     if (!volume_grows_to(v, to))

@@ -101,7 +101,7 @@ struct volume {
     struct superblock sb;  /* changed under the lock: loops are told of it */
     unsigned offset_width; /* 4 or 5 */
     uint64_t size_limit_bytes;
-    uint64_t preallocated_bytes;
+    _Atomic uint64_t preallocated_bytes; /* maintenance reads it, too */
     struct recent_deletes *recent_deletes; /* NULL until the first */
 
     atomic_uint refs;

@@ -67,6 +67,7 @@ struct disk_location {
     struct disk_space space;        /* as last asked for */
     uint64_t space_at_ms;           /* 0 = never */
     _Atomic uint64_t ballast_bytes; /* held back; 0 = there is no reserve */
+    _Atomic uint64_t grown_bytes;   /* appended outside of what was preallocated, since the last check */
     atomic_bool no_room_told;       /* "no room to preallocate" is said once */
     uint32_t identity_cursor;       /* next volume whose file is looked at */
     _Atomic uint64_t loaded, to_load;

@@ -5,10 +5,13 @@
 #include "volume/engine/attic/loft.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/preallocate.h"
 #include "volume/engine/store_internal.h"
 
 /* Volumes whose files are looked at in one check. */
 #define IDENTITY_CHECKS 512u
+/* Preallocated room is given back so many checks before growing volumes would need it. */
+#define CHECKS_AHEAD 3u
 
 static void set_offline(struct disk_location *loc, bool offline)
 {
@@ -31,16 +34,72 @@ static bool below(const struct min_free *keep, const struct disk_space *space, u
 }
 
 /* Low below the mark, well again a quarter above it, so that one vacuum or upload does not make it flap. */
+static bool is_low(struct disk_location *loc, const struct disk_space *space)
+{
+    return below(&loc->shared->options.min_free[loc->index], space, atomic_load(&loc->low_space) ? 25 : 0) ||
+           space->free_bytes < atomic_load(&loc->full_below_bytes);
+}
+
+static bool is_low_after(struct disk_location *loc, uint64_t coming_bytes)
+{
+    struct disk_space space;
+
+    if (disk_space(loc->dir, &space) != 0)
+        return false;
+    if (space.free_bytes < coming_bytes)
+        return true;
+    space.free_bytes -= coming_bytes;
+    return is_low(loc, &space);
+}
+
+static bool has_idle_room(const struct volume *v)
+{
+    return (atomic_load(&v->no_write) & ~(unsigned)VOLUME_DISK_LOW) == 0 && v->preallocated_bytes > atomic_load(&v->dat_bytes);
+}
+
+/* Writer thread. */
+static int give_room_back(struct volume *v, void *arg)
+{
+    const struct volume_gen *g = volume_gen_peek(v);
+
+    (void)arg;
+    if (g == NULL || !has_idle_room(v) || volume_file_check_open(v, g, v->append_pos, false) != 0 || !has_idle_room(v))
+        return 0; /* the check may find it write-protected */
+    log_info("volume %" PRIu32 " gives %" PRIu64 " preallocated bytes back: its disk is running out of space", v->id,
+             v->preallocated_bytes - v->append_pos);
+    v->preallocated_bytes = 0;
+    return volume_cut(v, g->fd, v->append_pos);
+}
+
+/* A folder must not refuse writes for want of the room that its own volumes hold empty. */
+static void free_idle_room(struct disk_location *loc)
+{
+    uint64_t coming_bytes = CHECKS_AHEAD * atomic_exchange(&loc->grown_bytes, 0);
+    struct volume **list;
+    uint32_t count;
+
+    if (store_volumes(loc->store, &list, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++) {
+        if (list[i]->location != loc || !has_idle_room(list[i]))
+            continue;
+        if (!is_low_after(loc, coming_bytes))
+            break;
+        (void)volume_on_writer(list[i], give_room_back, NULL);
+    }
+    store_volumes_free(list, count);
+}
+
 static bool judge_space(struct disk_location *loc)
 {
     struct disk_space space;
     bool was = atomic_load(&loc->low_space), low;
 
+    free_idle_room(loc);
     loft_tidy(loc, 0);
     if (disk_location_ask_space(loc, &space) != 0)
         return was;
-    low = below(&loc->shared->options.min_free[loc->index], &space, was ? 25 : 0) ||
-          space.free_bytes < atomic_load(&loc->full_below_bytes);
+    low = is_low(loc, &space);
     if (!low)
         atomic_store(&loc->full_below_bytes, 0);
     if (!low && !loc->read_only)
