@@ -196,6 +196,45 @@ static void a_full_one_gives_back_what_was_reserved(void **state)
     assert_true(!ext4 || (ahead(f) > limit / 2 && ahead(f) <= limit));
 }
 
+static _Atomic uint64_t said_free_bytes;
+
+static int statvfs_as_said(const char *path, struct statvfs *out)
+{
+    (void)path;
+    *out = (struct statvfs){.f_frsize = 1, .f_blocks = 1u << 30, .f_bavail = said_free_bytes};
+    return 0;
+}
+
+static void what_was_reserved_goes_to_one_that_will_need_it(void **state)
+{
+    static struct disk_ops disk;
+    struct fixture *f = *state;
+    char reason[256];
+
+    if (!ext4)
+        skip();
+    assert_int_equal(store_delete_volume(f->e.store, VOLUME, false), 0);
+    engine_close(&f->e);
+    disk = *disk_system_ops();
+    disk.statvfs = statvfs_as_said;
+    disk_set_ops(&disk);
+    said_free_bytes = 1u << 30;
+    store_options_min_free(&f->o, (struct min_free){.bytes = 100u << 20});
+    engine_open(&f->e, &f->o, 1);
+    assert_int_equal(engine_allocate(&f->e, VOLUME + 1), 0);
+    assert_int_equal(store_allocate(f->e.store, VOLUME, BYTES_NONE, (struct replica_placement){0}, (struct ttl){0}, 3, 8u << 20,
+                                    reason), 0);
+    said_free_bytes = (100u << 20) + 2 * LARGE_BYTES;
+    put(f, 1, LARGE_BYTES);
+    store_maintain(f->e.store);
+    assert_true(ahead(f) > 0); /* its own writes take nothing of what is free */
+    assert_int_equal(engine_put(&f->e, (struct fid){VOLUME + 1, COOKIE, 1}, f->data, LARGE_BYTES), 0);
+    store_maintain(f->e.store);
+    assert_int_equal(ahead(f), 0);
+    put(f, 2, SMALL_BYTES);
+    check(f, 1, LARGE_BYTES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +245,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_failed_batch_gives_it_back, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_vacuum_leaves_none, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_full_one_gives_back_what_was_reserved, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(what_was_reserved_goes_to_one_that_will_need_it, setup, fixture_free),
     };
 
     log_threshold = LOG_ERROR + 1;
