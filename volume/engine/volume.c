@@ -52,7 +52,9 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
         needle_map_share(map, v->shared->epoch);
     g->map = map;
     g->revision = revision;
+    pthread_mutex_lock(&v->lock); /* readers make generations, too: of the attic's boxes */
     g->version = v->sb.version;
+    pthread_mutex_unlock(&v->lock);
     atomic_init(&g->end, end);
     atomic_fetch_add_explicit(&v->generations, 1, memory_order_relaxed);
     volume_ref(v);

@@ -100,8 +100,7 @@ struct volume {
     /* set by the loader before publication, then by the writer only */
     struct superblock sb;  /* changed under the lock: loops are told of it */
     unsigned offset_width; /* 4 or 5 */
-    uint64_t size_limit_bytes;
-    _Atomic uint64_t preallocated_bytes; /* maintenance reads it, too */
+    _Atomic uint64_t size_limit_bytes, preallocated_bytes; /* other threads read these, too */
     struct recent_deletes *recent_deletes; /* NULL until the first */
 
     atomic_uint refs;
