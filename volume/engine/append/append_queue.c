@@ -634,6 +634,15 @@ static bool any_listed_under_way(const struct append_queue *q)
     return v != NULL;
 }
 
+static bool can_go_on(const struct append_queue *q, bool starved)
+{
+    if (starved)
+        return any_listed_under_way(q);
+    if (q->listed != NULL)
+        return true;
+    return is_quiet(q) && (q->todo != NULL || q->stop);
+}
+
 /* Nothing can be done before something comes in: a write, a command, the end of a sync or of a direct write. */
 static void sleep_if_idle(struct append_queue *q)
 {
@@ -642,7 +651,7 @@ static void sleep_if_idle(struct append_queue *q)
     q->starved = false;
     if (starved && batches_under_way(q) == 0)
         clock_sleep_ms(STARVED_SLEEP_MS); /* not even memory for one batch */
-    else if (starved ? !any_listed_under_way(q) : q->listed == NULL && !(is_quiet(q) && (q->todo != NULL || q->stop)))
+    else if (!can_go_on(q, starved))
         writer_inbox_sleep(q->inbox);
 }
 

@@ -81,12 +81,25 @@ struct writeback_use {
     uint64_t began_ns;
 };
 
+/* Returns the time. */
+static uint64_t flush_begins_locked(struct writeback *wb)
+{
+    uint64_t now_ns = clock_mono_ns();
+    if (wb->flushing++ == 0)
+        wb->moved_ns = now_ns;
+    return now_ns;
+}
+
+static void flush_ends_locked(struct writeback *wb)
+{
+    if (--wb->flushing > 0)
+        wb->moved_ns = clock_mono_ns();
+}
+
 static void begin_use_locked(struct writeback_file *f, struct writeback_use *u)
 {
-    *u = (struct writeback_use){.next = f->uses, .number = ++f->uses_begun, .began_ns = clock_mono_ns()};
+    *u = (struct writeback_use){.next = f->uses, .number = ++f->uses_begun, .began_ns = flush_begins_locked(f->wb)};
     f->uses = u;
-    if (f->wb->flushing++ == 0)
-        f->wb->moved_ns = u->began_ns;
 }
 
 static void end_use_locked(struct writeback *wb, struct writeback_file *f, const struct writeback_use *u)
@@ -95,8 +108,7 @@ static void end_use_locked(struct writeback *wb, struct writeback_file *f, const
     while (*at != u)
         at = &(*at)->next;
     *at = u->next;
-    if (--wb->flushing > 0)
-        wb->moved_ns = clock_mono_ns();
+    flush_ends_locked(wb);
     pthread_cond_broadcast(&wb->let_go);
 }
 
@@ -445,9 +457,7 @@ void writeback_synced(struct writeback_file *f, uint64_t pos)
 uint64_t writeback_direct_begins(struct writeback *wb)
 {
     pthread_mutex_lock(&wb->lock);
-    uint64_t now_ns = clock_mono_ns();
-    if (wb->flushing++ == 0)
-        wb->moved_ns = now_ns;
+    uint64_t now_ns = flush_begins_locked(wb);
     pthread_mutex_unlock(&wb->lock);
     return now_ns;
 }
@@ -455,9 +465,8 @@ uint64_t writeback_direct_begins(struct writeback *wb)
 void writeback_direct_ends(struct writeback *wb, uint64_t began_ns)
 {
     pthread_mutex_lock(&wb->lock);
-    wb->flushing--;
-    wb->moved_ns = clock_mono_ns();
-    metric_observe_ns(&wb->flush_seconds, wb->moved_ns - began_ns);
+    flush_ends_locked(wb);
+    metric_observe_ns(&wb->flush_seconds, clock_mono_ns() - began_ns);
     pthread_mutex_unlock(&wb->lock);
 }
 
