@@ -27,6 +27,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "needle/collection.h"
 #include "needle/idx.h"
@@ -83,6 +84,7 @@ struct volume_gen {
     uint16_t revision;
     uint8_t version;
     struct known_records known;
+    LIST_HEAD(, needle_large) checks; /* private to volume_read_large.c */
     _Atomic uint64_t end; /* published end of data, for bounds checks */
     struct work closing;  /* private: the last reference may be dropped on a loop, which must not close files */
     uint64_t read_ahead_bytes; /* disk_read_ahead_bytes(), which holds for a file as it was when that was opened */

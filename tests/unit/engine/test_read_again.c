@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/location/disk_location.h"
@@ -558,6 +559,73 @@ static void what_comes_back_during_a_look_is_not_sent(void **state)
     reopen(f, fault_ops());
 }
 
+/* ---- many at once ---- */
+
+#define MANY 12
+
+static _Atomic uint64_t data_read_bytes;
+static atomic_bool disk_stands;
+
+static ssize_t count_and_stand(int fd, const struct iovec *iov, int count, off_t pos, int flags)
+{
+    ssize_t n;
+
+    while (iov[0].iov_len > PAGE && atomic_load(&disk_stands))
+        usleep(1000);
+    n = fault_ops()->preadv2(fd, iov, count, pos, flags);
+    atomic_fetch_add(&data_read_bytes, n > 0 ? (uint64_t)n : 0);
+    return n;
+}
+
+/* All have begun before the first has a byte of the data.  A read behind them on each loop says when. */
+static void get_together(struct fixture *f, size_t n, int rc)
+{
+    struct engine_op gets[MANY];
+
+    atomic_store(&data_read_bytes, 0);
+    atomic_store(&disk_stands, true);
+    for (uint32_t i = 0; i < MANY; i++) {
+        gets[i] = (struct engine_op){.kind = ENGINE_GET, .fid = fid_of(1)};
+        engine_start(&f->e, i % 2, &gets[i]);
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        struct engine_op behind = {.kind = ENGINE_GET, .fid = {VOLUME + 1, COOKIE, 1}};
+
+        engine_start(&f->e, i, &behind);
+        assert_int_equal(engine_wait(&behind), DFS_ENOVOLUME);
+        engine_release(&behind);
+    }
+    atomic_store(&disk_stands, false);
+    for (uint32_t i = 0; i < MANY; i++) {
+        assert_int_equal(engine_wait(&gets[i]), rc);
+        if (rc == 0) {
+            assert_int_equal(gets[i].got_n, n);
+            assert_memory_equal(gets[i].got, f->data + 1, n);
+            assert_int_equal(gets[i].data_crc, crc32c(0, f->data + 1, n));
+        }
+        engine_release(&gets[i]);
+    }
+}
+
+static void many_reads_share_one_check_and_its_failure(void **state)
+{
+    const size_t n = 3000000;
+    struct fixture *f = *state;
+    uint64_t at;
+
+    skip_where_pages_stay(f);
+    hooked = *fault_ops();
+    hooked.preadv2 = count_and_stand;
+    at = put_out_of_memory(f, n) + n / 2;
+    read_outside(f, 0, PAGE + place_of(f, 1));
+    read_outside(f, place_of(f, 1) + n, place_of(f, 1) + n + 1);
+    get_together(f, n, 0);
+    assert_in_range(atomic_load(&data_read_bytes), n, MANY / 2 * n);
+    flip_on_disk(f, at);
+    get_together(f, n, DFS_ECORRUPT);
+    reopen(f, fault_ops());
+}
+
 /* ---- others who read ---- */
 
 /* A vacuum copies what it finds damaged, and the copy is an error, too. */
@@ -623,6 +691,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_comes_back_during_a_look_is_not_sent, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_comes_back_during_a_check_is_not_known, setup, fixture_free),
         cmocka_unit_test_setup_teardown(nor_what_comes_back_at_its_end, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(many_reads_share_one_check_and_its_failure, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_vacuum_vouches_for_nothing, setup, fixture_free),
         cmocka_unit_test_setup_teardown(where_nobody_tells_nothing_is_taken_for_granted, setup, fixture_free),
     };

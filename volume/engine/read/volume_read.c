@@ -257,6 +257,7 @@ static void on_step(struct work *work)
         needle_read_submit(r, NEEDLE_READ_CHECK);
         return;
     }
+    needle_read_check_over(r);
     if (rc == 0 && r->step == NEEDLE_READ_FETCH && !r->in_memory) {
         rc = needle_read_large_ready(r);
         if (rc == DFS_EAGAIN)

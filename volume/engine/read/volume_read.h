@@ -36,6 +36,8 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
 int needle_read_large_ready(struct needle_read *r);
 /* Pool: the next part of the check; sets r->step to NEEDLE_READ_READY when it is through, and r->rc. */
 void needle_read_check_part(struct needle_read *r);
+/* On the loop, when r has come back from the pool for good: reads that have followed its check go on. */
+void needle_read_check_over(struct needle_read *r);
 void needle_read_fetch_piece(struct needle_read *r);
 void needle_read_large_release(struct needle_read *r);
 

@@ -3,14 +3,19 @@
  * A record's bytes are checked against its CRC whenever they come in from the disk.  Checked or written by this process, and all
  * of it in the page cache: it is sent as it lies there.  Otherwise the reader pool reads it through first, and remembers the CRC of
  * each piece, so that a piece that leaves the page cache before it is sent is checked once more when it comes back.  A record that
- * is known no longer while it is being sent is checked again from there on: another read may have brought a page of it in. */
+ * is known no longer while it is being sent is checked again from there on: another read may have brought a page of it in.
+ *
+ * Reads that come while their record is being checked follow that check and take its result.  Else a hundred clients of one large
+ * file would have it read a hundred times, and each would make the others doubt. */
 #include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
@@ -36,7 +41,14 @@ struct needle_large {
     uint64_t piece_at;   /* number of the piece that is wanted */
     bool piece_here;     /* `piece` holds it */
     bool piece_tried;    /* it was read into the page cache once */
+
+    struct needle_read *read;
+    bool leads;                     /* it is among the checks of its generation */
+    LIST_ENTRY(needle_large) entry; /* there, or among the followers of one of them */
+    LIST_HEAD(, needle_large) followers;
 };
+
+static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER; /* of those lists; no other lock is taken under it */
 
 void needle_read_large_release(struct needle_read *r)
 {
@@ -96,6 +108,7 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
         r->large = calloc(1, sizeof *r->large);
         if (r->large == NULL)
             return DFS_ENOMEM;
+        r->large->read = r;
         r->large->data_pos = r->pos + needle_data_offset(g->version);
     }
     r->version = g->version;
@@ -221,13 +234,76 @@ void needle_read_check_part(struct needle_read *r)
     free(buf);
 }
 
+/* ---- one check for many reads ---- */
+
+/* True: r belongs to another read's check until that is over. */
+static bool follow_or_lead(struct needle_read *r)
+{
+    struct needle_large *l = r->large, *leader;
+
+    r->queued_ns = clock_mono_ns();
+    pthread_mutex_lock(&checks_lock);
+    LIST_FOREACH(leader, &r->gen->checks, entry)
+        if (leader->data_pos == l->data_pos)
+            break;
+    l->leads = leader == NULL;
+    if (leader == NULL)
+        LIST_INSERT_HEAD(&r->gen->checks, l, entry);
+    else
+        LIST_INSERT_HEAD(&leader->followers, l, entry);
+    pthread_mutex_unlock(&checks_lock);
+    return leader != NULL;
+}
+
+static void begin_check(struct needle_read *r)
+{
+    if (r->volume->shared->options.read_check_always || !follow_or_lead(r))
+        needle_read_submit(r, NEEDLE_READ_CHECK);
+}
+
+/* False when there is none: the leader has found the record known and in memory, or has failed.  Each read sees that for itself. */
+static bool take_result(struct needle_large *l, const struct needle_large *leader)
+{
+    size_t bytes = piece_count(l->read) * sizeof *l->crcs;
+
+    if (!leader->checked || piece_count(l->read) != piece_count(leader->read) || l->read->needle.checksum != leader->read->needle.checksum)
+        return false;
+    l->crcs = malloc(bytes);
+    if (l->crcs == NULL)
+        return false;
+    memcpy(l->crcs, leader->crcs, bytes);
+    l->checked = true;
+    l->known = leader->known;
+    l->doubted = leader->doubted;
+    l->read->data_crc = leader->crc;
+    return true;
+}
+
+void needle_read_check_over(struct needle_read *r)
+{
+    struct needle_large *leader = r->large, *next;
+
+    if (leader == NULL || !leader->leads)
+        return;
+    leader->leads = false;
+    pthread_mutex_lock(&checks_lock);
+    LIST_REMOVE(leader, entry);
+    pthread_mutex_unlock(&checks_lock);
+    for (struct needle_large *l = LIST_FIRST(&leader->followers); l != NULL; l = next) {
+        next = LIST_NEXT(l, entry);
+        l->read->waits.read_ns += clock_mono_ns() - l->read->queued_ns;
+        needle_read_submit(l->read, take_result(l, leader) ? NEEDLE_READ_READY : NEEDLE_READ_CHECK);
+    }
+    LIST_INIT(&leader->followers);
+}
+
 int needle_read_large_ready(struct needle_read *r)
 {
     if (!r->meta_only)
         write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     if (r->meta_only || (r->record_bytes <= PROBE_LOOP_MAX && known_and_resident(r)))
         return 0;
-    needle_read_submit(r, NEEDLE_READ_CHECK);
+    begin_check(r);
     return DFS_EAGAIN;
 }
 
@@ -296,7 +372,10 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
     }
     /* A piece alone can be checked only when the whole has been. */
     l->wanted = true;
-    needle_read_submit(r, l->checked ? NEEDLE_READ_PIECE : NEEDLE_READ_CHECK);
+    if (l->checked)
+        needle_read_submit(r, NEEDLE_READ_PIECE);
+    else
+        begin_check(r);
     return DFS_EAGAIN;
 }
 
