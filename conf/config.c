@@ -239,6 +239,7 @@ static int finish_volume(struct config *c, int cmd)
     v->idle_timeout_s = c->common.idle_timeout_s;
     v->pulse_s = c->common.pulse_s;
     v->max_connections = c->common.max_connections;
+    v->ration = c->common.client_connections;
     v->pre_stop_s = c->common.stop_timeout_s;
     /* In `dfs server` the master has that port. */
     v->metrics_port = cmd == CMD_VOLUME || !c->common.run_master ? (uint16_t)c->common.metrics_port : 0;
@@ -264,6 +265,7 @@ static int finish_master(struct config *c, int cmd)
     m->idle_timeout_s = c->common.idle_timeout_s;
     m->pulse_s = c->common.pulse_s;
     m->max_connections = c->common.max_connections;
+    m->ration = c->common.client_connections;
     m->metrics_port = c->common.metrics_port;
     m->metrics_ip = c->common.metrics_ip;
     if (check_grpc_port(c, CMD_MASTER, prefix_of(cmd, "master."), m->port, m->port_grpc) != 0)

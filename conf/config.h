@@ -26,7 +26,7 @@ struct common_options {
     const char *min_free;    /* percent, or bytes with a unit */
     const char *data_center, *rack;
     uint32_t idle_timeout_s;
-    uint32_t max_connections;
+    uint32_t max_connections, client_connections;
     const char *white_list;
     uint32_t pulse_s;
     const char *cpuprofile;

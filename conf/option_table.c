@@ -134,6 +134,8 @@ const struct option option_table[] = {
      "time between heartbeats; three missed and the node counts as down", NULL},
     {"maxConnections", NULL, IN_DAEMONS, OPTION_U32, COMMON(max_connections), 0, 16, 1000000, NULL, "65536", NULL,
      "connections to each daemon; more are answered 503", NULL},
+    {"clientConnections", NULL, IN_DAEMONS, OPTION_U32, COMMON(client_connections), 0, 0, 1000000, NULL, "128", NULL,
+     "connections of one address to one HTTP port; further ones give way to other clients; 0: none do", NULL},
     {"stopTimeout", "volume.preStopSeconds,preStopSeconds", IN_DAEMONS, OPTION_U32, COMMON(stop_timeout_s), 0, 0, 3600, NULL,
      "10", "s", "time that SIGTERM gives to requests under way", NULL},
     {"metricsPort", NULL, IN_DAEMONS, OPTION_U32, COMMON(metrics_port), 0, 0, 65535, NULL, "0", "port",

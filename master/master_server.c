@@ -48,6 +48,7 @@ void master_options_init(struct master_options *o)
         .file_size_limit_bytes = 256ull << 20,
         .idle_timeout_s = 30,
         .max_connections = 65536,
+        .ration = CROWD_RATION_DEFAULT,
         .white_list = "",
         .ip_bind_cluster = "",
         .ip_admin = "127.0.0.1",
@@ -235,6 +236,7 @@ static int start_http(struct master_server *m)
     h.tls = TLS_HTTP_MASTER;
     h.server_header = DFS_NAME_AND_VERSION;
     h.max_connections = o->max_connections;
+    h.ration = o->ration;
     h.idle_timeout_ms = o->idle_timeout_s * 1000;
     rc = http_server_new(&h, &m->http);
     if (rc != 0) {

@@ -25,7 +25,7 @@ struct listener {
     struct sock sock;
     int spare_fd; /* given up at EMFILE so that one more connection can be taken and told so by closing it */
     struct loop_timer resume;
-    uint32_t next_loop;
+    uint32_t turn;
     uint32_t *on_way; /* for each loop, sockets that have not got there; atomic */
     uint32_t refs; /* one for the owner, one for each socket on its way */
 };
@@ -74,18 +74,20 @@ static uint32_t load_of(const struct listener *l, uint32_t i)
 }
 
 /* Of loops with the same load, the one whose turn it is. */
-static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_storage *peer)
+static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_storage *peer, bool in_crowd)
 {
-    uint32_t count = l->opts.loop_count, best = l->next_loop;
-    l->next_loop = (best + 1) % count;
+    uint32_t usual = l->opts.loop_count - l->opts.crowd_loops;
+    bool apart = in_crowd && l->opts.crowd_loops > 0;
+    uint32_t first = apart ? usual : 0, count = apart ? l->opts.crowd_loops : usual;
+    uint32_t turn = l->turn++ % count, best = first + turn;
     if (l->opts.load == NULL || count == 1)
         return best;
-    if (l->opts.gather_local > 0 && is_local(fd, peer))
+    if (!apart && l->opts.gather_local > 0 && is_local(fd, peer))
         for (uint32_t i = 0; i < count; i++)
             if (load_of(l, i) < l->opts.gather_local)
                 return i;
     for (uint32_t n = 1, least = load_of(l, best); n < count; n++) {
-        uint32_t i = (l->next_loop + n - 1) % count, load = load_of(l, i);
+        uint32_t i = first + (turn + n) % count, load = load_of(l, i);
         if (load < least) {
             least = load;
             best = i;
@@ -96,7 +98,8 @@ static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_st
 
 static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer)
 {
-    uint32_t i = choose_loop(l, fd, peer);
+    struct crowds *crowds = l->opts.crowds;
+    uint32_t i = choose_loop(l, fd, peer, crowds != NULL && crowds_enter(crowds, crowds_row(crowds, peer)));
     struct loop *loop = l->opts.loops[i];
     if (loop_is_current(loop)) {
         l->opts.on_accept(l->opts.arg, loop, fd, peer);
@@ -104,6 +107,8 @@ static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer
     }
     struct handover *h = malloc(sizeof *h);
     if (h == NULL) {
+        if (crowds != NULL)
+            crowds_leave(crowds, crowds_row(crowds, peer));
         sock_drop(fd);
         return;
     }
@@ -223,7 +228,7 @@ static int open_socket(const char *host, uint16_t port, int *out)
 
 int listener_new(const struct listener_options *opts, struct listener **out)
 {
-    CHECK(opts->loop_count > 0 && opts->on_accept != NULL);
+    CHECK(opts->loop_count > opts->crowd_loops && opts->on_accept != NULL);
     struct listener *l = calloc(1, sizeof *l);
     if (l == NULL)
         return DFS_ENOMEM;

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
+#include "net/crowd.h"
 #include "net/sys/loop.h"
 
 struct listener;
@@ -27,6 +28,10 @@ struct listener_options {
     /* With load: sockets of clients on this machine go to the first loop that has fewer connections than this.  Such clients need
      * the processors themselves, and few connections on many loops cost more changes of threads than they gain.  0: never. */
     uint32_t gather_local;
+    /* Each socket that on_accept gets has entered these, and the owner makes it leave.  NULL: nobody counts. */
+    struct crowds *crowds;
+    /* So many at the end of `loops`, fewer than all, get the sockets that are beyond their ration, and no others. */
+    uint32_t crowd_loops;
     void *arg;
 };
 

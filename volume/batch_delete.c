@@ -265,7 +265,7 @@ int batch_delete_start(struct volume_server *s, struct loop *loop, const struct 
     }
     b->s = s;
     b->caller = loop;
-    b->l = &s->loops[loop == s->control ? rand_below(s->loop_count) : (uint32_t)loop_index(loop)];
+    b->l = &s->loops[loop == s->control ? rand_below(s->o.loops) : (uint32_t)loop_index(loop)];
     b->fids = fids;
     b->count = count;
     b->skip_cookie = skip_cookie;

@@ -73,7 +73,7 @@ struct volume_server {
     struct volume_options o;
     struct loop *accept_loop;
     struct loop *control; /* heartbeat, look-ups */
-    struct vs_loop *loops;
+    struct vs_loop *loops; /* o.loops of them, then as many for crowds, which give way */
     struct loop **loop_list;
     uint32_t loop_count;
     bool control_started;

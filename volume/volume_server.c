@@ -13,6 +13,7 @@
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/thread.h"
 #include "volume/care/budget.h"
 #include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
@@ -70,6 +71,7 @@ void volume_options_init(struct volume_options *o)
     o->aside_hours = VOLUME_ASIDE_HOURS_DEFAULT;
     o->slow_ms = VOLUME_SLOW_MS_DEFAULT;
     o->max_connections = VOLUME_MAX_CONNECTIONS_DEFAULT;
+    o->ration = CROWD_RATION_DEFAULT;
     o->idle_timeout_s = VOLUME_IDLE_TIMEOUT_S_DEFAULT;
     o->pre_stop_s = VOLUME_PRE_STOP_S_DEFAULT;
 }
@@ -174,15 +176,16 @@ static int open_store(struct volume_server *s)
 
 static int new_loops(struct volume_server *s)
 {
-    s->loops = calloc(s->o.loops, sizeof *s->loops);
-    s->loop_list = calloc(s->o.loops, sizeof *s->loop_list);
+    uint32_t count = s->o.loops + (s->o.ration != 0 ? s->o.loops : 0);
+    s->loops = calloc(count, sizeof *s->loops);
+    s->loop_list = calloc(count, sizeof *s->loop_list);
     if (s->loops == NULL || s->loop_list == NULL)
         return DFS_ENOMEM;
     int rc = loop_new("vs-control", &s->control);
-    for (uint32_t i = 0; rc == 0 && i < s->o.loops; i++) {
-        char name[16];
+    for (uint32_t i = 0; rc == 0 && i < count; i++) {
+        char name[32];
         struct vs_loop *l = &s->loops[i];
-        snprintf(name, sizeof name, "vs-%u", i);
+        snprintf(name, sizeof name, "vs-%s%u", i < s->o.loops ? "" : "crowd-", i % s->o.loops);
         l->server = s;
         rc = loop_new(name, &l->loop);
         if (rc == 0) {
@@ -301,6 +304,8 @@ static int new_clients(struct vs_loop *l)
 
 static int attach_http_loop(struct vs_loop *l)
 {
+    if ((uint32_t)loop_index(l->loop) >= l->server->o.loops)
+        thread_give_way();
     int rc = new_clients(l);
     if (rc == 0)
         rc = volume_lookup_new(l->loop, l->server->asker, &l->lookup);
@@ -356,6 +361,8 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     o.accept_loop = s->accept_loop;
     o.loops = s->loop_list;
     o.loop_count = s->loop_count;
+    o.crowd_loops = s->loop_count - s->o.loops;
+    o.ration = s->o.ration;
     o.host = host;
     o.port = port;
     o.handler = &vs_http_handler;
@@ -434,7 +441,7 @@ int volume_server_start(struct volume_server *s)
         return rc;
     }
     start_control(s);
-    log_info("volume server %s is at %s:%u, gRPC at %u, %u loops", s->self_url, o->ip_bind, o->port, o->port_grpc, s->loop_count);
+    log_info("volume server %s is at %s:%u, gRPC at %u, %u loops", s->self_url, o->ip_bind, o->port, o->port_grpc, o->loops);
     return 0;
 }
 

@@ -111,7 +111,7 @@ void conn_kill(struct http_conn *c, bool reset)
     if (c->sock.fd == -1)
         return;
     sock_close(&c->sock, reset);
-    lane_closed(c->lane);
+    lane_closed(c->lane, c->row);
     if (c->x != NULL)
         c->x->req.dead = true;
 }
@@ -429,13 +429,15 @@ static void copy_peer(struct http_conn *c, const struct sockaddr_storage *peer)
 
 void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *peer, bool refuse)
 {
+    uint32_t row = crowds_row(&lane->server->crowds, peer);
     struct http_conn *c = calloc(1, sizeof *c);
     if (c == NULL) {
         sock_drop(fd);
-        lane_closed(lane);
+        lane_closed(lane, row);
         return;
     }
     c->lane = lane;
+    c->row = row;
     copy_peer(c, peer);
     sock_init(&c->sock, loop_base(lane->loop), fd, on_readable, on_writable, c);
     lane_add(c);

@@ -43,6 +43,7 @@
 #define LINGER_MS 3000u                        /* for a client to read why we close, while it still sends */
 #define LINGER_BYTES_MAX (32u * 1024u * 1024u)
 #define REFUSED_MAX 256u                       /* connections above the limit that get a 503; more are just closed */
+#define RESERVE_PART 16u                       /* of the limit, is kept for those who are no crowd */
 #define SWEEP_BURST 64u
 #define REPLY_HEAD_INLINE 1024u
 #define REPLY_HEAD_MAX (128u * 1024u)
@@ -110,6 +111,7 @@ struct http_server {
     bool draining;
     uint32_t lane_count;
     struct http_lane *lanes;
+    struct crowds crowds;
 };
 
 union conn_peer {
@@ -132,6 +134,7 @@ struct http_conn {
     uint32_t kept;           /* of [pos, len): counted in lane->kept_bytes */
     size_t scanned;
     uint32_t linger_left;
+    uint32_t row;            /* of its address, in the server's crowds */
     uint8_t queue;
     bool running, ready;
     bool eof;                /* the client has sent its last byte */
@@ -256,7 +259,8 @@ static inline bool lane_is_crowded(const struct http_lane *lane)
  * go on would make one step of the loop, and a small request would wait for them all. */
 static inline bool conn_needs_turn(const struct http_conn *c, uint64_t left_bytes)
 {
-    return left_bytes > READ_BUFFER_BYTES && lane_is_crowded(c->lane) && c->lane->in_turn != c;
+    return left_bytes > READ_BUFFER_BYTES && c->lane->in_turn != c &&
+           (lane_is_crowded(c->lane) || crowds_has(&c->lane->server->crowds, c->row));
 }
 
 static inline bool conn_body_needs_turn(const struct http_conn *c)
@@ -280,7 +284,7 @@ void lane_init(struct http_lane *lane, struct http_server *s, struct loop *loop)
 bool lane_release(struct http_lane *lane);
 /* A socket came in: how many the server has now.  Each one is closed once. */
 uint32_t lane_opened(struct http_lane *lane);
-void lane_closed(struct http_lane *lane);
+void lane_closed(struct http_lane *lane, uint32_t row);
 /* A new connection, into WAIT_NOTHING. */
 void lane_add(struct http_conn *c);
 /* Puts the connection at the end of the queue, as of now. */

@@ -22,8 +22,9 @@ uint32_t lane_opened(struct http_lane *lane)
     return __atomic_add_fetch(&lane->server->connections, 1, __ATOMIC_RELAXED);
 }
 
-void lane_closed(struct http_lane *lane)
+void lane_closed(struct http_lane *lane, uint32_t row)
 {
+    crowds_leave(&lane->server->crowds, row);
     __atomic_sub_fetch(&lane->connections, 1, __ATOMIC_RELAXED);
     __atomic_sub_fetch(&lane->server->connections, 1, __ATOMIC_RELAXED);
 }

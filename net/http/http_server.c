@@ -14,6 +14,7 @@ void http_server_options_init(struct http_server_options *o)
     *o = (struct http_server_options){
         .server_header = "dfs",
         .max_connections = 65536,
+        .ration = CROWD_RATION_DEFAULT,
         .idle_timeout_ms = 60000,
         .head_timeout_ms = 20000,
         .body_timeout_ms = 60000,
@@ -29,22 +30,29 @@ static struct http_lane *lane_of(struct http_server *s, const struct loop *loop)
     return NULL;
 }
 
+/* Crowds cannot shut the others out: some of their connections count only against themselves. */
+static uint32_t limit_for(const struct http_server *s, uint32_t row)
+{
+    uint32_t most = s->opts.max_connections;
+    return crowds_has(&s->crowds, row) ? most : most + (uint32_t)min_u64(crowds_surplus(&s->crowds), most / RESERVE_PART);
+}
+
 static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
 {
     struct http_server *s = arg;
     struct http_lane *lane = lane_of(s, loop);
     CHECK(lane != NULL);
-    uint32_t open = lane_opened(lane);
-    if (open <= s->opts.max_connections) {
+    uint32_t row = crowds_row(&s->crowds, peer), open = lane_opened(lane), limit = limit_for(s, row);
+    if (open <= limit) {
         conn_open(lane, fd, peer, false);
         return;
     }
     STAT_ADD(lane, refused, 1);
-    if (open <= s->opts.max_connections + REFUSED_MAX) {
+    if (open <= limit + REFUSED_MAX) {
         conn_open(lane, fd, peer, true);
         return;
     }
-    lane_closed(lane);
+    lane_closed(lane, row);
     sock_drop(fd);
 }
 
@@ -65,6 +73,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
         return DFS_ENOMEM;
     }
     s->opts = *o;
+    crowds_init(&s->crowds, o->ration);
     s->lanes = lanes;
     s->lane_count = o->loop_count;
     for (uint32_t i = 0; i < o->loop_count; i++)
@@ -73,7 +82,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
     struct listener_options lo = {
         .accept_loop = o->accept_loop, .loops = o->loops, .loop_count = o->loop_count,
         .host = o->host, .port = o->port, .on_accept = on_accept, .load = lane_load,
-        .gather_local = o->gather_local, .arg = s,
+        .gather_local = o->gather_local, .crowds = &s->crowds, .crowd_loops = o->crowd_loops, .arg = s,
     };
     int rc = listener_new(&lo, &s->listener);
     if (rc != 0) {

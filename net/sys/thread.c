@@ -9,9 +9,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define GIVE_WAY_NICE 5 /* a quarter of a core that one other thread wants */
-/* A thread that wakes up may have to wait for the end of this one's slice.  The shortest there is; Linux heeds it since 6.12. */
-#define GIVE_WAY_SLICE_NS 100000u
+#define GIVE_WAY_NICE 10 /* a tenth of a core that one other thread wants */
+/* Since Linux 6.12 a thread that wakes up interrupts one with a longer slice than its own, which is 3 ms at most; else it may wait
+ * for the end of that slice. */
+#define GIVE_WAY_SLICE_NS 4000000u
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {

@@ -5,7 +5,6 @@
 #include "net/sys/work.h"
 
 #include <pthread.h>
-#include <sched.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -138,8 +137,6 @@ static void *worker_main(void *arg)
         if (w != NULL) {
             pthread_mutex_unlock(&pool->lock);
             run_one(pool, w);
-            if (pool->gives_way)
-                sched_yield(); /* the kernel may not notice the end of a slice before its next tick, 4 ms away */
             pthread_mutex_lock(&pool->lock);
         } else if (pool->stop) {
             break;

@@ -1,15 +1,13 @@
-/* Addresses are counted in a table of fixed size, by a hash with a secret: those that meet in a row share one ration. */
+/* Addresses are counted by the rows of crowd.h. */
 #include "net/tls/seats.h"
 
-#include <netinet/in.h>
 #include <pthread.h>
-#include <string.h>
 #include <sys/sysinfo.h>
 
+#include "net/crowd.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define SOURCES 2048u
 #define THREADS_MAX 16u /* of each pool */
 #define RATION_MS 1000u
 
@@ -22,7 +20,7 @@ struct seat_source {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static TAILQ_HEAD(, seat_source) line = TAILQ_HEAD_INITIALIZER(line);
-static struct seat_source sources[SOURCES];
+static struct seat_source sources[CROWD_ROWS];
 static struct work_pool *prompt_pool, *crowd_pool; /* both or none */
 static uint64_t secret;
 static uint32_t taken;
@@ -69,18 +67,6 @@ static void submit_locked(struct seat *s)
 
 /* ---- addresses ---- */
 
-/* Of IPv6 the first 64 bits count: one machine may have all that begin so. */
-static uint64_t number_of(const struct sockaddr_storage *client)
-{
-    const struct in6_addr *v6 = &((const struct sockaddr_in6 *)client)->sin6_addr;
-    uint64_t network;
-
-    if (client->ss_family != AF_INET6)
-        return ((const struct sockaddr_in *)client)->sin_addr.s_addr;
-    memcpy(&network, v6, sizeof network);
-    return IN6_IS_ADDR_V4MAPPED(v6) ? v6->s6_addr32[3] : network;
-}
-
 static bool counts_as_crowd_locked(struct seat_source *from)
 {
     uint64_t now_ms = clock_mono_ms();
@@ -97,7 +83,7 @@ static bool counts_as_crowd_locked(struct seat_source *from)
 void seat_init(struct seat *s, const struct sockaddr_storage *client, struct work *step)
 {
     pthread_mutex_lock(&lock);
-    struct seat_source *from = &sources[rand_mix64(number_of(client) ^ secret) % SOURCES];
+    struct seat_source *from = &sources[crowd_row(client, secret)];
     *s = (struct seat){.source = from, .step = step, .in_crowd = counts_as_crowd_locked(from)};
     pthread_mutex_unlock(&lock);
 }

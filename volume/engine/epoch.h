@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#define EPOCH_THREADS_MAX 128
+#define EPOCH_THREADS_MAX 192
 
 struct epoch;
 struct epoch_slot;
