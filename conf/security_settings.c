@@ -13,8 +13,9 @@
 #include "needle/check.h"
 #include "net/ascii.h"
 
-enum kind { TEXT, SECRET, SECONDS, SWITCH };
+enum kind { TEXT, PATH, SECRET, SECONDS, SWITCH };
 
+#define PASTED_KEY_DIGITS_MIN 32u
 #define AT(field) offsetof(struct security_options, field)
 
 static const struct row {
@@ -31,34 +32,34 @@ static const struct row {
     {"jwt.signing.read.expires_after_seconds", AT(read.expires_s), SECONDS, 60},
     {"access.ui", AT(access_ui), SWITCH, 0},
     {"guard.white_list", AT(white_list), TEXT, 0},
-    {"cluster.key_file", AT(cluster_key_file), TEXT, 0},
+    {"cluster.key_file", AT(cluster_key_file), PATH, 0},
     {"cluster.replicate_by_token", AT(replicate_by_token), SWITCH, 0},
-    {"grpc.ca", AT(grpc_ca), TEXT, 0},
+    {"grpc.ca", AT(grpc_ca), PATH, 0},
     {"grpc.allowed_wildcard_domain", AT(grpc_wildcard_domain), TEXT, 0},
-    {"grpc.master.cert", AT(grpc_master.cert), TEXT, 0},
-    {"grpc.master.key", AT(grpc_master.key), TEXT, 0},
-    {"grpc.master.client_cert", AT(grpc_master.client_cert), TEXT, 0},
-    {"grpc.master.client_key", AT(grpc_master.client_key), TEXT, 0},
+    {"grpc.master.cert", AT(grpc_master.cert), PATH, 0},
+    {"grpc.master.key", AT(grpc_master.key), PATH, 0},
+    {"grpc.master.client_cert", AT(grpc_master.client_cert), PATH, 0},
+    {"grpc.master.client_key", AT(grpc_master.client_key), PATH, 0},
     {"grpc.master.allowed_commonNames", AT(grpc_master.common_names), TEXT, 0},
-    {"grpc.volume.cert", AT(grpc_volume.cert), TEXT, 0},
-    {"grpc.volume.key", AT(grpc_volume.key), TEXT, 0},
-    {"grpc.volume.client_cert", AT(grpc_volume.client_cert), TEXT, 0},
-    {"grpc.volume.client_key", AT(grpc_volume.client_key), TEXT, 0},
+    {"grpc.volume.cert", AT(grpc_volume.cert), PATH, 0},
+    {"grpc.volume.key", AT(grpc_volume.key), PATH, 0},
+    {"grpc.volume.client_cert", AT(grpc_volume.client_cert), PATH, 0},
+    {"grpc.volume.client_key", AT(grpc_volume.client_key), PATH, 0},
     {"grpc.volume.allowed_commonNames", AT(grpc_volume.common_names), TEXT, 0},
-    {"grpc.client.cert", AT(grpc_client.cert), TEXT, 0},
-    {"grpc.client.key", AT(grpc_client.key), TEXT, 0},
-    {"grpc.client.client_cert", AT(grpc_client.client_cert), TEXT, 0},
-    {"grpc.client.client_key", AT(grpc_client.client_key), TEXT, 0},
+    {"grpc.client.cert", AT(grpc_client.cert), PATH, 0},
+    {"grpc.client.key", AT(grpc_client.key), PATH, 0},
+    {"grpc.client.client_cert", AT(grpc_client.client_cert), PATH, 0},
+    {"grpc.client.client_key", AT(grpc_client.client_key), PATH, 0},
     {"grpc.client.allowed_commonNames", AT(grpc_client.common_names), TEXT, 0},
-    {"https.master.cert", AT(https_master.cert), TEXT, 0},
-    {"https.master.key", AT(https_master.key), TEXT, 0},
-    {"https.master.ca", AT(https_master.ca), TEXT, 0},
-    {"https.volume.cert", AT(https_volume.cert), TEXT, 0},
-    {"https.volume.key", AT(https_volume.key), TEXT, 0},
-    {"https.volume.ca", AT(https_volume.ca), TEXT, 0},
-    {"https.client.cert", AT(https_client.cert), TEXT, 0},
-    {"https.client.key", AT(https_client.key), TEXT, 0},
-    {"https.client.ca", AT(https_client.ca), TEXT, 0},
+    {"https.master.cert", AT(https_master.cert), PATH, 0},
+    {"https.master.key", AT(https_master.key), PATH, 0},
+    {"https.master.ca", AT(https_master.ca), PATH, 0},
+    {"https.volume.cert", AT(https_volume.cert), PATH, 0},
+    {"https.volume.key", AT(https_volume.key), PATH, 0},
+    {"https.volume.ca", AT(https_volume.ca), PATH, 0},
+    {"https.client.cert", AT(https_client.cert), PATH, 0},
+    {"https.client.key", AT(https_client.key), PATH, 0},
+    {"https.client.ca", AT(https_client.ca), PATH, 0},
     {"https.client.enabled", AT(https_client_enabled), SWITCH, 0},
     {"https.client.insecure_skip_verify", AT(https_client_skip_verify), SWITCH, 0},
 };
@@ -133,12 +134,23 @@ static bool parse_switch(const char *value, uint64_t *out)
     return false;
 }
 
+/* Messages repeat the name of a file, so what was pasted in its place must get no further: PEM, PEM in base64, the cluster's key. */
+static bool is_content_of_file(const char *value)
+{
+    size_t digits = strspn(value, "0123456789abcdefABCDEF");
+
+    return strstr(value, "-----BEGIN") != NULL || strchr(value, '\n') != NULL || strstr(value, "LS0tLS1CRUdJT") == value ||
+           (digits >= PASTED_KEY_DIGITS_MIN && value[digits] == '\0');
+}
+
 static int store(struct security_settings *s, const struct row *r, const char *value, const char *where)
 {
     uint64_t number = 0;
 
     if (value[0] == '\0')
         return 0;
+    if (r->kind == PATH && is_content_of_file(value))
+        return security_settings_refuse(s, "%s: %s must be the name of a file, not what is in it", where, r->name);
     if (r->kind == SECONDS && (!bytes_u64(bytes_str(value), &number) || number > UINT32_MAX))
         return security_settings_refuse(s, "%s: %s must be a number of seconds, or 0 for never", where, r->name);
     if (r->kind == SWITCH && !parse_switch(value, &number))
