@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "needle/err.h"
+#include "net/ascii.h"
 #include "net/sys/rand.h"
 
 #define FILE_BYTES_MAX 4096u
@@ -31,8 +32,9 @@ static int fail(char why[KEY_FILE_WHY_MAX], const char *fmt, ...)
 /* NULL, or what is wrong with it. */
 static const char *take_line(struct bytes line, struct keyring *k)
 {
-    while (line.n > 0 && (line.p[line.n - 1] == '\r' || line.p[line.n - 1] == ' '))
+    while (line.n > 0 && line.p[line.n - 1] == '\r')
         line.n--;
+    line = bytes_trim(line);
     if (line.n == 0 || line.p[0] == '#')
         return NULL;
     if (k->count == KEYRING_KEYS_MAX)
@@ -74,7 +76,7 @@ int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_M
     else if (read(fd, text, sizeof text) != st.st_size)
         rc = fail(why, "cannot read all of the key file '%s'", path);
     else
-        rc = parse(path, bytes_of(text, (size_t)st.st_size), out, why);
+        rc = parse(path, bytes_skip_bom(bytes_of(text, (size_t)st.st_size)), out, why);
     sodium_memzero(text, sizeof text);
     close(fd);
     return rc;

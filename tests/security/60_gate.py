@@ -214,6 +214,7 @@ def bad_input():
     for toml, text, mode, want in (
             (named, good, 0o644, 'chmod 600'), (named, good, 0o640, 'chmod 600'),
             (named, '# new\n' + good[2:], 0o600, 'k:2: the key is too short'),
+            (named, f'\ufeff {OTHER_KEY}\t\r\nabc\r\n', 0o600, 'k:2: the key is too short'),
             (named, 'zz' + good[2:], 0o600, 'k:1: this is no key'), (named, '00' + good, 0o600, 'k:1: this is no key'),
             (named, '', 0o600, 'no key in'), (named, 3 * good, 0o600, 'k:3: a third'), (named, 100 * good, 0o600, 'is no key file'),
             (named.replace('/k"', '/none"'), good, 0o600, 'cannot open'), (named.replace('/k"', '"'), good, 0o600, 'is no key file'),
