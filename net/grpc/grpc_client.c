@@ -132,9 +132,11 @@ void client_conn_down(struct grpc_conn *conn, int rc)
     /* Calls that users start while they are told of the end are for the next connection. */
     if (was_current)
         ch->current = NULL;
-    char why[ADDR_TEXT_MAX + 80];
-    snprintf(why, sizeof why, conn->connected ? "connection to '%s' is lost: %s" : "cannot connect to '%s': %s", conn->peer,
-             dfs_err_text(rc));
+    /* A port with TLS closes on a caller without it, and cannot tell it why. */
+    bool may_want_tls = was_current && conn->connected && !h2_was_greeted(conn->h2) && !tls_is_on(ch->tls) && rc != DFS_ETIMEOUT;
+    char why[ADDR_TEXT_MAX + 160];
+    snprintf(why, sizeof why, conn->connected ? "connection to '%s' is lost: %s%s" : "cannot connect to '%s': %s%s", conn->peer,
+             dfs_err_text(rc), may_want_tls ? "; if it has TLS, security.toml here lacks a certificate for gRPC" : "");
     conn_end(conn, GRPC_UNAVAILABLE, why);
     ch = conn->channel;
     if (ch == NULL)

@@ -328,6 +328,11 @@ uint32_t h2_connected_to(const struct h2 *h)
     return (h->to.first + h->tried - 1) % h->to.count;
 }
 
+bool h2_was_greeted(const struct h2 *h)
+{
+    return h->settings_seen;
+}
+
 /* 0: under way. */
 static int dial_one(struct h2 *h, const union addr_socket *to)
 {

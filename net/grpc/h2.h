@@ -87,6 +87,8 @@ void h2_accept(struct h2 *h, int fd);
 void h2_connect(struct h2 *h, const struct addr_sockets *to, uint32_t delay_ms);
 /* Client, once up: which of them it was. */
 uint32_t h2_connected_to(const struct h2 *h);
+/* Whether the other end has spoken HTTP/2 at all. */
+bool h2_was_greeted(const struct h2 *h);
 
 /* Closes the socket.  No callback follows but on_settled and on_destroy, at once or when the stack is clear of it. */
 void h2_free(struct h2 *h);

@@ -122,6 +122,9 @@ def strangers():
     c.equal('and needs none for gRPC', upload(site, s.master, env={'WEED_GRPC_CLIENT_KEY': 'none'})[0], 0)
     status, text = run([o.dfs, 'cluster', 'status', f'-master={s.master}', '-timeout=60s'], cwd=other.folder)
     c.ok('our client refuses another authority', status != 0 and 'unable to get local issuer' in text, text)
+    edit(site, r'\[grpc\.client\][^\[]*', '')
+    status, text = run([o.dfs, 'purge', f'-master={s.master_full}', '-all', '-dry'], cwd=site.folder)
+    c.ok('a tool without its certificate says so', status == 1 and 'lacks a certificate for gRPC' in text, text)
     ends_well(s)
 
 
