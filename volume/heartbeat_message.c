@@ -238,6 +238,12 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         log_warning("cannot send a heartbeat: %s", dfs_err_text(rc));
 }
 
+/* Who can name none of its volumes yet must not pass for empty.  Broken ones are never named: the master would wait for ever. */
+static bool has_list(const struct heartbeat_report *r)
+{
+    return r->n > 0 || r->unknown == 0 || !r->loading;
+}
+
 void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *now)
 {
     MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
@@ -250,7 +256,7 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
         fill_volume(rows.pointers[i], &now->v[i], is_full(&now->v[i], now->limit_bytes));
     m.volumes = (MasterPb__VolumeInformationMessage **)rows.pointers;
     m.n_volumes = now->n;
-    m.has_no_volumes = now->n == 0 && now->unknown == 0;
+    m.has_no_volumes = now->n == 0 && has_list(now);
     send_with_server(call, m, now);
     rows_free(&rows);
 }
@@ -275,8 +281,7 @@ bool heartbeat_send_update(struct grpc_call *call, const struct heartbeat_report
 {
     MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
     struct rows changed = {0}, went = {0};
-    bool has_list = now->n > 0 || now->unknown == 0; /* who can name none of its volumes must not pass for empty */
-    bool possible = before != NULL && has_list && rows_new(&changed, now->n, sizeof **m.changed_volumes) &&
+    bool possible = before != NULL && has_list(now) && rows_new(&changed, now->n, sizeof **m.changed_volumes) &&
                     rows_new(&went, before->n, sizeof **m.deleted_volumes);
     if (possible) {
         m.changed_volumes = (MasterPb__VolumeInformationMessage **)changed.pointers;

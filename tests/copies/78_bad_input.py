@@ -39,6 +39,15 @@ def a_backup_lacks_a_volume(c):
         c.equal('so is a .dat that was removed', len(server.content(volume_of(fid))), 1)
 
 
+def no_volume_of_a_server_opens(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        fid, server = s.put(b'kept'), s.calm().volume_nodes[0]
+        server.kill().dats()[volume_of(fid)].write_bytes(b'')
+        s.start().calm()
+        c.equal('its copy is made again', len(server.content(volume_of(fid))), 1)
+        c.ok('the status says why', 'no superblock' in str(s.copies()['History']), s.copies())
+
+
 def a_volume_is_carried_to_another_folder(c):
     with Store(o.dfs, master_options=NEVER) as s:
         server = s.volume_nodes[0]
@@ -114,6 +123,6 @@ def a_twin_and_a_wrong_clock(c):
 
 
 checks = Checks()
-side_by_side(checks, [a_backup_lacks_a_volume, a_volume_is_carried_to_another_folder, another_volume_is_put_in_its_place,
-                      a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock], at_once=2)
+side_by_side(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_folder,
+                      another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock], at_once=2)
 checks.done()
