@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
-"""Writes and deletes in a replica set: with a member away, late, in batches, and through a copy that fills.
+"""Writes and deletes in a replica set: with a member away, before the set, late, in batches, and through a copy that fills.
 scale: every
 it waits"""
+import itertools
 import json
+import os
+import pathlib
 import random
 import time
 
 import beside  # noqa: F401
-from kit import ask, seed_of
+from kit import ask, preload, seed_of
 from rig import Checks, arguments
 
 from cluster.nodes import side_by_side
+from cluster.world import preloaded
 from copies.dat import volume_of
 from copies.store import BINARY, Store
 
@@ -41,6 +45,18 @@ def a_member_is_away(c, how):
         c.equal('both have the same', [[v.read(kept), v.read(deleted)] for v in (away, stays)], [want, want])
         s.wait('an overwrite', lambda: stays.write(kept, b'new') == 201)
         c.equal('which reaches the one that is back', away.read(kept), b'new')
+
+
+def a_new_volume_waits_for_its_set(c):
+    with Store(o.dfs) as s:
+        slow, names = s.volume_nodes[0], itertools.count()
+        slow.env = preloaded(slow, preload('node_faults'), FAULTS=slow.folder, NODE_HOST=slow.host,
+                             NODE_FOLDER=os.path.realpath(f'{slow.data}/dfs.sets.2'))
+        s.up()
+        pathlib.Path(slow.folder, f'{slow.host}-slow').touch()
+        for first, what in zip(s.volume_nodes, ('here', 'at the sister')):
+            tries = (first.write(s.assign(query=f'collection=c{next(names)}')[0], b'first') for _ in range(5))
+            c.ok(f'its first write is taken though the set takes long to store {what}', 201 in tries)
 
 
 def late_calls_change_nothing(c):
@@ -109,5 +125,5 @@ def a_copy_that_fills_relays(c):
 
 
 side_by_side(checks, [(a_member_is_away, 'kill'), (a_member_is_away, 'freeze'), late_calls_change_nothing,
-                      a_batch_goes_to_each_server, a_copy_that_fills_relays], 5)
+                      a_batch_goes_to_each_server, a_copy_that_fills_relays, a_new_volume_waits_for_its_set], 6)
 checks.done()

@@ -53,6 +53,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->is_dfs = s->takes_bare || reason.n > 0 || last.n > 0;
     s->gone = head->status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
     s->absent = head->status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
+    s->lags = bytes_eq(reason, BYTES_LIT("member"));
     s->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
@@ -245,7 +246,7 @@ static const struct http_call_ops call_ops = {on_head, on_body, on_done};
 static int call_now(struct replica_call *s, bool fresh)
 {
     s->rc = 0;
-    s->refused = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->wrong_cookie = false;
+    s->refused = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};

@@ -34,6 +34,7 @@ struct replica_call {
     bool bare;               /* sent so */
     bool gone, has_crc;      /* the needle is not there; crc was told */
     bool absent;             /* it cannot serve the volume at present */
+    bool lags;               /* because the set that was named is not on its disk yet */
     bool wrong_cookie;
     bool replaced;           /* it had another version, which the write took the place of */
     bool touched;            /* one of the rounds may have changed what it has */

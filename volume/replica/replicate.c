@@ -89,14 +89,22 @@ static void on_set(struct set_wait *wait, int rc)
         fail_because(w, "its replica set is changing, and no master has told how");
 }
 
+/* A new volume is assigned before it has a set, which takes a flush of the masters' log and several here. */
+static uint32_t patience_ms(const struct replicated_write *w)
+{
+    uint32_t left_ms = REPLICA_OUT_WAIT_MS - (uint32_t)min_u64(age_ms(w), REPLICA_OUT_WAIT_MS - 1);
+    if (w->is_delete)
+        return (uint32_t)min_u64(left_ms, DELETE_AGAIN_MS);
+    return w->known_generation == 0 ? left_ms : REPLICA_SET_WAIT_MS;
+}
+
 static void await_set(struct replicated_write *w, uint32_t generation)
 {
-    uint64_t left_ms = REPLICA_OUT_WAIT_MS - min_u64(age_ms(w), REPLICA_OUT_WAIT_MS - 1);
     w->set_wait = (struct set_wait){
         .loop = w->l->loop,
         .volume_id = w->fid.volume_id,
         .generation = generation,
-        .deadline_ms = w->is_delete ? (uint32_t)min_u64(left_ms, DELETE_AGAIN_MS) : REPLICA_SET_WAIT_MS,
+        .deadline_ms = patience_ms(w),
         .done = on_set,
     };
     sets_await(server_of(w)->sets, &w->set_wait);
@@ -248,7 +256,7 @@ static void round_start(struct replicated_write *w)
 /* ---- judging ---- */
 
 /* The greatest of a round decides.  Another set comes before a failure: it may not have the replica that failed. */
-enum verdict { STORED, TOO_OLD, AWAY, REFUSED, OTHER_SET };
+enum verdict { STORED, TOO_OLD, LAGS, AWAY, REFUSED, OTHER_SET };
 
 static enum verdict verdict_of(int rc)
 {
@@ -270,6 +278,8 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
         metric_add(&m->replication_ok[w->is_delete], 1);
     if (v != REFUSED)
         return v;
+    if (t->lags && age_ms(w) < REPLICA_OUT_WAIT_MS)
+        return LAGS;
     metric_add(&m->replication_failed[w->is_delete][failure_kind(t->rc)], 1);
     if (w->error[0] == '\0')
         snprintf(w->error, sizeof w->error, "failed to %s replicas for volume %u: [%.128s]: %.200s",
@@ -313,6 +323,9 @@ static void judge(struct replicated_write *w)
         return;
     case TOO_OLD:
         server_metrics_event(m, EVENT_STALE_RETRY);
+        choose(w);
+        return;
+    case LAGS: /* it has waited before it said so */
         choose(w);
         return;
     case AWAY:

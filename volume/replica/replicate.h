@@ -30,7 +30,7 @@
 #define REPLICA_DEADLINE_MS 2500u
 #define REPLICA_BYTES_PER_MS 4000u     /* and so much more time for a body: 4 MB/s */
 #define REPLICA_ROUNDS_MAX 8u
-#define REPLICA_OUT_WAIT_MS 5000u      /* a delete, for a sister that is away to leave the set */
+#define REPLICA_OUT_WAIT_MS 5000u      /* a delete, for an absent sister's OUT; any write, for a set on its way */
 #define REPLICA_SPILL_BYTES_MAX (512ull << 20) /* versions before that were read back, to be put in place again, all together */
 #define UNDO_QUEUE_MAX 4096u
 #define UNDO_TRIES_MAX 12u
