@@ -18,6 +18,7 @@ struct deletion {
     struct master_server *master;
     char name[COLLECTION_NAME_MAX + 1];
     uint32_t pending;
+    bool logged; /* servers that are away delete it when they are back */
     int rc;
     char why[ADDR_TEXT_MAX + 256];
 };
@@ -89,6 +90,8 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
     (void)response;
     if (status == GRPC_OK) {
         forget_all(d, c->node);
+    } else if (d->logged && (!c->node->up || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {
+        log_warning("%s does not answer: collection '%s' is deleted there when it does", c->node->url, d->name);
     } else {
         d->rc = DFS_EIO;
         snprintf(d->why, sizeof d->why, "collection '%.80s' could not be deleted at %.60s: %.*s", d->name, c->node->url,
@@ -148,6 +151,7 @@ static void on_logged(void *arg, int rc, const char *why)
     struct deletion *d = arg;
     bool for_disks = rc == DFS_ENOSPC || rc == DFS_EIO;
 
+    d->logged = rc == 0;
     if (rc != 0 && (!for_disks || d->master->topology.nodes_away > 0)) {
         d->rc = rc;
         snprintf(d->why, sizeof d->why, "collection '%.80s' may not be deleted everywhere: %.300s", d->name, why);

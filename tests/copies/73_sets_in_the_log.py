@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The masters' side of replica sets: who goes out and comes in, leases, look-ups, deleted volumes, and logs that were lost.
 it waits"""
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -119,9 +120,13 @@ def a_deleted_collection_never_returns(c):
         gone = [s.put(b'x', '001', 'collection=p'), *(s.put(b'x', '000', f'collection={name}&dataNode={b.volume}') for name in 'pq')]
         kept = s.put(b'kept', '001', 'collection=r')
         s.wait('their sets', lambda: set(map(volume_of, gone)) <= set(s.sets()))
-        b.kill()
-        s.wait('its absence', lambda: not s.listed(volume_of(gone[1])))
-        c.equal('deleted', [ask(s[0].master, '/col/delete?collection=' + name)[0] for name in 'pq'], [204, 204])
+        b.freeze()
+        with concurrent.futures.ThreadPoolExecutor() as pool:  # it goes while the first is deleted, and is away for the second
+            first = pool.submit(ask, s[0].master, '/col/delete?collection=p')
+            s.wait('the other to delete', lambda: volume_of(gone[0]) not in a.dats())
+            b.kill()
+        s.wait('its absence', lambda: not s.listed(volume_of(gone[2])))
+        c.equal('deleted', [first.result()[0], ask(s[0].master, '/col/delete?collection=q')[0]], [204, 204])
         new = s.put(b'new', '000', 'collection=p')
         s[0].restart()
         b.start()
