@@ -47,27 +47,19 @@ static int parse_decimal(struct bytes text, uint64_t max, uint64_t *out)
     return 0;
 }
 
-static int hex_value(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F')
-        return c - 'A' + 10;
-    return -1;
-}
-
-/* At most 16 digits. */
+/* At most 16 digits.  By a table: whether a digit of a cookie is a letter is a branch that no processor can foresee. */
 static int parse_hex(struct bytes text, uint64_t *out)
 {
+    static const uint8_t value_plus_1[256] = {
+        ['0'] = 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, ['a'] = 11, 12, 13, 14, 15, 16, ['A'] = 11, 12, 13, 14, 15, 16,
+    };
     uint64_t v = 0;
 
     for (size_t i = 0; i < text.n; i++) {
-        int digit = hex_value(text.p[i]);
-        if (digit < 0)
+        unsigned digit = value_plus_1[(uint8_t)text.p[i]];
+        if (digit == 0)
             return DFS_EINVAL;
-        v = v << 4 | (uint64_t)digit;
+        v = v << 4 | (digit - 1);
     }
     *out = v;
     return 0;

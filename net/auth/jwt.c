@@ -66,32 +66,41 @@ size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char
 
 /* ---- verifying ---- */
 
-/* base64url without padding, into at most text.n bytes.  By a table, because libsodium's decoder, which hides what it reads, would
- * cost as much as the HMAC; whoever sent this text knows it. */
-static bool decode(struct bytes text, char *out, size_t *n)
+/* The 24 bits of up to four characters; higher ones are set if one is not of base64url.  By a table, because libsodium's decoder,
+ * which hides what it reads, would cost as much as the HMAC; whoever sent this text knows it. */
+static inline uint32_t group_bits(const char *p, size_t n)
 {
     static const uint8_t value_plus_1[256] = {
         ['A'] = 1,  2,  3,  4,  5,  6,  7,  8,  9,  10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
         ['a'] = 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52,
         ['0'] = 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, ['-'] = 63, ['_'] = 64,
     };
-    uint32_t held = 0, bits = 0;
+    uint32_t bits = 0;
+
+#pragma GCC unroll 4
+    for (size_t i = 0; i < n; i++)
+        bits |= (value_plus_1[(uint8_t)p[i]] - 1u) << (18 - 6 * i);
+    return bits;
+}
+
+/* base64url without padding, into at most text.n bytes. */
+static bool decode(struct bytes text, char *out, size_t *n)
+{
+    size_t left = text.n % 4;
+    uint32_t all = 0, bits;
     char *w = out;
 
-    for (size_t i = 0; i < text.n; i++) {
-        uint32_t v = value_plus_1[(uint8_t)text.p[i]];
-
-        if (v == 0)
-            return false;
-        held = held << 6 | (v - 1);
-        bits += 6;
-        if (bits >= 8) {
-            bits -= 8;
-            *w++ = (char)(held >> bits);
-        }
+    for (const char *p = text.p; p < text.p + text.n - left; p += 4) {
+        all |= bits = group_bits(p, 4);
+        *w++ = (char)(bits >> 16);
+        *w++ = (char)(bits >> 8);
+        *w++ = (char)bits;
     }
+    all |= bits = group_bits(text.p + text.n - left, left);
+    for (size_t i = 1; i < left; i++, bits <<= 8)
+        *w++ = (char)(bits >> 16);
     *n = (size_t)(w - out);
-    return bits < 6 && (held & ((1u << bits) - 1)) == 0;
+    return all >> 24 == 0 && left != 1 && (bits & 0xffffff) == 0;
 }
 
 static enum jwt_verdict judge_header(struct bytes encoded, char *scratch)

@@ -21,7 +21,11 @@ bool name_is_safe(struct bytes name)
 /* The separators of MIME (RFC 2045), whose tokens SeaweedFS goes by: braces and % are not among them. */
 static bool is_separator(char c)
 {
-    return c != '\0' && strchr("()<>@,;:\\\"/[]?=", c) != NULL;
+    static const bool separators[256] = {
+        ['('] = true, [')'] = true,  ['<'] = true, ['>'] = true, ['@'] = true, [','] = true, [';'] = true, [':'] = true,
+        ['"'] = true, ['\\'] = true, ['/'] = true, ['['] = true, [']'] = true, ['?'] = true, ['='] = true,
+    };
+    return separators[(uint8_t)c];
 }
 
 static bool is_printable(char c)

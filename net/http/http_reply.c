@@ -113,24 +113,32 @@ static bool is_ours(struct bytes name)
     return false;
 }
 
-void http_reply_header(struct http_req *r, const char *name, struct bytes value)
+void http_reply_own_header(struct http_req *r, struct bytes name, struct bytes value)
 {
     struct http_exchange *x = exchange_of(r);
     if (r->dead)
         return;
     CHECK(x->out.begun && !r->replied);
-    struct bytes n = bytes_str(name);
-    size_t line = n.n + value.n + 4;
+    size_t line = name.n + value.n + 4;
     bool fits = line < REPLY_HEAD_MAX && x->out.text_len + line + REPLY_TAIL_ROOM <= REPLY_HEAD_MAX;
-    if (!http_is_token(n) || !http_is_value(value) || is_ours(n) || !fits || !reserve(x, line)) {
+    if (!fits || !reserve(x, line)) {
         STAT_ADD(r->conn->lane, dropped_headers, 1);
         return;
     }
-    put(&x->out, n);
+    put(&x->out, name);
     put(&x->out, BYTES_LIT(": "));
     if (value.n > 0)
         put(&x->out, value);
     put(&x->out, BYTES_LIT("\r\n"));
+}
+
+void http_reply_header(struct http_req *r, const char *name, struct bytes value)
+{
+    struct bytes n = bytes_str(name);
+    if (http_is_token(n) && http_is_value(value) && !is_ours(n))
+        http_reply_own_header(r, n, value);
+    else if (!r->dead)
+        STAT_ADD(r->conn->lane, dropped_headers, 1);
 }
 
 void http_reply_headerf(struct http_req *r, const char *name, const char *fmt, ...)

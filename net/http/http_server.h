@@ -163,6 +163,8 @@ void http_reply_begin(struct http_req *r, int status);
  * come from stored data. */
 void http_reply_header(struct http_req *r, const char *name, struct bytes value);
 void http_reply_headerf(struct http_req *r, const char *name, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* The same, unchecked: for constants, and for numbers and dates that the caller has formatted. */
+void http_reply_own_header(struct http_req *r, struct bytes name, struct bytes value);
 /* Finishes with a body that is borrowed until return: it goes out with the head in one writev, an unsent rest is copied.
  * Content-Length is set; for HEAD, 204 and 304 only the head is sent (Content-Length of the body for HEAD). */
 void http_reply_bytes(struct http_req *r, struct bytes body);

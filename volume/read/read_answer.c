@@ -110,10 +110,10 @@ static void add_validators(struct read_op *op, bool gzip)
     char etag[READ_ETAG_MAX], date[HTTP_DATE_BYTES + 1];
     if (op->stale)
         http_reply_header(r, STALE_HEADER, BYTES_LIT("true"));
-    http_reply_header(r, "ETag", read_etag(op, gzip, etag));
+    http_reply_own_header(r, BYTES_LIT("ETag"), read_etag(op, gzip, etag));
     if (op->nr.needle.last_modified_s != 0) {
         http_date_format(read_modified_s(op), date);
-        http_reply_header(r, "Last-Modified", bytes_of(date, HTTP_DATE_BYTES));
+        http_reply_own_header(r, BYTES_LIT("Last-Modified"), bytes_of(date, HTTP_DATE_BYTES));
     }
     if ((op->nr.needle.flags & NEEDLE_COMPRESSED) != 0)
         http_reply_header(r, "Vary", BYTES_LIT("Accept-Encoding"));
@@ -123,7 +123,7 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
 {
     struct http_req *r = op->r;
     add_validators(op, gzip);
-    http_reply_header(r, "Accept-Ranges", BYTES_LIT("bytes"));
+    http_reply_own_header(r, BYTES_LIT("Accept-Ranges"), BYTES_LIT("bytes"));
     if (op->mf != NULL)
         http_reply_header(r, "X-File-Store", BYTES_LIT("chunked"));
     if (op->image != NULL && image_unscaled(op->image) != NULL)
