@@ -28,6 +28,19 @@ ROUND_S = 0.17  # wrk looks every 0.1 s whether it is to end
 ROUNDS = 24
 FILES = 64
 HOLD_S = 5
+CORES = sorted(os.sched_getaffinity(0))
+OURS, THEIRS = CORES[:-1] or CORES, CORES[-1:]
+
+
+@contextlib.contextmanager
+def on_cores(cores):
+    """The block runs on these cores, and what it starts stays there."""
+    before = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, cores)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
 
 
 def write_list(folder, lines):
@@ -80,6 +93,14 @@ def post_us(server, names):
     return request_us(server, ROUND_S, 'post.lua', names, 1024)
 
 
+def apart(measure):
+    """With the client on a core of its own: where the scheduler puts the two moves a figure by more than is to be measured."""
+    def measure_apart(server, names):
+        with on_cores(THEIRS):
+            return measure(server, names)
+    return measure_apart
+
+
 def in_turns(measure, rounds, *servers_and_lists):
     """For each server its us of CPU a request, round by round, after one that warms up.  Stops them."""
     runs = [(server, names, []) for server, names in servers_and_lists]
@@ -106,8 +127,9 @@ def store_with(dfs, read_key=None, size=1024):
     key_file = os.path.join(folder, 'cluster.key')
     with open(os.open(key_file, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as f:
         f.write(os.urandom(32).hex() + '\n')
-    s = rig.Server(dfs, folder, ['-volume.max=60'],
-                   env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
+    with on_cores(OURS):
+        s = rig.Server(dfs, folder, ['-volume.max=60'],
+                       env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
     paths = [s.put(os.urandom(size)) for _ in range(FILES)]
     if rig.get(f'http://{s.volume}{paths[0]}')[0] != (401 if read_key else 200):
         raise RuntimeError('the store does not ask for tokens as it was told to')
@@ -115,7 +137,7 @@ def store_with(dfs, read_key=None, size=1024):
 
 
 def token_row(setup):
-    closed, opened = in_turns(get_us, 2 * ROUNDS, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs))
+    closed, opened = in_turns(apart(get_us), 2 * ROUNDS, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs))
     return Row('CPU a GET of 1 KB: more with a token than without', 2, statistics.median(a - b for a, b in zip(closed, opened)),
                unit=' us', detail=f"{spread(closed, 'us')}, without {spread(opened, 'us')}")
 
@@ -137,19 +159,8 @@ def tls_row(setup, size, name, target):
 
 def release_rows(dfs):
     return [ratio_row(f'without TLS and keys: CPU a {what}, now : before', 1.03,
-                      *in_turns(measure, ROUNDS, *(store_with(program, size=size) for program in (dfs, released_program()))))
+                      *in_turns(apart(measure), ROUNDS, *(store_with(program, size=size) for program in (dfs, released_program()))))
             for what, measure, size in (('GET of 1 KB', get_us, 1024), ('POST of 1 KB', post_us, 1024), ('GET of 1 MB', get_us, 1 << 20))]
-
-
-@contextlib.contextmanager
-def on_cores(cores):
-    """The block runs on these cores, and what it starts stays there."""
-    before = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, cores)
-    try:
-        yield
-    finally:
-        os.sched_setaffinity(0, before)
 
 
 def compute():
@@ -166,16 +177,14 @@ def timed_row(what, request):
 
 def bad_client_rows(dfs):
     site = Site(dfs)
-    cores = sorted(os.sched_getaffinity(0))
-    ours, theirs = cores[:-1] or cores, cores[-1:]
-    with on_cores(ours):
-        s = site.server('-idleTimeout=600', f'-volume.loops={len(ours)}')  # the first must not be closed before the last has come
+    with on_cores(OURS):
+        s = site.server('-idleTimeout=600', f'-volume.loops={len(OURS)}')  # the first must not be closed before the last has come
     paths, writer = [site.put(s.master, os.urandom(1024)) for _ in range(FILES)], site.client(s.volume)
     names, bad = write_list(site.folder, paths), BadClients(site, s, FULL)
     exchange(writer, paths[0])
 
     def reader_beside(action):
-        with on_cores(ours), load(f'https://{s.volume}', 2, 'paced.lua', names) as result, on_cores(theirs):
+        with on_cores(OURS), load(f'https://{s.volume}', 2, 'paced.lua', names) as result, on_cores(THEIRS):
             action()
         return result
 
@@ -206,7 +215,8 @@ def main():
     rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *release_rows(setup.dfs),
             *bad_client_rows(setup.dfs)]
     how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS // 4} to {2 * ROUNDS} short rounds in turns, with '
-           f'the least and the greatest; dfs and nginx speak {CIPHER}. "Before" is the release of commit {COMMIT}. '
+           f'the least and the greatest; dfs and nginx speak {CIPHER}. Without TLS the client has a core of its own. '
+           f'"Before" is the release of commit {COMMIT}. '
            f'The bad clients come together, over TLS: {FULL.drips:,} that drip a head, {FULL.handshakes:,} '
            f'handshakes that stop half way, {FULL.readers} readers that stop in a file of {FULL.file_mb} MB, {FULL.floods} floods of headers, '
            f'{FULL.uploads:,} uploads that stop, and a gzip of {FULL.gzip_mb} MB that is written and read. '
