@@ -16,6 +16,7 @@
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_entry.h"
 #include "volume/replica/replicate.h"
+#include "volume/sets/sets_read.h"
 
 struct delete_op {
     struct vs_request q;
@@ -31,6 +32,7 @@ struct delete_op {
     struct manifest_load load;
     char *json; /* while it is parsed */
     struct chunk_delete *chunks;
+    struct volume_lookup_wait lookup;
     struct late_write local;
     struct replicated_write all;
 };
@@ -50,6 +52,35 @@ static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t l
     http_reply_bytes(r, bytes_of(json, (size_t)n));
 }
 
+/* Clients take any 404 for done.  The volume may have moved by itself since they looked it up, or its disk be away. */
+static void on_looked_up(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
+{
+    struct delete_op *op = w->arg;
+    struct http_req *r = op->r;
+    if (r->dead) {
+        ;
+    } else if (rc != 0 || (sets_may_move(vs_of(r)->sets) && !at->no_such_volume)) {
+        vs_reply_write_failed(r, op->fid.volume_id, DFS_ENOVOLUME, 0);
+    } else {
+        vs_reply_begin(r, 404);
+        http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("volume"));
+        http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+        http_reply_bytes(r, BYTES_LIT("{\"size\":0}"));
+    }
+    http_req_drop(r);
+}
+
+static void reply_not_here(struct delete_op *op)
+{
+    const struct volume_locations *at = NULL;
+    op->lookup = (struct volume_lookup_wait){.done = on_looked_up, .arg = op};
+    http_req_hold(op->r);
+    volume_lookup_keep_fresh(op->l->lookup, op->fid.volume_id);
+    int rc = volume_lookup_get(op->l->lookup, op->fid.volume_id, &op->lookup, &at);
+    if (rc != DFS_EAGAIN)
+        on_looked_up(&op->lookup, rc, at);
+}
+
 static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char *error, uint64_t last_ns)
 {
     struct http_req *r = op->r;
@@ -64,15 +95,12 @@ static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char 
         vs_reply_write_failed(r, op->fid.volume_id, rc, last_ns);
         return;
     }
-    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE || rc == DFS_ENOVOLUME) { /* one answer: a guess does not find out what exists */
-        if (rc == DFS_ENOVOLUME) {
-            vs_reply_begin(r, 404);
-            http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("volume"));
-            http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
-            http_reply_bytes(r, BYTES_LIT("{\"size\":0}"));
-        } else {
-            reply_size(r, 404, 0, last_ns);
-        }
+    if (rc == DFS_ENOVOLUME) {
+        reply_not_here(op);
+        return;
+    }
+    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) { /* one answer: a guess does not find out what exists */
+        reply_size(r, 404, 0, last_ns);
         return;
     }
     server_metrics_event(&s->metrics, EVENT_DELETE_FAILED);

@@ -113,6 +113,7 @@ def a_volume_that_moves_is_never_missing(c):
         fid, gone = (s.put(b'moves', '000', 'collection=c') for _ in range(2))
         old, = s.listed(volume_of(fid))
         seen = {sure_answer(s, v, fid) for v in s.servers()}
+        c.equal('a delete where it is not is no 404', {v.delete(gone) for v in s.servers() if v is not old}, {500})
         drain(s, old)
         s.wait('the move', lambda: seen.add(old.read(fid)) or not old.dats())
         c.equal('old look-ups find it', {sure_answer(s, v, fid) for v in s.servers()} | seen - {503}, {b'moves'})
@@ -128,6 +129,7 @@ def a_volume_that_moves_is_never_missing(c):
         s.wait('the master to miss it', lambda: not s.listed(volume_of(fid)))
         c.equal('a volume whose server is away is no 404', [v.read(fid) for v in s.servers()], [503, 503])
         c.equal('one that never was is', sure_answer(s, old, '999,01637037d6'), 404)
+        s.wait('the same for a delete', lambda: old.delete('999,01637037d6') == 404)
         s.start().calm()
         s.wait('the deletion', lambda: ask(s[0].master, '/col/delete?collection=c') and not new.dats())
         c.equal('and one that was deleted', [sure_answer(s, v, fid) for v in s.servers()], [404] * 3)
