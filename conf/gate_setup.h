@@ -9,7 +9,7 @@
 /* At SIGHUP, before anything is taken: whether the key file is fine, and was there at the start.  Not 0: s->error says why. */
 int gate_check_reload(struct security_settings *s);
 
-/* After tls_setup().  Only servers and `dfs cluster` take the key.  again: at SIGHUP.
+/* After tls_setup().  Only servers and the operator's commands take the key.  again: at SIGHUP.
  * Not 0: s->error says why, and nothing has changed. */
 int gate_setup(struct security_settings *s, const struct config *c, enum command_id cmd, bool again);
 
