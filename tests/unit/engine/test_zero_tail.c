@@ -152,6 +152,37 @@ static void many_whole_records_behind_a_sector_of_zeros_stay(void **state)
     tmpdir_free(dir);
 }
 
+/* Large writes fill a new volume faster than its second checkpoint comes.  The power fails before a row is on the disk, and of
+ * the last batch only the direct pieces are. */
+static void a_new_volume_without_rows_opens_however_long_it_is(void **state)
+{
+    const uint64_t size = 1 << 20, answered = 48;
+    struct volume_info info;
+    struct rig_volume b;
+    struct store *s;
+
+    (void)state;
+    dir = tmpdir_new("new");
+    vrig_volume_init(&b, NEEDLE_V3, 5);
+    vrig_write(&b, dir, "7", true);
+    vrig_close(vrig_open(dir));
+    assert_true(vrig_exists(dir, "7.ckp"));
+    for (uint64_t key = 1; key <= answered; key++)
+        vrig_put_n(&b, key, size);
+    uint64_t torn = vrig_put_n(&b, answered + 1, VOLUME_CUT_KEEP_MAX + size - answered * size);
+    memset(b.dat + torn, 0, 4096 - torn % 4096);
+    b.count = 0;
+    vrig_write(&b, dir, "7", true);
+    vrig_volume_release(&b);
+    s = vrig_open(dir);
+    assert_true(vrig_holds(s, 7, 1, size) && vrig_holds(s, 7, answered, size));
+    vrig_info(s, 7, &info);
+    assert_int_equal(info.no_write & ~(unsigned)VOLUME_SEALED, 0);
+    assert_int_equal(info.dat_bytes, torn);
+    vrig_close(s);
+    tmpdir_free(dir);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -159,6 +190,7 @@ int main(void)
         cmocka_unit_test(anything_but_zeros_is_looked_into),
         cmocka_unit_test(so_is_a_last_record_that_does_not_hold),
         cmocka_unit_test(many_whole_records_behind_a_sector_of_zeros_stay),
+        cmocka_unit_test(a_new_volume_without_rows_opens_however_long_it_is),
     };
     int rc;
 

@@ -488,11 +488,12 @@ int load_scan_gap(struct load *l, uint64_t from, uint64_t to, const struct gap_s
     struct gap g = {.load = l, .to = to, .at_end = to == l->dat_bytes, .sink = sink, .emit = true, .no_body_left = NO_BODY_MAX,
                     .find = GAP_RECORD};
     uint64_t pos = from;
-
     int rc = 0;
 
-    /* With no row at all it is that of a new volume, unless it is longer than an index may lag behind. */
-    g.recent_from = g.at_end && (from > l->first_pos || to - from <= VOLUME_CUT_KEEP_MAX) ? l->unsynced_from : UINT64_MAX;
+    /* With no row at all it is that of a new volume, if it is short or the checkpoint says so: gigabytes may be written before the
+     * next one puts the first row on the disk. */
+    bool rows_may_lag = from > l->first_pos || to - from <= VOLUME_CUT_KEEP_MAX || load_has_ckp(l);
+    g.recent_from = g.at_end && rows_may_lag ? l->unsynced_from : UINT64_MAX;
     if (from % NEEDLE_ALIGN != 0)
         return leave(&g, from, to, "a record off the grid");
     while (pos < to && rc == 0) {
