@@ -2,8 +2,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
+#include "needle/check.h"
 #include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -18,11 +20,26 @@ static size_t end_of_hex(struct bytes path, size_t from)
     return from;
 }
 
+/* A client that escapes the "?" or writes "&" for it has its token in the path. */
+static struct bytes before_token(struct bytes path)
+{
+    static const char *const starts[] = {"jwt=", "jwt%3"};
+
+    for (size_t i = 0; i < ARRAY_LEN(starts) && path.n > 0; i++) {
+        const char *at = memmem(path.p, path.n, starts[i], strlen(starts[i]));
+
+        if (at != NULL)
+            path.n = (size_t)(at - path.p) + strlen("jwt");
+    }
+    return path;
+}
+
 /* The path is not parsed: an id that is spelled wrong still has its cookie. */
 void http_logged_path(struct bytes path, char *out, size_t cap)
 {
     size_t n = 0, hex_from = 0, hex_end = 0;
 
+    path = before_token(path);
     for (size_t i = 0; i < path.n && n + sizeof "%00" <= cap; i++) {
         unsigned char c = (unsigned char)path.p[i];
 

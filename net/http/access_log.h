@@ -10,7 +10,8 @@ static inline int http_logged_status(const struct http_req *r)
     return r->replied ? r->status : 499;
 }
 
-/* A path for a log, cut to fit: with x for all that may be a cookie, and escaped so that no client can end the field or line. */
+/* A path for a log, cut to fit and before a token: with x for all that may be a cookie, and escaped so that no client can end the
+ * field or line. */
 void http_logged_path(struct bytes path, char *out, size_t cap);
 
 /* The Common Log Format, then the bytes received, the seconds, the request's id, and `daemon`.  The query is left out: it may hold

@@ -249,8 +249,10 @@ def requests_are_logged(c):
     with lone(c, f'-accessLog={log}') as (story, node, fid):
         raw(node.volume, b'GET /a"b\xff?jwt=secret HTTP/1.0\r\n\r\n')
         raw(node.volume, b'GET /9%2C01637037D6_1.jpg HTTP/1.0\r\n\r\n')
+        raw(node.volume, b'GET /b%3Fjwt%3Dsecret HTTP/1.0\r\n\r\n')
+        raw(node.volume, b'GET /c&jwt=secret HTTP/1.0\r\n\r\n')
         for line in (rf'PUT /{fid[:-8]}xxxxxxxx HTTP/1.1" 201 \d+ 1000 [\d.]+ \w+ volume', r'GET /dir/assign HTTP/1.1" 200 .* master',
-                     r'GET /a%22b%FF HTTP/1.0" 400 .*', r'GET /9%2C01xxxxxxxx_1.jpg .*'):
+                     r'GET /a%22b%FF HTTP/1.0" 400 .*', r'GET /9%2C01xxxxxxxx_1.jpg .*', r'GET /b%3Fjwt HTTP.*', r'GET /c&jwt HTTP.*'):
             story.cluster.wait(line, lambda line=line: re.search(rf'^127.0.0.1 - - \[\S+ \+0000\] "{line}$', log.read_text(), re.M))
         log.unlink()
         node.process.p.send_signal(signal.SIGHUP)
