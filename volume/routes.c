@@ -8,6 +8,7 @@
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/health/phases.h"
+#include "volume/replica/replica_terms.h"
 #include "volume/volume_status.h"
 
 static void reply_options(struct http_req *r)
@@ -128,23 +129,36 @@ static void reply_no_route(struct http_req *r)
 
 /* ---- steps of a request ---- */
 
+/* A token may do for what SeaweedFS asks of a replica.  Servers of dfs ask for more, and show a key with it.  Without a key file
+ * they have one only from a master of dfs, so there it is demanded just for what happens under no other master: a delete without
+ * its cookie. */
+static enum need need_of_replica(const struct http_params *params)
+{
+    struct replica_terms t;
+
+    (void)replica_terms_parse(params, true, &t); /* the handler refuses what is wrong */
+    bool of_dfs = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
+    return t.any_cookie || (of_dfs && keyring_count() != 0) ? NEED_SERVER : NEED_REPLICA;
+}
+
 /* False: the request has been answered. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct volume_server *s = vs_of(r);
     struct gate_question q = {.need = route->need, .port = vs_door_of(r)->kind, .file = path};
     struct http_params *params = NULL;
-    if (q.need == NEED_WRITE && keyring_count() == 0)
-        q.has_told_key = s->gate.white_list.n != 0 && cluster_key_allows(&s->cluster_key, &r->head);
+    bool query_counts = route->methods == DELETES || keyring_count() != 0 || tokens_needed(TOKEN_WRITE);
     /* Parsed as the handlers do, so no spelling slips by. */
-    if (q.need == NEED_WRITE && (keyring_count() != 0 || tokens_needed(TOKEN_WRITE)) && vs_params(r, &params) != 0)
+    if (q.need == NEED_WRITE && query_counts && vs_params(r, &params) != 0)
         return false;
     if (params != NULL) {
         if (bytes_eq(http_params_get(params, "type"), BYTES_LIT("replicate")))
-            q.need = NEED_REPLICA;
+            q.need = need_of_replica(params);
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
+    if (route->need == NEED_WRITE && keyring_count() == 0 && (s->gate.white_list.n != 0 || q.need == NEED_SERVER))
+        q.has_told_key = cluster_key_allows(&s->cluster_key, &r->head);
     if (gate_admits(&s->gate, r, &q))
         return true;
     server_metrics_event(&s->metrics, EVENT_DENIED);

@@ -185,7 +185,7 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
     case NEED_ADMIN:
         return may_administrate(v, r, q);
     case NEED_SERVER:
-        return !has_key_file() || refuse_for_key(v);
+        return told_key_counts(q) || refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
     case NEED_UNSAID:
         break;
     }
