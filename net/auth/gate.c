@@ -273,6 +273,8 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
         return n;
     if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
         out[n++] = "whoever reaches this master gets tokens: name its clients in -whiteList";
+    else if (g->o.of_master && serves_anybody && !has_any_key() && !grpc_open && !g->o.has_admin_port)
+        out[n++] = "no key between the servers: whoever reaches this master can drop collections; `dfs key new` makes one";
     else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !tokens_needed(TOKEN_WRITE))
         out[n++] = "whoever reaches this server can write files: set jwt.signing.key or -whiteList";
     return n;

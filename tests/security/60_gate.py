@@ -198,10 +198,12 @@ def passed_on_assigns():
 def warnings():
     """Servers that listen at every address do so in a network of their own."""
     for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no key between the servers'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
-                          (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], '')):
+                          (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
+                          (['-ip.bind=0.0.0.0', '-ip.bind.cluster=127.0.0.1', '-volume=false'], 'drop collections')):
         one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_folder(), 'one')
         assert one.says('master at'), one.log_text()
-        pages = (run(['nsenter', '-n', '-t', str(one.pid), 'curl', '-s', '127.0.0.1:' + p])[1] for p in ('9333/cluster/status', '8080/status'))
+        places = ['9333/cluster/status', *([] if '-volume=false' in options else ['8080/status'])]
+        pages = (run(['nsenter', '-n', '-t', str(one.pid), 'curl', '-s', '127.0.0.1:' + p])[1] for p in places)
         said = [w for page in pages for w in json.loads(page)['Security']['Warnings']]
         c.ok(f'{len(options)} options: status and log say {want!r}', bool(said) == bool(want) and
              all(want in w and w in one.log_text() for w in said), said)
