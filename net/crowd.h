@@ -25,7 +25,9 @@ struct crowds {
 /* Below CROWD_ROWS.  client is AF_INET or AF_INET6. */
 uint32_t crowd_row(const struct sockaddr_storage *client, uint64_t secret);
 
+/* With no connections; there is nothing to release. */
 void crowds_init(struct crowds *c, uint32_t ration);
+/* By which the calls below know that client. */
 uint32_t crowds_row(const struct crowds *c, const struct sockaddr_storage *client);
 /* A connection comes; true: it is beyond the ration.  Each one leaves once. */
 bool crowds_enter(struct crowds *c, uint32_t row);

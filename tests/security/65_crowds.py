@@ -71,7 +71,7 @@ for name, addr in (('volume server', s.volume), ('master', s.master)):
     if addr == s.volume:
         c.equal('only what is beyond the ration is served apart',
                 [read_by_crowd_threads(s, one, path) for one in (crowd[RATION - 1], crowd[RATION], others[0])], [False, True, False])
-        c.equal('a crowd writes, too', [exchange(one, path, 'PUT', LARGE, BYTES)[0] in (201, 204) for one in (crowd[0], crowd[-1])], [True, True])
+        c.ok('a crowd writes, too', all(exchange(one, path, 'PUT', LARGE, BYTES)[0] in (201, 204) for one in (crowd[0], crowd[-1])))
     close(crowd + others)
 
 

@@ -264,9 +264,10 @@ static void begin_check(struct needle_read *r)
 /* False when there is none: the leader has found the record known and in memory, or has failed.  Each read sees that for itself. */
 static bool take_result(struct needle_large *l, const struct needle_large *leader)
 {
+    const struct needle *mine = &l->read->needle, *theirs = &leader->read->needle;
     size_t bytes = piece_count(l->read) * sizeof *l->crcs;
 
-    if (!leader->checked || piece_count(l->read) != piece_count(leader->read) || l->read->needle.checksum != leader->read->needle.checksum)
+    if (!leader->checked || mine->data_bytes != theirs->data_bytes || mine->checksum != theirs->checksum)
         return false;
     l->crcs = malloc(bytes);
     if (l->crcs == NULL)
