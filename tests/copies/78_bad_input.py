@@ -5,18 +5,20 @@ it waits"""
 import pathlib
 import shutil
 import struct
+import time
 
 import beside  # noqa: F401
-from kit import preload
+from kit import ask, preload
 from rig import Checks, arguments
 
 from cluster.nodes import side_by_side
 from cluster.world import preloaded
-from copies.dat import volume_of
-from copies.store import Store
+from copies.dat import records, volume_of
+from copies.store import BINARY, Store
 
 o = arguments(__doc__)
 NEVER = ['-repairDelay=1h']
+YEAR_S = 365 * 86400
 
 
 def is_told_once(c, s, text):
@@ -122,7 +124,44 @@ def a_twin_and_a_wrong_clock(c):
         c.ok('a volume with an older copy is not to be written off', f'accept {volume_of(fid)} {first.volume}' in said, said)
 
 
+def days_ahead(server, volume_id):
+    """Of the latest record in its copy."""
+    return max(0, max(r.time_ns for r in records(server.dats()[volume_id])) - time.time_ns()) // (86400 * 10**9)
+
+
+def a_request_sets_no_clock_years_ahead(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        fid = s.put(b'old')
+        first = s.calm().volume_nodes[0]
+        path = f'/{fid}?type=replicate&relayed=true&ts_ns={time.time_ns() + 20 * YEAR_S * 10**9}'
+        for method, body in ('PUT', b'late'), ('DELETE', None):
+            status, _, said = ask(first.volume, path, method, body, BINARY)
+            c.equal(f'{method} is refused', (status, b'over a year ahead' in said), (400, True))
+        s.wait('a write', lambda: first.write(fid, b'new') == 201)
+        c.equal('which has the time of day', [days_ahead(v, volume_of(fid)) for v in s.servers()], [0, 0])
+
+
+def a_clock_years_ahead_spoils_no_sister(c):
+    with Store(o.dfs, master_options=NEVER) as s:
+        sound, wrong = s.volume_nodes
+        clock = pathlib.Path(wrong.folder, 'clock')
+        clock.write_bytes(struct.pack('q', 0))
+        wrong.env = preloaded(wrong, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        fid = s.up().put(b'kept')
+        s.calm()
+        with clock.open('r+b', buffering=0) as f:
+            f.write(struct.pack('q', 2 * YEAR_S))
+        for through in wrong, sound:
+            s.wait('a refusal that says why', lambda v=through: b'over a year ahead' in ask(v.volume, '/' + fid, 'PUT', b'x', BINARY)[2])
+        c.equal('the sister keeps its time', days_ahead(sound, volume_of(fid)), 0)
+        wrong.end()
+        clock.write_bytes(struct.pack('q', 0))
+        s.start().wait('a write, once the clock is set', lambda: sound.write(fid, b'new') == 201)
+        c.equal('both have it', [(v.read(fid), days_ahead(v, volume_of(fid))) for v in s.calm().servers()], [(b'new', 0)] * 2)
+
+
 checks = Checks()
 side_by_side(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_folder,
-                      another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock], at_once=2)
+                      another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock,
+                      a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_sister], at_once=2)
 checks.done()

@@ -136,7 +136,7 @@ bool fetch_is_sound(uint8_t version, const struct copy_row *row, struct bytes re
     struct bytes data;
 
     return row->kind == ROW_LIVE && needle_decode(version, record, out, &data) == 0 && out->key == row->key &&
-           out->body_bytes == row->size && needle_verify(out, data) == 0 && mend_time_credible(out->append_at_ns);
+           out->body_bytes == row->size && needle_verify(out, data) == 0 && stamp_is_credible(out->append_at_ns);
 }
 
 struct search {

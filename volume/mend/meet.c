@@ -106,7 +106,7 @@ int meet_at_cut(struct pair *p, bool *equal)
     *equal = rc == 0 && p->view.role == SET_FULL && p->mine.digest == p->theirs.digest;
     if (rc != 0 || *equal)
         return rc;
-    if (!mend_time_credible(cut_ns))
+    if (!stamp_is_credible(cut_ns))
         return pair_fail(p, DFS_ECORRUPT, "this copy has a time that is more than a year ahead of the clock");
     vs_stamp_seen(s, cut_ns);
     for (unsigned i = 0; rc == 0 && (i == 0 || either(p, OUTCOME(OTHER_CUT))) && i < OTHER_CUT_TRIES; i++) {

@@ -166,7 +166,7 @@ static int take_standings(struct pair *p, const DfsPb__CompareAnswer *answer, ui
         return pair_garbage(p);
     for (uint32_t i = 0; i < count; i++) {
         out[i] = *answer->copies[i];
-        if (mend_time_credible(standing_latest_ns(&out[i])))
+        if (stamp_is_credible(standing_latest_ns(&out[i])))
             vs_stamp_seen(p->mend->server, standing_latest_ns(&out[i]));
         else
             out[i].outcome = OUTCOME(OTHER_CUT);

@@ -128,7 +128,7 @@ static int rescue(struct pull *u, const struct copy_row *row, struct bytes recor
     int rc = fetch_sound_record(p, p->sister, row->key, use_sound, &r);
     if (rc != DFS_ENOTFOUND)
         return rc != 0 ? rc : r.rc;
-    if (record.n > 0 && mend_time_credible(r.time_ns))
+    if (record.n > 0 && stamp_is_credible(r.time_ns))
         return keep_corrupt(&r, record);
     p->unfit_key = row->key;
     return 0;
@@ -160,7 +160,7 @@ static int store_fetched(void *arg, const struct copy_row *rows, uint32_t count,
         if (row->kind == ROW_LIVE)
             record = bytes_of(records.p + at, needle_record_bytes(p->version, row->size));
         at += record.n;
-        if (row->kind == ROW_EXPIRED && u->now_s != 0 && mend_time_credible(row->time_ns))
+        if (row->kind == ROW_EXPIRED && u->now_s != 0 && stamp_is_credible(row->time_ns))
             u->versions[ready++] = end_of_life(p, row->key, row->time_ns);
         else if (!fetch_is_sound(p->version, row, record, &n))
             rc = rescue(u, row, record);

@@ -75,8 +75,7 @@ static void enter(struct round *r, struct tended *t)
     uint64_t cut_ns = min_u64(vs_stamp(s) - CUT_BACK_NS, vs_oldest_write_ns(s, t->id) - 1);
     r->questions[r->count] = standing_question(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % COPY_CUT_STEP_NS);
     standing_tell(r->pair->mend, NULL, &r->questions[r->count], &mine);
-    if (mend_time_credible(mine.newest_ns))
-        vs_stamp_seen(s, mine.newest_ns);
+    vs_stamp_seen(s, mine.newest_ns);
 
     struct entrant e = {.tended = t, .digest = mine.digest, .unsure = !may_agree(&view)};
     hear(&e, &mine);

@@ -57,7 +57,7 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStandin
 
 static int take_step(struct volume_server *s, struct tended *t, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
 {
-    if (!mend_time_credible(max_u64(q->cut_ns, q->inherited_ns)))
+    if (!stamp_is_credible(max_u64(q->cut_ns, q->inherited_ns)))
         return DFS_ESTALE;
     vs_stamp_seen(s, q->cut_ns);
     switch (q->step) {

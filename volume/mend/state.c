@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
-#include "net/sys/clock.h"
 #include "volume/care/budget.h"
 #include "volume/handlers.h"
 #include "volume/mend/wire.h"
@@ -13,7 +12,6 @@
 /* Less is gathered first: a thousand small catch-ups would each wait behind a step of a long copy. */
 #define BOOK_BYTES_MIN (64u << 10)
 #define STEPS_PER_S 20u
-#define CLOCK_AHEAD_MAX_NS (366ull * 24 * 3600 * 1000 * MEND_NS_PER_MS)
 #define TIME_LIKELY_FROM_NS (1500000000000 * MEND_NS_PER_MS)
 
 static uint32_t place_of(const struct mend *m, uint32_t volume_id)
@@ -116,12 +114,7 @@ uint32_t mend_step_bytes(struct mend *m, uint32_t folder)
     return (uint32_t)min_u64(BOOK_BYTES_MIN + budget_rate(m->server->budget, folder) / STEPS_PER_S, WIRE_RECORD_BYTES_MAX);
 }
 
-bool mend_time_credible(uint64_t time_ns)
-{
-    return time_ns <= clock_wall_ns() + CLOCK_AHEAD_MAX_NS;
-}
-
 bool mend_time_likely(uint64_t time_ns)
 {
-    return time_ns >= TIME_LIKELY_FROM_NS && mend_time_credible(time_ns);
+    return time_ns >= TIME_LIKELY_FROM_NS && stamp_is_credible(time_ns);
 }

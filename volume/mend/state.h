@@ -10,6 +10,7 @@
 #include "net/metrics.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_rows.h"
+#include "volume/replica/stamps.h"
 #include "volume/sets/sets.h"
 
 #define MEND_WORKERS 7u
@@ -92,9 +93,7 @@ int mend_pace(struct mend *m, uint32_t folder, uint64_t bytes);
 uint64_t mend_count_read(struct mend *m, struct row_page *page);
 /* How many bytes of records may move in one step on that folder's disk. */
 uint32_t mend_step_bytes(struct mend *m, uint32_t folder);
-/* Whether a time from a sister or a record can be one.  A wrong one would set the clocks of all servers. */
-bool mend_time_credible(uint64_t time_ns);
-/* The same, and not from before 2017, when no program wrote times. */
+/* Whether stamp_is_credible(), and it is not from before 2017, when no program wrote times. */
 bool mend_time_likely(uint64_t time_ns);
 
 #endif

@@ -33,6 +33,16 @@ static int take_over_past(struct pair *p, uint64_t forgot_ns)
     return rc == 0 && lacks ? store_copy_forget(p->store, p->id, forgot_ns) : rc;
 }
 
+/* The sentence goes on with "on SISTER". */
+static int leave_as_broken(struct pair *p, const char *why)
+{
+    int rc = pair_fail(p, DFS_EAGAIN, "%s on %s", why, pair_url(p));
+
+    log_warning("volume %u leaves its set to be set aside: %s", p->id, p->why);
+    report(p, COPY_STATE(BROKEN), p->why);
+    return rc;
+}
+
 /* Somebody may have put the files of another cluster's volume in a member's place.  A sister that is checked is believed. */
 static int refuse_another_volume(struct pair *p)
 {
@@ -44,10 +54,15 @@ static int refuse_another_volume(struct pair *p)
     if (!p->theirs.checked)
         return pair_fail(p, DFS_ECORRUPT, "%s has another volume of this number: stop the server with the wrong one, and move its "
                          "files away", pair_url(p));
-    rc = pair_fail(p, DFS_EAGAIN, "it is another volume than the one of this number on %s", pair_url(p));
-    log_warning("volume %u leaves its set to be set aside: %s", p->id, p->why);
-    report(p, COPY_STATE(BROKEN), p->why);
-    return rc;
+    return leave_as_broken(p, "it is another volume than the one of this number");
+}
+
+/* After a look.  A clock that was wrong has left a time here that no write passes, and that no sister has taken. */
+static int refuse_wrong_times(struct pair *p)
+{
+    if (stamp_is_credible(standing_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
+        return 0;
+    return leave_as_broken(p, "it has a time over a year ahead of the clock, unlike the copy");
 }
 
 /* ---- the digest ---- */
@@ -133,6 +148,8 @@ static int check_with_sister(struct pair *p)
     bool equal;
     int rc = meet_step(p, STEP(LOOK), 0);
 
+    if (rc == 0)
+        rc = refuse_wrong_times(p);
     if (rc != 0)
         return rc;
     /* A store from before digests has to serve while they are computed; the first round compares it. */
@@ -248,6 +265,8 @@ int task_fill(struct pair *p)
     if (p->view.role != SET_FILLING)
         return 0;
     int rc = find_source(p);
+    if (rc == 0)
+        rc = refuse_wrong_times(p);
     if (rc != 0)
         return rc;
     p->long_lane = p->mine.agreed_ns == 0 ? LANE_WHOLE_COPY : LANE_CATCH_UP;

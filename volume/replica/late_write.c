@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/replica/stamps.h"
 
 static void on_written(struct needle_write *w, int rc);
 
@@ -37,7 +38,8 @@ static void again(struct late_write *l)
 
 static void looked(struct late_write *l, int rc)
 {
-    bool older = rc == DFS_ENOTFOUND || (rc == 0 && l->look.needle.append_at_ns < l->given_ns);
+    uint64_t here_ns = l->look.needle.append_at_ns;
+    bool older = rc == DFS_ENOTFOUND || (rc == 0 && (here_ns < l->given_ns || !stamp_is_credible(here_ns)));
     needle_read_release(&l->look);
     if (older)
         again(l);

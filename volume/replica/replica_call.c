@@ -86,6 +86,10 @@ static void end(struct replica_call *s, int rc)
 /* It did nothing, and says so. */
 static void end_refused(struct replica_call *s, int status)
 {
+    if (s->rc == DFS_ESTALE && !stamp_is_credible(s->last_ns)) { /* no further round would pass that */
+        s->rc = DFS_EIO;
+        s->error_len = (size_t)snprintf(s->error, sizeof s->error, "its time is over a year ahead of the clock here");
+    }
     if (s->rc != DFS_ESTALE && s->rc != DFS_EVERSION) {
         s->rc = DFS_EIO;
         s->refused = true;

@@ -72,6 +72,10 @@ static bool is_full_member(struct http_req *r, uint32_t volume_id)
 
 int replica_enter(struct http_req *r, uint32_t volume_id, struct replica_terms *t, void (*go_on)(struct http_req *r))
 {
+    if (!stamp_is_credible(t->stamp_ns)) {
+        vs_reply_refused(r, 400, "clock", "the time of this write is over a year ahead of the clock of %s", vs_of(r)->self_url);
+        return DFS_EINVAL;
+    }
     t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_full_member(r, volume_id);
     int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
     struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;

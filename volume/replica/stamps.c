@@ -4,6 +4,8 @@
 #include "needle/bytes.h"
 #include "net/sys/clock.h"
 
+#define AHEAD_MAX_NS (366ull * 24 * 3600 * 1000000000)
+
 void stamps_init(struct stamps *s)
 {
     *s = (struct stamps){0};
@@ -31,6 +33,11 @@ static uint64_t run_from(struct stamps *s, uint64_t ns)
     return raise_to(&s->base_ns, ns - min_u64(ns, slowed), 0) + slowed;
 }
 
+bool stamp_is_credible(uint64_t ns)
+{
+    return ns <= clock_wall_ns() + AHEAD_MAX_NS;
+}
+
 uint64_t stamps_next(struct stamps *s)
 {
     return raise_to(&s->last_ns, run_from(s, clock_wall_ns()), 1);
@@ -38,7 +45,7 @@ uint64_t stamps_next(struct stamps *s)
 
 void stamps_seen(struct stamps *s, uint64_t ns)
 {
-    if (ns > atomic_load_explicit(&s->last_ns, memory_order_relaxed) && ns <= STAMP_MAX_NS)
+    if (ns > atomic_load_explicit(&s->last_ns, memory_order_relaxed) && stamp_is_credible(ns))
         raise_to(&s->last_ns, run_from(s, ns), 0);
 }
 

@@ -7,9 +7,10 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
-/* Later times are not believed: SeaweedFS reads them as signed, and nothing could be written behind them. */
+/* Later times are none: SeaweedFS reads them as signed, and nothing could be written behind them. */
 #define STAMP_MAX_NS ((uint64_t)INT64_MAX / 2)
 /* A smaller write is simply sent again when a cut has overtaken it. */
 #define STAMP_HOLD_BYTES (1u << 20)
@@ -30,7 +31,10 @@ struct stamps {
 void stamps_init(struct stamps *s);
 void stamps_release(struct stamps *s);
 
-/* A time above all that were given or seen. */
+/* Whether a time from a sister, a request or a record can be one: at most a year ahead of the wall clock.  A later one would pass
+ * from server to server with the writes, and stay in the volumes. */
+bool stamp_is_credible(uint64_t ns);
+/* A time above all that were given, and all credible ones that were seen. */
 uint64_t stamps_next(struct stamps *s);
 void stamps_seen(struct stamps *s, uint64_t ns);
 

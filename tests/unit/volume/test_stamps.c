@@ -37,6 +37,7 @@ static void it_runs_on_from_a_later_time(void **state)
     stamps_init(&s);
     assert_int_equal(stamps_next(&s), start);
     stamps_seen(&s, UINT64_MAX);
+    stamps_seen(&s, start + HOUR * 24 * 400);
     assert_int_equal(stamps_next(&s), start + 1);
     stamps_seen(&s, start + HOUR);
     assert_int_equal(stamps_next(&s), start + HOUR + 1);

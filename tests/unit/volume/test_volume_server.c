@@ -17,6 +17,7 @@
 #include "tests/support/http_rig.h"
 #include "tests/support/port.h"
 #include "tests/support/tmpdir.h"
+#include "tests/support/volume_rig.h"
 #include "volume/volume_server.h"
 
 #define LIMIT (1u << 20)
@@ -424,6 +425,19 @@ static void test_replicated_without_replicas(void **state)
     expect("DELETE", "/4,0100000001?type=replicate&ts_ns=200", "", NULL, 202, NULL);
 }
 
+static void test_a_damaged_time_does_not_win_for_ever(void **state)
+{
+    size_t n;
+    (void)state;
+    expect("PUT", "/4,0300000001?type=replicate&ts=5&ts_ns=72340172838076673", TEXT, "eight bytes of 1", 201, NULL);
+    char *dat = vrig_read_file(dir, "4.dat", &n), *time = memmem(dat, n, "\1\1\1\1\1\1\1\1", 8);
+    assert_non_null(time);
+    vrig_overwrite(dir, "4.dat", (uint64_t)(time - dat), "\x3f", 1); /* the year 2113 */
+    free(dat);
+    expect("PUT", "/4,0300000001?type=replicate&ts=5&ts_ns=300", TEXT, "new", 201, NULL);
+    expect("GET", "/4,0300000001", "", NULL, 200, "new");
+}
+
 static void test_batch(void **state)
 {
     (void)state;
@@ -484,6 +498,7 @@ int main(void)
         cmocka_unit_test(test_form),
         cmocka_unit_test(test_pairs_named_like_headers),
         cmocka_unit_test(test_replicated_without_replicas),
+        cmocka_unit_test(test_a_damaged_time_does_not_win_for_ever),
         cmocka_unit_test(test_batch),
         cmocka_unit_test(test_status),
         cmocka_unit_test(test_restart),

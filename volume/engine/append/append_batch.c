@@ -175,7 +175,7 @@ static int check_order(const struct append_batch *b, struct needle_write *w)
         return DFS_ESTALE;
     if (!w->late && w->append_at_ns != 0 && w->append_at_ns <= b->end_ns)
         return DFS_ESTALE;
-    if (w->late && old_ns != 0 && old_ns >= w->append_at_ns)
+    if (w->late && old_ns != 0 && old_ns >= w->append_at_ns && ledger_time_may_be(old_ns, w->append_at_ns))
         return DFS_ESTALE;
     if (!w->is_delete && !w->old.live && w->append_at_ns != 0 &&
         recent_deletes_after(b->volume->recent_deletes, w->fid.key, w->append_at_ns))

@@ -151,6 +151,7 @@ void load_ledger(struct load *l, const struct volume_gen *g)
 {
     struct needle_map_stats stats;
     struct ledger_file f;
+    uint64_t now_ns;
 
     needle_map_stats(g->map, &stats);
     find_ledger(l, g, stats.live_count, &f);
@@ -159,5 +160,6 @@ void load_ledger(struct load *l, const struct volume_gen *g)
         f.kept.summed = true;
     }
     ledger_begin(l->v->ledger, &f.kept, rows_of(l, l->idx_bytes));
-    ledger_close(l->v->ledger, max_u64(clock_wall_ns(), max_u64(f.closed_ns, f.kept.newest_ns)));
+    now_ns = max_u64(clock_wall_ns(), max_u64(f.kept.newest_ns, f.kept.agreed_ns));
+    ledger_close(l->v->ledger, max_u64(now_ns, plausible(f.closed_ns, now_ns))); /* a wrong clock must not close it for years */
 }
