@@ -6,6 +6,7 @@ import contextlib
 import pathlib
 import random
 import shutil
+import struct
 import threading
 import time
 
@@ -15,6 +16,7 @@ from peer_grpc import VOLUME, Code, Peer, fields_of, message
 from rig import Checks, arguments, temp_folder
 
 from cluster.nodes import side_by_side
+from cluster.world import preloaded
 from copies import dat
 from copies.dat import key_of, volume_of
 from copies.planted import COOKIE, plant
@@ -379,14 +381,26 @@ def an_upgraded_store(c, version):
         c.equal('an old copy is filled', [b.read(fid) for fid in fids[:90]], [404, b'new'] + [b'xxx'] * 88)
 
 
-def an_expired_file_is_not_fetched(c):
-    with Store(o.dfs, server_options=['-scrubDays=0']) as s:
+def an_expired_file_is_not_fetched(c, size):
+    with Store(o.dfs, server_options=['-scrubDays=0', '-backgroundMBps=1']) as s:
         a, b = s.volume_nodes
-        plant([a], 1, 20, 50000, minutes=1)
+        plant([a], 1, 20, size, minutes=1)
         plant([b], 1, 0, 0)
         s.up().wait('an agreed cut', lambda: b.sets().get(1, {}).get('AgreedNs', '0') != '0')
         c.equal('the copies agree', a.content(1), b.content(1))
         c.ok('it is dropped', (not a.content(1) and counted(b, 'received_bytes') < 50000) or s.sets()[1]['Generation'] > 1)
+
+
+def one_clock_ends_no_life(c):
+    with Store(o.dfs, server_options=['-scrubDays=0']) as s:
+        a, ahead = s.volume_nodes
+        clock = pathlib.Path(ahead.folder, 'clock')
+        clock.write_bytes(struct.pack('q', 3600))
+        ahead.env = preloaded(ahead, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        plant([a], 1, 3, 10, minutes=100)  # forty are left
+        plant([ahead], 1, 0, 0)
+        s.up().wait('an agreed cut', lambda: a.sets().get(1, {}).get('AgreedNs', '0') != '0')
+        c.equal('the files live on', [len(v.content(1)) for v in (a, ahead)], [3, 3])
 
 
 def a_target_runs_full(c):
@@ -497,6 +511,6 @@ side_by_side(checks, [*((a_backup_is_believed, how) for how in ('and its sister 
                       *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
                       a_backup_beside_a_sister_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
                       rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),
-                      an_expired_file_is_not_fetched, a_target_runs_full, an_old_copy_that_cannot_catch_up_stays,
-                      strangers_are_refused], at_once=12)
+                      (an_expired_file_is_not_fetched, 50000), (an_expired_file_is_not_fetched, 200000), one_clock_ends_no_life,
+                      a_target_runs_full, an_old_copy_that_cannot_catch_up_stays, strangers_are_refused], at_once=12)
 checks.done()

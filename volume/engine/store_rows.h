@@ -56,7 +56,7 @@ int store_rows_find(struct store *s, bool keys_only, struct row_page *page);
 
 struct record_read {
     uint64_t offset; /* into the first record */
-    uint64_t now_s;  /* whole records that have expired by then are left out; 0 = none is */
+    uint64_t now_s;  /* records that have expired by then are left out; 0 = none is */
     bool more;       /* a walk is under way, and vacuum has to stay away */
     bool salvages;   /* a record with a page that cannot be read comes as a corrupt one, not as ROW_UNREAD */
     char *buf;

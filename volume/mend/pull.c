@@ -136,7 +136,7 @@ static int rescue(struct pull *u, const struct copy_row *row, struct bytes recor
 
 /* ---- all the others ---- */
 
-/* The tombstone goes to the sister with the next pass. */
+/* The tombstone goes to the sister with the next pass.  So only the sister says what has expired, by the earlier of both clocks. */
 static struct copy_version end_of_life(struct pair *p, uint64_t key, uint64_t time_ns)
 {
     p->expired++;
@@ -164,8 +164,6 @@ static int store_fetched(void *arg, const struct copy_row *rows, uint32_t count,
             u->versions[ready++] = end_of_life(p, row->key, row->time_ns);
         else if (!fetch_is_sound(p->version, row, record, &n))
             rc = rescue(u, row, record);
-        else if (u->now_s != 0 && needle_expired(p->version, &n, u->now_s))
-            u->versions[ready++] = end_of_life(p, row->key, n.append_at_ns);
         else
             u->versions[ready++] = (struct copy_version){.key = row->key, .record = record};
     }

@@ -181,6 +181,31 @@ static int locate(struct copy_view *view, const struct record_read *read, struct
     return 0;
 }
 
+static bool is_over(uint8_t version, const struct record_read *read, const struct needle *n, struct copy_row *row)
+{
+    if (!needle_expired(version, n, read->now_s))
+        return false;
+    row->kind = ROW_EXPIRED;
+    row->time_ns = n->append_at_ns;
+    return true;
+}
+
+/* Of a record that would go in pieces: its ttl stands in the last one. */
+static bool long_one_is_over(const struct volume_gen *g, const struct record_read *read, struct copy_row *row, struct extent at)
+{
+    uint8_t *trail;
+    struct needle n;
+
+    if (read->now_s == 0 || read->offset != 0 || at.bytes == 0 || at.bytes == needle_record_bytes(g->version, row->size))
+        return false;
+    trail = malloc(NEEDLE_TRAILER_MAX);
+    bool over = trail != NULL &&
+                volume_gen_read_needle(g, &(struct idx_row){row->key, needle_offset_of(at.pos), row->size}, trail, &n) == 0 &&
+                is_over(g->version, read, &n, row);
+    free(trail);
+    return over;
+}
+
 /* The bytes stand in the buffer, at or behind what is used of it. */
 static void keep_record(uint8_t version, struct record_read *read, struct bytes record, struct copy_row *row)
 {
@@ -188,11 +213,8 @@ static void keep_record(uint8_t version, struct record_read *read, struct bytes 
     struct bytes data;
 
     if (read->now_s != 0 && read->offset == 0 && needle_decode(version, record, &n, &data) == 0 &&
-        needle_expired(version, &n, read->now_s)) {
-        row->kind = ROW_EXPIRED;
-        row->time_ns = n.append_at_ns;
+        is_over(version, read, &n, row))
         return;
-    }
     row->kind = ROW_LIVE;
     if (record.p != read->buf + read->used)
         memmove(read->buf + read->used, record.p, record.n);
@@ -234,7 +256,7 @@ int store_rows_read(struct store *s, struct record_read *read, struct row_page *
     read->used = 0;
     if (rc == 0) {
         rc = locate(&view, read, page, at);
-        if (rc == 0)
+        if (rc == 0 && !long_one_is_over(view.gen, read, page->rows, at[0]))
             read_extents(view.gen, read, page, at);
         if (read->more)
             copy_view_hold(&view, HOLD_MS);
