@@ -222,6 +222,7 @@ static int write_with_ledger(const struct volume_gen *g, const struct volume_che
     struct ledger_file f = {.kept = l->kept, .closed_ns = atomic_load(&l->closed_ns)};
     struct needle_map_stats stats;
 
+    ledger_check(l);
     needle_map_stats(g->map, &stats);
     f.live_count = stats.live_count;
     if (heir != NULL)

@@ -49,14 +49,27 @@ void ledger_free(struct ledger *l)
     free(l);
 }
 
+static uint64_t sum_of_buckets(const struct ledger_kept *kept)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < COPY_BUCKETS; i++)
+        sum += kept->buckets[i];
+    return sum;
+}
+
+void ledger_check(const struct ledger *l)
+{
+    CHECK(l->digest == sum_of_buckets(&l->kept));
+    CHECK(l->kept.agreed_ns <= atomic_load(&l->closed_ns));
+}
+
 void ledger_begin(struct ledger *l, const struct ledger_kept *kept, uint64_t rows)
 {
     l->kept = *kept;
     l->rows = rows;
     labels_skip_to(&l->kept.labels, rows);
-    l->digest = 0;
-    for (uint32_t i = 0; i < COPY_BUCKETS; i++)
-        l->digest += kept->buckets[i];
+    l->digest = sum_of_buckets(kept);
     memset(l->steps, 0, sizeof l->steps);
     key_table_clear(&l->recent);
     l->steps_from_ns = l->recent_from_ns = kept->newest_ns;

@@ -67,6 +67,8 @@ struct ledger *ledger_new(void);
 void ledger_free(struct ledger *l);
 /* An opening: it goes on from `kept`, which covers so many rows. */
 void ledger_begin(struct ledger *l, const struct ledger_kept *kept, uint64_t rows);
+/* CHECKs what the ledger alone can tell of invariants 1 and 2: a false one must not reach the disk. */
+void ledger_check(const struct ledger *l);
 /* Makes what has changed known to ledger_facts(). */
 void ledger_show(struct ledger *l);
 
