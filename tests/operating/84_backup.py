@@ -161,6 +161,33 @@ def rot_and_absence(c):
         c.equal('it is as it was', folder_digest(server.data), before)
 
 
+def rot_that_no_record_shows(c):
+    folder = temp_folder()
+    with Store(o.dfs, servers=1).up(0) as s:
+        fid, server = s.assign('000')
+        s.wait('a write', lambda: ask(server.volume, '/' + fid, 'PUT', b'x', {'Content-Type': 'image/x-mine'})[0] == 201)
+        path, note = (pathlib.Path(folder, f'{volume_of(fid)}.{x}') for x in ('dat', 'backup'))
+
+        def grows(what, *options):
+            s.put(b'more', '000')
+            backup(s, folder, *options)
+            says(c, what, restore(), 0, 'restored')
+
+        def restore():
+            return run([o.dfs, 'restore', folder, '-dir=' + temp_folder()])
+        backup(s, folder)
+        note.write_text(json.dumps({k: v for k, v in json.loads(note.read_text()).items() if 'Crc' not in k}))
+        grows('a backup from before the CRCs')
+        grows('it is built anew', '-verify')
+        grows('and added to')
+        sound = path.read_bytes()
+        for old, new in (b'x-mine', b'x-mind'), (bytes.fromhex(fid[-8:]), b'\1\2\3\4'):
+            path.write_bytes(sound.replace(old, new))
+            says(c, 'a restore tells of it', restore(), 1, 'has changed in the backup')
+            says(c, 'and so does -verify', try_backup(s, folder, '-verify'), 0, 'has changed in the backup')
+            c.ok('which mends it', path.read_bytes() == sound)
+
+
 def with_keys_and_tls(c):
     site, folder = Site(o.dfs), temp_folder()
     server = site.server('-master.growth.copy1=1')
@@ -192,5 +219,6 @@ def from_seaweedfs(c):
         c.ok('what has not changed is not fetched', backup(s, folder) < 5000)
 
 
-side_by_side(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, with_keys_and_tls, from_seaweedfs], 5)
+side_by_side(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, with_keys_and_tls,
+                      from_seaweedfs], 6)
 checks.done()

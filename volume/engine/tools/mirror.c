@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/disk.h"
@@ -68,13 +69,21 @@ static int ask_status(struct update *u)
     return 0;
 }
 
-/* Bytes of a file of the server.  They go to `memory`, or without that to the same place in `fd`. */
+/* Each file is written from front to back, so its CRC comes by the way. */
+static int write_piece(struct update *u, enum arrival_file file, struct bytes piece, uint64_t pos)
+{
+    if (file != ARRIVAL_VIF)
+        u->next.crc[file] = crc32c((uint32_t)u->next.crc[file], piece.p, piece.n);
+    return disk_write(u->fd[file], piece.p, piece.n, pos);
+}
+
+/* Bytes of a file of the server.  They go to `memory`, or without that to the same place in `file`. */
 struct range {
     struct update *update;
     const char *suffix;
     uint64_t pos, end;
-    int fd;
     void *memory;
+    enum arrival_file file;
 };
 
 static int take_piece(void *arg, const ProtobufCMessage *message)
@@ -89,10 +98,10 @@ static int take_piece(void *arg, const ProtobufCMessage *message)
     if (r->memory != NULL)
         r->memory = mempcpy(r->memory, piece.p, piece.n);
     else
-        rc = disk_write(r->fd, piece.p, piece.n, r->pos);
+        rc = write_piece(r->update, r->file, piece, r->pos);
     r->pos += piece.n;
     r->update->mirror->fetched_bytes += piece.n;
-    if (r->memory == NULL && r->fd == r->update->fd[ARRIVAL_DAT])
+    if (r->memory == NULL && r->file == ARRIVAL_DAT)
         show_progress(r->update, 0, r->pos);
     return rc;
 }
@@ -118,7 +127,7 @@ static int fetch(struct range r)
 
 static int fetch_to_file(struct update *u, enum arrival_file file, uint64_t from, uint64_t to)
 {
-    return fetch((struct range){u, shelf_suffixes[file], from, to, u->fd[file], NULL});
+    return fetch((struct range){u, shelf_suffixes[file], from, to, NULL, file});
 }
 
 /* ---- a copy that has only grown ---- */
@@ -141,7 +150,7 @@ static bool is_same_before(struct update *u, enum arrival_file file, uint64_t en
         return false;
     if (!u->copies_parts) /* SeaweedFS: all or nothing */
         return u->next.bytes[file] == u->mirror->note.bytes[file];
-    return fetch((struct range){u, shelf_suffixes[file], end - n, end, -1, theirs}) == 0 && memcmp(ours, theirs, n) == 0;
+    return fetch((struct range){u, shelf_suffixes[file], end - n, end, theirs, file}) == 0 && memcmp(ours, theirs, n) == 0;
 }
 
 static bool has_only_grown(struct update *u)
@@ -212,6 +221,30 @@ static void release_old(struct build *b)
     disk_close(&b->old.fd);
 }
 
+/* If it has changed, any name or type in it may be wrong.  But where no copy is sound, ours may be the last sound records. */
+static bool trusts_old(const struct build *b)
+{
+    const struct mirror *m = b->update->mirror;
+    char piece[COPIED_AT_ONCE];
+    uint64_t end = m->note.bytes[ARRIVAL_DAT];
+    uint32_t crc = 0;
+    int rc = 0;
+
+    if (m->note.has_crc == 0 || m->takes_corrupt)
+        return true;
+    disk_drop_cache(b->old.fd, 0, end);
+    for (uint64_t at = 0; at < end && rc == 0; at += sizeof piece) {
+        size_t n = (size_t)min_u64(end - at, sizeof piece);
+
+        rc = disk_read(b->old.fd, piece, n, at, NULL);
+        crc = rc == 0 ? crc32c(crc, piece, n) : 0;
+    }
+    if (rc == 0 && crc == m->note.crc[ARRIVAL_DAT])
+        return true;
+    console_say(m->console, "Volume %u has changed in the backup, and is fetched anew: look at that disk.", m->note.id);
+    return false;
+}
+
 /* Where the old .dat has that version, and has it sound; else 0. */
 static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8_t mark[RAW_MARK_BYTES])
 {
@@ -240,7 +273,7 @@ static int copy_old(struct build *b, uint64_t from, uint64_t to, uint64_t bytes)
 
         rc = disk_read(b->old.fd, piece, n, from + at, NULL);
         if (rc == 0)
-            rc = disk_write(b->update->fd[ARRIVAL_DAT], piece, n, to + at);
+            rc = write_piece(b->update, ARRIVAL_DAT, bytes_of(piece, n), to + at);
     }
     b->done = to + bytes;
     show_progress(b->update, 0, b->done);
@@ -252,7 +285,7 @@ static int fetch_marks(struct build *b)
     struct update *u = b->update;
     uint64_t end = min_u64(b->row + MARKS_AT_ONCE, u->next.bytes[ARRIVAL_IDX] / idx_row_bytes((unsigned)u->next.offset_width));
 
-    return fetch((struct range){u, RAW_MARKS_SUFFIX, b->row * RAW_MARK_BYTES, end * RAW_MARK_BYTES, -1, b->marks});
+    return fetch((struct range){u, RAW_MARKS_SUFFIX, b->row * RAW_MARK_BYTES, end * RAW_MARK_BYTES, b->marks, ARRIVAL_IDX});
 }
 
 /* Records that are not here add up to one range, which is fetched before the next one that is. */
@@ -274,13 +307,16 @@ static int build_row(void *arg, const struct idx_row *row)
 static int build_anew(struct update *u)
 {
     struct build b = {.update = u, .old.fd = -1};
+    bool has_marks = u->copies_parts && u->version == NEEDLE_V3; /* older records have no time */
     int rc = open_file(u, ARRIVAL_DAT, true);
 
+    u->next.crc[ARRIVAL_DAT] = u->next.crc[ARRIVAL_IDX] = 0;
+    u->next.has_crc = 1;
     if (rc == 0)
         rc = open_file(u, ARRIVAL_IDX, true);
     if (rc == 0)
         rc = fetch_to_file(u, ARRIVAL_IDX, 0, u->next.bytes[ARRIVAL_IDX]);
-    if (rc == 0 && u->copies_parts && u->version == NEEDLE_V3 && load_old(&b, NEEDLE_V3) == 0) /* older records have no time */
+    if (rc == 0 && has_marks && load_old(&b, NEEDLE_V3) == 0 && trusts_old(&b))
         rc = idx_file_each(u->fd[ARRIVAL_IDX], (unsigned)u->next.offset_width, 0, u->next.bytes[ARRIVAL_IDX], build_row, &b);
     release_old(&b);
     return rc != 0 ? rc : fetch_to_file(u, ARRIVAL_DAT, b.done, u->next.bytes[ARRIVAL_DAT]);

@@ -3,6 +3,7 @@
  * The result is a cluster of its own.  So a restore that is only a drill cannot mix with the store that it came from. */
 #include <stdlib.h>
 
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/speaker.h"
 #include "net/sys/disk.h"
@@ -22,8 +23,10 @@ struct restore {
     uint64_t volumes, files;
 };
 
-static int copy_file(struct restore *r, const struct shelf_note *n, struct arrival *a, enum arrival_file file)
+/* Sets *changed if it is not as the backup has written it. */
+static int copy_file(struct restore *r, const struct shelf_note *n, struct arrival *a, enum arrival_file file, bool *changed)
 {
+    uint32_t crc = 0;
     uint64_t end = file != ARRIVAL_VIF ? n->bytes[file] : 0;
     int fd = -1, rc = shelf_read_file(&r->shelf, n, file, &fd);
 
@@ -33,11 +36,14 @@ static int copy_file(struct restore *r, const struct shelf_note *n, struct arriv
         size_t bytes = (size_t)min_u64(end - a->bytes[file], RAW_PIECE_BYTES);
 
         rc = disk_read(fd, r->piece, bytes, a->bytes[file], NULL);
-        if (rc == 0)
-            rc = arrival_append(a, file, bytes_of(r->piece, bytes));
+        if (rc != 0)
+            break;
+        crc = crc32c(crc, r->piece, bytes);
+        rc = arrival_append(a, file, bytes_of(r->piece, bytes));
         console_progress(&r->console, a->bytes[ARRIVAL_DAT]);
     }
     disk_close(&fd);
+    *changed |= file != ARRIVAL_VIF && n->has_crc != 0 && crc != n->crc[file];
     if (rc != 0)
         snprintf(a->why, sizeof a->why, "its %s: %s", shelf_suffixes[file], rc == DFS_ESHORT ? "cut short" : dfs_err_text(rc));
     return rc;
@@ -53,14 +59,18 @@ static void bring(struct restore *r, const struct shelf_note *n)
 {
     struct arrival a = {.store = r->store, .volume_id = n->id, .collection = n->collection, .cancelled = never,
                         .expected_bytes = n->bytes[ARRIVAL_DAT] + n->bytes[ARRIVAL_IDX]};
+    bool changed = false;
     int rc = arrival_begin(&a);
 
     for (enum arrival_file f = ARRIVAL_DAT; f < ARRIVAL_FILES && rc == 0; f++)
-        rc = copy_file(r, n, &a, f);
+        rc = copy_file(r, n, &a, f, &changed);
     if (rc == 0)
         rc = arrival_verify(&a);
     if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */
         console_complain(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` says what is lost", n->id);
+    else if (rc == 0 && changed)
+        console_complain(&r->console, "volume %u has changed in the backup, and is restored as it is: the files' bytes are sound, "
+                         "but an id, a name, a type or a deletion may be wrong", n->id);
     if (rc == 0 || rc == DFS_ECORRUPT)
         rc = arrival_mount(&a);
     if (rc != 0)

@@ -23,32 +23,36 @@ struct field {
     const char *key;
     size_t offset;
     size_t text_cap; /* 0: a uint64_t */
+    bool optional;   /* a number that is 0 when the file lacks it */
 };
 
 static const struct field label_fields[] = {
-    {"Cluster", offsetof(struct shelf_label, cluster_id), UUID_BYTES + 1},
-    {"Heir", offsetof(struct shelf_label, heir_id), UUID_BYTES + 1},
-    {"KeyCeiling", offsetof(struct shelf_label, key_ceiling), 0},
-    {"MaxVolumeId", offsetof(struct shelf_label, max_volume_id), 0},
-    {"CompleteSecond", offsetof(struct shelf_label, complete_s), 0},
-    {"Volumes", offsetof(struct shelf_label, volumes), 0},
+    {"Cluster", offsetof(struct shelf_label, cluster_id), UUID_BYTES + 1, false},
+    {"Heir", offsetof(struct shelf_label, heir_id), UUID_BYTES + 1, false},
+    {"KeyCeiling", offsetof(struct shelf_label, key_ceiling), 0, false},
+    {"MaxVolumeId", offsetof(struct shelf_label, max_volume_id), 0, false},
+    {"CompleteSecond", offsetof(struct shelf_label, complete_s), 0, false},
+    {"Volumes", offsetof(struct shelf_label, volumes), 0, false},
     {0},
 };
 
 static const struct field note_fields[] = {
-    {"Server", offsetof(struct shelf_note, server), ADDR_TEXT_MAX},
-    {"DatBytes", offsetof(struct shelf_note, bytes[ARRIVAL_DAT]), 0},
-    {"IdxBytes", offsetof(struct shelf_note, bytes[ARRIVAL_IDX]), 0},
-    {"Revision", offsetof(struct shelf_note, revision), 0},
-    {"OffsetBytes", offsetof(struct shelf_note, offset_width), 0},
-    {"Corrupt", offsetof(struct shelf_note, corrupt), 0},
-    {"Swapping", offsetof(struct shelf_note, swapping), 0},
+    {"Server", offsetof(struct shelf_note, server), ADDR_TEXT_MAX, false},
+    {"DatBytes", offsetof(struct shelf_note, bytes[ARRIVAL_DAT]), 0, false},
+    {"IdxBytes", offsetof(struct shelf_note, bytes[ARRIVAL_IDX]), 0, false},
+    {"Revision", offsetof(struct shelf_note, revision), 0, false},
+    {"OffsetBytes", offsetof(struct shelf_note, offset_width), 0, false},
+    {"Corrupt", offsetof(struct shelf_note, corrupt), 0, false},
+    {"Swapping", offsetof(struct shelf_note, swapping), 0, false},
+    {"HasCrc", offsetof(struct shelf_note, has_crc), 0, true},
+    {"DatCrc", offsetof(struct shelf_note, crc[ARRIVAL_DAT]), 0, true},
+    {"IdxCrc", offsetof(struct shelf_note, crc[ARRIVAL_IDX]), 0, true},
     {0},
 };
 
 static int read_field(const json_t *value, const struct field *f, void *out)
 {
-    if (f->text_cap == 0 && json_is_integer(value) && json_integer_value(value) >= 0)
+    if (f->text_cap == 0 && (json_is_integer(value) || (f->optional && value == NULL)) && json_integer_value(value) >= 0)
         *(uint64_t *)out = (uint64_t)json_integer_value(value);
     else if (json_is_string(value) && json_string_length(value) < f->text_cap)
         memcpy(out, json_string_value(value), json_string_length(value) + 1);

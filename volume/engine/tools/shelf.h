@@ -31,6 +31,8 @@ struct shelf_note {
     char collection[COLLECTION_NAME_MAX + 1];
     char server[ADDR_TEXT_MAX];
     uint64_t bytes[ARRIVAL_VIF]; /* of .dat and .idx; zeros = nothing counts */
+    uint64_t crc[ARRIVAL_VIF];   /* CRC-32C of these bytes: a record's own covers neither its id, name and type, nor a deletion */
+    uint64_t has_crc;            /* the first backups had none */
     uint64_t revision, offset_width;
     uint64_t corrupt; /* files that no copy had sound */
     uint64_t swapping;
