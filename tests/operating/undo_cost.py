@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """What undo costs: one volume with half of its files deleted is vacuumed without it and with it.  Prints the table of conf/UNDO.md."""
+import os
 import pathlib
 import re
+import shutil
 import statistics
+import struct
+import time
 
 import beside  # noqa: F401
-from kit import benchmark, vacuum
-from rig import arguments
+from kit import vacuum
+from rig import arguments, temp_folder
 
 from copies.store import Store
 
@@ -23,23 +27,59 @@ def memory(server, name):
     return int(re.search(rf'{name}:\s*(\d+)', pathlib.Path(f'/proc/{server.process.pid}/status').read_text())[1]) / 1024
 
 
-def measure(count, size, days):
+def cpu_ms(server):
+    ticks = pathlib.Path(f'/proc/{server.process.pid}/stat').read_text().rsplit(')')[-1].split()[11:13]
+    return sum(map(int, ticks)) * 1000 / os.sysconf('SC_CLK_TCK')
+
+
+def multiply(server, count):
+    """Of a volume with one file and its tombstone; that is far quicker than to upload them.  The index is made by the next start."""
+    path, now_ns = server.dats()[1], time.time_ns() - 2 * count
+    raw = path.read_bytes()
+    with path.open('wb') as f:
+        f.write(raw[:8])
+        for record, step in (bytearray(raw[8:-32]), 1), (bytearray(raw[-32:]), 2):
+            time_at = 20 + int.from_bytes(record[12:16], 'big')
+            for key in range(1, count + 1, step):
+                struct.pack_into('>Q', record, 4, key)
+                struct.pack_into('>Q', record, time_at, now_ns := now_ns + 1)
+                f.write(record)
+    for suffix in '.idx', '.ckp':
+        path.with_suffix(suffix).unlink()
+
+
+def measure(s, saved, days):
+    v, = s.volume_nodes
+    shutil.copytree(saved, v.wipe().data, dirs_exist_ok=True)
+    os.sync()
+    v.start(f'-undoDays={days}')
+    s.wait('the volume', lambda: v.read('1,7fffffff00000001') == 404 and s.listed(1))
+    before = cpu_ms(v)
+    s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.process.log_text())
+    used_ms, peak = cpu_ms(v) - before, memory(v, 'VmHWM')
+    v.end()
+    v.start(f'-undoDays={days}')
+    s.wait('the volume', lambda: v.read('1,7fffffff00000001') == 404)
+    return megabytes(v, '*.dat'), megabytes(v, 'dfs.attic/*'), used_ms, peak, memory(v, 'VmRSS')
+
+
+def table_rows(count, size):
     with Store(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1000'],
-               server_options=[f'-undoDays={days}', '-durability=none', '-backgroundMBps=10000']).up(0) as s:
+               server_options=['-durability=none', '-backgroundMBps=10000', '-scrubDays=0']).up(0) as s:
         v, = s.volume_nodes
-        status, text = benchmark(o.dfs, s[0].master, f'-n={count}', f'-size={size}', '-deletePercent=50', '-read=false', cwd=v.folder)
-        assert status == 0, text
+        assert v.delete(s.put(bytes(size), '000')) == 202
         v.end()
+        multiply(v, count)
         v.start()
-        s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.log_text())
-        copy_ms, peak = sum(map(int, re.findall(r'copied in (\d+) ms', v.log_text()))), memory(v, 'VmHWM')
-        v.restart()
-        s.wait('the volume', lambda: s.listed(1))
-        return megabytes(v, '*.dat'), megabytes(v, 'dfs.attic/*'), copy_ms, peak, memory(v, 'VmRSS')
+        s.wait('a checkpoint', lambda: v.read('1,7fffffff00000001') == 404 and pathlib.Path(v.data, '1.ckp').exists())
+        v.end()
+        saved = shutil.copytree(v.data, temp_folder() + '/saved')
+        for days in 0, 7:
+            medians = map(statistics.median, zip(*(measure(s, saved, days) for _ in range(RUNS))))
+            print(f'| {count:,} of {size:,} bytes | {days} |', *(f'{x:,.0f} |' for x in medians), flush=True)
 
 
-print('| files | `-undoDays` | `.dat`, MB | attic, MB | copying, ms | most memory, MB | after a restart, MB |\n' + '| --- ' * 7 + '|')
-for files in (20_000, 1024), (100, MB):
-    for undo_days in 0, 7:
-        medians = map(statistics.median, zip(*(measure(*files, undo_days) for _ in range(RUNS))))
-        print(f'| {files[0]:,} of {files[1] >> 10:,} KB | {undo_days} |', *(f'{x:.0f} |' for x in medians), flush=True)
+print('| files | `-undoDays` | `.dat`, MB | attic, MB | processor, ms | most memory, MB | after a restart, MB |')
+print('| --- ' * 7 + '|')
+for files in (200, MB), (20_000, 1024), (1_000_000, 100):
+    table_rows(*files)
