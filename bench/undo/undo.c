@@ -13,6 +13,7 @@
 #define NS_PER_S 1000000000ull
 #define SET_LOOKS 300
 #define SET_PAUSE_MS 100u
+#define LEVEL_OF_SETS 2 /* from which on the masters have one for each volume of dfs */
 
 struct undoing {
     struct attics attics;
@@ -169,14 +170,21 @@ static bool await_drop(struct attics *a, uint32_t volume_id)
     return false;
 }
 
+/* From the moment of its drop, which the servers carry out later, until the masters have taken it in again. */
+static bool lacks_set(struct attics *a, uint32_t volume_id)
+{
+    json_t *set = attics_set(a, volume_id);
+    bool lacks = json_integer_value(json_object_get(set, "Level")) >= LEVEL_OF_SETS &&
+                 json_array_size(json_object_get(set, "Sets")) == 0;
+
+    json_decref(set);
+    return lacks;
+}
+
 static void await_set(struct attics *a, uint32_t volume_id)
 {
     for (int look = 0; look < SET_LOOKS; look++) {
-        json_t *set = attics_set(a, volume_id);
-        bool deleted = json_object_get(set, "Leftover") != NULL;
-
-        json_decref(set);
-        if (!deleted)
+        if (!lacks_set(a, volume_id))
             return;
         clock_sleep_ms(SET_PAUSE_MS);
     }
@@ -220,16 +228,27 @@ static bool undo_drop(struct attics *a, struct holdings volume, const struct hol
     return !a->o->dry_run;
 }
 
+/* A server that was away has given its copy up later than the volume was dropped. */
+static bool is_better(const struct holding *h, const struct holding *than)
+{
+    return h->newest_ns != than->newest_ns ? h->newest_ns > than->newest_ns : h->dropped_ns < than->dropped_ns;
+}
+
 static void undo_volume(struct attics *a, struct holdings volume)
 {
     uint64_t since_ns = undoing_of(a)->since_ns;
     const struct holding *best = NULL;
-    bool served = false;
+    bool served = false, by_dfs = false;
 
     HOLDINGS_EACH(h, volume) {
         served |= h->served;
-        if (h->dropped_ns != 0 && (best == NULL || h->newest_ns > best->newest_ns))
+        by_dfs |= h->served && !h->foreign;
+        if (h->dropped_ns != 0 && (best == NULL || is_better(h, best)))
             best = h;
+    }
+    if (by_dfs && lacks_set(a, volume.first->volume_id)) {
+        ATTICS_FAIL(a, "volume %u is still being dropped, or is refused by the masters: run this again", volume.first->volume_id);
+        return;
     }
     if (!served && best != NULL && best->dropped_ns >= since_ns)
         served = undo_drop(a, volume, best);

@@ -2,18 +2,21 @@
 """dfs undo and dfs purge: through vacuum, restart, repair and a move; dropped collections; a disk that runs low.
 scale: every
 it waits"""
+import fcntl
 import gzip
 import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import struct
+import subprocess
 import time
 
 import beside  # noqa: F401
 from kit import ask, metric, nodes_of, preload, run, small_disk, vacuum
-from rig import Checks, arguments, weed_binary
+from rig import Checks, arguments, temp_folder, weed_binary
 from signed import certificates, cluster_key, write_toml
 
 from cluster.nodes import side_by_side
@@ -77,6 +80,11 @@ def everywhere(s, fid):
 
 def attic_bytes(v):
     return sum(x['attic_bytes'] for x in v.status()['DiskStatuses'])
+
+
+def dropped(v):
+    """The files go first."""
+    return not v.dats() and (status := v.status()) and not status.get('Volumes')
 
 
 def put_chunked(s, parts):
@@ -156,6 +164,29 @@ def since_a_time_with_keys_and_tls(c):
             expect(c, f'undo {word}', dfs(s, 'undo', keys, word), 1, text)
 
 
+def a_vacuum_comes_in_between(c):
+    """The tool is held by its output.  Afterwards the server must not read its whole index for each file."""
+    def bytes_read():
+        return int(re.search(r'rchar: (\d+)', pathlib.Path(f'/proc/{v.process.pid}/io').read_text())[1])
+
+    with Store(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up(0) as s:
+        first_id, v = s.assign('000', 'count=1200')
+        fids = [f'{first_id}_{n}' for n in range(1, 1200)]
+        c.equal('the writes', {v.write(fid, fid.encode()) for fid in fids}, {201})
+        delete(s, *fids[:150])
+        out, into = os.pipe()
+        fcntl.fcntl(into, fcntl.F_SETPIPE_SZ, 4096)
+        os.write(into, bytes(4096))
+        with subprocess.Popen([o.dfs, 'undo', '-master=' + s.masters, '-since=1h'], stdout=into) as tool, open(out, 'rb') as said:
+            os.close(into)
+            s.wait('its start', lambda: v.read(fids[0]) != 404)
+            s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.log_text())
+            left, before = [fid for fid in fids[:150] if v.read(fid) == 404], bytes_read()
+            c.ok('the rest comes back', left and b'150 single files came' in said.read() and tool.wait() == 0)
+        c.ok('at little cost', bytes_read() - before < len(left) * 17 * len(fids), bytes_read() - before)
+        c.equal('as it was', [fid for fid in fids[:150] if v.read(fid) != fid.encode()], [])
+
+
 def a_refused_write_stays_away(c):
     with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         s.put(b'there')
@@ -175,14 +206,14 @@ def a_refused_write_stays_away(c):
 def a_dropped_collection_comes_back(c):
     with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
         def drop():
-            s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics')[0] < 500 and not a.dats())
+            s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics')[0] < 500 and dropped(a))
 
         a, b = s.volume_nodes
         kept, gone = (s.put(noise(n), '001', 'collection=pics') for n in (100, 101))
         single = s.put(b'single', '000', 'collection=pics')
         s.calm()
         drop()
-        s.wait('both', lambda: not b.dats())
+        s.wait('both', lambda: dropped(b))
         expect(c, 'a file of it', dfs(s, 'undo', kept), 1, '-collection')
         expect(c, 'at once', dfs(s, 'undo', '-collection=pics'), 0, 'with 2 files in 2 copies')
         c.equal('it is read', everywhere(s, kept) + everywhere(s, single), [noise(100)] * 2 + [b'single'])
@@ -193,13 +224,13 @@ def a_dropped_collection_comes_back(c):
         expect(c, 'while a server is away', dfs(s, 'undo', '-dry', '-collection=pics'), 1, 'waits for ' + b.volume)
         b.start()
         s.settled()
-        s.wait('its drop', lambda: not b.dats())
+        s.wait('its drop', lambda: dropped(b))
         expect(c, 'when it is back', dfs(s, 'undo', '-collection=pics'), 0, 'with 1 file in 1 copy')
         s.wait('the second copy', lambda: dfs(s, 'cluster', '-now', 'repair') and len(s.full(volume_of(kept))) == 2)
         c.equal('the copy that was behind does not count', everywhere(s, kept) + everywhere(s, gone), [noise(100)] * 2 + [404] * 2)
         write(s, kept, b'new')
         drop()
-        s.wait('both', lambda: not b.dats())
+        s.wait('both', lambda: dropped(b))
         expect(c, 'purge', dfs(s, 'purge', '-collection=pics'), 0)
         c.equal('leaves nothing', files_with(s, noise(100)) + files_with(s, noise(101)), [])
 
@@ -209,10 +240,57 @@ def a_dropped_collection_has_lost_a_server(c):
         fid = s.put(b'kept', '001', 'collection=pics')
         a, b = s.calm().volume_nodes
         b.kill()
-        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and not a.dats())
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(a))
         s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
         expect(c, 'undo', dfs(s, 'undo', '-collection=pics'), 0, 'in 1 copy')
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
+
+
+def a_drop_is_under_way(c):
+    with Store(o.dfs) as s:
+        slow, quick = s.volume_nodes
+        switch = pathlib.Path(slow.folder, 'slow')
+        slow.env = preloaded(slow, preload('slow_disk'), SLOW_DISK=str(switch))
+        s.up()
+        fids = [s.put(b'x', '000', f'collection=pics&dataNode={v.volume}') for v in s.volume_nodes]
+        s.calm()
+        switch.write_text('for good')
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
+        expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is back')
+        switch.unlink()
+        s.wait('its end', lambda: dropped(slow))
+        expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
+        s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
+
+
+def a_drop_is_as_old_as_its_first_copy(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        s.put(b'x', '001', 'collection=pics')
+        away, stays = sorted(s.calm().volume_nodes, key=lambda v: v.volume)
+        away.end()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(stays))
+        time.sleep(1)
+        since = time.strftime('-since=%H:%M:%S', time.localtime(time.time()))
+        away.start()
+        s.settled()
+        s.wait('its drop', lambda: dropped(away))
+        expect(c, 'it is older', dfs(s, 'undo', since), 0, '0 volumes')
+        expect(c, 'but kept', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
+
+
+def purge_names_a_second_dat(c):
+    with Store(o.dfs, servers=1).up(0) as s:
+        v, = s.volume_nodes
+        fid, other = s.put(noise(100), '000'), temp_folder()
+        second = shutil.copy(v.dats()[volume_of(fid)], other)
+        delete(s, fid)
+        v.end()
+        v.start(f'-dir={v.data},{other}')
+        s.settled()
+        s.wait('the volume', lambda: v.read(fid) == 404)
+        expect(c, 'it has the file', dfs(s, 'purge', fid), 1, 'TakenIds')
+        os.unlink(second)
+        expect(c, 'without it', dfs(s, 'purge', fid), 0)
 
 
 def purge_reaches_every_copy(c):
@@ -290,6 +368,18 @@ def the_attic_cannot_be_written(c):
              'dfs.attic cannot be written' in v.log_text() and metric(v.volume, 'dfs_volume_attic_losses_total'))
 
 
+def a_move_counts_what_it_cannot_take(c):
+    with Store(o.dfs).up() as s:
+        source = first(s, boxed(s, noise(100)))
+        target, = set(s.volume_nodes) - {source}
+        box, = pathlib.Path(source.data).glob('dfs.attic/*.box')
+        box.unlink()
+        box.symlink_to(box)
+        s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', source.volume)[0] == 0)
+        s.wait('its end', lambda: all(s.full(x) == [target] for x in s.sets()))
+        c.ok('it is told', 'is not copied here' in target.log_text() and metric(target.volume, 'dfs_volume_attic_losses_total'))
+
+
 def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
     with Store(o.dfs, servers=1).up(0) as s:
         v, = s.volume_nodes
@@ -309,5 +399,7 @@ def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
 side_by_side(checks, [it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
                       a_dropped_collection_comes_back, a_dropped_collection_has_lost_a_server, purge_reaches_every_copy,
                       the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
-                      the_clock_jumps_a_month, the_attic_cannot_be_written], 11)
+                      the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
+                      a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
+                      a_move_counts_what_it_cannot_take], 16)
 checks.done()

@@ -273,6 +273,9 @@ static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *
         rc = purge_aside(c->s->store, q->volume_id);
     if (rc == 0)
         rc = attic_purge(c->s->store, q->volume_id, named(rows));
+    if (rc == DFS_EEXIST)
+        return rpc_fail(c, rc, "volume %u has files that are not in use: remove those that /status names under TakenIds",
+                        q->volume_id);
     if (rc != 0)
         return rc;
     log_info("volume %u: the dead versions of %s files are purged", q->volume_id, q->rows.len > 0 ? "some" : "all");

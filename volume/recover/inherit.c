@@ -119,7 +119,9 @@ int inherit_past(struct pair *p, bool *fetched)
     int rc = p->mend->server->o.undo_days > 0 ? inherit(p, fetched) : 0;
     if (rc == DFS_EAGAIN || pair_holds(p) != 0)
         return DFS_EAGAIN;
-    if (rc != 0 && rc != DFS_EUNSUPPORTED)
-        log_warning("volume %u: what %s keeps for undo is not copied here: %s", p->id, pair_url(p), dfs_err_text(rc));
+    if (rc == 0 || rc == DFS_EUNSUPPORTED)
+        return 0;
+    log_warning("volume %u: what %s keeps for undo is not copied here: %s", p->id, pair_url(p), dfs_err_text(rc));
+    attic_count_loss(p->store, p->id);
     return 0;
 }

@@ -5,7 +5,7 @@
 #include "volume/mend/pair.h"
 
 /* Fetches the versions that died since this copy's agreed cut, within the disk's budget.  *fetched: there were some.  DFS_EAGAIN as
- * in pair.h.  Other failures are only logged: a copy of the live files matters more.  Blocks. */
+ * in pair.h.  Other failures are logged and counted: a copy of the live files matters more.  Blocks. */
 int inherit_past(struct pair *p, bool *fetched);
 
 #endif

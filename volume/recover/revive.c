@@ -15,24 +15,14 @@
 
 /* ---- reading ---- */
 
-static int take_new_place(void *arg, const struct past *p)
-{
-    struct past *wanted = arg;
-
-    if (p->kind == PAST_DEAD && p->written_ns == wanted->written_ns && p->size == wanted->size)
-        *wanted = *p;
-    return 0;
-}
-
 static int read_record(struct store *store, uint32_t volume_id, struct past *p, char *record, size_t n)
 {
     struct attic_span span = {.versions = p, .count = 1, .n = n};
-    struct attic_query again = {.volume_id = volume_id, .keys = &(struct past_list){.v = p, .count = 1}};
     int rc = attic_read(store, volume_id, &span, record);
 
     if (rc != DFS_ESTALE)
         return rc;
-    rc = attic_each(store, &again, take_new_place, p);
+    rc = attic_find_again(store, volume_id, p);
     return rc == 0 ? attic_read(store, volume_id, &span, record) : rc;
 }
 

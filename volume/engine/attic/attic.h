@@ -21,6 +21,8 @@ struct attic_query {
 };
 /* Calls fn for dead versions, for the live ones of their keys, and for refused writes: in no order, and some twice. */
 int attic_each(struct store *s, const struct attic_query *q, past_fn *fn, void *arg);
+/* Finds a dead version that a vacuum has moved since it was listed.  One that is gone stays as it is. */
+int attic_find_again(struct store *s, uint32_t volume_id, struct past *p);
 /* Drops from a sorted list what this copy has, or has no use for. */
 int attic_keep_lacking(struct store *s, uint32_t volume_id, struct past_list *list);
 
@@ -38,6 +40,8 @@ typedef int attic_source_fn(void *arg, const struct attic_span *span, char *out)
 int attic_read(struct store *s, uint32_t volume_id, const struct attic_span *span, char *out);
 /* Keeps the dead and refused versions of a list, which is changed.  Where room is short, the oldest are left out. */
 int attic_put(struct store *s, uint32_t volume_id, struct past_list *list, attic_source_fn *source, void *arg);
+/* Counts that versions which should have come here have not.  Does not block. */
+void attic_count_loss(struct store *s, uint32_t volume_id);
 
 /* ---- whole volumes (volumes.c) ---- */
 struct attic_volume {
@@ -51,7 +55,7 @@ int attic_each_volume(struct store *s, int (*fn)(void *arg, const struct attic_v
 /* Gives a dropped volume's files their names again, for store_mount().  DFS_ENOTFOUND, DFS_EEXIST. */
 int attic_return(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
 /* Overwrites the versions with the keys and cookies of a sorted list in all boxes; with NULL it removes the boxes.  Dropped copies
- * of the volume are removed in both cases. */
+ * of the volume are removed in both cases.  DFS_EEXIST: that is done, but a folder has a second .dat of the id, or shards. */
 int attic_purge(struct store *s, uint32_t volume_id, const struct past_list *files);
 
 #endif

@@ -75,6 +75,26 @@ static bool same_write(const struct past *a, const struct past *b)
     return a->key == b->key && a->written_ns == b->written_ns;
 }
 
+static int take_new_place(void *arg, const struct past *p)
+{
+    struct past *wanted = arg;
+
+    if (p->kind == PAST_DEAD && same_write(p, wanted) && p->size == wanted->size)
+        *wanted = *p;
+    return 0;
+}
+
+/* The boxes come first: they are searched, while the .dat costs a walk over its whole index for each file of an undo. */
+int attic_find_again(struct store *s, uint32_t volume_id, struct past *p)
+{
+    struct attic_query q = {.volume_id = volume_id, .keys = &(struct past_list){.v = p, .count = 1}};
+    struct volume *v = store_get(s, volume_id);
+    int rc = v != NULL ? box_each(v, p->died_ns, q.keys, take_new_place, p) : DFS_ENOVOLUME;
+
+    volume_unref(v);
+    return rc != 0 || past_is_boxed(p) ? rc : attic_each(s, &q, take_new_place, p);
+}
+
 /* A refused write strikes its dead version, too. */
 static int strike(void *list, const struct past *had)
 {
@@ -235,6 +255,15 @@ int attic_put(struct store *s, uint32_t volume_id, struct past_list *list, attic
     int rc = put(v, list, source, arg);
     volume_unref(v);
     return rc;
+}
+
+void attic_count_loss(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v != NULL)
+        atomic_fetch_add(&v->location->attic_losses, 1);
+    volume_unref(v);
 }
 
 struct taking {

@@ -12,7 +12,9 @@
 #include "volume/engine/attic/intake.h"
 #include "volume/engine/attic/loft.h"
 #include "volume/engine/copy/ledger.h"
+#include "volume/engine/store_aside.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/taken_ids.h"
 
 #define DONE 1
 #define NAME_BYTES (LOFT_PATH_MAX + VOLUME_SUFFIX_MAX)
@@ -164,5 +166,8 @@ int attic_purge(struct store *s, uint32_t volume_id, const struct past_list *fil
 
     for (uint32_t i = 0; i < s->location_count && rc == 0; i++)
         rc = disk_location_verify(s->locations[i]); /* a folder that is gone may have more */
-    return rc;
+    if (rc != 0)
+        return rc;
+    taken_ids_look(s, volume_id); /* they may have been removed since the last look */
+    return store_has_unserved(s, volume_id) ? DFS_EEXIST : 0;
 }
