@@ -5,22 +5,14 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "needle/utf8.h"
 
 /* Length of the UTF-8 character at p; 0 when there is no valid one or it is a control character.  n > 0. */
 static size_t character(const unsigned char *p, size_t n)
 {
-    size_t len = p[0] < 0x80 ? 1 : p[0] < 0xc2 ? 0 : p[0] < 0xe0 ? 2 : p[0] < 0xf0 ? 3 : p[0] < 0xf5 ? 4 : 0;
+    size_t len = utf8_length(p, n);
 
-    if (len == 0 || len > n || p[0] < ' ' || p[0] == 0x7f)
-        return 0;
-    for (size_t i = 1; i < len; i++)
-        if ((p[i] & 0xc0) != 0x80)
-            return 0;
-    /* Overlong forms, surrogates of UTF-16, values past U+10FFFF, and the control characters U+0080 to U+009F. */
-    if ((p[0] == 0xe0 && p[1] < 0xa0) || (p[0] == 0xed && p[1] >= 0xa0) || (p[0] == 0xf0 && p[1] < 0x90) ||
-        (p[0] == 0xf4 && p[1] >= 0x90) || (p[0] == 0xc2 && p[1] < 0xa0))
-        return 0;
-    return len;
+    return p[0] < ' ' || p[0] == 0x7f || (len == 2 && p[0] == 0xc2 && p[1] < 0xa0) ? 0 : len;
 }
 
 int collection_name_text(struct bytes name, char out[COLLECTION_NAME_MAX + 1])

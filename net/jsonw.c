@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/utf8.h"
 #include "net/number_text.h"
 
 _Static_assert(JSONW_DEPTH_MAX <= 32, "a bit per level");
@@ -70,22 +71,6 @@ static void put_char(struct jsonw *w, char c)
 {
     if (room(w, 1))
         w->p[w->n++] = c;
-}
-
-/* Length of the UTF-8 character at the front of s, or 0 when there is no valid one (overlong forms, surrogates, beyond
- * U+10FFFF). */
-static size_t utf8_length(const unsigned char *s, size_t n)
-{
-    unsigned char c = s[0];
-    size_t len = c < 0x80 ? 1 : c >= 0xc2 && c <= 0xdf ? 2 : (c & 0xf0) == 0xe0 ? 3 : c >= 0xf0 && c <= 0xf4 ? 4 : 0;
-    if (len == 0 || len > n)
-        return 0;
-    for (size_t i = 1; i < len; i++)
-        if ((s[i] & 0xc0) != 0x80)
-            return 0;
-    if ((c == 0xe0 && s[1] < 0xa0) || (c == 0xed && s[1] > 0x9f) || (c == 0xf0 && s[1] < 0x90) || (c == 0xf4 && s[1] > 0x8f))
-        return 0;
-    return len;
 }
 
 /* Bytes that need no escape. */

@@ -7,6 +7,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/utf8.h"
+#include "net/ascii.h"
 #include "net/metric_tally.h"
 #include "net/number_text.h"
 
@@ -263,20 +265,21 @@ void metric_text_histogram(struct metric_text *t, const char *name, const char *
 
 const char *metric_label_escape(struct bytes value, char *out, size_t cap)
 {
-    size_t w = 0, whole = 0;
+    size_t w = 0;
+
     CHECK(cap > 0);
-    for (size_t i = 0; i < value.n; i++) {
-        unsigned char c = (unsigned char)value.p[i];
-        bool escape = c == '\\' || c == '"' || c == '\n';
-        if ((c & 0xc0) != 0x80)
-            whole = w; /* a character begins here */
-        if (w + 1 + escape >= cap) {
-            w = whole;
+    for (size_t i = 0; i < value.n;) {
+        char c = value.p[i], escaped[3] = {'\\', c == '\n' ? 'n' : c};
+        size_t len = utf8_length((const unsigned char *)value.p + i, value.n - i);
+        struct bytes put = c == '\\' || c == '"' || c == '\n' ? bytes_of(escaped, 2) : bytes_of(value.p + i, len);
+
+        if (len == 0) /* Prometheus would refuse the whole page */
+            put = bytes_of(escaped, (size_t)(ascii_put_percent(escaped, c) - escaped));
+        if (w + put.n >= cap)
             break;
-        }
-        if (escape)
-            out[w++] = '\\';
-        out[w++] = c == '\n' ? 'n' : (char)c;
+        memcpy(out + w, put.p, put.n);
+        w += put.n;
+        i += len > 0 ? len : 1;
     }
     out[w] = '\0';
     return out;

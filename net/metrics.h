@@ -60,8 +60,8 @@ void metric_text_double(struct metric_text *t, const char *name, const char *lab
 void metric_text_seconds(struct metric_text *t, const char *name, const char *labels, uint64_t ns);
 /* All samples of one; type "histogram". */
 void metric_text_histogram(struct metric_text *t, const char *name, const char *labels, const struct metric_histogram *h);
-/* A label value that comes from outside (a path, a collection): written to out with \ " and line ends escaped, cut at a whole
- * character when cap is too small; returns out. */
+/* A label value that comes from outside (a path, a collection): written to out with \ " and line ends escaped and %XX for what
+ * is not UTF-8, cut at a whole character when cap is too small; returns out. */
 const char *metric_label_escape(struct bytes value, char *out, size_t cap);
 
 /* One set per daemon (master and volume server in one process keep apart). */

@@ -149,6 +149,8 @@ static void test_text_bounds(void **state)
     assert_string_equal(metric_label_escape(bytes_str("abcdefghij"), esc, sizeof esc), "abcdefg");
     assert_string_equal(metric_label_escape(bytes_str("abcdef\""), esc, sizeof esc), "abcdef");
     assert_string_equal(metric_label_escape(bytes_str("abcdef\xc3\xa9"), esc, sizeof esc), "abcdef");
+    assert_string_equal(metric_label_escape(bytes_str("B\xfcro\xc3"), esc, sizeof esc), "B%FCro");
+    assert_string_equal(metric_label_escape(bytes_str("\xc3\xa9\xc3"), esc, sizeof esc), "\xc3\xa9%C3");
     assert_string_equal(metric_label_escape(bytes_str("x"), esc, 1), "");
 }
 
