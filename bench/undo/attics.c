@@ -6,6 +6,7 @@
 
 #include "needle/collection.h"
 #include "needle/err.h"
+#include "net/health/findings.h"
 #include "net/pb/master.pb-c.h"
 
 #define ANSWERED 1
@@ -115,20 +116,26 @@ int attics_call_version(struct attics *a, struct holdings volume, const char *pa
     return rc;
 }
 
-json_t *attics_set(struct attics *a, uint32_t volume_id)
+static json_t *get_of_master(struct attics *a, const char *target)
 {
     struct addr master = a->master;
     struct sync_answer answer;
-    char target[64];
 
     master.plain = tls_masters_are_plain();
-    (void)snprintf(target, sizeof target, "/vol/sets?volumeId=%u", volume_id);
     if (addr_look_up(&master) != 0 ||
         sync_call(a->client, &(struct sync_request){.addr = &master, .method = HTTP_GET, .target = target}, &answer) != 0)
         return NULL;
-    json_t *set = answer.status == 200 ? json_loadb(answer.body, answer.body_n, 0, NULL) : NULL;
+    json_t *document = answer.status == 200 ? json_loadb(answer.body, answer.body_n, 0, NULL) : NULL;
     sync_answer_release(&answer);
-    return set;
+    return document;
+}
+
+json_t *attics_set(struct attics *a, uint32_t volume_id)
+{
+    char target[64];
+
+    (void)snprintf(target, sizeof target, "/vol/sets?volumeId=%u", volume_id);
+    return get_of_master(a, target);
 }
 
 /* ---- volumes ---- */
@@ -342,6 +349,16 @@ static void name_absent(struct attics *a)
     json_decref(set);
 }
 
+/* A server that has started without its disk knows nothing of what is on it. */
+static void name_lost_folders(struct attics *a)
+{
+    json_t *health = get_of_master(a, "/cluster/health");
+
+    if (json_object_get(json_object_get(health, "Kinds"), finding_kind_name(FINDING_FOLDER_GONE)) != NULL)
+        ATTICS_FAIL(a, "a data folder is missing: run this again when `dfs status` no longer says so");
+    json_decref(health);
+}
+
 static int by_volume(const void *a, const void *b)
 {
     const struct holding *x = a, *y = b;
@@ -367,8 +384,10 @@ bool attics_open(struct attics *a, int argc, char **argv, bool needs_all)
     }
     if (a->count > 0)
         qsort(a->v, a->count, sizeof *a->v, by_volume);
-    if (needs_all)
+    if (needs_all) {
         name_absent(a);
+        name_lost_folders(a);
+    }
     if (a->servers == NULL)
         ATTICS_FAIL(a, "no volume server is up");
     return a->servers != NULL;

@@ -56,7 +56,7 @@ struct attics {
 #define ATTICS_FAIL(a, ...) ((void)((a)->status = tool_complain((a)->tool, __VA_ARGS__)))
 
 /* Reads the file ids and asks all servers.  False: a line has said why not.  attics_close() follows in any case, and returns the
- * exit status.  needs_all: a server that is away is a failure. */
+ * exit status.  needs_all: a server or folder that is away is a failure. */
 bool attics_open(struct attics *a, int argc, char **argv, bool needs_all);
 int attics_close(struct attics *a);
 

@@ -188,6 +188,28 @@ def rot_that_no_record_shows(c):
             c.ok('which mends it', path.read_bytes() == sound)
 
 
+def a_lone_server_hides_volumes(c):
+    """Its master does not list them, and has no set by which to miss them."""
+    folder, disk = temp_folder(), pathlib.Path(temp_folder(), 'disk')
+    with Store(o.dfs, servers=1) as s:
+        server, = s.volume_nodes
+        server.options = [*server.options, f'-dir={server.data},{disk}']
+        s.up(0)
+        for n in range(4):
+            s.put(b'x', '000', f'collection=c{n}')
+        backup(s, folder)
+        server.end()
+        path = next(disk.glob('*.dat'))
+        for kind, spoil in ('broken', lambda: path.write_bytes(b'\xff' * 200)), ('folder_gone', lambda: shutil.rmtree(disk)):
+            spoil()
+            server.start()
+            s.wait(kind, lambda kind=kind: set(s[0].get('/cluster/health').get('Kinds', ())) - {'slow'} == {kind})
+            says(c, f'{kind}: a first run', try_backup(s, temp_folder()), 1, 'of the store cannot be read')
+            c.ok('nothing is pruned', try_backup(s, folder, '-prune')[0] == 1 and pathlib.Path(folder, path.name).exists())
+            c.equal('a purge is not complete either', run([o.dfs, 'purge', '-all', '-master=' + s.masters])[0], 1)
+            server.end()
+
+
 def with_keys_and_tls(c):
     site, folder = Site(o.dfs), temp_folder()
     server = site.server('-master.growth.copy1=1')
@@ -220,5 +242,5 @@ def from_seaweedfs(c):
 
 
 side_by_side(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, with_keys_and_tls,
-                      from_seaweedfs], 6)
+                      a_lone_server_hides_volumes, from_seaweedfs], 7)
 checks.done()

@@ -134,6 +134,8 @@ static void back_up_all(struct backup *b, uint64_t began_s)
 
     if (k->unavailable > 0)
         console_complain(c, "%s no current copy that is up", phrase_count(k->unavailable, "volume has", "volumes have").text);
+    else if (k->has_loss)
+        console_complain(c, "a volume or a data folder of the store cannot be read: see `dfs status`");
     if (k->starting)
         console_complain(c, "servers are still starting: volumes may be left out");
     if (k->has_shards)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/health/findings.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/clock.h"
 #include "net/tls/tls.h"
@@ -13,7 +14,7 @@
 #define STEP_MS 500u
 #define LIST_BYTES_MAX (256u << 20)
 #define STARTING_TRIES 40
-#define HEALTH_UNREADABLE 2
+#define LEVEL_OF_SETS 2
 #define FOUND 1
 
 /* ---- the leader ---- */
@@ -172,14 +173,26 @@ static bool has_heard_all(struct catalog *k)
     return false;
 }
 
-static bool tells_of_loss(struct catalog *k)
+/* Without replica sets the masters know that a folder is missing, but not what was in it. */
+static bool hides_volumes(const json_t *finding, bool has_sets)
+{
+    struct bytes kind = text_of(finding, "Kind");
+
+    if (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_FOLDER_GONE))) && !has_sets)
+        return true;
+    return bytes_eq(text_of(finding, "Severity"), bytes_str(severity_name(SEVERITY_UNREADABLE))) &&
+           !bytes_eq(kind, bytes_str(finding_kind_name(FINDING_CORRUPT)));
+}
+
+static void ask_health(struct catalog *k, bool has_sets)
 {
     char leader[ADDR_TEXT_MAX];
     json_t *health = get(k, bytes_of(leader, addr_format(&k->leader, leader)), "/cluster/health");
-    bool loss = json_integer_value(json_object_get(health, "Status")) == HEALTH_UNREADABLE;
+    const json_t *findings = json_object_get(health, "Findings");
 
+    for (size_t i = 0; i < json_array_size(findings); i++)
+        k->has_loss |= hides_volumes(json_array_get(findings, i), has_sets);
     json_decref(health);
-    return loss;
 }
 
 int catalog_open(struct catalog *k, const char *masters)
@@ -197,9 +210,10 @@ int catalog_open(struct catalog *k, const char *masters)
     k->ids.key_ceiling = strtoull(text_of(json_object_get(status, "Group"), "KeyCeiling").p, NULL, 10);
     k->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
     k->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
+    bool has_sets = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level")) >= LEVEL_OF_SETS;
     json_decref(status);
     k->starting = !has_heard_all(k);
-    k->has_loss = tells_of_loss(k);
+    ask_health(k, has_sets);
     return list_volumes(k);
 }
 

@@ -21,7 +21,7 @@ struct catalog {
     uint64_t servers;
     uint64_t unavailable; /* volumes of which no current copy is up */
     bool starting;        /* the list may lack volumes that are not reported yet */
-    bool has_loss;        /* `dfs status` says that something cannot be read */
+    bool has_loss;        /* `dfs status` tells of volumes that the list may lack */
     bool has_shards;
 };
 
