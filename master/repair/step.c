@@ -228,8 +228,10 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
 
     if (target->depot->now.in >= DEPOT_COPIES_AT_ONCE || !sources_are_free(v))
         return 0;
-    if (there != NULL && copy_strays(there) && copy_is_lost(there))
+    if (there != NULL && copy_strays(there) && copy_is_lost(there)) {
+        s->concern->held_ms = 0; /* once that copy is aside, nothing else says that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
+    }
     if (v->foreign || !target->keeps_sets)
         rc = loose_copy_begin(s->repair, v, target);
     else if (there != NULL && (there->replica != NULL || copy_strays(there)))

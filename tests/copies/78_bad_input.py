@@ -44,9 +44,10 @@ def a_backup_lacks_a_volume(c):
 def no_volume_of_a_server_opens(c):
     with Store(o.dfs, master_options=NEVER).up() as s:
         fid, server = s.put(b'kept'), s.calm().volume_nodes[0]
+        s[0].kill()
         server.kill().dats()[volume_of(fid)].write_bytes(b'')
         s.start().calm()
-        c.equal('its copy is made again', len(server.content(volume_of(fid))), 1)
+        c.equal('its copy is made again, by a new leader too', len(server.content(volume_of(fid))), 1)
         c.ok('the status says why', 'no superblock' in str(s.copies()['History']), s.copies())
 
 
