@@ -119,6 +119,7 @@ struct volume {
     uint32_t idx_crc;        /* of the first idx_crc_bytes of it */
     uint64_t idx_crc_bytes;
     struct volume_checkpoint ckp; /* the one in the side file; idx_bytes 0 = none */
+    bool repair_put_off;     /* opening had to leave torn bytes for the next one */
     bool idx_behind;         /* rows are missing in the file: written later */
     struct idx_row *idx_pending; /* rows not in the file yet */
     uint32_t idx_pending_count, idx_pending_cap;

@@ -297,6 +297,8 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct ledger_
         return DFS_EBUSY;
     if ((atomic_load(&v->no_write) & (VOLUME_FLUSH_FAILED | VOLUME_OFFLINE)) != 0)
         return DFS_EIO; /* what is on the disk is not known */
+    if (v->repair_put_off)
+        return 0; /* torn bytes that a checkpoint covers would pass for damage, and stay for ever */
     /* What opening found missing is still missing, and the checkpoint is all that says so. */
     if (!checkpoint_due(v) || (v->append_pos < v->ckp.dat_bytes && g->revision == v->ckp.revision))
         return 0;

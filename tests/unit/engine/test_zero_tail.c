@@ -1,4 +1,5 @@
 /* Opening a volume whose .dat goes on in zeros behind its last row, as a killed process leaves it (zero_ahead.h). */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <cmocka.h>
 
@@ -125,6 +127,43 @@ static void so_is_a_last_record_that_does_not_hold(void **state)
     }
 }
 
+static void open_read_only(void)
+{
+    struct store *s = vrig_open(dir);
+    struct volume_info info;
+
+    vrig_info(s, 7, &info);
+    assert_true((info.no_write & VOLUME_DAMAGED) != 0);
+    vrig_close(s);
+}
+
+/* The first start after the kill finds the disk full, or the file without write permission.  The second has what it needs. */
+static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **state)
+{
+    static const struct {
+        enum behind_rows what;
+        bool full;
+    } cases[] = {{ZEROS_AND_A_BYTE, true}, {ZEROS_AND_A_BYTE, false}, {ZEROS, false}};
+    char dat[VOLUME_PATH_MAX];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        dir = tmpdir_new("stays");
+        uint64_t end = leave_behind_rows(cases[i].what, 640, 20, N / 2);
+        snprintf(dat, sizeof dat, "%s/7.dat", dir);
+        if (cases[i].full)
+            fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cut-", .every = 1, .err = ENOSPC});
+        else
+            assert_int_equal(chmod(dat, 0444), 0);
+        open_read_only();
+        fault_clear();
+        assert_int_equal(chmod(dat, 0644), 0);
+        look(false);
+        assert_int_equal(vrig_file_bytes(dir, "7.dat"), end);
+        tmpdir_free(dir);
+    }
+}
+
 /* Rows were lost, and so was a sector.  More stands behind it than could be kept aside, so none of that may be cut. */
 static void many_whole_records_behind_a_sector_of_zeros_stay(void **state)
 {
@@ -189,6 +228,7 @@ int main(void)
         cmocka_unit_test(zeros_alone_are_cut_without_a_look_at_all_rows),
         cmocka_unit_test(anything_but_zeros_is_looked_into),
         cmocka_unit_test(so_is_a_last_record_that_does_not_hold),
+        cmocka_unit_test(a_tail_that_had_to_stay_is_cut_by_a_later_start),
         cmocka_unit_test(many_whole_records_behind_a_sector_of_zeros_stay),
         cmocka_unit_test(a_new_volume_without_rows_opens_however_long_it_is),
     };

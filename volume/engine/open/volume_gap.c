@@ -186,6 +186,13 @@ static int leave(struct gap *g, uint64_t from, uint64_t to, const char *what)
     return 0;
 }
 
+/* An opening with room on the disk, or with write permission, can do what this one cannot. */
+static int leave_for_now(struct gap *g, uint64_t from, uint64_t to, const char *what)
+{
+    g->load->put_off = true;
+    return leave(g, from, to, what);
+}
+
 /* After inserted bytes, or with a superblock of another version, none of the records that follow can be read: such a tail must not
  * be cut. */
 static int says_much(struct gap *g, uint64_t pos, bool *much)
@@ -219,7 +226,7 @@ static int cut_tail(struct gap *g, uint64_t from, bool sure)
     int rc = 0;
 
     if (!l->can_write)
-        return leave(g, from, g->to, "a torn tail");
+        return leave_for_now(g, from, g->to, "a torn tail");
     if (!is_recent(g, from))
         rc = says_much(g, from, &much);
     if (rc != 0)
@@ -235,7 +242,7 @@ static int cut_tail(struct gap *g, uint64_t from, bool sure)
     if (rc == DFS_EIO)
         return rc;
     if (rc != 0)
-        return leave(g, from, g->to, "a torn tail that cannot be kept aside");
+        return leave_for_now(g, from, g->to, "a torn tail that cannot be kept aside");
     load_remark(l, false, "'%s.dat' was cut at %" PRIu64 ": %" PRIu64 " bytes of a torn tail", l->v->base, from, g->to - from);
     return load_cut(l, from);
 }
@@ -247,7 +254,9 @@ static int cut_zeros(struct gap *g, uint64_t from)
 
     if (from < l->synced_to && !l->all_rows && l->synced_to - from > l->dat_bytes / LOST_PARTS)
         return refuse_lost_part(l, from);
-    return l->can_write && from >= l->synced_to ? load_cut_zeros(l, from) : leave(g, from, g->to, "a tail of zeros");
+    if (from < l->synced_to)
+        return leave(g, from, g->to, "a tail of zeros");
+    return l->can_write ? load_cut_zeros(l, from) : leave_for_now(g, from, g->to, "a tail of zeros");
 }
 
 /* must_keep: bytes that cannot be kept aside are not covered. */
@@ -262,14 +271,14 @@ static int cover(struct gap *g, uint64_t from, uint64_t to, bool must_keep)
         return 0; /* too few for a record: nothing can be in there */
     }
     if (!l->can_write)
-        return leave(g, from, to, "dead bytes");
+        return leave_for_now(g, from, to, "dead bytes");
     if (must_keep && to - from > load_keep_left(l))
         return leave(g, from, to, "dead bytes, too many to keep aside,");
     rc = load_save_aside(l, from, to, &kept);
     if (rc == DFS_EIO)
         return rc;
     if (rc != 0 || (!kept && must_keep))
-        return leave(g, from, to, "dead bytes that cannot be kept aside");
+        return leave_for_now(g, from, to, "dead bytes that cannot be kept aside");
     load_remark(l, false, "%" PRIu64 " dead bytes in '%s.dat' at %" PRIu64 " were covered", to - from, l->v->base, from);
     return load_fill(l, from, to, g->sink);
 }

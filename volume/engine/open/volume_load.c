@@ -298,6 +298,7 @@ static int publish(struct load *l)
     volume_index_attach(v, l->idx_fd, l->idx_bytes, l->idx_crc);
     l->idx_fd = -1;
     v->ckp = load_has_ckp(l) ? l->ckp : l->lost;
+    v->repair_put_off = l->put_off;
     v->append_pos = align8_up(l->dat_bytes);
     v->appends.synced_pos = load_has_ckp(l) ? l->ckp.dat_bytes : 0;
     v->last_append_ns = l->last_append_ns;

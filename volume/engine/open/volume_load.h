@@ -64,6 +64,7 @@ struct load {
     uint64_t last_append_ns;
     struct dat_scan scan;
     bool damaged;            /* something was found that must not be repaired */
+    bool put_off;            /* or only cannot be now, for want of room or of write permission */
     bool keeps_anew;         /* a crash left whole records between torn ones: kept aside, however much earlier crashes left */
     bool no_new_idx;         /* damage was left at the end of the .dat, or the .idx could not be written anew: what an empty
                               * one leaves out would pass for recent */
