@@ -98,6 +98,7 @@ struct volume_server {
     struct cluster_key cluster_key;
     struct work_pool *pool; /* compressing, resolving names, rendering status */
     struct work_pool *inflaters; /* what a few bytes of a client can make last for seconds; they give way to the loops */
+    struct work_pool *fence_writer; /* waits for the disks, so it is not `pool`, which may have one thread to give */
     struct work_pool *images; /* waiting for the processes that scale pictures */
     struct server_metrics metrics;
     struct slow_requests slow;

@@ -218,7 +218,7 @@ static void keep_news(struct heartbeat *h)
     if (h->keep_busy || h->stopped || !fence_has_news(h->s->fence))
         return;
     h->keep_busy = true;
-    work_submit(h->s->pool, &h->keeping);
+    work_submit(h->s->fence_writer, &h->keeping);
 }
 
 static void run_keep(struct work *w)

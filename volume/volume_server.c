@@ -239,6 +239,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = work_pool_new("vs-images", image_threads, &s->images);
     if (rc == 0)
+        rc = work_pool_new("vs-fence", 1, &s->fence_writer);
+    if (rc == 0)
         rc = fence_new(s->store, &s->fence);
     if (rc == 0)
         rc = heartbeat_new(s, s->control, &s->heartbeat);
@@ -589,7 +591,8 @@ static void close_doors(struct volume_server *s)
     if (s->pool != NULL)
         work_pool_free(s->pool);
     work_pool_free(s->inflaters);
-    s->images = s->pool = s->inflaters = NULL;
+    work_pool_free(s->fence_writer);
+    s->images = s->pool = s->inflaters = s->fence_writer = NULL;
     if (s->store != NULL)
         store_stop(s->store);
     for (uint32_t i = 0; i < s->loop_count; i++) {
