@@ -3,6 +3,7 @@
 scale: every
 it waits"""
 import json
+import os
 import pathlib
 import random
 import re
@@ -77,7 +78,12 @@ def all_is_lost(c):
     with Store(o.dfs, masters=3) as s:
         restore = [o.dfs, 'restore', folder, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir]
         says(c, 'a part is restored', run([*restore, f'-volumes={volume_id}']), 0, '1 volume is restored')
-        says(c, 'and the rest', run(restore), 0, 'volumes are restored')
+        says(c, 'and the rest', done := run(restore), 0, 'volumes are restored')
+        says(c, 'its advice leaves dfs.ini aside', done, 0, 'dfs server -conf /dev/null -dir ')
+        os.chmod(label := pathlib.Path(folder, 'dfs.backup'), 0)
+        plain = ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] if os.geteuid() == 0 else []
+        says(c, 'a backup of another user', run([*plain, *restore]), 1, 'no permission')
+        label.chmod(0o640)
         for node in [*s.nodes, s.volume_nodes[1]]:
             node.start()
         new = s.put(b'new', '000')

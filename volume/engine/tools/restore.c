@@ -148,8 +148,9 @@ static int fill_store(struct restore *r, master_seed_fn *seed, const char *maste
         return rc;
     store_load_wait(r->store);
     restore_all(r);
-    if (master_dir[0] != '\0')
-        console_say(&r->console, "Start with: dfs server -dir %s -master.dir %s", r->options->dirs, master_dir);
+    if (master_dir[0] != '\0') /* a dfs.ini of this machine would lead to the ports and peers of the store that was saved */
+        console_say(&r->console, "Name these folders in dfs.ini, or try it: dfs server -conf /dev/null -dir %s -master.dir %s",
+                    r->options->dirs, master_dir);
     return 0;
 }
 

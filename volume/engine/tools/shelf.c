@@ -183,7 +183,8 @@ int shelf_open(struct shelf *s, const char *dir, bool to_write, struct console *
     if (rc == 0 && (!uuid_is_text(bytes_str(s->label.heir_id)) || s->label.max_volume_id > UINT32_MAX))
         rc = DFS_ECORRUPT;
     if (rc != 0 && (rc != DFS_ENOTFOUND || !to_write))
-        return console_complain(c, "cannot read '%s', which every backup has: %s", path, dfs_err_text(rc));
+        return console_complain(c, "cannot read '%s', which every backup has: %s", path,
+                                rc == DFS_EREADONLY ? "no permission" : dfs_err_text(rc));
     rc = disk_list(dir, take_name, s);
     if (rc != 0)
         return console_complain(c, "cannot use '%s': %s", dir, rc == DFS_EEXIST ? "it is a data folder" : dfs_err_text(rc));
