@@ -52,6 +52,19 @@ static void examine_masters(const struct exam *e)
     findings_add(e->out, &f);
 }
 
+/* That is what is left when one of three is removed. */
+static void examine_pair(const struct exam *e)
+{
+    const struct group_view *v = group_view(e->master->group);
+    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
+
+    if (v->member_count != 2 || strcmp(group_health(v), "good") != 0)
+        return;
+    finding_say(f.what, "There are two masters, and they cannot take over from each other.");
+    finding_say(f.advice, "Start a third on an empty folder, with the same -master.peers on all: then any one may fail.");
+    findings_add(e->out, &f);
+}
+
 /* False: some volumes may be unknown here. */
 static bool examine_knowledge(const struct exam *e)
 {
@@ -79,6 +92,7 @@ static void examine_all(struct health *h, uint64_t now_s)
 
     findings_clear(e.out, h->files.began_s);
     examine_masters(&e);
+    examine_pair(&e);
     examine_servers(&e);
     examine_copies(&e);
     certificate_examine(m->self, now_s, e.out);

@@ -12,6 +12,7 @@ import re
 import signal
 import statistics
 import struct
+import time
 import urllib.parse
 
 import beside  # noqa: F401
@@ -122,6 +123,14 @@ def masters_go(c):
         story.fine(server=server)
 
 
+def a_master_is_given_up(c):
+    with store(3, 1).up(0) as s:
+        story, victim = Story(c, s), s.followers()[0].kill()
+        said = story.expect(AT_RISK, 'masters', f'The master {victim.master} is down')
+        c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0], 0)
+        story.fine('There are two masters')
+
+
 # ---- one `dfs server` and its disk ----
 
 def a_record_is_corrupt(c):
@@ -200,6 +209,18 @@ def a_volume_is_read_only(c):
         watch.kill()
 
 
+def an_empty_folder_is_read_only(c):
+    with store(1, 1) as s:
+        story, server = Story(c, s), s.volume_nodes[0]
+        os.makedirs(server.data, exist_ok=True)
+        os.chmod(server.data, 0o555)
+        s.start()
+        story.expect(AT_RISK, 'read_only', f"'{server.data}' of {server.volume} cannot be written",
+                     server=(server.volume, AT_RISK, 'read_only', 200))
+        os.chmod(server.data, 0o755)
+        story.fine(server=server.restart().volume)
+
+
 # ---- why it is slow ----
 
 def with_slow_disk(server):
@@ -242,6 +263,19 @@ def a_disk_hangs(c):
         story.expect(AT_RISK, 'slow', 'No flush has ended for', server=(server.volume, AT_RISK, 'slow', 200))
         switch.unlink()
         story.fine(server=server.volume)
+
+
+def a_volume_is_being_made(c):
+    with store(1, 1) as s:
+        server, = s.volume_nodes
+        switch = with_slow_disk(server)
+        fill(s.up(0), 1, '000')  # with that the term is on its disk, which a new volume waits for
+        switch.write_text('for good')
+        began = time.monotonic()
+        ask(s[0].master, '/dir/assign?replication=000&collection=new', timeout=0.5)
+        s.wait('a finding', lambda: 'unknown' in server.get('/health')['Kinds'])
+        c.ok('it is no risk until it takes seconds', time.monotonic() - began > 4.9)
+        switch.unlink()
 
 
 def requests_are_logged(c):
@@ -329,6 +363,7 @@ CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_i
          masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
          a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
+CASES += [a_master_is_given_up, an_empty_folder_is_read_only, a_volume_is_being_made]
 side_by_side(checks, CASES, at_once=len(CASES))
 if Story.seconds:  # one of them may be late because the machine was
     print(f'{len(Story.seconds)} changes were told after {max(Story.seconds):.1f} s at most')

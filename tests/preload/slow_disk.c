@@ -32,6 +32,16 @@ int fdatasync(int fd)
     return NEXT(fdatasync)(fd);
 }
 
+/* Making a volume takes several of these, so they are only held for good. */
+int fsync(int fd)
+{
+    struct stat st;
+
+    if (is_slow(&st) && st.st_size > 0)
+        delay();
+    return NEXT(fsync)(fd);
+}
+
 int sync_file_range(int fd, off64_t pos, off64_t n, unsigned flags)
 {
     if ((flags & SYNC_FILE_RANGE_WAIT_AFTER) != 0)

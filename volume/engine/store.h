@@ -142,6 +142,7 @@ struct location_info {
     uint64_t attic_bytes;  /* kept for undo; they are given back when the room is needed */
     uint64_t attic_losses; /* how often something was given up before its time */
     bool low_space, offline, loading;
+    bool read_only; /* it could not be written at the start */
     uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors, direct_bytes;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
     const struct metric_histogram *read_seconds;  /* of reads that the page cache could not answer */

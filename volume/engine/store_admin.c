@@ -60,6 +60,7 @@ static int take_slot(struct store *s, const struct allocation *a, const bool *tr
     rc = *loc != NULL ? volume_new(*loc, a->id, a->collection, &v) : DFS_ENOSPC;
     if (rc == 0) {
         v->offset_width = disk_location_offset_width(*loc);
+        v->allocated_ms = clock_mono_ms();
         v->sb = a->sb; /* before a heartbeat may tell of it */
         rc = store_table_add(s, v);
         if (rc == 0) {

@@ -128,6 +128,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .low_space = atomic_load_explicit(&loc->low_space, memory_order_relaxed),
         .offline = atomic_load_explicit(&loc->offline, memory_order_relaxed),
         .loading = atomic_load(&loc->loaded) < atomic_load(&loc->to_load),
+        .read_only = loc->read_only,
         .dirty_bytes = wb.dirty_bytes,
         .window_bytes = wb.window_bytes,
         .paced_ns = wb.paced_ns,

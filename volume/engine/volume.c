@@ -346,6 +346,7 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     out->no_write = atomic_load_explicit(&v->no_write, memory_order_acquire);
     out->corrupt_count = atomic_load_explicit(&v->corrupt_count, memory_order_relaxed);
     out->cut_bytes = atomic_load_explicit(&v->cut_bytes, memory_order_relaxed);
+    out->allocated_ms = v->allocated_ms;
     out->location_index = v->location->index;
     pthread_mutex_lock(&v->lock);
     out->placement = v->sb.placement;

@@ -97,6 +97,7 @@ struct volume {
     struct disk_location *location;
     struct store_shared *shared;
     struct ledger *ledger; /* copy/ledger.h */
+    uint64_t allocated_ms; /* see struct volume_info */
     char base[VOLUME_PATH_MAX]; /* "<dir>/<collection>_<id>", the name as its bytes are: add ".dat" and so on */
 
     /* set by the loader before publication, then by the writer only */

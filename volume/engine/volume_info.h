@@ -56,6 +56,7 @@ struct volume_info {
     uint64_t last_modified_s;
     uint64_t last_append_ns;
     uint64_t alive_until_s; /* a ttl volume's youngest file; 0 = not known */
+    uint64_t allocated_ms;  /* clock_mono_ms() when this process began to make it empty; 0 = it was found or copied */
     unsigned no_write;
     uint64_t corrupt_count;
     uint64_t memory_bytes;

@@ -33,6 +33,16 @@ static void tell_gone(const struct visit *v)
     findings_add(v->out, &f);
 }
 
+/* An empty one has no volume that would tell: it may be the mount point of a disk that is missing. */
+static void tell_read_only(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The folder '%s' of %s cannot be written, and takes no new files.", v->folder.dir_as_given, v->server);
+    finding_say(f.advice, "Mount its disk writable, or give the folder to the server's user (chown -R). Then restart the server.");
+    findings_add(v->out, &f);
+}
+
 static void tell_full(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
@@ -104,6 +114,8 @@ void folder_examine(struct volume_server *s, uint32_t index, struct folder_healt
         tell_gone(&v);
         return;
     }
+    if (v.folder.read_only)
+        tell_read_only(&v);
     if (v.folder.low_space)
         tell_full(&v);
     if (store_disk_of(s->store, index) == index && v.folder.total_bytes > 0)

@@ -3,9 +3,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "net/sys/clock.h"
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/sets/sets.h"
+
+/* For so long a new volume may wait for its flushes.  It has no file yet, so none is at risk. */
+#define MAKING_MS 5000u
 
 enum trouble { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, LOADING, FILLING, OUTSIDE, MARKED, TROUBLES };
 
@@ -45,7 +49,7 @@ static enum trouble trouble_of(struct volume_server *s, const struct volume_info
     if ((v->no_write & (VOLUME_BROKEN | VOLUME_OFFLINE)) != 0)
         return is_sole(v) && set.count == 0 ? LOST : BROKEN;
     if ((v->no_write & VOLUME_LOADING) != 0)
-        return LOADING;
+        return v->allocated_ms != 0 && clock_mono_ms() < v->allocated_ms + MAKING_MS ? TROUBLES : LOADING;
     if ((v->no_write & VOLUME_PROTECTED) != 0)
         return PROTECTED;
     if ((v->no_write & VOLUME_READ_FAILED) != 0)
