@@ -134,7 +134,7 @@ static bool parse_switch(const char *value, uint64_t *out)
     return false;
 }
 
-/* Messages repeat the name of a file, so what was pasted in its place must get no further: PEM, PEM in base64, the cluster's key. */
+/* Messages repeat the name of a file, so what was pasted in its place gets no further: PEM, PEM in base64, the cluster's key. */
 static bool is_content_of_file(const char *value)
 {
     size_t digits = strspn(value, "0123456789abcdefABCDEF");
