@@ -5,6 +5,8 @@
 /* The largest volume there can be; so sums of what servers report do not overflow. */
 #define BYTES_BELIEVED_MAX (8ull << 40)
 
+static const char may_be_sounder[] = "it may have records that are corrupt in the others";
+
 bool copy_is_lost(const struct surveyed_copy *c)
 {
     return c->folder_gone || c->report->state == DFS_PB__COPY_STATE__COPY_BROKEN;
@@ -139,6 +141,11 @@ const char *condition_why_keep(const struct condition *v, const struct surveyed_
     if (later)
         return "it was compared later than the others, which may come from a backup";
     if (sounder)
-        return "it may have records that are corrupt in the others";
+        return may_be_sounder;
     return larger ? "it has more files than the others" : NULL;
+}
+
+bool condition_may_heal(const struct condition *v, const struct surveyed_copy *c)
+{
+    return copy_strays(c) && !copy_is_lost(c) && c->heard && !c->foreign && !v->loose && condition_why_keep(v, c) == may_be_sounder;
 }

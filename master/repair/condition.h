@@ -36,6 +36,8 @@ bool copy_is_lost(const struct surveyed_copy *c);
 bool condition_is_checked(const struct condition *v);
 /* Why that copy may hold something that the other full members lack, a static text; NULL: it does not. */
 const char *condition_why_keep(const struct condition *v, const struct surveyed_copy *c);
+/* Whether it is no member, and is kept only for records that are corrupt in all members.  A fill leaves those as they are. */
+bool condition_may_heal(const struct condition *v, const struct surveyed_copy *c);
 /* Whether the set of a volume with several copies keeps clients, and so all writes, from this one. */
 bool condition_is_unlisted(const struct condition *v, const struct surveyed_copy *c);
 

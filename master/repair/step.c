@@ -25,6 +25,8 @@ struct step {
     struct speaker blocked;
 };
 
+static unsigned begin_copy(const struct step *s, struct data_node *target);
+
 /* ---- waiting ---- */
 
 /* Whether a wait that began at since_ms goes on. */
@@ -122,11 +124,17 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     return TRAIT(CHANGING);
 }
 
+/* The members may come from a backup, or have corrupt records: then a fill may bring what they lack. */
+static bool filler_may_give(const struct condition *v)
+{
+    return v->survey.doubted || (v->traits & TRAIT(CORRUPT)) != 0;
+}
+
 /* The fault may be the source's, and an old copy the better one.  So it stays where it is until the others are enough. */
 static int end_fill(const struct step *s, const struct surveyed_copy *c, bool stuck)
 {
     const struct condition *v = s->volume;
-    bool kept = (v->full < v->survey.wanted || v->survey.doubted) && (!stuck || c->report->agreed_ns != 0);
+    bool kept = (v->full < v->survey.wanted || filler_may_give(v)) && (!stuck || c->report->agreed_ns != 0);
 
     return (kept ? keeper_give_up : keeper_retire)(s->repair->master->keeper, s->id, c->place);
 }
@@ -158,12 +166,14 @@ static unsigned trim(const struct step *s, const struct placement *best)
         return 0;
     SURVEY_EACH(c, &v->survey) {
         bool spare = copy_serves(c) ? !placement_has(stay.nodes, stay.count, c->node) && v->filling == 0
-                     : copy_fills(c) ? c->node != s->concern->to && !c->brought && !v->survey.doubted
+                     : copy_fills(c) ? c->node != s->concern->to && !c->brought && !filler_may_give(v)
                                      : copy_strays(c);
 
         if (!spare || (outcome & TRAIT(CHANGING)) != 0)
             continue;
         CHECK(v->full - copy_serves(c) >= v->survey.wanted);
+        if (condition_may_heal(v, c) && s->concern->retry_ms <= planner_now_ms(s->repair)) /* only members are asked for records */
+            return begin_copy(s, c->node);
         outcome |= retire(s, c, copy_is_lost(c) ? c->report->why : "the others are enough");
     }
     return outcome;

@@ -105,6 +105,18 @@ def what_is_corrupt_everywhere_is_named_and_kept(c):
             c.equal(f'/scrub{query}', ask(a.server.volume, '/scrub' + query, 'POST', b'')[0], want)
 
 
+def a_replaced_copy_gives_what_rotted_meanwhile(c):
+    with Store(o.dfs, servers=3, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
+        files, (away, rotten) = fill(s, 3)
+        fid = next(iter(files))
+        away.server.kill()
+        rotten.flip(fid)
+        s.wait('a new copy with the same rot', lambda: s.copies().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
+        away.server.start()
+        s.wait('the mending', lambda: s.copies().get('CorruptRecords') == 0)
+        c.equal('two copies have the file', [v.read(fid) for v in s.calm().full(away.id)], [files[fid]] * 2)
+
+
 def progress_outlasts_a_restart(c):
     with Store(o.dfs).up() as s:
         files, (a, b) = fill(s)
@@ -151,5 +163,6 @@ def passes_under_writes_find_nothing(c):
 
 
 side_by_side(checks, [flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
-                      what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs], at_once=6)
+                      what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,
+                      a_replaced_copy_gives_what_rotted_meanwhile], at_once=7)
 checks.done()
