@@ -133,11 +133,11 @@ static void say_member(const struct group_view *v, const struct speaker *s, cons
              entries_behind(v, m));
 }
 
-static void say_no_majority(const struct group_view *v, const struct speaker *s, struct tally t)
+static void say_no_majority(const struct group_view *v, const struct speaker *s, struct tally t, bool cause_told)
 {
     const struct group_member *best = foremost(v);
 
-    if (v->trouble[0] == '\0')
+    if (!cause_told)
         sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others, or mend the network.", t.up, t.voters,
              t.majority);
     if (best != NULL)
@@ -151,7 +151,7 @@ static void say_margin(const struct group_view *v, const struct speaker *s)
     int left = t.able - t.majority;
 
     if (t.up < t.majority)
-        say_no_majority(v, s, t);
+        say_no_majority(v, s, t, v->trouble[0] != '\0');
     else if (left < 0)
         sayf(s, "Too few masters can write: new files are refused once the ids at hand are used up.");
     else if (v->member_count == 1)
@@ -182,7 +182,7 @@ static void say_leader(const struct group_view *v, const struct speaker *s)
         sayf(s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(s, v->since_s).text);
 }
 
-void group_say_details(const struct group_view *v, const struct speaker *s)
+static void say_details(const struct group_view *v, const struct speaker *s)
 {
     if (v->trouble[0] != '\0')
         sayf(s, "Trouble: %s", v->trouble);
@@ -198,10 +198,20 @@ void group_say_details(const struct group_view *v, const struct speaker *s)
         sayf(s, "Notice: %s", v->notices[i]);
 }
 
+void group_say_remedy(const struct group_view *v, const struct speaker *s)
+{
+    struct tally t = count(v);
+
+    if (takes_part(v) && t.up < t.majority && t.able == t.up && v->notice_count == 0)
+        say_no_majority(v, s, t, false);
+    else
+        say_details(v, s);
+}
+
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
 {
     struct speaker s = {now_s, say, arg};
 
     say_leader(v, &s);
-    group_say_details(v, &s);
+    say_details(v, &s);
 }

@@ -30,7 +30,7 @@ const char *group_health(const struct group_view *v);
 
 /* Calls say() for each thing to be said, the most important first; the text is borrowed until it returns.  now_s: wall clock. */
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
-/* All of that but who leads. */
-void group_say_details(const struct group_view *v, const struct speaker *s);
+/* All of that but who leads; only what to do, where all that is wrong is that a majority is down. */
+void group_say_remedy(const struct group_view *v, const struct speaker *s);
 
 #endif

@@ -41,14 +41,16 @@ static void examine_masters(const struct exam *e)
 
     if (strcmp(group_health(v), "good") == 0)
         return;
-    if (f.kind == FINDING_NO_LEADER)
+    if (f.kind == FINDING_NO_LEADER) {
         finding_say(f.what, "No master leads: no new file gets an id, and no copy is repaired.");
+        finding_say(f.doing, "Reads go on. Nobody counts the copies, so a volume that is missing may go untold.");
+    }
     for (const struct group_member *m = v->members; m < v->members + v->member_count; m++)
         if (!m->up || m->cannot_write)
             finding_say(f.what, "The master %s %s.", master_name(m->address).text, m->up ? "cannot write" : "is down");
     if (f.what[0] == '\0')
         finding_say(f.what, "The group of masters is not in order.");
-    group_say_details(v, &advice);
+    group_say_remedy(v, &advice);
     findings_add(e->out, &f);
 }
 

@@ -58,9 +58,9 @@ static void say_waiting(const struct census *c, const struct speaker *s)
         return;
     if (c->braked_by > 0)
         sayf(s, "%u servers went together, so for an hour only volumes that are down to one copy are repaired.", c->braked_by);
-    sayf(s, "The repair of %s begins in %s if it is still needed and a server fits; to begin at once: dfs cluster repair -now",
-         phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
-         phrase_span(c->due_s > s->now_s ? c->due_s - s->now_s : 0).text);
+    sayf(s, "The repair of %s begins in %s if it is still needed and a server fits; to begin at once: "
+            "dfs cluster repair -now -master %s", phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
+         phrase_span(c->due_s > s->now_s ? c->due_s - s->now_s : 0).text, c->master);
 }
 
 static void say_progress(const struct census *c, const struct speaker *s)
@@ -108,11 +108,14 @@ void census_say_moves(const struct census *c, const struct speaker *s)
         census_say_drain(&c->drained.first[i], s);
 }
 
-static void say_awaited(const struct census_server *a, const struct speaker *s)
+static void say_awaited(const struct census *c, const struct speaker *s)
 {
+    const struct census_server *a = &c->awaited;
+
     if (a->volumes > 0)
-        sayf(s, "%s tombstones and expired files until %s is back and compared. If it is gone for good: dfs volume drain %s",
-             phrase_count(a->volumes, "volume keeps", "volumes keep").text, a->url, a->url);
+        sayf(s, "%s tombstones and expired files until %s is back and compared. If it is gone for good: "
+                "dfs volume drain %s -master %s", phrase_count(a->volumes, "volume keeps", "volumes keep").text, a->url, a->url,
+             c->master);
 }
 
 void census_words(const struct census *c, const struct speaker *s)
@@ -128,7 +131,7 @@ void census_words(const struct census *c, const struct speaker *s)
     say_examples(s, &c->blocked);
     census_say_comparisons(c, s);
     census_say_moves(c, s);
-    say_awaited(&c->awaited, s);
+    say_awaited(c, s);
     if (census_settled(c))
         say_count(s, c->volumes, "volume has all its", "volumes have all their", "copies, each in its place");
     if (c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)

@@ -57,6 +57,7 @@ struct census {
     uint32_t braked_by;               /* servers that went together; 0 = the brake is off */
     char locked_by[128];              /* who has the shell's lock */
     bool locked;
+    char master[ADDR_TEXT_MAX + 8]; /* who has counted: for the commands that are advised */
     struct census_servers absent;  /* with the volumes that lack a copy because of each */
     struct census_servers drained; /* with what each has still */
     struct census_server awaited;  /* one that whole volumes wait for */

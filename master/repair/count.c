@@ -79,7 +79,7 @@ static void count_corrupt(struct repair *r, const struct condition *v, const str
 }
 
 /* Of full members that are there and do not count.  Each may have files that the others lack, so an operator chooses. */
-static bool say_choice(const struct condition *v, const struct speaker *s)
+static bool say_choice(const struct condition *v, const char *master, const struct speaker *s)
 {
     const struct surveyed_copy *best = NULL;
     uint32_t id = v->survey.set.volume_id;
@@ -90,10 +90,10 @@ static bool say_choice(const struct condition *v, const struct speaker *s)
             best = c;
     if (best == NULL)
         return false;
-    sayf(s, "Volume %u on %s is %s, or go on with what this copy has: dfs volume accept %u %s", id, best->url,
+    sayf(s, "Volume %u on %s is %s, or go on with what this copy has: dfs volume accept %u %s -master %s", id, best->url,
          best->restored ? "older than it was, as a backup would be. Start the servers of its other copies"
                         : "broken, and no sound copy is up. Mend the disks and restart the servers",
-         id, best->url);
+         id, best->url, master);
     return true;
 }
 
@@ -104,7 +104,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     uint32_t id = v->survey.set.volume_id;
     const char *fate = "which does not serve it", *remedy = "write the volume off";
 
-    if (say_choice(v, &s))
+    if (say_choice(v, r->master->self, &s))
         return;
     SURVEY_EACH(c, &v->survey) {
         if (c->role == ROLE_FULL)
@@ -118,8 +118,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         fate = last->folder_gone ? "which has lost the folder" : "where its files are broken";
     else if (last->away_ms != 0)
         fate = "which is away";
-    sayf(&s, "Volume %u was last on %s, %s. If that is for good, %s: dfs volume accept %u %s", id, last->url, fate, remedy, id,
-         old != NULL ? old->url : "none");
+    sayf(&s, "Volume %u was last on %s, %s. If that is for good, %s: dfs volume accept %u %s -master %s", id, last->url, fate,
+         remedy, id, old != NULL ? old->url : "none", r->master->self);
 }
 
 /* Returns how many of its records were replaced. */

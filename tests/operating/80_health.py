@@ -75,6 +75,7 @@ def a_server_is_down(c, which):
         story.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
                        (AT_RISK, 'server_down few_copies', '7 files have none left', 'begins in 59 min', 'dfs cluster repair -now'),
                        (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
+        c.equal('each command names a master', [x for x in re.findall(': dfs .*', story.status()[1]) if ' -master ' not in x], [])
         story.fine('5 have 2 checked copies', server=victim.start().volume)
 
 
@@ -110,13 +111,25 @@ def an_old_copy_returns(c):
         story.fine('All 4 files have 2 checked copies.', server=old.volume)
 
 
+def both_copies_go_under_their_servers(c, kind):
+    with store().up() as s:
+        story, (_, volume) = Story(c, s), fill(s)
+        first, second = s.calm().servers()
+        paths = [v.data if kind == 'folder_gone' else str(v.dats()[volume]) for v in (first, second)]
+        os.rename(paths[0], first.folder + '/away')
+        s.wait('the set', lambda: s.full(volume) == [second])
+        os.rename(paths[1], second.folder + '/away')
+        story.expect(UNREADABLE, f'{kind} few_copies', 'no other current copy',
+                     server=(second.volume, UNREADABLE, kind, 503 if kind == 'folder_gone' else 200))
+
+
 def masters_go(c):
     with store(3).up() as s:
         story, server = Story(c, s), s.servers()[0].volume
         first = s.leader().kill()
         story.expect(AT_RISK, 'masters', f'The master {first.master} is down', 'If one more master fails')
         s.leader().kill()
-        story.expect(AT_RISK, 'no_leader', 'No master leads', ready=503, server=(server, AT_RISK, 'no_leader', 200))
+        story.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503, server=(server, AT_RISK, 'no_leader', 200))
         s.awake()[0].kill()
         story.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
         s.start()
@@ -168,8 +181,10 @@ def a_volume_is_broken(c):
         node.end()
         whole = dat_of(node, fid).read_bytes()
         dat_of(node, fid).write_bytes(b'\xff' * len(whole))
-        story.expect(UNREADABLE, 'broken', 'no other copy', server=(node.start().volume, UNREADABLE, 'broken', 200))
+        story.expect(UNREADABLE, 'broken', 'no other current copy', server=(node.start().volume, UNREADABLE, 'broken', 200))
         c.equal('it is counted', metric(node.volume, 'dfs_volume_unreadable_volumes'), 1)
+        dat_of(node.kill(), fid).unlink()
+        story.expect(AT_RISK, 'broken', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
         dat_of(node.kill(), fid).write_bytes(whole)
         story.fine(server=node.start().volume)
 
@@ -362,6 +377,7 @@ PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpack
 CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_copy_is_missing, an_old_copy_returns,
          masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
+         *((both_copies_go_under_their_servers, kind) for kind in ('folder_gone', 'broken')),
          a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
 CASES += [a_master_is_given_up, an_empty_folder_is_read_only, a_volume_is_being_made]
 side_by_side(checks, CASES, at_once=len(CASES))

@@ -125,6 +125,7 @@ struct taken_id {
     uint32_t location_index;
     char name[256];   /* of one of the files, the one that tells most */
     const char *what; /* is there; a constant */
+    bool bare_index;  /* an .idx, but no .dat, no shards, and no word of a remote tier */
 };
 /* One entry for each id and folder, in no order; *out is malloc'd.  DFS_ENOMEM.  Any thread. */
 int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count);

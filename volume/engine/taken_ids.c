@@ -79,12 +79,15 @@ static int note(struct look *l, uint32_t id, const char *name, enum kind kind)
 {
     bool another = l->count == 0 || l->found[l->count - 1].id != id;
     struct taken_id *t;
+    struct bytes base;
 
     if (another && add(l, id) != 0)
         return DFS_ENOMEM;
+    t = &l->found[l->count - 1];
+    if (another || l->last == LEFTOVER)
+        t->bare_index = kind == LEFTOVER && (t->bare_index || name_strip_suffix(bytes_str(name), ".idx", &base));
     if (!another && kind <= l->last)
         return 0;
-    t = &l->found[l->count - 1];
     t->what = texts[kind];
     (void)snprintf(t->name, sizeof t->name, "%s", name);
     l->last = kind;

@@ -8,12 +8,12 @@
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u
 #define LOG_EVERY_MS 60000u
-#define MORE_ROOM "Make room there, add a folder to -dir, or add a server and type: dfs balance -apply"
+#define MORE_ROOM "Make room there, add a folder to -dir, or add a server and type: dfs balance -apply -master %s"
 
 struct visit {
     struct location_info folder;
     struct folder_health *health;
-    const char *server;
+    const char *server, *masters;
     struct findings *out;
 };
 
@@ -24,10 +24,10 @@ static void tell_gone(const struct visit *v)
 
     finding_say(f.what, "The folder '%s' of %s is gone.", v->folder.dir_as_given, v->server);
     if (h->sole_volumes > 0)
-        finding_say(f.what, "%s no other copy and cannot be read.",
+        finding_say(f.what, "%s no other current copy and cannot be read.",
                     phrase_count(h->sole_volumes, "volume has", "volumes have").text);
     if (h->volumes > h->sole_volumes)
-        finding_say(f.doing, "Reads of %s go to other copies.",
+        finding_say(f.doing, "Reads of %s go to other copies, if any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
     finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
     findings_add(v->out, &f);
@@ -50,7 +50,7 @@ static void tell_full(const struct visit *v)
     finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->folder.dir_as_given,
                 v->server, phrase_bytes(v->folder.free_bytes).text, phrase_bytes(v->folder.total_bytes).text);
     finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
-    finding_say(f.advice, MORE_ROOM);
+    finding_say(f.advice, MORE_ROOM, v->masters);
     findings_add(v->out, &f);
 }
 
@@ -73,7 +73,7 @@ static void examine_space(const struct visit *v, struct min_free keep)
     if (l->low_space || !fill_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
         return;
     finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_words(&c, now_s, words));
-    finding_say(f.advice, MORE_ROOM);
+    finding_say(f.advice, MORE_ROOM, v->masters);
     findings_add(v->out, &f);
 }
 
@@ -107,7 +107,7 @@ static void examine_speed(const struct visit *v)
 
 void folder_examine(struct volume_server *s, uint32_t index, struct folder_health *h, struct findings *out)
 {
-    struct visit v = {.health = h, .server = s->self_url, .out = out};
+    struct visit v = {.health = h, .server = s->self_url, .masters = s->o.masters, .out = out};
 
     store_location_info(s->store, index, &v.folder);
     if (h->gone) {

@@ -14,7 +14,7 @@ struct folder_health {
     struct pace flushes, reads, queue;
     struct log_gate slow_gate;
     bool gone;
-    uint32_t volumes, sole_volumes; /* sole: their replication is 000 */
+    uint32_t volumes, sole_volumes; /* sole: counted when it is gone; they have no other current copy */
 };
 
 /* Once a second, after volumes_examine().  Also adds its disk to the capacity. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "net/sys/clock.h"
+#include "net/tls/tls.h"
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/sets/sets.h"
@@ -18,9 +19,9 @@ static const struct {
     enum severity severity;
     const char *state, *doing, *advice;
 } troubles[TROUBLES] = {
-    [LOST] = {FINDING_BROKEN, SEVERITY_UNREADABLE, "unreadable, with no other copy", "The files are left as they are.",
+    [LOST] = {FINDING_BROKEN, SEVERITY_UNREADABLE, "unreadable, with no other current copy", "The files are left as they are.",
               "Look at the disk (dmesg). Put the files back, from a backup if need be, and restart the server."},
-    [BROKEN] = {FINDING_BROKEN, SEVERITY_AT_RISK, "unreadable there", "Reads go to other copies.",
+    [BROKEN] = {FINDING_BROKEN, SEVERITY_AT_RISK, "unreadable there", "Reads go to other copies, if any.",
                 "Look at the disk (dmesg, smartctl)."},
     [PROTECTED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only", "Reads go on; writes and deletes are refused.",
                    "Give the files their write permission (chmod u+w), or mount the disk writable and restart the server."},
@@ -40,14 +41,23 @@ static bool is_sole(const struct volume_info *v)
     return replica_placement_copies(v->placement) == 1;
 }
 
-/* TROUBLES: none.  The set is asked, too: a volume that cannot be opened does not tell its replication. */
+/* The last full member of a set never resigns, so the masters do not learn from the set that it is lost.  A volume that cannot be
+ * opened does not tell its replication. */
+static bool is_last(const struct volume_info *v, const struct set_view *set)
+{
+    bool member = set->generation != 0 && (set->role == SET_FULL || set->role == SET_LOOSE);
+
+    return member ? set->full == 0 : is_sole(v) && set->count == 0;
+}
+
+/* TROUBLES: none. */
 static enum trouble trouble_of(struct volume_server *s, const struct volume_info *v)
 {
     struct set_view set = {.role = SET_LOOSE};
 
     sets_view(s->sets, v->id, &set);
     if ((v->no_write & (VOLUME_BROKEN | VOLUME_OFFLINE)) != 0)
-        return is_sole(v) && set.count == 0 ? LOST : BROKEN;
+        return is_last(v, &set) ? LOST : BROKEN;
     if ((v->no_write & VOLUME_LOADING) != 0)
         return v->allocated_ms != 0 && clock_mono_ms() < v->allocated_ms + MAKING_MS ? TROUBLES : LOADING;
     if ((v->no_write & VOLUME_PROTECTED) != 0)
@@ -100,9 +110,41 @@ static void examine_records(struct volume_server *s, struct findings *out)
     if (faults.key != 0)
         finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
     finding_say(f.doing, "Other copies, if there are any, are asked again every few minutes.");
-    finding_say(f.advice, "Write such a file anew, or delete it; \"Scrub\" in the server's /status has the keys. Then: "
-                          "curl -X POST '%s/scrub?volumeId=%u'", s->self_url, faults.volume_id);
+    finding_say(f.advice, "If a server with another copy is down, start it. If there is none, write such a file anew or delete it; "
+                          "\"Scrub\" in the server's /status has the keys. Then: curl -X POST '%s%s/scrub?volumeId=%u'",
+                tls_is_on(TLS_HTTP_VOLUME) ? "https://" : "", s->self_url, faults.volume_id);
     findings_add(out, &f);
+}
+
+/* Of a volume that has a set the masters tell. */
+static bool has_lost_its_dat(struct volume_server *s, const struct taken_id *t)
+{
+    struct set_view set = {.role = SET_LOOSE};
+    struct volume_info served;
+
+    if (!t->bare_index)
+        return false;
+    sets_view(s->sets, t->id, &set);
+    return set.generation == 0 && !store_volume_info(s->store, t->id, &served);
+}
+
+static void examine_leftovers(struct volume_server *s, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_BROKEN, SEVERITY_AT_RISK, s->self_url);
+    struct taken_id *taken;
+    uint32_t count, lost = 0;
+
+    if (store_taken_ids(s->store, &taken, &count) != 0)
+        return;
+    for (const struct taken_id *t = taken; t < taken + count; t++)
+        if (has_lost_its_dat(s, t) && lost++ == 0)
+            finding_say(f.what, "The .dat of volume %u is gone from %s, and only its index is left.", t->id, s->self_url);
+    free(taken);
+    if (lost > 1)
+        finding_say(f.what, "So it is with %u more.", lost - 1);
+    finding_say(f.advice, "Put it back, from a backup if need be, or remove the volume's other files. Then restart the server.");
+    if (lost > 0)
+        findings_add(out, &f);
 }
 
 static void note_folders(struct volume_server *s, struct folder_health *folders)
@@ -135,7 +177,7 @@ int volumes_examine(struct volume_server *s, struct folder_health *folders, stru
         totals->sole_files += is_sole(v) ? v->live_count : 0;
         totals->unreadable += folder->gone || t == LOST || t == BROKEN;
         folder->volumes++;
-        folder->sole_volumes += is_sole(v);
+        folder->sole_volumes += folder->gone && trouble_of(s, v) == LOST;
         if (with[t]++ == 0 || v->id < first[t]->id)
             first[t] = v;
     }
@@ -143,6 +185,7 @@ int volumes_examine(struct volume_server *s, struct folder_health *folders, stru
         if (first[t] != NULL)
             tell_trouble(s->self_url, t, first[t], with[t], out);
     free(all);
+    examine_leftovers(s, out);
     examine_records(s, out);
     return 0;
 }
