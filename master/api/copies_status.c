@@ -1,5 +1,6 @@
 #include "master/api/copies_status.h"
 
+#include "master/health/health.h"
 #include "master/leadership.h"
 #include "master/repair/planner.h"
 #include "needle/check.h"
@@ -37,10 +38,15 @@ static bool is_settled(const struct master_server *m)
     return census_settled(&r->census) && !r->stale && !r->balance.on && keeper_at_rest(m->keeper);
 }
 
+static bool has_loss(const struct findings *all)
+{
+    return all->verdict == SEVERITY_UNREADABLE && (all->list->kind == FINDING_FOLDER_GONE || all->list->kind == FINDING_BROKEN);
+}
+
 static void tell_story(const struct master_server *m, const struct speaker *s)
 {
     if (planner_ready(m->repair))
-        census_words(&m->repair->census, s);
+        census_words(&m->repair->census, has_loss(health_findings(m)), s);
     else if (!has_lone_server(m))
         s->say(s->arg, copies_why_not_ready(m));
 }

@@ -103,10 +103,12 @@ static void write_members(const struct group_view *v, struct metric_text *out)
 {
     metric_text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th></tr>");
     for (const struct group_member *member = v->members; member < v->members + v->member_count; member++) {
-        metric_text_printf(out, "<tr><td>");
+        bool well = member->up && !member->cannot_write;
+
+        metric_text_printf(out, "<tr class='%s'><td>", html_class(well ? SEVERITY_FINE : SEVERITY_AT_RISK));
         html_server(out, master_name(member->address).text);
-        metric_text_printf(out, "</td><td>%s</td><td class='amount'>%" PRIu64 "</td></tr>", member_state(v, member),
-                           member->last_index);
+        metric_text_printf(out, "</td><td class='state'>%s</td><td class='amount'>%" PRIu64 "</td></tr>",
+                           member_state(v, member), member->last_index);
     }
     metric_text_printf(out, "</table>");
 }

@@ -6,6 +6,7 @@
 #include "master/group/group.h"
 #include "master/health/health.h"
 #include "master/health/node_health.h"
+#include "master/leadership.h"
 #include "master/master.h"
 #include "master/sets/keeper.h"
 #include "master/sets/survey.h"
@@ -104,6 +105,27 @@ static void list_server(struct server_list *list, const char *url)
         memcpy(mempcpy(list->text + used, ", ", used > 0 ? 2 : 0), url, size);
 }
 
+/* Heartbeats call a copy read-only when its files are gone; only its server's checkup knows better, and that names no ids. */
+static bool may_be_lost(const struct replica *r)
+{
+    const struct node_health *h = r->node->health;
+
+    for (uint32_t i = 0; r->read_only && h != NULL && h->told_up_ms == r->node->up_ms && i < h->count; i++)
+        if (h->list[i].severity == SEVERITY_UNREADABLE &&
+            (h->list[i].kind == FINDING_FOLDER_GONE || h->list[i].kind == FINDING_BROKEN))
+            return true;
+    return false;
+}
+
+static uint32_t copies_heard(const struct topo_volume *v)
+{
+    uint32_t heard = 0;
+
+    for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++)
+        heard += r->node->health == NULL || r->node->health->down_s == 0;
+    return heard;
+}
+
 static const char *volume_state(const struct topo_volume *v, enum severity severity)
 {
     const char *why_not;
@@ -116,16 +138,18 @@ static const char *volume_state(const struct topo_volume *v, enum severity sever
 
 static void offer_reported(struct topo_volume *v, void *table)
 {
-    uint32_t copies = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement);
-    enum severity severity = copies == 0 ? SEVERITY_UNREADABLE : copies < wanted ? SEVERITY_AT_RISK : SEVERITY_FINE;
+    uint32_t copies = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement), heard = copies_heard(v);
+    bool lost = copies == 1 && may_be_lost(v->replicas);
+    enum severity severity = heard == 0 || lost ? SEVERITY_UNREADABLE : heard < wanted ? SEVERITY_AT_RISK : SEVERITY_FINE;
     struct replica first = copies > 0 ? v->replicas[0] : (struct replica){0};
     struct server_list servers;
     char replication[4];
     struct table_row row = {
         .severity = severity,
         .unmeasured = copies == 0,
-        .cells = {{.number = v->id}, {.text = volume_state(v, severity)}, {.text = v->layout->collection}, {.text = replication},
-                  {.text = servers.text}, {.number = first.file_count - min_u64(first.file_count, first.delete_count)},
+        .cells = {{.number = v->id}, {.text = lost ? "may be lost: see its server" : volume_state(v, severity)},
+                  {.text = v->layout->collection}, {.text = replication}, {.text = servers.text},
+                  {.number = first.file_count - min_u64(first.file_count, first.delete_count)},
                   {.number = first.size_bytes}, {.number = first.deleted_bytes}},
     };
 
@@ -169,6 +193,8 @@ bool rows_of_volumes(struct master_server *m, const struct view *view, struct vo
         table_release(&w->table);
         *w = (struct volume_walk){.bucket_count = t->bucket_count};
         table_init(&w->table, &volumes_form, view);
+        if (!master_leads(m))
+            w->table.caveat = "Only a master that leads lists the volumes of which no copy is up.";
     }
     if (topology_scan(t, &w->cursor, offer_reported, &w->table) && w->cursor < t->bucket_count)
         return false;

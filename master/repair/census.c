@@ -118,7 +118,7 @@ static void say_awaited(const struct census *c, const struct speaker *s)
              c->master);
 }
 
-void census_words(const struct census *c, const struct speaker *s)
+void census_words(const struct census *c, bool has_loss, const struct speaker *s)
 {
     say_count(s, c->with[TRAIT_UNAVAILABLE], "volume has", "volumes have", "no current copy on any server that is up");
     say_examples(s, &c->unavailable);
@@ -134,6 +134,6 @@ void census_words(const struct census *c, const struct speaker *s)
     say_awaited(c, s);
     if (census_settled(c))
         say_count(s, c->volumes, "volume has all its", "volumes have all their", "copies, each in its place");
-    if (c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)
+    if (!has_loss && c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)
         sayf(s, "Nothing is lost.");
 }

@@ -68,8 +68,8 @@ struct census {
 bool census_settled(const struct census *c);
 /* Whether something is wrong that will not mend by itself. */
 bool census_needs_operator(const struct census *c);
-/* The most important first. */
-void census_words(const struct census *c, const struct speaker *s);
+/* The most important first.  has_loss: a server has told of one that its sets do not show. */
+void census_words(const struct census *c, bool has_loss, const struct speaker *s);
 /* Parts of that; each may say nothing. */
 void census_say_places(const struct census *c, const struct speaker *s);
 void census_say_repair(const struct census *c, const struct speaker *s);

@@ -48,6 +48,7 @@ struct finding {
     enum severity severity;        /* SEVERITY_FINE: only worth knowing */
     uint64_t since_s;              /* wall clock */
     char server[ADDR_TEXT_MAX];    /* "host:port" that it is about; or "" */
+    const char *folder;            /* a volume server's own: the `dir` of the folder that it is about; or NULL */
     char what[FINDING_TEXT_MAX];
     char doing[FINDING_TEXT_MAX];  /* what dfs does about it, and how long that takes; or "" */
     char advice[FINDING_TEXT_MAX]; /* what to do or to type; or "" */

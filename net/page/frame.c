@@ -76,13 +76,14 @@ static void write_remedy(const char *title, const char *text, struct metric_text
         if (!begins_command(at++))
             continue;
         command = bytes_of(at + 1, command_length(at + 1));
-        html_bytes(out, bytes_of(text, (size_t)(command.p - text)));
+        html_prose(out, bytes_of(text, (size_t)(command.p - text)));
         metric_text_printf(out, "<code>");
-        html_bytes(out, command);
+        html_prose(out, command);
         metric_text_printf(out, "</code>");
         text = at = command.p + command.n;
     }
-    html_text(out, "", text, "</dd>");
+    html_prose(out, bytes_str(text));
+    metric_text_printf(out, "</dd>");
 }
 
 /* `told`: the summary just above has said what it is. */
@@ -103,9 +104,9 @@ static void write_health(const struct findings *all, const char *caveat, uint64_
 {
     uint64_t age_s = findings_age_s(all, now_s);
 
-    metric_text_printf(out, "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s</h2>"
+    metric_text_printf(out, "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s%s</h2>"
                             "<time class='note'>%s</time></header>", html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "",
-                       verdicts[all->verdict], phrase_time(now_s).text);
+                       verdicts[all->verdict], caveat != NULL ? " here" : "", phrase_time(now_s).text);
     say_in_html(out, all->summary);
     if (age_s > FINDINGS_OLD_S)
         metric_text_printf(out, "<p><strong>This may be out of date: some of it was learnt %s ago.</strong></p>",

@@ -16,6 +16,26 @@ void html_bytes(struct metric_text *out, struct bytes text)
     }
 }
 
+static bool is_letter(char c)
+{
+    return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+}
+
+void html_prose(struct metric_text *out, struct bytes text)
+{
+    size_t done = 0;
+
+    for (size_t at = 1; at + 1 < text.n; at++) {
+        if (text.p[at] != '-' || (text.p[at - 1] != ' ' && text.p[at - 1] != '(') || !is_letter(text.p[at + 1]))
+            continue;
+        html_bytes(out, bytes_of(text.p + done, at - done));
+        for (done = at + 1; done < text.n && is_letter(text.p[done]);)
+            done++;
+        metric_text_printf(out, "<span class='option'>%.*s</span>", (int)(done - at), text.p + at);
+    }
+    html_bytes(out, bytes_of(text.p + done, text.n - done));
+}
+
 void html_text(struct metric_text *out, const char *before, const char *text, const char *after)
 {
     metric_text_printf(out, "%s", before);
@@ -31,7 +51,9 @@ void html_server(struct metric_text *out, const char *url)
 
 void say_in_html(void *metric_text, const char *text)
 {
-    html_text(metric_text, "<p>", text, "</p>");
+    metric_text_printf(metric_text, "<p>");
+    html_prose(metric_text, bytes_str(text));
+    metric_text_printf(metric_text, "</p>");
 }
 
 const char *html_class(enum severity severity)

@@ -7,7 +7,9 @@
 
 /* Appends any bytes as text, fit for an element or for an attribute in quotes.  All that is not a literal goes through here. */
 void html_bytes(struct metric_text *out, struct bytes text);
-/* The same, between two pieces of markup. */
+/* As html_bytes(), for an element only: no line ends within an option such as -master.recover. */
+void html_prose(struct metric_text *out, struct bytes text);
+/* html_bytes() between two pieces of markup. */
 void html_text(struct metric_text *out, const char *before, const char *text, const char *after);
 /* "host:port", as a link to the page of that server. */
 void html_server(struct metric_text *out, const char *url);

@@ -3,12 +3,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 
 #include "needle/check.h"
 #include "net/ascii.h"
 #include "net/page/html.h"
 #include "net/speaker.h"
+
+/* On a phone a longer one gets a line of its own. */
+#define STATE_SHORT_BYTES 24u
 
 static const char *chosen(const struct table *t, unsigned what)
 {
@@ -189,12 +193,18 @@ static void write_value(enum column_kind kind, const struct cell *c, struct metr
     }
 }
 
+static const char *class_of(const struct column *c, const struct cell *cell)
+{
+    if (c->kind == COLUMN_STATE)
+        return strlen(cell->text) > STATE_SHORT_BYTES ? " class='state long'" : " class='state'";
+    return is_amount(c) ? " class='amount'" : "";
+}
+
 static void write_row(const struct column *columns, const struct table_row *row, struct metric_text *out)
 {
     metric_text_printf(out, "<tr class='%s'>", html_class(row->severity));
     for (const struct column *c = columns; c->title != NULL; c++) {
-        metric_text_printf(out, "<td data-title='%s'%s>", c->title,
-                           is_amount(c) ? " class='amount'" : c->kind == COLUMN_STATE ? " class='state'" : "");
+        metric_text_printf(out, "<td data-title='%s'%s>", c->title, class_of(c, &row->cells[c - columns]));
         if (!row->unmeasured || !is_amount(c))
             write_value(c->kind, &row->cells[c - columns], out);
         metric_text_printf(out, "</td>");
@@ -248,5 +258,7 @@ void table_write(struct table *t, struct metric_text *out)
         write_rows(t, out);
     metric_text_printf(out, "<p class='note'>");
     write_counts(t, out);
+    if (t->caveat != NULL)
+        html_text(out, " ", t->caveat, "");
     metric_text_printf(out, "</p></div></section>\n");
 }

@@ -42,6 +42,7 @@ struct table_row {
 struct table {
     const struct table_form *form;
     const struct view *view;
+    const char *caveat; /* what it leaves out, a static text that its maker may set; or NULL */
     int sort; /* a column, or -1 */
     bool descending, failed;
     uint32_t limit, kept;

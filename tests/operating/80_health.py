@@ -57,6 +57,11 @@ def write(node, fid):
     return ask(node.volume, '/' + fid, 'PUT', os.urandom(1000), BINARY)[0]
 
 
+def marked(addr):
+    """The states of the rows that its page shows as being in trouble."""
+    return re.findall(r"<tr class='(?:risk|grave)'>.*?class='state.*?>(.*?)<", ask(addr, '/ui/index.html')[2].decode())
+
+
 def dat_of(node, fid):
     return pathlib.Path(node.data, f'{dat.volume_of(fid)}.dat')
 
@@ -111,16 +116,17 @@ def an_old_copy_returns(c):
         story.fine('All 4 files have 2 checked copies.', server=old.volume)
 
 
-def both_copies_go_under_their_servers(c, kind):
+def the_last_copy_goes_under_its_server(c, kind):
     with store().up() as s:
-        story, (_, volume) = Story(c, s), fill(s)
+        story, (fid, volume) = Story(c, s), fill(s)
         first, second = s.calm().servers()
-        paths = [v.data if kind == 'folder_gone' else str(v.dats()[volume]) for v in (first, second)]
-        os.rename(paths[0], first.folder + '/away')
-        s.wait('the set', lambda: s.full(volume) == [second])
-        os.rename(paths[1], second.folder + '/away')
-        story.expect(UNREADABLE, f'{kind} few_copies', 'no other current copy',
-                     server=(second.volume, UNREADABLE, kind, 503 if kind == 'folder_gone' else 200))
+        whole = kind == 'folder_gone'
+        os.rename(first.data, first.data + '.away') if whole else first.kill()
+        s.wait('the set', lambda: second.delete(fid) and s.full(volume) == [second])
+        os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
+        story.expect(UNREADABLE, f'{kind} few_copies' + ' server_down' * (not whole), 'no other current copy',
+                     server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
+        c.ok('the part on copies does not deny it', 'Nothing is lost' not in story.get(s[0].master, '/')[1])
 
 
 def masters_go(c):
@@ -129,7 +135,9 @@ def masters_go(c):
         first = s.leader().kill()
         story.expect(AT_RISK, 'masters', f'The master {first.master} is down', 'If one more master fails')
         s.leader().kill()
-        story.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503, server=(server, AT_RISK, 'no_leader', 200))
+        story.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503,
+                     server=(server, AT_RISK, 'no_leader', 200))
+        c.equal('their rows', marked(s.awake()[0].master), ['down'] * 2)
         s.awake()[0].kill()
         story.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
         s.start()
@@ -151,6 +159,7 @@ def a_record_is_corrupt(c):
         dat.flip_bit(dat_of(node, fid), dat.last_records(dat_of(node, fid))[dat.key_of(fid)])
         c.equal('a read', ask(node.volume, '/' + fid)[0], 500)
         said = story.expect(UNREADABLE, 'corrupt', f'begins with {fid[:-8]} ', server=(node.volume, UNREADABLE, 'corrupt', 200))
+        c.ok('its row', 'corrupt records' in marked(node.volume))
         c.equal('what it says to do', (write(node, fid), run(['sh', '-c', re.search('curl .*', said)[0]])[0]), (201, 0))
         story.fine(f'The one file has one copy. If {node.volume} dies now', server=node.volume)
 
@@ -159,6 +168,7 @@ def a_folder_is_gone(c):
     with lone(c) as (story, node, _):
         os.rename(node.data, node.data + '.away')
         story.expect(UNREADABLE, 'folder_gone', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
+        story.cluster.wait("the volume's row", lambda: 'may be lost: see its server' in marked(node.master))
         os.rename(node.data + '.away', node.data)
         story.fine(server=node.volume)
 
@@ -276,6 +286,7 @@ def a_disk_hangs(c):
         switch.write_text('for good')
         server.write(s.assign('000')[0], b'x', timeout=0.5)
         story.expect(AT_RISK, 'slow', 'No flush has ended for', server=(server.volume, AT_RISK, 'slow', 200))
+        c.equal("the folder's row", marked(server.volume), ['slow'])
         switch.unlink()
         story.fine(server=server.volume)
 
@@ -377,7 +388,7 @@ PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpack
 CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_copy_is_missing, an_old_copy_returns,
          masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
-         *((both_copies_go_under_their_servers, kind) for kind in ('folder_gone', 'broken')),
+         *((the_last_copy_goes_under_its_server, kind) for kind in ('folder_gone', 'broken')),
          a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
 CASES += [a_master_is_given_up, an_empty_folder_is_read_only, a_volume_is_being_made]
 side_by_side(checks, CASES, at_once=len(CASES))

@@ -487,6 +487,15 @@ struct scrub_faults scrub_faults(struct scrub *s)
     return all;
 }
 
+bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
+{
+    pthread_mutex_lock(&s->lock);
+    const struct scrub_entry *e = scrub_ledger_find(&s->folders[v->location_index].ledger, v->id);
+    bool has = e != NULL && e->report.corrupt > 0;
+    pthread_mutex_unlock(&s->lock);
+    return has;
+}
+
 static void put_sample(struct metric_text *out, const char *name, const char *type, const char *help, uint64_t value)
 {
     metric_text_head(out, name, type, help);

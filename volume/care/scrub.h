@@ -10,6 +10,7 @@ struct http_req;
 struct jsonw;
 struct metric_text;
 struct scrub;
+struct volume_info;
 struct volume_server;
 
 /* Reads what the folders say of earlier passes.  Blocks.  DFS_ENOMEM. */
@@ -37,6 +38,8 @@ struct scrub_faults {
     uint32_t volume_id;
 };
 struct scrub_faults scrub_faults(struct scrub *s);
+/* Whether that volume has one of them.  Any thread. */
+bool scrub_has_faults(struct scrub *s, const struct volume_info *v);
 
 struct scrub_order {
     uint32_t volume_id;

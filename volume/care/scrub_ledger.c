@@ -15,13 +15,28 @@
 
 static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
 
-struct scrub_entry *scrub_ledger_entry(struct scrub_ledger *l, uint32_t volume_id)
+/* Where it is, or would go. */
+static uint32_t place_of(const struct scrub_ledger *l, uint32_t volume_id)
 {
     uint32_t at = 0;
 
     for (uint32_t stride = 1u << 31; stride > 0; stride /= 2)
         if (stride <= l->count - at && l->entries[at + stride - 1].volume_id < volume_id)
             at += stride;
+    return at;
+}
+
+const struct scrub_entry *scrub_ledger_find(const struct scrub_ledger *l, uint32_t volume_id)
+{
+    uint32_t at = place_of(l, volume_id);
+
+    return at < l->count && l->entries[at].volume_id == volume_id ? &l->entries[at] : NULL;
+}
+
+struct scrub_entry *scrub_ledger_entry(struct scrub_ledger *l, uint32_t volume_id)
+{
+    uint32_t at = place_of(l, volume_id);
+
     if (at < l->count && l->entries[at].volume_id == volume_id)
         return &l->entries[at];
     if (l->count == l->cap) {

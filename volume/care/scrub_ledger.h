@@ -35,6 +35,8 @@ struct scrub_ledger {
     uint32_t count, cap;
 };
 
+/* NULL: there is none. */
+const struct scrub_entry *scrub_ledger_find(const struct scrub_ledger *l, uint32_t volume_id);
 /* Adds one if need be; NULL without memory. */
 struct scrub_entry *scrub_ledger_entry(struct scrub_ledger *l, uint32_t volume_id);
 

@@ -17,6 +17,12 @@ struct visit {
     struct findings *out;
 };
 
+static void add(const struct visit *v, struct finding *f)
+{
+    f->folder = v->folder.dir;
+    findings_add(v->out, f);
+}
+
 static void tell_gone(const struct visit *v)
 {
     const struct folder_health *h = v->health;
@@ -30,7 +36,7 @@ static void tell_gone(const struct visit *v)
         finding_say(f.doing, "Reads of %s go to other copies, if any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
     finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
-    findings_add(v->out, &f);
+    add(v, &f);
 }
 
 /* An empty one has no volume that would tell: it may be the mount point of a disk that is missing. */
@@ -51,7 +57,7 @@ static void tell_full(const struct visit *v)
                 v->server, phrase_bytes(v->folder.free_bytes).text, phrase_bytes(v->folder.total_bytes).text);
     finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
     finding_say(f.advice, MORE_ROOM, v->masters);
-    findings_add(v->out, &f);
+    add(v, &f);
 }
 
 static void examine_space(const struct visit *v, struct min_free keep)
@@ -74,7 +80,7 @@ static void examine_space(const struct visit *v, struct min_free keep)
         return;
     finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_words(&c, now_s, words));
     finding_say(f.advice, MORE_ROOM, v->masters);
-    findings_add(v->out, &f);
+    add(v, &f);
 }
 
 static void say_pace(char *text, const char *what, struct pace *p, const struct metric_histogram *h, bool busy)
@@ -100,7 +106,7 @@ static void examine_speed(const struct visit *v)
     finding_say(f.what, "The disk of '%s' on %s is slow. %s", l->dir_as_given, v->server, times);
     finding_say(f.doing, "Clients are held to its speed.");
     finding_say(f.advice, "See whether it is overloaded (iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
-    findings_add(v->out, &f);
+    add(v, &f);
     if (log_every(&v->health->slow_gate, LOG_EVERY_MS, NULL))
         log_warning("data folder '%s' is slow. %s", l->dir_as_given, times);
 }

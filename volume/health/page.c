@@ -61,11 +61,22 @@ static const struct table_form volumes_form = {
      {"Folder", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
 };
 
-static void offer_folder(const struct location_info *l, struct table *table)
+/* NULL: none. */
+static const struct finding *gravest_of(const struct findings *all, const struct location_info *l)
 {
-    const char *state = l->offline ? "gone" : l->low_space ? "full" : l->loading ? "loading" : "in use";
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        if (f->folder == l->dir)
+            return f;
+    return NULL;
+}
+
+static void offer_folder(const struct findings *all, const struct location_info *l, struct table *table)
+{
+    const struct finding *f = gravest_of(all, l);
+    const char *usable = f == NULL ? "in use" : f->kind == FINDING_SLOW ? "slow" : f->kind == FINDING_SPACE ? "fills up" : "in use";
+    const char *state = l->offline ? "gone" : l->low_space ? "full" : l->loading ? "loading" : usable;
     struct table_row row = {
-        .severity = l->offline || l->low_space ? SEVERITY_AT_RISK : SEVERITY_FINE,
+        .severity = f != NULL ? f->severity : l->offline || l->low_space ? SEVERITY_AT_RISK : SEVERITY_FINE,
         .unmeasured = l->offline,
         .cells = {{.text = l->dir_as_given}, {.text = state}, {.number = l->volumes}, {.number = l->free_slots},
                   {.number = l->total_bytes}, {.number = l->free_bytes},
@@ -91,7 +102,7 @@ static void offer_volume(struct volume_server *s, const struct volume_info *v, c
     table_offer(table, &row);
 }
 
-static int fill_tables(struct volume_server *s, struct table *folders, struct table *volumes)
+static int fill_tables(struct volume_server *s, const struct findings *findings, struct table *folders, struct table *volumes)
 {
     struct volume_info *all;
     uint32_t count;
@@ -103,7 +114,7 @@ static int fill_tables(struct volume_server *s, struct table *folders, struct ta
         struct location_info folder;
 
         store_location_info(s->store, i, &folder);
-        offer_folder(&folder, folders);
+        offer_folder(findings, &folder, folders);
         for (const struct volume_info *v = all; v < all + count; v++)
             if (v->location_index == i)
                 offer_volume(s, v, folder.dir_as_given, volumes);
@@ -126,7 +137,7 @@ int volume_page_write(struct volume_server *s, struct bytes query, struct metric
     view_parse(&view, query);
     table_init(&folders, &folders_form, &view);
     table_init(&volumes, &volumes_form, &view);
-    rc = findings != NULL ? fill_tables(s, &folders, &volumes) : DFS_ENOMEM;
+    rc = findings != NULL ? fill_tables(s, findings, &folders, &volumes) : DFS_ENOMEM;
     if (rc == 0) {
         frame_begin(&f, out);
         frame_end(&f, out);

@@ -80,6 +80,8 @@ struct volume_verdict volumes_judge(struct volume_server *s, const struct volume
         verdict = (struct volume_verdict){troubles[t].severity, troubles[t].state};
     if ((t < LOADING || t == TROUBLES) && v->no_write != 0 && v->reason[0] != '\0')
         verdict.state = v->reason;
+    if (verdict.severity == SEVERITY_FINE && scrub_has_faults(s->scrub, v))
+        verdict = (struct volume_verdict){SEVERITY_UNREADABLE, "corrupt records"};
     return verdict;
 }
 

@@ -135,12 +135,12 @@ static void a_repair_is_told_in_sentences(void **state)
                        .left_bytes = 17ull << 30, .absent = {{{"10.0.0.7:8080", 12, 120, 0}}, 1}};
 
     (void)state;
-    census_words(&c, listener());
+    census_words(&c, false, listener());
     assert_string_equal(said, "12 volumes have one copy less since 1970-01-01 00:02:00 UTC (8 min), when 10.0.0.7:8080 went.\n"
                               "Copies are being made again at 48.0 MB/s, about 6 min left.\nNothing is lost.\n");
     assert_false(census_settled(&c) || census_needs_operator(&c));
     c.corrupt_records = 1;
-    census_words(&c, listener());
+    census_words(&c, false, listener());
     assert_null(strstr(said, "Nothing is lost"));
     assert_true(census_needs_operator(&c));
 }
