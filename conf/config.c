@@ -167,6 +167,16 @@ static int split_list(struct config *c, const char *list, const char *(*keep)(st
     }
 }
 
+/* With two folders "2,5" is a good list, and what many people write for two and a half.  So is "1,000" for a thousand. */
+static void note_comma(const char *where, const char *name, const char *list, int count, bool thousands)
+{
+    size_t before = strspn(list, "0123456789"), behind = list[before] == ',' ? strspn(list + before + 1, "0123456789") : 0;
+
+    if (where != NULL && count == 2 && before > 0 && (thousands ? before < 3 && behind == 3 : behind > 0))
+        complain(NULL, where, "note: %s '%s' is read as two values, one for each folder; if that is meant, write a blank "
+                 "behind the comma", name, list);
+}
+
 static int finish_max(struct config *c, const char *prefix, int dirs)
 {
     const char *where = config_origin(c, "max", IN_VOLUME)->where, *words[STORE_LOCATIONS_MAX];
@@ -175,6 +185,7 @@ static int finish_max(struct config *c, const char *prefix, int dirs)
     if (n != 1 && n != dirs)
         return complain(NULL, where, "value '%s' of option '-%smax' must be one number, or one for each folder of -dir (%d)",
                         c->common.max, prefix, dirs);
+    note_comma(where, "max", c->common.max, n, true);
     for (int i = 0; i < dirs; i++) {
         const char *text = words[n == 1 ? 0 : i];
         char *end;
@@ -195,6 +206,7 @@ static int finish_min_free(struct config *c, const char *prefix, int dirs)
     if (n != 1 && n != dirs)
         return complain(NULL, where, "value '%s' of option '-%sminFreeSpace' must be one, or one for each folder of -dir (%d); "
                         "a fraction has a decimal point, not a comma", c->common.min_free, prefix, dirs);
+    note_comma(where, "minFreeSpace", c->common.min_free, n, false);
     for (int i = 0; i < dirs; i++)
         if (parse_min_free(words[i % n], &c->volume.min_free[i]) != 0)
             return complain(NULL, where, "value '%s' of option '-%sminFreeSpace' is neither a percentage nor a size such as 5GiB",

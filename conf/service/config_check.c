@@ -2,6 +2,8 @@
 #include "conf/service/config_check.h"
 
 #include <errno.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -52,15 +54,51 @@ static int check_folder(const char *where, const char *path)
     return 0;
 }
 
+static bool is_same_folder(const char *a, const char *b)
+{
+    struct stat x, y;
+
+    return strcmp(a, b) == 0 || (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
+}
+
 static int check_folders(const struct config *c)
 {
     int rc = 0;
 
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
         rc |= check_folder(config_origin(c, "dir", IN_VOLUME)->where, c->volume.dirs[i]);
+    for (uint32_t i = 0; i < c->volume.dir_count; i++)
+        for (uint32_t k = 0; k < i; k++)
+            if (is_same_folder(c->volume.dirs[k], c->volume.dirs[i]))
+                rc = complain(NULL, config_origin(c, "dir", IN_VOLUME)->where, "'%s' and '%s' are the same folder",
+                              c->volume.dirs[k], c->volume.dirs[i]);
     if (c->cmd != CMD_VOLUME && c->master.dir != NULL && c->master.dir[0] != '\0' && c->master.dir != c->volume.dirs[0])
         rc |= check_folder(config_origin(c, "dir", IN_MASTER)->where, c->master.dir);
     return rc;
+}
+
+/* systemd makes the folder that the units name for logs. */
+static int check_log(const struct config *c, const char *name, const char *path)
+{
+    static const char of_units[] = "/var/log/dfs";
+    char copy[PATH_MAX];
+    struct stat st;
+
+    snprintf(copy, sizeof copy, "%s", path);
+    const char *folder = dirname(copy);
+    if (stat(folder, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(folder, of_units) == 0))
+        return 0;
+    return complain(NULL, config_origin(c, name, IN_DAEMONS)->where, "there is no folder '%s' for the %s", folder, name);
+}
+
+static int check_ports(const struct config *c)
+{
+    const char *where = config_origin(c, "port", IN_VOLUME)->where;
+
+    if (c->cmd != CMD_SERVER || !c->common.run_master || !c->common.run_volume || c->master.port != c->volume.port)
+        return 0;
+    return complain(NULL, where != NULL ? where : config_origin(c, "port", IN_MASTER)->where,
+                    "master and volume server cannot both have port %u", c->master.port);
 }
 
 static void show_row(const char *name, const char *value, bool live, const char *from)
@@ -110,6 +148,9 @@ int config_check(struct config *c, const char *config_dir, int argc, char **argv
     rc |= config_finish(c, cmd);
     rc |= security_start(c, cmd, config_dir);
     rc |= check_folders(c);
+    rc |= check_log(c, "logFile", c->common.log_file);
+    rc |= check_log(c, "accessLog", c->common.access_log);
+    rc |= check_ports(c);
     if (rc == 0)
         show_all(c);
     return rc;

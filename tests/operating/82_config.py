@@ -42,6 +42,11 @@ def values_and_sources():
     c.equal('the daemon may be named last', check(CLEAN, '-port', '81', 'volume'), check(CLEAN, 'volume', '-port=81'))
     c.ok('a second line is no second disk', "dfs.ini:10: note: 'dir' is also set at dfs.ini:3" in check(CLEAN + 'dir = disk2')[1])
     c.ok('a folder that would be made is named', "no folder 'disk;disk2'" in check('dir = disk;disk2')[1])
+    for line, doubt in (('minFreeSpace = 1,5GiB', True), ('max = 1,000', True), ('minFreeSpace = 2, 5', False), ('max = 100,200', False)):
+        status, text = check('[volume]\ndir = disk,.\n' + line)
+        c.equal(f'two folders, and {line}', (status, 'is read as two values' in text), (0, doubt))
+    status, text = check('dir = disk,./disk\nlogFile = no/log\naccessLog = none/log\n[volume]\nport = 9333')
+    c.equal('what would end a start', (status, re.findall(r'dfs.ini:(\d)', text)), (2, ['1', '2', '3', '5']))
 
 
 def all_mistakes_at_once():
