@@ -206,14 +206,21 @@ def a_lone_server_hides_volumes(c):
         backup(s, folder)
         server.end()
         path = next(disk.glob('*.dat'))
-        for kind, spoil in ('broken', lambda: path.write_bytes(b'\xff' * 200)), ('folder_gone', lambda: shutil.rmtree(disk)):
+        for kind, spoil in (('broken', lambda: path.write_bytes(b'\xff' * 200)), ('broken', path.unlink),
+                            ('folder_gone', lambda: shutil.rmtree(disk))):
             spoil()
+            s.wait('its absence', lambda: 'server_down' in s[0].get('/cluster/health').get('Kinds', ()))
             server.start()
             s.wait(kind, lambda kind=kind: set(s[0].get('/cluster/health').get('Kinds', ())) - {'slow'} == {kind})
             says(c, f'{kind}: a first run', try_backup(s, temp_folder()), 1, 'of the store cannot be read')
             c.ok('nothing is pruned', try_backup(s, folder, '-prune')[0] == 1 and pathlib.Path(folder, path.name).exists())
-            c.equal('a purge is not complete either', run([o.dfs, 'purge', '-all', '-master=' + s.masters])[0], 1)
+            if spoil != path.unlink:  # which leaves no bytes to purge
+                c.equal('a purge is not complete either', run([o.dfs, 'purge', '-all', '-master=' + s.masters])[0], 1)
             server.end()
+    pathlib.Path(folder, path.name).with_suffix('.vif').unlink()
+    says(c, 'a restore does without a .vif', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, '4 volumes are restored')
+    pathlib.Path(folder, path.name).unlink()
+    says(c, 'and warns of a start too early', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'before a server starts')
 
 
 def with_keys_and_tls(c):

@@ -90,6 +90,8 @@ static void judge_unlisted(struct backup *b, struct shelf_note *n)
 {
     int rc = shelf_settle(&b->shelf, n);
 
+    if (b->options->prune && b->console.status == 0)
+        catalog_doubt(&b->catalog);
     if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
         console_complain(&b->console, "volume %u is not up to date: no server offers it; see `dfs status`", n->id);
     } else if (!b->options->prune || b->console.status != 0) {

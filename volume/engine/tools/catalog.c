@@ -14,6 +14,7 @@
 #define STEP_MS 500u
 #define LIST_BYTES_MAX (256u << 20)
 #define STARTING_TRIES 40
+#define FINDINGS_LAG_MS 2000u
 #define LEVEL_OF_SETS 2
 #define FOUND 1
 
@@ -173,26 +174,36 @@ static bool has_heard_all(struct catalog *k)
     return false;
 }
 
-/* Without replica sets the masters know that a folder is missing, but not what was in it. */
+/* Without replica sets the masters know that a folder or a .dat is missing, but not what was in it. */
 static bool hides_volumes(const json_t *finding, bool has_sets)
 {
     struct bytes kind = text_of(finding, "Kind");
 
-    if (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_FOLDER_GONE))) && !has_sets)
+    if (!has_sets && (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_FOLDER_GONE))) ||
+                      bytes_eq(kind, bytes_str(finding_kind_name(FINDING_BROKEN)))))
         return true;
     return bytes_eq(text_of(finding, "Severity"), bytes_str(severity_name(SEVERITY_UNREADABLE))) &&
            !bytes_eq(kind, bytes_str(finding_kind_name(FINDING_CORRUPT)));
 }
 
-static void ask_health(struct catalog *k, bool has_sets)
+static void ask_health(struct catalog *k)
 {
     char leader[ADDR_TEXT_MAX];
     json_t *health = get(k, bytes_of(leader, addr_format(&k->leader, leader)), "/cluster/health");
     const json_t *findings = json_object_get(health, "Findings");
 
     for (size_t i = 0; i < json_array_size(findings); i++)
-        k->has_loss |= hides_volumes(json_array_get(findings, i), has_sets);
+        k->has_loss |= hides_volumes(json_array_get(findings, i), k->has_sets);
     json_decref(health);
+}
+
+void catalog_doubt(struct catalog *k)
+{
+    if (k->doubted || k->has_sets)
+        return;
+    k->doubted = true;
+    clock_sleep_ms(FINDINGS_LAG_MS);
+    ask_health(k);
 }
 
 int catalog_open(struct catalog *k, const char *masters)
@@ -210,10 +221,10 @@ int catalog_open(struct catalog *k, const char *masters)
     k->ids.key_ceiling = strtoull(text_of(json_object_get(status, "Group"), "KeyCeiling").p, NULL, 10);
     k->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
     k->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
-    bool has_sets = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level")) >= LEVEL_OF_SETS;
+    k->has_sets = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level")) >= LEVEL_OF_SETS;
     json_decref(status);
     k->starting = !has_heard_all(k);
-    ask_health(k, has_sets);
+    ask_health(k);
     return list_volumes(k);
 }
 

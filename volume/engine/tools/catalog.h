@@ -22,9 +22,12 @@ struct catalog {
     uint64_t unavailable; /* volumes of which no current copy is up */
     bool starting;        /* the list may lack volumes that are not reported yet */
     bool has_loss;        /* `dfs status` tells of volumes that the list may lack */
-    bool has_shards;
+    bool has_shards, has_sets, doubted;
 };
 
+/* Before a volume is taken for deleted: renews has_loss, once, after a wait.  A server that has just started names its volumes
+ * before the master has its findings. */
+void catalog_doubt(struct catalog *k);
 /* `masters` is borrowed.  catalog_close() follows in any case. */
 int catalog_open(struct catalog *k, const char *masters);
 void catalog_close(struct catalog *k);

@@ -21,6 +21,7 @@ struct restore {
     struct store *store;
     char *piece; /* RAW_PIECE_BYTES */
     uint64_t volumes, files;
+    bool left_out;
 };
 
 /* Sets *changed if it is not as the backup has written it. */
@@ -30,6 +31,10 @@ static int copy_file(struct restore *r, const struct shelf_note *n, struct arriv
     uint64_t end = file != ARRIVAL_VIF ? n->bytes[file] : 0;
     int fd = -1, rc = shelf_read_file(&r->shelf, n, file, &fd);
 
+    if (rc == DFS_ENOTFOUND && file == ARRIVAL_VIF) { /* a volume opens without one */
+        console_complain(&r->console, "the .vif of volume %u is gone from the backup: it is restored without", n->id);
+        return 0;
+    }
     if (rc == 0 && file == ARRIVAL_VIF)
         rc = disk_size(fd, &end);
     while (rc == 0 && a->bytes[file] < end) {
@@ -91,6 +96,8 @@ static void restore_volume(struct restore *r, const struct shelf_note *n)
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
+    } else {
+        r->left_out = true;
     }
     r->console.done_bytes += n->bytes[ARRIVAL_DAT];
 }
@@ -148,6 +155,8 @@ static int fill_store(struct restore *r, master_seed_fn *seed, const char *maste
         return rc;
     store_load_wait(r->store);
     restore_all(r);
+    if (r->left_out)
+        console_say(&r->console, "Mend that and run this again before a server starts there: afterwards it cannot go on.");
     if (master_dir[0] != '\0') /* a dfs.ini of this machine would lead to the ports and peers of the store that was saved */
         console_say(&r->console, "Name these folders in dfs.ini, or try it: dfs server -conf /dev/null -dir %s -master.dir %s",
                     r->options->dirs, master_dir);
