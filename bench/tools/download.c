@@ -202,11 +202,19 @@ static int download_below(struct download *d, const char *fid, int dir_fd, const
 
 static int download_entry(struct download *d, json_t *entry)
 {
-    const char *fid, *name = "", *path = NULL;
+    const char *fid, *name = "", *path = NULL, *escaped = NULL;
+    char exact[3 * PATH_MAX];
+    size_t n;
 
-    if (json_unpack(entry, "{sssss?s}", "fileName", &name, "fid", &fid, "path", &path) != 0)
+    if (json_unpack(entry, "{sssss?ss?s}", "fileName", &name, "fid", &fid, "path", &path, "escapedPath", &escaped) != 0)
         return tool_complain("download", "the list has no id for '%.200s'", name);
     path = path != NULL ? path : name;
+    if (escaped != NULL) {
+        if (strlen(escaped) >= sizeof exact || http_percent_decode(bytes_str(escaped), false, exact, &n) != 0)
+            return tool_complain("download", "the list has a bad escapedPath for '%.200s'", name);
+        exact[n] = '\0';
+        path = exact;
+    }
     return download_below(d, fid, d->dir_fd, path, path);
 }
 

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -245,6 +246,23 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
 
 /* ---- results ---- */
 
+/* JSON holds only UTF-8: other names would come back changed, and some of them equal. */
+static void put_exact_path(struct jsonw *w, const char *path)
+{
+    char escaped[3 * PATH_BYTES_MAX], *end = escaped;
+    json_t *valid = json_string(path);
+
+    if (valid == NULL && strlen(path) < PATH_BYTES_MAX) {
+        for (; *path != '\0'; path++)
+            if ((unsigned char)*path >= 0x80 || *path == '%')
+                end = ascii_put_percent(end, *path);
+            else
+                *end++ = *path;
+        jsonw_put_string(w, "escapedPath", bytes_of(escaped, (size_t)(end - escaped)));
+    }
+    json_decref(valid);
+}
+
 static void put_result(struct jsonw *w, const char *path, const char *below, int status, uint64_t size, const struct stored *s)
 {
     char fid[FID_TEXT_MAX], address[ADDR_TEXT_MAX], url[ADDR_TEXT_MAX + FID_TEXT_MAX + 1];
@@ -264,6 +282,7 @@ static void put_result(struct jsonw *w, const char *path, const char *below, int
     }
     if (below != NULL)
         jsonw_put_str(w, "path", below);
+    put_exact_path(w, below != NULL ? below : basename(path));
     jsonw_object_end(w);
 }
 
@@ -314,7 +333,7 @@ static bool is_asked_for(const struct upload *u, const char *name)
     return u->o->include == NULL || u->o->include[0] == '\0' || fnmatch(u->o->include, name, 0) == 0;
 }
 
-/* Links to folders are not followed: they may lead in a circle. */
+/* Links to folders are not followed: they may lead in a circle.  Once ids cannot be printed, a file that is stored is lost. */
 static int upload_folder(struct upload *u, const char *dir, int depth)
 {
     struct dirent **entries;
@@ -325,7 +344,7 @@ static int upload_folder(struct upload *u, const char *dir, int depth)
     n = scandir(dir, &entries, NULL, alphasort);
     if (n == -1)
         return tool_complain(TOOL, "cannot read folder '%s': %s", dir, strerror(errno));
-    for (int i = 0; i < n; i++) {
+    for (int i = 0; i < n && ferror(stdout) == 0; i++) {
         char path[PATH_BYTES_MAX];
         const char *name = entries[i]->d_name;
         struct stat st;
@@ -341,6 +360,8 @@ static int upload_folder(struct upload *u, const char *dir, int depth)
             status |= tool_complain(TOOL, "cannot read '%s': %s", path, strerror(errno));
         else if (S_ISREG(st.st_mode))
             status |= upload_found(u, path);
+        else
+            tool_complain(TOOL, "'%s' is left out: it is %s", path, S_ISDIR(st.st_mode) ? "a link to a folder" : "no regular file");
     }
     for (int i = 0; i < n; i++)
         free(entries[i]);

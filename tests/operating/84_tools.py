@@ -74,6 +74,22 @@ for path in ('../out', f'{work}/out', 'sub/../../out', 'link/out'):
     dfs(f'{path} is refused', 1, path, *DOWNLOAD)
 c.ok('nothing has left the folder', not (work / 'out').exists())
 
+ODD = {os.fsdecode(b'%41' + x): x for x in (b'\xe4', b'\xf6')}
+(work / 'odd').mkdir()
+for name, data in ODD.items():
+    (work / 'odd' / name).write_bytes(data)
+(work / 'odd/link').symlink_to(work / 'up')
+UPLOAD = [o.dfs, 'upload', master, '-collection=odd', f'-dir={work}/odd']
+with open('/dev/full', 'wb') as full:
+    ended = subprocess.run(UPLOAD, stdout=full, stderr=subprocess.PIPE)
+c.equal('no more is stored once ids are lost', (ended.returncode, ended.stderr.count(b'cannot print')), (1, 1))
+ended = subprocess.run(UPLOAD, capture_output=True)
+c.ok('what is left out is named', ended.returncode == 0 and b'a link to a folder' in ended.stderr, ended)
+(work / 'list').write_bytes(ended.stdout)
+dfs('names in Latin-1', 0, '', 'download', master, '-list=list', '-dir=odd2', '-overwrite')
+c.ok('come back as they were', tree(work / 'odd2') == ODD)
+ask(s.master, '/col/delete?collection=odd')
+
 gone = fids.pop('sub/a.txt')
 dfs('a delete', 0, '', 'delete', master, gone)
 for tool in ('check', 'fix', 'export', 'show'):
