@@ -39,7 +39,7 @@ void manifest_release(struct manifest *m);
 int manifest_check(struct bytes sent, bool gzip, char why[MANIFEST_WHY_MAX]);
 
 /* Where a chunk is asked for, or deleted, at a server that has it: as the bytes that are stored, also when they are a manifest. */
-#define MANIFEST_TARGET_MAX (FID_TEXT_MAX + 16u)
+#define MANIFEST_TARGET_MAX (FID_TEXT_MAX + 40u) /* with room for another parameter */
 size_t manifest_chunk_target(const struct manifest_chunk *c, char out[MANIFEST_TARGET_MAX]);
 
 #endif

@@ -11,6 +11,7 @@
 struct purging {
     struct attics attics;
     struct fids chunks;
+    bool at_chunks;
 };
 
 /* Without a whole copy, one that was set aside may be all that is left. */
@@ -71,13 +72,16 @@ static void tell(struct attics *a, struct holdings volume, const struct past *fi
         count += p->kind == PAST_DEAD && p->written_ns != last_ns;
         last_ns = p->written_ns;
     }
+    bool chunk = CONTAINER_OF(a, struct purging, attics)->at_chunks;
     const char *remark = "";
-    if (live)
+    if (live && chunk)
+        remark = " It is still there, as after an overwrite: if no file needs it any more, `dfs delete` it and purge it.";
+    else if (live)
         remark = " The file itself is still there: to remove it, `dfs delete` it and purge again.";
-    else if (count == 0)
+    else if (count == 0 && !chunk)
         remark = " Nothing is kept under this id: it is gone already, or the id is wrong.";
-    printf("%s: %s %s.%s\n", attics_fid(volume, file).text, phrase_count(count, "past version", "past versions").text, verb(a),
-           remark);
+    printf("%s%s: %s %s.%s\n", chunk ? "The chunk " : "", attics_fid(volume, file).text,
+           phrase_count(count, "past version", "past versions").text, verb(a), remark);
 }
 
 static void purge_files(struct attics *a, struct holdings volume, const struct past_list *files)
@@ -119,8 +123,10 @@ static void purge_named(struct purging *p)
     attics_each_of(a, a->named, find_chunks);
     bool all_known = a->status == 0;
     a->status |= before;
+    p->at_chunks = true;
     if (all_known)
         attics_each_of(a, p->chunks, purge_files);
+    p->at_chunks = false;
     if (all_known && (a->status == 0 || p->chunks.count == 0))
         attics_each_of(a, a->named, purge_files);
     else

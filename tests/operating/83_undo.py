@@ -116,7 +116,7 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
         s.wait('its end', lambda: all(set(s.full(x)) == set(heirs) for x in s.sets()))
         b.end()
-        for fid in empty, small, large, late:
+        for fid in empty, small, large, late, chunked:
             c.ok('readDeleted has it', everywhere(s, fid + '?readDeleted=true') == [files[fid]] * 2)
         c.equal('but not for another cookie', everywhere(s, small[:-8] + '00000001?readDeleted=true'), [404] * 2)
         expect(c, 'a dry run says what it would replace', dfs(s, 'undo', '-dry', *files), 0, 'would come back', 'in place of')
@@ -309,7 +309,8 @@ def purge_reaches_every_copy(c):
         s.wait('it is missed', lambda: s.listed(volume_of(secret)) == [a])
         expect(c, 'it names who is away', dfs(s, 'purge', secret), 1, b.volume)
         b.start()
-        expect(c, 'then', dfs(s.calm(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there')
+        expect(c, 'then', dfs(s.calm(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there',
+               'The chunk ')
         c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
         expect(c, 'an id that has nothing', dfs(s, 'purge', secret), 0, 'or the id is wrong')
         expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is back')

@@ -144,6 +144,8 @@ static int start_fetch(struct manifest_read *g, const struct addr *addr)
     char target[MANIFEST_TARGET_MAX], range[96];
     size_t n = manifest_chunk_target(c, target);
     int len = 0;
+    if (g->op->nr.read_deleted) /* the chunks went with their manifest */
+        n += (size_t)snprintf(target + n, sizeof target - n, "&readDeleted=true");
     if (g->pos != c->offset || g->end != c->offset + c->bytes)
         len = snprintf(range, sizeof range, "Range: bytes=%" PRIu64 "-%" PRIu64 "\r\n", g->pos - c->offset,
                        g->end - c->offset - 1);
