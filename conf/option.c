@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "conf/complaint.h"
 #include "conf/config.h"
@@ -590,14 +591,32 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
     return 0;
 }
 
+/* `dfs delete FID -master X` would act on the default store before it failed at "-master".  A file may have such a name. */
+static int check_no_late_option(enum command_id cmd, int argc, char **argv, int rest)
+{
+    if (command_table[cmd].mixed || (rest > 0 && strcmp(argv[rest - 1], "--") == 0))
+        return 0;
+    for (int i = rest; i < argc; i++) {
+        char name[OPTION_NAME_MAX + 1];
+        const char *value;
+        bool twice;
+
+        if (split_word(argv[i], name, sizeof name, &value) && find(cmd, name, &twice) != NULL && access(argv[i], F_OK) != 0)
+            return complain(command_table[cmd].name, NULL, "option '-%s' must stand before '%s'; nothing was done", name, argv[rest]);
+    }
+    return 0;
+}
+
 static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
 {
     const char *command = command_table[cmd].name;
     const char *near;
     int after;
 
-    if (rest >= argc || command_table[cmd].args != NULL)
+    if (rest >= argc)
         return 0;
+    if (command_table[cmd].args != NULL)
+        return check_no_late_option(cmd, argc, argv, rest);
     near = command_nearest(command, argv[rest]);
     if (near != NULL)
         return complain(command, NULL, "no mode '%s'; the nearest is %s", argv[rest], near);
