@@ -12,6 +12,7 @@
 #include "conf/config.h"
 #include "conf/dfs_server.h"
 #include "conf/help.h"
+#include "conf/ini.h"
 #include "conf/key_file.h"
 #include "conf/option.h"
 #include "conf/security.h"
@@ -118,12 +119,33 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     return EXIT_USAGE;
 }
 
+/* On a node, a bare `dfs status` asks that node's masters: at the default address it would find nobody, and raise an alarm.  Commands
+ * that change something do not guess their store. */
+static void take_masters_of_node(struct config *c)
+{
+    const char *path = ini_find(""), *masters = NULL;
+    struct config node;
+
+    if (path == NULL || access(path, R_OK) != 0 || config_origin(c, "master", IN_ORDERS)->value != NULL)
+        return;
+    if (config_init(&node) == 0) {
+        node.again = true; /* its folders are not looked at */
+        if (ini_read(&node, CMD_SERVER, path) == 0 && config_finish(&node, CMD_SERVER) == 0)
+            masters = config_keep(c, node.volume.masters, strlen(node.volume.masters));
+    }
+    if (masters != NULL)
+        c->tool.server = masters;
+    config_release(&node);
+}
+
 static int read_settings(struct config *c, enum command_id cmd, const char *config_dir, int argc, char **argv, int *rest)
 {
     int rc = option_parse(c, cmd, argc, argv, rest);
 
     if (rc == 0)
         rc = config_finish(c, cmd);
+    if (rc == 0 && cmd == CMD_STATUS)
+        take_masters_of_node(c);
     return rc != 0 ? rc : security_start(c, cmd, config_dir);
 }
 

@@ -148,7 +148,7 @@ def a_master_is_given_up(c):
     with store(3, 1).up(0) as s:
         story, victim = Story(c, s), s.followers()[0].kill()
         said = story.expect(AT_RISK, 'masters', f'The master {victim.master} is down')
-        c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0], 0)
+        s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0] == 0)
         story.fine('There are two masters')
 
 

@@ -12,7 +12,7 @@ import subprocess
 
 import beside  # noqa: F401
 from kit import run, run_case, thread_names
-from rig import PATIENCE_S, ROOT, Checks, Server, arguments, get_json, temp_folder, wait_for
+from rig import PATIENCE_S, ROOT, Checks, Server, arguments, free_port, get, get_json, temp_folder, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -143,6 +143,23 @@ def one_loop_stands_still():
     c.equal('a systemd that is gone does no harm', s.end(), 0)
 
 
+def which_store_a_tool_asks():
+    s, here = Server(o.dfs, temp_folder()), temp_folder()
+    fid, nobody = s.put(b'kept')[1:], free_port()
+    host, port = s.master.split(':')
+    pathlib.Path(here, 'dfs.ini').write_text(f'[common]\nip = {host}\n[master]\nport = {port}\n')
+    c.ok('status finds the masters of its node', f'As {s.master} sees it' in run([o.dfs, 'status'], cwd=here)[1])
+    c.ok('unless others are named', f'{host}:{nobody}' in run([o.dfs, 'status', f'-master={host}:{nobody}'], cwd=here)[1])
+    pathlib.Path(here, '-ttl').write_text('a file')
+    for tool, word in (('delete', fid), ('download', fid), ('upload', 'dfs.ini')):
+        status, text = run([o.dfs, tool, '-master', s.master, word, '-master', f'{host}:{nobody}'], cwd=here)
+        c.equal(f'{tool} with an option too late', (status, text),
+                (2, f"dfs {tool}: option '-master' must stand before '{word}'; nothing was done\n"))
+    c.equal('the file is still there', get(f'http://{s.volume}/{fid}')[0], 200)
+    c.equal('a file may be named like an option', run([o.dfs, 'upload', '-master', s.master, 'dfs.ini', '-ttl'], cwd=here)[0], 0)
+    c.equal('the server ends', s.end(), 0)
+
+
 def completion():
     """Keys are typed into the shells, and a stand-in for the program's other commands shows the line that they made."""
     lines = {'conf\tch\tvol\t': 'config check volume', 'server -volume.durab\tpa\t': 'server -volume.durability paced',
@@ -159,6 +176,7 @@ def completion():
         c.equal(shell, pathlib.Path(folder, 'typed').read_text().splitlines(), list(lines.values()))
 
 
-for case in (values_and_sources, all_mistakes_at_once, as_people_save_it, reloading, one_loop_stands_still, completion):
+for case in (values_and_sources, all_mistakes_at_once, as_people_save_it, reloading, one_loop_stands_still, which_store_a_tool_asks,
+             completion):
     run_case(c, case)
 c.done()
