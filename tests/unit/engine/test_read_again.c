@@ -420,6 +420,39 @@ static void nor_what_changes_before_the_first_piece(void **state)
     free(s.out);
 }
 
+/* So many checks are under way that this one is not watched.  It leaves no mark whose loss would tell of the change. */
+static void nor_what_changes_behind_a_check_without_a_mark(void **state)
+{
+    const size_t n = 3000000;
+    struct fixture *f = *state;
+    struct known_check *others[KNOWN_CHECKS_MAX];
+    struct stepped s = {.e = &f->e, .r.fid = fid_of(1), .n = n};
+    struct volume_gen *g;
+    uint64_t at;
+
+    skip_where_pages_stay(f);
+    put(f, 1, n);
+    at = place_of(f, 1) + 20 + n - 1000;
+    flip_on_disk(f, at);
+    flip_on_disk(f, at); /* as it was */
+    g = gen_of(f);
+    for (size_t i = 0; i < ARRAY_LEN(others); i++)
+        others[i] = known_records_check_begin(&g->known, place_of(f, 99), 300000);
+    s.out = malloc(n);
+    assert_int_equal(step(&s), 0);
+    for (size_t i = 0; i < ARRAY_LEN(others); i++)
+        (void)known_records_check_end(others[i]);
+    volume_gen_unref(g);
+    assert_false(is_known(f, 1));
+    flip_on_disk(f, at);
+    assert_int_equal(check(f, 1, n), DFS_ECORRUPT);
+    while (s.rc == 0 && s.at < n)
+        (void)step(&s);
+    assert_int_equal(s.rc, DFS_ECORRUPT);
+    assert_memory_equal(s.out, f->data + 1, s.at);
+    free(s.out);
+}
+
 static struct fixture *rig;
 static _Atomic uint64_t back_at; /* 0: nothing happens */
 
@@ -688,6 +721,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_page_that_was_written_to_is_not_believed, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_changes_on_the_way_is_not_sent, setup, fixture_free),
         cmocka_unit_test_setup_teardown(nor_what_changes_before_the_first_piece, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(nor_what_changes_behind_a_check_without_a_mark, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_comes_back_during_a_look_is_not_sent, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_comes_back_during_a_check_is_not_known, setup, fixture_free),
         cmocka_unit_test_setup_teardown(nor_what_comes_back_at_its_end, setup, fixture_free),

@@ -31,7 +31,7 @@ struct needle_large {
     uint32_t *crcs;      /* of each piece, once checked */
     bool checked;
     bool known;          /* it was, when it was looked at last */
-    bool doubted;        /* and then was not: what is checked piece by piece goes out of memory */
+    bool doubted;        /* and then was not, or its check left no mark: what is checked piece by piece goes out of memory */
     bool sent;           /* file pieces were taken, and nobody has complained */
     bool wanted;         /* a piece is missing, so the check must be made */
     struct known_check *check; /* as long as it is being made */
@@ -156,6 +156,8 @@ static void mark_known(struct needle_read *r)
     }
     l->check = NULL;
     l->known = known_records_has(known, r->pos);
+    /* Only the loss of a mark tells that a page has come in again. */
+    l->doubted |= !l->known;
 }
 
 static int check_end(struct needle_read *r)
