@@ -6,6 +6,12 @@
 
 #include "net/sys/rand.h"
 
+#define SPARED_ROWS 512u
+#define SPARED_PER_ROW 8u
+
+/* Numbers of addresses plus 1; 0: free.  Whole numbers, so that nobody is spared for meeting another in a row. */
+static _Atomic uint64_t spared[SPARED_ROWS][SPARED_PER_ROW];
+
 static uint64_t number_of(const struct sockaddr_storage *client)
 {
     const struct in6_addr *v6 = &((const struct sockaddr_in6 *)client)->sin6_addr;
@@ -23,6 +29,34 @@ uint32_t crowd_row(const struct sockaddr_storage *client, uint64_t secret)
     uint64_t number = number_of(client);
 
     return (uint32_t)((rand_mix64(number >> 8 ^ secret) + (number & 0xff)) % CROWD_ROWS);
+}
+
+/* Where the number is, or else would be put. */
+static _Atomic uint64_t *spared_slot(uint64_t number)
+{
+    _Atomic uint64_t *row = spared[rand_mix64(number) % SPARED_ROWS];
+
+    for (uint32_t i = 0; i < SPARED_PER_ROW; i++) {
+        uint64_t there = atomic_load(&row[i]);
+
+        if (there == 0 || there == number + 1)
+            return &row[i];
+    }
+    return &row[number % SPARED_PER_ROW];
+}
+
+void crowd_spare(const struct sockaddr_storage *peer)
+{
+    uint64_t number = number_of(peer);
+
+    atomic_store(spared_slot(number), number + 1);
+}
+
+bool crowd_is_spared(const struct sockaddr_storage *peer)
+{
+    uint64_t number = number_of(peer);
+
+    return atomic_load(spared_slot(number)) == number + 1;
 }
 
 void crowds_init(struct crowds *c, uint32_t ration)

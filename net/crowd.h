@@ -25,6 +25,11 @@ struct crowds {
 /* Below CROWD_ROWS.  client is AF_INET or AF_INET6. */
 uint32_t crowd_row(const struct sockaddr_storage *client, uint64_t secret);
 
+/* For the rest of the process and at all its ports, that address is served by no thread that gives way, however many connections it
+ * has.  Of some thousands, a new one may take the place of an old one. */
+void crowd_spare(const struct sockaddr_storage *peer);
+bool crowd_is_spared(const struct sockaddr_storage *peer);
+
 /* With no connections; there is nothing to release. */
 void crowds_init(struct crowds *c, uint32_t ration);
 /* By which the calls below know that client. */

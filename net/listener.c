@@ -77,7 +77,7 @@ static uint32_t load_of(const struct listener *l, uint32_t i)
 static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_storage *peer, bool in_crowd)
 {
     uint32_t usual = l->opts.loop_count - l->opts.crowd_loops;
-    bool apart = in_crowd && l->opts.crowd_loops > 0;
+    bool apart = in_crowd && l->opts.crowd_loops > 0 && !crowd_is_spared(peer);
     uint32_t first = apart ? usual : 0, count = apart ? l->opts.crowd_loops : usual;
     uint32_t turn = l->turn++ % count, best = first + turn;
     if (l->opts.load == NULL || count == 1)

@@ -6,7 +6,7 @@ import http.client
 import os
 
 import beside  # noqa: F401
-from kit import thread_names, wait_quiet
+from kit import Master, VolumeServer, ask, thread_names, wait_quiet
 from rig import PATIENCE_S, Checks, Server, arguments, temp_folder
 from tls_kit import BYTES, exchange
 
@@ -83,10 +83,28 @@ def is_forgiven():
 
 
 c.ok('when it has left, the address is as any other', wait_quiet(is_forgiven))
-crowd = let_in(s.volume, CROWD, 2 * RATION)
+crowd = let_in(s.volume, '127.0.0.1', 2 * RATION)
+c.ok("the server's own address may be a crowd", read_by_crowd_threads(s, crowd[-1], path))
 c.equal('the server ends in good order beside a crowd', s.end(), 0)
 
 s = Server(o.dfs, temp_folder(), ['-clientConnections=0'])
 c.equal('without a ration there are no such threads', (crowd_threads(s), len(let_in(s.volume, CROWD, 140))), ([], 140))
 c.equal('and the server ends', s.end(), 0)
+
+m = Master(o.dfs)
+sisters = [VolumeServer(o.dfs, m.full, options=[f'-clientConnections={RATION}', '-idleTimeout=600'], name=name) for name in 'ab']
+
+
+def copied():
+    path = '/' + m.assign('replication=001').get('fid', '')
+    return path if ask(sisters[0].volume, path, 'PUT', LARGE, BYTES)[0] == 201 else None
+
+
+paths = []
+c.ok('a file with two copies', wait_quiet(lambda: paths.append(copied()) or paths[-1]))
+for source, apart in (('127.0.0.1', False), (CROWD, True)):
+    crowd = let_in(sisters[0].volume, source, RATION + 1)
+    c.equal(f'{source}: a sister is not served apart, others are', read_by_crowd_threads(sisters[0], crowd[-1], paths[-1]), apart)
+    close(crowd)
+c.equal('the sisters end', [one.end() for one in (*sisters, m)], [0, 0, 0])
 c.done()

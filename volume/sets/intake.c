@@ -68,8 +68,11 @@ static int stage(struct copies *t, const DfsPb__SetNews *news, enum news_source 
 {
     struct place **known = calloc(news->n_places + 1, sizeof *known);
     int rc = known != NULL ? 0 : DFS_ENOMEM;
-    for (size_t i = 0; rc == 0 && i < news->n_places; i++)
+    for (size_t i = 0; rc == 0 && i < news->n_places; i++) {
         rc = places_learn(&t->places, news->places[i], source == NEWS_OF_LEADER, &known[i]);
+        if (rc == 0)
+            place_spare(known[i]);
+    }
     for (size_t i = 0; rc == 0 && i < news->n_sets; i++) {
         struct members *m;
         rc = members_from_message(news->sets[i], known, news->n_places, &m);

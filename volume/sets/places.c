@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/crowd.h"
 
 /* ---- places ---- */
 /* Of a server that is away a master may know the url alone. */
@@ -50,6 +51,20 @@ static struct contact *contact_for(struct places *all, const DfsPb__Place *m)
     all->contacts = c;
     all->count++;
     return c;
+}
+
+void place_spare(const struct place *p)
+{
+    struct addr_sockets all;
+
+    if (p->folder != NOT_OURS || addr_sockets(&atomic_load(&p->contact)->sister.at.addr, false, &all) != 0)
+        return;
+    for (uint32_t i = 0; i < all.count; i++) {
+        struct sockaddr_storage peer = {0};
+
+        memcpy(&peer, &all.v[i], addr_socket_len(&all.v[i]));
+        crowd_spare(&peer);
+    }
 }
 
 static int move_place(struct places *all, struct place *p, const DfsPb__Place *m)
@@ -113,6 +128,7 @@ void places_resolve(struct places *all)
         DfsPb__Place m = place_message(p);
         if (p->folder == NOT_OURS && (a->name[0] != '\0' || a->host[0] == '\0'))
             (void)move_place(all, p, &m); /* else it keeps the address that it has */
+        place_spare(p);
     }
 }
 

@@ -49,6 +49,9 @@ struct members {
 /* Finds or adds a place.  An address that is known is replaced only by one that is `current`.  May ask a name server.  DFS_EPROTO,
  * DFS_ENOMEM. */
 int places_learn(struct places *all, const DfsPb__Place *m, bool current, struct place **out);
+/* Replica writes come on many connections and have a deadline, which a thread that gives way misses on a busy machine.  So the
+ * server of a place that is not ours is spared (net/crowd.h). */
+void place_spare(const struct place *p);
 /* Looks all names up again. */
 void places_resolve(struct places *all);
 void places_release(struct places *all);
