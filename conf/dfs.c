@@ -119,8 +119,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     return EXIT_USAGE;
 }
 
-/* On a node, a bare `dfs status` asks that node's masters: at the default address it would find nobody, and raise an alarm.  Commands
- * that change something do not guess their store. */
+/* On a node, a bare `dfs status` asks that node's masters: at the default address it would find nobody, and raise an alarm.
+ * Commands that change something do not guess their store. */
 static void take_masters_of_node(struct config *c)
 {
     const char *path = ini_find(""), *masters = NULL;

@@ -133,7 +133,7 @@ const struct option option_table[] = {
     {"pulseSeconds", NULL, IN_DAEMONS, OPTION_U32, COMMON(pulse_s), 0, 1, 60, NULL, "5", "s",
      "time between heartbeats; three missed and the node counts as down", NULL},
     {"maxConnections", NULL, IN_DAEMONS, OPTION_U32, COMMON(max_connections), 0, 16, 1000000, NULL, "65536", NULL,
-     "connections to each daemon; more are answered 503", NULL},
+     "connections to each daemon, and a sixteenth more beside a crowd (-clientConnections); more are answered 503", NULL},
     {"clientConnections", NULL, IN_DAEMONS, OPTION_U32, COMMON(client_connections), 0, 0, 1000000, NULL, "128", NULL,
      "connections of one address to one HTTP port; further ones give way to other clients; 0: none do", NULL},
     {"stopTimeout", "volume.preStopSeconds,preStopSeconds", IN_DAEMONS, OPTION_U32, COMMON(stop_timeout_s), 0, 0, 3600, NULL,
