@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/thread.h"
 #include "volume/handlers.h"
 
 #define QUICK_LANE_BYTES (4u << 20)
@@ -79,6 +80,10 @@ int pair_holds(struct pair *p)
 int pair_pace(struct pair *p, uint64_t bytes)
 {
     p->paced_bytes += bytes;
+    if (p->paced_bytes > QUICK_LANE_BYTES && p->may_give_way) {
+        p->may_give_way = false;
+        thread_give_way();
+    }
     if (p->paced_bytes > QUICK_LANE_BYTES && p->long_lane != LANE_QUICK && p->tended->lane != p->long_lane &&
         !mend_change_lane(p->mend, p->tended, p->long_lane))
         return pair_fail(p, DFS_EAGAIN, "other volumes come first");

@@ -20,6 +20,7 @@ struct pair {
     uint32_t id, folder;
     uint8_t version;
     enum lane long_lane; /* where it goes when it turns out long; LANE_QUICK: nowhere */
+    bool may_give_way;   /* its thread, when it turns out long; cleared then */
 
     uint32_t sister; /* in the view */
     bool answered;

@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/thread.h"
 #include "volume/handlers.h"
 #include "volume/mend/pull.h"
 
@@ -172,6 +173,7 @@ static int run_find(struct rpc *c)
 
 static int run_fetch(struct rpc *c)
 {
+    thread_give_way(); /* to clients; the thread ends with this call */
     return serve(c, read_records);
 }
 

@@ -4,6 +4,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/thread.h"
 #include "volume/handlers.h"
 #include "volume/mend/round.h"
 #include "volume/mend/tasks.h"
@@ -19,7 +20,10 @@
 #define LOG_EVERY_MS 5000u
 
 struct job {
+    struct mend *mend;
     enum task task;
+    bool own_thread;
+    int rc;
     uint32_t count; /* more than one only in a round */
     struct tended *volumes[WIRE_QUESTIONS_MAX];
 };
@@ -87,19 +91,38 @@ static void note_outcome(struct pair *p, enum task task, struct copy_notes *note
     }
 }
 
-static int run(struct mend *m, const struct job *job)
+static void *run(void *arg)
 {
     static int (*const tasks[])(struct pair *p) = {
         [TASK_SUM] = task_sum, [TASK_CHECK] = task_check, [TASK_FILL] = task_fill, [TASK_MEND] = task_mend};
+    struct job *job = arg;
+    struct mend *m = job->mend;
     struct tended *t = job->volumes[0];
     struct pair p;
     int rc = pair_open(m, t->id, &p);
 
+    p.may_give_way = job->own_thread;
     if (rc == 0 && p.view.generation == t->notes.generation && p.opening == t->notes.opening)
         rc = job->task == TASK_ROUND ? round_run(&p, job->volumes, job->count) : tasks[job->task](&p);
     if (!atomic_load(&m->stopping))
         note_outcome(&p, job->task, &t->notes, rc);
-    return rc;
+    job->rc = rc;
+    return NULL;
+}
+
+/* A long fill gives way to clients.  A thread cannot take that back, so each fill gets one of its own. */
+static int run_job(struct job *job)
+{
+    pthread_t thread;
+
+    job->own_thread = job->task == TASK_FILL;
+    if (job->own_thread && thread_start(&thread, run, job) == 0) {
+        pthread_join(thread, NULL);
+    } else {
+        job->own_thread = false;
+        run(job);
+    }
+    return job->rc;
 }
 
 static void finish_locked(struct mend *m, const struct job *job, int rc)
@@ -118,7 +141,7 @@ static void finish_locked(struct mend *m, const struct job *job, int rc)
 void *mend_worker_main(void *arg)
 {
     struct mend *m = arg;
-    struct job job;
+    struct job job = {.mend = m};
 
     pthread_setname_np(pthread_self(), "vs-mend");
     pthread_mutex_lock(&m->lock);
@@ -129,7 +152,7 @@ void *mend_worker_main(void *arg)
         }
         pthread_cond_signal(&m->work); /* there may be more */
         pthread_mutex_unlock(&m->lock);
-        int rc = run(m, &job);
+        int rc = run_job(&job);
         pthread_mutex_lock(&m->lock);
         finish_locked(m, &job, rc);
     }
