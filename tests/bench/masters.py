@@ -121,8 +121,8 @@ def single_rows(dfs, rounds):
             ratio_row('single master: CPU an assign, now : before', 1.03, cpu, cpu_before)]
 
 
-def ratio_row(what, target, a, b):
-    return Row(what, target, statistics.median(x / y for x, y in zip(a, b)), detail=f"{spread(a, 'us')} : {spread(b, 'us')}")
+def ratio_row(what, target, a, b, unit='us'):
+    return Row(what, target, statistics.median(x / y for x, y in zip(a, b)), detail=f"{spread(a, unit)} : {spread(b, unit)}")
 
 
 def follower_row(dfs, rounds):

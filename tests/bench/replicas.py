@@ -186,22 +186,27 @@ def one_needle_rows():
         yield Row('sent for that', 4, counted(s, 'sent_bytes') / MB, unit=' MB', detail=f"{counted(s, 'versions'):.0f} version copied")
 
 
+def one_fill(size):
+    """The part of the allowed rate that it reached; a client's p99 meanwhile, and at rest."""
+    with store(f'-backgroundMBps={FILL_MBPS}', servers=3, delay='1s') as s:
+        count = 6 * FILL_MBPS * MB // size
+        total = count * plant(s.volume_nodes, 1, count, size)
+        os.sync()
+        agreed(s.up(), 1)
+        source, gone, target = s.volume_nodes
+        at_rest = client_p99_ms(s, source)
+        gone.end()
+        s.wait('the copy to begin', lambda: 1 in target.dats())
+        meanwhile = client_p99_ms(s, source)
+        return total / logged_s(s, 'is filled from') / (FILL_MBPS * MB), meanwhile, at_rest
+
+
 def fill_rows():
     for name, size in ('1 KB', 1024), ('200 KB', 200000):
-        with store(f'-backgroundMBps={FILL_MBPS}', servers=3, delay='1s') as s:
-            count = 6 * FILL_MBPS * MB // size
-            total = count * plant(s.volume_nodes, 1, count, size)
-            os.sync()
-            agreed(s.up(), 1)
-            source, gone, target = s.volume_nodes
-            at_rest = client_p99_ms(s, source)
-            gone.end()
-            s.wait('the copy to begin', lambda target=target: 1 in target.dats())
-            meanwhile = client_p99_ms(s, source)
-            yield Row(f'a copy of files of {name} is made again: part of the {FILL_MBPS} MB/s allowed', 0.8,
-                      total / logged_s(s, 'is filled from') / (FILL_MBPS * MB), False)
-            for what, a, b in zip(('reads', 'writes'), meanwhile, at_rest):
-                yield Row(f"p99 of a client's {what} in that volume meanwhile : at rest", 2, a / b, detail=f'{a:.2f} ms : {b:.2f} ms')
+        parts, meanwhile, at_rest = zip(*(one_fill(size) for _ in range(3)))
+        yield Row(f'a copy of files of {name} is made again: part of the {FILL_MBPS} MB/s allowed', 0.8, statistics.median(parts), False)
+        for what, a, b in zip(('reads', 'writes'), zip(*meanwhile), zip(*at_rest)):
+            yield ratio_row(f"p99 of a client's {what} in that volume meanwhile : at rest", 2, a, b, 'ms')
 
 
 def client_p99_ms(s, server, seconds=4):
@@ -234,7 +239,7 @@ PARTS = write_rows, stopped_sister_rows, thousand_volumes_rows, missed_deletes_r
 rows = [row for part in PARTS if o.only in part.__name__ for row in part()]
 how = (f'Command: `make bench-copies`; all on loopback and on one disk. "Before" is commit {BEFORE_SETS}. Writes have replication 001 and come '
        'from `dfs benchmark` with 16 connections, in turns; CPU is that of the master and both volume servers, a ratio the median of the '
-       'rounds. The other rows are single runs, with the volumes in the page cache.')
+       'rounds. A copy is made again three times; the other rows are single runs. The volumes are in the page cache.')
 text = '\n'.join([report.COPIES_HEADING, '', report.machine_text(report.machine(rig.temp_folder())), '', how, '', *report.table_of(rows), ''])
 print(text)
 if o.results:
