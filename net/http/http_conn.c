@@ -312,6 +312,7 @@ static enum step step_head(struct http_conn *c)
     int status = 0;
     int rc = http_parse_request(bytes_of(c->buf + c->buf_pos, conn_buffered(c)), &c->scanned, &x->req.head, &status);
     if (rc == 0) {
+        lane_heed_crowds(c->lane);
         exchange_start(c, x);
         return STEP_AGAIN;
     }

@@ -86,6 +86,7 @@ struct http_lane {
 
     struct loop_msg drain_msg;
     bool draining;
+    bool goes_first;
 
     void *spare_buffers; /* each starts with a pointer to the next */
     uint32_t spare_buffer_count;
@@ -290,6 +291,8 @@ void lane_add(struct http_conn *c);
 /* Puts the connection at the end of the queue, as of now. */
 void lane_wait(struct http_conn *c, enum wait_queue q);
 void lane_forget(struct http_conn *c);
+/* Before a request. */
+void lane_heed_crowds(struct http_lane *lane);
 /* Run it again after the others. */
 void lane_make_ready(struct http_conn *c);
 char *lane_get_buffer(struct http_lane *lane);

@@ -9,6 +9,7 @@
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/sys/thread.h"
 
 #define SWEEP_MIN_MS 5u
 #define SWEEP_MAX_MS 1000u
@@ -114,6 +115,16 @@ static void choose_sweep(struct http_lane *lane)
 }
 
 /* ---- taking turns ---- */
+
+/* Crowds also keep threads busy that do not give way.  Without crowds, to interrupt others would only cost changes of threads. */
+void lane_heed_crowds(struct http_lane *lane)
+{
+    bool wanted = lane->server->opts.crowd_loops > 0 && crowds_surplus(&lane->server->crowds) > 0;
+
+    if (wanted != lane->goes_first)
+        thread_go_first(wanted);
+    lane->goes_first = wanted;
+}
 
 static void post_ready(struct http_lane *lane)
 {

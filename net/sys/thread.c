@@ -13,6 +13,7 @@
 /* Since Linux 6.12 a thread that wakes up interrupts one with a longer slice than its own, which is 3 ms at most; else it may wait
  * for the end of that slice. */
 #define GIVE_WAY_SLICE_NS 4000000u
+#define GO_FIRST_SLICE_NS 100000u /* the shortest there is */
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {
@@ -27,7 +28,8 @@ int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
     return err == 0 ? 0 : DFS_ENOTHREAD;
 }
 
-void thread_give_way(void)
+/* Of the calling thread.  slice_ns 0: the usual one. */
+static void schedule_as(uint32_t policy, int nicer, uint64_t slice_ns)
 {
     /* The kernel's struct sched_attr, which older C libraries lack. */
     struct {
@@ -36,10 +38,21 @@ void thread_give_way(void)
         int32_t nice;
         uint32_t priority;
         uint64_t runtime_ns, deadline_ns, period_ns;
-    } attr = {.size = sizeof attr, .policy = SCHED_BATCH, .runtime_ns = GIVE_WAY_SLICE_NS};
+    } attr = {.size = sizeof attr, .policy = policy, .runtime_ns = slice_ns};
 
-    attr.nice = getpriority(PRIO_PROCESS, 0) + GIVE_WAY_NICE; /* in Linux, of this thread */
+    attr.nice = getpriority(PRIO_PROCESS, 0) + nicer; /* in Linux, of this thread */
     (void)syscall(SYS_sched_setattr, 0, &attr, 0);
+}
+
+void thread_give_way(void)
+{
+    schedule_as(SCHED_BATCH, GIVE_WAY_NICE, GIVE_WAY_SLICE_NS);
+}
+
+void thread_go_first(bool on)
+{
+    if (sched_getscheduler(0) == SCHED_OTHER)
+        schedule_as(SCHED_OTHER, 0, on ? GO_FIRST_SLICE_NS : 0);
 }
 
 struct timespec thread_deadline(uint64_t ms)

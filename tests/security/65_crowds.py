@@ -4,6 +4,8 @@ scale: asan tsan
 """
 import http.client
 import os
+import pathlib
+import re
 
 import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, thread_names, wait_quiet
@@ -42,6 +44,15 @@ def crowd_threads(s):
     return [tid for tid, name in thread_names(s.pid).items() if name.startswith('vs-crowd')]
 
 
+def slices_ns(s):
+    """Of the usual loops; none before Linux 6.12."""
+    loops = [tid for tid, name in thread_names(s.pid).items() if re.fullmatch(r'vs-\d+', name)]
+    files = [pathlib.Path(f'/proc/{s.pid}/task/{tid}/sched') for tid in loops]
+    if tuple(map(int, re.findall(r'\d+', os.uname().release)[:2])) < (6, 12):
+        return []
+    return [int(n) for f in files if f.exists() for n in re.findall(r'se\.slice *: *(\d+)', f.read_text())]
+
+
 def read_by_crowd_threads(s, one, path):
     """Whether those threads have sent the file; the kernel counts sendfile(2) among a thread's writes."""
     def written():
@@ -71,6 +82,8 @@ for name, addr in (('volume server', s.volume), ('master', s.master)):
     if addr == s.volume:
         c.equal('only what is beyond the ration is served apart',
                 [read_by_crowd_threads(s, one, path) for one in (crowd[RATION - 1], crowd[RATION], others[0])], [False, True, False])
+        if slices_ns(s):
+            c.ok('the loop of the others goes first meanwhile', min(slices_ns(s)) == 100000, slices_ns(s))
         c.ok('a crowd writes, too', all(exchange(one, path, 'PUT', LARGE, BYTES)[0] in (201, 204) for one in (crowd[0], crowd[-1])))
     close(crowd + others)
 
