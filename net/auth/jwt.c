@@ -7,27 +7,19 @@
 #include <string.h>
 
 #include "net/ascii.h"
+#include "net/auth/hmac.h"
 #include "net/number_text.h"
 
 #define USUAL_HEADER "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9" /* {"alg":"HS256","typ":"JWT"} */
-#define MAC_BYTES crypto_auth_hmacsha256_BYTES
 #define CLAIMS_MAX 128u
 #define BASE64URL sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* with one byte behind it */
 
-_Static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(MAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
+_Static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(HMAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
 
 void jwt_key_init(struct jwt_key *key, struct bytes secret)
 {
     crypto_auth_hmacsha256_init(&key->keyed, (const uint8_t *)secret.p, secret.n);
-}
-
-static void mac_of(const struct jwt_key *key, struct bytes text, uint8_t mac[MAC_BYTES])
-{
-    crypto_auth_hmacsha256_state state = key->keyed;
-
-    crypto_auth_hmacsha256_update(&state, (const uint8_t *)text.p, text.n);
-    crypto_auth_hmacsha256_final(&state, mac); /* wipes the state */
 }
 
 /* ---- signing ---- */
@@ -49,7 +41,7 @@ static char *put_part(char *w, const void *p, size_t n)
 size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX])
 {
     char json[CLAIMS_MAX], *w = stpcpy(stpcpy(json, "{\"fid\":\""), claims->fid);
-    uint8_t mac[MAC_BYTES];
+    uint8_t mac[HMAC_BYTES];
 
     *w++ = '"';
     if (claims->expires_s != JWT_NEVER)
@@ -60,7 +52,7 @@ size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char
         w = stpcpy(w, ",\"cm\":false");
     w = stpcpy(w, claims->read_only ? ",\"read\":true}" : "}");
     w = put_part(stpcpy(out, USUAL_HEADER), json, (size_t)(w - json));
-    mac_of(key, bytes_of(out, (size_t)(w - out)), mac);
+    hmac_of(&key->keyed, bytes_of(out, (size_t)(w - out)), mac);
     return (size_t)(put_part(w, mac, sizeof mac) - out);
 }
 
@@ -124,10 +116,10 @@ static enum jwt_verdict judge_header(struct bytes encoded, char *scratch)
 
 static bool is_signed(const struct jwt_key *keys, size_t key_count, struct bytes text, struct bytes signature)
 {
-    uint8_t mac[MAC_BYTES];
+    uint8_t mac[HMAC_BYTES];
 
-    for (size_t i = 0; i < key_count && signature.n == MAC_BYTES; i++) {
-        mac_of(&keys[i], text, mac);
+    for (size_t i = 0; i < key_count && signature.n == HMAC_BYTES; i++) {
+        hmac_of(&keys[i].keyed, text, mac);
         if (crypto_verify_32(mac, (const uint8_t *)signature.p) == 0)
             return true;
     }

@@ -5,8 +5,10 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <sodium.h>
 
 #include "needle/check.h"
+#include "net/auth/hmac.h"
 #include "net/auth/tokens.h"
 
 #define SECRET "sixteen bytes or more"
@@ -22,6 +24,24 @@ static enum jwt_verdict verdict_of(struct bytes token, uint64_t now_s)
 
     jwt_key_init(&key, BYTES_LIT(SECRET));
     return jwt_verify(&key, 1, token, now_s, &claims);
+}
+
+static void the_mac_is_that_of_libsodium(void **state)
+{
+    uint8_t bytes[300], ours[HMAC_BYTES], theirs[HMAC_BYTES], seed[randombytes_SEEDBYTES] = {0};
+    crypto_auth_hmacsha256_state keyed;
+
+    (void)state;
+    assert_int_not_equal(sodium_init(), -1);
+    for (size_t n = 0; n < sizeof bytes; n++) {
+        seed[n % sizeof seed]++;
+        randombytes_buf_deterministic(bytes, sizeof bytes, seed);
+        crypto_auth_hmacsha256_init(&keyed, bytes + n, sizeof bytes - n);
+        hmac_of(&keyed, bytes_of(bytes, n), ours);
+        crypto_auth_hmacsha256_update(&keyed, bytes, n);
+        crypto_auth_hmacsha256_final(&keyed, theirs);
+        assert_memory_equal(ours, theirs, sizeof ours);
+    }
 }
 
 static void signs_as_others_do(void **state)
@@ -103,6 +123,7 @@ static void a_token_for_reads_never_writes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_mac_is_that_of_libsodium),
         cmocka_unit_test(signs_as_others_do),
         cmocka_unit_test(no_byte_may_change_or_be_missing),
         cmocka_unit_test(is_bound_to_its_files),
