@@ -93,14 +93,6 @@ def post_us(server, names):
     return request_us(server, ROUND_S, 'post.lua', names, 1024)
 
 
-def apart(measure):
-    """With the client on a core of its own: where the scheduler puts the two moves a figure by more than is to be measured."""
-    def measure_apart(server, names):
-        with on_cores(THEIRS):
-            return measure(server, names)
-    return measure_apart
-
-
 def in_turns(measure, rounds, *servers_and_lists):
     """For each server its us of CPU a request, round by round, after one that warms up.  Stops them."""
     runs = [(server, names, []) for server, names in servers_and_lists]
@@ -127,9 +119,8 @@ def store_with(dfs, read_key=None, size=1024):
     key_file = os.path.join(folder, 'cluster.key')
     with open(os.open(key_file, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as f:
         f.write(os.urandom(32).hex() + '\n')
-    with on_cores(OURS):
-        s = rig.Server(dfs, folder, ['-volume.max=60'],
-                       env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
+    s = rig.Server(dfs, folder, ['-volume.max=60'],
+                   env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
     paths = [s.put(os.urandom(size)) for _ in range(FILES)]
     if rig.get(f'http://{s.volume}{paths[0]}')[0] != (401 if read_key else 200):
         raise RuntimeError('the store does not ask for tokens as it was told to')
@@ -137,7 +128,7 @@ def store_with(dfs, read_key=None, size=1024):
 
 
 def token_row(setup):
-    closed, opened = in_turns(apart(get_us), 2 * ROUNDS, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs))
+    closed, opened = in_turns(get_us, 2 * ROUNDS, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs))
     return Row('CPU a GET of 1 KB: more with a token than without', 2, statistics.median(a - b for a, b in zip(closed, opened)),
                unit=' us', detail=f"{spread(closed, 'us')}, without {spread(opened, 'us')}")
 
@@ -159,7 +150,7 @@ def tls_row(setup, size, name, target):
 
 def release_rows(dfs):
     return [ratio_row(f'without TLS and keys: CPU a {what}, now : before', 1.03,
-                      *in_turns(apart(measure), ROUNDS, *(store_with(program, size=size) for program in (dfs, released_program()))))
+                      *in_turns(measure, ROUNDS, *(store_with(program, size=size) for program in (dfs, released_program()))))
             for what, measure, size in (('GET of 1 KB', get_us, 1024), ('POST of 1 KB', post_us, 1024), ('GET of 1 MB', get_us, 1 << 20))]
 
 
@@ -215,8 +206,7 @@ def main():
     rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *release_rows(setup.dfs),
             *bad_client_rows(setup.dfs)]
     how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS // 4} to {2 * ROUNDS} short rounds in turns, with '
-           f'the least and the greatest; dfs and nginx speak {CIPHER}. Without TLS the client has a core of its own. '
-           f'"Before" is the release of commit {COMMIT}. '
+           f'the least and the greatest; dfs and nginx speak {CIPHER}. "Before" is the release of commit {COMMIT}. '
            f'The bad clients come together, over TLS: {FULL.drips:,} that drip a head, {FULL.handshakes:,} '
            f'handshakes that stop half way, {FULL.readers} readers that stop in a file of {FULL.file_mb} MB, {FULL.floods} floods of headers, '
            f'{FULL.uploads:,} uploads that stop, and a gzip of {FULL.gzip_mb} MB that is written and read. '
