@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """An address with more connections than its ration is served by threads that give way, and cannot shut other addresses out.
-scale: asan tsan
+scale: every
 """
 import http.client
 import os
