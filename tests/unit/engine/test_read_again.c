@@ -372,6 +372,16 @@ static int step(struct stepped *s)
     return s->rc;
 }
 
+/* Takes the rest of file 1: it ends as corrupt, and all that came before was right.  Frees s->out. */
+static void rest_is_refused(const struct fixture *f, struct stepped *s)
+{
+    while (s->rc == 0 && s->at < s->n)
+        (void)step(s);
+    assert_int_equal(s->rc, DFS_ECORRUPT);
+    assert_memory_equal(s->out, f->data + 1, s->at);
+    free(s->out);
+}
+
 /* Its pages leave memory, change on the disk, and are brought back by another read, while the client has only the first piece. */
 static void what_changes_on_the_way_is_not_sent(void **state)
 {
@@ -392,11 +402,7 @@ static void what_changes_on_the_way_is_not_sent(void **state)
         assert_int_equal(step(&s), 0);
         flip_on_disk(f, at);
         assert_int_equal(check(f, 1, n), DFS_ECORRUPT);
-        while (s.rc == 0 && s.at < n)
-            (void)step(&s);
-        assert_int_equal(s.rc, DFS_ECORRUPT);
-        assert_memory_equal(s.out, f->data + 1, s.at);
-        free(s.out);
+        rest_is_refused(f, &s);
         flip_on_disk(f, at);
         assert_int_equal(check(f, 1, n), 0);
     }
@@ -446,11 +452,7 @@ static void nor_what_changes_behind_a_check_without_a_mark(void **state)
     assert_false(is_known(f, 1));
     flip_on_disk(f, at);
     assert_int_equal(check(f, 1, n), DFS_ECORRUPT);
-    while (s.rc == 0 && s.at < n)
-        (void)step(&s);
-    assert_int_equal(s.rc, DFS_ECORRUPT);
-    assert_memory_equal(s.out, f->data + 1, s.at);
-    free(s.out);
+    rest_is_refused(f, &s);
 }
 
 static struct fixture *rig;
