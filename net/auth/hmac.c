@@ -9,7 +9,7 @@
 #include <immintrin.h>
 
 #define BLOCK_BYTES 64u
-#define STACK_BYTES 512u /* in which hash_on() may have left words that are as secret as the key */
+#define STACK_BYTES 2048u /* in which hash_on() may have left words as secret as the key; it takes 1,100 without optimisation */
 #define BY_PROCESSOR __attribute__((target("sha,sse4.1")))
 
 /* FIPS 180-4, 4.2.2. */
