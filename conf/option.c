@@ -599,9 +599,8 @@ static int check_no_late_option(enum command_id cmd, int argc, char **argv, int 
     for (int i = rest; i < argc; i++) {
         char name[OPTION_NAME_MAX + 1];
         const char *value;
-        bool twice;
 
-        if (split_word(argv[i], name, sizeof name, &value) && find(cmd, name, &twice) != NULL && access(argv[i], F_OK) != 0)
+        if (split_word(argv[i], name, sizeof name, &value) && access(argv[i], F_OK) != 0)
             return complain(command_table[cmd].name, NULL, "option '-%s' must stand before '%s'; nothing was done", name,
                             argv[rest]);
     }

@@ -155,6 +155,7 @@ def which_store_a_tool_asks():
         status, text = run([o.dfs, tool, '-master', s.master, word, '-master', f'{host}:{nobody}'], cwd=here)
         c.equal(f'{tool} with an option too late', (status, text),
                 (2, f"dfs {tool}: option '-master' must stand before '{word}'; nothing was done\n"))
+    c.equal('nor with one that is unknown', [run([o.dfs, 'delete', '-master', s.master, fid, x])[0] for x in ('--help', '-mastr')], [2, 2])
     c.equal('the file is still there', get(f'http://{s.volume}/{fid}')[0], 200)
     c.equal('a file may be named like an option', run([o.dfs, 'upload', '-master', s.master, 'dfs.ini', '-ttl'], cwd=here)[0], 0)
     c.equal('the server ends', s.end(), 0)
