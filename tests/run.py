@@ -3,10 +3,10 @@
 
 usage: run.py [--build DIR] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR]
 
-Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log; of a failed step the end is
-shown.  A step counts what it says itself ("N passed, N failed", cmocka's closing line), or as one.  Several run at a time, in folders
-and at ports of their own: most of them wait for a disk, a timer or a server more than they compute, and none may depend on how fast
-the machine is.
+Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log; of a failed step the end is shown, and what
+failed is said once more when all is done.  A step counts what it says itself ("N passed, N failed", cmocka's closing line), or as one.
+Several run at a time, in folders and at ports of their own: most of them wait for a disk, a timer or a server more than they compute,
+and none may depend on how fast the machine is.
 """
 import argparse
 import concurrent.futures
@@ -36,6 +36,11 @@ for lane in range(LANES):
 LIMIT_S = 1200  # of a step; only one that hangs takes so long, on any machine
 END_LINES = 30  # of a failed step, and as many of its checks that failed
 LINE_CHARS = 600
+LAST_WORDS = 6  # lines for each failed step at the end of the run, which may be all that somebody gets to see
+LAST_WORD_CHARS = 300
+WENT_WELL = re.compile(r'PASS |ok |# .*: [\d.]+ s$|\[ +(RUN|OK) +\]|  (CC|AR|LD|TEST|FUZZ|TIDY|PROTO) |\s*$')
+# A check of ours or of cmocka, the last line of a traceback, a sanitizer, a compiler.
+WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|Refused)\b|SUMMARY: |\S+ (runtime )?error: ')
 SLOWEST = 10
 
 
@@ -100,18 +105,29 @@ def run(step, log_path, lane):
         return status, f.read(), time.monotonic() - start
 
 
+def unusual_lines(text):
+    return [x for x in text.splitlines() if not WENT_WELL.match(x)]
+
+
 def shown(text):
     """What of a failed step's output is worth reading at once: each check that failed, and the end."""
-    lines = text.splitlines()
-    bad = [x for x in lines[:-END_LINES] if x.startswith(('FAIL', '[  ERROR', '[  FAILED'))]
+    lines = unusual_lines(text)
+    bad = [x for x in lines[:-END_LINES] if WENT_WRONG.match(x)]
     return [x[:LINE_CHARS] for x in bad[:END_LINES] + lines[-END_LINES:]]
+
+
+def last_words(text):
+    """The first checks that failed; of a step that names none, what it said last."""
+    lines = unusual_lines(text)
+    bad = [x for x in lines if WENT_WRONG.match(x)]
+    return [x.strip()[:LAST_WORD_CHARS] for x in bad[:LAST_WORDS] or lines[-LAST_WORDS:]]
 
 
 class Report:
     """Adds up what the steps said, and says it."""
 
     def __init__(self, logs):
-        self.logs, self.total, self.failures, self.times = logs, [0, 0, 0], [], []
+        self.logs, self.total, self.failures, self.times = logs, [0, 0, 0], {}, []
 
     def log_of(self, step):
         return os.path.join(self.logs, step.name.replace('/', '.') + '.log')
@@ -124,7 +140,7 @@ class Report:
         good = status == 0 and n[1] == 0
         print(f"{'ok  ' if good else 'FAIL'} {step.name}: {n[0]} of {sum(n)} in {seconds:.1f} s", flush=True)
         if not good:
-            self.failures.append(step.name)
+            self.failures[step.name] = last_words(text)
             print('\n'.join('    ' + line for line in shown(text)), flush=True)
             print(f'    (exit status {status}; whole output: {os.path.relpath(self.log_of(step), ROOT)})', flush=True)
 
@@ -133,6 +149,10 @@ class Report:
             print(f'the slowest steps, of {sum(t for t, _ in self.times):.0f} s in all lanes together:')
             for seconds, name in sorted(self.times, reverse=True)[:SLOWEST]:
                 print(f'{seconds:8.1f} s  {name}')
+
+    def tell_failures(self):
+        for name, lines in self.failures.items():
+            print('\n    '.join([f'failed: {name}', *lines]))
 
     def run_all(self, todo):
         """Begun and told in order."""
@@ -182,8 +202,7 @@ def main():
     report = Report(logs)
     report.run_all(todo)
     report.tell_slowest()
-    if report.failures:
-        print('failed: ' + ' '.join(report.failures))
+    report.tell_failures()
     if not todo:
         print('no such step')
         return 2
