@@ -12,6 +12,7 @@
 
 #define NS_PER_S 1000000000ull
 #define SET_LOOKS 300
+#define LOOKS_IN_A_DROP 20
 #define SET_PAUSE_MS 100u
 #define LEVEL_OF_SETS 2 /* from which on the masters have one for each volume of dfs */
 
@@ -19,6 +20,7 @@ struct undoing {
     struct attics attics;
     uint64_t since_ns; /* 0: the last change of each file */
     uint64_t files, volumes;
+    bool met_drop; /* while one is under way the masters take in no volume of its collection */
 };
 
 static struct undoing *undoing_of(struct attics *a)
@@ -183,7 +185,7 @@ static bool lacks_set(struct attics *a, uint32_t volume_id)
 
 static void await_set(struct attics *a, uint32_t volume_id)
 {
-    for (int look = 0; look < SET_LOOKS; look++) {
+    for (int look = 0; look < (undoing_of(a)->met_drop ? LOOKS_IN_A_DROP : SET_LOOKS); look++) {
         if (!lacks_set(a, volume_id))
             return;
         clock_sleep_ms(SET_PAUSE_MS);
@@ -247,6 +249,7 @@ static void undo_volume(struct attics *a, struct holdings volume)
             best = h;
     }
     if (by_dfs && lacks_set(a, volume.first->volume_id)) {
+        undoing_of(a)->met_drop = true;
         ATTICS_FAIL(a, "volume %u is still being dropped, or is refused by the masters: run this again", volume.first->volume_id);
         return;
     }

@@ -79,7 +79,7 @@ def everywhere(s, fid):
 
 
 def attic_bytes(v):
-    return sum(x['attic_bytes'] for x in v.status()['DiskStatuses'])
+    return sum(x['attic_bytes'] for x in v.get('/status')['DiskStatuses'])
 
 
 def dropped(v):
@@ -253,12 +253,14 @@ def a_drop_is_under_way(c):
         slow.env = preloaded(slow, preload('slow_disk'), SLOW_DISK=str(switch))
         s.up()
         fids = [s.put(b'x', '000', f'collection=pics&dataNode={v.volume}') for v in s.volume_nodes]
+        second = volume_of(fids[1])
         s.calm()
         switch.write_text('for good')
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
+        s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
         expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is back')
         switch.unlink()
-        s.wait('its end', lambda: dropped(slow))
+        s.wait('its end, and the half that is back', lambda: dropped(slow) and s.full(second) == [quick])
         expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
 
@@ -322,7 +324,10 @@ def the_oldest_make_room(c):
         v, = s.volume_nodes
         v.data = disk
         s.up(0)
-        fids = [boxed(s, noise(n * MB)) for n in (14, 13, 2)]
+        reserve, fids = shutil.disk_usage(disk).used, []
+        for n in 14, 13, 2:
+            fids.append(boxed(s, noise(n * MB)))
+            s.wait('the room of the old .dat', lambda: shutil.disk_usage(disk).used < reserve + attic_bytes(v) + MB)
         s.wait('all three are kept', lambda: attic_bytes(v) // MB == 29)
         c.equal('no write is refused', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
         c.equal('the newest is left', [dfs(s, 'undo', f)[0] for f in fids], [1, 1, 0])
@@ -336,9 +341,11 @@ def a_snapshot_holds_the_room(c):
         for n in range(4):
             boxed(s, noise(MB + n))
         snapshot = shutil.copytree(attic, f'{disk}/snapshot', copy_function=os.link)
+        v.freeze()  # while the free space changes it cannot tell what a removal has freed
         pathlib.Path(disk, 'other').write_bytes(bytes(shutil.disk_usage(disk).free - 4 * MB))
-        s.wait('a look at the space', lambda: 'is low on space' in v.log_text())
-        c.equal('two have gone, and it is said', (len(os.listdir(attic)), 'frees no room' in v.log_text()), (2, True))
+        v.thaw()
+        s.wait('a look at the space', lambda: 'is low on space' in v.log_text() and 'frees no room' in v.log_text())
+        c.equal('two have gone', len(os.listdir(attic)), 2)
         shutil.rmtree(snapshot)
         s.wait('that the rest makes room', lambda: not os.listdir(attic))
 
