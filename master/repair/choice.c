@@ -152,12 +152,13 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             elsewhere++;
     }
     replica_placement_format(v->rp, rp);
-    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s. Add a server or make room.",
+    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s. Add a server or make room%s.",
          v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count, phrase_count(v->survey.wanted, "copy", "copies").text,
          rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
          phrase_more(v->rp.other_racks, " more in other racks").text,
          phrase_more(v->rp.other_data_centers, " more in other data centers").text,
          phrase_count(closed + foreign + full + elsewhere, "other server is", "other servers are").text,
          phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
-         phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(elsewhere, " in no place that fits").text);
+         phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(elsewhere, " in no place that fits").text,
+         foreign > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

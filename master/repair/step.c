@@ -5,6 +5,7 @@
 
 #include "master/repair/choice.h"
 #include "master/repair/loose_copy.h"
+#include "master/sets/rules.h"
 #include "needle/check.h"
 
 /* Fills into a server that have all stood still for so long are given up. */
@@ -242,7 +243,7 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
         s->concern->held_ms = 0; /* once that copy is aside, nothing else says that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     }
-    if (v->foreign || !target->keeps_sets)
+    if (rules_bar_a_fill(&v->survey) || !target->keeps_sets)
         rc = loose_copy_begin(s->repair, v, target);
     else if (there != NULL && (there->replica != NULL || copy_strays(there)))
         rc = keeper_fill(k, s->id, there->place);
@@ -259,7 +260,7 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
 static struct data_node *search(const struct step *s, struct choice *choice, struct placement *goal)
 {
     const struct condition *v = s->volume;
-    struct data_node *target = v->foreign ? NULL : choice_target(s->repair, choice, goal);
+    struct data_node *target = rules_bar_a_fill(&v->survey) ? NULL : choice_target(s->repair, choice, goal);
 
     s->repair->round.searches++;
     if (target != NULL || !loose_copy_is_safe(s->repair, v))

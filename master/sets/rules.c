@@ -164,20 +164,34 @@ static void tighten(const struct survey *s, struct verdict *v)
     set_flag(v, SET_IS_TOLD | SET_WAS_STRICT, true);
 }
 
+bool rules_bar_a_fill(const struct survey *s)
+{
+    uint32_t sources = 0;
+    bool unknown = false;
+
+    SURVEY_EACH(c, s) {
+        if (c->role == ROLE_FULL && c->foreign)
+            return true;
+        unknown |= c->role == ROLE_FULL && c->node == NULL && !c->draining;
+        sources += stays(s, c) && is_named(s, c);
+    }
+    return (s->set.flags & SET_IS_LOOSE) && unknown && sources + 1 < s->wanted;
+}
+
 /* Whether it has a source, and can be strict. */
 static bool takes_a_filler(const struct survey *s)
 {
     uint32_t sources = 0;
 
     SURVEY_EACH(c, s) {
-        if ((c->role == ROLE_FULL && c->foreign) || rules_is_ahead(s, c->report->generation))
+        if (rules_is_ahead(s, c->report->generation))
             return false;
         /* Of two copies that were never compared, the one that is away may be the newer. */
         if (c->role == ROLE_FULL && !holds(c) && s->wanted == 1 && (s->set.flags & SET_IS_LOOSE))
             return false;
         sources += stays(s, c) && is_named(s, c);
     }
-    return sources > 0 && !(s->set.flags & SET_IS_UNSURE);
+    return sources > 0 && !(s->set.flags & SET_IS_UNSURE) && !rules_bar_a_fill(s);
 }
 
 static bool tighten_for_brought(const struct survey *s, struct verdict *v)

@@ -21,6 +21,10 @@ struct verdict {
 void rules_judge(const struct survey *s, struct verdict *out);
 /* Whether the copy knows of a set that the log lacks. */
 bool rules_is_ahead(const struct survey *s, uint32_t generation);
+/* A fill makes a set strict.  That takes deletes without those who are away, and a foreign copy can never catch up.  So there is
+ * none beside a foreign member, nor while the set would still need a member that is away: the log does not say of which kind that
+ * one is.  Such a set gets its copies by VolumeCopy. */
+bool rules_bar_a_fill(const struct survey *s);
 /* The log takes over such a set, of which a server has told generation, members and SET_IS_LOOSE. */
 void rules_adopt(const struct survey *s, const struct agreed_set *told, struct verdict *out);
 

@@ -252,9 +252,30 @@ def a_mixed_set_loses(c, which):
         check_files(c, s, files, 2)
 
 
+def a_mixed_set_waits_for_seaweedfs(c):
+    """Nothing can bring its copy up to date, and there is no other place."""
+    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        stays, emptied, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        files, volume = one_volume(s.up(), '002')
+        weed.kill()
+        s.wait('its absence', lambda: weed not in s.listed(volume))
+        emptied.wipe().start()
+        s.wait('the second copy', lambda: all(emptied.read(fid) == data for fid, data in files.items()) and volume in emptied.dats())
+        s.wait('that it counts', lambda: s.copies().get('Filling') == 0 and emptied in s.full(volume))
+        gone = next(iter(files))
+        c.ok('no delete is acknowledged meanwhile', stays.delete(gone) >= 500)
+        c.ok('it stays a member', weed in s.full(volume))
+        weed.start()
+        s.wait('the third copy', lambda: len(s.listed(volume)) == 3)
+        s.wait('a delete', lambda: stays.delete(gone) in (202, 404))
+        check_files(c, s, files | {gone: 404}, 3)
+
+
 checks = Checks()
 side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
                       copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
                       a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
-                      (a_mixed_set_loses, 'weed'), the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
+                      (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, the_last_copies_go_first_and_two_at_a_time],
+             at_once=12 if o.scale == 'full' else 4)
 checks.done()

@@ -94,6 +94,7 @@ static void by_the_table(void **state)
         {2, STRICT, "F Fw I", "FFO loose"}, {2, STRICT, "F Aw", "FA loose"}, {2, STRICT, "F Aw#", "=.."},
         {2, STRICT | SET_IS_LOOSE, "F Aw", "FF loose"}, {2, STRICT | SET_IS_LOOSE, "F Aw#", "FA strict"},
         {2, STRICT | SET_IS_LOOSE, "Fw F! Oc", "FOF loose"}, {2, SET_IS_TOLD | SET_IS_LOOSE, "Fw F F", "FFF loose"},
+        {3, STRICT | SET_IS_LOOSE, "F F! F! Oc", "FFFF loose"}, {2, STRICT | SET_IS_LOOSE, "F F! Oc", "FAI strict"},
         {2, STRICT | SET_IS_LOOSE, "Fw- A!", "=.."}, {1, SET_IS_LOOSE, "Fw-", "O deleted"},
         {2, STRICT | SET_IS_UNSURE, "F F!", "=.."}, {2, STRICT | SET_IS_UNSURE, "F F>", "=.T"},
         {2, STRICT | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."}, {2, STRICT | SET_IS_DELETED, "O0", "F loose"},
