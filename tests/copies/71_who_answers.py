@@ -108,6 +108,27 @@ def a_copy_that_went_out_relays(c):
         c.equal('all end well', s.end(), {})
 
 
+def a_copy_beside_seaweedfs_needs_a_lease(c):
+    """SeaweedFS cannot be asked whether the set has changed."""
+    with Store(o.dfs, master_options=['-repairDelay=1s', '-pulseSeconds=5']) as s:
+        away, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        changed, (later, _) = s.up().put(b'old'), s.assign()
+        c.equal('with one it is sure', [sure_answer(s, away, f) for f in (changed, later)], [b'old', 404])
+        spare = s.calm().add_server().start()
+        away.kill()
+        s.wait('its replacement', lambda: set(s.full(volume_of(changed))) == {weed, spare})
+        for fid in changed, later:
+            s.wait('a write', lambda fid=fid: spare.write(fid, b'new') in (201, 204))
+        s[0].kill()
+        away.start()
+        c.equal('without one it marks what it has', s.wait('an answer', lambda: (x := answer(away.volume, changed)) != 503 and x),
+                ('stale', b'old'))
+        c.equal('and the rest is no 404', answer(away.volume, later), 503)
+        s[0].start()
+        c.equal('then it knows', [sure_answer(s, v, f) for v in (away, spare) for f in (changed, later)], [b'new'] * 4)
+
+
 def a_volume_that_moves_is_never_missing(c):
     with Store(o.dfs, servers=3, server_options=['-asideHours=0.0005']).up() as s:
         fid, gone = (s.put(b'moves', '000', 'collection=c') for _ in range(2))
@@ -169,5 +190,6 @@ def half_a_copy_is_hidden_from_seaweedfs(c):
 
 
 side_by_side(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
-                      a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs], 6)
+                      a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs,
+                      a_copy_beside_seaweedfs_needs_a_lease], 7)
 checks.done()

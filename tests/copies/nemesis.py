@@ -305,7 +305,7 @@ class Nemesis:
         self.counts['(servers drained)'] += 1
 
     def upgrade(self):
-        """From the release, one process after the other, in any order.  No member is replaced meanwhile: a loose set has no leases."""
+        """From the release, one process after the other, in any order.  No member is replaced meanwhile: the release knows no leases."""
         for node in self.plan.sample(self.s.everybody(), len(self.s.everybody())):
             time.sleep(self.plan.uniform(1, 3))
             say(f'upgrade {node}')

@@ -13,7 +13,9 @@ static void decide(struct read_right *x);
 
 static bool answers(const struct set_view *v, uint32_t confirmed)
 {
-    return v->role == SET_LOOSE || (v->role == SET_FULL && v->checked && (v->leased || v->generation == confirmed));
+    if (v->role == SET_LOOSE && v->count == 0)
+        return true;
+    return (v->role == SET_LOOSE || (v->role == SET_FULL && v->checked)) && (v->leased || v->generation == confirmed);
 }
 
 bool read_right_at_once(struct sets *sets, uint32_t volume_id)
@@ -71,7 +73,9 @@ static void let_settle(struct read_right *x)
 /* Where no other server can help.  A set of one may come from a backup, which only the leader can tell. */
 static bool should_settle(const struct read_right *x, const struct set_view *v)
 {
-    return !x->settled && (v->role == SET_UNKNOWN || (v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked))));
+    if (x->settled)
+        return false;
+    return v->role == SET_UNKNOWN || v->role == SET_LOOSE || (v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked)));
 }
 
 static void decide(struct read_right *x)
@@ -88,6 +92,8 @@ static void decide(struct read_right *x)
         let_settle(x);
     else if (v.generation != x->asked && x->polls < POLLS_MAX)
         poll_sisters(x, v.generation);
+    else if (v.role == SET_LOOSE) /* a foreign sister would answer whether or not it is still a member */
+        x->done(x->arg, COPY_ANSWERS_STALE);
     else if (x->relayed)
         x->done(x->arg, v.role == SET_FULL || v.role == SET_UNKNOWN ? COPY_ANSWERS_STALE : COPY_REFUSES);
     else

@@ -1,10 +1,12 @@
 /* Whether this server's copy may answer a read.
  *
  *   THE COPY IS                             A CLIENT'S READ IS              A READ THAT ANOTHER SERVER RELAYS IS
- *   in no strict set                        answered                        answered
- *   full, checked, with a lease             answered                        answered
+ *   in no set, or alone in a loose one      answered                        answered
+ *   in a loose set, or full and checked;
+ *   with a lease                            answered                        answered
  *   the same without a lease, and no other
  *   member knows a newer generation         answered                        answered
+ *   in a loose set otherwise                answered as stale               answered as stale
  *   full otherwise, or of an unknown set    relayed, else answered as stale answered as stale
  *   filling or outside                      relayed, else answered as stale refused
  *

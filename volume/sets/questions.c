@@ -233,7 +233,7 @@ static bool is_due(struct questions *q, const struct set_wait *w, int *rc)
 {
     struct set_view v;
     copies_view(q->intake->table, w->volume_id, &v);
-    bool settled = v.role != SET_FULL || (v.checked && (v.count > 0 || v.leased));
+    bool settled = v.role == SET_LOOSE ? v.count == 0 || v.leased : v.role != SET_FULL || (v.checked && (v.count > 0 || v.leased));
     bool met = v.role != SET_UNKNOWN && v.generation >= w->generation && (settled || !w->for_check);
     *rc = met && !q->stopped ? 0 : DFS_ETIMEOUT;
     return met || q->stopped || clock_mono_ms() >= w->until_ms;

@@ -10,7 +10,8 @@
 /* Asks all other members, after this call, whether they know a generation after w->generation; deadline_ms is not used.  done gets
  * 0: none does; DFS_ESTALE: there is one, and it is being taken over; DFS_EUNAVAILABLE: one could not say. */
 void sets_confirm(struct sets *s, struct set_wait *w);
-/* As sets_await(), but a full member has to be checked, too, and a sole one leased.  It ends with SETS_SETTLE_MS. */
+/* As sets_await(), but a full member has to be checked, too, and a sole one leased, as has one with sisters in a loose set.  It
+ * ends with SETS_SETTLE_MS. */
 void sets_await_settled(struct sets *s, struct set_wait *w);
 /* The server at "host:port" has left the last question unanswered. */
 bool sets_is_silent(struct sets *s, const char *url);
