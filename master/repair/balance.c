@@ -96,11 +96,23 @@ static bool plan_one(struct planning *p)
     return false;
 }
 
+/* A balance is often asked for just after a server was added, and no round may have met that one yet. */
+static const struct data_node *find_newcomer(struct repair *r)
+{
+    const struct data_node *found = NULL;
+
+    TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
+        if (depots_of(&r->depots, n) != NULL && n->keeps_sets && data_node_takes_data(n) && !takes_part(n->depot))
+            found = n;
+    return found;
+}
+
 void balance_plan(struct repair *r, struct balance_plan *out)
 {
     struct planning p = {r, out, 0};
 
     out->count = 0;
+    out->unready = find_newcomer(r);
     while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
         continue;
     out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX;
@@ -123,8 +135,10 @@ void balance_words(const struct balance_plan *p, const struct speaker *s)
              p->cut_short ? "; more are planned when these are made" : "");
     else if (p->cut_short)
         sayf(s, "Nothing can be moved off the fullest servers; the others were not looked at.");
-    else
+    else if (p->unready == NULL)
         sayf(s, "Nothing to move: the servers are as even as their volumes allow.");
+    if (p->unready != NULL)
+        sayf(s, "%s has not told of all its volumes yet, and was left out: ask again in a moment.", p->unready->url);
 }
 
 void balance_apply(struct repair *r, const struct balance_plan *p)

@@ -16,7 +16,8 @@ struct balance_plan {
         struct data_node *from, *to;
     } moves[BALANCE_MOVES_MAX];
     uint32_t count;
-    bool cut_short; /* more may be needed after these */
+    bool cut_short;                  /* more may be needed after these */
+    const struct data_node *unready; /* a server that is up and could not take part yet, or NULL */
 };
 
 /* Changes nothing; its work is bounded. */
