@@ -50,7 +50,7 @@ static void log_moves(const struct batch *b)
         [CAUSE_RETIRED] = "is not needed, and is out",
         [CAUSE_GIVEN_UP] = "is awaited no longer",
         [CAUSE_BACK] = "is back, and catches up",
-        [CAUSE_BROUGHT] = "was brought by an operator",
+        [CAUSE_BROUGHT] = "was brought by VolumeCopy",
         [CAUSE_PLANNED] = "is being filled",
         [CAUSE_FILLED] = "is a full member",
         [CAUSE_ACCEPTED] = "is accepted as it is",

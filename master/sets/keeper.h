@@ -61,7 +61,7 @@ uint64_t keeper_background_bytes_per_s(const struct data_node *n);
 /* These return 0 when the change is on its way; the survey shows what came of it.  DFS_ENOTFOUND: no such set or copy; DFS_EBUSY:
  * another change is on its way; DFS_EDENIED: it would not be safe; DFS_ENOSPC; DFS_ENOMEM. */
 
-/* FILL, also of a copy outside.  It needs a sure set, a full member and a target that are heard, and no foreign member that is up.
+/* FILL, also of a copy outside.  It needs a sure set, a full member and a target that are heard, and not rules_bar_a_fill().
  * A loose set becomes strict, and loose again when one copy is all that it has and wants. */
 int keeper_fill(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* The copy resigns, goes OUT, and is set aside.  A full member needs as many others as the replication asks for; a filling one, or

@@ -5,6 +5,8 @@ import os
 import re
 import time
 
+from rig import PATIENCE_S
+
 from copies import checker, dat
 from copies.checker import DONE, GONE, Copy, Volume
 from copies.clients import version_in
@@ -20,11 +22,19 @@ def leftovers(server):
             if name not in FOLDER_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and int(m[1]) in volumes)]
 
 
+def copies_of(s, server):
+    """A copy is a .dat, whatever the masters say.  SeaweedFS sets none aside: a replaced one is unmounted, and its files stay."""
+    if server.dfs == s.dfs:
+        return server.dats()
+    mounted = {x['Id'] for x in server.status(PATIENCE_S)['Volumes'] or []}
+    return {volume_id: path for volume_id, path in server.dats().items() if volume_id in mounted}
+
+
 def look_at_disks(s, h):
-    """A copy is a .dat, whatever the masters say; they must name the same servers."""
+    """The masters must name the servers that have copies."""
     h.unrest, h.volumes = s.unrest(), []
     h.leftovers = [x for v in s.servers() if v.dfs == s.dfs for x in leftovers(v)]
-    dats, said, sets = {v: v.dats() for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
+    dats, said, sets = {v: copies_of(s, v) for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
     for volume_id in sorted(set(sets).union(*dats.values())):
         holders, copies = [v for v in dats if volume_id in dats[v]], []
         for v in holders:
