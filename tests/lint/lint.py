@@ -265,7 +265,10 @@ def check_headers_alone(t):
     warn = re.search(r'^WARN := (.*?[^\\])$', open(os.path.join(ROOT, 'Makefile'), encoding='utf-8').read(), re.M | re.S)
     warn = warn.group(1).replace('\\\n', ' ').split()
     compilers = [c for c in ('gcc', 'clang') if shutil.which(c)]
-    headers = [p for p in t.c_files(suffix='.h') if not p.startswith('tests/unit/')]
+    # What a file of the program begins with, both compilers have seen alone when they built that file.
+    first_lines = (csource.strip(t.text[p], strings=False).lstrip().split('\n', 1)[0] for p in t.c_files(*MODULES, suffix='.c'))
+    seen = {m.group(1) for line in first_lines if (m := re.match(r'#include "(.+)"', line))}
+    headers = [p for p in t.c_files(suffix='.h') if not p.startswith('tests/unit/') and p not in seen]
 
     def compile_one(job):
         compiler, header = job
