@@ -340,10 +340,13 @@ void engine_fill(char *out, size_t n, uint64_t seed)
 {
     uint64_t x = seed * 0x9e3779b97f4a7c15u + 1;
 
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < n; i += sizeof x) {
         x ^= x << 13;
         x ^= x >> 7;
         x ^= x << 17;
-        out[i] = (char)(x >> 32);
+        if (n - i >= sizeof x)
+            memcpy(out + i, &x, sizeof x);
+        else
+            memcpy(out + i, &x, n - i);
     }
 }
