@@ -109,8 +109,10 @@ def a_replaced_copy_gives_what_rotted_meanwhile(c):
     with Store(o.dfs, servers=3, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
         files, (away, rotten) = fill(s, 3)
         fid = next(iter(files))
-        away.server.kill()
+        rotten.server.freeze()  # so that it is neither mended nor copied between the two
         rotten.flip(fid)
+        away.server.kill()
+        rotten.server.thaw()
         s.wait('a new copy with the same rot', lambda: s.copies().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
         away.server.start()
         s.wait('the mending', lambda: s.copies().get('CorruptRecords') == 0)
