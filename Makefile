@@ -21,6 +21,8 @@ HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
 CFLAGS_ALL := -std=gnu11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
 	$(PKG_CFLAGS) -MMD -MP $(CFLAGS)
 LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
+# The tests are five hundred programs, and gold links one in half the time.
+LDFLAGS_TEST := $(if $(shell command -v ld.gold),-fuse-ld=gold) $(LDFLAGS_ALL)
 
 MODULES := needle net volume master bench conf
 SRC := $(foreach m,$(MODULES),$(wildcard $(m)/*.c $(m)/*/*.c $(m)/*/*/*.c))
@@ -37,7 +39,7 @@ FAULT_BIN := $(FAULT_SRC:%.c=$(B)/%)
 FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c)
 FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
-SUPPORT_OBJ := $(SUPPORT_SRC:%.c=$(B)/%.o)
+LIBSUPPORT := $(B)/libsupport.a
 MODEL_BIN := $(B)/tests/model/founding $(B)/tests/model/alone $(B)/tests/model/replicas
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
 C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c)
@@ -84,6 +86,8 @@ $(B)/dfs: $(B)/conf/dfs.o $(LIBDFS)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
 $(LIBDFS): $(LIBOBJ)
+$(LIBSUPPORT): $(SUPPORT_SRC:%.c=$(B)/%.o)
+$(LIBDFS) $(LIBSUPPORT):
 	@echo "  AR    $@"
 	$(Q)rm -f $@ && ar rcs $@ $^
 
@@ -118,13 +122,13 @@ $(B)/gen/%.o: $(B)/gen/%.c
 	$(Q)$(CC) -std=gnu11 -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
 
 # Compiled and linked apart: a change of the program links the tests again and compiles none.
-$(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(SUPPORT_OBJ) $(LIBDFS)
+$(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(LIBSUPPORT) $(LIBDFS)
 	@echo "  TEST  $@"
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lcmocka $(LIBS)
+	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $^ -lcmocka $(LIBS)
 
 $(FUZZ_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/fuzz/standalone_main.o $(LIBDFS)
 	@echo "  FUZZ  $@"
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
+	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $^ $(LIBS)
 
 $(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
 	@echo "  TEST  $@"
@@ -182,10 +186,13 @@ test: deps build/prometheus/usr/bin/prometheus ## the whole suite; ends with `N 
 
 test-here:
 	@$(SUBMAKE) tests-build dfs
+	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan --make
+
+asan-programs:
 	@$(ASAN_MAKE) asan-build
+
+tsan-programs:
 	@$(TSAN_MAKE) tsan-build
-	@$(MAKE) --no-print-directory clang-check tidy-quick DEVELOPER=$(DEVELOPER)
-	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan
 
 clang-check: ## compile everything with clang, warnings as errors
 	@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
@@ -211,12 +218,10 @@ tidy: ## clang-tidy on what has changed
 tidy-quick: ## the same without its analyzer, a tenth of the time
 	@$(SUBMAKE) -k $(C_SRC:%.c=$(B)/tidy-quick/%.ok)
 
-asan: ## unit, fuzz and integration tests under AddressSanitizer and UBSan
-	@$(ASAN_MAKE) asan-build
+asan: asan-programs ## unit, fuzz and integration tests under AddressSanitizer and UBSan
 	@python3 tests/run.py --build build/asan --asan build/asan --only asan/
 
-tsan: ## the same under ThreadSanitizer
-	@$(TSAN_MAKE) tsan-build
+tsan: tsan-programs ## the same under ThreadSanitizer
 	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
 
 SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
@@ -373,6 +378,6 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
+.PHONY: asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

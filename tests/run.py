@@ -1,18 +1,22 @@
 #!/usr/bin/env python3
 """Runs the test suite and closes with one line: N passed, N failed, N skipped.
 
-usage: run.py [--build DIR] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR]
+usage: run.py [--build DIR] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR] [--make]
 
 Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log; of a failed step the end is shown, and what
 failed is said once more when all is done.  A step counts what it says itself ("N passed, N failed", cmocka's closing line), or as one.
 Several run at a time, in folders and at ports of their own: most of them wait for a disk, a timer or a server more than they compute,
-and none may depend on how fast the machine is.
+and none may depend on how fast the machine is.  With --make the programs for the sanitizers are built on the way, as far as possible
+in the time that the tests leave over.
 """
 import argparse
 import concurrent.futures
+import contextlib
+import itertools
 import os
 import queue
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -30,6 +34,7 @@ LANES_ALWAYS = min(2, os.cpu_count() or 1) + 1
 LANES = 6  # while the processors have time; rig.py has ports for so many
 IDLE_LOOK_S = 1
 IDLE_SHARE = 0.25
+SPARE_NICE = 15  # a thirtieth of a core that a test wants
 FREE_LANES = queue.SimpleQueue()
 for lane in range(LANES):
     FREE_LANES.put(lane)
@@ -63,10 +68,10 @@ def counts(text, status):
 
 
 def processor_ticks():
-    """(idle, all) since the machine's start."""
+    """(spare, all) since the machine's start.  What is nicer than we are takes only spare time."""
     with open('/proc/stat') as f:
         ticks = [int(x) for x in f.readline().split()[1:9]]
-    return ticks[3], sum(ticks)
+    return ticks[3] + (ticks[1] if os.nice(0) <= 0 else 0), sum(ticks)
 
 
 def has_room(running):
@@ -77,6 +82,11 @@ def has_room(running):
     ended, _ = concurrent.futures.wait(running, IDLE_LOOK_S, concurrent.futures.FIRST_COMPLETED)
     idle, every = (now - then for now, then in zip(processor_ticks(), before))
     return not ended and len(running) < LANES and idle > IDLE_SHARE * every
+
+
+def wait_for_room(begun):
+    while not has_room([future for _, future in begun if not future.done()]):
+        pass
 
 
 def run_in_lane(step, log_path):
@@ -103,6 +113,25 @@ def run(step, log_path, lane):
             status = 124
     with open(log_path, errors='replace') as f:
         return status, f.read(), time.monotonic() - start
+
+
+@contextlib.contextmanager
+def head_start(makes):
+    """Meanwhile their work is done in spare time.  What is left, and what has failed, is done when it is their turn."""
+    if not makes:
+        yield
+        return
+    p = subprocess.Popen(['nice', f'-n{SPARE_NICE}', 'sh', '-c', ' && '.join(shlex.join(step.argv) for step in makes)], cwd=ROOT,
+                         stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, stdin=subprocess.DEVNULL,
+                         env={**os.environ, **makes[0].env}, start_new_session=True)
+    # Where the kernel shares the processors among sessions, it is the session's niceness that counts.
+    with contextlib.suppress(OSError), open(f'/proc/{p.pid}/autogroup', 'w') as f:
+        f.write(str(SPARE_NICE))
+    try:
+        yield
+    finally:
+        os.killpg(p.pid, signal.SIGTERM)
+        p.communicate()  # the pipe ends with the last of them, when make has removed what was half written
 
 
 def unusual_lines(text):
@@ -154,19 +183,31 @@ class Report:
         for name, lines in self.failures.items():
             print('\n    '.join([f'failed: {name}', *lines]))
 
+    def tell(self, untold, wait):
+        """In order."""
+        while untold and (wait or untold[0][1].done()):
+            step, future = untold.pop(0)
+            self.add(step, future.result())
+
     def run_all(self, todo):
-        """Begun and told in order."""
+        """Begun in order; nothing is begun behind a build that has failed."""
+        untold = []
         with concurrent.futures.ThreadPoolExecutor(LANES) as pool:
-            untold = []
-            for step in todo:
-                while not has_room([f for _, f in untold if not f.done()]):
-                    pass
-                untold.append((step, pool.submit(run_in_lane, step, self.log_of(step))))
-                while untold and untold[0][1].done():
-                    first, future = untold.pop(0)
-                    self.add(first, future.result())
-            for step, future in untold:
-                self.add(step, future.result())
+            while todo:
+                tests = list(itertools.takewhile(lambda step: not isinstance(step, steps.Make), todo))
+                makes = [step for step in todo if isinstance(step, steps.Make)]
+                todo = todo[len(tests) + 1:]
+                with head_start(makes):
+                    for step in tests:
+                        wait_for_room(untold)
+                        untold.append((step, pool.submit(run_in_lane, step, self.log_of(step))))
+                        self.tell(untold, wait=False)
+                    wait_for_room(untold)
+                if makes:
+                    untold.append((makes[0], pool.submit(run_in_lane, makes[0], self.log_of(makes[0]))))
+                    if untold[-1][1].result()[0] != 0:
+                        break
+            self.tell(untold, wait=True)
 
 
 def choose_temp_folder():
@@ -185,10 +226,11 @@ def main():
     a.add_argument('--build', default='build/release')
     a.add_argument('--asan', default='')
     a.add_argument('--tsan', default='')
+    a.add_argument('--make', action='store_true')
     a.add_argument('--only', default='')
     a.add_argument('--list', action='store_true')
     o = a.parse_args()
-    todo = steps.all_steps(ROOT, o.build, o.asan, o.tsan)
+    todo = steps.all_steps(ROOT, o.build, o.asan, o.tsan, o.make)
     words = [w for w in o.only.split(',') if w]
     if words:
         todo = [s for s in todo if any(w in s.name for w in words)]

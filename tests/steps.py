@@ -11,6 +11,13 @@ class Step:
         self.name, self.argv, self.env = name, argv, env or {}
 
 
+class Make(Step):
+    """Targets of the Makefile.  Their work may be begun early and broken off, and the steps behind them wait for its end."""
+
+    def __init__(self, name, *targets):
+        super().__init__(name, ['make', '--no-print-directory', *targets], {'MAKEFLAGS': ''})
+
+
 # cmocka has handlers of its own for these signals, and ends the process without a word when another thread than the test's
 # meets one.
 SIGNALS = ':'.join(f'handle_{x}=2' for x in ('segv', 'sigbus', 'sigill', 'sigfpe')) + ':handle_abort=1'
@@ -21,10 +28,13 @@ ASAN_ENV = {
 SUPPRESSIONS = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'support', 'tsan.supp')
 TSAN_ENV = {
     'TSAN_OPTIONS': f'halt_on_error=1:exitcode=98:second_deadlock_stack=1:history_size=4:{SIGNALS}:suppressions={SUPPRESSIONS}',
+    # A fresh stack costs hundreds of page faults there, and some tests start thousands of threads.
+    'GLIBC_TUNABLES': f'glibc.pthread.stack_cache_size={1 << 30}',
 }
 
-# Pure functions, and damaged files that are opened one after the other by one thread: no races to find.
+# Pure functions, the master's tables, and damaged files that are opened one after the other by one thread: no races to find.
 ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
+              'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_jsonw', 'test_multipart',
               'test_consensus')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
@@ -63,7 +73,8 @@ def integration_steps(root, dfs, prefix, env, scale):
     return waiting + out
 
 
-def all_steps(root, build, asan, tsan):
+def all_steps(root, build, asan, tsan, make):
+    """With `make`, also those that build for the sanitizers, and clang's."""
     s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build])]
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')])]
     s += binary_steps(root, build, '', {}, 'unit')
@@ -72,12 +83,16 @@ def all_steps(root, build, asan, tsan):
     s += binary_steps(root, build, '', {}, 'fault')
     s += integration_steps(root, os.path.join(root, build, 'dfs'), '', {}, 'full')
     if asan:
+        s += [Make('asan/build', 'asan-programs')]
         s += binary_steps(root, asan, 'asan/', ASAN_ENV, 'unit')
         s += binary_steps(root, asan, 'asan/', {**ASAN_ENV, **FEWER_CRASHES}, 'fault')
         s += fuzz_steps(root, asan, 'asan/', ASAN_ENV)
         s += integration_steps(root, os.path.join(root, asan, 'dfs'), 'asan/', ASAN_ENV, 'asan')
     if tsan:
-        s += [x for x in binary_steps(root, tsan, 'tsan/', TSAN_ENV, 'unit') if not any(name in x.name for name in ONE_THREAD)]
-        s += binary_steps(root, tsan, 'tsan/', {**TSAN_ENV, **FEWER_CRASHES}, 'fault')
+        s += [Make('tsan/build', 'tsan-programs')]
+        in_c = binary_steps(root, tsan, 'tsan/', TSAN_ENV, 'unit')
+        in_c += binary_steps(root, tsan, 'tsan/', {**TSAN_ENV, **FEWER_CRASHES}, 'fault')
+        s += [x for x in in_c if not any(name in x.name for name in ONE_THREAD)]
         s += integration_steps(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan')
-    return s
+    s += [Make('lint/clang', 'clang-check', 'tidy-quick')]
+    return [x for x in s if make or not isinstance(x, Make)]
