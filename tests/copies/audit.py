@@ -25,7 +25,7 @@ def leftovers(server):
 def copies_of(s, server):
     """A copy is a .dat, whatever the masters say.  SeaweedFS sets none aside: a replaced one is unmounted, and its files stay."""
     if server.dfs == s.dfs:
-        return server.dats()
+        return server.made_dats()
     mounted = {x['Id'] for x in server.status(PATIENCE_S)['Volumes'] or []}
     return {volume_id: path for volume_id, path in server.dats().items() if volume_id in mounted}
 

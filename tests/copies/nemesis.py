@@ -55,7 +55,7 @@ def stop(node):
 
 def bearable_losses(node):
     """All of its files but those of volumes with one copy."""
-    single = {path.stem for path in node.dats().values() if path.stat().st_size and dat.replication(path) == '000'}
+    single = {path.stem for path in node.made_dats().values() if dat.replication(path) == '000'}
     return [path for path in pathlib.Path(node.data).rglob('*') if path.is_file() and path.stem not in single]
 
 
@@ -258,13 +258,17 @@ class Nemesis:
     @fault('copies')
     def flip_bits(self):
         def replicated(node):
-            return {volume_id: path for volume_id, path in node.dats().items() if dat.replication(path) != '000'}
+            return {volume_id: path for volume_id, path in node.made_dats().items() if dat.replication(path) != '000'}
 
         def mended():
             time.sleep(0.5)
             with contextlib.suppress(FileNotFoundError):
                 return not any(is_rotten(volume_id, r) for volume_id, path in replicated(node).items() for r in dat.content(path).values())
-        node = self.pick(filter(replicated, self.ours())).freeze()  # so that no vacuum moves the records
+
+        def has_any(node):
+            with contextlib.suppress(FileNotFoundError):
+                return replicated(node)
+        node = self.pick(filter(has_any, self.ours())).freeze()  # so that no vacuum moves the records
         acknowledged = {r.version for r in self.caller.history.requests[:] if r.kind == 'write' and r.outcome == checker.DONE}
         live = [(path, r) for path in replicated(node).values() for r in dat.last_records(path).values()
                 if not r.deletes and int(r.data.split(b' ')[1]) in acknowledged]

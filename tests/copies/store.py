@@ -59,6 +59,10 @@ class VolumeNode(Node):
         """{volume id: path of its .dat}."""
         return {int(m[1]): p for p in pathlib.Path(self.data).iterdir() if (m := re.fullmatch(r'(?:.*_)?(\d+)\.dat', p.name))}
 
+    def made_dats(self):
+        """The same without those that are still empty, as one is while it is being made."""
+        return {volume_id: path for volume_id, path in self.dats().items() if path.stat().st_size}
+
     def content(self, volume_id):
         return dat.content(self.dats()[volume_id])
 
