@@ -124,6 +124,8 @@ static void tell_folder_lost(const struct exam *e, const char *url, enum severit
     finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
     if (e->census == NULL)
         finding_say(f.advice, "If that folder was empty, or is gone for good: dfs cluster repair -now -master %s", e->master->self);
+    else
+        finding_say(f.advice, "If the disk is new, this ends when the copies have been made again.");
     findings_add(e->out, &f);
 }
 

@@ -102,7 +102,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     struct speaker s = planner_speaker(r, &r->round.census.unavailable);
     const struct surveyed_copy *last = v->survey.copies, *old = NULL;
     uint32_t id = v->survey.set.volume_id;
-    const char *fate = "which does not serve it", *remedy = "write the volume off";
+    const char *fate = "which does not serve it", *unless = "If that is for good", *remedy = "write the volume off";
 
     if (say_choice(v, r->master->self, &s))
         return;
@@ -114,12 +114,14 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     }
     if (old != NULL)
         remedy = old->node != NULL ? "go on with an older copy" : "start the server of an older copy, then";
-    if (copy_is_lost(last))
+    if (copy_is_lost(last)) {
         fate = last->folder_gone ? "which has lost the folder" : "where its files are broken";
-    else if (last->away_ms != 0)
+    } else if (last->away_ms != 0) {
         fate = "which is away";
-    sayf(&s, "Volume %u was last on %s, %s. If that is for good, %s: dfs volume accept %u %s -master %s", id, last->url, fate,
-         remedy, id, old != NULL ? old->url : "none", r->master->self);
+        unless = "Start that server. If it is gone for good";
+    }
+    sayf(&s, "Volume %u was last on %s, %s. %s, %s: dfs volume accept %u %s -master %s", id, last->url, fate, unless, remedy, id,
+         old != NULL ? old->url : "none", r->master->self);
 }
 
 /* Returns how many of its records were replaced. */

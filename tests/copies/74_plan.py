@@ -195,6 +195,8 @@ def an_old_copy_is_accepted(c):
         c.equal('a volume that is there is not written off', dfs(s, 'volume accept', single, 'none')[0], 1)
         old.end()
         s.wait('one member', lambda: s.full(volume) == [lost])
+        lost.end()
+        told(s, 'which is away. Start that server.')
         lost.wipe().start()
         old.start()
         told(s, 'which has lost the folder')
