@@ -73,9 +73,8 @@ static void let_settle(struct read_right *x)
 /* Where no other server can help.  A set of one may come from a backup, which only the leader can tell. */
 static bool should_settle(const struct read_right *x, const struct set_view *v)
 {
-    if (x->settled)
-        return false;
-    return v->role == SET_UNKNOWN || v->role == SET_LOOSE || (v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked)));
+    bool is_on_its_own = v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked));
+    return !x->settled && (v->role == SET_UNKNOWN || v->role == SET_LOOSE || is_on_its_own);
 }
 
 static void decide(struct read_right *x)
