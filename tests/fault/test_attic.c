@@ -17,6 +17,8 @@
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
 #include "volume/engine/attic/attic.h"
+#include "volume/engine/epoch.h"
+#include "volume/engine/store_internal.h"
 
 #define VOLUME 7
 #define CRASHES 2
@@ -39,19 +41,19 @@ static const char *new_path(char out[PATH_MAX])
     return out;
 }
 
-static void open_with_attic(struct engine *e, const char *dir)
+static void open_with_attic(struct engine *e, const char *dir, uint32_t loops)
 {
     struct store_options o;
 
     engine_options(&o, dir);
     o.tends_attic = true;
     o.attic_ns = 86400000000000;
-    engine_open(e, &o, 1);
+    engine_open(e, &o, loops);
 }
 
 static void write_history(struct engine *e, const char *dir, uint64_t keys)
 {
-    open_with_attic(e, dir);
+    open_with_attic(e, dir, 1);
     assert_int_equal(engine_allocate(e, VOLUME), 0);
     for (uint64_t key = 1; key <= keys; key++) {
         assert_int_equal(engine_put(e, fid_of(key), (const char *)&key, sizeof key), 0);
@@ -101,7 +103,7 @@ static void expect_history(const char *dir, bool purged)
 {
     struct engine e;
 
-    open_with_attic(&e, dir);
+    open_with_attic(&e, dir, 1);
     assert_int_equal(attic_each_volume(e.store, bring_back, e.store), 0);
     assert_int_equal(engine_check(&e, fid_of(OVERWRITTEN), "new", 3), 0);
     assert_int_equal(engine_check(&e, fid_of(DELETED), "", 0), DFS_ENOTFOUND);
@@ -194,12 +196,55 @@ static void test_a_read_error_fails_a_purge_and_costs_nothing(void **state)
     fault_remove();
 }
 
+static atomic_bool room_is_taken;
+
+static int statvfs_as_taken(const char *path, struct statvfs *out)
+{
+    int rc = disk_system_ops()->statvfs(path, out);
+
+    out->f_bavail = atomic_load(&room_is_taken) ? 0 : out->f_blocks;
+    return rc;
+}
+
+static void give_room(void *arg)
+{
+    (void)arg;
+    atomic_store(&room_is_taken, false);
+}
+
+/* As the old .dat of a vacuum does, when a loop was slow to let go of it. */
+static void test_what_is_retired_makes_room_first(void **state)
+{
+    struct disk_ops ops = *disk_system_ops();
+    struct epoch_slot *reader;
+    char dir[PATH_MAX];
+    struct engine e;
+
+    (void)state;
+    ops.statvfs = statvfs_as_taken;
+    disk_set_ops(&ops);
+    write_history(&e, new_path(dir), DELETED);
+    assert_int_equal(vacuum(e.store), 0);
+    engine_close(&e);
+    open_with_attic(&e, dir, 0); /* so that there is no other reader */
+    struct epoch *epoch = e.store->shared.epoch;
+    assert_int_equal(epoch_register(epoch, &reader), 0);
+    atomic_store(&room_is_taken, true);
+    epoch_retire(epoch, NULL, give_room);
+    epoch_unregister(epoch, reader);
+    store_maintain(e.store);
+    assert_int_equal(times_kept(e.store, DELETED), 1);
+    engine_close(&e);
+    disk_set_ops(NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_power_cut_at_each_step),
         cmocka_unit_test(test_a_damaged_row_costs_one_version),
         cmocka_unit_test(test_a_read_error_fails_a_purge_and_costs_nothing),
+        cmocka_unit_test(test_what_is_retired_makes_room_first),
     };
 
     root = tmpdir_new("attic");

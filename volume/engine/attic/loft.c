@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/epoch.h"
 #include "volume/engine/location/location_names.h"
 
 #define NAME "dfs.attic"
@@ -217,6 +218,7 @@ void loft_tidy(struct disk_location *loc, uint64_t bytes)
 
     if (span_ns != 0 && brakes_follow_clock(&loc->attic_brakes, span_ns))
         log_warning("the clock has jumped ahead, or the server was down for long: '%s' keeps what it has for undo", loc->dir);
+    (void)epoch_reclaim(loc->shared->epoch); /* the old .dat of a vacuum may still take room that nobody needs */
     take_stock(loc);
     while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&
            remove_oldest(loc->dev))
