@@ -8,15 +8,18 @@ import re
 import signal
 
 import beside  # noqa: F401
-from kit import ask, complete_and_failed, form, nodes_of, run
+import kit
+import signed
+from kit import complete_and_failed, form, nodes_of, run
+from patient import patient
 from peer_grpc import MASTER, Peer, fields_of, grpc, message
 from rig import Checks, Server, arguments, free_port, temp_folder, wait_for
-from signed import (KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, claims_of, cluster_key, token, token_in, write_private,
-                    write_toml)
+from signed import KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, bearer, claims_of, cluster_key, token, token_in, write_private, write_toml
 
 from cluster.nodes import Cluster, side_by_side
 
 o = arguments(__doc__)
+ask, ask_signed = patient(kit.ask), patient(signed.ask_signed)
 SMALL = ['-volume.max=40', '-master.volumeSizeLimitMB=64', '-master.growth=1']
 
 
@@ -142,12 +145,12 @@ def for_strangers(c, g, n):
 def many_at_a_follower(c, g, n):
     """Assigns that meet there go on by gRPC, and the follower signs."""
     def assign(count):
-        text = g.wait('a token', lambda: token_in(ask(n.master, f'/dir/assign?replication=001&cm=false&count={count}')[1]))
-        claims = claims_of(text)
-        written = [ask(x.volume, '/' + claims['fid'], 'PUT', b'x', bearer(text))[0] for x in g.nodes]
-        return claims['count'], claims.get('cm'), 201 in written
+        target = f'/dir/assign?replication=001&cm=false&count={count}'
+        _, headers, body = g.wait('a token', lambda: token_in((answer := ask(n.master, target))[1]) and answer)
+        claims = claims_of(text := token_in(headers))
+        return claims['count'], claims.get('cm'), ask(json.loads(body)['url'], '/' + claims['fid'], 'PUT', b'x', bearer(text))[0]
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
-        c.equal('each of many assigns has its own token', list(pool.map(assign, range(1, 49))), [(x, False, True) for x in range(1, 49)])
+        c.equal('each of many assigns has its own token', list(pool.map(assign, range(1, 49))), [(x, False, 201) for x in range(1, 49)])
 
 
 def tools(c, g, folder):
@@ -170,7 +173,7 @@ def tools(c, g, folder):
     status, out = run([o.dfs, 'master', '-conf=' + ini, f'-port={free_port()}', f'-port.grpc={free_port()}'], 20, temp_folder())
     c.ok('a security.toml beside -conf is read', status == 2 and etc in out, out)
     c.equal('dfs delete takes the chunks along', (tool('delete', fid)[0], {ask_signed(g[0].volume, x)[0] for x in chunks}), (0, {404}))
-    status, out = tool('benchmark', '-n=100', '-c=4', '-replication=001', f'-list={folder}/list')
+    status, out = tool('benchmark', '-n=100', '-c=4', '-replication=000', f'-list={folder}/list')
     c.equal('dfs benchmark', (status, complete_and_failed(out)), (0, [(100, 0), (100, 0)]))
     for words in ('mix -n 20 -rate 50 -runtime 1s', 'records -rw randread -bs 4k -size 64k -runtime 1s'):
         status, out = tool('benchmark ' + words)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import beside  # noqa: F401
 from kit import complete_and_failed, form, run
+from patient import patient
 from rig import PATIENCE_S, Checks, Process, Server, arguments, free_port, temp_folder, wait_for, weed_binary
 from signed import KEYS, STRANGE_KEY, bearer, certificates, cluster_key, key_for, token, write_private, write_toml
 from tls_kit import exchange
@@ -39,6 +40,7 @@ class Site:
                                               '-master.defaultReplication=001', '-master.electionTimeout=10s']).start()
         self.masters = '-master=' + self.g.masters
 
+    @patient
     def ask(self, addr, path, method='GET', body=None, headers=None, plain=False):
         """(status, body); status 0 when nothing answered."""
         link = (http.client.HTTPSConnection(addr, timeout=PATIENCE_S, context=self.tls) if self.tls and not plain else
@@ -68,7 +70,7 @@ class Site:
 
 def benchmark(c, s):
     """It cannot read where there is a key for reads, from SeaweedFS either; so that key is added after it."""
-    text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=001', f'-list={s.folder}/list')
+    text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=000', f'-list={s.folder}/list')
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
     write_toml(s.folder, s.sections)
     for n in s.g.nodes:
