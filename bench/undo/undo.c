@@ -7,6 +7,7 @@
 #include "bench/undo/attics.h"
 #include "bench/undo/since.h"
 #include "needle/check.h"
+#include "needle/err.h"
 #include "net/speaker.h"
 #include "net/sys/clock.h"
 
@@ -14,12 +15,15 @@
 #define SET_LOOKS 300
 #define LOOKS_IN_A_DROP 20
 #define SET_PAUSE_MS 100u
+#define REFUSED_S 60u
+#define REFUSED_PAUSE_MS 500u
 #define LEVEL_OF_SETS 2 /* from which on the masters have one for each volume of dfs */
 
 struct undoing {
     struct attics attics;
     uint64_t since_ns; /* 0: the last change of each file */
     uint64_t files, volumes;
+    bool waited_in_vain;
     bool met_drop; /* while one is under way the masters take in no volume of its collection */
 };
 
@@ -59,11 +63,27 @@ static struct choice choose(struct past_list versions, const struct past *named,
     return c;
 }
 
-static bool restore(struct attics *a, struct holdings volume, struct choice c)
+/* A copy that is silent for a second has writes refused, and whoever runs the same command again would undo what did come back. */
+static int write_anew(struct attics *a, struct holdings volume, struct choice c)
 {
     DfsPb__AtticRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
+    uint64_t until_ms = clock_mono_ms() + REFUSED_S * 1000;
 
-    if (a->o->dry_run || attics_call_version(a, volume, ATTIC_SERVICE "Restore", q, c.dead, NULL) == 0)
+    for (bool first = true;; first = false) {
+        int rc = attics_call_version(a, volume, ATTIC_SERVICE "Restore", q, c.dead, NULL);
+
+        if (rc != DFS_EBUSY || undoing_of(a)->waited_in_vain)
+            return rc;
+        if (first)
+            fprintf(stderr, "dfs undo: %s; trying again for %u s\n", a->why, REFUSED_S);
+        undoing_of(a)->waited_in_vain = clock_mono_ms() >= until_ms;
+        clock_sleep_ms(REFUSED_PAUSE_MS);
+    }
+}
+
+static bool restore(struct attics *a, struct holdings volume, struct choice c)
+{
+    if (a->o->dry_run || write_anew(a, volume, c) == 0)
         return true;
     ATTICS_FAIL(a, "cannot bring %s back: %s", attics_fid(volume, c.dead).text, a->why);
     return false;

@@ -15,8 +15,8 @@ import subprocess
 import time
 
 import beside  # noqa: F401
-from kit import ask, metric, nodes_of, preload, run, small_disk, vacuum
-from rig import Checks, arguments, temp_folder, weed_binary
+from kit import Client, ask, metric, nodes_of, preload, run, small_disk, vacuum
+from rig import PATIENCE_S, Checks, Process, arguments, temp_folder, weed_binary
 from signed import certificates, cluster_key, write_toml
 
 from cluster.nodes import side_by_side
@@ -75,7 +75,7 @@ def boxed(s, data):
 
 
 def everywhere(s, fid):
-    return [v.read(fid) for v in s.calm().listed(volume_of(fid))]
+    return s.wait('copies that answer', lambda: 503 not in (got := [v.read(fid) for v in s.calm().listed(volume_of(fid))]) and got)
 
 
 def attic_bytes(v):
@@ -172,8 +172,9 @@ def a_vacuum_comes_in_between(c):
     with Store(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up(0) as s:
         first_id, v = s.assign('000', 'count=1200')
         fids = [f'{first_id}_{n}' for n in range(1, 1200)]
-        c.equal('the writes', {v.write(fid, fid.encode()) for fid in fids}, {201})
-        delete(s, *fids[:150])
+        client = Client(v.volume)
+        c.equal('the writes', {client('PUT', '/' + fid, fid.encode(), BINARY)[0] for fid in fids}, {201})
+        c.equal('the deletes', {client('DELETE', '/' + fid)[0] for fid in fids[:150]}, {202})
         out, into = os.pipe()
         fcntl.fcntl(into, fcntl.F_SETPIPE_SZ, 4096)
         os.write(into, bytes(4096))
@@ -201,6 +202,20 @@ def a_refused_write_stays_away(c):
         expect(c, 'undo', dfs(s.calm(), 'undo', fid), 1, 'no such version')
         vacuum_away(s, noise(100))
         c.equal('no box has it', files_with(s, noise(100)), [])
+
+
+def a_sister_is_away_for_a_moment(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        fid = s.put(b'first')
+        write(s, fid, b'second')
+        a, b = s.calm().volume_nodes
+        b.end()
+        s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master) and a.read(fid) == b'second')
+        tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.folder, 'undo')
+        s.wait('a refusal', lambda: tool.log_text() or tool.p.poll() is not None)
+        b.start()
+        expect(c, 'undo waits for it', (tool.p.wait(PATIENCE_S), tool.log_text()), 0, 'trying again', fid + ' is back')
+        c.equal('on both', everywhere(s, fid), [b'first'] * 2)
 
 
 def a_dropped_collection_comes_back(c):
@@ -409,5 +424,5 @@ side_by_side(checks, [it_holds_through_vacuum_restart_repair_and_a_move, since_a
                       the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
                       the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
                       a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
-                      a_move_counts_what_it_cannot_take], 16)
+                      a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment], 17)
 checks.done()
