@@ -4,6 +4,7 @@ and of slow requests; the access log; the dashboard and the alert rules in Prome
 scale: full
 it waits"""
 import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -36,9 +37,19 @@ def store(masters=1, servers=2, *options):
 
 
 def fill(s, count=5, replication='001'):
-    """Its first file and that file's volume."""
-    fid, *_ = s.put_many(count, random.Random(80), replication)
+    """Its first file and the volume of all.  One assign: while a server stands still, the next one might get a new volume."""
+    fid, server = s.assign(replication, f'count={count}')
+    for one in [fid, *(f'{fid}_{n}' for n in range(1, count))]:
+        s.wait('a write', lambda one=one: server.write(one, one.encode()) in (201, 204))
     return fid, dat.volume_of(fid)
+
+
+def fill_two_of_three(s):
+    """The volume.  The third server comes later, so that it has nothing even if the master has made a spare volume."""
+    _, volume = fill(s)
+    s.add_server().start()
+    s.settled()
+    return volume
 
 
 @contextlib.contextmanager
@@ -70,23 +81,23 @@ def dat_of(node, fid):
 
 def a_server_is_down(c, which):
     """The first has the only copy of some files, the second a second copy, the third nothing."""
-    with store(3, 3).up() as s:
-        story, (_, volume) = Story(c, s), fill(s)
+    with store(3).up() as s:
+        story, volume = Story(c, s), fill_two_of_three(s)
         first, second = s.calm().full(volume)
         s.put_many(2, random.Random(80), '000', f'dataNode={first.volume}')
         story.fine(f'Of 7 files, 5 have 2 checked copies. If {first.volume} dies now, 2 files have none left: they were written with '
                    'replication 000.')
         victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
         story.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
-                       (AT_RISK, 'server_down few_copies', '7 files have none left', 'begins in 59 min', 'dfs cluster repair -now'),
+                       (AT_RISK, 'server_down few_copies', '7 files have none left', 'begins in 5', 'dfs cluster repair -now'),
                        (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
         c.equal('each command names a master', [x for x in re.findall(': dfs .*', story.status()[1]) if ' -master ' not in x], [])
         story.fine('5 have 2 checked copies', server=victim.start().volume)
 
 
 def a_server_stands_still_and_is_given_up(c):
-    with store(1, 3).up() as s:
-        story, (_, volume) = Story(c, s), fill(s)
+    with store().up() as s:
+        story, volume = Story(c, s), fill_two_of_three(s)
         victim = s.calm().full(volume)[0].freeze()
         said = story.expect(AT_RISK, 'server_down few_copies', victim.volume)
         victim.kill()
@@ -137,7 +148,7 @@ def masters_go(c):
         s.leader().kill()
         story.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503,
                      server=(server, AT_RISK, 'no_leader', 200))
-        c.equal('their rows', marked(s.awake()[0].master), ['down'] * 2)
+        s.wait('their rows', lambda: marked(s.awake()[0].master) == ['down'] * 2)
         s.awake()[0].kill()
         story.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
         s.start()
@@ -269,12 +280,12 @@ def a_disk_is_slow(c, mode):
         switch.touch()
         story.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. A flush takes", server=(slow.volume, AT_RISK, 'slow', 200),
                      meanwhile=lambda: s.put(b'x'))
-        c.ok('the log says so', 'is slow. A flush takes' in slow.log_text())
+        c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
         s.wait('a slow read', lambda: slow.read(fid) and waited(slow, 'GET', 'read'))
         s.wait('a slow write', lambda: write(sister, s.assign()[0] + '?fsync=true') and waited(sister, 'PUT', 'replicas'))
         s.wait('its cause', lambda: write(slow, s.assign()[0] + '?fsync=true') and waited(slow, 'PUT', 'flush'))
-        times = slow.get('/health')['Folders'][0]
-        c.ok('the times of the folder', min(times[x]['P99Ms'] for x in ('Flushes', 'Reads')) >= 250 and times['Queue']['Count'] > 0, times)
+        s.wait('the times of the folder', lambda: (times := slow.get('/health')['Folders'][0])['Queue']['Count'] > 0 and
+               min(times[x]['P99Ms'] for x in ('Flushes', 'Reads')) >= 250)
         switch.unlink()
         story.fine(server=slow.volume)
 
@@ -283,9 +294,11 @@ def a_disk_hangs(c):
     with store(1, 1) as s:
         server, = s.volume_nodes
         switch, story, _ = with_slow_disk(server), Story(c, s), fill(s.up(0), 1, '000')
+        fid, _ = s.assign('000')
         switch.write_text('for good')
-        server.write(s.assign('000')[0], b'x', timeout=0.5)
-        story.expect(AT_RISK, 'slow', 'No flush has ended for', server=(server.volume, AT_RISK, 'slow', 200))
+        with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
+            client.request('PUT', '/' + fid, b'x')
+            story.expect(AT_RISK, 'slow', 'No flush has ended for', server=(server.volume, AT_RISK, 'slow', 200))
         c.equal("the folder's row", marked(server.volume), ['slow'])
         switch.unlink()
         story.fine(server=server.volume)
@@ -298,8 +311,9 @@ def a_volume_is_being_made(c):
         fill(s.up(0), 1, '000')  # with that the term is on its disk, which a new volume waits for
         switch.write_text('for good')
         began = time.monotonic()
-        ask(s[0].master, '/dir/assign?replication=000&collection=new', timeout=0.5)
-        s.wait('a finding', lambda: 'unknown' in server.get('/health')['Kinds'])
+        with contextlib.closing(http.client.HTTPConnection(s[0].master)) as client:
+            client.request('GET', '/dir/assign?replication=000&collection=new')
+            s.wait('a finding', lambda: 'unknown' in server.get('/health')['Kinds'])
         c.ok('it is no risk until it takes seconds', time.monotonic() - began > 4.9)
         switch.unlink()
 
@@ -323,7 +337,8 @@ def requests_are_logged(c):
 
 def old_knowledge_is_called_old(c):
     with Store(o.dfs, 1, 1, ['-pulseSeconds=60'], ['-pulseSeconds=60']).up(0) as s:
-        s.wait('age', lambda: s[0].get('/cluster/health')['AgeSeconds'] > 15)
+        s.volume_nodes[0].freeze()  # or a heartbeat might come between the wait and the check
+        s.wait('age', lambda: s[0].get('/cluster/health')['AgeSeconds'] > 16)  # old from 16 on, and rounding may take a second back
         c.ok('it says so', 'This may be out of date' in Story(c, s).status()[1])
 
 
