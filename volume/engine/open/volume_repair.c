@@ -16,7 +16,9 @@
 
 #include "needle/err.h"
 #include "needle/fid.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/copy/ledger.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/repair_rows.h"
 #include "volume/engine/open/volume_load.h"
@@ -31,6 +33,7 @@ struct deleted_id {
 struct placeless {
     uint64_t before;
     uint64_t key;
+    bool had_place; /* which turned out to be wrong */
 };
 
 struct repair {
@@ -104,7 +107,7 @@ static int collect_deleted(struct repair *p)
             rc = place_for(p, row->row.key, end, &counts_from);
         p->deleted[p->deleted_count++] = (struct deleted_id){row->row.key, counts_from};
         if (!repair_row_placed(row))
-            p->placeless[p->placeless_count++] = (struct placeless){counts_from, row->row.key};
+            p->placeless[p->placeless_count++] = (struct placeless){counts_from, row->row.key, (row->flags & ROW_WRONG) != 0};
     }
     qsort(p->deleted, p->deleted_count, sizeof *p->deleted, by_key);
     qsort(p->placeless, p->placeless_count, sizeof *p->placeless, by_place);
@@ -544,24 +547,83 @@ static int rebuild(struct repair *p)
     return rc;
 }
 
+static int rebuild_again(struct repair *p)
+{
+    struct load *l = p->load;
+
+    release(p);
+    *p = (struct repair){.load = l};
+    return rebuild(p);
+}
+
+static void note_last_time(const struct repair *p)
+{
+    struct load *l = p->load;
+
+    if (p->last_pos != 0)
+        l->last_append_ns = max_u64(l->last_append_ns, dat_scan_time(&l->scan, p->last_pos, p->last_size));
+    if (load_has_ckp(l))
+        l->last_append_ns = max_u64(l->last_append_ns, l->ckp.last_append_ns);
+}
+
+/* Returns its length; 0: the key is not deleted, or its record cannot be read.  The time is the earliest that the tombstone can
+ * have had: a later one might win against a sister's later file. */
+static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TOMBSTONE_MAX])
+{
+    uint8_t checksum[NEEDLE_CHECKSUM_BYTES];
+    struct needle_value victim;
+    struct needle_header h;
+
+    if (needle_map_get(l->map, key, &victim) != 0 || !victim.deleted)
+        return 0;
+    uint64_t pos = needle_offset_bytes(victim.offset), time_ns = dat_scan_time(&l->scan, pos, victim.size);
+    if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != key || !ledger_time_may_be(time_ns, clock_wall_ns()) ||
+        disk_read(l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + victim.size, NULL) != 0)
+        return 0;
+    return needle_encode_tombstone(l->sb.version, &h, be32_get(checksum), time_ns + 1, out);
+}
+
+/* The end of the .dat is gone, and only rows tell of the deletes there.  No comparison would fetch those tombstones, as the digests
+ * are equal, and an index made from the .dat would give the files back to all copies.  Returns whether the file has grown. */
+static bool restore_tombstones(const struct repair *p)
+{
+    struct load *l = p->load;
+    uint64_t end = l->dat_bytes;
+    int rc = 0;
+
+    if (replica_placement_copies(l->sb.placement) == 1 || !l->can_write || l->damaged || l->no_new_idx || end % NEEDLE_ALIGN != 0)
+        return false;
+    for (const struct placeless *t = p->placeless; t < p->placeless + p->placeless_count && rc == 0; t++) {
+        uint8_t record[NEEDLE_TOMBSTONE_MAX];
+        size_t n = t->had_place && t->before * NEEDLE_ALIGN >= l->dat_bytes ? make_tombstone(l, t->key, record) : 0;
+
+        if (n > 0)
+            rc = disk_write(l->fd, record, n, end);
+        end += n;
+    }
+    if (rc != 0 && load_cut(l, l->dat_bytes) != 0)
+        load_remark(l, true, "'%s.dat' ends with tombstones that could not be written whole", l->v->base);
+    if (rc != 0 || end == l->dat_bytes)
+        return false;
+    load_remark(l, false, "'%s.dat' ends before tombstones that its index has: they are written again", l->v->base);
+    load_sync_dat(l);
+    l->dat_bytes = end;
+    dat_scan_reset(&l->scan, end);
+    return true;
+}
+
 int load_repair(struct load *l)
 {
     struct repair p = {.load = l};
-    uint64_t last_ns;
     int rc = rebuild(&p);
 
-    if (rc == FILE_CHANGED) { /* to a whole record at the end: not again */
-        release(&p);
-        p = (struct repair){.load = l};
-        rc = rebuild(&p);
-    }
+    if (rc == FILE_CHANGED) /* to a whole record at the end: not again */
+        rc = rebuild_again(&p);
     if (rc == 0) {
         tell(&p);
-        last_ns = p.last_pos != 0 ? dat_scan_time(&l->scan, p.last_pos, p.last_size) : 0;
-        if (last_ns > l->last_append_ns)
-            l->last_append_ns = last_ns;
-        if (load_has_ckp(l) && l->ckp.last_append_ns > l->last_append_ns)
-            l->last_append_ns = l->ckp.last_append_ns;
+        note_last_time(&p);
+        if (restore_tombstones(&p))
+            rc = rebuild_again(&p);
     }
     release(&p);
     return rc;
