@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/copy/ledger.h"
 #include "volume/engine/flush_mark.h"
@@ -228,7 +229,7 @@ static const struct no_write_name {
     {VOLUME_BROKEN, "broken"},     {VOLUME_OFFLINE, "offline"},   {VOLUME_CLOSING, "closing"}, {VOLUME_UNMOUNTED, "unmounted"},
     {VOLUME_LOADING, "loading"},   {VOLUME_FLUSH_FAILED, "flush failed"}, {VOLUME_READ_FAILED, "read errors"},
     {VOLUME_DAMAGED, "damaged"},   {VOLUME_PROTECTED, "write-protected"}, {VOLUME_DISK_LOW, "disk low"},
-    {VOLUME_MARKED, "marked read-only"},
+    {VOLUME_TIME_AHEAD, "times over a year ahead of the clock"}, {VOLUME_MARKED, "marked read-only"},
     {VOLUME_MARKED_PUTS, "marked read-only but for deletes"}, {VOLUME_SEALED, "sealed"},
     {0, ""},
 };
@@ -344,6 +345,8 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     bool ages_known = atomic_load(&v->ages_unknown) == 0 && !ledger_guard(v->ledger).filling;
     out->alive_until_s = ages_known ? atomic_load(&v->alive_until_s) : 0;
     out->no_write = atomic_load_explicit(&v->no_write, memory_order_acquire);
+    if (ledger_guard(v->ledger).generation != 0 && !ledger_time_may_be(atomic_load(&v->ledger->closed_ns), clock_wall_ns()))
+        out->no_write |= VOLUME_TIME_AHEAD;
     out->corrupt_count = atomic_load_explicit(&v->corrupt_count, memory_order_relaxed);
     out->cut_bytes = atomic_load_explicit(&v->cut_bytes, memory_order_relaxed);
     out->allocated_ms = v->allocated_ms;

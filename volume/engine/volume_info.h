@@ -24,6 +24,7 @@ enum volume_no_write {
     VOLUME_MARKED_PUTS = 1 << 10, /* told to take deletes only (persisted in .vif) */
     VOLUME_PROTECTED = 1 << 11,   /* .dat or .idx has no write permission; if it was opened so, it is DAMAGED, too */
     VOLUME_READ_FAILED = 1 << 12, /* too many read errors in a row (persisted in .vif, as a mark): gen_read.h */
+    VOLUME_TIME_AHEAD = 1 << 13,  /* only in volume_info: a member of a strict set has a time that no write passes */
 };
 
 /* Of a volume that is open: takes neither puts nor deletes. */

@@ -12,7 +12,7 @@
 /* For so long a new volume may wait for its flushes.  It has no file yet, so none is at risk. */
 #define MAKING_MS 5000u
 
-enum trouble { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, LOADING, FILLING, OUTSIDE, MARKED, TROUBLES };
+enum trouble { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, TIME_AHEAD, LOADING, FILLING, OUTSIDE, MARKED, TROUBLES };
 
 static const struct {
     enum finding_kind kind;
@@ -29,6 +29,10 @@ static const struct {
                     "Look at the disk (dmesg, smartctl). When it is well: volume.mark -writable in weed shell."},
     [DAMAGED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after a fault", "Reads go on; writes and deletes are refused.",
                  "Look at the disk (dmesg, smartctl), then restart the server without a reboot."},
+    [TIME_AHEAD] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only",
+                    "Reads go on. Unless a sister has the right times, writes and deletes are refused, and no copy is made.",
+                    "Set this server's clock if it is wrong, and restart it. If all copies stay so: stop their servers, remove "
+                    "the volume's .ckp files, and start them. Then write the files from the days of the wrong clock anew."},
     [LOADING] = {FINDING_UNKNOWN, SEVERITY_AT_RISK, "still being opened", "Clients are told to try again.", ""},
     [FILLING] = {FINDING_BEHIND, SEVERITY_AT_RISK, "not up to date", "What is missing is being fetched from the other copies.", ""},
     [OUTSIDE] = {FINDING_BEHIND, SEVERITY_AT_RISK, "out of date, and not in use",
@@ -66,6 +70,8 @@ static enum trouble trouble_of(struct volume_server *s, const struct volume_info
         return READS_FAIL;
     if ((v->no_write & (VOLUME_DAMAGED | VOLUME_FLUSH_FAILED)) != 0)
         return DAMAGED;
+    if ((v->no_write & VOLUME_TIME_AHEAD) != 0)
+        return TIME_AHEAD;
     if (set.role == SET_FILLING || set.role == SET_OUTSIDE)
         return set.role == SET_FILLING ? FILLING : OUTSIDE;
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : TROUBLES;
