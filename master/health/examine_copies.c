@@ -64,7 +64,7 @@ static void examine_placement(const struct exam *e)
 {
     const struct census *c = e->census;
     bool lacking = c->with[TRAIT_LACKING] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
-    bool wrong = blocked || c->with[TRAIT_MISPLACED] > 0;
+    bool wrong = blocked || c->with[TRAIT_MISPLACED] > 0 || c->doubled.count > 0;
     struct finding f = finding_of(FINDING_PLACEMENT, wrong ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     struct speaker what = finding_speaker(f.what, e->now_s);
 

@@ -12,7 +12,7 @@ bool census_settled(const struct census *c)
 
 bool census_needs_operator(const struct census *c)
 {
-    return c->with[TRAIT_UNAVAILABLE] > 0 || c->with[TRAIT_BLOCKED] > 0 || c->corrupt_records > 0 ||
+    return c->with[TRAIT_UNAVAILABLE] > 0 || c->with[TRAIT_BLOCKED] > 0 || c->corrupt_records > 0 || c->doubled.count > 0 ||
            (c->braked_by > 0 && c->with[TRAIT_WAITING] > 0) || (c->locked && c->with[TRAIT_LACKING] > 0);
 }
 
@@ -87,6 +87,7 @@ void census_say_places(const struct census *c, const struct speaker *s)
 {
     say_count(s, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a copy in the wrong place");
     say_count(s, c->with[TRAIT_SURPLUS], "volume has", "volumes have", "a copy too many");
+    say_examples(s, &c->doubled);
 }
 
 void census_say_repair(const struct census *c, const struct speaker *s)

@@ -61,7 +61,7 @@ struct census {
     struct census_servers absent;  /* with the volumes that lack a copy because of each */
     struct census_servers drained; /* with what each has still */
     struct census_server awaited;  /* one that whole volumes wait for */
-    struct census_examples unavailable, blocked, corrupt;
+    struct census_examples unavailable, blocked, corrupt, doubled;
 };
 
 /* Whether every volume has its copies, compared and in their places. */

@@ -124,6 +124,23 @@ static void say_unavailable(struct repair *r, const struct condition *v)
          old != NULL ? old->url : "none", r->master->self);
 }
 
+/* Neither server knows of the other, so neither relays.  A copy that VolumeCopy has brought is part of a move, and soon alone. */
+static void say_doubled(struct repair *r, const struct condition *v)
+{
+    struct speaker s = planner_speaker(r, &r->round.census.doubled);
+    const struct surveyed_copy *listed = NULL, *other = NULL;
+    uint32_t id = v->survey.set.volume_id;
+
+    if (!v->loose || v->survey.wanted != 1 || v->full < 2 || v->brought || v->foreign)
+        return;
+    SURVEY_EACH(c, &v->survey)
+        if (copy_serves(c))
+            *(topo_volume_names(v->survey.volume, c->node) ? &listed : &other) = c;
+    if (listed != NULL && other != NULL)
+        sayf(&s, "Volume %u has a second copy on %s: who asks there gets old files, and what is written there is not found. "
+                 "To have it set aside: dfs volume accept %u %s -master %s", id, other->url, id, listed->url, r->master->self);
+}
+
 /* Returns how many of its records were replaced. */
 static uint64_t count_copies(struct repair *r, const struct condition *v)
 {
@@ -147,6 +164,7 @@ static uint64_t count_copies(struct repair *r, const struct condition *v)
     }
     if ((v->traits & TRAIT(UNAVAILABLE)) != 0 && r->round.census.unavailable.count < CENSUS_EXAMPLES_MAX)
         say_unavailable(r, v);
+    say_doubled(r, v);
     return mended;
 }
 
@@ -175,24 +193,11 @@ static bool move_is_over(const struct concern *c, const struct condition *v)
            (c->asked == c->to && (v->traits & OUT_OF_SHAPE) == 0);
 }
 
-static void tell_resignation(struct repair *r, struct concern *c, const struct condition *v)
-{
-    const char *url = group_agreed(r->master->group)->places[c->resigned_place - 1].server, *why = NULL;
-
-    SURVEY_EACH(copy, &v->survey)
-        if (copy->place == c->resigned_place)
-            why = copy->report->why;
-    planner_note(r, (struct event){EVENT_RESIGNED, url, c->volume_id, 1, why});
-    c->resigned_place = 0;
-}
-
 /* Returns the volume's traits, with those that only the planner knows of. */
 static unsigned update_concern(struct repair *r, struct concern *c, const struct condition *v)
 {
     unsigned traits = v->traits;
 
-    if (c->resigned_place != 0)
-        tell_resignation(r, c, v);
     if (c->to != NULL && (!r->balance.on || move_is_over(c, v)))
         c->from = c->to = NULL;
     if (c->to != NULL) {

@@ -28,7 +28,6 @@ struct concern {
     uint16_t traits;             /* as it was counted */
     uint16_t outcome;            /* traits that its last step has added */
     uint32_t rest_rounds;        /* for which that outcome stands */
-    uint32_t resigned_place;     /* of a copy that has just gone OUT at its own wish, for the history; or 0 */
     uint32_t retired_place;      /* of the last copy that the history has as set aside: it may take several orders */
     uint32_t unfilled_place;     /* of a new copy that went before it was whole, and is not worth a wait; or 0 */
     uint64_t lacking_ms;         /* since when; 0 = it is not */

@@ -59,6 +59,15 @@ static void note_filled(struct repair *r, struct concern *c, const char *url)
     planner_note(r, (struct event){!planned ? EVENT_CAUGHT_UP : c->lacking ? EVENT_MADE : EVENT_MOVED, url, c->volume_id, 1, NULL});
 }
 
+/* At once: by the next round the copy may be filling, and its reason gone. */
+static void note_resigned(struct repair *r, uint32_t volume_id, uint32_t place, const char *url)
+{
+    struct condition v;
+    const struct surveyed_copy *c = planner_look(r, volume_id, &v) ? survey_copy(&v.survey, place) : NULL;
+
+    planner_note(r, (struct event){EVENT_RESIGNED, url, volume_id, 1, c != NULL ? c->report->why : NULL});
+}
+
 static void on_changed(void *arg, uint32_t volume_id, uint32_t place, enum copy_role from, enum copy_role to, enum set_cause cause)
 {
     struct repair *r = arg;
@@ -75,7 +84,7 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t place, enum copy_
     else if (cause == CAUSE_FILLED && to == ROLE_FULL)
         note_filled(r, c, url);
     else if (cause == CAUSE_RESIGNED && from == ROLE_FULL)
-        c->resigned_place = place;
+        note_resigned(r, volume_id, place, url);
     else if (cause == CAUSE_ACCEPTED && to == ROLE_FULL)
         planner_note(r, (struct event){EVENT_ACCEPTED, url, volume_id, 1, NULL});
     if (from == ROLE_FILLING && c->planned > 0) {

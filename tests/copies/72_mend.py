@@ -207,6 +207,8 @@ def a_backup_returns(c, when):
             b.start()
             s.delete(fids.pop())
         s.verify('nothing is lost, nothing is back')
+        if when == 'unnoticed':
+            c.ok('the status says why', 'as a restored backup would be' in str(s.copies()['History']), s.copies())
 
 
 def a_backup_beside_a_sister_that_crashed(c):
