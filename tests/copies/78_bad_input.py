@@ -2,13 +2,18 @@
 """What operators do to folders and clocks: nothing is lost, nobody waits in vain, and one line says what is wrong.
 scale: every
 it waits"""
+import json
+import os
 import pathlib
+import select
 import shutil
+import socket
 import struct
 import time
 
 import beside  # noqa: F401
 from kit import ask, preload
+from peer_grpc import MASTER, VOLUME, Code, Peer, message
 from rig import Checks, arguments
 
 from cluster.nodes import side_by_side
@@ -24,6 +29,10 @@ YEAR_S = 365 * 86400
 def is_told_once(c, s, text):
     s.wait(repr(text), lambda: text in str(s.ask_leader('/cluster/health').get('Findings')))
     c.ok(f'one line says {text!r}', s.holds(lambda: s[0].log_text().count(text) == 1, 0.5), s[0].log_text())
+
+
+def finding(s, text):
+    return s.wait(repr(text), lambda: next((str(f) for f in s.ask_leader('/cluster/health').get('Findings') or [] if text in str(f)), ''))
 
 
 def a_backup_lacks_a_volume(c):
@@ -49,6 +58,39 @@ def no_volume_of_a_server_opens(c):
         s.start().calm()
         c.equal('its copy is made again, by a new leader too', len(server.content(volume_of(fid))), 1)
         c.ok('the status says why', 'no superblock' in str(s.copies()['History']), s.copies())
+
+
+def a_dat_loses_its_last_tombstones(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        fids = gone, again = s.put(b'old'), s.put(b'old')
+        server, volume = s.calm().volume_nodes[0], volume_of(gone)
+        dat = server.dats()[volume]
+        size = dat.stat().st_size
+        for fid in fids:
+            s.wait('a delete', lambda fid=fid: server.delete(fid) == 202)
+        s.wait('a write', lambda: server.write(again, b'new') == 201)
+        server.kill()
+        os.truncate(dat, size)
+        c.equal('the files of both say the same', s.start().calm().differences(volume), {})
+        server.kill()
+        dat.with_suffix('.idx').unlink()
+        c.equal('a lost index brings nothing back', [v.read(f) for v in s.start().calm().servers() for f in fids], [404, b'new'] * 2)
+
+
+def a_single_copy_is_doubled_by_hand(c):
+    with Store(o.dfs, master_options=NEVER).up() as s:
+        fid = s.put(b'old', '000')
+        volume = volume_of(fid)
+        first, = s.wait('its set', lambda: s.full(volume))
+        second, = set(s.volume_nodes) - {first}
+        for file in pathlib.Path(first.data).glob(f'{volume}.*'):
+            shutil.copy(file, second.data)
+        s.wait('a write', lambda: first.write(fid, b'new') == 201)
+        second.restart()
+        c.ok('the way out is named', f'dfs volume accept {volume} {first.volume}' in finding(s, f'second copy on {second.volume}'))
+        s.wait('accept', lambda: 'Story' in s.ask_leader(f'/vol/accept?volumeId={volume}&server={first.volume}&apply=true'))
+        s.wait('the new file there', lambda: second.read(fid) == b'new')
+        c.equal('and where it was', first.read(fid), b'new')
 
 
 def a_volume_is_carried_to_another_folder(c):
@@ -125,6 +167,30 @@ def a_twin_and_a_wrong_clock(c):
         c.ok('a volume with an older copy is not to be written off', f'accept {volume_of(fid)} {first.volume}' in said, said)
 
 
+def no_named_address_is_dialled(c):
+    """The calls that fetch a volume or a file are in 75_weed_shell.py."""
+    with Store(o.dfs, master_options=NEVER).up() as s, socket.create_server(('127.0.0.1', 0)) as ear:
+        fid, port = s.put(b'kept'), ear.getsockname()[1]
+        server, volume, url = s.calm().volume_nodes[0], volume_of(fid), f'127.0.0.1:{port}'
+        named = f'{url}.{port}'
+        pings = [{1: named, 2: kind} for kind in ('master', 'volumeServer', 'filer')]
+        with Peer(f'{server.host}:{server.grpc}') as v, Peer(f'{s[0].host}:{s[0].grpc}') as m:
+            c.equal('Ping', {peer.code(service + 'Ping', message(x)) for peer, service in ((v, VOLUME), (m, MASTER)) for x in pings},
+                    {Code.INVALID_ARGUMENT})
+            c.equal('a call of a sister', v.code('/dfs_pb.Sister/Buckets', message({1: url, 2: volume, 3: s.sets()[volume]['Generation']})),
+                    Code.FAILED_PRECONDITION)
+            for call, request in (('Assign', {1: 1, 7: url}), ('VolumeGrow', {1: 1, 7: url}), ('RaftAddServer', {1: url, 2: named}),
+                                  ('RaftLeadershipTransfer', {1: url, 2: named})):
+                c.ok(call, m.code(MASTER + call, message(request)) not in (Code.OK, Code.UNIMPLEMENTED))
+        for path in (f'/dir/assign?dataNode={url}', f'/vol/grow?count=1&dataNode={url}', f'/vol/drain?server={url}&apply=true',
+                     f'/vol/accept?volumeId={volume}&server={url}&apply=true'):
+            c.ok(path, ask(s[0].master, path)[0] >= 400)
+        c.equal('Host, and a volume that is elsewhere', ask(server.volume, '/999,01aabbccdd', headers={'Host': url})[0], 404)
+        manifest = json.dumps({'size': 4, 'chunks': [{'fid': f'http://{url}/{fid}', 'offset': 0, 'size': 4}]}).encode()
+        c.ok('a chunk', ask(server.volume, f'/{fid}?cm=true', 'PUT', manifest, BINARY)[0] >= 400 or server.read(fid) >= 400)
+        c.equal('nobody has come', select.select([ear], [], [], 0)[0], [])
+
+
 def days_ahead(server, volume_id):
     """Of the latest record in its copy."""
     return max(0, max(r.time_ns for r in records(server.dats()[volume_id])) - time.time_ns()) // (86400 * 10**9)
@@ -161,8 +227,27 @@ def a_clock_years_ahead_spoils_no_sister(c):
         c.equal('both have it', [(v.read(fid), days_ahead(v, volume_of(fid))) for v in s.calm().servers()], [(b'new', 0)] * 2)
 
 
+def all_clocks_were_years_ahead(c):
+    with Store(o.dfs, master_options=NEVER) as s:
+        clock = pathlib.Path(s[0].folder, 'clock')
+        clock.write_bytes(struct.pack('q', 2 * YEAR_S))
+        for v in s.volume_nodes:
+            v.env = preloaded(v, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        fid = s.up().put(b'kept')
+        s.end()
+        clock.write_bytes(struct.pack('q', 0))
+        c.ok('the way out is named', '.ckp' in finding(s.start(), 'over a year ahead'))
+        c.ok('new files go elsewhere', volume_of(s.put(b'new')) != volume_of(fid))
+        s.end()
+        for v in s.volume_nodes:
+            v.dats()[volume_of(fid)].with_suffix('.ckp').unlink()
+        s.start().wait('a write', lambda: s.volume_nodes[0].write(fid, b'new') == 201)
+        c.equal('and it works', [v.read(fid) for v in s.calm().servers()], [b'new'] * 2)
+
+
 checks = Checks()
 side_by_side(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_folder,
                       another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock,
-                      a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_sister], at_once=2)
+                      a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_sister, all_clocks_were_years_ahead,
+                      a_dat_loses_its_last_tombstones, a_single_copy_is_doubled_by_hand, no_named_address_is_dialled], at_once=3)
 checks.done()
