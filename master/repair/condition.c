@@ -119,6 +119,17 @@ bool condition_is_unlisted(const struct condition *v, const struct surveyed_copy
            (copy_serves(c) || copy_strays(c)) && !topo_volume_names(s->volume, c->node);
 }
 
+static uint64_t live_files(const struct replica *r)
+{
+    return r->file_count - min_u64(r->delete_count, r->file_count);
+}
+
+/* file_count has the overwritten and the deleted ones too, until a vacuum. */
+static bool has_more_files(const struct replica *a, const struct replica *b)
+{
+    return a->compact_revision == b->compact_revision ? a->file_count > b->file_count : live_files(a) > live_files(b);
+}
+
 const char *condition_why_keep(const struct condition *v, const struct surveyed_copy *c)
 {
     /* The members of other sets have every write that was acknowledged. */
@@ -136,13 +147,13 @@ const char *condition_why_keep(const struct condition *v, const struct surveyed_
             continue;
         later &= c->report->agreed_ns > other->report->agreed_ns;
         sounder &= c->report->corrupt < other->report->corrupt;
-        larger = larger && c->replica->file_count > other->replica->file_count;
+        larger = larger && has_more_files(c->replica, other->replica);
     }
     if (later)
         return "it was compared later than the others, which may come from a backup";
     if (sounder)
         return may_be_sounder;
-    return larger ? "it has more files than the others" : NULL;
+    return larger ? "it has more files than the others, which have lost or deleted them" : NULL;
 }
 
 bool condition_may_heal(const struct condition *v, const struct surveyed_copy *c)

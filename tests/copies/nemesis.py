@@ -2,12 +2,16 @@
 A seed fixes the faults and their lengths, not the timing."""
 import collections
 import contextlib
+import functools
 import pathlib
 import random
+import re
 import shutil
+import subprocess
 import time
 
 from kit import ask, run
+from rig import PATIENCE_S
 
 from cluster.world import sh
 from copies import checker, dat
@@ -372,8 +376,13 @@ class Nemesis:
         self.rest()
 
 
-def settled_but_for_differences(copies):
-    """With SeaweedFS in a set, a difference stays where nothing tells which version is right."""
+def settled_beside_seaweedfs(s, weed, copies):
+    """With SeaweedFS in a set, a difference stays where nothing tells which version is right.  So does a replaced copy with files that
+    may have been deleted since, until somebody does what the status says."""
+    for volume_id, url in re.findall(r'Volume (\d+) keeps its copy on (\S+): it has more files', ' '.join(copies.get('Story', []))):
+        say(f'the copy of volume {volume_id} on {s.at(url)} is removed by hand')
+        subprocess.run([weed, 'shell', '-master=' + s.masters], capture_output=True, text=True, cwd=s[0].folder, timeout=PATIENCE_S,
+                       input=f'lock\nvolume.delete -volumeId {volume_id} -node {s.at(url).full}\nunlock\n', check=False)
     return copies.get('Settled') or (copies.get('Differing') and not any(
         copies[x] for x in ('Lacking', 'Unavailable', 'Filling', 'Surplus', 'Misplaced', 'Unchecked', 'Moving', 'CorruptRecords')))
 
@@ -399,7 +408,7 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
             node.options = [*node.options, '-writeCache=off']
         if weed:
             s.volume_nodes[2].become_weed(weed).env = None
-            s.is_settled = settled_but_for_differences
+            s.is_settled = functools.partial(settled_beside_seaweedfs, s, weed)
             for node in s.nodes:
                 node.options += ['-pulseSeconds=5', '-repairDelay=70s']  # as it beats; a copy of its that was replaced needs an operator
         for node in s.everybody() if release else ():

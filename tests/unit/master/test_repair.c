@@ -34,7 +34,8 @@ static const struct speaker *listener(void)
     return &s;
 }
 
-/* Of replication 001.  A letter a copy: Full, Unchecked, Corrupt, Weed, Gone; outside: old, larger, newer. */
+/* Of replication 001.  A letter a copy: Full, Unchecked, Corrupt, Weed, Gone; outside: old, larger, newer; from before a
+ * vacuum, with as many files or with more. */
 static const struct condition *volume_of(const char *letters)
 {
     static struct copy_report reports[SERVERS];
@@ -50,7 +51,9 @@ static const struct condition *volume_of(const char *letters)
         nodes[i] = (struct data_node){0};
         reports[i] = (struct copy_report){.generation = GENERATION + (c == 'n'), .corrupt = c == 'C'};
         reports[i].state = c == 'U' ? DFS_PB__COPY_STATE__COPY_UNCHECKED : DFS_PB__COPY_STATE__COPY_SOUND;
-        replicas[i] = (struct replica){.file_count = c == 'l' ? 11 : 10};
+        replicas[i] = (struct replica){.file_count = c == 'l' ? 11 : 10, .compact_revision = 1};
+        if (c == 'b' || c == 'm')
+            replicas[i] = (struct replica){.file_count = 15, .delete_count = c == 'b' ? 5 : 4};
         v.survey.copies[v.survey.count++] = (struct surveyed_copy){
             .role = role, .node = &nodes[i], .replica = &replicas[i], .report = &reports[i], .heard = c != 'G', .foreign = c == 'W'};
         agreed_set_put(&v.survey.set, i + 1, role);
@@ -65,7 +68,8 @@ static void the_better_copy_never_goes(void **state)
         const char *copies;
         bool last_may_go;
     } cases[] = {{"FFF", true},  {"FFo", true},  {"FFC", true},  {"CCC", true},  {"FFl", true},  {"FWo", true},  {"CCF", false},
-                 {"CCo", false}, {"FUF", false}, {"FGo", false}, {"FFn", false}, {"FWl", false}, {"FWF", false}, {"FFW", false}};
+                 {"CCo", false}, {"FUF", false}, {"FGo", false}, {"FFn", false}, {"FWl", false}, {"FWF", false}, {"FFW", false},
+                 {"FWb", true},  {"FWm", false}};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
