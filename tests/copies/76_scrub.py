@@ -106,13 +106,12 @@ def what_is_corrupt_everywhere_is_named_and_kept(c):
 
 
 def a_replaced_copy_gives_what_rotted_meanwhile(c):
-    with Store(o.dfs, servers=3, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
+    with Store(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
         files, (away, rotten) = fill(s, 3)
         fid = next(iter(files))
-        rotten.server.freeze()  # so that it is neither mended nor copied between the two
-        rotten.flip(fid)
         away.server.kill()
-        rotten.server.thaw()
+        rotten.flip(fid)
+        s.add_server().start()  # only now, or it might get the file while that is sound
         s.wait('a new copy with the same rot', lambda: s.copies().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
         away.server.start()
         s.wait('the mending', lambda: s.copies().get('CorruptRecords') == 0)
