@@ -171,7 +171,8 @@ def a_drain_outlives_its_leader(c):
 
 
 def a_balance_goes_by_bytes(c):
-    with Store(o.dfs, servers=2).up() as s:
+    """A move is given up when its server is missed, so a slow one must not be."""
+    with Store(o.dfs, servers=2, master_options=['-pulseSeconds=60']).up() as s:
         heavy, light = s.volume_nodes
         files = {s.put(data, '000', f'collection=big{i}&dataNode={heavy.volume}'): data for i, data in enumerate([b'x' * 500000] * 2)}
         files |= fill(s, 4, '000', f'dataNode={light.volume}', 1)
