@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from kit import Ledger, Storm, seed_of, vacuum
+from kit import Ledger, Storm, seed_of, vacuum, wait_quiet
 from rig import FIXTURES, Checks, Server, arguments, get, wait_for
 
 o = arguments(__doc__)
@@ -28,6 +28,7 @@ storm = Storm(s.master, ledger, seed_of('10_golden'), threads=6)
 for _ in range(3 if full else 6):
     time.sleep(0.7)
     c.ok('vacuum in the storm ends', vacuum(s.master) is not None)
+wait_quiet(lambda: storm.errors or storm.counts['write'] > 10)
 errors = storm.stop()
 c.ok(f'storm: {storm.counts}', not errors and storm.counts['write'] > 10, errors[:5])
 c.equal('all that was acknowledged reads back', ledger.wrong(s.volume)[:3], [])

@@ -257,7 +257,7 @@ def a_deletion_keeps_other_jobs_out_and_ends_without_its_server():
     c.equal('no job is under way', jobs(m), [])
     os.kill(v.pid, signal.SIGSTOP)
     threads, out = together(m.master, ['/col/delete?collection=old'])
-    c.ok('its deletion is shown', wait_quiet(lambda: jobs(m) == [('deletion', 'running', 'old')], 5), jobs(m))
+    c.ok('its deletion is shown', wait_quiet(lambda: jobs(m) == [('deletion', 'running', 'old')]), jobs(m))
     status, _, body = ask(m.master, '/vol/grow?collection=old&count=1')
     c.ok('no volume of it is made meanwhile', status == 503 and b'being deleted' in body, (status, body))
     status, _, body = ask(m.master, f'/vol/vacuum?garbageThreshold=0&volumeId={a["fid"].split(",")[0]}')
@@ -267,7 +267,7 @@ def a_deletion_keeps_other_jobs_out_and_ends_without_its_server():
     c.ok('it ends when the server has been away for a while', out[0][0] == 500 and time.monotonic() - before < 40, out)
     c.equal('and is gone', jobs(m), [])
     os.kill(v.pid, signal.SIGCONT)
-    c.ok('the server comes back', wait_quiet(lambda: v.volume in m.nodes(), 30))
+    c.ok('the server comes back', wait_quiet(lambda: v.volume in m.nodes()))
     c.ok('and takes files of the collection', 'fid' in m.assign('collection=old'))
     for p in (v, m):
         c.equal(f'{p.name} ends', p.end(), 0)

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """`dfs benchmark objects`, `cleanup` and `mix` against a real store: what they print against what the server counted, runs of
 two names side by side, and that nothing wrong passes for right.
-scale: every"""
+scale: every
+it waits"""
 import glob
 import json
 import os
