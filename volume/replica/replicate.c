@@ -452,7 +452,20 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
     replicas_chosen(w);
 }
 
-static void choose_listed(struct replicated_write *w)
+/* A copy that was replaced may be back, and on SeaweedFS it takes writes in the place of the one that counts. */
+static bool names_a_stranger(struct replicated_write *w, const struct volume_locations *at, const struct set_view *set)
+{
+    for (uint32_t i = 0; set->count > 0 && i < at->count; i++) {
+        bool known = strcmp(at->v[i].url, server_of(w)->self_url) == 0;
+        for (uint32_t k = 0; k < set->count && !known; k++)
+            known = strcmp(at->v[i].url, set->sisters[k]->at.url) == 0;
+        if (!known)
+            return true;
+    }
+    return false;
+}
+
+static void choose_listed(struct replicated_write *w, const struct set_view *set)
 {
     static const struct volume_locations none;
     const struct volume_locations *at = &none;
@@ -462,7 +475,7 @@ static void choose_listed(struct replicated_write *w)
     w->wait.done = on_locations;
     w->wait.arg = w;
     int rc = copies > 1 ? volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at) : 0;
-    if (rc == 0 && count_replicas(w, at) + 1 < copies) { /* one was away: it may be back */
+    if (rc == 0 && (count_replicas(w, at) + 1 < copies || names_a_stranger(w, at, set))) { /* the answer may be an old one */
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
         rc = volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at);
     }
@@ -522,7 +535,7 @@ static void choose(struct replicated_write *w)
     else if (set.role == SET_FULL)
         choose_members(w, &set);
     else
-        choose_listed(w);
+        choose_listed(w, &set);
 }
 
 static void on_turn(struct fid_turn *turn)
