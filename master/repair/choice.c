@@ -47,6 +47,18 @@ struct placement choice_keep(const struct choice *c)
 
 /* ---- targets ---- */
 
+/* dfs keeps what it has until VolumeCopy has brought all, and then sets it aside.  SeaweedFS removes it first. */
+static bool may_be_copied_over(const struct condition *v, const struct surveyed_copy *c)
+{
+    if (c->foreign || c->elsewhere || copy_serves(c))
+        return false;
+    if (c->replica == NULL)
+        return c->missing;
+    if (c->role == ROLE_FULL)
+        return copy_is_lost(c);
+    return c->settled && condition_why_keep(v, c) == NULL; /* before, it may yet count as it is */
+}
+
 bool choice_allows(const struct choice *c, const struct depot *d)
 {
     const struct surveyed_copy *there;
@@ -54,7 +66,9 @@ bool choice_allows(const struct choice *c, const struct depot *d)
     if (!depot_is_open(d) || d->node == c->without || !(d->node->keeps_sets ? keeper_hears(d->node) : c->by_volume_copy))
         return false;
     there = condition_copy_at(c->volume, d->node);
-    if (there != NULL && (c->by_volume_copy || there->role == ROLE_FULL || there->role == ROLE_FILLING))
+    if (there != NULL && c->by_volume_copy)
+        return may_be_copied_over(c->volume, there) && depot_has_room(d, c->volume->bytes);
+    if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_FILLING))
         return false;
     if (there != NULL && copy_strays(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
         return (there->replica == NULL && there->missing && !copy_is_lost(there)) || condition_why_keep(c->volume, there) == NULL;
@@ -134,7 +148,7 @@ static struct phrase phrase_more(unsigned count, const char *where)
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct speaker *s)
 {
     const struct condition *v = c->volume;
-    uint32_t closed = 0, foreign = 0, full = 0, elsewhere = 0;
+    uint32_t closed = 0, foreign = 0, full = 0, old = 0, elsewhere = 0;
     char rp[4];
 
     for (uint32_t i = 0; i < r->depots.count; i++) {
@@ -148,17 +162,20 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             foreign++;
         else if (!depot_has_room(d, v->bytes))
             full++;
+        else if (c->by_volume_copy && condition_copy_at(v, d->node) != NULL && !choice_allows(c, d))
+            old++;
         else
             elsewhere++;
     }
     replica_placement_format(v->rp, rp);
-    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s. Add a server or make room%s.",
+    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s. Add a server or make room%s.",
          v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count, phrase_count(v->survey.wanted, "copy", "copies").text,
          rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
          phrase_more(v->rp.other_racks, " more in other racks").text,
          phrase_more(v->rp.other_data_centers, " more in other data centers").text,
-         phrase_count(closed + foreign + full + elsewhere, "other server is", "other servers are").text,
+         phrase_count(closed + foreign + full + old + elsewhere, "other server is", "other servers are").text,
          phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
-         phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(elsewhere, " in no place that fits").text,
-         foreign > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
+         phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
+         phrase_more(elsewhere, " in no place that fits").text,
+         foreign + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

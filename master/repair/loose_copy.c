@@ -126,6 +126,14 @@ static void cancel(struct loose_copy *f)
     f->call = NULL;
 }
 
+/* But for its answer. */
+static bool is_done(const struct loose_copy *f, const struct condition *v)
+{
+    const struct surveyed_copy *there = condition_copy_at(v, f->target);
+
+    return there != NULL && (there->foreign || there->brought || copy_serves(there));
+}
+
 bool loose_copy_watch(struct repair *r, const struct condition *v)
 {
     struct loose_copy *f;
@@ -133,7 +141,7 @@ bool loose_copy_watch(struct repair *r, const struct condition *v)
     LIST_FOREACH(f, &r->loose_copies, entry) {
         if (f->volume_id != v->survey.set.volume_id)
             continue;
-        if (!loose_copy_is_safe(r, v) && condition_copy_at(v, f->target) == NULL) /* else it is done but for its answer */
+        if (!loose_copy_is_safe(r, v) && !is_done(f, v))
             cancel(f);
         return true;
     }

@@ -16,7 +16,7 @@
 #define SEARCHES_MAX 2000u
 /* After so many copies in a row that failed, the status asks for an operator. */
 #define FAILURES_TOLD 3u
-#define UNMOUNTED "it is only unmounted, so remove its files there"
+#define UNMOUNTED "it is only unmounted; remove its files there once the others are scrubbed and sound"
 
 struct step {
     struct repair *repair;
@@ -50,11 +50,11 @@ static bool is_held(const struct step *s)
 
 /* Its server is there, and has not just unmounted it: it has the volume in another folder, knows nothing of it, or says why it is
  * absent. */
-static bool has_vanished(const struct surveyed_copy *c)
+static bool has_vanished(const struct condition *v, const struct surveyed_copy *c)
 {
     bool explained = c->report->state == DFS_PB__COPY_STATE__COPY_ABSENT && c->report->why != NULL;
 
-    return c->role == ROLE_AWAITED && c->heard && !c->foreign && c->missing && (!c->reported || explained);
+    return (c->role == ROLE_AWAITED || v->loose) && c->heard && !c->foreign && c->missing && (!c->reported || explained);
 }
 
 static bool is_awaited(const struct step *s, const struct surveyed_copy *c)
@@ -63,7 +63,7 @@ static bool is_awaited(const struct step *s, const struct surveyed_copy *c)
         return true;
     if (s->volume->loose && c->role == ROLE_FULL && !c->heard && !c->forfeit && !copy_is_lost(c)) /* its lease may still hold */
         return true;
-    if (copy_is_lost(c) || has_vanished(c) || c->draining || c->place == s->concern->unfilled_place)
+    if (copy_is_lost(c) || has_vanished(s->volume, c) || c->draining || c->place == s->concern->unfilled_place)
         return false;
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->braked_ms, BRAKE_MS))
         return true;
@@ -241,7 +241,7 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
 
     if (target->depot->now.in >= DEPOT_COPIES_AT_ONCE || !sources_are_free(v))
         return 0;
-    if (there != NULL && copy_strays(there) && copy_is_lost(there)) {
+    if (there != NULL && copy_strays(there) && copy_is_lost(there) && !rules_bar_a_fill(&v->survey)) {
         s->concern->held_ms = 0; /* once that copy is aside, nothing else says that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     }

@@ -275,10 +275,41 @@ def a_mixed_set_waits_for_seaweedfs(c):
         check_files(c, s, files | {gone: 404}, 3)
 
 
+def a_mixed_set_is_mended_in_place(c):
+    """The only server that fits has lost the files, has broken ones, has old ones."""
+    def goes_to(server):
+        s.wait('the new copy', lambda: s.command('repair', '-now') and set(s.full(volume)) == {stays, weed, server})
+        check_files(c, s, files, 3)
+
+    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        stays, hit, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        files, volume = one_volume(s.up(), '002')
+        path, fid = hit.dats()[volume], next(iter(files))
+        for harm in lambda: [p.unlink() for p in path.parent.glob(path.stem + '.*')], lambda: path.write_bytes(b'\xff' * 64):
+            hit.kill()
+            harm()
+            hit.start()
+            s.wait('the copy', lambda: f'volume {volume} is copied from' in hit.process.log_text())
+            check_files(c, s, files, 3)
+        s.wait('a write', lambda: stays.write(fid, b'looked up') in (201, 204))
+        files[fid] = b'looked up'
+        spare = s.add_server().start()
+        hit.kill()
+        goes_to(spare)
+        s.wait('the news', lambda: {v.sets()[volume]['Generation'] for v in (stays, spare)} == {s.sets()[volume]['Generation']})
+        c.equal('no write is sent to the replaced copy', stays.write(fid, b'new'), 201)
+        files[fid] = b'new'
+        spare.kill()
+        s.wait('its absence', lambda: spare not in s.listed(volume))
+        hit.start()
+        goes_to(hit)
+
+
 checks = Checks()
 side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
                       copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
                       a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
-                      (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, the_last_copies_go_first_and_two_at_a_time],
-             at_once=12 if o.scale == 'full' else 4)
+                      (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
+                      the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
 checks.done()

@@ -28,6 +28,7 @@ struct copy {
     enum arrival_file file; /* that is coming */
     uint64_t file_bytes_max;
     uint64_t began_ms, bytes;
+    bool replaces_member; /* of a loose set, from the beginning */
 };
 
 static int failed(struct copy *k, int rc, const char *why)
@@ -88,6 +89,14 @@ static int check_no_member(struct copy *k)
     return failed(k, DFS_EEXIST, "this server has a copy, which its set keeps up to date");
 }
 
+static bool has_loose_member(const struct copy *k)
+{
+    struct volume_info info;
+    struct set_view set;
+    sets_view(k->call->s->sets, k->q->volume_id, &set);
+    return set.role == SET_LOOSE && set.count > 0 && store_volume_info(k->call->s->store, k->q->volume_id, &info);
+}
+
 static bool is_cancelled(void *call)
 {
     return rpc_gone(call);
@@ -110,6 +119,8 @@ static int install(struct copy *k)
 {
     struct volume_server *s = k->call->s;
     int rc = check_no_member(k);
+    if (rc == 0 && !k->replaces_member && has_loose_member(k)) /* with it the volume may have taken writes again */
+        rc = failed(k, DFS_EEXIST, "the copy on this server has come back meanwhile");
     if (rc == 0)
         rc = store_set_aside(s->store, k->q->volume_id);
     if (rc != 0 && rc != DFS_ENOVOLUME)
@@ -194,6 +205,7 @@ static int volume_copy(struct rpc *c)
     struct copy k = {.call = c, .q = c->request};
     if (k.q->disk_type[0] != '\0' && strcmp(k.q->disk_type, "hdd") != 0)
         return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%.32s': there is none", k.q->disk_type);
+    k.replaces_member = has_loose_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
     if (rc == 0)
         rc = check_no_member(&k);
