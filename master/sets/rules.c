@@ -284,6 +284,25 @@ static void tell_loose(const struct survey *s, struct verdict *v)
     set_flag(v, SET_WAS_STRICT, true);
 }
 
+/* Only the first members are listed.  One that joins a set that is still short has missed nothing, and may soon be the last copy:
+ * it goes before those who are absent.  A latecomer must not move up with it. */
+static void list_the_joiners(const struct survey *s, struct verdict *v)
+{
+    bool joined = false;
+
+    SURVEY_EACH(c, s) {
+        if (c->role == ROLE_FULL && holds(c) && !is_named(s, c))
+            return;
+        joined |= c->role != ROLE_FULL && role_now(v, c) == ROLE_FULL;
+    }
+    SURVEY_EACH(c, s) {
+        if (joined && role_now(v, c) == ROLE_FULL && !holds(c)) {
+            agreed_set_put(&v->set, c->place, ROLE_OUTSIDE);
+            agreed_set_put(&v->set, c->place, ROLE_FULL);
+        }
+    }
+}
+
 static void follow_heartbeats(const struct survey *s, struct verdict *v)
 {
     uint32_t holding = 0;
@@ -301,6 +320,8 @@ static void follow_heartbeats(const struct survey *s, struct verdict *v)
     }
     if (holding >= s->wanted)
         stop_awaiting(s, v);
+    else if (v->set.flags & SET_WAS_STRICT)
+        list_the_joiners(s, v);
 }
 
 static void judge_loose(const struct survey *s, struct verdict *v)

@@ -116,6 +116,16 @@ static void by_the_table(void **state)
     }
 }
 
+static void a_joiner_of_a_short_set_is_listed(void **state)
+{
+    struct verdict v;
+
+    (void)state;
+    survey(3, STRICT | SET_IS_LOOSE, "F! F! F Oc");
+    rules_judge(&s, &v);
+    assert_true(v.changes && v.set.count == 4 && v.set.members[0].place == 3 && v.set.members[1].place == 4);
+}
+
 static uint32_t below(uint32_t n)
 {
     static unsigned short seed[3] = {1, 3, 0};
@@ -173,7 +183,8 @@ static void whatever_servers_say(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table), cmocka_unit_test(whatever_servers_say)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed), cmocka_unit_test(whatever_servers_say)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }
