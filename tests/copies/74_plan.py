@@ -275,6 +275,19 @@ def a_mixed_set_waits_for_seaweedfs(c):
         check_files(c, s, files | {gone: 404}, 3)
 
 
+def a_corrupt_record_on_seaweedfs_bars_no_copy(c):
+    with Store(o.dfs, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        emptied, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        files, volume = one_volume(s.up())
+        rotten = min(files, key=lambda fid: int(fid.split(',')[1][:-8], 16))
+        records = dat.last_records(weed.dats()[volume])
+        dat.flip_bit(weed.dats()[volume], records[min(records)])
+        emptied.wipe().start()
+        s.wait('the new copy', lambda: volume in emptied.dats())
+        check_files(c, s, files | {rotten: 500}, 2)
+
+
 def a_mixed_set_is_mended_in_place(c):
     """The only server that fits has lost the files, has broken ones, has old ones."""
     def goes_to(server):
@@ -311,5 +324,6 @@ side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_
                       copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
                       a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
                       (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
-                      the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
+                      a_corrupt_record_on_seaweedfs_bars_no_copy, the_last_copies_go_first_and_two_at_a_time],
+             at_once=12 if o.scale == 'full' else 4)
 checks.done()

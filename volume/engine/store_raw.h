@@ -57,6 +57,7 @@ struct arrival {
     uint32_t volume_id;
     const char *collection;
     uint64_t expected_bytes;
+    uint32_t copies; /* that the volume has elsewhere; 0 = not known */
     bool (*cancelled)(void *arg);
     void *arg;
 
@@ -73,7 +74,8 @@ struct arrival {
 /* Chooses a folder.  DFS_ENOSPC; DFS_EEXIST: files have that id and are not served, or it is arriving already; DFS_EINVAL. */
 int arrival_begin(struct arrival *a);
 int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece);
-/* Flushes the files, and checks each live row against its record and that against its checksum.  DFS_ECORRUPT, DFS_ECANCELLED. */
+/* Flushes the files, and checks each live row against its record and that against its checksum.  A few corrupt records pass
+ * if the volume lacks a copy: it may have no other source, and takes no deletes.  DFS_ECORRUPT, DFS_ECANCELLED. */
 int arrival_verify(struct arrival *a);
 /* Gives the files their names and opens the volume.  DFS_EEXIST: the store has one of that id. */
 int arrival_mount(struct arrival *a);

@@ -114,6 +114,7 @@ struct question {
     uint32_t volume_id;
     char url[ADDR_TEXT_MAX];
     struct addr *found;
+    uint32_t listed;
     int rc;
     sem_t answered;
 };
@@ -122,6 +123,7 @@ static void on_located(struct volume_lookup_wait *w, int rc, const struct volume
 {
     struct question *q = CONTAINER_OF(w, struct question, wait);
     q->rc = rc != 0 ? rc : DFS_ENOTFOUND;
+    q->listed = rc == 0 ? at->count : 0;
     for (uint32_t i = 0; rc == 0 && i < at->count; i++)
         if (strcmp(at->v[i].url, q->url) == 0) {
             *q->found = at->v[i].addr;
@@ -149,22 +151,38 @@ static int url_of(const char *server, char url[ADDR_TEXT_MAX])
     return rc;
 }
 
-int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_t wait_ms, struct addr *out)
+/* Blocks until the first loop has the master's answer. */
+static void ask(struct rpc *c, struct question *q)
 {
     const struct vs_loop *l = &c->s->loops[0];
-    struct question q = {
-        .msg.run = on_question, .wait.done = on_located, .lookup = l->lookup, .volume_id = volume_id, .found = out};
+    q->msg.run = on_question;
+    q->wait.done = on_located;
+    q->lookup = l->lookup;
+    sem_init(&q->answered, 0, 0);
+    loop_post(l->loop, &q->msg);
+    while (sem_wait(&q->answered) != 0) {
+    }
+    sem_destroy(&q->answered);
+}
+
+uint32_t access_count_listed(struct rpc *c, uint32_t volume_id)
+{
+    struct addr unused;
+    struct question q = {.volume_id = volume_id, .found = &unused};
+    ask(c, &q);
+    return q.listed;
+}
+
+int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_t wait_ms, struct addr *out)
+{
+    struct question q = {.volume_id = volume_id, .found = out};
     uint64_t until_ms = clock_mono_ms() + wait_ms;
     if (url_of(server, q.url) != 0)
         return rpc_fail(c, DFS_EINVAL, "'%.100s' is not host:port", server);
-    sem_init(&q.answered, 0, 0);
     for (bool last = false; !last; last |= q.rc == 0 || rpc_sleep(c, POLL_MS) != 0) {
         last = clock_mono_ms() >= until_ms;
-        loop_post(l->loop, &q.msg);
-        while (sem_wait(&q.answered) != 0) {
-        }
+        ask(c, &q);
     }
-    sem_destroy(&q.answered);
     if (q.rc == DFS_ENOTFOUND)
         return rpc_fail(c, q.rc, "not found volume id %u on %s: the master lists no copy there", volume_id, q.url);
     return q.rc == 0 ? 0 : rpc_fail(c, q.rc, "no master says where volume %u is", volume_id);

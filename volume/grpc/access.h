@@ -23,6 +23,8 @@ int access_write(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool
 int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_t wait_ms, struct addr *out);
 /* The same for a source that a request names, which must be another server. */
 int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out);
+/* How many copies the master lists; 0 when none answers. */
+uint32_t access_count_listed(struct rpc *c, uint32_t volume_id);
 
 struct set_view;
 /* Whether the copy is in a loose set, or beside one that is whole without it, as the target of the shell's move is. */

@@ -134,6 +134,13 @@ static int install(struct copy *k)
     return 0;
 }
 
+/* With 0 no corrupt record passes: an old copy here may have it sound. */
+static uint32_t copies_elsewhere(struct copy *k)
+{
+    struct volume_info info;
+    return store_volume_info(k->call->s->store, k->q->volume_id, &info) ? 0 : access_count_listed(k->call, k->q->volume_id);
+}
+
 static int bring(struct copy *k)
 {
     const VolumeServerPb__ReadVolumeFileStatusResponse *status = k->status;
@@ -147,6 +154,7 @@ static int bring(struct copy *k)
         .volume_id = k->q->volume_id,
         .collection = status->collection,
         .expected_bytes = status->dat_file_size + status->idx_file_size,
+        .copies = copies_elsewhere(k),
         .cancelled = is_cancelled,
         .arg = k->call,
     };

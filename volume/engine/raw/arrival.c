@@ -88,15 +88,25 @@ int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece
 
 /* ---- verifying ---- */
 
-static int check_records(struct arrival *a, unsigned width)
+static bool lacks_a_copy(const struct arrival *a, const struct volume_vif *vif)
+{
+    struct replica_placement rp;
+
+    if (vif->replication[0] == '\0' || replica_placement_parse(bytes_str(vif->replication), &rp) != 0)
+        rp = a->volume->sb.placement;
+    return a->copies > 0 && a->copies < replica_placement_copies(rp);
+}
+
+static int check_records(struct arrival *a, const struct volume_vif *vif)
 {
     struct row_check k = {
         .dat_fd = a->fd[ARRIVAL_DAT],
         .idx_fd = a->fd[ARRIVAL_IDX],
         .version = a->volume->sb.version,
-        .width = width,
+        .width = vif->offset_width,
         .dat_bytes = a->bytes[ARRIVAL_DAT],
         .idx_bytes = a->bytes[ARRIVAL_IDX],
+        .lenient = lacks_a_copy(a, vif),
         .cancelled = a->cancelled,
         .arg = a->arg,
     };
@@ -124,7 +134,7 @@ int arrival_verify(struct arrival *a)
         return refuse(a, DFS_ECORRUPT, "its .dat does not begin as a volume does");
     if (volume_vif_read(volume_path(a->volume, arriving_suffixes[ARRIVAL_VIF], path), &vif) != 0)
         return refuse(a, DFS_ECORRUPT, "its .vif cannot be read");
-    return check_records(a, vif.offset_width);
+    return check_records(a, &vif);
 }
 
 /* ---- the end ---- */

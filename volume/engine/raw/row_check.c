@@ -64,7 +64,7 @@ static int check_rows(struct pass *p, unsigned width)
         return DFS_ECORRUPT;
     k->last_pos = k->last_ns = k->bad_count = 0;
     int rc = idx_file_each(k->idx_fd, width, k->idx_from, k->idx_bytes, check_row, p);
-    return rc == 0 && k->bad_count > 0 ? DFS_ECORRUPT : rc;
+    return rc == 0 && k->bad_count > 0 && !(k->lenient && k->last_pos > 0) ? DFS_ECORRUPT : rc;
 }
 
 int row_check_run(struct row_check *k)

@@ -12,6 +12,7 @@ struct row_check {
     uint8_t version;
     unsigned width; /* 0 = whichever fits */
     uint64_t dat_bytes, idx_from, idx_bytes;
+    bool lenient; /* fewer than BAD_KEYS_MAX bad keys pass, if some record is sound */
     bool (*cancelled)(void *arg); /* asked before each row */
     void *arg;
 
