@@ -11,7 +11,7 @@ import threading
 import time
 
 import beside  # noqa: F401
-from kit import ask, run_case, seed_of
+from kit import ask, run_case, seed_of, wait_quiet
 from rig import ROOT, Checks, arguments, temp_folder, wait_for, weed_binary
 
 from cluster.nodes import json_of
@@ -134,7 +134,8 @@ def upgrade():
     print(f'{len(load.files)} writes and as many reads, {load.retries} tried again')
     if WHOLE:  # beside other tests a second node may stand still meanwhile
         c.equal('no request failed twice', load.failed, [])
-    c.equal('every file is there', [fid for fid, data in load.files if not read(first, fid, data)], [])
+    missed = [x for x in load.files if not read(first, *x)]  # a server whose lease has just lapsed says to try again
+    c.ok('every file is there', wait_quiet(lambda: all(read(first, *x) for x in missed)), [fid for fid, _ in missed])
     c.ok('a second disk needs only dfs.ini', first.path('/disk2/dfs.cluster').exists())
 
 
