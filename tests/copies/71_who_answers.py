@@ -125,8 +125,11 @@ def a_copy_beside_seaweedfs_needs_a_lease(c):
         c.equal('without one it marks what it has', s.wait('an answer', lambda: (x := answer(away.volume, changed)) != 503 and x),
                 ('stale', b'old'))
         c.equal('and the rest is no 404', answer(away.volume, later), 503)
-        s[0].start()
+        s[0].start(*NO_REPAIR)
         c.equal('then it knows', [sure_answer(s, v, f) for v in (away, spare) for f in (changed, later)], [b'new'] * 4)
+        fids = [f'{volume_of(changed)},{key:x}0badc0de' for key in (0x1000, 0x1001)]  # the key chooses the member
+        s.wait('relayed writes', lambda: all(away.write(fid, b'relayed') in (201, 204) for fid in fids))
+        c.equal('they reach SeaweedFS, too', [weed.read(fid) for fid in fids], [b'relayed'] * 2)
 
 
 def a_volume_that_moves_is_never_missing(c):

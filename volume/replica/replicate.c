@@ -501,13 +501,24 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     replicas_chosen(w);
 }
 
+/* SeaweedFS would take a relayed write for a replica's, and keep it to itself.  NULL: no full member is ours. */
+static const struct sister *relay_target(const struct set_view *set, uint64_t turn)
+{
+    for (uint32_t i = 0; i < set->full; i++) {
+        const struct sister *s = set->sisters[(turn + i) % set->full];
+        if (!s->foreign)
+            return s;
+    }
+    return NULL;
+}
+
 /* What this copy has stored of the write meanwhile is of no account: it becomes what a full member has, or is set aside. */
 static void choose_relay(struct replicated_write *w, const struct set_view *set)
 {
-    const struct sister *to = set->full > 0 ? set->sisters[(w->fid.key + w->rounds) % set->full] : NULL;
+    const struct sister *to = relay_target(set, w->fid.key + w->rounds);
     w->relaying = true;
     w->generation = 0;
-    if (to == NULL || to->foreign || w->asked.relayed) {
+    if (to == NULL || w->asked.relayed) {
         fail_because(w, "the copy on this server is not up to date");
     } else if (new_replicas(w, 1)) {
         add_replica(w, &to->at, to);
