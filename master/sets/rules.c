@@ -25,6 +25,11 @@ static bool is_deleted(const struct surveyed_copy *c)
     return c->report->state == STATE(DELETED);
 }
 
+static bool is_broken(const struct surveyed_copy *c)
+{
+    return c->report->state == STATE(BROKEN);
+}
+
 static bool has_resigned(const struct survey *s, const struct surveyed_copy *c)
 {
     return is_deleted(c) || c->elsewhere || says(s, c, STATE(RESIGNED)) || says(s, c, STATE(BROKEN)) || says(s, c, STATE(ABSENT));
@@ -32,7 +37,7 @@ static bool has_resigned(const struct survey *s, const struct surveyed_copy *c)
 
 static bool is_of_use(const struct surveyed_copy *c)
 {
-    return c->heard && !copy_report_says_gone(c->report) && c->report->state != STATE(BROKEN);
+    return c->heard && !copy_report_says_gone(c->report) && !is_broken(c);
 }
 
 static bool holds(const struct surveyed_copy *c)
@@ -246,24 +251,43 @@ static bool went_on_purpose(const struct survey *s, const struct surveyed_copy *
 }
 
 /* One that is only away may be the newest, unless every write has needed a sister that is here.  A latecomer has missed writes,
- * and is no reason to give it up. */
+ * and is no reason to give it up.  Nor may it wait for a place that comes free, unless an operator is moving a copy to it. */
 static bool is_replaced(const struct survey *s, const struct surveyed_copy *c, uint32_t holding)
 {
+    bool passed_over = c->replica != NULL && !is_named(s, c) && !c->brought;
+
     if (c->missing || c->folder_gone)
         return holding >= s->wanted;
     SURVEY_EACH(o, s)
         holding -= o->role == ROLE_FULL && holds(o) && !is_named(s, o);
-    return holding >= s->wanted && c->node == NULL && s->wanted > 1 && (s->set.flags & SET_WAS_STRICT);
+    return holding >= s->wanted && (c->node == NULL || is_broken(c) || passed_over) && s->wanted > 1 &&
+           (s->set.flags & SET_WAS_STRICT);
 }
 
-/* With a member too many, the set must say which ones get the writes: those stand first, and the servers hear of no others. */
+static void put_last(struct verdict *v, const struct surveyed_copy *c)
+{
+    agreed_set_put(&v->set, c->place, ROLE_OUTSIDE);
+    agreed_set_put(&v->set, c->place, ROLE_FULL);
+}
+
+static bool has_one_too_many(const struct survey *s, const struct verdict *v)
+{
+    uint32_t count = agreed_set_count(&v->set, ROLE_FULL);
+
+    SURVEY_EACH(c, s) /* one that is replaced just now may come back */
+        count += c->role == ROLE_FULL && role_now(v, c) != ROLE_FULL && v->causes[c - s->copies] == CAUSE_FOUND;
+    return count > s->wanted;
+}
+
+/* With a member too many, the set must say which ones get the writes: those stand first, and the servers hear of no others.  Else
+ * each leader would take the ones that it hears first. */
 static void tell_loose(const struct survey *s, struct verdict *v)
 {
     uint32_t named = 0;
     bool ours = false, brought = false, known = true;
 
     set_flag(v, SET_IS_TOLD, true);
-    if ((v->set.flags & SET_WAS_STRICT) || agreed_set_count(&v->set, ROLE_FULL) <= s->wanted)
+    if ((v->set.flags & SET_WAS_STRICT) || !has_one_too_many(s, v))
         return;
     SURVEY_EACH(c, s) {
         if (role_now(v, c) != ROLE_FULL)
@@ -273,14 +297,14 @@ static void tell_loose(const struct survey *s, struct verdict *v)
         brought |= c->role != ROLE_FULL && holds(c) && (c->brought || c->replica->came_late); /* the report may lag */
         known &= holds(c) && !c->replica->outdated;
     }
-    if (named < s->wanted || !ours || !(brought || known))
+    if (!ours || !(brought || (known && named >= s->wanted)))
         return;
-    SURVEY_EACH(c, s) {
-        if (role_now(v, c) == ROLE_FULL && !is_named(s, c)) {
-            agreed_set_put(&v->set, c->place, ROLE_OUTSIDE);
-            agreed_set_put(&v->set, c->place, ROLE_FULL);
-        }
-    }
+    SURVEY_EACH(c, s)
+        if (role_now(v, c) == ROLE_FULL && holds(c) && !is_named(s, c))
+            put_last(v, c);
+    SURVEY_EACH(c, s)
+        if (role_now(v, c) == ROLE_FULL && !holds(c) && (!is_named(s, c) || is_broken(c)))
+            put_last(v, c);
     set_flag(v, SET_WAS_STRICT, true);
 }
 
@@ -295,12 +319,9 @@ static void list_the_joiners(const struct survey *s, struct verdict *v)
             return;
         joined |= c->role != ROLE_FULL && role_now(v, c) == ROLE_FULL;
     }
-    SURVEY_EACH(c, s) {
-        if (joined && role_now(v, c) == ROLE_FULL && !holds(c)) {
-            agreed_set_put(&v->set, c->place, ROLE_OUTSIDE);
-            agreed_set_put(&v->set, c->place, ROLE_FULL);
-        }
-    }
+    SURVEY_EACH(c, s)
+        if (joined && role_now(v, c) == ROLE_FULL && !holds(c))
+            put_last(v, c);
 }
 
 static void follow_heartbeats(const struct survey *s, struct verdict *v)
@@ -455,7 +476,7 @@ static void judge_members(const struct survey *s, struct verdict *v, uint32_t st
             put(s, v, c, ROLE_FILLING, CAUSE_BROUGHT);
         else if (c->role == ROLE_AWAITED && (staying < s->wanted || may_know_more(s, c)) && can_be_filled(s, c))
             put(s, v, c, ROLE_FILLING, CAUSE_BACK);
-        else if (c->role == ROLE_AWAITED && (is_deleted(c) || c->report->state == STATE(BROKEN)))
+        else if (c->role == ROLE_AWAITED && (is_deleted(c) || is_broken(c)))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
     }
     if (staying >= s->wanted)

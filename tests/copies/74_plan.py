@@ -4,15 +4,17 @@ scale: every
 it waits"""
 import json
 import os
+import pathlib
 import random
 import re
 import subprocess
 
 import beside  # noqa: F401
-from kit import ask, metric, run, seed_of
+from kit import ask, metric, preload, run, seed_of
 from rig import Checks, arguments, weed_binary
 
 from cluster.nodes import side_by_side
+from cluster.world import preloaded
 from copies import dat
 from copies.dat import volume_of
 from copies.store import Store
@@ -275,6 +277,34 @@ def a_mixed_set_waits_for_seaweedfs(c):
         check_files(c, s, files | {gone: 404}, 3)
 
 
+def a_broken_member_of_a_mixed_set_stays_out(c):
+    """A new leader hears SeaweedFS last, and must not take the three that it has for the set."""
+    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        stays, broken, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        broken.mdir = broken.data  # where its flushes fail
+        broken.env = preloaded(broken, preload('node_faults'), FAULTS=broken.folder, NODE_HOST=broken.host)
+        files, volume = one_volume(s.up(), '002')
+        spare, failing = s.add_server().start(), pathlib.Path(broken.folder, broken.host + '-failing')
+        s.settled()
+        failing.touch()
+        s.wait('the new copy', lambda: broken.write(f'{volume},10000badc0de', b'x') and spare in s.full(volume))
+        failing.unlink()
+        for node in s[0], broken, weed:
+            node.kill()
+        s[0].start()
+        broken.start()
+        s.settled()
+        s.wait('the old copy', lambda: volume in broken.sets())
+        c.ok('it is not listed', s.holds(lambda: broken not in s.listed(volume), 1))
+        c.ok('no write goes past SeaweedFS', stays.write(f'{volume},10010badc0de', b'x') >= 500)
+        weed.start()
+        s.wait('its end', lambda: s.command('repair', '-now') and volume not in broken.dats())
+        c.equal('the members', set(s.full(volume)), {stays, weed, spare})
+        c.equal('wrong files', [f for v in (stays, weed, spare) for f, data in files.items()
+                                if s.wait('a read', lambda f=f, v=v: (r := v.read(f)) != 503 and r) != data], [])
+
+
 def a_corrupt_record_on_seaweedfs_bars_no_copy(c):
     with Store(o.dfs, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         emptied, weed = s.volume_nodes
@@ -324,6 +354,6 @@ side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_
                       copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
                       a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
                       (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
-                      a_corrupt_record_on_seaweedfs_bars_no_copy, the_last_copies_go_first_and_two_at_a_time],
-             at_once=12 if o.scale == 'full' else 4)
+                      a_corrupt_record_on_seaweedfs_bars_no_copy, a_broken_member_of_a_mixed_set_stays_out,
+                      the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
 checks.done()

@@ -95,6 +95,8 @@ static void by_the_table(void **state)
         {2, STRICT | SET_IS_LOOSE, "F Aw", "FF loose"}, {2, STRICT | SET_IS_LOOSE, "F Aw#", "FA strict"},
         {2, STRICT | SET_IS_LOOSE, "Fw F! Oc", "FOF loose"}, {2, SET_IS_TOLD | SET_IS_LOOSE, "Fw F F", "FFF loose"},
         {3, STRICT | SET_IS_LOOSE, "F F! F! Oc", "FFFF loose"}, {2, STRICT | SET_IS_LOOSE, "F F! Oc", "FAI strict"},
+        {2, STRICT | SET_IS_LOOSE, "Fw F F", "FFO loose"}, {2, STRICT | SET_IS_LOOSE, "Fw F Fc", "=..."},
+        {2, STRICT | SET_IS_LOOSE, "Fw Fb Oc", "FOF loose"}, {2, STRICT | SET_IS_LOOSE, "Fw Fb F", "=..."},
         {2, STRICT | SET_IS_LOOSE, "Fw- A!", "=.."}, {1, SET_IS_LOOSE, "Fw-", "O deleted"},
         {2, STRICT | SET_IS_UNSURE, "F F!", "=.."}, {2, STRICT | SET_IS_UNSURE, "F F>", "=.T"},
         {2, STRICT | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."}, {2, STRICT | SET_IS_DELETED, "O0", "F loose"},
@@ -124,6 +126,26 @@ static void a_joiner_of_a_short_set_is_listed(void **state)
     survey(3, STRICT | SET_IS_LOOSE, "F! F! F Oc");
     rules_judge(&s, &v);
     assert_true(v.changes && v.set.count == 4 && v.set.members[0].place == 3 && v.set.members[1].place == 4);
+}
+
+static void a_new_copy_settles_who_is_listed(void **state)
+{
+    static const struct {
+        const char *copies, *order; /* of the members, by their positions in `copies` */
+    } rows[] = {{"F Fb Fw Oc", "1342"}, {"F F! F! Oc", "1423"}, {"F F- Fw Oc", "134"}, {"F F Fw Oc", "1234"}};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        char order[COPIES + 1] = "";
+        struct verdict v;
+
+        survey(3, SET_IS_LOOSE | SET_IS_TOLD, rows[i].copies);
+        rules_judge(&s, &v);
+        for (uint32_t k = 0; k < v.set.count; k++)
+            order[k] = (char)('0' + v.set.members[k].place);
+        assert_string_equal(order, rows[i].order);
+        assert_true(v.set.flags & SET_WAS_STRICT);
+    }
 }
 
 static uint32_t below(uint32_t n)
@@ -184,7 +206,8 @@ static void whatever_servers_say(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed), cmocka_unit_test(whatever_servers_say)};
+        cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
+        cmocka_unit_test(a_new_copy_settles_who_is_listed), cmocka_unit_test(whatever_servers_say)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }
