@@ -23,8 +23,7 @@ static struct present present_of(const struct topo_volume *v)
         p.copies++;
         p.foreign |= !r->node->keeps_sets;
         p.holder = r->node->health;
-        if (r->file_count > r->delete_count && r->file_count - r->delete_count > p.files)
-            p.files = r->file_count - r->delete_count;
+        p.files = max_u64(p.files, replica_live_files(r));
     }
     return p;
 }

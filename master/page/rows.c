@@ -149,7 +149,7 @@ static void offer_reported(struct topo_volume *v, void *table)
         .unmeasured = copies == 0,
         .cells = {{.number = v->id}, {.text = lost ? "may be lost: see its server" : volume_state(v, severity)},
                   {.text = v->layout->collection}, {.text = replication}, {.text = servers.text},
-                  {.number = first.file_count - min_u64(first.file_count, first.delete_count)},
+                  {.number = replica_live_files(&first)},
                   {.number = first.size_bytes}, {.number = first.deleted_bytes}},
     };
 

@@ -40,7 +40,7 @@ static void say_risk(const struct condition *v, const struct surveyed_copy *copy
     const struct replica *has = copy->replica;
 
     sayf(s, "The copy of volume %u on %s has %s in %s%s.", v->survey.set.volume_id, copy->url,
-         phrase_count(has->file_count - min_u64(has->delete_count, has->file_count), "file", "files").text,
+         phrase_count(replica_live_files(has), "file", "files").text,
          phrase_bytes(has->size_bytes).text, copy->role == ROLE_FILLING ? ", and was not filled to its end" : "");
     if (copy->report->agreed_ns != 0 && copy->role != ROLE_FILLING)
         sayf(s, "It has not been compared with the others %s: files written since may be missing, files deleted since may be back.",

@@ -119,15 +119,12 @@ bool condition_is_unlisted(const struct condition *v, const struct surveyed_copy
            (copy_serves(c) || copy_strays(c)) && !topo_volume_names(s->volume, c->node);
 }
 
-static uint64_t live_files(const struct replica *r)
-{
-    return r->file_count - min_u64(r->delete_count, r->file_count);
-}
-
-/* file_count has the overwritten and the deleted ones too, until a vacuum. */
+/* Across a vacuum only the live files compare. */
 static bool has_more_files(const struct replica *a, const struct replica *b)
 {
-    return a->compact_revision == b->compact_revision ? a->file_count > b->file_count : live_files(a) > live_files(b);
+    if (a->compact_revision == b->compact_revision)
+        return a->file_count > b->file_count;
+    return replica_live_files(a) > replica_live_files(b);
 }
 
 const char *condition_why_keep(const struct condition *v, const struct surveyed_copy *c)

@@ -386,6 +386,11 @@ bool topo_volume_is_behind(const struct topo_volume *v)
     return v->behind != 0 && topo_volume_names(v, v->layout->topology->node_array[v->behind - 1]);
 }
 
+uint64_t replica_live_files(const struct replica *r)
+{
+    return r->file_count - min_u64(r->delete_count, r->file_count);
+}
+
 uint64_t topo_volume_size(const struct topo_volume *v)
 {
     uint64_t size = 0;
@@ -404,10 +409,9 @@ static struct topo_usage usage_of(const struct topology *t, const struct topo_vo
     for (uint32_t i = 0; i < v->replica_count; i++) {
         const struct replica *r = &v->replicas[i];
         uint64_t live = r->size_bytes > r->deleted_bytes ? r->size_bytes - r->deleted_bytes : 0;
-        uint64_t live_files = r->file_count > r->delete_count ? r->file_count - r->delete_count : 0;
 
         u.bytes = live > u.bytes ? live : u.bytes;
-        u.files = live_files > u.files ? live_files : u.files;
+        u.files = max_u64(u.files, replica_live_files(r));
         u.all_bytes += live;
         u.disk_bytes += r->size_bytes;
         u.limit_bytes += r->read_only ? live : t->size_limit_bytes;

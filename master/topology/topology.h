@@ -184,6 +184,8 @@ bool topo_volume_is_behind(const struct topo_volume *v);
 struct volume_work topo_volume_work(const struct topo_volume *v);
 /* DFS_ENOMEM, but only where it was zeros and is not to be. */
 int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
+/* Its files less the overwritten and the deleted ones, which file_count has until a vacuum. */
+uint64_t replica_live_files(const struct replica *r);
 /* Greatest size that a replica reports. */
 uint64_t topo_volume_size(const struct topo_volume *v);
 

@@ -183,3 +183,10 @@ int volume_vif_write(const char *path, const struct volume_vif *vif)
     json_decref(o);
     return rc;
 }
+
+struct replica_placement volume_vif_placement(const struct volume_vif *vif, struct replica_placement of_superblock)
+{
+    struct replica_placement rp;
+
+    return vif->replication[0] != '\0' && replica_placement_parse(bytes_str(vif->replication), &rp) == 0 ? rp : of_superblock;
+}

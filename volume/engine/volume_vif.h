@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
+#include "needle/replica_placement.h"
 
 /* A file over this is not one of ours. */
 #define VOLUME_VIF_BYTES_MAX (1u << 20)
@@ -33,6 +34,8 @@ void volume_vif_init(struct volume_vif *vif);
 int volume_vif_parse(struct bytes text, struct volume_vif *out);
 /* Missing or empty: 0 with present unset.  Else as above, or the file's error. */
 int volume_vif_read(const char *path, struct volume_vif *out);
+/* The replication that holds: the one that it names, else the superblock's. */
+struct replica_placement volume_vif_placement(const struct volume_vif *vif, struct replica_placement of_superblock);
 /* Replaces the file, whole or not at all, synced.  Keys in an existing file that are not ours stay. */
 int volume_vif_write(const char *path, const struct volume_vif *vif);
 

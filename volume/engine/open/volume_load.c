@@ -90,7 +90,6 @@ static int open_dat(struct load *l)
 static void read_vif(struct load *l)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    struct replica_placement rp;
     int rc;
 
     (void)snprintf(path, sizeof path, "%s.vif", l->v->base);
@@ -101,8 +100,7 @@ static void read_vif(struct load *l)
                     rc == DFS_ECORRUPT ? "; it is to be JSON in UTF-8: mend it, and mount the volume anew" : "");
         return;
     }
-    if (l->vif.replication[0] != '\0' && replica_placement_parse(bytes_str(l->vif.replication), &rp) == 0)
-        l->sb.placement = rp;
+    l->sb.placement = volume_vif_placement(&l->vif, l->sb.placement);
 }
 
 /* SeaweedFS has made shards of it, or moved it to a remote tier, and would serve those: what is written here would be lost there.

@@ -90,11 +90,7 @@ int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece
 
 static bool lacks_a_copy(const struct arrival *a, const struct volume_vif *vif)
 {
-    struct replica_placement rp;
-
-    if (vif->replication[0] == '\0' || replica_placement_parse(bytes_str(vif->replication), &rp) != 0)
-        rp = a->volume->sb.placement;
-    return a->copies > 0 && a->copies < replica_placement_copies(rp);
+    return a->copies > 0 && a->copies < replica_placement_copies(volume_vif_placement(vif, a->volume->sb.placement));
 }
 
 static int check_records(struct arrival *a, const struct volume_vif *vif)
