@@ -297,7 +297,8 @@ static void tell_loose(const struct survey *s, struct verdict *v)
         brought |= c->role != ROLE_FULL && holds(c) && (c->brought || c->replica->came_late); /* the report may lag */
         known &= holds(c) && !c->replica->outdated;
     }
-    if (!ours || !(brought || (known && named >= s->wanted)))
+    /* With no member here, the one that was brought is nobody's copy, and may be an old one. */
+    if (!ours || !(named >= s->wanted ? brought || known : brought && count_staying(s) > 0))
         return;
     SURVEY_EACH(c, s)
         if (role_now(v, c) == ROLE_FULL && holds(c) && !is_named(s, c))

@@ -148,6 +148,16 @@ static void a_new_copy_settles_who_is_listed(void **state)
     }
 }
 
+static void a_copy_without_a_source_settles_nothing(void **state)
+{
+    struct verdict v;
+
+    (void)state;
+    survey(2, SET_IS_LOOSE | SET_IS_TOLD, "F! F! O+");
+    rules_judge(&s, &v);
+    assert_false(v.set.flags & SET_WAS_STRICT);
+}
+
 static uint32_t below(uint32_t n)
 {
     static unsigned short seed[3] = {1, 3, 0};
@@ -207,7 +217,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
-        cmocka_unit_test(a_new_copy_settles_who_is_listed), cmocka_unit_test(whatever_servers_say)};
+        cmocka_unit_test(a_new_copy_settles_who_is_listed), cmocka_unit_test(a_copy_without_a_source_settles_nothing),
+        cmocka_unit_test(whatever_servers_say)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }
