@@ -295,6 +295,22 @@ def a_drop_is_as_old_as_its_first_copy(c):
         expect(c, 'but kept', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
 
 
+def a_volume_that_opens_slowly_stays(c):
+    """Meanwhile its server asks the master for the set of the copy that it has dropped."""
+    with Store(o.dfs, master_options=['-repairDelay=1h']) as s:
+        switch = pathlib.Path(s[0].folder, 'slow')
+        for v in s.volume_nodes:
+            v.env = preloaded(v, preload('slow_disk'), SLOW_OPEN=str(switch))
+        fid = s.up().put(b'x', '001', 'collection=pics')
+        s.calm()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and all(map(dropped, s.volume_nodes)))
+        switch.touch()
+        expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
+        switch.unlink()
+        c.equal('both have it', everywhere(s, fid), [b'x'] * 2)
+        c.equal('none was set aside', [v for v in s.volume_nodes if 'is set aside' in v.log_text()], [])
+
+
 def purge_names_a_second_dat(c):
     with Store(o.dfs, servers=1).up(0) as s:
         v, = s.volume_nodes
@@ -424,5 +440,5 @@ side_by_side(checks, [it_holds_through_vacuum_restart_repair_and_a_move, since_a
                       the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
                       the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
                       a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
-                      a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment], 17)
+                      a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
 checks.done()

@@ -1,10 +1,13 @@
 /* Preloaded into a server: while the file SLOW_DISK is there, flushes take 250 ms, and so do reads, none of which the page cache
- * answers.  While that file is not empty they do not end.  For the scripts only. */
+ * answers.  While that file is not empty they do not end.  While the file SLOW_OPEN is there, opening an .idx takes 2 s.
+ * For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -24,6 +27,21 @@ static void delay(void)
 
     while (st.st_size > 0 && is_slow(&st))
         usleep(250000);
+}
+
+int open(const char *path, int flags, ...)
+{
+    const char *slow = getenv("SLOW_OPEN"), *suffix = strrchr(path, '.');
+    mode_t mode = 0;
+    va_list more;
+
+    va_start(more, flags);
+    if ((flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE)
+        mode = va_arg(more, mode_t);
+    va_end(more);
+    if (slow != NULL && suffix != NULL && strcmp(suffix, ".idx") == 0 && strstr(path, "dfs.attic") == NULL && access(slow, F_OK) == 0)
+        sleep(2);
+    return NEXT(open)(path, flags, mode);
 }
 
 int fdatasync(int fd)

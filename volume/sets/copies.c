@@ -290,6 +290,10 @@ static void came(struct copies *t, struct copy *c, uint32_t folder)
     c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
     if (c->deleted) /* this is another copy */
         drop_set(t, c);
+    if (c->deleted && c->coming != NULL && c->coming->count == 0) { /* nor is the end of that set its own */
+        free(c->coming);
+        c->coming = NULL;
+    }
     c->deleted = false;
     needs_vouching(c);
 }

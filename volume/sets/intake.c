@@ -48,7 +48,9 @@ static int stage_locked(struct copies *t, const DfsPb__ReplicaSet *told, struct 
 {
     struct copy *c = copies_get(t, told->volume_id);
     bool may_lack_kind = source == NEWS_OF_SISTER || source == NEWS_OF_MASTER;
-    if (c == NULL || !is_newer(m, newest(c), source) || (may_lack_kind && told->kind == NULL && copy_needs_making(c, m))) {
+    /* The end of a set is not that of a copy that was put here since: with it, the leader would have that set aside. */
+    if (c == NULL || !is_newer(m, newest(c), source) || (may_lack_kind && told->kind == NULL && copy_needs_making(c, m)) ||
+        (may_lack_kind && m->count == 0 && c->present && c->set == NULL)) {
         free(m);
         return c != NULL ? 0 : DFS_ENOMEM;
     }
