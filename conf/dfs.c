@@ -17,6 +17,7 @@
 #include "conf/option.h"
 #include "conf/security.h"
 #include "conf/service/config_check.h"
+#include "conf/settings_file.h"
 #include "conf/version.h"
 #include "master/group/seed.h"
 #include "needle/check.h"
@@ -245,6 +246,7 @@ static int run(int argc, char **argv)
             config_dir = needs_value ? argv[i + 1] : strchr(argv[i], '=') + 1;
         i += needs_value ? 2 : 1;
     }
+    settings_file_set_directory(config_dir);
     if (i >= argc) {
         help_overview(stderr);
         return EXIT_USAGE;

@@ -1,6 +1,7 @@
 /* Recursive descent.  The first error stays and uses up the input, so every loop ends without a test of its own. */
 #include "conf/toml.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "net/ascii.h"
@@ -199,36 +200,71 @@ static void read_name(struct parser *t)
     } while (take(t, "."));
 }
 
-#define NO_VALUE "a value is a text in \"quotes\", a whole number, true or false"
+#define NO_VALUE "a value is a text in \"quotes\", a number, true or false"
+
+static bool is_bare_value(const char *word)
+{
+    size_t digits = strspn(word, "0123456789");
+    char *end;
+
+    if (strcmp(word, "true") == 0 || strcmp(word, "false") == 0)
+        return true;
+    if (digits >= 2 && (word[digits] == '-' || word[digits] == ':')) /* a date or a time */
+        return word[strspn(word, "0123456789-:.+TtZz ")] == '\0';
+    if (word[0] == '0' && (word[1] == 'o' || word[1] == 'b'))
+        (void)strtoull(word + 2, &end, word[1] == 'o' ? 8 : 2);
+    else
+        (void)strtod(word, &end);
+    return end != word && *end == '\0';
+}
+
+static bool continues_bare_value(const struct parser *t)
+{
+    bool before_time = peek(t) == ' ' && t->rest.n > 3 && ascii_is_digit(t->rest.p[1]) && t->rest.p[3] == ':';
+
+    return is_of_name(peek(t)) || peek(t) == '.' || peek(t) == ':' || peek(t) == '+' || before_time;
+}
 
 static void read_scalar(struct parser *t)
 {
+    size_t start = t->value.n;
+
     if (is_quote(peek(t))) {
         read_string(t, &t->value);
         return;
     }
-    if (is_at(t, "true") || is_at(t, "false")) {
-        for (size_t n = strlen(peek(t) == 't' ? "true" : "false"); n > 0; n--)
+    take(t, "+");
+    while (continues_bare_value(t))
+        if (t->value.n == start || !take(t, "_"))
             put(t, &t->value, next(t));
-    } else {
-        if (!take(t, "+") && take(t, "-"))
-            put(t, &t->value, '-');
-        do {
-            if (!ascii_is_digit(peek(t)))
-                unexpected(t, NO_VALUE);
-            put(t, &t->value, next(t));
-        } while (take(t, "_") || ascii_is_digit(peek(t)));
-    }
-    if (is_of_name(peek(t)) || peek(t) == '.')
-        fail(t, NO_VALUE);
+    t->value.p[t->value.n] = '\0';
+    if (!is_bare_value(t->value.p + start))
+        unexpected(t, NO_VALUE);
 }
 
+static void read_inline_table(struct parser *t);
+
+/* Lists within the list are flattened. */
 static void read_list(struct parser *t)
 {
-    for (skip_empty_lines(t); t->wrong == NULL && !take(t, "]"); skip_empty_lines(t)) {
-        if (t->value.n != 0)
-            put(t, &t->value, ',');
-        read_scalar(t);
+    size_t open = 1;
+
+    for (skip_empty_lines(t); t->wrong == NULL; skip_empty_lines(t)) {
+        if (take(t, "[")) {
+            open++;
+            continue;
+        }
+        if (take(t, "]")) {
+            if (--open == 0)
+                return;
+        } else if (take(t, "{")) {
+            read_inline_table(t);
+            t->value.n = 0;
+        } else {
+            if (t->value.n != 0)
+                put(t, &t->value, ',');
+            read_scalar(t);
+        }
         skip_empty_lines(t);
         if (!take(t, ",") && peek(t) != ']')
             unexpected(t, "a comma or the closing ] is missing");
@@ -259,11 +295,7 @@ static void read_pair(struct parser *t)
     skip_blanks(t);
     t->value.n = 0;
     if (take(t, "{")) {
-        for (skip_blanks(t); t->wrong == NULL && !take(t, "}"); skip_blanks(t)) {
-            read_pair(t);
-            if (!take(t, ",") && peek(t) != '}')
-                unexpected(t, "a comma or the closing } is missing");
-        }
+        read_inline_table(t);
     } else {
         if (take(t, "["))
             read_list(t);
@@ -275,11 +307,22 @@ static void read_pair(struct parser *t)
     t->name.n = table_n;
 }
 
+static void read_inline_table(struct parser *t)
+{
+    for (skip_blanks(t); t->wrong == NULL && !take(t, "}"); skip_blanks(t)) {
+        read_pair(t);
+        if (!take(t, ",") && peek(t) != '}')
+            unexpected(t, "a comma or the closing } is missing");
+    }
+}
+
 static void read_table_head(struct parser *t)
 {
+    bool in_array = take(t, "[");
+
     t->name.n = 0;
     read_name(t);
-    if (!take(t, "]"))
+    if (!take(t, in_array ? "]]" : "]"))
         unexpected(t, "the closing ] is missing");
     tell(t, NULL, t->line);
 }

@@ -1,5 +1,5 @@
-/* As much of TOML 1.0 as files of settings use: tables, dotted and quoted names, the four kinds of strings, whole numbers, true and
- * false, lists of these, inline tables.  The rest is refused.  Pure; allocates nothing; any bytes are fine. */
+/* TOML 1.0 as a flat list of dotted names with text values.  Numbers and dates are passed on as they are written, without "+" and
+ * "_"; the tables of an array share one name.  Pure; allocates nothing; any bytes are fine. */
 #ifndef DFS_CONF_TOML_H
 #define DFS_CONF_TOML_H
 
