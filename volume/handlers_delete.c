@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_form.h"
 #include "net/jsonw.h"
 #include "net/sys/clock.h"
@@ -390,6 +391,8 @@ void vs_delete_request(struct http_req *r, struct bytes path)
         vs_reply_error(r, op == NULL ? 503 : 400, "%s", wrong);
         return;
     }
+    /* Decided here, because a server that relays the delete sends its own token. */
+    op->terms.with_chunks = op->terms.with_chunks && token_covers_chunks(TOKEN_WRITE, &r->head);
     op->q = (struct vs_request){NULL, on_end, on_close};
     op->r = r;
     op->l = vs_loop_of(r);

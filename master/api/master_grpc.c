@@ -70,7 +70,8 @@ static void answer_assign(struct grpc_assign *g, int rc)
     }
     fid_format(&g->assign.fid, fid);
     resp.fid = fid;
-    if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(fid), .count = g->assign.count}, token) != 0)
+    struct token_grant grant = {.use = TOKEN_WRITE, .file = bytes_str(fid), .count = g->assign.count, .no_chunks = true};
+    if (token_issue(&grant, token) != 0)
         resp.auth = token;
     resp.count = g->assign.count;
     resp.n_replicas = describe_all(storage, list, g->assign.volume);

@@ -29,10 +29,14 @@ static void put_locations(struct jsonw *w, const struct topo_volume *v)
     jsonw_array_end(w);
 }
 
-/* With cm=false a client asks for a token that it can hand to a stranger.  A value that is unclear gets that one, too. */
+/* With cm=false a client asks for a token that it can hand to a stranger.  A value that is unclear gets that one, too.
+ * Such a token for reads still covers chunks, or a large file could not be shared. */
 static size_t issue(const struct master_req *q, struct token_grant grant, char token[JWT_TEXT_MAX])
 {
     grant.no_manifest = http_params_get(&q->params, "cm").p != NULL && !http_params_bool(&q->params, "cm", false);
+    if (grant.no_manifest && grant.count == 0)
+        grant.count = 1;
+    grant.no_chunks |= grant.no_manifest && grant.use == TOKEN_WRITE;
     return token_issue(&grant, token);
 }
 
@@ -66,7 +70,7 @@ void master_reply_assigned(struct master_req *q, struct bytes fid, const char *u
     jsonw_put_str(&w, "url", url);
     jsonw_put_str(&w, "publicUrl", public_url);
     jsonw_put_u64(&w, "count", count);
-    if (issue(q, (struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count}, token) != 0)
+    if (issue(q, (struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count, .no_chunks = true}, token) != 0)
         jsonw_put_str(&w, "auth", token);
     jsonw_object_end(&w);
     reply_with_token(q, 200, &w, token);

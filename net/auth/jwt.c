@@ -11,7 +11,7 @@
 #include "net/number_text.h"
 
 #define USUAL_HEADER "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9" /* {"alg":"HS256","typ":"JWT"} */
-#define CLAIMS_MAX 128u
+#define CLAIMS_MAX 144u
 #define BASE64URL sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* with one byte behind it */
 
@@ -50,6 +50,8 @@ size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char
         w = put_number(w, ",\"count\":", claims->count);
     if (claims->no_manifest)
         w = stpcpy(w, ",\"cm\":false");
+    if (claims->no_chunks)
+        w = stpcpy(w, ",\"chunks\":false");
     w = stpcpy(w, claims->read_only ? ",\"read\":true}" : "}");
     w = put_part(stpcpy(out, USUAL_HEADER), json, (size_t)(w - json));
     hmac_of(&key->keyed, bytes_of(out, (size_t)(w - out)), mac);
@@ -159,6 +161,7 @@ static bool read_usual_claims(struct bytes rest, struct jwt_claims *c)
     if (!take_number(&rest, BYTES_LIT(",\"exp\":"), &c->expires_s) || !take_number(&rest, BYTES_LIT(",\"count\":"), &c->count))
         return false;
     c->no_manifest = take(&rest, BYTES_LIT(",\"cm\":false"));
+    c->no_chunks = take(&rest, BYTES_LIT(",\"chunks\":false"));
     c->read_only = take(&rest, BYTES_LIT(",\"read\":true"));
     return bytes_eq(rest, BYTES_LIT("}"));
 }
@@ -183,6 +186,7 @@ static bool read_any_claims(struct bytes text, struct jwt_claims *c)
 
     *c = (struct jwt_claims){.expires_s = JWT_NEVER, .read_only = json_is_true(json_object_get(claims, "read"))};
     c->no_manifest = json_is_false(json_object_get(claims, "cm"));
+    c->no_chunks = json_is_false(json_object_get(claims, "chunks"));
     if (fid.n != 0 && fid.n < sizeof c->fid)
         memcpy(c->fid, fid.p, fid.n);
     fine = json_is_object(claims) && read_number(claims, "exp", &c->expires_s) && read_number(claims, "nbf", &c->not_before_s) &&

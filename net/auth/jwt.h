@@ -1,5 +1,5 @@
-/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Three claims of
- * our own narrow a token, "count", "read" and "cm"; SeaweedFS ignores them.  Pure; any thread. */
+/* JSON Web Tokens (RFC 7519) in the form that SeaweedFS uses: signed by HS256, with the claims "fid" and "exp".  Four claims of
+ * our own narrow a token, "count", "read", "cm" and "chunks"; SeaweedFS ignores them.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_JWT_H
 #define DFS_NET_AUTH_JWT_H
 
@@ -11,7 +11,7 @@
 #include "needle/bytes.h"
 #include "needle/fid.h"
 
-#define JWT_TEXT_MAX 256u   /* of a token that we sign, with its closing zero */
+#define JWT_TEXT_MAX 288u   /* of a token that we sign, with its closing zero */
 #define JWT_TAKEN_MAX 4096u /* of one that we verify */
 #define JWT_NEVER UINT64_MAX
 
@@ -41,6 +41,7 @@ struct jwt_claims {
     uint64_t count;         /* of the ids from fid on that it is for; 0: not said */
     bool read_only;
     bool no_manifest; /* "cm":false */
+    bool no_chunks;   /* "chunks":false */
 };
 
 /* Writes the token and a closing zero; returns its length.  claims->fid has nothing that JSON would escape. */

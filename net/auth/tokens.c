@@ -57,29 +57,37 @@ bool tokens_needed(enum token_use use)
 
 /* ---- issuing ---- */
 
-/* The id at the front of the text, without "_N" or whatever else follows it. */
-static bool name_file(struct bytes text, char out[FID_TEXT_MAX])
+/* The id at the front of the text.  A token without a count names the id without its "_N", which SeaweedFS demands; with a count
+ * the "_N" decides where the range begins. */
+static bool name_file(const struct token_grant *g, char out[FID_TEXT_MAX])
 {
+    struct bytes id = bytes_of(g->file.p, 0);
     struct fid fid;
-    size_t n = 0;
 
-    for (; n < text.n && strchr("_./?", text.p[n]) == NULL; n++) {
-        if (n == FID_TEXT_MAX - 1)
-            return false;
-        out[n] = text.p[n];
-    }
-    out[n] = '\0';
-    return fid_parse(bytes_of(out, n), &fid) == 0;
+    while (id.n < g->file.n && strchr(g->count == 0 ? "_./?" : "./?", id.p[id.n]) == NULL)
+        id.n++;
+    if (id.n == 0 || fid_parse(id, &fid) != 0)
+        return false;
+    if (id.n >= FID_TEXT_MAX || memchr(id.p, '_', id.n) != NULL)
+        fid_format(&fid, out);
+    else
+        *(char *)mempcpy(out, id.p, id.n) = '\0';
+    return true;
 }
 
 size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX])
 {
-    struct jwt_claims claims = {.count = g->count, .read_only = g->use == TOKEN_READ, .no_manifest = g->no_manifest};
+    struct jwt_claims claims = {
+        .count = g->count,
+        .read_only = g->use == TOKEN_READ,
+        .no_manifest = g->no_manifest,
+        .no_chunks = g->no_chunks,
+    };
     const struct key_pair *p;
     size_t n;
 
     out[0] = '\0';
-    if (!tokens_needed(g->use) || !name_file(g->file, claims.fid))
+    if (!tokens_needed(g->use) || !name_file(g, claims.fid))
         return 0;
     pthread_rwlock_rdlock(&lock);
     p = &pairs[g->use];
@@ -165,6 +173,14 @@ static void explain(enum jwt_verdict verdict, const struct jwt_claims *c, uint64
         snprintf(why, TOKEN_WHY_MAX, "%s", texts[verdict]);
 }
 
+static enum jwt_verdict verify(enum token_use use, struct bytes token, uint64_t now_s, struct jwt_claims *out)
+{
+    pthread_rwlock_rdlock(&lock);
+    enum jwt_verdict verdict = jwt_verify(pairs[use].keys, pairs[use].count, token, now_s, out);
+    pthread_rwlock_unlock(&lock);
+    return verdict;
+}
+
 static enum jwt_verdict judge(enum token_use use, bool manifest, struct bytes token, struct bytes file, char *why)
 {
     struct jwt_claims claims;
@@ -174,9 +190,7 @@ static enum jwt_verdict judge(enum token_use use, bool manifest, struct bytes to
     if (!tokens_needed(use))
         return JWT_GOOD;
     now_s = clock_wall_s();
-    pthread_rwlock_rdlock(&lock);
-    verdict = jwt_verify(pairs[use].keys, pairs[use].count, token, now_s, &claims);
-    pthread_rwlock_unlock(&lock);
+    verdict = verify(use, token, now_s, &claims);
     if (verdict == JWT_GOOD && !covers(&claims, file))
         verdict = JWT_OTHER_FILE;
     if (verdict == JWT_GOOD && claims.read_only && use != TOKEN_READ) /* the two keys may be the same */
@@ -196,4 +210,14 @@ enum jwt_verdict token_check(enum token_use use, struct bytes token, struct byte
 enum jwt_verdict token_check_manifest(struct bytes token, struct bytes file, char *why)
 {
     return judge(TOKEN_WRITE, true, token, file, why);
+}
+
+bool token_covers_chunks(enum token_use use, const struct http_head *head)
+{
+    struct jwt_claims claims;
+
+    if (!tokens_needed(use))
+        return true;
+    enum jwt_verdict verdict = verify(use, token_of_request(head), clock_wall_s(), &claims);
+    return verdict == JWT_MISSING || ((verdict == JWT_GOOD || verdict == JWT_EXPIRED) && !claims.no_chunks);
 }

@@ -24,9 +24,10 @@ bool tokens_needed(enum token_use use);
 struct token_grant {
     enum token_use use;
     struct bytes file; /* begins with a file id; "_N", an extension, a name or a query may follow */
-    uint64_t count;    /* of the ids from that one on; 0: any "_N" that an assign can give */
+    uint64_t count;    /* of the ids from that one on, "_N" included; 0: any "_N" that an assign can give */
     uint32_t longer_s; /* than the settings say */
     bool no_manifest;  /* it writes no chunk manifest */
+    bool no_chunks;    /* it neither reads nor deletes the files that a manifest names */
 };
 /* Writes a token and returns its length; "" when there is no key for that use, or no file id. */
 size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX]);
@@ -41,5 +42,8 @@ struct bytes token_of_request(const struct http_head *head);
 enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why);
 /* The same for writing the file as a chunk manifest, through which the files that it names can be read and deleted. */
 enum jwt_verdict token_check_manifest(struct bytes token, struct bytes file, char *why);
+/* Whether a request that the gate has admitted may also read or delete the chunks of a manifest.  The token's expiry is not checked
+ * again.  True without a token: such a request was admitted by the cluster key, or needs none. */
+bool token_covers_chunks(enum token_use use, const struct http_head *head);
 
 #endif

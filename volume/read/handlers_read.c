@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/ascii.h"
 #include "volume/health/phases.h"
 #include "volume/manifest_load.h"
@@ -337,6 +338,11 @@ static void finish(struct read_op *op, int rc)
     const struct needle *n = &op->nr.needle;
     bool manifest = (n->flags & NEEDLE_CHUNK_MANIFEST) != 0 && !op->raw_manifest;
     bool inflate = !manifest && read_form(op) == READ_INFLATED;
+    if (manifest && !token_covers_chunks(TOKEN_READ, &r->head)) { /* a token for writes, where both keys are the same */
+        read_op_release(op);
+        vs_reply_refused(r, 401, "token", "wrong jwt: the token does not cover the chunks of a manifest");
+        return;
+    }
     if (inflate && read_settled(op, false)) /* before all that work */
         return;
     if ((op->nr.meta_only && inflate) || (manifest && op->nr.whole_bytes == 0 && (op->nr.meta_only || !op->nr.in_memory))) {
