@@ -6,8 +6,11 @@ enum need {
     NEED_UNSAID,  /* a row that has forgotten to say: nobody gets in */
     NEED_NOTHING, /* health checks, redirects */
     NEED_LOOK,    /* status and metrics */
+    NEED_PROBE,   /* a status that orchestrators probe: who does not meet NEED_LOOK gets a minimal response */
     NEED_UI,      /* the volume server's page for browsers */
     NEED_CLIENT,  /* ids and places from a master, and with them tokens */
+    NEED_UPLOAD,  /* the same, to create files: a master's /dir/assign and /submit */
+    NEED_DELETE,  /* the same, to delete files: a master's /delete */
     NEED_READ,    /* one file */
     NEED_WRITE,   /* one file, also to delete it */
     NEED_BATCH,   /* to delete many files, which no token covers */

@@ -88,7 +88,7 @@ void vs_reply_empty(struct http_req *r, int status)
 void vs_reply_json(struct http_req *r, int status, struct bytes json)
 {
     vs_reply_begin(r, status);
-    http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_json_type(r);
     http_reply_bytes(r, json);
 }
 

@@ -49,7 +49,7 @@ static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t l
         http_reply_headerf(r, "X-Dfs-Last-Ns", "%" PRIu64, last_ns);
     if (status == 404)
         http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("needle"));
-    http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_json_type(r);
     http_reply_bytes(r, bytes_of(json, (size_t)n));
 }
 
@@ -65,7 +65,7 @@ static void on_looked_up(struct volume_lookup_wait *w, int rc, const struct volu
     } else {
         vs_reply_begin(r, 404);
         http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("volume"));
-        http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+        http_reply_json_type(r);
         http_reply_bytes(r, BYTES_LIT("{\"size\":0}"));
     }
     http_req_drop(r);

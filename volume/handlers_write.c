@@ -454,7 +454,7 @@ static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc)
         jsonw_put_string(&w, "contentMd5", op->u.md5_text);
     jsonw_object_end(&w);
     jsonw_done(&w, &text);
-    http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_json_type(r);
     http_reply_bytes(r, text);
     jsonw_release(&w);
 }

@@ -81,7 +81,7 @@ static const struct route routes[] = {
     {"/readyz", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_ready, NULL},
     {"/favicon.ico", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_favicon, NULL},
     {"/metrics", NEED_LOOK, MAIN | METRICS, ANY, vs_page_metrics, NULL},
-    {"/status", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_status, NULL},
+    {"/status", NEED_PROBE, MAIN | PUBLIC, ANY, vs_page_status, NULL},
     {"/health", NEED_LOOK, MAIN, ANY, vs_page_findings, NULL},
     {"/stats/disk", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_disk_stats, NULL},
     {"/stats/counter", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_counter_stats, NULL},

@@ -322,6 +322,7 @@ static void done_page(struct work *w)
     } else {
         vs_reply_begin(r, 200);
         http_reply_header(r, "Content-Type", bytes_str(p->type));
+        http_reply_header(r, "X-Content-Type-Options", BYTES_LIT("nosniff"));
         http_reply_bytes(r, bytes_of(p->text.data, p->text.len));
     }
     http_req_drop(r);

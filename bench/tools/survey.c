@@ -57,12 +57,17 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     if (rc == 0 && status == 200)
         m->status = json_loadb(m->answer, m->answer_bytes, 0, NULL);
+    bool is_withheld = json_object_get(m->status, "error") != NULL; /* the response for probes */
+    if (is_withheld) {
+        json_decref(m->status);
+        m->status = NULL;
+    }
     m->group = json_object_get(m->status, "Group");
     if (rc == DFS_EUNAVAILABLE)
         m->error = "no connection";
     else if (status == 400)
         m->error = "it is no master, or wants TLS: see -security";
-    else if (status == 401)
+    else if (status == 401 || is_withheld)
         m->error = "it wants the cluster's key or an address on its white list";
     else if (m->status == NULL)
         m->error = rc == 0 ? "what listens there is no master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);

@@ -363,7 +363,7 @@ static void run_collection_delete(struct master_req *q)
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
-    {"/dir/assign", NEED_CLIENT, ROUTE_CORS, BY_LEADER, master_assign},
+    {"/dir/assign", NEED_UPLOAD, ROUTE_CORS, BY_LEADER, master_assign},
     {"/dir/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_lookup},
     {"/vol/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_batch_lookup},
     {"/dir/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
@@ -376,10 +376,10 @@ static const struct master_route routes[] = {
     {"/vol/drain", NEED_ADMIN, 0, BY_LEADER, copies_drain},
     {"/vol/accept", NEED_ADMIN, 0, BY_LEADER, copies_accept},
     {"/col/delete", NEED_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
-    {"/submit", NEED_CLIENT, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
-    {"/delete", NEED_CLIENT, 0, BY_LEADER_ONCE, batch_delete},
+    {"/submit", NEED_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
+    {"/delete", NEED_DELETE, 0, BY_LEADER_ONCE, batch_delete},
     {"/collection/info", NEED_CLIENT, 0, BY_LEADER, run_collection_info},
-    {"/cluster/status", NEED_LOOK, 0, BY_ANY, run_cluster_status},
+    {"/cluster/status", NEED_PROBE, 0, BY_ANY, run_cluster_status},
     {"/cluster/health", NEED_LOOK, 0, BY_ANY, run_cluster_health},
     {"/cluster/healthz", NEED_NOTHING, 0, BY_ANY, run_cluster_healthz},
     {"/healthz", NEED_NOTHING, 0, BY_ANY, run_healthz},

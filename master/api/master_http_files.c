@@ -33,6 +33,8 @@ static void put_locations(struct jsonw *w, const struct topo_volume *v)
  * Such a token for reads still covers chunks, or a large file could not be shared. */
 static size_t issue(const struct master_req *q, struct token_grant grant, char token[JWT_TEXT_MAX])
 {
+    if (!tokens_needed(grant.use) || !gate_gives_tokens(&q->http->head))
+        grant.file = BYTES_NONE;
     grant.no_manifest = http_params_get(&q->params, "cm").p != NULL && !http_params_bool(&q->params, "cm", false);
     if (grant.no_manifest && grant.count == 0)
         grant.count = 1;
@@ -50,7 +52,7 @@ static void reply_with_token(struct master_req *q, int status, struct jsonw *w, 
         return;
     }
     http_reply_begin(q->http, status);
-    http_reply_header(q->http, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_json_type(q->http);
     http_reply_header(q->http, "Cache-Control", BYTES_LIT("no-store"));
     http_reply_headerf(q->http, "Authorization", "Bearer %s", token);
     http_reply_bytes(q->http, text);

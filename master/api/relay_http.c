@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ascii.h"
+#include "net/auth/gate.h"
 #include "net/http/http_client.h"
 
 /* Each errand that is sent has a connection to itself, and an assign may wait there for a growth. */
@@ -38,9 +39,11 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
 /* Nothing goes to the client before the body is whole, so the reply can be begun again after a setback. */
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
-    static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location", "Authorization"};
+    static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
+                                       "X-Content-Type-Options"};
     struct http_errand *h = arg;
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
+    struct bytes token = http_header_get(head, "Authorization");
 
     (void)call;
     h->answer_length = head->has_length ? head->content_length : 0;
@@ -54,6 +57,9 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
         if (value.p != NULL)
             http_reply_header(h->request.http, kept[i], value);
     }
+    /* The leader has not seen the client's headers. */
+    if (token.p != NULL && gate_gives_tokens(&h->request.http->head))
+        http_reply_header(h->request.http, "Authorization", token);
 }
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)

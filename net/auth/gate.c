@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "net/auth/browser.h"
 #include "net/auth/tokens.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_server.h"
@@ -17,7 +18,7 @@
 
 static const char *const refusal_words[GATE_REFUSALS] = {
     [REFUSED_WHITELIST] = "whitelist", [REFUSED_TOKEN] = "token", [REFUSED_KEY] = "key", [REFUSED_ADMIN] = "admin",
-    [REFUSED_CLOSED] = "closed",
+    [REFUSED_CLOSED] = "closed",       [REFUSED_BROWSER] = "browser",
 };
 
 static struct gate_settings settings;
@@ -128,6 +129,20 @@ static bool has_token(struct visit *v, struct http_req *r, const struct gate_que
     return verdict == JWT_GOOD || refuse(v, REFUSED_TOKEN, "wrong jwt: %s", why);
 }
 
+/* A master serves only its own pages.  On a volume server any uploaded file is a page of the same origin. */
+static bool is_not_from_page(struct visit *v, struct http_req *r)
+{
+    enum initiator by = initiator_of(&r->head);
+
+    return by == INITIATOR_USER || (by == INITIATOR_SAME_ORIGIN && v->gate->o.of_master) ||
+           refuse(v, REFUSED_BROWSER, "a web page may have caused this request: send it with a program such as curl");
+}
+
+bool gate_gives_tokens(const struct http_head *head)
+{
+    return initiator_of(head) != INITIATOR_ANY_PAGE;
+}
+
 static bool may_write(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
     return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
@@ -137,13 +152,16 @@ static bool may_look(struct visit *v, struct http_req *r, const struct gate_ques
 {
     if (!has_any_key())
         return true;
-    return q->port == PORT_PUBLIC ? refuse(v, REFUSED_CLOSED, "this port only reads files") : is_listed(v, r, q);
+    if (q->port == PORT_PUBLIC)
+        return refuse(v, REFUSED_CLOSED, "this port only reads files");
+    /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
+    return is_listed(v, r, q) && (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
 /* In a store with keys an empty white list does not make everybody an administrator. */
 static bool may_administrate(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
-    if (!is_listed(v, r, q))
+    if (!is_listed(v, r, q) || !is_not_from_page(v, r))
         return false;
     if (told_key_counts(q))
         return true;
@@ -162,6 +180,7 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
     case NEED_NOTHING:
         return true;
     case NEED_LOOK:
+    case NEED_PROBE:
         return may_look(v, r, q);
     case NEED_UI:
         if (tokens_needed(TOKEN_WRITE) && !settings.ui)
@@ -169,6 +188,10 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
         return may_look(v, r, q);
     case NEED_CLIENT:
         return is_listed(v, r, q);
+    case NEED_UPLOAD:
+        return is_listed(v, r, q) && (!tokens_needed(TOKEN_WRITE) || is_not_from_page(v, r));
+    case NEED_DELETE:
+        return is_listed(v, r, q) && is_not_from_page(v, r);
     case NEED_READ:
         return has_token(v, r, q, TOKEN_READ);
     case NEED_WRITE:
@@ -176,12 +199,12 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
     case NEED_BATCH:
         if (tokens_needed(TOKEN_WRITE))
             return refuse(v, REFUSED_TOKEN, "wrong jwt: a token is for one file; use DELETE, or /delete of a master");
-        return is_listed(v, r, q);
+        return is_listed(v, r, q) && is_not_from_page(v, r);
     case NEED_REPLICA:
         if (has_key_file() && !settings.replicate_by_token && !http_req_certified(r))
             return refuse(v, REFUSED_KEY, "type=replicate needs the cluster's key, a client certificate or "
                                           "cluster.replicate_by_token");
-        return may_write(v, r, q);
+        return may_write(v, r, q) && is_not_from_page(v, r);
     case NEED_ADMIN:
         return may_administrate(v, r, q);
     case NEED_SERVER:
@@ -190,6 +213,17 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
         break;
     }
     return refuse_unsaid(v);
+}
+
+/* A probe comes from the orchestrator's address and needs only the status code.  A caller that has tried a key is no probe. */
+static bool answered_as_probe(const struct visit *v, struct http_req *r, const struct gate_question *q)
+{
+    if (q->need != NEED_PROBE || v->refusal != REFUSED_WHITELIST || v->proof != PROOF_MISSING)
+        return false;
+    http_reply_begin(r, 200);
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v->refusal]));
+    http_reply_error_body(r, 200, bytes_str(v->why));
+    return true;
 }
 
 /* The proof is looked for last, so that it costs clients nothing. */
@@ -206,6 +240,8 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question 
         v.proof = proof_check(http_header_get(head, PROOF_HEADER), head->method_text, head->path, head->query);
     if (v.proof == PROOF_GOOD && client_is_listed(&v, q))
         return true;
+    if (answered_as_probe(&v, r, q))
+        return false;
     count_refusal(&v, http_req_peer(r));
     http_reply_begin(r, 401);
     http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v.refusal]));

@@ -14,12 +14,13 @@
 #include "net/whitelist.h"
 
 struct grpc_call;
+struct http_head;
 struct http_req;
 struct jsonw;
 struct metric_text;
 
 enum gate_port { PORT_MAIN, PORT_PUBLIC, PORT_METRICS, PORT_ADMIN };
-enum gate_refusal { REFUSED_WHITELIST, REFUSED_TOKEN, REFUSED_KEY, REFUSED_ADMIN, REFUSED_CLOSED, GATE_REFUSALS };
+enum gate_refusal { REFUSED_WHITELIST, REFUSED_TOKEN, REFUSED_KEY, REFUSED_ADMIN, REFUSED_CLOSED, REFUSED_BROWSER, GATE_REFUSALS };
 
 struct gate_options {
     bool of_master;
@@ -59,7 +60,9 @@ struct gate_question {
 };
 /* False: the request has been answered, and counted.  On the request's loop. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q);
-/* The same for a call, by the need of its method. */
+/* Whether the response to an admitted request to a master may carry a token: not if a web page could read it. */
+bool gate_gives_tokens(const struct http_head *head);
+/* The same as gate_admits() for a call, by the need of its method. */
 bool gate_admits_call(struct gate *g, struct grpc_call *call);
 /* And for a message of that call which a master passes on for a client at that address; "" for any other. */
 bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *client);

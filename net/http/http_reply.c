@@ -295,10 +295,16 @@ static void add_retry_after(struct http_req *r, int status)
         http_reply_header(r, "Retry-After", BYTES_LIT("1"));
 }
 
+void http_reply_json_type(struct http_req *r)
+{
+    http_reply_own_header(r, BYTES_LIT("Content-Type"), BYTES_LIT("application/json"));
+    http_reply_own_header(r, BYTES_LIT("X-Content-Type-Options"), BYTES_LIT("nosniff"));
+}
+
 void http_reply_json_text(struct http_req *r, int status, struct bytes text)
 {
     http_reply_begin(r, status);
-    http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_json_type(r);
     add_retry_after(r, status);
     http_reply_bytes(r, text);
 }
@@ -318,7 +324,7 @@ void http_reply_error_body(struct http_req *r, int status, struct bytes message)
 {
     struct jsonw w;
     add_retry_after(r, status);
-    http_reply_header(r, "Content-Type", BYTES_LIT("application/json"));
+    http_reply_json_type(r);
     http_reply_bytes(r, error_json(&w, message));
     jsonw_release(&w);
 }
@@ -358,7 +364,7 @@ void reply_canned(struct http_conn *c, int status, const char *text)
     struct bytes id = c->x != NULL ? http_req_id(&c->x->req) : lane_id(c->lane, id_text);
     int n = snprintf(out, sizeof out,
                      "HTTP/1.1 %d %s\r\n%.*sX-Amz-Request-Id: %.*s\r\n%sContent-Type: application/json\r\nContent-Length: %zu\r\n"
-                     "%sConnection: close\r\n\r\n%.*s",
+                     "X-Content-Type-Options: nosniff\r\n%sConnection: close\r\n\r\n%.*s",
                      status, http_status_text(status), (int)date.n, date.p, (int)id.n, id.p,
                      c->lane->server->opts.cors ? CORS_LINES : "", body.n,
                      status == 503 ? "Retry-After: 1\r\n" : "", (int)body.n, body.p);

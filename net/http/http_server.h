@@ -213,6 +213,8 @@ void http_reply_error_body(struct http_req *r, int status, struct bytes message)
 void http_reply_not_allowed(struct http_req *r, const char *methods, const char *why);
 /* A line of a head that has begun: a page of another origin may send any header.  For the answer to its preflight. */
 void http_reply_any_header(struct http_req *r);
+/* Adds the headers of a JSON body: its type, and that browsers must not take it for anything else. */
+void http_reply_json_type(struct http_req *r);
 /* text is a whole JSON document. */
 void http_reply_json_text(struct http_req *r, int status, struct bytes text);
 

@@ -187,7 +187,8 @@ static const char *failure_text(const struct session *s, int reason)
 
 static void tell_failure(struct session *s, int reason)
 {
-    static const char plain[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n"
+    static const char plain[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nConnection: close\r\n"
+                                "X-Content-Type-Options: nosniff\r\n\r\n"
                                 "{\"error\":\"this port speaks TLS: use https://, or give dfs its security.toml (-security)\"}\n";
     static struct log_gate gates[TLS_USES];
     char other[SOCK_ADDRESS_TEXT_MAX];

@@ -25,6 +25,7 @@ c = Checks()
 LISTED, STRANGER, OTHER_KEY, MASTER_KEY = '127.0.0.2', '127.0.0.1', '5a' * 32, 'the-text-of-the-masters'
 # All that a stranger may have.  A route that is opened to everybody has to be named here, too.
 OPEN = {'/healthz', '/readyz', '/cluster/healthz', '/favicon.ico', '/query', '/admin/'}
+PROBED = {'/cluster/status', '/status'}  # 200 without content, for a caller that shows no key
 FOR_CLIENTS = {'KeepConnected', 'Assign', 'StreamAssign', 'LookupVolume', 'GetMasterConfiguration', 'ListClusterNodes', 'Statistics',
                'CollectionList', 'CollectionStatistics', 'VolumeList'}
 ADMIN = ('/vol/grow?count=1', '/vol/vacuum', '/col/delete?collection=none')
@@ -58,11 +59,15 @@ def http_routes():
         paths = [p or '/' + fid for p in paths]
         for method in ('GET', 'POST', 'DELETE'):
             c.equal(f'{name}, {method}: open to a stranger', {p for p in paths if call(STRANGER, addr, p, method)[0] != 401},
-                    OPEN & set(paths))
+                    (OPEN | PROBED) & set(paths))
+        for p in PROBED & set(paths):
+            status, reason, _, body = call(STRANGER, addr, p)
+            c.equal(f'{name}: a probe of {p} learns nothing', (status, reason, list(json.loads(body))), (200, 'whitelist', ['error']))
         for what, key, want in (('another key', OTHER_KEY, OPEN & set(paths)), ('the key', k.key, set(paths))):
             c.equal(f'{name}: open to {what}', {p for p in paths if call(STRANGER, addr, p, headers=proof(key, 'GET', p))[0] != 401}, want)
     c.equal('the public port has only health checks without a token', {p for p in volume if call(LISTED, public, p or '/' + fid)[0] < 400},
             {'/healthz', '/readyz', '/favicon.ico'})
+    c.ok('a tool outside the list says so', 'white list' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_folder())[1])
     c.equal('the metrics port', [call(who, metrics, p)[0] for who in (STRANGER, LISTED) for p in ('/metrics', '/' + fid)],
             [401, 404, 200, 404])
     c.equal('a stranger cannot name a client', call(STRANGER, s.master, '/dir/assign', headers={'X-Dfs-Passed-For': LISTED})[0], 401)

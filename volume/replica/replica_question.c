@@ -5,6 +5,14 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 
+/* A status with a reason is the minimal response for probes, which lists no volumes. */
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    struct replica_question *q = arg;
+    (void)call;
+    q->withheld = q->about_volume && http_header_get(head, "X-Dfs-Reason").n != 0;
+}
+
 static int on_body(void *arg, struct http_call *call, struct bytes in)
 {
     struct replica_question *q = arg;
@@ -22,7 +30,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct replica_question *q = arg;
     (void)call;
-    if (rc == 0 && status != 200)
+    if (rc == 0 && (status != 200 || q->withheld))
         rc = DFS_EPROTO;
     if (rc == 0 && q->about_volume)
         rc = q->volumes.has_wanted ? 0 : DFS_ENOVOLUME;
@@ -31,7 +39,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     q->done(q, rc);
 }
 
-static const struct http_call_ops ops = {NULL, on_body, on_done};
+static const struct http_call_ops ops = {on_head, on_body, on_done};
 
 static int ask(struct replica_question *q, struct http_client *c, const struct addr *at, struct bytes target, struct bytes headers,
                uint32_t deadline_ms)

@@ -16,7 +16,7 @@ struct replica_question {
 
     /* private */
     struct number_scan volumes;
-    bool about_volume;
+    bool about_volume, withheld;
     uint64_t bytes, wanted_bytes;
     uint32_t crc, wanted_crc;
 };

@@ -43,6 +43,10 @@ static json_t *get(struct catalog *k, struct bytes master, const char *target)
         rc = sync_call(k->http, &(struct sync_request){.addr = &at, .method = HTTP_GET, .target = target}, &a);
     if (rc == 0) {
         status = a.status == 200 ? json_loadb(a.body, a.body_n, 0, NULL) : NULL;
+        if (json_object_get(status, "error") != NULL) { /* the response for probes */
+            json_decref(status);
+            status = NULL;
+        }
         sync_answer_text(&a, said);
         sync_answer_release(&a);
     }

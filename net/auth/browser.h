@@ -1,0 +1,17 @@
+/* Tells the requests that a web page causes from those of programs and people.  A page acts with the address and the client
+ * certificate of whoever views it, so neither may give it authority.  Pure; any thread. */
+#ifndef DFS_NET_AUTH_BROWSER_H
+#define DFS_NET_AUTH_BROWSER_H
+
+#include "net/http/http_parse.h"
+
+enum initiator {
+    INITIATOR_USER,        /* a program, or an address that was typed into a browser */
+    INITIATOR_SAME_ORIGIN, /* a page of the origin that is asked, as the browser attests */
+    INITIATOR_ANY_PAGE,    /* another page, or a browser that does not say */
+};
+
+/* Who has caused the request, as far as its headers show. */
+enum initiator initiator_of(const struct http_head *head);
+
+#endif
