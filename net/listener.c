@@ -12,6 +12,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/addr.h"
 #include "net/sys/log.h"
 #include "net/sys/sock.h"
 
@@ -208,22 +209,36 @@ static int listen_on(const struct addrinfo *ai, int *out)
     return *out == -1 ? bind_error(errno) : 0;
 }
 
-static int open_socket(const char *host, uint16_t port, int *out)
+static int listen_on_host(const char *host, uint16_t port, int *out)
 {
     char service[8];
     snprintf(service, sizeof service, "%u", port);
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     struct addrinfo *list = NULL;
-    bool any = host == NULL || host[0] == '\0' || strcmp(host, "0.0.0.0") == 0;
-    if (any)
-        hints.ai_family = AF_INET;
-    if (getaddrinfo(any ? NULL : host, service, &hints, &list) != 0)
+    if (getaddrinfo(host, service, &hints, &list) != 0)
         return DFS_EINVAL;
     int rc = DFS_EINVAL;
     for (const struct addrinfo *ai = list; ai != NULL && rc != 0; ai = ai->ai_next)
         rc = listen_on(ai, out);
     freeaddrinfo(list);
     return rc;
+}
+
+/* Either wildcard means both families, or IPv4 alone where the kernel has no IPv6. */
+static int open_socket(const char *host, uint16_t port, int *out)
+{
+    if (host != NULL && host[0] != '\0' && !addr_text_is_any(host))
+        return listen_on_host(host, port, out);
+    int rc = listen_on_host("::", port, out);
+    return rc == 0 || rc == DFS_EBUSY ? rc : listen_on_host("0.0.0.0", port, out);
+}
+
+bool listener_can_bind(const char *host)
+{
+    int fd, rc = open_socket(host, 0, &fd);
+    if (rc == 0)
+        sock_drop(fd);
+    return rc != DFS_EINVAL;
 }
 
 int listener_new(const struct listener_options *opts, struct listener **out)

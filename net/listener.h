@@ -18,7 +18,7 @@ struct listener_options {
     struct loop *accept_loop;
     struct loop *const *loops; /* where connections live; borrowed for the listener's life */
     uint32_t loop_count;
-    const char *host; /* numeric or a name; NULL, "" or "0.0.0.0" = every IPv4 address; "::" = every address */
+    const char *host; /* numeric or a name; NULL, "", "0.0.0.0" or "::" = every address, IPv4 and IPv6 */
     uint16_t port;
     /* On the chosen loop.  fd is non-blocking, close-on-exec, TCP_NODELAY; taken. */
     void (*on_accept)(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer);
@@ -39,6 +39,9 @@ struct listener_options {
  * DFS_EBUSY: address in use; DFS_EDENIED; DFS_EINVAL: host does not resolve.  Logs nothing: the caller names the option
  * to blame. */
 int listener_new(const struct listener_options *opts, struct listener **out);
+
+/* False if the host does not resolve to an address of this machine.  May block on DNS.  Any thread. */
+bool listener_can_bind(const char *host);
 
 /* The port listened on: the one given, or what the kernel chose for port 0.  0 once stopped. */
 uint16_t listener_port(const struct listener *l);

@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/sendfile.h>
 #include <unistd.h>
@@ -58,7 +59,22 @@ int sock_listen(const struct sockaddr *at, socklen_t at_len, int backlog)
     if (fd == -1)
         return -1;
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    if (at->sa_family == AF_INET6)
+        set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
     return bind(fd, at, at_len) == -1 || listen(fd, backlog) == -1 ? drop_failed(fd) : fd;
+}
+
+/* A dual-stack socket shows IPv4 addresses as ::ffff:a.b.c.d.  Passes on the result of the call that filled `a`. */
+static int unmap(int result, struct sockaddr_storage *a)
+{
+    const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)a;
+
+    if (result != -1 && a->ss_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
+        struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = v6->sin6_port, .sin_addr = {v6->sin6_addr.s6_addr32[3]}};
+
+        memcpy(a, &v4, sizeof v4);
+    }
+    return result;
 }
 
 int sock_accept(int listening, struct sockaddr_storage *peer)
@@ -67,7 +83,7 @@ int sock_accept(int listening, struct sockaddr_storage *peer)
     int fd = RETRY_EINTR(CALL(accept4, listening, (struct sockaddr *)peer, &len, SOCK_NONBLOCK | SOCK_CLOEXEC));
     if (fd != -1)
         set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    return fd;
+    return unmap(fd, peer);
 }
 
 int sock_connect(const struct sockaddr *to, socklen_t to_len)
@@ -82,13 +98,24 @@ int sock_connect(const struct sockaddr *to, socklen_t to_len)
 int sock_name(int fd, struct sockaddr_storage *out)
 {
     socklen_t len = sizeof *out;
-    return getsockname(fd, (struct sockaddr *)out, &len);
+    return unmap(getsockname(fd, (struct sockaddr *)out, &len), out);
 }
 
 int sock_other_name(int fd, struct sockaddr_storage *out)
 {
     socklen_t len = sizeof *out;
-    return getpeername(fd, (struct sockaddr *)out, &len);
+    return unmap(getpeername(fd, (struct sockaddr *)out, &len), out);
+}
+
+int sock_route_source(const struct sockaddr *to, socklen_t to_len, struct sockaddr_storage *out)
+{
+    int fd = socket(to->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd == -1)
+        return -1;
+    if (connect(fd, to, to_len) == -1 || sock_name(fd, out) == -1)
+        return drop_failed(fd);
+    sock_drop(fd);
+    return 0;
 }
 
 /* ---- on a loop ---- */

@@ -49,15 +49,17 @@ void sock_set_ops(const struct sock_ops *ops);
 
 /* Neither bound nor connected.  Any thread, as all of these. */
 int sock_new(int family);
-/* With SO_REUSEADDR. */
+/* With SO_REUSEADDR.  The IPv6 wildcard accepts IPv4, too, whatever net.ipv6.bindv6only says. */
 int sock_listen(const struct sockaddr *at, socklen_t at_len, int backlog);
-/* A connection that has come in, with TCP_NODELAY. */
+/* A connection that has come in, with TCP_NODELAY.  Here and below, an IPv4-mapped address is returned as AF_INET. */
 int sock_accept(int listening, struct sockaddr_storage *peer);
 /* Begins to connect, with TCP_NODELAY.  When it can send it is connected, or sock_connect_error() says why not. */
 int sock_connect(const struct sockaddr *to, socklen_t to_len);
 /* Its own address, and that of the other end. */
 int sock_name(int fd, struct sockaddr_storage *out);
 int sock_other_name(int fd, struct sockaddr_storage *out);
+/* The local address that the routing table chooses for that destination.  Sends nothing. */
+int sock_route_source(const struct sockaddr *to, socklen_t to_len, struct sockaddr_storage *out);
 /* Closes one that no struct sock has. */
 void sock_drop(int fd);
 
