@@ -18,7 +18,8 @@ struct name_lookup {
     int rc;
 };
 
-static void set_reach(struct data_node *n, const struct addr *to)
+/* Returns whether the address is a new one. */
+static bool set_reach(struct data_node *n, const struct addr *to)
 {
     bool moved = !n->reachable || n->reach.grpc_port != to->grpc_port || !addr_same_host(n->reach.host, to->host);
 
@@ -28,6 +29,7 @@ static void set_reach(struct data_node *n, const struct addr *to)
     n->lookup_again_ms = 0;
     if (moved) /* last: what waited for the calls that end may call again at once, and then by the new address */
         data_node_hang_up(n);
+    return moved;
 }
 
 static void run_lookup(struct work *w)
@@ -47,13 +49,13 @@ static void on_looked_up(struct work *w)
     n->looking_up = false;
     if (l->rc == 0 && !n->closed) {
         memcpy(to.host, l->addr.host, sizeof to.host);
-        set_reach(n, &to);
-        if (!m->draining)
+        if (set_reach(n, &to) && !m->draining)
             assign_retry(m);
-    } else if (l->rc != 0) {
+    } else if (l->rc != 0 && !n->lookup_failed) {
         log_warning("volume server %s: its name cannot be looked up: %s", n->url, dfs_err_text(l->rc));
-        n->lookup_again_ms = loop_now_ms(m->loop) + NODE_REACH_RETRY_MS;
     }
+    n->lookup_failed = l->rc != 0;
+    n->lookup_again_ms = loop_now_ms(m->loop) + NODE_REACH_RETRY_MS;
     free(l);
 }
 

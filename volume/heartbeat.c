@@ -32,6 +32,7 @@ struct master {
         bool taken;           /* it has accepted this server */
         bool member;          /* of a cluster: its answers to look-ups mean something */
         bool keeps_sets;      /* it can tell a half-filled copy from a whole one */
+        bool other_name;      /* it calls itself by another name than the one that was dialled */
         bool names_other;     /* as the leader */
         bool leads;           /* so it says, with this mandate: */
         struct mandate mandate;
@@ -307,9 +308,18 @@ static void take_stock(struct heartbeat *h)
     tell_sets(h);
 }
 
+/* A stale DNS record can lead the stream for one member of the group to another.  That stream works, so nothing else ends it. */
+static void check_addresses(struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->masters[i]->named && h->masters[i]->stream.other_name)
+            master_link_check_address(&h->masters[i]->link);
+}
+
 static void on_pulse(void *arg)
 {
     struct heartbeat *h = arg;
+    check_addresses(h);
     take_stock(h); /* a call may have brought a new term */
     beat(h, true);
     if (h->leader != NULL && h->leader->link.state == LINK_UP)
@@ -412,6 +422,7 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
 {
     const MasterPb__MasterGroup *g = r->group;
     struct master_stream *st = &m->stream;
+    struct addr self;
     if (!st->taken)
         log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
                  r->volume_size_limit >> 20);
@@ -423,6 +434,7 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
         return;
     m->h->to_all = true;
     snprintf(m->name, sizeof m->name, "%s", g->self);
+    st->other_name = addr_parse(bytes_str(g->self), &self) == 0 && !same_addr(&self, &m->link.addr);
     st->leads = mandate_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->s->fence, &st->mandate);
     st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
 }

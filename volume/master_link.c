@@ -128,6 +128,17 @@ static void done_resolve(struct work *w)
     l->working = false;
     if (l->state == LINK_RESOLVING)
         open_stream(l);
+    else if (l->state == LINK_UP && l->resolve_rc == 0 && !addr_same_host(l->resolved.host, l->looked_up.host))
+        grpc_call_cancel(l->call);
+}
+
+void master_link_check_address(struct master_link *l)
+{
+    if (l->state != LINK_UP || l->working)
+        return;
+    l->looked_up = l->addr;
+    l->working = true;
+    work_submit(l->pool, &l->work);
 }
 
 static void resolve(struct master_link *l)

@@ -53,6 +53,8 @@ struct master_link {
 void master_link_init(struct master_link *l, struct loop *loop, struct work_pool *pool, const struct master_link_ops *ops);
 /* Dials an idle link after delay_ms.  It goes down when the master has not answered within answer_ms. */
 void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t answer_ms);
+/* For a link that is up: looks its name up again, and ends the stream (with on_down) if the name has other addresses now. */
+void master_link_check_address(struct master_link *l);
 /* Makes it idle, without on_down.  What was sent still arrives. */
 void master_link_hang_up(struct master_link *l);
 /* After the loop and the pool have ended.  Other calls on its channel are cancelled. */

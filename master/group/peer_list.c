@@ -100,7 +100,8 @@ int peer_list_parse(const struct group_options *o, struct peer_list *out, char w
 
     out->count = 0;
     rc = addr_list_each(bytes_str(o->peers), add_entry, &p);
-    if (rc == 0 && !peer_list_has(out, &o->self))
+    out->names_self = peer_list_has(out, &o->self);
+    if (rc == 0 && !out->names_self)
         rc = add(&p, &o->self);
     if (rc != 0)
         return rc;
@@ -121,7 +122,15 @@ static bool overlap(const struct addr_sockets *a, const struct addr_sockets *b)
     return false;
 }
 
-/* A name that cannot be looked up now may be that of a machine that comes later. */
+static bool can_move(const struct addr *a)
+{
+    struct addr_sockets sockets;
+
+    return addr_sockets(a, false, &sockets) != 0 && !addr_text_is_loopback(a->host);
+}
+
+/* A name that cannot be looked up now may be that of a machine that comes later.  Two names of a complete list may share an address
+ * for a while: one master has taken over the address of another, whose DNS record is stale. */
 static int check_names(const struct peer_list *l, char why[GROUP_TEXT_MAX])
 {
     struct addr_sockets found[GROUP_MASTERS_MAX] = {0};
@@ -132,7 +141,7 @@ static int check_names(const struct peer_list *l, char why[GROUP_TEXT_MAX])
         if (addr_look_up(&numeric) != 0 || addr_sockets(&numeric, false, &found[i]) != 0)
             continue;
         for (uint32_t k = 0; k < i; k++)
-            if (overlap(&found[i], &found[k]))
+            if (overlap(&found[i], &found[k]) && !(l->names_self && can_move(&l->all[i]) && can_move(&l->all[k])))
                 return refuse(why, "-master.peers and -ip name the same master twice, as %s:%u and as %s:%u: name each master "
                                    "once, as its own -ip does", l->all[k].host, l->all[k].port, l->all[i].host, l->all[i].port);
     }

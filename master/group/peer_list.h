@@ -9,6 +9,7 @@
 struct peer_list {
     struct addr all[GROUP_MASTERS_MAX]; /* sorted, this master among them */
     uint32_t count;
+    bool names_self; /* -peers has this master; else it was added */
     uint32_t digest; /* equal for lists that name the same masters */
     char text[PEER_LIST_TEXT_MAX]; /* for people; may be cut */
 };

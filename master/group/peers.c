@@ -15,7 +15,7 @@
 
 #define FORGET_MS 5000u
 #define UP_MS_MIN 1000u
-#define LOOK_UP_DIALS 10u /* a name is looked up anew after so many */
+#define LOOK_UP_MS 1000u /* between lookups of a name, while there is no link to it */
 
 enum frame_type { FRAME_STATUS = 1, FRAME_RAFT };
 
@@ -89,7 +89,8 @@ static void on_dialled_ended(void *arg, struct link *l, int rc)
 {
     struct peer *p = arg;
 
-    p->dials -= link_ready(l); /* that address was a good one */
+    /* Stay with an address that worked.  A master that is not the one we meant completes the handshake, too, and then hangs up. */
+    p->dials -= link_ready(l) && loop_now_ms(p->peers->loop) > p->dialled_ms + LINK_TIMEOUT_MS;
     p->out = NULL;
     p->told_ms = 0;
     note_failure(p, rc);
@@ -122,6 +123,7 @@ static void on_looked_up(struct work *w)
 static void look_up(struct peer *p)
 {
     p->looking_up = true;
+    p->look_up_ms = loop_now_ms(p->peers->loop) + LOOK_UP_MS;
     p->looked_up = p->addr;
     p->look_up = (struct work){.loop = p->peers->loop, .privileged = true, .run = run_look_up, .done = on_looked_up};
     work_submit(p->peers->names, &p->look_up);
@@ -136,8 +138,9 @@ static void dial(struct peer *p)
     const union addr_socket *to;
     int fd;
 
-    p->dial_ms = loop_now_ms(ps->loop) + (at.host[0] != '\0' ? PEERS_PULSE_MS : PEERS_PULSE_MS * LOOK_UP_DIALS);
-    if (!p->looking_up && p->dials % LOOK_UP_DIALS == 0 && strcmp(at.host, p->addr.host) != 0)
+    p->dialled_ms = loop_now_ms(ps->loop);
+    p->dial_ms = p->dialled_ms + PEERS_PULSE_MS;
+    if (!p->looking_up && p->dialled_ms >= p->look_up_ms && strcmp(at.host, p->addr.host) != 0)
         look_up(p);
     at.port = peer_raft_port(ps->options, &p->addr);
     if (addr_sockets(&at, false, &sockets) != 0)
@@ -229,9 +232,9 @@ static void note_misnamed(struct peers *ps, const struct peer_status *s)
     bool news = ps->misnamed[0] == '\0';
 
     snprintf(ps->misnamed, sizeof ps->misnamed,
-             "master %.100s:%u knows this one, %.100s:%u, by another name, %.100s:%u: -master.peers must name each master once, as "
-             "its own -ip does", s->from.host, s->from.port, ps->options->self.host, ps->options->self.port, s->to.host,
-             s->to.port);
+             "master %.90s:%u knows this one, %.90s:%u, by another name, %.90s:%u: -master.peers must name each master once, as "
+             "its own -ip does (after a change of addresses, this ends when DNS is up to date)", s->from.host, s->from.port,
+             ps->options->self.host, ps->options->self.port, s->to.host, s->to.port);
     ps->misnamed_ms = loop_now_ms(ps->loop);
     if (news)
         log_error("%s", ps->misnamed);

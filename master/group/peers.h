@@ -30,7 +30,9 @@ struct peer {
     struct peers *peers;
     struct link *out, *in;
     uint64_t in_number;
-    uint64_t wanted_ms, dial_ms, told_ms;
+    uint64_t wanted_ms, told_ms;
+    uint64_t dial_ms, look_up_ms; /* the earliest time for the next one */
+    uint64_t dialled_ms;
     uint32_t told_digest, dials;
     bool looking_up;
     struct work look_up;

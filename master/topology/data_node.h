@@ -112,7 +112,8 @@ struct data_node {
 
     struct addr reach;             /* addr with its numeric addresses, once reachable: see node_reach.h */
     bool reachable, looking_up;
-    uint64_t lookup_again_ms;      /* a look-up failed; 0 = none did */
+    uint64_t lookup_again_ms;      /* when its name is next looked up; 0 = not scheduled */
+    bool lookup_failed;            /* the last one did, and that was logged */
     struct grpc_channel *channel;  /* made on first use */
     data_node_mandate_fn *mandate; /* NULL: calls show none */
     const void *mandate_arg;
