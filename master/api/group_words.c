@@ -122,8 +122,9 @@ static void say_member(const struct group_view *v, const struct speaker *s, cons
     struct master_name name = master_name(m->address);
 
     if (!m->up && v->leader[0] != '\0')
-        sayf(s, "%s has been down %s. Start it again; if it is gone for good: dfs cluster remove -master %s %s", name.text,
-             phrase_since(s, m->down_since_s).text, master_name(v->leader).text, name.text);
+        sayf(s, "%s has been down %s. Start it again or, if it is running, open its Raft port %u; if it is gone for good: dfs "
+                "cluster remove -master %s %s", name.text, phrase_since(s, m->down_since_s).text, m->raft_port,
+             master_name(v->leader).text, name.text);
     else if (!m->up)
         sayf(s, "%s has been down %s.", name.text, phrase_since(s, m->down_since_s).text);
     else if (m->cannot_write)
@@ -135,11 +136,14 @@ static void say_member(const struct group_view *v, const struct speaker *s, cons
 
 static void say_no_majority(const struct group_view *v, const struct speaker *s, struct tally t, bool cause_told)
 {
-    const struct group_member *best = foremost(v);
+    const struct group_member *best = foremost(v), *down = NULL;
 
-    if (!cause_told)
-        sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others, or mend the network.", t.up, t.voters,
-             t.majority);
+    for (uint32_t i = 0; down == NULL && i < v->member_count; i++)
+        if (v->members[i].voter && !v->members[i].up)
+            down = &v->members[i];
+    if (!cause_told && down != NULL)
+        sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others or, if they are running, open their Raft "
+                "ports (%u for %s).", t.up, t.voters, t.majority, down->raft_port, master_name(down->address).text);
     if (best != NULL)
         sayf(s, "Only if the others are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
                 "-master.recover).", master_name(best->address).text);

@@ -91,10 +91,11 @@ static int open_log(struct node *n, struct agreed *state, enum state_found in_fi
     journal_roster(j, journal_last(j), &roster);
     if (moved && !n->options.recover &&
         (roster.count > 1 || !roster_votes(&roster, j->self_id) || peer_list_has(&n->list, &j->self))) {
-        log_error("folder '%s' belongs to master %s:%u, and this one is %s:%u: if it was copied, or this master has a new address, "
-                  "remove 'raft' and 'state' from it, so that it joins as a new member; if no majority is left at the old "
-                  "addresses, keep them and start this master once with -recover", n->options.dir, j->self.host, j->self.port,
-                  n->options.self.host, n->options.self.port);
+        log_error("folder '%s' belongs to master %s:%u, and this one is %s:%u.  If the folder was copied, or a majority of the "
+                  "masters keeps its addresses, remove 'raft' and 'state' from it, so that this master joins as a new member.  If "
+                  "no majority is left at the old addresses, start only one of the masters, once, with -recover (dfs server: "
+                  "-master.recover); when it leads, remove 'raft' and 'state' on the others that have moved, and start them",
+                  n->options.dir, j->self.host, j->self.port, n->options.self.host, n->options.self.port);
         return DFS_EINVAL;
     }
     if (state->level == LEVEL_STATE_FILE && roster_votes_alone(&roster, j->self_id))
@@ -281,6 +282,30 @@ static void meet_all(struct node *n)
 
 /* ---- -recover ---- */
 
+static bool is_recovered_elsewhere(const struct node *n)
+{
+    PEERS_EACH(p, &n->peers)
+        if (has_group(p) && uuid_succeeds(p->status.cluster_id, n->consensus.state.ids.cluster_id))
+            return true;
+    return false;
+}
+
+/* Whether to leave the recovery to another master.  A member that runs at a new address was given -recover, too, or it would not
+ * have started.  The longest log goes first, and of equal ones the greatest id. */
+static bool yields_recovery(const struct node *n)
+{
+    uint64_t last = journal_last(&n->journal);
+
+    PEERS_EACH(p, &n->peers) {
+        const struct member *m = node_is_with(n, p) ? roster_find(&n->consensus.roster, p->status.id) : NULL;
+        uint64_t theirs = p->status.progress.last_index;
+
+        if (m != NULL && !master_addr_equal(&m->addr, &p->addr) && (theirs != last ? theirs > last : m->id > n->journal.self_id))
+            return true;
+    }
+    return false;
+}
+
 /* NULL when it is needed. */
 static const char *why_not_recover(const struct node *n)
 {
@@ -290,9 +315,9 @@ static const char *why_not_recover(const struct node *n)
 
     if (n->journal.recovered)
         return "it was carried out at an earlier start (to recover again, start once without it)";
+    if (is_recovered_elsewhere(n))
+        return "another master has recovered the cluster already";
     PEERS_EACH(p, &n->peers) {
-        if (has_group(p) && uuid_succeeds(p->status.cluster_id, n->consensus.state.ids.cluster_id))
-            return "another master has recovered the cluster already";
         if (p->rc == DFS_EDENIED)
             return "a master with another key answers, and may be part of a majority";
         if (node_is_with(n, p) && p->status.has_leader)
@@ -310,7 +335,7 @@ static void recover(struct node *n)
         return;
     }
     log_warning("-recover is ignored: %s.  Take the option out", why_not);
-    if (has_moved(n))
+    if (has_moved(n) && !is_recovered_elsewhere(n)) /* else meet() has it join that cluster, under a new id */
         node_halt(n, NODE_HALTED, "folder '%.200s' belongs to another address: remove 'raft' and 'state' from it, so that this "
                                   "master joins as a new member", n->options.dir);
 }
@@ -397,6 +422,7 @@ static void seek(struct node *n)
     if (p != NULL && p->status.leads && p->status.level <= LEVEL_UNDERSTOOD) {
         log_info("joining cluster %s, which master %s leads", p->status.cluster_id, p->name);
         begin_journal(n, p->status.group_id);
+        n->journal.recovered = n->options.recover; /* an option that is left in place must not recover the new group again */
         node_start_log(n);
         node_set_phase(n, NODE_MEMBER);
     }
@@ -429,9 +455,10 @@ static bool has_asked_all(const struct node *n)
 {
     uint64_t waited_ms = loop_now_ms(n->loop) - n->phase_ms;
     bool patient = n->options.recover || n->options.found != 0; /* these go on without the silent ones for good */
+    bool moved = n->options.recover && has_moved(n);            /* the others may be starting with -recover right now */
 
     PEERS_EACH(p, &n->peers) {
-        if (peer_up(p) || (p->tried && !peer_reached(p)))
+        if (peer_up(p) || (p->tried && !peer_reached(p) && !moved))
             continue;
         if (waited_ms < (patient || peer_reached(p) ? ASK_MS + LINK_TIMEOUT_MS : ASK_MS))
             return false;
@@ -444,7 +471,7 @@ void founding_step(struct node *n)
     if (n->peers.listener != NULL)
         keep_links(n);
     if (n->phase == NODE_ASKING) {
-        if (!has_asked_all(n))
+        if (!has_asked_all(n) || (n->options.recover && yields_recovery(n)))
             return;
         node_set_phase(n, node_has_log(n) ? NODE_MEMBER : NODE_SEEKING);
         if (n->options.recover)

@@ -49,6 +49,7 @@ enum group_role {
 /* Every master hears from every other one, so followers know this as well as the leader. */
 struct group_member {
     char address[ADDR_TEXT_MAX]; /* "host:port.grpcPort" */
+    uint16_t raft_port;
     uint64_t id;
     bool voter;            /* else a standby */
     bool self, up;         /* up: it was heard within the last two election timeouts, one second at least */

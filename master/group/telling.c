@@ -89,8 +89,8 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
         return NOTICE_LIST;
     }
     if (p->rc != 0 && loop_now_ms(n->loop) > p->called_ms + TROUBLE_FIRST_MS) {
-        say(text, "master %s is heard, but cannot be reached at port %u: check the firewall, and that -master.raftPort lies as far "
-            "from the HTTP port on every master", p->name, port);
+        say(text, "master %s is heard, but cannot be reached at Raft port %u: check the firewall, and that -master.raftPort lies "
+            "as far from the HTTP port on every master", p->name, port);
         return NOTICE_ONE_WAY;
     }
     return NOTICE_NONE;
@@ -131,12 +131,14 @@ static void why_seeking(const struct node *n, struct group_view *v)
     }
     PEERS_EACH(p, &n->peers)
         if (!peer_up(p) && peer_list_has(&n->list, &p->addr))
-            say(v->trouble, "%s%s", missing++ == 0 ? "waiting for " : ", ", p->name);
+            say(v->trouble, "%s%s (Raft port %u)", missing++ == 0 ? "waiting for " : ", ", p->name,
+                peer_raft_port(&n->options, &p->addr));
     if (v->notice_count > 0)
         say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster is founded yet", v->notices[0]);
     else if (missing > 0)
-        say(v->trouble, ": a cluster is founded only when all of -master.peers have answered, since a missing one may have one "
-            "already.  Start them; with -master.found=%u a majority is enough", n->list.count / 2 + 1);
+        say(v->trouble, ": start them or, if they are running, open their Raft ports to this master.  A cluster is founded only "
+            "when all of -master.peers have answered, since a missing one may have one already; with -master.found=%u a majority "
+            "is enough", n->list.count / 2 + 1);
     else
         say(v->trouble, "the masters are founding their cluster");
 }
@@ -153,7 +155,9 @@ static void why_no_leader(const struct node *n, struct group_view *v)
     say(v->trouble, "no leader: %u of %u voting masters can be heard, and a majority is %u.  Start ", up, voters, voters / 2 + 1);
     for (uint32_t i = 0; i < r->count; i++)
         if (v->members[i].voter && !v->members[i].up)
-            say(v->trouble, "%s%s:%u", missing++ == 0 ? "" : ", ", r->members[i].addr.host, r->members[i].addr.port);
+            say(v->trouble, "%s%s:%u (Raft port %u)", missing++ == 0 ? "" : ", ", r->members[i].addr.host, r->members[i].addr.port,
+                v->members[i].raft_port);
+    say(v->trouble, " or, if they are running, open their Raft ports to this master");
     if (v->notice_count > 0)
         say(v->trouble, "; %s", v->notices[0]);
     else
@@ -209,6 +213,7 @@ static void fill_member(const struct node *n, const struct telling *t, const str
     const struct peer_status *s = m->id == self->id ? self : p != NULL && p->status.id == m->id ? &p->status : NULL;
 
     master_addr_format(s != NULL ? &s->from : &m->addr, out->address);
+    out->raft_port = peer_raft_port(&n->options, &m->addr);
     out->id = m->id;
     out->voter = m->role == MEMBER_VOTER;
     out->self = s == self;

@@ -22,6 +22,7 @@ static void make_view(struct group_view *v, const char *letters)
         struct group_member *m = &v->members[v->member_count++];
 
         snprintf(m->address, sizeof m->address, "m%u:9333.19333", v->member_count);
+        m->raft_port = 29333;
         m->voter = *c != 's';
         m->up = *c != 'd';
         m->cannot_write = *c == 'w';
@@ -62,6 +63,8 @@ static void each_shape_of_a_group_has_its_advice(void **state)
         {"Lffs", 1, "good", "With a fifth", "third"},
         {"Lffff", 2, "good", "any 2 of them", "fifth"},
         {"Lfd", 0, "degraded", "dfs cluster remove -master m1:9333 m3:9333", "-recover"},
+        {"Lfd", 0, "degraded", "open its Raft port 29333", "-recover"},
+        {"fdd", -1, "down", "open their Raft ports (29333 for m2:9333)", "remove"},
         {"Lfw", 0, "degraded", "If one more master fails", "remove"},
         {"Lfb", 1, "degraded", "m3:9333 is 500 entries behind", "remove"},
         {"Lww", -1, "down", "Too few masters can write", "-recover"},
