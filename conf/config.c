@@ -14,6 +14,7 @@
 
 #include "conf/complaint.h"
 #include "conf/option.h"
+#include "conf/own_address.h"
 #include "needle/check.h"
 #include "net/addr.h"
 
@@ -335,16 +336,6 @@ static int finish_server(struct config *c)
     return config_given(c, "master", IN_VOLUME) ? 0 : list_masters(c);
 }
 
-/* An IPv6 address may be written as it is in a list of masters.  False without memory. */
-static bool drop_brackets(struct config *c, const char **host)
-{
-    size_t n = strlen(*host);
-
-    if (n > 2 && (*host)[0] == '[' && (*host)[n - 1] == ']')
-        *host = config_keep(c, *host + 1, n - 2);
-    return *host != NULL;
-}
-
 static bool holds(const char *folder, const char *name)
 {
     char path[PATH_MAX];
@@ -382,10 +373,8 @@ int config_finish(struct config *c, int cmd)
 {
     int rc = 0;
 
-    if (c->common.ip[0] == '\0')
-        c->common.ip = "127.0.0.1";
-    if (!drop_brackets(c, &c->common.ip) || !drop_brackets(c, &c->common.ip_bind) || !drop_brackets(c, &c->common.metrics_ip))
-        return complain(NULL, NULL, "out of memory");
+    if (own_address_choose(c, cmd) != 0)
+        return -1;
     if (c->common.service && cmd != CMD_MASTER && !config_given(c, "dir", IN_VOLUME))
         rc = option_set(c, cmd, "dir", SERVICE_DATA, "default of -service");
     if (cmd == CMD_VOLUME || cmd == CMD_SERVER)

@@ -15,6 +15,7 @@
 #include "conf/ini.h"
 #include "conf/key_file.h"
 #include "conf/option.h"
+#include "conf/own_address.h"
 #include "conf/security.h"
 #include "conf/service/config_check.h"
 #include "conf/settings_file.h"
@@ -143,6 +144,8 @@ static int read_settings(struct config *c, enum command_id cmd, const char *conf
 {
     int rc = option_parse(c, cmd, argc, argv, rest);
 
+    if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_VOLUME || cmd == CMD_SERVER) && !own_address_wait(c, cmd))
+        exit(0);
     if (rc == 0)
         rc = config_finish(c, cmd);
     if (rc == 0 && cmd == CMD_STATUS)

@@ -338,10 +338,7 @@ def tools(s):
 @case
 def announced(s):
     folder = temp_folder()
-    with open(os.path.join(folder, 'any.ini'), 'w') as f:
-        f.write('ip = 0.0.0.0\n')
-    for words in (['volume', '-ip=0.0.0.0'], ['master', '-ip', '::'], ['server', '-ip=[::]'], ['volume', '-ip=0'],
-                  ['volume', '-publicUrl=0.0.0.0:8080'], ['master', '-conf=any.ini']):
+    for words in (['volume', '-publicUrl=0.0.0.0:8080'], ['volume', '-publicUrl=[::]:8080'], ['volume', '-publicUrl=0']):
         r = subprocess.run([o.dfs, *words], cwd=folder, capture_output=True, text=True, timeout=60)
         c.ok(f'refused: {words}', r.returncode == 2 and r.stderr.count('\n') == 1 and 'every address' in r.stderr, (r.returncode, r.stderr))
 

@@ -1,0 +1,239 @@
+/* Chooses the address that a daemon announces, and waits at startup until its own names resolve.
+ *
+ * A daemon that listens on all addresses and has no usable -ip announces the first of these:
+ *   1. for a master, its own entry in -peers, because the other masters know it by that name;
+ *   2. the source address of the route to a master on another machine;
+ *   3. an address of a network interface, IPv4 before IPv6;
+ *   4. the loopback address, if the machine has no other and no master is remote. */
+#include "conf/own_address.h"
+
+#include <ifaddrs.h>
+#include <linux/if.h>
+#include <netdb.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "conf/complaint.h"
+#include "conf/option.h"
+#include "needle/check.h"
+#include "net/addr.h"
+#include "net/listener.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/sock.h"
+
+#define LOOPBACK "127.0.0.1"
+#define LINK_LOCAL_V4 0xa9feu /* 169.254.0.0/16 */
+#define RETRY_MS 500
+
+/* ---- what the options say ---- */
+
+static bool runs_master(const struct config *c, enum command_id cmd)
+{
+    return cmd == CMD_MASTER || (cmd == CMD_SERVER && c->common.run_master);
+}
+
+static bool has_ip(const struct config *c)
+{
+    return config_origin(c, "ip", IN_DAEMONS)->value != NULL && c->common.ip[0] != '\0';
+}
+
+/* The address to announce; NULL if it has to be detected. */
+static const char *configured_address(const struct config *c)
+{
+    const struct common_options *o = &c->common;
+    const char *bind = o->ip_bind[0] == '\0' && has_ip(c) ? o->ip : o->ip_bind;
+
+    if (has_ip(c) && !addr_text_is_any(o->ip))
+        return o->ip;
+    if (addr_text_is_any(bind) && o->ip_bind_cluster[0] != '\0')
+        bind = o->ip_bind_cluster;
+    if (addr_text_is_any(bind))
+        return NULL;
+    return bind[0] == '\0' || (addr_text_is_loopback(bind) && !has_ip(c)) ? LOOPBACK : bind;
+}
+
+/* ---- detection ---- */
+
+struct detection {
+    struct ifaddrs *interfaces;
+    uint32_t master_port; /* of the master in this process; 0: none */
+    bool has_remote;      /* a listed master is, or may be, on another machine */
+    bool maybe_listed;    /* an entry with our port does not resolve yet */
+    char listed[ADDR_HOST_MAX + 1], routed[ADDR_HOST_MAX + 1]; /* by rules 1 and 2; "": none */
+};
+
+/* False for an address that is not IP, or that other machines cannot use: loopback and link-local. */
+static bool format_reachable(const struct sockaddr *a, char out[ADDR_HOST_MAX + 1])
+{
+    const union addr_socket *s = (const void *)a;
+    char host[ADDR_HOST_MAX + 1];
+
+    if (a == NULL || (a->sa_family != AF_INET && a->sa_family != AF_INET6))
+        return false;
+    if (a->sa_family == AF_INET6 ? IN6_IS_ADDR_LINKLOCAL(&s->v6.sin6_addr) : ntohl(s->v4.sin_addr.s_addr) >> 16 == LINK_LOCAL_V4)
+        return false;
+    if (getnameinfo(a, addr_socket_len(s), host, sizeof host, NULL, 0, NI_NUMERICHOST) != 0 || addr_text_is_loopback(host))
+        return false;
+    memcpy(out, host, sizeof host);
+    return true;
+}
+
+static bool is_local(const struct detection *d, const union addr_socket *s)
+{
+    char host[ADDR_HOST_MAX + 1], own[ADDR_HOST_MAX + 1];
+
+    if (getnameinfo(&s->any, addr_socket_len(s), host, sizeof host, NULL, 0, NI_NUMERICHOST) != 0)
+        return false;
+    for (const struct ifaddrs *i = d->interfaces; i != NULL; i = i->ifa_next)
+        if (format_reachable(i->ifa_addr, own) && strcmp(own, host) == 0)
+            return true;
+    return addr_text_is_loopback(host) || addr_is_any(&s->any);
+}
+
+static int examine_master(struct bytes entry, void *arg)
+{
+    struct detection *d = arg;
+    struct addr_sockets sockets;
+    struct sockaddr_storage source;
+    struct addr a;
+
+    if (addr_parse(entry, &a) != 0)
+        return 0;
+    if (addr_look_up(&a) != 0 || addr_sockets(&a, false, &sockets) != 0) {
+        d->has_remote = true;
+        d->maybe_listed |= a.port == d->master_port;
+        return 0;
+    }
+    for (const union addr_socket *s = sockets.v; s < sockets.v + sockets.count; s++) {
+        if (!is_local(d, s)) {
+            d->has_remote = true;
+            if (d->routed[0] == '\0' && sock_route_source(&s->any, addr_socket_len(s), &source) == 0)
+                format_reachable((const struct sockaddr *)&source, d->routed);
+        } else if (a.port == d->master_port && d->listed[0] == '\0' && !addr_is_any(&s->any)) {
+            snprintf(d->listed, sizeof d->listed, "%s", addr_name(&a));
+        }
+    }
+    return 0;
+}
+
+/* Interfaces with a carrier come first: an unused bridge has an address, too. */
+static bool pick_interface(const struct ifaddrs *interfaces, char out[ADDR_HOST_MAX + 1])
+{
+    int best = 0;
+
+    for (const struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next) {
+        bool connected = (i->ifa_flags & (IFF_RUNNING | IFF_LOOPBACK)) == IFF_RUNNING;
+        int rank = 1 + 2 * connected + (i->ifa_addr != NULL && i->ifa_addr->sa_family == AF_INET);
+
+        if ((i->ifa_flags & IFF_UP) != 0 && rank > best && format_reachable(i->ifa_addr, out))
+            best = rank;
+    }
+    return best != 0;
+}
+
+enum detected { DETECTED, DETECTED_FOR_NOW /* a name in -peers may still turn out to be ours */, NOT_DETECTED };
+
+static enum detected detect(const struct config *c, enum command_id cmd, char out[ADDR_HOST_MAX + 1])
+{
+    struct detection d = {.master_port = runs_master(c, cmd) ? c->master.port : 0};
+    bool by_peers = runs_master(c, cmd) || (cmd == CMD_SERVER && config_origin(c, "master", IN_VOLUME)->value == NULL);
+    bool has_interfaces = getifaddrs(&d.interfaces) == 0, found;
+
+    addr_list_each(bytes_str(by_peers ? c->master.peers : c->volume.masters), examine_master, &d);
+    memcpy(out, d.listed[0] != '\0' ? d.listed : d.routed, ADDR_HOST_MAX + 1);
+    found = out[0] != '\0' || pick_interface(d.interfaces, out);
+    if (has_interfaces)
+        freeifaddrs(d.interfaces);
+    if (!found && d.has_remote)
+        return NOT_DETECTED;
+    if (!found)
+        snprintf(out, ADDR_HOST_MAX + 1, LOOPBACK);
+    return d.listed[0] == '\0' && d.maybe_listed ? DETECTED_FOR_NOW : DETECTED;
+}
+
+/* ---- choosing ---- */
+
+/* An IPv6 address may be written as it is in a list of masters.  False without memory. */
+static bool drop_brackets(struct config *c, const char **host)
+{
+    size_t n = strlen(*host);
+
+    if (n > 2 && (*host)[0] == '[' && (*host)[n - 1] == ']')
+        *host = config_keep(c, *host + 1, n - 2);
+    return *host != NULL;
+}
+
+int own_address_choose(struct config *c, enum command_id cmd)
+{
+    struct common_options *o = &c->common;
+    char host[ADDR_HOST_MAX + 1] = LOOPBACK;
+    const char *address;
+
+    if (!drop_brackets(c, &o->ip) || !drop_brackets(c, &o->ip_bind) || !drop_brackets(c, &o->ip_bind_cluster) ||
+        !drop_brackets(c, &o->metrics_ip))
+        return complain(NULL, NULL, "out of memory");
+    address = configured_address(c);
+    if (o->ip_bind[0] == '\0' && addr_text_is_any(o->ip))
+        o->ip_bind = o->ip;
+    if (address == NULL && !c->again && detect(c, cmd, host) == NOT_DETECTED)
+        return complain(NULL, NULL, "this machine has no address at which the masters could reach it: connect it, or give -ip");
+    if (address == NULL)
+        address = config_keep(c, host, strlen(host));
+    if (address == NULL)
+        return complain(NULL, NULL, "out of memory");
+    o->ip = address;
+    return 0;
+}
+
+/* ---- waiting ---- */
+
+/* A wrong numeric address does not come right by waiting, nor does text that is no host name. */
+static bool is_late_name(const char *host)
+{
+    char text[ADDR_TEXT_MAX];
+    struct addr_sockets sockets;
+    struct addr a;
+
+    addr_join(bytes_str(host), 1, text);
+    return addr_parse(bytes_str(text), &a) == 0 && addr_sockets(&a, false, &sockets) != 0 && !listener_can_bind(host);
+}
+
+/* What the start has to wait for, for the log; NULL: nothing. */
+static const char *missing_address(const struct config *c, enum command_id cmd)
+{
+    const struct common_options *o = &c->common;
+    const char *hosts[] = {o->ip_bind[0] != '\0' ? o->ip_bind : o->ip, o->ip_bind_cluster,
+                           runs_master(c, cmd) && c->master.port_admin != 0 ? c->master.ip_admin : ""};
+    char host[ADDR_HOST_MAX + 1];
+
+    for (size_t i = 0; i < ARRAY_LEN(hosts); i++)
+        if (is_late_name(hosts[i]))
+            return hosts[i];
+    return configured_address(c) == NULL && detect(c, cmd, host) != DETECTED ? "no -ip is given" : NULL;
+}
+
+bool own_address_wait(const struct config *c, enum command_id cmd)
+{
+    const struct timespec pause = {.tv_nsec = RETRY_MS * 1000000L};
+    uint64_t end_ms = clock_mono_ms() + OWN_ADDRESS_WAIT_S * 1000ull;
+    const char *missing = missing_address(c, cmd);
+    sigset_t stop, before;
+    bool stopped = false;
+
+    if (missing == NULL)
+        return true;
+    /* The first process of a container is not ended by a signal that it neither handles nor blocks. */
+    sigemptyset(&stop);
+    sigaddset(&stop, SIGTERM);
+    sigaddset(&stop, SIGINT);
+    pthread_sigmask(SIG_BLOCK, &stop, &before);
+    log_warning("the address of this node is not known yet (%s): waiting up to %u s for DNS and the network", missing,
+                OWN_ADDRESS_WAIT_S);
+    do
+        stopped = sigtimedwait(&stop, NULL, &pause) != -1;
+    while (!stopped && clock_mono_ms() < end_ms && missing_address(c, cmd) != NULL);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return !stopped;
+}

@@ -1,0 +1,21 @@
+/* The address that a daemon announces when -ip does not name one, and the wait for names that resolve late.  Main thread, before
+ * any other thread starts. */
+#ifndef DFS_CONF_OWN_ADDRESS_H
+#define DFS_CONF_OWN_ADDRESS_H
+
+#include "conf/config.h"
+
+/* Longer than the 30 s for which the DNS servers of Kubernetes cache a missing name. */
+#define OWN_ADDRESS_WAIT_S 45u
+
+/* Sets c->common.ip to the address to announce, and ip_bind if -ip is a wildcard; removes the brackets of IPv6 addresses.  May
+ * block on DNS, unless c->again is set: then the loopback address stands in for a detected one.  Returns 0, or -1 after a
+ * complaint. */
+int own_address_choose(struct config *c, enum command_id cmd);
+
+/* Blocks for up to OWN_ADDRESS_WAIT_S while a name to listen at does not resolve to this machine, or the address to announce cannot
+ * be detected.  Call it before config_finish(); what is still missing afterwards fails the start in the usual way.  Returns false
+ * if SIGTERM or SIGINT arrived. */
+bool own_address_wait(const struct config *c, enum command_id cmd);
+
+#endif
