@@ -17,6 +17,7 @@
 #include "conf/own_address.h"
 #include "needle/check.h"
 #include "net/addr.h"
+#include "net/ascii.h"
 
 const char *config_keep(struct config *c, const char *text, size_t n)
 {
@@ -215,6 +216,28 @@ static int finish_min_free(struct config *c, const char *prefix, int dirs)
     return 0;
 }
 
+/* An empty entry is hdd.  A list of the wrong length is no error, because earlier releases started with any value. */
+static void finish_disk_types(struct config *c, const char *prefix, int dirs)
+{
+    const char *list = c->common.disk, *entry = list;
+    int count = 1;
+
+    for (const char *p = list; *p != '\0'; p++)
+        count += *p == ',';
+    if (count != 1 && count != dirs) {
+        if (!c->again)
+            complain(NULL, config_origin(c, "disk", IN_VOLUME)->where,
+                     "option '-%sdisk' is ignored: it names %d disk types for %d directories", prefix, count, dirs);
+        return;
+    }
+    for (int i = 0; i < dirs; i++) {
+        size_t n = strcspn(entry, ",");
+
+        disk_type_name(bytes_trim(bytes_of(entry, n)), c->volume.disk_types[i]);
+        entry += entry[n] == ',' ? n + 1 : 0;
+    }
+}
+
 static int finish_folders(struct config *c, const char *prefix)
 {
     int rc, dirs = split_list(c, c->common.dir, keep_folder, c->volume.dirs, STORE_LOCATIONS_MAX);
@@ -223,6 +246,7 @@ static int finish_folders(struct config *c, const char *prefix)
         return complain(NULL, config_origin(c, "dir", IN_VOLUME)->where,
                         "value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir, STORE_LOCATIONS_MAX);
     c->volume.dir_count = (uint32_t)dirs;
+    finish_disk_types(c, prefix, dirs);
     rc = finish_max(c, prefix, dirs);
     return rc | finish_min_free(c, prefix, dirs);
 }
@@ -236,6 +260,14 @@ static int check_grpc_port(const struct config *c, enum command_id daemon, const
                     ADDR_GRPC_PORT_STEP, prefix);
 }
 
+static const char *keep_label(struct config *c, const char *name)
+{
+    char text[LABEL_MAX + 1];
+
+    label_text(bytes_str(name), text, sizeof text);
+    return config_keep(c, text, strlen(text));
+}
+
 static int finish_volume(struct config *c, int cmd)
 {
     static const uint32_t leveldb_cache[] = {0, 2u << 20, 4u << 20, 8u << 20};
@@ -246,8 +278,11 @@ static int finish_volume(struct config *c, int cmd)
     v->ip = c->common.ip;
     v->ip_bind = c->common.ip_bind;
     v->ip_bind_cluster = c->common.ip_bind_cluster;
-    v->data_center = c->common.data_center;
-    v->rack = c->common.rack;
+    v->data_center = keep_label(c, c->common.data_center);
+    v->rack = keep_label(c, c->common.rack);
+    v->id = keep_label(c, v->id);
+    if (v->data_center == NULL || v->rack == NULL || v->id == NULL)
+        return complain(NULL, NULL, "out of memory");
     v->white_list = c->common.white_list;
     v->idle_timeout_s = c->common.idle_timeout_s;
     v->pulse_s = c->common.pulse_s;

@@ -23,6 +23,7 @@ struct common_options {
     const char *ip, *ip_bind, *ip_bind_cluster;
     const char *dir;         /* comma list of data folders */
     const char *max;         /* comma list */
+    const char *disk;        /* comma list of disk types */
     const char *min_free;    /* percent, or bytes with a unit */
     const char *data_center, *rack;
     uint32_t idle_timeout_s;

@@ -447,7 +447,7 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
-    if ((o->scope & WAS_IGNORED) != 0 && choice_index(o->choices, value) < 0) {
+    if ((o->scope & WAS_IGNORED) != 0 && o->type == OPTION_CHOICE && choice_index(o->choices, value) < 0) {
         if (!c->again)
             complain(command_table[cmd].name, where, "option '-%s' does nothing unless it is one of %s", name, o->choices);
         return 0;

@@ -61,7 +61,7 @@ enum option_scope {
     IN_RESTORE = 1 << 27, /* dfs restore */
     IN_FILES = 1 << 28,   /* dfs check, fix, export */
     IN_SHOW = 1 << 29,    /* dfs show */
-    WAS_IGNORED = 1 << 30, /* no command: a choice that earlier releases took with any value, or none; that still does nothing */
+    WAS_IGNORED = 1 << 30, /* no command: earlier releases took it with any value, or none; an invalid one still does nothing */
 };
 #define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
 #define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE | IN_UNDO | IN_PURGE)

@@ -5,7 +5,6 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "master/leadership.h"
 #include "master/lookup.h"
@@ -49,12 +48,58 @@ static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1
                   BYTES_SHOWN(a->collection, 100));
 }
 
+/* ---- the disk type ---- */
+
+static int refuse_disk_type(struct assign *a)
+{
+    char name[DISK_TYPE_NAME_MAX + 1];
+
+    disk_type_name(a->disk, name);
+    if (lookup_starting(a->master))
+        return refuse(a, DFS_ENOTFOUND, 503, "disk type '%s' is not known yet: " LOOKUP_STARTING, name);
+    return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
+}
+
+/* The first type that a running server has slots of: a refusal then says what these disks lack. */
+static uint8_t first_disk_type(const struct topology *t)
+{
+    for (uint8_t type = 0; type <= t->disk_types.last; type++) {
+        struct topology_sums sums;
+
+        topology_sums_on(t, type, &sums);
+        if (sums.max_volumes > 0)
+            return type;
+    }
+    return DISK_TYPE_HDD;
+}
+
+/* Mixed volumes come last.  So their layout grows only while no single type can hold a volume, and what it creates is mixed. */
+uint8_t assign_default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
+                                 const struct place_filter *f, bool grows)
+{
+    unsigned last = m->topology.disk_types.last;
+
+    if (last == DISK_TYPE_HDD)
+        return DISK_TYPE_HDD;
+    for (unsigned i = 0; i <= last + 1; i++) {
+        uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
+        struct volume_layout *l = volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, type);
+
+        if (l != NULL && (volume_growth_active(l) || (!grows && volume_layout_reaches(l, f))))
+            return type;
+        if (volume_growth_can_place(&m->grower, rp, type, f))
+            return type;
+    }
+    return first_disk_type(&m->topology);
+}
+
 int assign_layout(struct assign *a, struct volume_layout **out)
 {
     char collection[COLLECTION_NAME_MAX + 1];
     struct master_server *m = a->master;
     struct replica_placement rp = m->default_placement;
     struct ttl ttl;
+    uint8_t disk_type;
     int rc;
 
     rc = settle_collection(a, collection);
@@ -68,10 +113,11 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (ttl_parse(a->ttl, &ttl) != 0)
         return refuse(a, DFS_EINVAL, 406, "ttl '%.*s' is not one of 1..255 with a unit m, h, d, w, M or y",
                       BYTES_SHOWN(a->ttl, 40));
-    if (a->disk.n != 0 && (a->disk.n != 3 || strncasecmp(a->disk.p, "hdd", 3) != 0))
-        return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%.*s': there is only hdd",
-                      BYTES_SHOWN(a->disk, 40));
-    rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, out);
+    if (a->disk.n == 0)
+        disk_type = assign_default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
+    else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
+        return refuse_disk_type(a);
+    rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
     if (rc == DFS_ENOSPC)
         return refuse(a, rc, 503, "more than %u collections are asked for", TOPOLOGY_LAYOUTS_MAX);
     return rc == 0 ? 0 : refuse(a, rc, 500, "%s", dfs_err_text(rc));
@@ -151,10 +197,24 @@ static void unlink_waiting(struct assign *a)
 
 static int attempt(struct assign *a);
 
+/* Servers have come or gone while the assign waited, so another disk type may be the default now. */
+static void update_layout(struct assign *a)
+{
+    struct volume_layout *l = a->layout;
+
+    if (a->disk.n != 0 || a->master->topology.disk_types.last == DISK_TYPE_HDD || assign_layout(a, &l) != 0 || l == a->layout)
+        return;
+    a->layout->users--;
+    l->users++;
+    a->layout = l;
+    a->rounds = 0;
+}
+
 static void try_again(struct assign *a)
 {
     int rc;
 
+    update_layout(a);
     if (a->keyed && sequencer_key_overtaken(a->master->sequencer, a->fid.key))
         a->keyed = false;
     rc = attempt(a);

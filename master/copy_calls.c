@@ -1,10 +1,11 @@
 #include "master/copy_calls.h"
 
 #include "needle/superblock.h"
+#include "net/grpc/pb_text.h"
 #include "net/pb/volume.pb-c.h"
 
-int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const struct volume_layout *l, uint64_t preallocate_bytes,
-              grpc_unary_cb *done, void *arg)
+int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const struct volume_layout *l, uint8_t disk_type,
+              uint64_t preallocate_bytes, grpc_unary_cb *done, void *arg)
 {
     VolumeServerPb__AllocateVolumeRequest req = VOLUME_SERVER_PB__ALLOCATE_VOLUME_REQUEST__INIT;
     char replication[4], ttl[TTL_TEXT_MAX];
@@ -17,6 +18,7 @@ int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const 
     req.replication = replication;
     req.ttl = ttl;
     req.version = NEEDLE_V3;
+    req.disk_type = pb_text(disk_types_shown(&l->topology->disk_types, data_node_pick_disk_type(n, disk_type)));
     return data_node_call(n, loop, "/volume_server_pb.VolumeServer/AllocateVolume", &req.base,
                           &volume_server_pb__allocate_volume_response__descriptor, COPY_CALL_TIMEOUT_MS, done, arg);
 }

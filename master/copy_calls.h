@@ -10,9 +10,9 @@
 
 #define COPY_CALL_TIMEOUT_MS 30000u
 
-/* preallocate_bytes 0: as the server was told in answer to its heartbeats. */
-int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const struct volume_layout *l, uint64_t preallocate_bytes,
-              grpc_unary_cb *done, void *arg);
+/* disk_type may be DISK_TYPE_ANY.  preallocate_bytes 0: as the server was told in answer to its heartbeats. */
+int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const struct volume_layout *l, uint8_t disk_type,
+              uint64_t preallocate_bytes, grpc_unary_cb *done, void *arg);
 /* The server refuses when the copy holds a file. */
 int copy_take_back(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg);
 /* The same whatever it holds. */

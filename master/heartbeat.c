@@ -30,13 +30,9 @@
 /* A server that talks only to the leader waits here so long for an election.  Then it tries the others: we may be cut off. */
 #define LEADERLESS_MS 5000u
 
-/* Names come from the network and go into status documents, comparisons and other clients' messages: odd ones become the
- * default. */
 static void copy_name(char *out, size_t cap, const char *name, const char *dflt)
 {
-    if (name == NULL || name[0] == '\0' || !name_is_safe(bytes_str(name)) || strlen(name) >= cap)
-        name = dflt;
-    snprintf(out, cap, "%s", name);
+    label_text(bytes_str(name[0] != '\0' ? name : dflt), out, cap);
 }
 
 static void copy_public_url(struct data_node *n, const char *text)
@@ -212,6 +208,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .compact_revision = v->compact_revision,
         .modified_s = v->modified_at_second,
         .disk_id = v->disk_id,
+        .disk_type = disk_types_add(&m->topology.disk_types, v->disk_type),
         .late = n->named_all,
         .digest = (uint32_t)beat_digest(v),
     };
@@ -233,6 +230,7 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
         .read_only = v->read_only,
         .can_delete = v->read_only_can_delete,
         .disk_id = v->disk_id,
+        .disk_type = disk_types_add(&m->topology.disk_types, v->disk_type),
         .late = n->named_all,
     };
     const struct replica *had = known != NULL ? topo_volume_replica(known, n) : NULL;
@@ -250,30 +248,56 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
     report(m, n, &r);
 }
 
+static struct node_disks *share_of(struct master_server *m, struct data_node *n, const char *disk_type)
+{
+    return data_node_share(n, disk_types_add(&m->topology.disk_types, disk_type));
+}
+
+static void take_slots(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    n->max_volumes = 0;
+    for (uint8_t type = 0; type <= n->last_type; type++)
+        n->by_type[type].max_volumes = 0;
+    for (size_t i = 0; i < hb->n_max_volume_counts; i++) {
+        n->max_volumes += hb->max_volume_counts[i]->count;
+        share_of(m, n, hb->max_volume_counts[i]->disk_type)->max_volumes += hb->max_volume_counts[i]->count;
+    }
+}
+
+static void take_bytes(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    n->disk_total_bytes = n->disk_free_bytes = 0;
+    for (uint8_t type = 0; type <= n->last_type; type++)
+        n->by_type[type].total_bytes = n->by_type[type].free_bytes = 0;
+    for (size_t i = 0; i < hb->n_disk_total_bytes; i++) {
+        n->disk_total_bytes += hb->disk_total_bytes[i]->bytes;
+        share_of(m, n, hb->disk_total_bytes[i]->disk_type)->total_bytes += hb->disk_total_bytes[i]->bytes;
+    }
+    for (size_t i = 0; i < hb->n_disk_free_bytes; i++) {
+        n->disk_free_bytes += hb->disk_free_bytes[i]->bytes;
+        share_of(m, n, hb->disk_free_bytes[i]->disk_type)->free_bytes += hb->disk_free_bytes[i]->bytes;
+    }
+}
+
 static void take_capacity(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    uint64_t max = 0;
-
     if (hb->n_max_volume_counts > 0) {
-        for (size_t i = 0; i < hb->n_max_volume_counts; i++)
-            max += hb->max_volume_counts[i]->count;
-        n->max_volumes = max;
+        take_slots(m, n, hb);
         topology_set_loading(&m->topology, n, hb->loading);
         data_node_set_unnamed(n, hb->loading_collections, hb->loading ? hb->n_loading_collections : 0);
         snprintf(n->no_room, sizeof n->no_room, "%s", hb->no_room);
     }
-    if (hb->n_disk_total_bytes > 0)
-        n->disk_total_bytes = 0;
-    for (size_t i = 0; i < hb->n_disk_total_bytes; i++)
-        n->disk_total_bytes += hb->disk_total_bytes[i]->bytes;
-    if (hb->n_disk_free_bytes > 0)
-        n->disk_free_bytes = 0;
-    for (size_t i = 0; i < hb->n_disk_free_bytes; i++)
-        n->disk_free_bytes += hb->disk_free_bytes[i]->bytes;
-    for (size_t i = 0; i < hb->n_location_room_bytes && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++)
-        for (uint32_t k = 0; k < n->uuid_count; k++)
-            if (strcmp(n->uuids[k].text, hb->location_uuids[i]) == 0)
-                n->uuids[k].room_bytes = hb->location_room_bytes[i];
+    if (hb->n_disk_total_bytes + hb->n_disk_free_bytes > 0)
+        take_bytes(m, n, hb);
+    for (size_t i = 0; i < hb->n_location_room_bytes && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
+        for (uint32_t k = 0; k < n->uuid_count; k++) {
+            if (strcmp(n->uuids[k].text, hb->location_uuids[i]) != 0)
+                continue;
+            n->uuids[k].room_bytes = hb->location_room_bytes[i];
+            if (i < hb->n_location_disk_types)
+                n->uuids[k].disk_type = disk_types_add(&m->topology.disk_types, hb->location_disk_types[i]);
+        }
+    }
 }
 
 /* What SetState told it.  A beat without a state says nothing of it. */

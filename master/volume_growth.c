@@ -40,6 +40,7 @@ struct allocation {
     struct plan *plan;
     uint32_t unwritten; /* of these two */
     struct data_node *nodes[GROWTH_COPIES_MAX];
+    uint8_t disk_types[GROWTH_COPIES_MAX];
     enum { NOT_ASKED, ASKED, WORKED, REFUSED, LOST } copies[GROWTH_COPIES_MAX]; /* LOST: no answer came, it may exist */
     uint32_t count, pending;
     uint32_t volume_id;
@@ -110,8 +111,10 @@ static void register_volume(struct allocation *a)
     };
 
     for (uint32_t i = 0; i < a->count; i++) {
-        int rc = a->nodes[i]->up ? topology_report(a->growth->grower->topology, a->nodes[i], &r) : 0;
+        int rc;
 
+        r.disk_type = a->disk_types[i];
+        rc = a->nodes[i]->up ? topology_report(a->growth->grower->topology, a->nodes[i], &r) : 0;
         if (rc != 0)
             log_error("cannot register volume %u at %s: %s", a->volume_id, a->nodes[i]->url, dfs_err_text(rc));
     }
@@ -139,6 +142,7 @@ static void finish_allocation(struct allocation *a)
     for (uint32_t i = 0; i < a->count; i++) {
         CHECK(a->nodes[i]->pending_volumes > 0);
         a->nodes[i]->pending_volumes--;
+        data_node_share(a->nodes[i], a->disk_types[i])->pending_volumes--;
     }
     if (a->failed) {
         g->grower->failed++;
@@ -208,7 +212,8 @@ static int call_allocate(struct allocation *a, uint32_t i)
     if (c == NULL)
         return DFS_ENOMEM;
     *c = (struct allocate_call){a, i};
-    rc = copy_make(a->nodes[i], g->grower->loop, a->volume_id, g->layout, g->request.preallocate_bytes, on_allocated, c);
+    rc = copy_make(a->nodes[i], g->grower->loop, a->volume_id, g->layout, a->disk_types[i], g->request.preallocate_bytes,
+                   on_allocated, c);
     if (rc != 0) {
         free(c);
         return rc;
@@ -283,7 +288,7 @@ static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char
     count_loads(g);
     rc = a == NULL ? DFS_ENOMEM
                    : (places_tried == 0 ? volume_growth_place : volume_growth_place_prompt)(
-                         g->grower, g->layout->placement, &g->request.filter, a->nodes, &a->count, reason, cap);
+                         g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes, &a->count, reason, cap);
     if (rc == 0) {
         a->growth = g;
         a->places_tried = places_tried;
@@ -300,8 +305,11 @@ static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char
         free(a);
         return rc;
     }
-    for (uint32_t i = 0; i < a->count; i++)
+    for (uint32_t i = 0; i < a->count; i++) {
+        a->disk_types[i] = data_node_pick_disk_type(a->nodes[i], g->layout->disk_type);
         a->nodes[i]->pending_volumes++;
+        data_node_share(a->nodes[i], a->disk_types[i])->pending_volumes++;
+    }
     g->layout->users++;
     a->awaited = true;
     a->next = g->awaited;
@@ -340,11 +348,21 @@ static bool has_spare_slots(const struct grower *g, const struct volume_layout *
     uint64_t spare = 0;
 
     TOPOLOGY_FOREACH_NODE(n, g->topology) {
-        spare += data_node_free_slots(n) - data_node_kept_slots(n);
+        spare += data_node_free_slots_on(n, l->disk_type) - data_node_kept_slots(n, l->disk_type);
         if (spare >= replica_placement_copies(l->placement))
             return true;
     }
     return false;
+}
+
+/* One at least: SeaweedFS does not report the type of each directory. */
+static uint32_t count_disks(const struct data_node *n, uint8_t disk_type)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < n->uuid_count; i++)
+        count += disk_type == DISK_TYPE_ANY || n->uuids[i].disk_type == disk_type;
+    return count != 0 ? count : 1;
 }
 
 uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout *l)
@@ -354,8 +372,8 @@ uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout
     if (given_step(g, l) != 0)
         return 0;
     TOPOLOGY_FOREACH_NODE(n, g->topology)
-        if (n->reachable && data_node_free_slots(n) > 0)
-            disks += n->uuid_count != 0 ? n->uuid_count : 1;
+        if (n->reachable && data_node_free_slots_on(n, l->disk_type) > 0)
+            disks += count_disks(n, l->disk_type);
     volumes = (disks + copies - 1) / copies;
     return volumes > 2 ? volumes : 2; /* one may be vacuumed */
 }

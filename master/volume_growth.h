@@ -55,15 +55,20 @@ struct growth_request {
     uint64_t preallocate_bytes; /* 0 = the grower's */
 };
 
-/* Servers for one volume; *count is the number of copies.  DFS_ENOSPC with a reason when the placement cannot be met now. */
-int volume_growth_place(struct grower *g, struct replica_placement rp, const struct place_filter *f,
+/* Servers for one volume on disks of that type, or of any (DISK_TYPE_ANY); *count is the number of copies.  DFS_ENOSPC with a
+ * reason when the placement cannot be met now. */
+int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
                         struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap);
 /* The same, but never with a server that is silent now; volume_growth_place() takes those when nothing else is left. */
-int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, const struct place_filter *f,
+int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
                                struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap);
 
+/* Whether volume_growth_place() would succeed now. */
+bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f);
+
 /* The text of a refusal: how many servers could have such a volume, and why the others cannot. */
-void volume_growth_explain(struct grower *g, struct replica_placement rp, const struct place_filter *f, char *reason, size_t cap);
+void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+                           char *reason, size_t cap);
 
 /* Volumes that a layout in demand should have, so that each disk takes its share of the writes; 0 where the operator set how many
  * are made. */

@@ -14,6 +14,7 @@
 struct placing {
     struct grower *grower;
     const struct place_filter *filter;
+    uint8_t disk_type;
     uint64_t now_ms;
     bool prompt; /* without servers that are silent */
     struct data_node **chosen;
@@ -22,7 +23,7 @@ struct placing {
 
 static bool usable(const struct placing *p, const struct data_node *n)
 {
-    return data_node_free_slots(n) > 0 && n->reachable && n->backoff_until_ms <= p->now_ms &&
+    return data_node_free_slots_on(n, p->disk_type) > 0 && n->reachable && n->backoff_until_ms <= p->now_ms &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
 }
 
@@ -43,10 +44,10 @@ struct merit {
 
 static struct merit merit_of(const struct placing *p, const struct data_node *n)
 {
-    uint64_t free_slots = data_node_free_slots(n);
+    uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
 
     return (struct merit){placement_has_host(p->chosen, p->count, n), n->load,
-                          (double)(n->max_volumes - free_slots + 1) / (double)n->max_volumes};
+                          (double)(slots - free_slots + 1) / (double)slots};
 }
 
 static int compare(const struct merit *a, const struct merit *b)
@@ -157,7 +158,7 @@ static void count_place(struct place_count *c, const struct data_node *n, bool b
 
 /* How many servers fell out for which reason, with an example where that says more. */
 struct tally {
-    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading;
+    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type;
     const struct data_node *no_room_at[NO_ROOM_SHOWN];
     const char *resting_text;
     struct place_count centers, racks; /* of those that are left */
@@ -175,11 +176,13 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
         t->maintenance++;
     } else if (!data_node_takes_data(n)) {
         t->avoided++;
-    } else if (data_node_free_slots(n) == 0 && n->no_room[0] != '\0') {
+    } else if (data_node_disks(n, p->disk_type).max_volumes == 0 && n->max_volumes > 0) {
+        t->other_type++;
+    } else if (data_node_free_slots_on(n, p->disk_type) == 0 && n->no_room[0] != '\0') {
         if (t->no_room < NO_ROOM_SHOWN)
             t->no_room_at[t->no_room] = n;
         t->no_room++;
-    } else if (data_node_free_slots(n) == 0) {
+    } else if (data_node_free_slots_on(n, p->disk_type) == 0) {
         t->full++;
     } else if (!place_filter_match(p->filter, n)) {
         t->elsewhere++;
@@ -217,17 +220,19 @@ static const char *comma(struct text *t)
     return t->reasons++ == 0 ? "" : ",";
 }
 
-static void add_servers(struct text *out, const struct tally *t)
+static void add_servers(struct text *out, const struct tally *t, const char *disk_type)
 {
     const char *s = t->up == 1 ? "" : "s";
 
-    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading == 0) {
+    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading + t->other_type == 0) {
         add(out, "%u volume server%s up", t->up, s);
         if (t->down > 0)
             add(out, ", %u down", t->down);
         return;
     }
     add(out, "of %u volume server%s up", t->up, s);
+    if (t->other_type > 0)
+        add(out, "%s %u had no usable disk of type '%s'", comma(out), t->other_type, disk_type);
     if (t->full > 0)
         add(out, "%s %u had no free slot", comma(out), t->full);
     if (t->no_room > 0)
@@ -265,7 +270,7 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
             add(&out, ", %u are down", t.down);
         return;
     }
-    add_servers(&out, &t);
+    add_servers(&out, &t, disk_types_shown(&p->grower->topology->disk_types, p->disk_type));
     if (replica_placement_copies(rp) > 1) {
         replica_placement_format(rp, rp_text);
         add(&out, "; those with free slots stand in %u rack%s of %u data center%s; replication %s needs %u servers with "
@@ -277,17 +282,27 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
         t.no_room > 0 ? ", or make room" : "");
 }
 
-void volume_growth_explain(struct grower *g, struct replica_placement rp, const struct place_filter *f, char *reason, size_t cap)
+void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+                           char *reason, size_t cap)
 {
-    struct placing p = {.grower = g, .filter = f, .now_ms = loop_now_ms(g->loop)};
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop)};
 
     explain(&p, rp, reason, cap);
 }
 
-int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, const struct place_filter *f,
+bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f)
+{
+    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .chosen = chosen};
+
+    return replica_placement_copies(rp) <= GROWTH_COPIES_MAX && choose_all(&p, rp);
+}
+
+int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
                                struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap)
 {
-    struct placing p = {.grower = g, .filter = f, .now_ms = loop_now_ms(g->loop), .prompt = true, .chosen = out};
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .prompt = true,
+                        .chosen = out};
 
     if (replica_placement_copies(rp) > GROWTH_COPIES_MAX)
         return DFS_EINVAL;
@@ -299,11 +314,11 @@ int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, co
     return 0;
 }
 
-int volume_growth_place(struct grower *g, struct replica_placement rp, const struct place_filter *f,
+int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
                         struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap)
 {
-    struct placing p = {.grower = g, .filter = f, .now_ms = loop_now_ms(g->loop), .chosen = out};
-    int rc = volume_growth_place_prompt(g, rp, f, out, count, reason, cap);
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .chosen = out};
+    int rc = volume_growth_place_prompt(g, rp, disk_type, f, out, count, reason, cap);
 
     if (rc != DFS_ENOSPC || !choose_all(&p, rp))
         return rc;

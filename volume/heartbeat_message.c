@@ -46,8 +46,9 @@ static bool is_full(const struct volume_info *v, uint64_t limit_bytes)
     return limit_bytes != 0 && v->dat_bytes >= limit_bytes;
 }
 
-static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct volume_info *v, bool full)
+static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct heartbeat_report *r, const struct volume_info *v)
 {
+    bool full = is_full(v, r->limit_bytes);
     master_pb__volume_information_message__init(m);
     m->id = v->id;
     m->size = v->dat_bytes;
@@ -63,6 +64,7 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct volu
     m->compact_revision = v->compact_revision;
     m->modified_at_second = (int64_t)v->last_modified_s;
     m->disk_id = v->location_index;
+    m->disk_type = pb_text(store_disk_type(r->s->store, v->location_index));
 }
 
 static int add_digests(struct heartbeat_report *r)
@@ -72,7 +74,7 @@ static int add_digests(struct heartbeat_report *r)
         return DFS_ENOMEM;
     for (uint32_t i = 0; i < r->n; i++) {
         MasterPb__VolumeInformationMessage m;
-        fill_volume(&m, &r->v[i], is_full(&r->v[i], r->limit_bytes));
+        fill_volume(&m, r, &r->v[i]);
         r->digests[i] = beat_digest(&m);
     }
     return 0;
@@ -96,7 +98,7 @@ int heartbeat_report_new(struct volume_server *s, bool with_partial, struct hear
         heartbeat_report_free(r);
         return rc;
     }
-    r->slots = heartbeat_slots(s->store);
+    heartbeat_disks(s->store, &r->disks);
     heartbeat_no_room(s->store, r->no_room);
     *out = r;
     return 0;
@@ -112,8 +114,9 @@ void heartbeat_report_free(struct heartbeat_report *r)
     free(r);
 }
 
-static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct volume_info *v, bool full)
+static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct heartbeat_report *r, const struct volume_info *v)
 {
+    bool full = is_full(v, r->limit_bytes);
     master_pb__volume_short_information_message__init(m);
     m->id = v->id;
     m->collection = pb_text(v->collection);
@@ -121,6 +124,7 @@ static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct 
     m->version = v->version;
     m->ttl = ttl_to_u32(v->ttl);
     m->disk_id = v->location_index;
+    m->disk_type = pb_text(store_disk_type(r->s->store, v->location_index));
     m->read_only = v->no_write != 0 || full;
     m->read_only_can_delete = v->no_write != 0 ? volume_takes_deletes_only(v->no_write) : full;
 }
@@ -174,12 +178,38 @@ static void rows_free(struct rows *r)
     free(r->pointers);
 }
 
-/* With slots in every message: each volume that comes or goes may change how many there are. */
-static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now, MasterPb__MaxVolumeCount **slots)
+/* Storage for the maps by disk type of one message. */
+struct disk_maps {
+    MasterPb__MaxVolumeCount slots[STORE_LOCATIONS_MAX], *slots_p[STORE_LOCATIONS_MAX];
+    MasterPb__DiskBytes total[STORE_LOCATIONS_MAX], *total_p[STORE_LOCATIONS_MAX];
+    MasterPb__DiskBytes free[STORE_LOCATIONS_MAX], *free_p[STORE_LOCATIONS_MAX];
+};
+
+static MasterPb__DiskBytes *fill_bytes(MasterPb__DiskBytes *m, const char *disk_type, uint64_t bytes)
 {
-    (*slots)->count = now->slots;
-    m->max_volume_counts = slots;
-    m->n_max_volume_counts = 1;
+    master_pb__disk_bytes__init(m);
+    m->disk_type = pb_text(disk_type);
+    m->bytes = bytes;
+    return m;
+}
+
+/* With slots in every message: each volume that comes or goes may change how many there are. */
+static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now, struct disk_maps *maps)
+{
+    for (uint32_t i = 0; i < now->disks.count; i++) {
+        const struct heartbeat_disk *d = &now->disks.by_type[i];
+
+        master_pb__max_volume_count__init(&maps->slots[i]);
+        maps->slots[i].disk_type = pb_text(d->type);
+        maps->slots[i].count = d->slots;
+        maps->slots_p[i] = &maps->slots[i];
+        maps->total_p[i] = fill_bytes(&maps->total[i], d->type, d->total_bytes);
+        maps->free_p[i] = fill_bytes(&maps->free[i], d->type, d->free_bytes);
+    }
+    m->max_volume_counts = maps->slots_p;
+    m->disk_total_bytes = maps->total_p;
+    m->disk_free_bytes = maps->free_p;
+    m->n_max_volume_counts = m->n_disk_total_bytes = m->n_disk_free_bytes = now->disks.count;
     m->loading = now->loading;
     m->loading_collections = now->unnamed.names;
     m->n_loading_collections = now->unnamed.n;
@@ -190,13 +220,10 @@ static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now
 static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, const struct heartbeat_report *now)
 {
     struct volume_server *s = now->s;
-    MasterPb__MaxVolumeCount slots = MASTER_PB__MAX_VOLUME_COUNT__INIT;
-    MasterPb__DiskBytes total = MASTER_PB__DISK_BYTES__INIT, free_bytes = MASTER_PB__DISK_BYTES__INIT;
-    MasterPb__MaxVolumeCount *slots_p = &slots;
-    MasterPb__DiskBytes *total_p = &total, *free_p = &free_bytes;
+    struct disk_maps maps;
     VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
     MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
-    char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX];
+    char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX], *disk_types[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
     uint64_t room[STORE_LOCATIONS_MAX];
     fill_node(&m, s);
@@ -209,11 +236,10 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
         store_location_info(s->store, i, &loc);
-        total.bytes += loc.total_bytes;
         loc.free_bytes += loc.attic_bytes; /* no volume or repair is to be refused for them */
-        free_bytes.bytes += loc.free_bytes;
         if (loc.uuid != NULL) {
             uuids[m.n_location_uuids++] = pb_text(loc.uuid);
+            disk_types[m.n_location_disk_types++] = pb_text(store_disk_type(s->store, i));
             room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
         }
         store_cluster(s->store, i, &marks[i]);
@@ -222,14 +248,11 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
             m.known_volume_id = marks[i].volume_id;
     }
     m.location_uuids = uuids;
+    m.location_disk_types = disk_types;
     m.location_room_bytes = room;
     m.cluster_ids = clusters;
     m.allegiance = &allegiance;
-    fill_room(&m, now, &slots_p);
-    m.disk_total_bytes = &total_p;
-    m.n_disk_total_bytes = 1;
-    m.disk_free_bytes = &free_p;
-    m.n_disk_free_bytes = 1;
+    fill_room(&m, now, &maps);
     state.maintenance = atomic_load(&s->maintenance);
     state.version = atomic_load(&s->state_version);
     m.state = &state;
@@ -253,7 +276,7 @@ void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *
         return;
     }
     for (uint32_t i = 0; i < now->n; i++)
-        fill_volume(rows.pointers[i], &now->v[i], is_full(&now->v[i], now->limit_bytes));
+        fill_volume(rows.pointers[i], now, &now->v[i]);
     m.volumes = (MasterPb__VolumeInformationMessage **)rows.pointers;
     m.n_volumes = now->n;
     m.has_no_volumes = now->n == 0 && has_list(now);
@@ -265,12 +288,12 @@ static void fill_update(MasterPb__Heartbeat *m, const struct heartbeat_report *b
 {
     for (uint32_t i = 0, j = 0; i < before->n || j < now->n;) {
         if (j == now->n || (i < before->n && before->v[i].id < now->v[j].id)) {
-            fill_short(m->deleted_volumes[m->n_deleted_volumes++], &before->v[i++], false);
+            fill_short(m->deleted_volumes[m->n_deleted_volumes++], now, &before->v[i++]);
             continue;
         }
         bool known = i < before->n && before->v[i].id == now->v[j].id;
         if (!known || before->digests[i] != now->digests[j])
-            fill_volume(m->changed_volumes[m->n_changed_volumes++], &now->v[j], is_full(&now->v[j], now->limit_bytes));
+            fill_volume(m->changed_volumes[m->n_changed_volumes++], now, &now->v[j]);
         m->list_digest += (uint32_t)now->digests[j++];
         i += known;
     }
@@ -311,12 +334,12 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
         const struct volume_info *b = i < before->n ? &before->v[i] : NULL, *a = j < now->n ? &now->v[j] : NULL;
         CHECK(a != NULL || b != NULL);
         if (a == NULL || (b != NULL && b->id < a->id)) {
-            fill_short(went.pointers[n_went++], b, is_full(b, limit));
+            fill_short(went.pointers[n_went++], now, b);
             i++;
         } else if (b == NULL || a->id < b->id) {
             if (a->no_write != 0 || is_full(a, limit))
                 goto out; /* not to be taken for writable */
-            fill_short(came.pointers[n_came++], a, false);
+            fill_short(came.pointers[n_came++], now, a);
             j++;
         } else {
             if (a->no_write != b->no_write || strcmp(a->collection, b->collection) != 0 ||
@@ -329,9 +352,9 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
     told = true;
     if (n_came + n_went > 0) {
         MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
-        MasterPb__MaxVolumeCount slots = MASTER_PB__MAX_VOLUME_COUNT__INIT, *slots_p = &slots;
+        struct disk_maps maps;
         fill_node(&m, now->s);
-        fill_room(&m, now, &slots_p);
+        fill_room(&m, now, &maps);
         m.new_volumes = (MasterPb__VolumeShortInformationMessage **)came.pointers;
         m.n_new_volumes = n_came;
         m.deleted_volumes = (MasterPb__VolumeShortInformationMessage **)went.pointers;

@@ -29,7 +29,7 @@ struct heartbeat_report {
     uint32_t partial; /* half-filled, in v or not */
     bool loading;     /* some volumes are still being opened */
     struct heartbeat_unnamed unnamed;
-    uint32_t slots;
+    struct heartbeat_disks disks;
     char no_room[HEARTBEAT_NO_ROOM_MAX];
 };
 

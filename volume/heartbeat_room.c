@@ -60,17 +60,22 @@ void heartbeat_unnamed_release(struct heartbeat_unnamed *u)
 
 /* ---- folders ---- */
 
-uint32_t heartbeat_slots(struct store *s)
+void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
 {
-    uint32_t slots = 0;
-
+    *out = (struct heartbeat_disks){0};
     for (uint32_t i = 0; i < store_location_count(s); i++) {
+        struct heartbeat_disk *d = out->by_type;
         struct location_info loc;
 
+        while (d->type != NULL && strcmp(d->type, store_disk_type(s, i)) != 0)
+            d++;
+        out->count += d->type == NULL;
         store_location_info(s, i, &loc);
-        slots += loc.volumes + loc.free_slots;
+        d->type = store_disk_type(s, i);
+        d->slots += loc.volumes + loc.free_slots;
+        d->total_bytes += loc.total_bytes;
+        d->free_bytes += loc.free_bytes + loc.attic_bytes;
     }
-    return slots;
 }
 
 /* Why this one takes no new volumes though it has slots; "" when it does. */

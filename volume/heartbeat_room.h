@@ -21,8 +21,17 @@ struct heartbeat_unnamed {
 int heartbeat_unnamed_new(const struct volume_info *v, uint32_t n, struct heartbeat_unnamed *out);
 void heartbeat_unnamed_release(struct heartbeat_unnamed *u);
 
-/* Volumes that the folders have and may yet get: one that is low or gone gets none. */
-uint32_t heartbeat_slots(struct store *s);
+struct heartbeat_disks {
+    struct heartbeat_disk {
+        const char *type; /* valid as long as the store */
+        uint32_t slots;   /* volumes that the directories have and may yet get: one that is low or gone gets none */
+        uint64_t total_bytes, free_bytes; /* retained deletes count as free */
+    } by_type[STORE_LOCATIONS_MAX];
+    uint32_t count;
+};
+
+/* Sums up the data directories by disk type.  Does not block. */
+void heartbeat_disks(struct store *s, struct heartbeat_disks *out);
 /* "data folder 'x' is gone; data folder 'y' is low on space: 12 MB free"; "" when all that can be missing is slots. */
 void heartbeat_no_room(struct store *s, char out[HEARTBEAT_NO_ROOM_MAX]);
 

@@ -156,6 +156,7 @@ static int open_store(struct volume_server *s)
     store_options_init(&so);
     memcpy(so.dirs, o->dirs, sizeof so.dirs);
     memcpy(so.max_volumes, o->max_volumes, sizeof so.max_volumes);
+    memcpy(so.disk_types, o->disk_types, sizeof so.disk_types);
     so.dir_count = o->dir_count;
     so.index_kind = o->index_kind;
     so.leveldb_cache_bytes = o->leveldb_cache_bytes;

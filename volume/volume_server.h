@@ -62,6 +62,7 @@ struct volume_options {
     /* folders and index */
     const char *dirs[STORE_LOCATIONS_MAX];     /* -dir, in order, as given */
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* -max, one each; 0 = automatic */
+    char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* -disk, one each, canonical */
     uint32_t dir_count;
     const char *dir_idx;    /* -dir.idx: only "" (beside the data) is supported; else start fails with one line */
     enum needle_map_kind index_kind; /* -index */

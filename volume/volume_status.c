@@ -71,11 +71,11 @@ static void put_placement(struct jsonw *w, struct replica_placement rp)
     jsonw_object_end(w);
 }
 
-static void put_volume(struct jsonw *w, const struct volume_info *v)
+static void put_volume(struct jsonw *w, const struct store *store, const struct volume_info *v)
 {
     jsonw_object(w);
     jsonw_put_str(w, "Collection", v->collection);
-    jsonw_put_str(w, "DiskType", "");
+    jsonw_put_str(w, "DiskType", store_disk_type(store, v->location_index));
     jsonw_put_str(w, "RemoteStorageName", "");
     put_placement(w, v->placement);
     jsonw_put_object(w, "Ttl");
@@ -135,6 +135,7 @@ static void put_disks(struct jsonw *w, struct volume_server *s, bool old_names)
         if (!old_names) {
             jsonw_put_double(w, "percent_free", percent);
             jsonw_put_double(w, "percent_used", 100.0 - percent);
+            jsonw_put_str(w, "disk_type", disk_type_shown(store_disk_type(s->store, i)));
             jsonw_put_u64(w, "max_volumes", loc.max_volumes);
             jsonw_put_u64(w, "free_slots", loc.free_slots);
             jsonw_put_u64(w, "attic_bytes", loc.attic_bytes);
@@ -191,7 +192,7 @@ static int render_status(struct volume_server *s, struct page *p)
     scrub_status(s->scrub, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)
-        put_volume(&w, &v[i]);
+        put_volume(&w, s->store, &v[i]);
     jsonw_array_end(&w);
     free(v);
     sets_status(s, &w);

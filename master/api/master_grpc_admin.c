@@ -9,6 +9,7 @@
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 
 /* ---- ListClusterNodes, Statistics ---- */
 
@@ -38,14 +39,18 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
     MasterPb__StatisticsRequest *req = grpc_request(call, &master_pb__statistics_request__descriptor, message);
     MasterPb__StatisticsResponse resp = MASTER_PB__STATISTICS_RESPONSE__INIT;
     struct master_server *m = master_of_call(call);
-    struct topo_usage usage, cluster = topology_usage(&m->topology, NULL);
+    struct topo_usage usage, cluster;
     struct topology_sums sums;
+    uint8_t disk_type = DISK_TYPE_ANY;
     uint64_t free_bytes;
 
     if (req == NULL)
         return;
-    usage = req->collection[0] != '\0' ? topology_usage(&m->topology, req->collection) : cluster;
-    topology_sums(&m->topology, &sums);
+    if (req->disk_type[0] != '\0')
+        (void)disk_types_find(&m->topology.disk_types, bytes_str(req->disk_type), &disk_type);
+    cluster = topology_usage_on(&m->topology, NULL, disk_type);
+    usage = req->collection[0] != '\0' ? topology_usage_on(&m->topology, req->collection, disk_type) : cluster;
+    topology_sums_on(&m->topology, disk_type, &sums);
     resp.total_size = sums.max_volumes * m->topology.size_limit_bytes;
     resp.used_size = usage.all_bytes;
     resp.file_count = usage.files;
@@ -251,39 +256,76 @@ static MasterPb__VolumeInformationMessage *describe_volume(struct arena *a, cons
     i->compact_revision = r->compact_revision;
     i->modified_at_second = r->modified_s;
     i->disk_id = r->disk_id;
+    i->disk_type = v->layout->topology->disk_types.names[r->disk_type];
     return i;
 }
 
-/* Sums of one place, as those of its only type of disk; a list of volumes only for a server. */
-static MasterPb__DiskInfoEntry **describe_disk(struct arena *a, uint64_t max, uint64_t used, struct data_node *n)
-{
-    MasterPb__DiskInfoEntry *e = arena_new(a, sizeof *e), **list = arena_new(a, sizeof *list);
-    MasterPb__DiskInfo *d = arena_new(a, sizeof *d);
+/* The disks of a server, a rack, a data center or the cluster, by type. */
+struct place_disks {
+    struct node_disks by_type[DISK_TYPES_MAX];
+};
 
-    if (a->failed)
-        return NULL;
-    master_pb__disk_info_entry__init(e);
-    master_pb__disk_info__init(d);
-    e->info = d;
-    list[0] = e;
-    d->volume_count = (int64_t)used;
-    d->max_volume_count = (int64_t)max;
-    d->free_volume_count = (int64_t)(max > used ? max - used : 0);
-    d->active_volume_count = (int64_t)used;
-    if (n == NULL)
-        return list;
-    d->disk_total_bytes = n->disk_total_bytes;
-    d->disk_free_bytes = n->disk_free_bytes;
-    d->volume_infos = arena_new(a, n->volume_count * sizeof *d->volume_infos);
-    for (uint32_t i = 0; !a->failed && i < n->volume_count; i++)
-        if (!n->volumes[i]->by_set || topo_volume_names(n->volumes[i], n))
-            d->volume_infos[d->n_volume_infos++] = describe_volume(a, n, n->volumes[i]);
+static void add_node(struct place_disks *sums, const struct data_node *n)
+{
+    for (uint8_t type = 0; type <= n->last_type; type++) {
+        struct node_disks d = data_node_disks(n, type);
+
+        sums->by_type[type].max_volumes += d.max_volumes;
+        sums->by_type[type].volume_count += d.volume_count;
+    }
+}
+
+static void list_volumes(struct arena *a, MasterPb__DiskInfo *d, struct data_node *n, uint8_t disk_type)
+{
+    struct node_disks disks = data_node_disks(n, disk_type);
+
+    d->disk_total_bytes = disks.total_bytes;
+    d->disk_free_bytes = disks.free_bytes;
+    d->volume_infos = arena_new(a, disks.volume_count * sizeof *d->volume_infos);
+    for (uint32_t i = 0; !a->failed && i < n->volume_count; i++) {
+        struct topo_volume *v = n->volumes[i];
+
+        if (topo_volume_replica(v, n)->disk_type == disk_type && (!v->by_set || topo_volume_names(v, n)))
+            d->volume_infos[d->n_volume_infos++] = describe_volume(a, n, v);
+    }
+}
+
+/* One entry for each disk type that the place has, or an empty one for hdd.  Only those of a server (n) list volumes. */
+static MasterPb__DiskInfoEntry **describe_disks(struct arena *a, const struct topology *t, const struct place_disks *sums,
+                                                struct data_node *n, size_t *count)
+{
+    MasterPb__DiskInfoEntry **list = arena_new(a, (t->disk_types.last + 1u) * sizeof *list);
+
+    for (uint8_t type = t->disk_types.last + 1u; type-- > 0;) {
+        uint64_t max = sums->by_type[type].max_volumes, used = sums->by_type[type].volume_count;
+        MasterPb__DiskInfoEntry *e;
+        MasterPb__DiskInfo *d;
+
+        if (max + used == 0 && (type != DISK_TYPE_HDD || *count > 0))
+            continue;
+        e = arena_new(a, sizeof *e);
+        d = arena_new(a, sizeof *d);
+        if (a->failed)
+            break;
+        master_pb__disk_info_entry__init(e);
+        master_pb__disk_info__init(d);
+        e->info = d;
+        e->disk_type = d->type = pb_text(t->disk_types.names[type]);
+        list[(*count)++] = e;
+        d->volume_count = (int64_t)used;
+        d->max_volume_count = (int64_t)max;
+        d->free_volume_count = (int64_t)(max > used ? max - used : 0);
+        d->active_volume_count = (int64_t)used;
+        if (n != NULL)
+            list_volumes(a, d, n, type);
+    }
     return list;
 }
 
-static MasterPb__DataNodeInfo *describe_node(struct arena *a, struct data_node *n)
+static MasterPb__DataNodeInfo *describe_node(struct arena *a, const struct topology *t, struct data_node *n)
 {
     MasterPb__DataNodeInfo *i = arena_new(a, sizeof *i);
+    struct place_disks sums = {0};
 
     if (i == NULL)
         return NULL;
@@ -291,15 +333,15 @@ static MasterPb__DataNodeInfo *describe_node(struct arena *a, struct data_node *
     i->id = n->id;
     i->address = n->url;
     i->grpc_port = n->addr.grpc_port;
-    i->disk_infos = describe_disk(a, n->max_volumes, n->volume_count, n);
-    i->n_disk_infos = i->disk_infos != NULL;
+    add_node(&sums, n);
+    i->disk_infos = describe_disks(a, t, &sums, n, &i->n_disk_infos);
     return i;
 }
 
 static MasterPb__RackInfo *describe_rack(struct arena *a, const struct topology *t, struct data_node *first)
 {
     MasterPb__RackInfo *r = arena_new(a, sizeof *r);
-    uint64_t max = 0, used = 0;
+    struct place_disks sums = {0};
 
     if (r == NULL)
         return NULL;
@@ -309,19 +351,17 @@ static MasterPb__RackInfo *describe_rack(struct arena *a, const struct topology 
     for (struct data_node *n = first; !a->failed && n != NULL; n = n->next) {
         if (!n->up || strcmp(n->rack, first->rack) != 0 || strcmp(n->data_center, first->data_center) != 0)
             continue;
-        r->data_node_infos[r->n_data_node_infos++] = describe_node(a, n);
-        max += n->max_volumes;
-        used += n->volume_count;
+        r->data_node_infos[r->n_data_node_infos++] = describe_node(a, t, n);
+        add_node(&sums, n);
     }
-    r->disk_infos = describe_disk(a, max, used, NULL);
-    r->n_disk_infos = r->disk_infos != NULL;
+    r->disk_infos = describe_disks(a, t, &sums, NULL, &r->n_disk_infos);
     return r;
 }
 
 static MasterPb__DataCenterInfo *describe_data_center(struct arena *a, const struct topology *t, struct data_node *first)
 {
     MasterPb__DataCenterInfo *d = arena_new(a, sizeof *d);
-    uint64_t max = 0, used = 0;
+    struct place_disks sums = {0};
 
     if (d == NULL)
         return NULL;
@@ -333,11 +373,9 @@ static MasterPb__DataCenterInfo *describe_data_center(struct arena *a, const str
             continue;
         if (topology_first_of_rack(n))
             d->rack_infos[d->n_rack_infos++] = describe_rack(a, t, n);
-        max += n->max_volumes;
-        used += n->volume_count;
+        add_node(&sums, n);
     }
-    d->disk_infos = describe_disk(a, max, used, NULL);
-    d->n_disk_infos = d->disk_infos != NULL;
+    d->disk_infos = describe_disks(a, t, &sums, NULL, &d->n_disk_infos);
     return d;
 }
 
@@ -346,18 +384,19 @@ static void on_volume_list(struct grpc_call *call, struct bytes message)
     MasterPb__VolumeListResponse resp = MASTER_PB__VOLUME_LIST_RESPONSE__INIT;
     MasterPb__TopologyInfo t = MASTER_PB__TOPOLOGY_INFO__INIT;
     struct master_server *m = master_of_call(call);
-    struct topology_sums sums;
+    struct place_disks sums = {0};
     struct arena a = {0};
 
     (void)message;
-    topology_sums(&m->topology, &sums);
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        if (n->up)
+            add_node(&sums, n);
     t.id = (char *)(uintptr_t)sequencer_cluster_id(m->sequencer);
     t.data_center_infos = arena_new(&a, m->topology.node_count * sizeof *t.data_center_infos);
     for (struct data_node *n = m->topology.nodes; !a.failed && n != NULL; n = n->next)
         if (n->up && topology_first_of_data_center(n))
             t.data_center_infos[t.n_data_center_infos++] = describe_data_center(&a, &m->topology, n);
-    t.disk_infos = describe_disk(&a, sums.max_volumes, sums.volumes, NULL);
-    t.n_disk_infos = t.disk_infos != NULL;
+    t.disk_infos = describe_disks(&a, &m->topology, &sums, NULL, &t.n_disk_infos);
     resp.topology_info = &t;
     resp.volume_size_limit_mb = m->topology.size_limit_bytes >> 20;
     if (a.failed)
@@ -392,7 +431,8 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
     a->replication = bytes_str(req->replication);
     a->ttl = bytes_str(req->ttl);
     a->disk = bytes_str(req->disk_type);
-    g.filter = (struct place_filter){bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)};
+    a->grows = true;
+    g.filter = a->filter = (struct place_filter){bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)};
     rc = assign_layout(a, &g.layout);
     if (rc == 0 && volume_growth_active(g.layout)) {
         rc = DFS_EBUSY;

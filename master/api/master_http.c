@@ -252,6 +252,7 @@ static void run_grow(struct master_req *q)
     }
     if (master_req_assign(q) != 0)
         return;
+    q->assign.grows = true;
     if (assign_layout(&q->assign, &q->grow_layout) != 0) {
         http_reply_error(q->http, q->assign.http_status, "%s", q->assign.reason);
         return;
@@ -264,10 +265,11 @@ static void run_grow(struct master_req *q)
         http_reply_error(q->http, 406, "at most %u volumes at a time", GROWTH_VOLUMES_MAX);
         return;
     }
-    topology_sums(&q->master->topology, &sums);
+    topology_sums_on(&q->master->topology, q->grow_layout->disk_type, &sums);
     uint64_t wanted = count * replica_placement_copies(q->grow_layout->placement);
     if (wanted > sums.free_slots) {
-        volume_growth_explain(&q->master->grower, q->grow_layout->placement, &q->assign.filter, reason, sizeof reason);
+        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter,
+                              reason, sizeof reason);
         http_reply_error(q->http, 406, "only %llu volumes left, not enough for %llu: %s", (unsigned long long)sums.free_slots,
                          (unsigned long long)wanted, reason);
         return;

@@ -117,7 +117,7 @@ static int put_layout(struct volume_layout *l, void *arg)
     volume_layout_each_writable(l, put_id, w);
     jsonw_array_end(w);
     jsonw_put_str(w, "collection", l->collection);
-    jsonw_put_str(w, "diskType", "hdd");
+    jsonw_put_str(w, "diskType", disk_types_shown(&l->topology->disk_types, l->disk_type));
     jsonw_object_end(w);
     return 0;
 }
@@ -192,7 +192,7 @@ static void put_volume(struct master_server *m, struct jsonw *w, const struct to
     jsonw_object(w);
     jsonw_put_u64(w, "Id", v->id);
     jsonw_put_str(w, "Collection", v->layout->collection);
-    jsonw_put_str(w, "DiskType", "");
+    jsonw_put_str(w, "DiskType", m->topology.disk_types.names[r->disk_type]);
     jsonw_put_str(w, "RemoteStorageName", "");
     jsonw_put_object(w, "ReplicaPlacement");
     if (rp->same_rack != 0)
@@ -357,14 +357,15 @@ static uint32_t count_jobs(const struct job_list *list)
 
 static int put_layout_gauge(struct metric_text *t, const struct volume_layout *l, const char *what, uint32_t value)
 {
-    char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1];
+    char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1], disk[2 * DISK_TYPE_NAME_MAX + 1];
 
     if (l->volume_count == 0)
         return 0;
     replica_placement_format(l->placement, rp);
     ttl_format(l->ttl, ttl);
-    metric_text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"hdd\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
-                       metric_label_escape(bytes_str(l->collection), name, sizeof name), rp, ttl, value);
+    (void)metric_label_escape(bytes_str(disk_types_shown(&l->topology->disk_types, l->disk_type)), disk, sizeof disk);
+    metric_text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
+                       metric_label_escape(bytes_str(l->collection), name, sizeof name), disk, rp, ttl, value);
     return 0;
 }
 

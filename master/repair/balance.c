@@ -12,6 +12,7 @@ struct planning {
     struct repair *repair;
     struct balance_plan *plan;
     uint32_t looks;
+    uint8_t disk_type; /* each type is balanced separately */
 };
 
 static bool is_planned(const struct balance_plan *p, uint32_t volume_id)
@@ -42,7 +43,8 @@ static bool may_move(const struct planning *p, const struct balance_move *m)
 /* The largest volume that leaves the target clearly emptier than the source was. */
 static bool plan_between(struct planning *p, struct depot *from, struct depot *to)
 {
-    double most_bytes = (depot_fullness(from) - depot_fullness(to)) * depot_capacity(to) * 0.75;
+    uint8_t type = p->disk_type;
+    double most_bytes = (depot_fullness(from, type) - depot_fullness(to, type)) * depot_capacity(to, type) * 0.75;
     const struct data_node *n = from->node;
     struct balance_move best = {0};
 
@@ -51,14 +53,14 @@ static bool plan_between(struct planning *p, struct depot *from, struct depot *t
         const struct replica *copy = topo_volume_replica(v, n);
         struct balance_move m = {v->id, copy->size_bytes, from->node, to->node};
 
-        if (copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes && may_move(p, &m))
+        if (copy->disk_type == type && copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes &&
+            depot_has_room(to, type, m.bytes) && may_move(p, &m))
             best = m;
     }
     if (best.bytes == 0)
         return false;
-    from->trial.bytes -= (int64_t)best.bytes;
-    to->trial.bytes += (int64_t)best.bytes;
-    to->trial.slots++;
+    promises_add(&from->trial, type, -(int64_t)best.bytes, 0);
+    promises_add(&to->trial, type, (int64_t)best.bytes, 1);
     p->plan->moves[p->plan->count++] = best;
     return true;
 }
@@ -75,9 +77,9 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
     for (uint32_t i = 0; i < source && p->looks < LOOKS_MAX; i++, p->looks++) {
         if (!takes_part(all[i]))
             continue;
-        if (depot_fullness(all[i]) >= EVEN_SHARE * depot_fullness(from))
+        if (depot_fullness(all[i], p->disk_type) >= EVEN_SHARE * depot_fullness(from, p->disk_type))
             break;
-        if (near(from->node, all[i]->node) && depot_has_room(all[i], 0) && plan_between(p, from, all[i]))
+        if (near(from->node, all[i]->node) && depot_has_room(all[i], p->disk_type, 0) && plan_between(p, from, all[i]))
             return true;
     }
     return false;
@@ -88,7 +90,7 @@ static bool plan_one(struct planning *p)
 {
     struct depots *ds = &p->repair->depots;
 
-    depots_sort(ds);
+    depots_sort(ds, p->disk_type);
     p->looks += ds->count / 2;
     for (uint32_t i = ds->count; i-- > 0;)
         if (takes_part(ds->all[i]) && (plan_from(p, i, placement_same_rack) || plan_from(p, i, placement_same_data_center)))
@@ -109,15 +111,16 @@ static const struct data_node *find_newcomer(struct repair *r)
 
 void balance_plan(struct repair *r, struct balance_plan *out)
 {
-    struct planning p = {r, out, 0};
+    struct planning p = {.repair = r, .plan = out};
 
     out->count = 0;
     out->unready = find_newcomer(r);
-    while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
-        continue;
+    for (; p.disk_type <= r->master->topology.disk_types.last; p.disk_type++)
+        while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
+            continue;
     out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX;
     depots_end_trial(&r->depots);
-    depots_sort(&r->depots);
+    depots_sort(&r->depots, DISK_TYPE_ANY);
 }
 
 void balance_words(const struct balance_plan *p, const struct speaker *s)

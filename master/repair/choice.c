@@ -12,7 +12,7 @@
 static double urge_to_leave(const struct choice *c, const struct surveyed_copy *copy)
 {
     return 16 * (copy->role == ROLE_FILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->concern->from) +
-           2 * !copy->brought + depot_fullness(copy->node->depot);
+           2 * !copy->brought + depot_fullness(copy->node->depot, condition_disk_type(c->volume));
 }
 
 static uint32_t list_members(const struct choice *c, struct data_node **out)
@@ -59,6 +59,11 @@ static bool may_be_copied_over(const struct condition *v, const struct surveyed_
     return c->settled && condition_why_keep(v, c) == NULL; /* before, it may yet count as it is */
 }
 
+static bool has_room(const struct condition *v, const struct depot *d)
+{
+    return depot_has_room(d, condition_disk_type(v), v->bytes);
+}
+
 bool choice_allows(const struct choice *c, const struct depot *d)
 {
     const struct surveyed_copy *there;
@@ -67,12 +72,12 @@ bool choice_allows(const struct choice *c, const struct depot *d)
         return false;
     there = condition_copy_at(c->volume, d->node);
     if (there != NULL && c->by_volume_copy)
-        return may_be_copied_over(c->volume, there) && depot_has_room(d, c->volume->bytes);
+        return may_be_copied_over(c->volume, there) && has_room(c->volume, d);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_FILLING))
         return false;
     if (there != NULL && copy_strays(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
         return (there->replica == NULL && there->missing && !copy_is_lost(there)) || condition_why_keep(c->volume, there) == NULL;
-    return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && depot_has_room(d, c->volume->bytes);
+    return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && has_room(c->volume, d);
 }
 
 /* A writer may have asked for the data center. */
@@ -148,8 +153,9 @@ static struct phrase phrase_more(unsigned count, const char *where)
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct speaker *s)
 {
     const struct condition *v = c->volume;
-    uint32_t closed = 0, foreign = 0, full = 0, old = 0, elsewhere = 0;
-    char rp[4];
+    uint32_t closed = 0, foreign = 0, full = 0, old = 0, elsewhere = 0, other_type = 0;
+    uint8_t disk_type = condition_disk_type(v);
+    char rp[4], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
     for (uint32_t i = 0; i < r->depots.count; i++) {
         const struct depot *d = r->depots.all[i];
@@ -160,21 +166,27 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             closed++;
         else if (!d->node->keeps_sets && !c->by_volume_copy)
             foreign++;
-        else if (!depot_has_room(d, v->bytes))
+        else if (data_node_disks(d->node, disk_type).max_volumes == 0 && d->node->max_volumes > 0)
+            other_type++;
+        else if (!has_room(v, d))
             full++;
         else if (c->by_volume_copy && condition_copy_at(v, d->node) != NULL && !choice_allows(c, d))
             old++;
         else
             elsewhere++;
     }
+    if (other_type > 0)
+        snprintf(without_type, sizeof without_type, ", %u without a disk of type '%s'", other_type,
+                 disk_types_shown(&r->master->topology.disk_types, disk_type));
     replica_placement_format(v->rp, rp);
-    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s. Add a server or make room%s.",
+    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or make "
+            "room%s.",
          v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count, phrase_count(v->survey.wanted, "copy", "copies").text,
          rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
          phrase_more(v->rp.other_racks, " more in other racks").text,
          phrase_more(v->rp.other_data_centers, " more in other data centers").text,
-         phrase_count(closed + foreign + full + old + elsewhere, "other server is", "other servers are").text,
-         phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
+         phrase_count(closed + foreign + full + old + elsewhere + other_type, "other server is", "other servers are").text,
+         without_type, phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
          phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
          phrase_more(elsewhere, " in no place that fits").text,
          foreign + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");

@@ -1,6 +1,7 @@
 #include "master/repair/condition.h"
 
 #include "master/repair/census.h"
+#include "master/topology/volume_layout.h"
 
 /* The largest volume there can be; so sums of what servers report do not overflow. */
 #define BYTES_BELIEVED_MAX (8ull << 40)
@@ -34,6 +35,11 @@ bool copy_strays(const struct surveyed_copy *c)
 bool copy_is_absent(const struct surveyed_copy *c)
 {
     return c->role == ROLE_AWAITED || (c->role == ROLE_FULL && !copy_serves(c));
+}
+
+uint8_t condition_disk_type(const struct condition *v)
+{
+    return v->survey.volume != NULL ? v->survey.volume->layout->disk_type : DISK_TYPE_ANY;
 }
 
 const struct surveyed_copy *condition_copy_at(const struct condition *v, const struct data_node *n)

@@ -79,39 +79,57 @@ bool depot_is_up(const struct depot *d)
     return d->node != NULL && d->node->up;
 }
 
-static double depot_bytes(const struct depot *d)
+void promises_add(struct promises *p, uint8_t disk_type, int64_t bytes, uint32_t slots)
 {
-    return (double)d->node->stored_bytes + (double)d->now.promised.bytes + (double)d->trial.bytes;
+    struct promise *share = disk_type == DISK_TYPE_ANY ? &p->any : &p->by_type[disk_type];
+
+    share->bytes += bytes;
+    share->slots += slots;
+    p->all.bytes += bytes;
+    p->all.slots += slots;
 }
 
-double depot_capacity(const struct depot *d)
+static struct promise promises_on(const struct promises *p, uint8_t disk_type)
 {
-    return (double)d->node->stored_bytes + (double)d->node->disk_free_bytes + 1;
+    if (disk_type == DISK_TYPE_ANY)
+        return p->all;
+    return (struct promise){p->any.bytes + p->by_type[disk_type].bytes, p->any.slots + p->by_type[disk_type].slots};
 }
 
-double depot_fullness(const struct depot *d)
+double depot_capacity(const struct depot *d, uint8_t disk_type)
 {
-    return depot_bytes(d) / depot_capacity(d);
+    struct node_disks disks = data_node_disks(d->node, disk_type);
+
+    return (double)disks.stored_bytes + (double)disks.free_bytes + 1;
 }
 
-static int compare_fullness(const void *a, const void *b)
+double depot_fullness(const struct depot *d, uint8_t disk_type)
+{
+    double bytes = (double)data_node_disks(d->node, disk_type).stored_bytes +
+                   (double)promises_on(&d->now.promised, disk_type).bytes + (double)promises_on(&d->trial, disk_type).bytes;
+
+    return bytes / depot_capacity(d, disk_type);
+}
+
+static int compare_fullness(const void *a, const void *b, void *disk_type)
 {
     const struct depot *x = *(struct depot *const *)a, *y = *(struct depot *const *)b;
-    double more = (depot_is_up(x) ? depot_fullness(x) : 0) - (depot_is_up(y) ? depot_fullness(y) : 0);
+    uint8_t type = *(uint8_t *)disk_type;
+    double more = (depot_is_up(x) ? depot_fullness(x, type) : 0) - (depot_is_up(y) ? depot_fullness(y, type) : 0);
 
     return more < 0 ? -1 : more > 0 ? 1 : strcmp(x->url, y->url);
 }
 
-void depots_sort(struct depots *ds)
+void depots_sort(struct depots *ds, uint8_t disk_type)
 {
     if (ds->count > 0)
-        qsort(ds->all, ds->count, sizeof *ds->all, compare_fullness);
+        qsort_r(ds->all, ds->count, sizeof *ds->all, compare_fullness, &disk_type);
 }
 
 void depots_end_trial(struct depots *ds)
 {
     for (uint32_t i = 0; i < ds->count; i++) {
-        ds->all[i]->trial = (struct promise){0};
+        ds->all[i]->trial = (struct promises){0};
         ds->all[i]->trial_cursor = 0;
     }
 }
@@ -121,26 +139,33 @@ bool depot_is_open(const struct depot *d)
     return d->node != NULL && data_node_takes_data(d->node) && !d->node->loading;
 }
 
-uint32_t depot_best_folder(const struct depot *d)
+static uint64_t room_on(const struct node_uuid *directory, uint8_t disk_type)
+{
+    return disk_type == DISK_TYPE_ANY || directory->disk_type == disk_type ? directory->room_bytes : 0;
+}
+
+uint32_t depot_best_folder(const struct depot *d, uint8_t disk_type)
 {
     uint32_t best = 0;
 
     for (uint32_t i = 1; i < d->node->uuid_count; i++)
-        if (d->node->uuids[i].room_bytes > d->node->uuids[best].room_bytes)
+        if (room_on(&d->node->uuids[i], disk_type) > room_on(&d->node->uuids[best], disk_type))
             best = i;
     return best;
 }
 
-bool depot_has_room(const struct depot *d, uint64_t bytes)
+bool depot_has_room(const struct depot *d, uint8_t disk_type, uint64_t bytes)
 {
     const struct data_node *n = d->node;
-    double needed = (double)bytes + (double)bytes / SPARE_PART + (double)d->now.promised.bytes;
+    struct node_disks disks = data_node_disks(n, disk_type);
+    struct promise promised = promises_on(&d->now.promised, disk_type), trial = promises_on(&d->trial, disk_type);
+    double needed = (double)bytes + (double)bytes / SPARE_PART + (double)promised.bytes;
 
-    if (data_node_free_slots(n) <= d->now.promised.slots + d->trial.slots)
+    if (data_node_free_slots_on(n, disk_type) <= promised.slots + trial.slots)
         return false;
-    if (n->keeps_sets && (n->uuid_count == 0 || (double)n->uuids[depot_best_folder(d)].room_bytes <= needed))
+    if (n->keeps_sets && (n->uuid_count == 0 || (double)room_on(&n->uuids[depot_best_folder(d, disk_type)], disk_type) <= needed))
         return false;
-    return n->disk_total_bytes == 0 || (double)n->disk_free_bytes > needed + (double)d->trial.bytes; /* 0: it does not tell */
+    return disks.total_bytes == 0 || (double)disks.free_bytes > needed + (double)trial.bytes; /* 0: it does not tell */
 }
 
 /* ---- many at once ---- */

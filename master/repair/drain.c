@@ -89,12 +89,9 @@ static bool finds_a_place(struct repair *r, const struct data_node *n, const str
         choice_say_missing(r, &choice, &goal, s);
         return false;
     }
-    for (uint32_t i = 0; i < goal.count; i++) {
-        if (condition_copy_at(v, goal.nodes[i]) == NULL) {
-            goal.nodes[i]->depot->trial.bytes += (int64_t)v->bytes;
-            goal.nodes[i]->depot->trial.slots++;
-        }
-    }
+    for (uint32_t i = 0; i < goal.count; i++)
+        if (condition_copy_at(v, goal.nodes[i]) == NULL)
+            promises_add(&goal.nodes[i]->depot->trial, condition_disk_type(v), (int64_t)v->bytes, 1);
     return true;
 }
 
@@ -122,7 +119,7 @@ bool drain_is_possible(struct repair *r, const char *url, const struct speaker *
     bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, s);
     struct condition v;
 
-    depots_sort(&r->depots);
+    depots_sort(&r->depots, DISK_TYPE_ANY);
     for (uint32_t i = 0; possible && n != NULL && i < n->volume_count && i < most; i++)
         possible = !planner_look(r, n->volumes[i]->id, &v) || finds_a_place(r, n, &v, s);
     depots_end_trial(&r->depots);

@@ -11,6 +11,7 @@ static struct gauge_series series_of(const struct volume_layout *l, uint32_t num
 {
     struct gauge_series s = {.rp = l->placement, .ttl = l->ttl, .number = number};
 
+    s.disk_type = disk_types_shown(&l->topology->disk_types, l->disk_type);
     memcpy(s.collection, l->collection, sizeof s.collection);
     return s;
 }
@@ -19,7 +20,8 @@ static void add_lacking(struct gauges *g, const struct volume_layout *l)
 {
     for (struct gauge_series *s = g->lacking; s < g->lacking + g->lacking_count; s++) {
         if (strcmp(s->collection, l->collection) == 0 && ttl_to_u32(s->ttl) == ttl_to_u32(l->ttl) &&
-            replica_placement_to_byte(s->rp) == replica_placement_to_byte(l->placement)) {
+            replica_placement_to_byte(s->rp) == replica_placement_to_byte(l->placement) &&
+            strcmp(s->disk_type, disk_types_shown(&l->topology->disk_types, l->disk_type)) == 0) {
             s->number++;
             return;
         }
@@ -38,14 +40,15 @@ void gauges_add(struct gauges *g, const struct topo_volume *v, unsigned traits)
 
 void gauges_print(const struct gauges *g, struct metric_text *out)
 {
-    char name[2 * COLLECTION_NAME_MAX + 1], rp[4], ttl[TTL_TEXT_MAX];
+    char name[2 * COLLECTION_NAME_MAX + 1], rp[4], ttl[TTL_TEXT_MAX], disk[2 * DISK_TYPE_NAME_MAX + 1];
 
     metric_text_head(out, LACKING_NAME, "gauge", "volumes with too few copies");
     for (const struct gauge_series *s = g->lacking; s < g->lacking + g->lacking_count; s++) {
         replica_placement_format(s->rp, rp);
         ttl_format(s->ttl, ttl);
-        metric_text_printf(out, LACKING_NAME "{collection=\"%s\",disk=\"hdd\",rp=\"%s\",ttl=\"%s\"} %u\n",
-                           metric_label_escape(bytes_str(s->collection), name, sizeof name), rp, ttl, s->number);
+        metric_text_printf(out, LACKING_NAME "{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n",
+                           metric_label_escape(bytes_str(s->collection), name, sizeof name),
+                           metric_label_escape(bytes_str(s->disk_type), disk, sizeof disk), rp, ttl, s->number);
     }
     metric_text_head(out, MISMATCH_NAME, "gauge", "1 for a volume whose copies are not as its replication asks");
     for (const struct gauge_series *s = g->mismatched; s < g->mismatched + g->mismatched_count; s++)

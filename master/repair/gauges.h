@@ -14,6 +14,7 @@ struct gauges {
         char collection[COLLECTION_NAME_MAX + 1];
         struct replica_placement rp;
         struct ttl ttl;
+        const char *disk_type; /* lives as long as the topology */
         uint32_t number; /* lacking: of volumes; mismatched: the volume's */
     } lacking[GAUGES_SERIES_MAX], mismatched[GAUGES_SERIES_MAX];
     uint32_t lacking_count, mismatched_count;

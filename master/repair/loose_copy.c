@@ -5,6 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
 
@@ -79,7 +80,7 @@ static const struct data_node *best_source(const struct condition *v)
     return best->node;
 }
 
-static void send_request(struct grpc_call *call, const struct condition *v)
+static void send_request(struct grpc_call *call, const struct condition *v, const struct data_node *target)
 {
     VolumeServerPb__VolumeCopyRequest req = VOLUME_SERVER_PB__VOLUME_COPY_REQUEST__INIT;
     const struct data_node *source = best_source(v);
@@ -89,6 +90,8 @@ static void send_request(struct grpc_call *call, const struct condition *v)
     req.volume_id = v->survey.set.volume_id;
     req.collection = v->survey.volume->layout->collection;
     req.source_data_node = address;
+    req.disk_type = pb_text(disk_types_shown(&v->survey.volume->layout->topology->disk_types,
+                                             data_node_pick_disk_type(target, condition_disk_type(v))));
     req.io_byte_per_second = (int64_t)keeper_background_bytes_per_s(source);
     if (grpc_call_send(call, &req.base) == 0)
         grpc_call_half_close(call);
@@ -115,7 +118,7 @@ int loose_copy_begin(struct repair *r, const struct condition *v, struct data_no
     f->volume_id = v->survey.set.volume_id;
     f->target = target;
     LIST_INSERT_HEAD(&r->loose_copies, f, entry);
-    send_request(f->call, v);
+    send_request(f->call, v, target);
     return 0;
 }
 

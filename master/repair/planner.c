@@ -59,8 +59,7 @@ void planner_book(const struct condition *v, const struct data_node *target, uin
 
     t->in++;
     t->done_bytes += done_bytes;
-    t->promised.bytes += (int64_t)bytes;
-    t->promised.slots += reported == NULL;
+    promises_add(&t->promised, condition_disk_type(v), (int64_t)bytes, reported == NULL);
     SURVEY_EACH(c, &v->survey)
         if (copy_serves(c))
             c->node->depot->now.out++;

@@ -121,7 +121,7 @@ static void count_next(struct repair *r)
     }
     count_end(r);
     if (r->docket.count > 0)
-        depots_sort(&r->depots);
+        depots_sort(&r->depots, DISK_TYPE_ANY);
     r->round.phase = ROUND_ACTING;
 }
 

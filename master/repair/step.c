@@ -232,6 +232,14 @@ static bool sources_are_free(const struct condition *v)
     return true;
 }
 
+/* A balance keeps the replica that it moves on its disk type, also in a volume that spans several. */
+static uint8_t target_disk_type(const struct step *s, const struct data_node *target)
+{
+    const struct surveyed_copy *moved = target == s->concern->to ? condition_copy_at(s->volume, s->concern->from) : NULL;
+
+    return moved != NULL && moved->replica != NULL ? moved->replica->disk_type : condition_disk_type(s->volume);
+}
+
 static unsigned begin_copy(const struct step *s, struct data_node *target)
 {
     const struct condition *v = s->volume;
@@ -250,7 +258,7 @@ static unsigned begin_copy(const struct step *s, struct data_node *target)
     else if (there != NULL && (there->replica != NULL || copy_strays(there)))
         rc = keeper_fill(k, s->id, there->place);
     else
-        rc = keeper_fill(k, s->id, keeper_place(k, target, depot_best_folder(target->depot)));
+        rc = keeper_fill(k, s->id, keeper_place(k, target, depot_best_folder(target->depot, target_disk_type(s, target))));
     if (rc != 0)
         return 0;
     s->concern->asked = target;

@@ -57,19 +57,62 @@ bool data_node_takes_data(const struct data_node *n)
     return n->up && !n->maintenance && !n->draining && n->avoided == NULL;
 }
 
-uint64_t data_node_free_slots(const struct data_node *n)
+struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type)
 {
-    uint64_t used = n->volume_count + n->pending_volumes + n->ec_slots;
+    struct node_disks d = {n->max_volumes,      n->volume_count,    n->pending_volumes,
+                           n->disk_total_bytes, n->disk_free_bytes, n->stored_bytes};
 
-    return data_node_takes_data(n) && n->max_volumes > used ? n->max_volumes - used : 0;
+    if (disk_type != DISK_TYPE_HDD)
+        return disk_type == DISK_TYPE_ANY ? d : n->by_type[disk_type];
+    for (const struct node_disks *other = &n->by_type[1]; other <= &n->by_type[n->last_type]; other++) {
+        d.max_volumes -= other->max_volumes;
+        d.volume_count -= other->volume_count;
+        d.pending_volumes -= other->pending_volumes;
+        d.total_bytes -= other->total_bytes;
+        d.free_bytes -= other->free_bytes;
+        d.stored_bytes -= other->stored_bytes;
+    }
+    return d;
 }
 
-uint64_t data_node_kept_slots(const struct data_node *n)
+struct node_disks *data_node_share(struct data_node *n, uint8_t disk_type)
 {
-    uint64_t kept = n->max_volumes / 2 < DATA_NODE_SLOTS_KEPT ? n->max_volumes / 2 : DATA_NODE_SLOTS_KEPT;
-    uint64_t free_slots = data_node_free_slots(n);
+    CHECK(disk_type < DISK_TYPES_MAX);
+    if (disk_type > n->last_type)
+        n->last_type = disk_type;
+    return &n->by_type[disk_type];
+}
 
-    return free_slots < kept ? free_slots : kept;
+uint64_t data_node_free_slots_on(const struct data_node *n, uint8_t disk_type)
+{
+    struct node_disks d = data_node_disks(n, disk_type);
+    uint64_t used = d.volume_count + d.pending_volumes + n->ec_slots;
+
+    return data_node_takes_data(n) && d.max_volumes > used ? d.max_volumes - used : 0;
+}
+
+uint64_t data_node_free_slots(const struct data_node *n)
+{
+    return data_node_free_slots_on(n, DISK_TYPE_ANY);
+}
+
+uint8_t data_node_pick_disk_type(const struct data_node *n, uint8_t wanted)
+{
+    uint8_t best = DISK_TYPE_HDD;
+
+    if (wanted != DISK_TYPE_ANY)
+        return wanted;
+    for (uint8_t type = 1; type <= n->last_type; type++)
+        if (data_node_free_slots_on(n, type) > data_node_free_slots_on(n, best))
+            best = type;
+    return best;
+}
+
+uint64_t data_node_kept_slots(const struct data_node *n, uint8_t disk_type)
+{
+    uint64_t kept = min_u64(data_node_disks(n, disk_type).max_volumes / 2, DATA_NODE_SLOTS_KEPT);
+
+    return min_u64(data_node_free_slots_on(n, disk_type), kept);
 }
 
 void data_node_set_unnamed(struct data_node *n, char *const *collections, size_t count)

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "master/topology/disk_types.h"
 #include "master/topology/node_claim.h"
 #include "master/topology/refused_copy.h"
 #include "net/addr.h"
@@ -15,7 +16,7 @@
 struct topology;
 struct topo_volume;
 
-#define PLACE_NAME_MAX 200
+#define PLACE_NAME_MAX LABEL_MAX
 #define DATA_NODE_UUIDS_MAX 64
 #define DATA_NODE_UUID_BYTES 36
 
@@ -48,6 +49,13 @@ struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
     struct data_node *node;
     uint64_t room_bytes; /* for a new copy; told by servers that keep sets */
+    uint8_t disk_type;
+};
+
+/* Sums over some of a server's disks. */
+struct node_disks {
+    uint64_t max_volumes, volume_count, pending_volumes;
+    uint64_t total_bytes, free_bytes, stored_bytes;
 };
 
 /* See master/vacuum/vacuum_policy.h. */
@@ -97,6 +105,9 @@ struct data_node {
     uint64_t pending_volumes;      /* allocations under way */
     struct topo_volume **volumes;
     uint32_t volume_count, volume_cap;
+    /* The share of each disk type in the sums above; what remains is hdd's, whose entry is not read.  See data_node_disks(). */
+    struct node_disks by_type[DISK_TYPES_MAX];
+    uint8_t last_type;             /* the greatest index in use */
 
     struct node_claim claim;
     struct node_vacuum vacuum;
@@ -141,10 +152,17 @@ void data_node_close(struct data_node *n);
 bool data_node_is_refused(const struct data_node *n, uint64_t now_ms);
 /* Whether it is up, and nothing keeps new data from it. */
 bool data_node_takes_data(const struct data_node *n);
-/* Slots for new volumes; 0 when it takes no data. */
+/* Its disks of one type, or all of them with DISK_TYPE_ANY. */
+struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type);
+/* The entry of by_type that changes together with the server's sums.  Not for DISK_TYPE_ANY. */
+struct node_disks *data_node_share(struct data_node *n, uint8_t disk_type);
+/* Slots for new volumes, on all disks or on those of one type; 0 when it takes no data. */
 uint64_t data_node_free_slots(const struct data_node *n);
+uint64_t data_node_free_slots_on(const struct data_node *n, uint8_t disk_type);
+/* The type for a new replica: `wanted`, or for DISK_TYPE_ANY the one with the most free slots. */
+uint8_t data_node_pick_disk_type(const struct data_node *n, uint8_t wanted);
 /* Those of them that are kept for collections without a volume to write to. */
-uint64_t data_node_kept_slots(const struct data_node *n);
+uint64_t data_node_kept_slots(const struct data_node *n, uint8_t disk_type);
 
 /* The server is opening volumes of these collections and has not named them yet; count 0: it may have any.  Names are copied. */
 void data_node_set_unnamed(struct data_node *n, char *const *collections, size_t count);

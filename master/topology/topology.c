@@ -268,6 +268,11 @@ bool topology_first_of_rack(const struct data_node *n)
 
 void topology_sums(const struct topology *t, struct topology_sums *out)
 {
+    topology_sums_on(t, DISK_TYPE_ANY, out);
+}
+
+void topology_sums_on(const struct topology *t, uint8_t disk_type, struct topology_sums *out)
+{
     memset(out, 0, sizeof *out);
     TOPOLOGY_FOREACH_NODE(n, t) {
         if (!n->up) {
@@ -275,9 +280,9 @@ void topology_sums(const struct topology *t, struct topology_sums *out)
             continue;
         }
         out->nodes_up++;
-        out->max_volumes += n->max_volumes;
-        out->free_slots += data_node_free_slots(n);
-        out->volumes += n->volume_count;
+        out->max_volumes += data_node_disks(n, disk_type).max_volumes;
+        out->free_slots += data_node_free_slots_on(n, disk_type);
+        out->volumes += data_node_disks(n, disk_type).volume_count;
     }
 }
 
@@ -437,11 +442,17 @@ static void add_usage(struct topo_usage *sums, struct topo_usage u, int64_t sign
 
 struct topo_usage topology_usage(struct topology *t, const char *collection)
 {
+    return topology_usage_on(t, collection, DISK_TYPE_ANY);
+}
+
+struct topo_usage topology_usage_on(struct topology *t, const char *collection, uint8_t disk_type)
+{
     struct topo_usage sums = {0};
 
     for (uint32_t i = 0; i < TOPOLOGY_LAYOUT_BUCKETS; i++)
         for (const struct volume_layout *l = t->layouts[i]; l != NULL; l = l->next)
-            if (collection == NULL || strcmp(l->collection, collection) == 0)
+            if ((collection == NULL || strcmp(l->collection, collection) == 0) &&
+                (disk_type == DISK_TYPE_ANY || disk_type == l->disk_type))
                 add_usage(&sums, l->usage, 1);
     return sums;
 }
@@ -477,15 +488,51 @@ static void tell(struct topology *t, const struct topo_volume *v, struct replica
     r->told = added;
 }
 
+/* A volume may come back under another placement or ttl (configured anew): it moves to that layout. */
+static void move_layout(struct topology *t, struct topo_volume *v, struct volume_layout *l)
+{
+    volume_layout_remove(v->layout, v);
+    v->layout->volume_count--;
+    l->volume_count++;
+    v->layout = l;
+    tell_sets(t, v);
+}
+
+/* A volume has the disk type that its listed replicas share, else DISK_TYPE_ANY.  A mixed volume stays mixed while it is
+ * under-replicated, so that its repair may use the types that it was placed on. */
+static void update_disk_type(struct topology *t, struct topo_volume *v)
+{
+    struct volume_layout *l = v->layout;
+    uint32_t listed = topo_volume_named(v);
+    uint8_t type = v->replicas[0].disk_type;
+
+    if (listed == 0 || (l->disk_type == DISK_TYPE_ANY && listed < replica_placement_copies(l->placement)))
+        return;
+    for (uint32_t i = 1; i < listed; i++)
+        if (v->replicas[i].disk_type != type)
+            type = DISK_TYPE_ANY;
+    if (type != l->disk_type && volume_layout_get(t, bytes_str(l->collection), l->placement, l->ttl, type, &l) == 0)
+        move_layout(t, v, l);
+}
+
+/* Adds a replica to the sums of its server (sign 1), or subtracts it (-1). */
+static void count_replica(const struct replica *r, int64_t sign)
+{
+    struct node_disks *share = data_node_share(r->node, r->disk_type);
+
+    r->node->digest += (uint32_t)sign * r->digest;
+    r->node->stored_bytes += (uint64_t)sign * r->size_bytes;
+    share->stored_bytes += (uint64_t)sign * r->size_bytes;
+    share->volume_count += (uint64_t)sign;
+}
+
 /* Every change of a volume's replicas stands between these two.  The first takes the volume out of all sums ... */
 static void begin_change(struct topology *t, struct topo_volume *v)
 {
     if (v->replica_count > 0)
         add_usage(&v->layout->usage, usage_of(t, v), -1);
-    for (uint32_t i = 0; i < v->replica_count; i++) {
-        v->replicas[i].node->digest -= v->replicas[i].digest;
-        v->replicas[i].node->stored_bytes -= v->replicas[i].size_bytes;
-    }
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        count_replica(&v->replicas[i], -1);
 }
 
 /* ... and the second puts it back and tells clients, or frees it when no replica is left. */
@@ -495,15 +542,14 @@ static void end_change(struct topology *t, struct topo_volume *v)
         remove_volume(t, v);
         return;
     }
+    update_disk_type(t, v);
     for (uint32_t i = topo_volume_named(v); i < v->replica_count; i++)
         tell(t, v, &v->replicas[i], false);
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         tell(t, v, &v->replicas[i], true);
     add_usage(&v->layout->usage, usage_of(t, v), 1);
-    for (uint32_t i = 0; i < v->replica_count; i++) {
-        v->replicas[i].node->digest += v->replicas[i].digest;
-        v->replicas[i].node->stored_bytes += v->replicas[i].size_bytes;
-    }
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        count_replica(&v->replicas[i], 1);
     if (v->due != NULL) {
         LIST_REMOVE(v->due, entry);
         LIST_INSERT_HEAD(&v->replicas[0].node->dues, v->due, entry);
@@ -590,16 +636,6 @@ static void name_copies(struct topo_volume *v, const struct data_node *n, bool n
     if (new && v->replica_count > topo_volume_named(v))
         log_warning("volume %u has %u copies, and its replication asks for %u: the one at %s is not used while the others are "
                     "there", v->id, v->replica_count, topo_volume_named(v), v->replicas[v->replica_count - 1].node->url);
-}
-
-/* A volume may come back under another placement or ttl (configured anew): it moves to that layout. */
-static void move_layout(struct topology *t, struct topo_volume *v, struct volume_layout *l)
-{
-    volume_layout_remove(v->layout, v);
-    v->layout->volume_count--;
-    l->volume_count++;
-    v->layout = l;
-    tell_sets(t, v);
 }
 
 /* Counts what arrived: what a report shows beyond what any copy had before.  Every copy reports the same ids, so the first to do so
@@ -753,6 +789,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->compact_revision = (uint16_t)r->compact_revision;
     rep->modified_s = r->modified_s > 0 ? (uint32_t)min_u64((uint64_t)r->modified_s, UINT32_MAX) : 0;
     rep->disk_id = (uint16_t)min_u64(r->disk_id, UINT16_MAX);
+    rep->disk_type = r->disk_type;
     rep->located = !r->fresh;
     rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;
     rep->seen_beat = r->fresh ? n->beat_seq + 1 : n->beat_seq;
@@ -774,14 +811,17 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         return DFS_EINVAL;
     named.collection = bytes_str(collection);
     r = &named;
-    rc = volume_layout_get(t, r->collection, r->placement, r->ttl, &l);
+    v = topology_find(t, r->id); /* a replica on another disk type is a replica all the same */
+    rc = volume_layout_get(t, r->collection, r->placement, r->ttl, v != NULL ? v->layout->disk_type : r->disk_type, &l);
     if (rc == 0)
         rc = judge_copy(t, n, r, l);
     if (rc != 0)
         return rc;
     refused_copies_remove(&n->refused, r->id);
     v = topology_find(t, r->id);
-    if (v == NULL)
+    if (v == NULL) /* judge_copy() may have refused the volume whose disk type l has */
+        rc = volume_layout_get(t, r->collection, r->placement, r->ttl, r->disk_type, &l);
+    if (v == NULL && rc == 0)
         rc = add_volume(t, r, l, &v);
     if (rc != 0)
         return rc;

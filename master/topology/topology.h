@@ -36,6 +36,7 @@ struct volume_report {
     uint32_t compact_revision;
     int64_t modified_s;
     uint32_t disk_id;
+    uint8_t disk_type; /* a number of topology.disk_types */
     uint32_t digest; /* of the message that said all this; 0: it came in another way */
     bool late;  /* it is no part of what its server had when it came */
     bool fresh; /* just made: a full beat that does not name it yet may still be on its way */
@@ -45,7 +46,8 @@ struct replica {
     struct data_node *node;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
     struct lane *lane; /* that it stands in while the volume is writable; or NULL */
-    uint32_t lane_index;
+    uint32_t lane_index : 24; /* below TOPOLOGY_VOLUMES_MAX */
+    uint32_t disk_type : 8;
     uint32_t modified_s;
     uint16_t compact_revision; /* as wide as in a superblock */
     uint16_t disk_id;
@@ -113,6 +115,7 @@ struct topology {
     struct id_table work;           /* of volume_work */
     struct volume_layout **layouts; /* hash table of chains */
     uint32_t layout_count;
+    struct disk_types disk_types;
     uint64_t size_limit_bytes;
     /* A replica that clients are told of appeared (added) or went; may be NULL. */
     void (*on_location)(void *arg, struct data_node *node, uint32_t volume_id, bool added);
@@ -199,8 +202,9 @@ struct topo_usage {
     uint64_t deleted_files, deleted_bytes; /* in the first copy */
     uint64_t volumes, copies;
 };
-/* Of one collection, or of all (NULL).  Walks the layouts, not the volumes. */
+/* Of one collection, or of all (NULL); on all disks, or on those of one type.  Walks the layouts, not the volumes. */
 struct topo_usage topology_usage(struct topology *t, const char *collection);
+struct topo_usage topology_usage_on(struct topology *t, const char *collection, uint8_t disk_type);
 
 /* Sums over nodes that are up.  Walks all nodes. */
 struct topology_sums {
@@ -208,6 +212,8 @@ struct topology_sums {
     uint64_t max_volumes, free_slots, volumes;
 };
 void topology_sums(const struct topology *t, struct topology_sums *out);
+/* The same with the slots and volumes of one disk type. */
+void topology_sums_on(const struct topology *t, uint8_t disk_type, struct topology_sums *out);
 
 /* Whether n is the first server that is up, in the list of nodes, in its data center or in its rack.  So each place can be
  * visited once without a list of places. */

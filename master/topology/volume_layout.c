@@ -19,20 +19,20 @@ static uint32_t layout_bucket(struct bytes collection, struct replica_placement 
 }
 
 struct volume_layout *volume_layout_find(struct topology *t, struct bytes collection, struct replica_placement rp,
-                                         struct ttl ttl)
+                                         struct ttl ttl, uint8_t disk_type)
 {
     struct volume_layout *l = t->layouts[layout_bucket(collection, rp, ttl)];
 
     while (l != NULL && !(bytes_eq(bytes_str(l->collection), collection) && ttl_to_u32(l->ttl) == ttl_to_u32(ttl) &&
-                          replica_placement_to_byte(l->placement) == replica_placement_to_byte(rp)))
+                          replica_placement_to_byte(l->placement) == replica_placement_to_byte(rp) && l->disk_type == disk_type))
         l = l->next;
     return l;
 }
 
-int volume_layout_get(struct topology *t, struct bytes collection, struct replica_placement rp, struct ttl ttl,
+int volume_layout_get(struct topology *t, struct bytes collection, struct replica_placement rp, struct ttl ttl, uint8_t disk_type,
                       struct volume_layout **out)
 {
-    struct volume_layout *l = volume_layout_find(t, collection, rp, ttl);
+    struct volume_layout *l = volume_layout_find(t, collection, rp, ttl, disk_type);
     uint32_t b;
 
     if (l == NULL) {
@@ -48,6 +48,7 @@ int volume_layout_get(struct topology *t, struct bytes collection, struct replic
         l->topology = t;
         l->placement = rp;
         l->ttl = ttl;
+        l->disk_type = disk_type;
         b = layout_bucket(collection, rp, ttl);
         l->next = t->layouts[b];
         t->layouts[b] = l;

@@ -1,4 +1,5 @@
-/* Volumes that are alike: same collection, replica placement and ttl.  Keeps which of them take writes and picks one for an assign.
+/* Volumes that are alike: same collection, replica placement, ttl and disk type.  Keeps which of them take writes and picks one for
+ * an assign.
  *
  * Picking is sticky: on each disk location one volume is handed out for a short run, so that the volume server can write in large
  * batches; then comes the one with the least bytes outstanding, so that all fill evenly; locations take turns.
@@ -45,6 +46,7 @@ struct volume_layout {
     char collection[COLLECTION_NAME_MAX + 1]; /* as text: needle/collection.h */
     struct replica_placement placement;
     struct ttl ttl;
+    uint8_t disk_type; /* a number of topology.disk_types, or DISK_TYPE_ANY */
     struct topology *topology;
     uint32_t volume_count; /* all of this layout */
     uint32_t writable_count;
@@ -64,10 +66,10 @@ struct volume_layout {
 };
 
 /* Finds or makes.  collection is a name's text.  DFS_ENOMEM, DFS_EINVAL, DFS_ENOSPC (TOPOLOGY_LAYOUTS_MAX). */
-int volume_layout_get(struct topology *t, struct bytes collection, struct replica_placement rp, struct ttl ttl,
+int volume_layout_get(struct topology *t, struct bytes collection, struct replica_placement rp, struct ttl ttl, uint8_t disk_type,
                       struct volume_layout **out);
 struct volume_layout *volume_layout_find(struct topology *t, struct bytes collection, struct replica_placement rp,
-                                         struct ttl ttl);
+                                         struct ttl ttl, uint8_t disk_type);
 
 /* Whether a writable volume has a replica that matches. */
 bool volume_layout_reaches(struct volume_layout *l, const struct place_filter *f);

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
+#include "needle/label.h"
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
 #include "net/chunkq.h"
@@ -39,6 +40,7 @@ enum write_cache_mode { WRITE_CACHE_AUTO, WRITE_CACHE_ON, WRITE_CACHE_OFF };
 struct store_options {
     const char *dirs[STORE_LOCATIONS_MAX]; /* borrowed for store_open() */
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* 0 = by free space: disk_location_max_volumes() */
+    char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* canonical: disk_type_name() */
     uint32_t dir_count;
     enum needle_map_kind index_kind;
     uint32_t leveldb_cache_bytes; /* each volume */
@@ -151,6 +153,10 @@ struct location_info {
     uint64_t stalled_ns;                          /* for so long flushes are under way, and none has ended */
 };
 uint32_t store_location_count(const struct store *s);
+/* The canonical disk type of a directory, "" for hdd; valid as long as the store.  Any thread. */
+const char *store_disk_type(const struct store *s, uint32_t index);
+/* Whether a directory has that canonical type.  Any thread. */
+bool store_has_disk_type(const struct store *s, const char *disk_type);
 /* May look at the file system (statvfs, cached for a second).  Any thread but loops only with the cached values. */
 void store_location_info(struct store *s, uint32_t index, struct location_info *out);
 void store_metrics(struct store *s, struct metric_text *out);
@@ -166,6 +172,9 @@ int store_join_cluster(struct store *s, const struct cluster_mark *m, bool stran
 /* DFS_EEXIST, DFS_ENOSPC (no slot or no room; *reason says which), DFS_EINVAL (names). */
 int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
                    uint8_t version, uint64_t preallocate_bytes, char reason[256]);
+/* The same in a directory of that canonical disk type; NULL: of any. */
+int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id, struct bytes collection,
+                      struct replica_placement rp, struct ttl ttl, uint8_t version, uint64_t preallocate_bytes, char reason[256]);
 /* Removes the files.  only_empty: DFS_EBUSY when there are live needles. */
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty);
 /* These two leave the files in the attic (attic/attic.h). */

@@ -176,9 +176,17 @@ static int allocate(struct store *s, struct allocation a, bool *tried, char reas
 int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
                    uint8_t version, uint64_t preallocate_bytes, char reason[256])
 {
+    return store_allocate_on(s, NULL, volume_id, collection, rp, ttl, version, preallocate_bytes, reason);
+}
+
+int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id, struct bytes collection,
+                      struct replica_placement rp, struct ttl ttl, uint8_t version, uint64_t preallocate_bytes, char reason[256])
+{
     struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, preallocate_bytes};
     bool tried[STORE_LOCATIONS_MAX] = {false};
 
+    for (uint32_t i = 0; disk_type != NULL && i < s->location_count; i++)
+        tried[i] = strcmp(store_disk_type(s, i), disk_type) != 0;
     return allocate(s, a, tried, reason);
 }
 

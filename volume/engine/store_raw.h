@@ -56,6 +56,7 @@ struct arrival {
     struct store *store;
     uint32_t volume_id;
     const char *collection;
+    const char *disk_type; /* canonical; NULL = any */
     uint64_t expected_bytes;
     uint32_t copies; /* that the volume has elsewhere; 0 = not known */
     bool (*cancelled)(void *arg);

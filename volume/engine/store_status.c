@@ -105,6 +105,19 @@ uint32_t store_location_count(const struct store *s)
     return s->location_count;
 }
 
+const char *store_disk_type(const struct store *s, uint32_t index)
+{
+    return s->shared.options.disk_types[index];
+}
+
+bool store_has_disk_type(const struct store *s, const char *disk_type)
+{
+    for (uint32_t i = 0; i < s->location_count; i++)
+        if (strcmp(store_disk_type(s, i), disk_type) == 0)
+            return true;
+    return false;
+}
+
 void store_location_info(struct store *s, uint32_t index, struct location_info *out)
 {
     struct disk_location *loc = s->locations[index];

@@ -24,6 +24,7 @@ struct copy {
     const VolumeServerPb__VolumeCopyRequest *q;
     struct addr source;
     const VolumeServerPb__ReadVolumeFileStatusResponse *status;
+    char disk_type[DISK_TYPE_NAME_MAX + 1];
     struct arrival arrival;
     enum arrival_file file; /* that is coming */
     uint64_t file_bytes_max;
@@ -148,11 +149,14 @@ static int bring(struct copy *k)
         return failed(k, DFS_EINVAL, "its data are on a remote tier");
     if (status->idx_file_size > UINT64_MAX - status->dat_file_size)
         return failed(k, DFS_EPROTO, "");
+    if (k->q->disk_type[0] == '\0') /* the source's type, if this server has it */
+        disk_type_name(bytes_str(status->disk_type), k->disk_type);
     k->began_ms = clock_mono_ms();
     k->arrival = (struct arrival){
         .store = k->call->s->store,
         .volume_id = k->q->volume_id,
         .collection = status->collection,
+        .disk_type = store_has_disk_type(k->call->s->store, k->disk_type) ? k->disk_type : NULL,
         .expected_bytes = status->dat_file_size + status->idx_file_size,
         .copies = copies_elsewhere(k),
         .cancelled = is_cancelled,
@@ -211,8 +215,9 @@ static int copy_from_source(struct copy *k)
 static int volume_copy(struct rpc *c)
 {
     struct copy k = {.call = c, .q = c->request};
-    if (k.q->disk_type[0] != '\0' && strcmp(k.q->disk_type, "hdd") != 0)
-        return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%.32s': there is none", k.q->disk_type);
+    disk_type_name(bytes_str(k.q->disk_type), k.disk_type);
+    if (k.q->disk_type[0] != '\0' && !store_has_disk_type(c->s->store, k.disk_type))
+        return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': there is none", disk_type_shown(k.disk_type));
     k.replaces_member = has_loose_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
     if (rc == 0)

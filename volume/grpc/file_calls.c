@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "volume/care/budget.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
@@ -50,6 +51,7 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     m.file_count = r->info.file_count;
     m.compaction_revision = r->info.compact_revision;
     m.collection = r->info.collection;
+    m.disk_type = pb_text(store_disk_type(c->s->store, r->info.location_index));
     m.version = vif.version = r->info.version;
     m.forgot_ns = facts.forgot_ns;
     m.copies_parts = true;

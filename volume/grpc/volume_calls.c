@@ -13,15 +13,22 @@ static int allocate(struct rpc *c)
     const VolumeServerPb__AllocateVolumeRequest *q = c->request;
     struct replica_placement rp;
     struct ttl ttl;
+    char disk_type[DISK_TYPE_NAME_MAX + 1];
     uint8_t version = q->version == 0 ? NEEDLE_V3 : (uint8_t)q->version;
     if (replica_placement_parse(bytes_str(q->replication), &rp) != 0 || ttl_parse(bytes_str(q->ttl), &ttl) != 0)
         return rpc_fail(c, DFS_EINVAL, "bad replication '%.32s' or ttl '%.32s'", q->replication, q->ttl);
-    if (q->version > NEEDLE_V3 || (q->disk_type[0] != '\0' && strcmp(q->disk_type, "hdd") != 0))
-        return rpc_fail(c, DFS_EINVAL, "no disk of type '%.32s', or unknown version %u", q->disk_type, q->version);
+    if (q->version > NEEDLE_V3)
+        return rpc_fail(c, DFS_EINVAL, "unknown version %u", q->version);
+    disk_type_name(bytes_str(q->disk_type), disk_type);
+    if (q->disk_type[0] != '\0' && !store_has_disk_type(c->s->store, disk_type))
+        return rpc_fail(c, DFS_EINVAL, "no disk of type '%s'", disk_type_shown(disk_type));
     uint64_t preallocate = q->preallocate > 0 ? (uint64_t)q->preallocate : 0;
     if (preallocate == 0 && store_preallocates(c->s->store))
         preallocate = store_size_limit(c->s->store);
-    int rc = store_allocate(c->s->store, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate, c->error);
+    int rc = store_allocate_on(c->s->store, disk_type, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate,
+                               c->error);
+    if (rc == DFS_ENOSPC && q->disk_type[0] == '\0') /* masters of earlier releases add up the slots of all types */
+        rc = store_allocate(c->s->store, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate, c->error);
     if (rc != 0)
         log_warning("cannot make volume %u: %s", q->volume_id, c->error[0] != '\0' ? c->error : dfs_err_text(rc));
     return rc != 0 ? rc : rpc_send(c, NULL);

@@ -123,14 +123,14 @@ static void a_copy_needs_a_slot_and_its_bytes_in_one_folder(void **state)
     (void)state;
     nodes[0] = (struct data_node){.up = true, .keeps_sets = true, .max_volumes = 2, .uuids = folders, .uuid_count = 2,
                                   .disk_total_bytes = 9000, .disk_free_bytes = 1600};
-    assert_int_equal(depot_best_folder(&d), 1);
-    assert_true(depot_has_room(&d, 800));
-    assert_false(depot_has_room(&d, 990));
-    d.now.promised = (struct promise){800, 1};
-    assert_false(depot_has_room(&d, 800));
-    assert_true(depot_has_room(&d, 8));
-    d.now.promised.slots++;
-    assert_false(depot_has_room(&d, 8));
+    assert_int_equal(depot_best_folder(&d, DISK_TYPE_HDD), 1);
+    assert_true(depot_has_room(&d, DISK_TYPE_HDD, 800));
+    assert_false(depot_has_room(&d, DISK_TYPE_HDD, 990));
+    promises_add(&d.now.promised, DISK_TYPE_HDD, 800, 1);
+    assert_false(depot_has_room(&d, DISK_TYPE_HDD, 800));
+    assert_true(depot_has_room(&d, DISK_TYPE_HDD, 8));
+    promises_add(&d.now.promised, DISK_TYPE_ANY, 0, 1);
+    assert_false(depot_has_room(&d, DISK_TYPE_HDD, 8));
 }
 
 static void a_repair_is_told_in_sentences(void **state)

@@ -64,7 +64,7 @@ static struct volume_layout *layout(const char *collection, const char *rp)
     struct ttl ttl = {0, 0};
 
     assert_int_equal(replica_placement_parse(bytes_str(rp), &p), 0);
-    return volume_layout_find(&topology, bytes_str(collection), p, ttl);
+    return volume_layout_find(&topology, bytes_str(collection), p, ttl, DISK_TYPE_HDD);
 }
 
 static struct topo_volume *pick(struct volume_layout *l, uint64_t now_ms)
@@ -457,7 +457,7 @@ static void random_topologies_are_placed_exactly(void **state)
             add_node(host, 1, dc, rack, rand_below(3));
         }
         assert_int_equal(replica_placement_parse(bytes_str(placements[rand_below(ARRAY_LEN(placements))]), &rp), 0);
-        rc = volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason);
+        rc = volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason);
         if (rc == 0) {
             check_placement(rp, out, count);
             placed++;
@@ -488,7 +488,7 @@ static void two_servers_on_a_host_are_one_host(void **state)
         uint32_t count;
         char reason[256];
 
-        assert_int_equal(volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason), 0);
+        assert_int_equal(volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), 0);
         assert_string_not_equal(out[0]->addr.host, out[1]->addr.host);
     }
 }
@@ -520,7 +520,7 @@ static void volumes_are_spread_evenly_one_by_one(void **state)
             uint32_t count, least = UINT32_MAX, most = 0;
             char reason[1024];
 
-            assert_int_equal(volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason), 0);
+            assert_int_equal(volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), 0);
             check_placement(rp, out, count);
             for (uint32_t i = 0; i < count; i++) {
                 out[i]->load++;
@@ -549,7 +549,7 @@ static void slots_fill_evenly(void **state)
         uint32_t count;
         char reason[1024];
 
-        assert_int_equal(volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason), 0);
+        assert_int_equal(volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), 0);
         out[0]->pending_volumes++;
     }
     assert_in_range(small->pending_volumes, 4, 6);
@@ -571,15 +571,15 @@ static void a_silent_server_is_the_last_choice(void **state)
     data_node_allocation_sent(silent, now_ms - DATA_NODE_SILENT_MS);
     data_node_allocation_sent(silent, now_ms); /* more calls are no answer */
     for (int i = 0; i < 2; i++) {
-        assert_int_equal(volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason), 0);
+        assert_int_equal(volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), 0);
         assert_ptr_equal(out[0], other);
         other->pending_volumes++;
     }
-    assert_int_equal(volume_growth_place_prompt(&g, rp, &f, out, &count, reason, sizeof reason), DFS_ENOSPC);
-    assert_int_equal(volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason), 0);
+    assert_int_equal(volume_growth_place_prompt(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), DFS_ENOSPC);
+    assert_int_equal(volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), 0);
     assert_ptr_equal(out[0], silent);
     data_node_allocation_answered(silent, now_ms); /* busy, not silent */
-    assert_int_equal(volume_growth_place_prompt(&g, rp, &f, out, &count, reason, sizeof reason), 0);
+    assert_int_equal(volume_growth_place_prompt(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), 0);
     assert_ptr_equal(out[0], silent);
     data_node_allocation_answered(silent, now_ms);
     assert_int_equal(data_node_silence_ms(silent, now_ms + 100000), 0);
@@ -612,7 +612,7 @@ static void a_refusal_says_what_was_looked_at(void **state)
     tired = add_node("h3", 1, "d", "r", 5);
     data_node_allocation_failed(tired, loop_now_ms(loop), "h3:1: no space left");
     topology_node_down(&topology, add_node("h4", 1, "d", "r", 5));
-    assert_int_equal(volume_growth_place(&g, rp, &f, out, &count, reason, sizeof reason), DFS_ENOSPC);
+    assert_int_equal(volume_growth_place(&g, rp, DISK_TYPE_HDD, &f, out, &count, reason, sizeof reason), DFS_ENOSPC);
     assert_non_null(strstr(reason, "of 3 volume servers up 1 had no free slot, 1 were in another place"));
     assert_non_null(strstr(reason, "1 had just failed to make one (h3:1: no space left), 1 more down"));
     assert_non_null(strstr(reason, "replication 001 needs 2 servers"));
@@ -644,18 +644,18 @@ static void names_only_asked_for_are_forgotten(void **state)
 
     (void)state;
     assert_int_equal(report(a, 1, "kept", "000", 8, false), 0);
-    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("used"), rp, ttl, &l), 0);
+    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("used"), rp, ttl, DISK_TYPE_HDD, &l), 0);
     l->users++;
     for (uint32_t i = 0; topology.layout_count < TOPOLOGY_LAYOUTS_MAX; i++) {
         snprintf(name, sizeof name, "c%u", i);
-        assert_int_equal(volume_layout_get(&topology, bytes_str(name), rp, ttl, &l), 0);
+        assert_int_equal(volume_layout_get(&topology, bytes_str(name), rp, ttl, DISK_TYPE_HDD, &l), 0);
     }
-    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("one-more"), rp, ttl, &l), DFS_ENOSPC);
+    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("one-more"), rp, ttl, DISK_TYPE_HDD, &l), DFS_ENOSPC);
     volume_layout_drop_idle(&topology);
     assert_int_equal(topology.layout_count, 2);
     assert_non_null(layout("kept", "000"));
     assert_non_null(layout("used", "000"));
-    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("one-more"), rp, ttl, &l), 0);
+    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("one-more"), rp, ttl, DISK_TYPE_HDD, &l), 0);
     volume_layout_drop_idle(&topology); /* few: they may stay */
     assert_int_equal(topology.layout_count, 3);
 }
@@ -715,7 +715,7 @@ static void some_slots_are_kept_for_others(void **state)
 
         n->max_volumes = row[i][0];
         n->pending_volumes = row[i][1];
-        assert_int_equal(data_node_kept_slots(n), row[i][2]);
+        assert_int_equal(data_node_kept_slots(n, DISK_TYPE_HDD), row[i][2]);
         topology_sums(&topology, &sums);
         assert_int_equal(sums.free_slots, row[i][0] - row[i][1]);
     }

@@ -368,14 +368,14 @@ static void a_node_in_maintenance_gets_nothing_new(void **state)
     assert_null(volume_layout_pick(two, &anywhere, 1, 0, 1)); /* one of two copies stands there */
     assert_string_equal(volume_layout_why_not(&topology, topology_find(&topology, 3)), "in maintenance");
     for (int i = 0; i < 200; i++) {
-        assert_int_equal(volume_growth_place(&g, l->placement, &anywhere, out, &count, reason, sizeof reason), 0);
+        assert_int_equal(volume_growth_place(&g, l->placement, DISK_TYPE_HDD, &anywhere, out, &count, reason, sizeof reason), 0);
         assert_ptr_not_equal(out[0], a);
     }
     b->maintenance = c->maintenance = true;
-    assert_int_equal(volume_growth_place(&g, l->placement, &anywhere, out, &count, reason, sizeof reason), DFS_ENOSPC);
+    assert_int_equal(volume_growth_place(&g, l->placement, DISK_TYPE_HDD, &anywhere, out, &count, reason, sizeof reason), DFS_ENOSPC);
     a->maintenance = false;
     report(a, 1, 1, 8, 0, 0);
-    assert_int_equal(volume_growth_place(&g, l->placement, &anywhere, out, &count, reason, sizeof reason), 0);
+    assert_int_equal(volume_growth_place(&g, l->placement, DISK_TYPE_HDD, &anywhere, out, &count, reason, sizeof reason), 0);
     assert_ptr_equal(out[0], a);
     assert_true(topology_find(&topology, 1)->writable);
 }
