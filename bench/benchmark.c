@@ -192,6 +192,7 @@ static int sum_up(struct bench *b, struct bench_phase *phase)
     p->completed = requests->finished + load->kinds[LOAD_DELETE].finished;
     p->failed = phase->requests + phase->deletes - p->completed;
     p->corrupt = requests->corrupt;
+    p->retries = requests->retries + load->kinds[LOAD_DELETE].retries;
     p->bytes = requests->bytes;
     run_text_set(p->ended_early, sizeof p->ended_early, run_ended_early(not_begun > 0 && !interrupted, interrupted));
     run_text_set(p->first_error, sizeof p->first_error, load->first_error);

@@ -83,6 +83,8 @@ void bench_around_print(FILE *out, const struct bench_run *run)
         fprintf(out, "durability of the server: %s%s\n", s->durability, run->o->fsync ? ", and -fsync" : "");
     if (s->all_local)
         fprintf(out, "client and server shared this machine (%u cores)\n", run->mode.result.meta.cores);
+    if (run->phase_count > 0)
+        mode_print_retries(out, &run->mode.result);
 }
 
 void bench_profile_write(FILE *out, const struct bench_run *run)

@@ -157,6 +157,7 @@ int mode_run_add(struct mode_run *r, const struct load_result *load, enum load_k
     p->completed = k->finished;
     p->failed = k->failed;
     p->corrupt = k->corrupt;
+    p->retries = k->retries;
     p->missed = load->missed;
     p->bytes = k->bytes;
     if (kind == LOAD_READ && !r->o->no_verify)
@@ -272,6 +273,19 @@ static void print_rest(FILE *out, struct mode_run *r)
         fprintf(out, "Disk idle after (s):    not known%s\n", r->o->idle_wait_ms == 0 ? " (-idleWait 0)" : "");
 }
 
+void mode_print_retries(FILE *out, const struct run_result *r)
+{
+    uint64_t all = 0, named = 0;
+
+    for (uint32_t i = 0; i < r->phase_count; i++)
+        all += r->phases[i]->retries;
+    fprintf(out, "Retries:                %" PRIu64, all);
+    for (uint32_t i = 0; i < r->phase_count; i++)
+        if (r->phases[i]->retries > 0)
+            fprintf(out, "%s%s: %" PRIu64, named++ == 0 ? " (" : ", ", r->phases[i]->name, r->phases[i]->retries);
+    fprintf(out, "%s\n", all > 0 ? ")" : "");
+}
+
 void mode_run_print(FILE *out, struct mode_run *r, const struct load_result *load)
 {
     print_server_bytes(out, &r->around, load);
@@ -280,6 +294,7 @@ void mode_run_print(FILE *out, struct mode_run *r, const struct load_result *loa
             load->user_s + load->system_s);
     fprintf(out, "Server durability:      %s%s\n", r->around.durability[0] != '\0' ? r->around.durability : "not known",
             r->o->fsync ? ", and -fsync" : "");
+    mode_print_retries(out, &r->result);
     fflush(out);
     client_warn(stderr, load->busiest_loop, "try -loops or -no-verify");
     if (r->around.all_local)

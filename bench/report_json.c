@@ -109,6 +109,7 @@ static int put_phase(struct jsonw *w, const struct bench_phase *phase)
     jsonw_put_u64(w, "completed", p->completed);
     jsonw_put_u64(w, "failed", p->failed);
     jsonw_put_u64(w, "corrupt", p->corrupt);
+    jsonw_put_u64(w, "retries", p->retries);
     jsonw_put_str(w, "ended_early", p->ended_early);
     jsonw_put_str(w, "first_error", phase->load.first_error);
     jsonw_put_u64(w, "transferred_bytes", p->bytes);

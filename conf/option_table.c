@@ -432,6 +432,8 @@ const struct option option_table[] = {
      "fetch the files that upload has printed there, under their paths", NULL},
     {"overwrite", NULL, IN_DOWNLOAD, OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
      "do not keep another file of the same name as NAME.~1~", NULL},
+    {"allowStale", NULL, IN_DOWNLOAD, OPTION_BOOL, TOOL(allow_stale), 0, 0, 0, NULL, "false", NULL,
+     "if no current replica responds, save a stale one's bytes, with a warning", NULL},
     {"replication", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(replication), 0, 0, 0, NULL, "", "xyz", "replica placement",
      check_replication},
     {"collection", NULL, IN_UPLOAD, OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name", "collection to write to",

@@ -204,7 +204,7 @@ static const char *unclear(const struct http_params *p, const char *name, bool i
 
 static bool refuse_unclear(struct http_req *r, const struct http_params *p)
 {
-    static const char *const names[] = {"cm", "fsync", "ttl", "ts"}; /* flags first */
+    static const char *const names[] = {"cm", "fsync", "ttl", "ts", "mtime"}; /* flags first */
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         const char *why = unclear(p, names[i], i < 2);
         if (why == NULL)
@@ -233,6 +233,9 @@ static int parse_query(struct upload *u)
         rc = DFS_EINVAL;
     } else if (http_params_u64(p, "ts", u->ts_s, &u->ts_s) != 0 || u->ts_s >> 40 != 0) {
         vs_reply_error(r, 400, "ts is not a time in seconds: '%.*s'", BYTES_SHOWN(ts, 64));
+        rc = DFS_EINVAL;
+    } else if (http_params_u64(p, "mtime", 0, &u->mtime_s) != 0 || u->mtime_s >> 40 != 0) {
+        vs_reply_error(r, 400, "mtime is not a time in seconds");
         rc = DFS_EINVAL;
     } else if (ttl_parse(http_params_get(p, "ttl"), &u->ttl) != 0) {
         struct bytes t = http_params_get(p, "ttl");
@@ -303,6 +306,11 @@ static int check_volume(struct upload *u)
         return 0;
     if (ttl_is_none(u->ttl))
         u->ttl = v.ttl; /* a file inherits its volume's */
+    /* A needle of version 2 has no append time, so its TTL runs from its modification time. */
+    if (u->mtime_s != 0 && !u->terms.explicit_ts && (v.version == NEEDLE_V3 || ttl_is_none(u->ttl))) {
+        u->ts_s = u->mtime_s;
+        u->terms.explicit_ts = true;
+    }
     return check_ttl(u, v.ttl);
 }
 

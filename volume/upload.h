@@ -22,6 +22,7 @@ struct upload {
     bool replicate, manifest;
     struct replica_terms terms;
     uint64_t ts_s;
+    uint64_t mtime_s; /* takes the place of ts_s where that cannot shorten a TTL; 0: none */
     struct ttl ttl;
     int stored_flags; /* what the first server stored, or -1 (X-Dfs-Flags) */
 

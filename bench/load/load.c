@@ -173,6 +173,7 @@ static struct load_counters sum_counters(const struct load *l)
             sum.kinds[k].finished += c.kinds[k].finished;
             sum.kinds[k].failed += c.kinds[k].failed;
             sum.kinds[k].corrupt += c.kinds[k].corrupt;
+            sum.kinds[k].retries += c.kinds[k].retries;
             sum.kinds[k].bytes += c.kinds[k].bytes;
             sum.kinds[k].latency_sum_ns += c.kinds[k].latency_sum_ns;
         }
@@ -302,6 +303,7 @@ static int gather(struct load *l, struct load_phase *p, struct load_result *out)
         r->finished = c.kinds[k].finished;
         r->failed = c.kinds[k].failed;
         r->corrupt = c.kinds[k].corrupt;
+        r->retries = c.kinds[k].retries;
         r->bytes = c.kinds[k].bytes;
         for (uint32_t i = 0; i < l->worker_count; i++)
             if (latency_merge(&r->latency, &l->workers[i]->latency[k]) != 0)

@@ -112,6 +112,7 @@ struct load_second {
 /* One kind of operation in one phase.  The histogram has the right ones. */
 struct load_kind_result {
     uint64_t started, finished, failed, corrupt; /* finished: right ones; corrupt: counted in failed too */
+    uint64_t retries; /* requests that were sent again, whether or not their operation succeeded in the end */
     uint64_t bytes;
     struct latency latency;
 };

@@ -36,6 +36,7 @@ struct load_slot {
     struct object_op object; /* the same, as the store is asked for it */
     bool elsewhere;          /* the write has had its second id */
     bool corrupt;
+    uint32_t retries;        /* of this operation */
     uint64_t content_key;
     char *body;              /* upload */
     size_t body_cap;
@@ -53,7 +54,7 @@ struct load_ids {
 };
 
 struct load_count {
-    uint64_t started, finished, failed, corrupt, bytes;
+    uint64_t started, finished, failed, corrupt, retries, bytes;
     uint64_t latency_sum_ns;
     uint64_t latency_max_ns; /* since the main thread last took it, and set it to 0 */
 };

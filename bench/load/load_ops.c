@@ -154,6 +154,7 @@ static bool go_elsewhere(struct load_slot *s)
     if (s->object.elsewhere_ms == 0 || s->elsewhere || s->again_ms >= s->give_up_ms)
         return false;
     s->elsewhere = true;
+    s->retries++;
     load_slot_again(&s->again);
     return true;
 }
@@ -164,6 +165,7 @@ static void on_done(struct object_op *object, int rc)
     struct load_phase *p = s->worker->phase;
 
     s->op.fid = object->fid;
+    s->retries += object->resends;
     if (rc != 0 && go_elsewhere(s))
         return;
     if (rc == 0 && s->op.kind == LOAD_WRITE)
@@ -232,6 +234,7 @@ void load_slot_begin(struct load_slot *s)
     const struct load_op *op = &s->op;
 
     s->corrupt = s->elsewhere = false;
+    s->retries = 0;
     s->give_up_ms = loop_now_ms(s->worker->client.loop) + s->worker->o->timeout_ms;
     switch (op->kind) {
     case LOAD_WRITE:

@@ -131,6 +131,7 @@ void load_slot_ended(struct load_slot *s, int rc)
     if (source->done != NULL)
         source->done(source->arg, s->number, &s->op, rc, now);
     pthread_mutex_unlock(&p->mutex);
+    count(&c->retries, s->retries);
     if (rc != 0) {
         count(&c->failed, 1);
         if (rc == DFS_ECORRUPT)
@@ -299,6 +300,7 @@ struct load_counters load_worker_counters(const struct load_worker *w)
             .finished = __atomic_load_n(&from->finished, __ATOMIC_RELAXED),
             .failed = __atomic_load_n(&from->failed, __ATOMIC_RELAXED),
             .corrupt = __atomic_load_n(&from->corrupt, __ATOMIC_RELAXED),
+            .retries = __atomic_load_n(&from->retries, __ATOMIC_RELAXED),
             .bytes = __atomic_load_n(&from->bytes, __ATOMIC_RELAXED),
             .latency_sum_ns = __atomic_load_n(&from->latency_sum_ns, __ATOMIC_RELAXED),
         };

@@ -33,6 +33,8 @@ int object_cleanup(const char *mode, struct object_list *list, struct load *load
     if (source.maybe_removed > 0)
         printf("Removed %" PRIu64 " more, of writes that did not end well\n", source.maybe_removed);
     printf("Clean up completed and total clean up time: %.6g\n", result.seconds);
+    if (result.kinds[LOAD_DELETE].retries > 0)
+        printf("Retries of deletes:     %" PRIu64 "\n", result.kinds[LOAD_DELETE].retries);
     fflush(stdout);
     rc = 0;
     if (failed > 0)

@@ -84,6 +84,7 @@ static int take_side(struct run_phase *p, enum record_side side, const struct lo
         p->completed += r->finished;
         p->failed += r->failed;
         p->corrupt += r->corrupt;
+        p->retries += r->retries;
         p->bytes += r->bytes;
         if (p->first_error[0] == '\0')
             run_text_set(p->first_error, sizeof p->first_error, from->errors[k]);
@@ -164,6 +165,7 @@ static int merge_side(struct run_phase *into, const struct run_phase *from)
     into->completed += from->completed;
     into->failed += from->failed;
     into->corrupt += from->corrupt;
+    into->retries += from->retries;
     into->missed += from->missed;
     into->bytes += from->bytes;
     if (into->verify_s >= 0 && from->verify_s >= 0)

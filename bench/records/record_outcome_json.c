@@ -18,6 +18,7 @@ static int put_side(struct jsonw *w, const struct run_phase *p)
     jsonw_put_u64(w, "completed", p->completed);
     jsonw_put_u64(w, "failed", p->failed);
     jsonw_put_u64(w, "corrupt", p->corrupt);
+    jsonw_put_u64(w, "retries", p->retries);
     jsonw_put_u64(w, "bytes", p->bytes);
     jsonw_put_double(w, "verify_s", p->verify_s);
     jsonw_put_str(w, "first_error", p->first_error);
@@ -126,6 +127,8 @@ static int read_side(struct reader *r, const json_t *o, struct run_phase *p, uin
     p->completed = get_u64(r, o, "completed", RUN_NUMBER_MAX);
     p->failed = get_u64(r, o, "failed", RUN_NUMBER_MAX);
     p->corrupt = get_u64(r, o, "corrupt", RUN_NUMBER_MAX);
+    if (json_object_get(o, "retries") != NULL) /* older agents do not count them */
+        p->retries = get_u64(r, o, "retries", RUN_NUMBER_MAX);
     p->bytes = get_u64(r, o, "bytes", RUN_NUMBER_MAX);
     p->verify_s = get_double(r, o, "verify_s", RUN_UNKNOWN);
     run_text_set(p->first_error, sizeof p->first_error, error);

@@ -275,6 +275,7 @@ static void read_phase(struct reader *rd, const json_t *in, struct run_result *r
     p->completed = get_count(rd, in, "completed", RUN_NUMBER_MAX, REQUIRED);
     p->failed = get_count(rd, in, "failed", RUN_NUMBER_MAX, REQUIRED);
     p->corrupt = get_count(rd, in, "corrupt", RUN_NUMBER_MAX, OPTIONAL);
+    p->retries = get_count(rd, in, "retries", RUN_NUMBER_MAX, OPTIONAL);
     p->missed = get_count(rd, in, "missed", RUN_NUMBER_MAX, OPTIONAL);
     p->bytes = get_count(rd, in, "transferred_bytes", RUN_NUMBER_MAX, REQUIRED);
     p->verify_s = get_real_or_null(rd, in, "verify_s");

@@ -177,6 +177,7 @@ static void put_counts(struct jsonw *w, const struct run_phase *p)
     put_count(w, "completed", p->completed);
     put_count(w, "failed", p->failed);
     put_count(w, "corrupt", p->corrupt);
+    put_count(w, "retries", p->retries);
     put_count(w, "missed", p->missed);
     put_count(w, "transferred_bytes", p->bytes);
     put_real_or_null(w, "verify_s", p->verify_s);

@@ -67,6 +67,7 @@ struct run_phase {
     uint64_t completed;             /* requests that were answered right */
     uint64_t failed;                /* all others that were begun */
     uint64_t corrupt;               /* of the failed: other bytes than were written */
+    uint64_t retries;               /* requests that were sent again; not part of completed or failed */
     uint64_t missed;                /* open loop: due and never begun */
     uint64_t bytes;                 /* content of right ones */
     double verify_s;                /* CPU for comparing; RUN_UNKNOWN */

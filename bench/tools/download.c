@@ -27,7 +27,7 @@ struct download {
     struct sync_client *client;
     const char *dir;
     int dir_fd;
-    bool overwrite;
+    bool overwrite, allow_stale;
     char **done; /* names that this run wrote */
     size_t done_n;
 };
@@ -39,6 +39,7 @@ struct fetch {
     int dir_fd;       /* of the folder that it goes into */
     int fd;
     int write_errno;
+    uint64_t modified_s; /* 0: the server has not said */
     char disposition[HEADER_MAX]; /* "" when absent or longer */
 };
 
@@ -47,6 +48,8 @@ static void on_head(struct object_op *op, const struct http_head *head)
     struct fetch *f = CONTAINER_OF(op, struct fetch, op);
     struct bytes v = http_header_get(head, "Content-Disposition");
     snprintf(f->disposition, sizeof f->disposition, "%.*s", v.n < sizeof f->disposition ? (int)v.n : 0, v.p != NULL ? v.p : "");
+    if (http_date_parse(http_header_get(head, "Last-Modified"), &f->modified_s) != 0)
+        f->modified_s = 0;
 }
 
 static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
@@ -137,6 +140,15 @@ static int keep_old(const struct fetch *f, const char *name)
     return -1;
 }
 
+/* Some file systems do not let the time be set; the content is worth having there too. */
+static void restore_time(const struct fetch *f, const char *path)
+{
+    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = (time_t)f->modified_s}};
+
+    if (f->modified_s != 0 && futimens(f->fd, times) != 0)
+        tool_complain("download", "cannot set the modification time of '%s': %s", path, strerror(errno));
+}
+
 /* The body is in the file `part`: move it to its name. */
 static int finish(struct download *d, struct fetch *f, const char *part)
 {
@@ -145,20 +157,26 @@ static int finish(struct download *d, struct fetch *f, const char *part)
     choose_name(d, f, chosen);
     const char *path = f->path != NULL ? f->path : chosen, *name = basename(path);
     int failed = ftruncate(f->fd, (off_t)f->op.got_bytes); /* an earlier try may have brought more */
+    if (failed == 0)
+        restore_time(f, path);
     if (failed == 0 && !d->overwrite)
         failed = keep_old(f, name);
     failed |= close(f->fd);
     f->fd = -1;
     if (failed != 0 || renameat(f->dir_fd, part, f->dir_fd, name) != 0)
         return tool_complain("download", "cannot write '%s/%s': %s", d->dir, path, strerror(errno));
+    if (f->op.is_stale)
+        tool_complain("download", "'%s' is from a stale replica at %s:%u: the file may have been overwritten or deleted since",
+                      path, f->op.addr->host, (unsigned)f->op.addr->port);
     printf("%s\n", path);
     return f->path != NULL ? 0 : keep_name(d, name);
 }
 
 static int download_one(struct download *d, const char *text, int dir_fd, const char *path)
 {
-    struct fetch f = {.op.req = {.kind = OBJECT_READ, .verb = "fetch", .head = on_head, .take = on_bytes}, .path = path,
-                      .dir_fd = dir_fd};
+    struct fetch f = {.op.req = {.kind = OBJECT_READ, .verb = "fetch", .allow_stale = d->allow_stale, .head = on_head,
+                                 .take = on_bytes},
+                      .path = path, .dir_fd = dir_fd};
     char part[64];
     int status;
 
@@ -258,7 +276,8 @@ static int open_folder(const char *dir)
 
 int tool_download(const struct tool_options *o, int argc, char **argv)
 {
-    struct download d = {.dir = o->into != NULL && o->into[0] != '\0' ? o->into : ".", .dir_fd = -1, .overwrite = o->overwrite};
+    struct download d = {.dir = o->into != NULL && o->into[0] != '\0' ? o->into : ".", .dir_fd = -1, .overwrite = o->overwrite,
+                         .allow_stale = o->allow_stale};
     int status = 1;
 
     if (argc == 0 && o->list[0] == '\0')

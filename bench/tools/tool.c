@@ -77,5 +77,8 @@ int tool_object(const char *tool, struct sync_client *c, struct object_op *op, c
     if (op->rc == DFS_ENOTFOUND && op->status == 404) /* a GET has no body then, and a DELETE a size of 0 */
         return tool_complain(tool, "cannot %s %s at %s:%u: 404: no such file: deleted, expired, or a wrong id", op->req.verb, text,
                              op->addr->host, (unsigned)op->addr->port);
+    if (op->rc == DFS_ESTALE)
+        return tool_complain(tool, "%s; no current replica responds (see `dfs status`); -allowStale saves these bytes anyway",
+                             op->error);
     return tool_complain(tool, "%s", op->error);
 }

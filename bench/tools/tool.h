@@ -16,7 +16,7 @@ struct tool_options {
     const char *since;       /* undo */
     bool purge_all;
     bool use_public_url;
-    bool fsync, overwrite;
+    bool fsync, overwrite, allow_stale;
     uint32_t timeout_ms;
     uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
     bool json, now, apply, cancel, wait, watch, dry_run;

@@ -23,6 +23,7 @@
 #define DEPTH_MAX 64
 #define PATH_BYTES_MAX 4096
 #define NAME_BYTES_MAX 255u
+#define MODIFIED_S_MAX ((1ll << 40) - 1) /* what a needle can hold */
 #define FILE_BYTES_MAX (1ull << 31) /* without chunks */
 
 struct upload {
@@ -33,6 +34,7 @@ struct upload {
     char boundary[RAND_TEXT_BYTES + 1];
     char *buffer; /* of one piece */
     size_t buffer_cap;
+    time_t modified_s; /* of the file that is being stored */
 };
 
 /* Where one needle went. */
@@ -88,12 +90,30 @@ static void quote_name(const char *name, char *out, size_t cap)
 
 /* ---- one needle ---- */
 
-static int store(struct upload *u, const char *name, struct bytes mime, struct bytes content, bool manifest, struct stored *out)
+enum needle_role { WHOLE_FILE, CHUNK, MANIFEST };
+
+/* SeaweedFS's vacuum, and any volume of version 2, count a TTL from `ts`, so an old file would expire at once.  `mtime` is honored
+ * only where that cannot happen. */
+static void add_file_time(const struct upload *u, char *query, size_t cap)
 {
-    char query[sizeof u->upload_query + 16], headers[128], head[1280], tail[48], quoted[1024];
+    bool has_ttl = u->o->ttl != NULL && u->o->ttl[0] != '\0';
+    char text[24];
+
+    if (u->modified_s <= 0 || u->modified_s > MODIFIED_S_MAX)
+        return;
+    snprintf(text, sizeof text, "%lld", (long long)u->modified_s);
+    object_query_add(query, cap, has_ttl ? "mtime" : "ts", text);
+}
+
+static int store(struct upload *u, const char *name, struct bytes mime, struct bytes content, enum needle_role role,
+                 struct stored *out)
+{
+    char query[sizeof u->upload_query + 48], headers[128], head[1280], tail[48], quoted[1024];
 
     snprintf(query, sizeof query, "?%s", u->upload_query);
-    if (manifest)
+    if (role != CHUNK)
+        add_file_time(u, query + 1, sizeof query - 1);
+    if (role == MANIFEST)
         object_query_add(query + 1, sizeof query - 1, "cm", "true");
     snprintf(headers, sizeof headers, "Content-Type: multipart/form-data; boundary=%s\r\n", u->boundary);
     quote_name(name, quoted, sizeof quoted);
@@ -178,7 +198,7 @@ static int store_manifest(struct upload *u, const char *name, uint64_t size, con
     if (jsonw_done(&w, &json) != 0)
         status = tool_complain(TOOL, "cannot store '%s': %s", name, dfs_err_text(DFS_ENOMEM));
     else
-        status = store(u, name, BYTES_LIT("application/json"), json, true, out);
+        status = store(u, name, BYTES_LIT("application/json"), json, MANIFEST, out);
     jsonw_release(&w);
     return status;
 }
@@ -199,7 +219,7 @@ static int store_chunks(struct upload *u, const char *path, int fd, uint64_t siz
         snprintf(name, sizeof name, "%.255s-%zu", basename(path), done + 1);
         status = read_piece(u, path, fd, c->offset, (size_t)c->bytes);
         if (status == 0)
-            status = store(u, name, BYTES_LIT("application/octet-stream"), bytes_of(u->buffer, (size_t)c->bytes), false, &c->at);
+            status = store(u, name, BYTES_LIT("application/octet-stream"), bytes_of(u->buffer, (size_t)c->bytes), CHUNK, &c->at);
     }
     if (status == 0)
         status = store_manifest(u, basename(path), size, chunks, count, out);
@@ -217,7 +237,7 @@ static int store_whole(struct upload *u, const char *path, int fd, uint64_t size
         return tool_complain(TOOL, "cannot store '%s' in one piece: it is 2 GB or more; set -maxMB", path);
     if (read_piece(u, path, fd, 0, (size_t)size) != 0)
         return 1;
-    return store(u, name, mime_of(name), bytes_of(u->buffer, (size_t)size), false, out);
+    return store(u, name, mime_of(name), bytes_of(u->buffer, (size_t)size), WHOLE_FILE, out);
 }
 
 static int store_file(struct upload *u, const char *path, uint64_t *size, struct stored *out)
@@ -235,6 +255,7 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
         status = tool_complain(TOOL, "cannot tell the size of '%s', which has bytes but says 0: copy it first", path);
     } else {
         *size = (uint64_t)st.st_size;
+        u->modified_s = st.st_mtime;
         if (u->o->max_bytes > 0 && *size > u->o->max_bytes)
             status = store_chunks(u, path, fd, *size, out);
         else

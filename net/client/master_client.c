@@ -245,6 +245,7 @@ static int question_send(struct master_question *q)
         .arg = q,
     };
     q->answer_n = 0;
+    q->sends++;
     return http_call_start(m->o.http, &req, &q->call);
 }
 
@@ -252,7 +253,7 @@ static int question_start(struct master_client *m, struct master_question *q)
 {
     q->client = m;
     q->master = m->current;
-    q->unanswered = q->silent = q->waits = 0;
+    q->unanswered = q->silent = q->waits = q->sends = 0;
     q->retry_after_ms = 0;
     q->give_up_ms = loop_now_ms(m->o.loop) + 3ull * m->o.timeout_ms;
     loop_timer_init(&q->again, m->o.loop, on_again, q);
@@ -266,6 +267,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
     struct master_assign *a = CONTAINER_OF(q, struct master_assign, question);
     struct master_client *m = q->client;
 
+    a->resends = q->sends - 1;
     if (rc != 0) {
         snprintf(a->reply.error, sizeof a->reply.error, "no answer from a master (%.150s): %s", m->o.masters, dfs_err_text(rc));
         a->done(a, rc);

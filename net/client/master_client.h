@@ -71,6 +71,7 @@ struct master_question {
     uint64_t retry_after_ms;
     char *answer;
     size_t answer_n, answer_cap;
+    uint32_t sends;
     void (*answered)(struct master_question *q, int rc, int status);
 };
 
@@ -81,6 +82,7 @@ struct master_assign {
     /* for done, when rc is 0 */
     struct assign_reply reply;
     const struct addr *addr; /* of the server; valid as long as the client */
+    uint32_t resends;        /* how often the request was sent again; also when rc is not 0 */
     /* private */
     struct master_question question;
     char answer[MASTER_ANSWER_MAX];

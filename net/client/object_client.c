@@ -83,13 +83,20 @@ static bool promises_crc(const struct http_head *head, uint32_t *crc)
            http_header_get(head, "Vary").p == NULL && http_etag_crc(http_header_get(head, "ETag"), crc);
 }
 
+static bool rejects_stale(const struct object_op *op)
+{
+    return op->is_stale && !op->takes_stale;
+}
+
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     struct object_op *op = arg;
 
     (void)call;
     op->retry_after_ms = http_retry_after_ms(head);
-    op->is_answer = is_wanted(op, head);
+    op->is_stale = op->req.kind == OBJECT_READ && http_header_get(head, STALE_HEADER).p != NULL;
+    op->is_gone |= head->status == 404 && bytes_eq(http_header_get(head, "X-Dfs-Reason"), BYTES_LIT("needle"));
+    op->is_answer = !rejects_stale(op) && is_wanted(op, head);
     if (!op->is_answer || op->req.kind != OBJECT_READ)
         return;
     op->has_crc = !op->req.unchecked && op->req.length == 0 && promises_crc(head, &op->promised_crc);
@@ -103,6 +110,8 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     uint64_t at = op->got_bytes;
 
     (void)call;
+    if (rejects_stale(op))
+        return DFS_ESTALE;
     if (!op->is_answer) {
         call_reason_add(&op->reason, in);
         return 0;
@@ -159,13 +168,49 @@ static bool looks_like_outage(const struct object_op *op, int call_rc)
 
 static bool ride_out(struct object_op *op);
 static void failed(struct object_op *op, bool again);
+static int send_request(struct object_op *op);
+
+static void note_stale(struct object_op *op)
+{
+    char fid[FID_TEXT_MAX];
+
+    fid_format(&op->fid, fid);
+    op->stale_at = op->addr;
+    note(op, DFS_ESTALE, "cannot %s %s at %.200s:%u: the replica is stale, so the file may have been overwritten or deleted",
+         op->req.verb != NULL ? op->req.verb : "read", fid, op->addr->host, (unsigned)op->addr->port);
+}
+
+/* After a failed try: true if a stale response of this round has ended the operation, or is being fetched as the last resort. */
+static bool settle_stale(struct object_op *op)
+{
+    if (op->stale_at == NULL || op->takes_stale || op->is_given_up)
+        return false;
+    if (op->is_gone) { /* a current replica overrules a stale one */
+        char fid[FID_TEXT_MAX];
+
+        fid_format(&op->fid, fid);
+        op->rc = 0;
+        op->status = 404;
+        note(op, DFS_ENOTFOUND, "cannot read %s: only a stale replica still has it", fid);
+        over(op);
+        return true;
+    }
+    if (!op->req.allow_stale || op->place_count > 0)
+        return false;
+    op->addr = op->stale_at;
+    op->takes_stale = true;
+    op->resends++;
+    if (send_request(op) != 0)
+        over(op);
+    return true;
+}
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct object_op *op = arg;
     bool again;
 
-    (void)call;
+    op->resends += http_call_waits(call);
     op->call = NULL;
     op->status = status;
     bool deleted_before = op->req.kind == OBJECT_DELETE && status == 404 && op->outage_ms != 0; /* by a try that seemed to fail */
@@ -174,8 +219,14 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         over(op);
         return;
     }
-    if (rc != 0 || !op->is_answer)
+    if (rejects_stale(op)) {
+        rc = DFS_ESTALE;
+        note_stale(op);
+    } else if ((rc != 0 || !op->is_answer) && (op->stale_at == NULL || op->takes_stale || op->is_given_up)) {
         note_refusal(op, rc != 0 ? rc : status == 404 ? DFS_ENOTFOUND : DFS_EPROTO, rc);
+    }
+    if (settle_stale(op))
+        return;
     again = may_go_elsewhere(op, rc);
     if (op->req.kind == OBJECT_WRITE && rc == 0 && again)
         op->elsewhere_ms = http_elsewhere_after_ms(op->retry_after_ms);
@@ -213,7 +264,7 @@ static int send_request(struct object_op *op)
         snprintf(op->range, sizeof op->range, "%" PRIu64 "-%" PRIu64, r->offset, r->offset + r->length - 1);
         call.headers = bytes_of(range, (size_t)snprintf(range, sizeof range, "Range: bytes=%s\r\n", op->range));
     }
-    op->is_answer = op->is_given_up = op->has_crc = false;
+    op->is_answer = op->is_given_up = op->is_stale = op->has_crc = false;
     op->got_bytes = op->retry_after_ms = 0;
     op->crc = 0;
     op->reason.n = 0;
@@ -230,6 +281,7 @@ static void on_assigned(struct master_assign *a, int rc)
 {
     struct object_op *op = CONTAINER_OF(a, struct object_op, ask.assign);
 
+    op->resends += a->resends;
     if (rc != 0) {
         note(op, rc, "cannot assign a file id: %s", a->reply.error);
         if (op->outage_ms == 0 || rc != DFS_ENOSPC || !ride_out(op))
@@ -260,6 +312,12 @@ static int ask_next_place(struct object_op *op)
 {
     op->addr = op->places[--op->place_count];
     return send_request(op);
+}
+
+static int retry_at_next_place(struct object_op *op)
+{
+    op->resends++;
+    return ask_next_place(op);
 }
 
 static void on_looked_up(struct master_lookup *l, int rc)
@@ -298,6 +356,8 @@ static int begin(struct object_op *op)
 {
     op->rc = op->status = 0;
     op->elsewhere_ms = 0;
+    op->stale_at = NULL;
+    op->takes_stale = op->is_gone = false;
     if (op->req.query.n > OBJECT_QUERY_MAX) {
         note(op, DFS_ETOOBIG, "cannot send a query of %zu bytes", op->req.query.n);
         return op->rc;
@@ -319,6 +379,7 @@ static void on_again(void *arg)
 
 static void begin_after(struct object_op *op, uint64_t ms)
 {
+    op->resends++;
     loop_timer_init(&op->again, op->client->loop, on_again, op);
     loop_timer_set(&op->again, ms);
 }
@@ -337,7 +398,7 @@ static bool ride_out(struct object_op *op)
     if (op->req.kind != OBJECT_WRITE)
         master_client_forget(masters, op->fid.volume_id);
     if (op->place_count > 0)
-        return ask_next_place(op) == 0;
+        return retry_at_next_place(op) == 0;
     if (!master_client_outage_may_end(masters, now_ms - op->outage_ms))
         return false;
     begin_after(op, is_first ? OBJECT_PAUSE_FIRST_MS : OBJECT_OUTAGE_PAUSE_MS);
@@ -369,10 +430,10 @@ static void failed(struct object_op *op, bool again)
 
     if (op->req.kind != OBJECT_WRITE)
         master_client_forget(masters, volume_id);
-    if (op->client->retries == 0 || !again) {
+    if (!again || (op->client->retries == 0 && op->stale_at == NULL)) {
         over(op);
     } else if (op->place_count > 0) {
-        if (ask_next_place(op) != 0)
+        if (retry_at_next_place(op) != 0)
             over(op);
     } else if (is_missing && (op->is_looked_up || master_client_places(masters, volume_id, op->places) > 0)) {
         over(op); /* the masters named these places just now */
@@ -427,7 +488,7 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->client = c;
     op->fid = op->req.fid;
     op->addr = op->req.addr;
-    op->place_count = op->retries = 0;
+    op->place_count = op->retries = op->resends = 0;
     op->is_looked_up = false;
     op->id_count = op->outage_ms = 0;
     return begin(op);

@@ -28,8 +28,10 @@
  *   refers to it.
  * - The others ask each place of the volume, in an order by chance; the last one again when it says so (Retry-After).  When none
  *   of them did it, the masters are asked where the volume is, unless they were just now, and all is tried again.
- * - With several masters, what looks like the loss of a server (no answer, a replica is missing) is tried at the other places and
- *   then again for up to MASTER_OUTAGE_MS, whatever `retries` says.
+ * - A response that is marked as stale is not the object.  The other replicas are asked, whatever `retries` says; if none has a
+ *   current one, the read fails, unless the request has `allow_stale`.
+ * - With several masters, what looks like the loss of a server (no answer, a missing or stale replica) is tried at the other
+ *   places and then again for up to MASTER_OUTAGE_MS, whatever `retries` says.
  * - What is wrong with the request itself is final: other 4xx, and a checksum that did not match what was sent. */
 #ifndef DFS_NET_CLIENT_OBJECT_CLIENT_H
 #define DFS_NET_CLIENT_OBJECT_CLIENT_H
@@ -108,6 +110,7 @@ struct object_request {
     /* Of a read. */
     uint64_t offset, length;  /* a range within the object; length 0: all of it */
     bool unchecked;           /* no checksum: the caller knows the content */
+    bool allow_stale;         /* if no replica has a current response, accept a stale one and set op->is_stale */
     /* The head of an answer that has the object, once in each try.  May be NULL. */
     void (*head)(struct object_op *op, const struct http_head *head);
     /* The next bytes, `at` from the first that was asked for; never more than `length` in all.  At 0 again: another try has begun,
@@ -121,13 +124,16 @@ struct object_op {
     struct object_request req;
 
     /* What came of it, from done() until the next start. */
-    int rc;                   /* DFS_ENOTFOUND: there is no such object; DFS_ENOVOLUME: no server has its volume just now */
+    int rc;                   /* DFS_ENOTFOUND: there is no such object; DFS_ENOVOLUME: no server has its volume just now;
+                                 DFS_ESTALE: only a replica that may have missed writes has responded */
     char error[OBJECT_ERROR_MAX]; /* one line, when rc is not 0 */
     struct fid fid;
     const struct addr *addr;  /* who was asked last; NULL: nobody.  Valid as long as the masters' client */
     int status;               /* of the last answer; 0: none came */
     uint64_t id_count;        /* how many ids the last assign brought, `fid` and those behind it */
     uint64_t got_bytes;       /* of a read */
+    bool is_stale;            /* the last response was marked as stale */
+    uint32_t resends;         /* how often a request was sent again, to the same server or to another; assigns included */
     uint64_t elsewhere_ms;    /* a write was refused that another id may take after so long; 0: it was not */
 
     struct http_call *call;   /* for http_call_resume() */
@@ -138,6 +144,9 @@ struct object_op {
     uint32_t place_count;
     uint32_t retries;         /* rounds after the first */
     uint64_t outage_ms;       /* when it first met one; 0 = it has not */
+    const struct addr *stale_at; /* who has sent a stale response in this round; NULL: nobody */
+    bool takes_stale;         /* this try is the last resort of allow_stale */
+    bool is_gone;             /* a current replica has said that there is no such object */
     bool is_looked_up;        /* the masters were asked for the places */
     bool is_answer;           /* what comes is what was asked for, and no refusal */
     bool is_given_up;         /* by take() */

@@ -281,6 +281,11 @@ uint64_t client_call_patience(const struct http_call *call, const struct http_he
     return ms;
 }
 
+uint32_t http_call_waits(const struct http_call *call)
+{
+    return call->waits;
+}
+
 void client_call_wait(struct http_call *call)
 {
     struct http_client *c = call->client;

@@ -83,6 +83,8 @@ struct http_call_request {
  * 0: on_done will be called later, never inside http_call_start.  Negative: not started, nothing will be called. */
 int http_call_start(struct http_client *c, const struct http_call_request *req, struct http_call **out);
 void http_call_resume(struct http_call *call);
+/* How often a patient call was sent again after a Retry-After.  Valid until its done() returns. */
+uint32_t http_call_waits(const struct http_call *call);
 /* There is more of the body.  Never calls back but `more`. */
 void http_call_send_on(struct http_call *call);
 /* Another deadline, ms from now; 0 = none. */

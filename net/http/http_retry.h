@@ -7,6 +7,9 @@
 
 #include "net/http/http_parse.h"
 
+/* Marks a response from a replica that may have missed writes: the file may have been overwritten or deleted since. */
+#define STALE_HEADER "X-Dfs-Stale"
+
 /* How long a 429 or 503 asks to wait, by its Retry-After: a number of seconds or a date, a day at most.  0: it does not say. */
 uint64_t http_retry_after_ms(const struct http_head *head);
 

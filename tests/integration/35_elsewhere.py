@@ -4,11 +4,14 @@ scale: every
 it waits"""
 import contextlib
 import http.server
+import json
+import pathlib
+import re
 import subprocess
 import threading
 import time
 
-from kit import Master, ask, form
+from kit import Master, ask, form, run
 from peer_grpc import MASTER, Peer, message
 from rig import Checks, arguments, free_port, get_json, temp_folder, wait_for
 
@@ -141,6 +144,62 @@ wait_for('both places', lambda: len(get_json(f'http://{m.master}/dir/lookup?volu
 pair[0].refuse = lambda n: (500, b'{"error":"a bad disk"}', {})
 c.equal('download: from the place that has it', [command('download', behind=['2,0100000001'])(folder) for _ in range(8)], [0] * 8)
 c.equal('download: that one is asked once each time', len(pair[1].asked), 8)
+
+
+# A stale response is never taken for the file, unless the operator asks for it.
+def download(*options):
+    """(exit status, output, the files that were saved)"""
+    into = pathlib.Path(temp_folder())
+    return *run([o.dfs, 'download', f'-master={m.full}', f'-dir={into}', *options, '2,0100000001']), [x.read_bytes() for x in into.iterdir()]
+
+
+def respond(*responses):
+    for server, response in zip(pair, responses):
+        server.refuse = lambda n, response=response: response
+
+
+stale, current = (200, b'old', {'X-Dfs-Stale': 'true'}), (200, b'new', {})
+for options in ([], ['-allowStale']):
+    respond(stale, current)
+    c.equal(f'download {options}: the current replica wins', [download(*options)[::2] for _ in range(6)], [(0, [b'new'])] * 6)
+    respond(stale, (404, b'', {'X-Dfs-Reason': 'needle'}))
+    got = [download(*options) for _ in range(6)]
+    c.ok(f'download {options}: a deleted file stays deleted', all(x[::2] == (1, []) and '404' in x[1] for x in got), got)
+for other in (stale, (503, b'{"error":"behind"}', {})):
+    respond(stale, other)
+    got = download()
+    c.ok(f'stale and {other[0]}: download fails and says why', got[::2] == (1, []) and '-allowStale' in got[1], got)
+    got = download('-allowStale')
+    c.ok(f'stale and {other[0]}: -allowStale saves it and warns', got[::2] == (0, [b'old']) and 'stale replica' in got[1], got)
+respond((200, b'', stale[2]), (200, b'', stale[2]))
+c.equal('an empty stale file is stale too', download()[::2], (1, []))
+
+
+# Every mode of the benchmark counts its retries.
+def retries(*words):
+    """(exit status, retries in the text, retries in the JSON)"""
+    status, text = run([o.dfs, 'benchmark', *words, f'-master={m.full}', '-collection=', '-json=run.json'], cwd=folder)
+    phases = json.loads(pathlib.Path(folder, 'run.json').read_text())['phases']
+    return status, int(re.search(r'^Retries: +(\d+)', text, re.M).group(1)), sum(p['retries'] for p in phases)
+
+
+pathlib.Path(folder, 'ids').write_text('2,0100000001\n')
+reads = ('-write=false', '-n=12', '-c=1', '-list=ids')
+respond(stale, stale)
+c.equal('benchmark: a stale read fails, after the other replica was asked', retries(*reads), (1, 12, 12))
+respond(stale, current)
+pair[0].reset()
+c.equal('benchmark: the current replica is read', retries(*reads), (0, len(pair[0].asked), len(pair[0].asked)))
+v.reset()
+v.refuse = lambda n: (503, b'{"error":"later"}', {'Retry-After': '1'}) if n == 1 else None
+pathlib.Path(folder, 'ids').write_text('1,0100000001\n')
+c.equal('benchmark: a read that waits for Retry-After', retries(*reads), (0, 1, 1))
+for words in (five[1:], ('objects', '1', 'write', '-t=1', '-b=1k', '-listDir=' + folder),
+              ('records', '-rw=write', '-size=16k', '-bs=4k', '-listDir=' + folder),
+              ('records', '-rw=write', '-size=16k', '-bs=4k', '-procs=1', '-listDir=' + folder)):
+    v.reset()
+    v.refuse = lambda n: full if n in (1, 3) else None
+    c.equal(f'benchmark {words[:5]}: two refused writes', retries(*words), (0, 2, 2))
 for x in pair:
     x.end()
 v.end()

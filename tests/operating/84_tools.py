@@ -22,6 +22,7 @@ rng = random.Random(seed_of('tools'))
 work = pathlib.Path(temp_folder())
 TREE = {'a.txt': b'text ' * 999, 'sub/a.txt': b'other', 'sub/deep/' + 'n' * 200: rng.randbytes(3 << 20), 'ü "q".bin': rng.randbytes(99),
         'nil': b''}
+TIMES = {name: 1577836800 + 1000 * i for i, name in enumerate(TREE)}
 
 
 def dfs(what, status, words, *argv):
@@ -32,6 +33,10 @@ def dfs(what, status, words, *argv):
 
 def tree(folder):
     return {str(p.relative_to(folder)): p.read_bytes() for p in folder.rglob('*') if p.is_file()}
+
+
+def times(folder):
+    return {name: (folder / name).stat().st_mtime for name in TREE}
 
 
 def export(folder):
@@ -53,6 +58,7 @@ ask(s.master, '/col/delete?collection=benchmark')
 for name, data in TREE.items():
     (work / 'up' / name).parent.mkdir(parents=True, exist_ok=True)
     (work / 'up' / name).write_bytes(data)
+    os.utime(work / 'up' / name, (TIMES[name],) * 2)
 listed = dfs('a tree goes up', 0, '', 'upload', master, '-dir=up/')
 fids = {x['path']: x['fid'] for line in listed.splitlines() for x in json.loads(line)}
 (work / 'list').write_text(fids['a.txt'] + '\n')
@@ -64,6 +70,14 @@ dfs('what is no list', 1, 'is not what', *DOWNLOAD)
 (work / 'list').write_text(listed)
 dfs('it comes down', 0, 'sub/a.txt', *DOWNLOAD)
 c.ok('as it was', tree(work / 'down') == TREE)
+c.equal('with its times', times(work / 'down'), TIMES)
+other = Server(o.dfs)
+for name, options in (('chunks', []), ('ttl', ['-ttl=5m'])):
+    there = '-master=' + other.master_full
+    (work / 'list2').write_text(dfs(f'{name}: up', 0, '', 'upload', there, '-dir=up', '-maxMB=1', *options))
+    dfs(f'{name}: down', 0, '', 'download', there, '-list=list2', f'-dir={name}')
+    c.ok(f'{name}: old files come back with their times', (tree(work / name), times(work / name)) == (TREE, TIMES))
+c.equal('that server ends', other.end(), 0)
 for options in ([], ['-overwrite']):
     (work / 'down/sub/a.txt').write_bytes(b'mine!')
     dfs(f'again, with {options}', 0, '', *DOWNLOAD, *options)

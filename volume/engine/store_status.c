@@ -50,6 +50,7 @@ bool store_volume_facts(struct store *s, uint32_t volume_id, struct volume_facts
         .no_write = atomic_load_explicit(&v->no_write, memory_order_relaxed),
         .copies = replica_placement_copies(sb.placement),
         .ttl = sb.ttl,
+        .version = sb.version,
     };
     return true;
 }

@@ -41,6 +41,7 @@ struct volume_facts {
     unsigned no_write; /* enum volume_no_write */
     unsigned copies;   /* that there are to be, this one included */
     struct ttl ttl;
+    uint8_t version;   /* of its needles */
 };
 
 /* What /status, heartbeats and operators are told. */

@@ -234,6 +234,7 @@ static void on_ready(struct relay *y)
 static void on_head(struct relay *y, const struct http_head *head)
 {
     struct image_read *g = CONTAINER_OF(y, struct image_read, relay);
+    g->op->stale |= http_header_get(head, STALE_HEADER).n > 0; /* the replica may have lost its lease meanwhile */
     g->want = head->has_length ? head->content_length : UINT64_MAX;
     if (g->want > IMAGE_BYTES_MAX)
         g->refused = DFS_ETOOBIG;

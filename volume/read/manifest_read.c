@@ -38,6 +38,7 @@ struct manifest_read {
     uint64_t pos;       /* of the next byte wanted */
     uint64_t end;       /* of the current fetch: chunk end, or range end */
     uint32_t tries;
+    uint32_t replica;   /* begins at random and counts up, so that each try asks another one */
     bool wrong;         /* what is stored is not as long as the manifest says */
     bool gone;          /* who should have the chunk does not */
     char why[96];       /* what the client is told */
@@ -162,7 +163,7 @@ static int fetch_from(struct manifest_read *g, const struct volume_locations *at
     struct volume_server *s = g->op->l->server;
     if (at->count == 0)
         return DFS_EUNAVAILABLE;
-    const struct volume_location *v = &at->v[rand_below(at->count)];
+    const struct volume_location *v = &at->v[g->replica++ % at->count];
     return start_fetch(g, strcmp(v->url, s->self_url) == 0 ? &s->self_addr : &v->addr);
 }
 
@@ -313,6 +314,7 @@ void manifest_answer(struct read_op *op)
         return;
     }
     g->op = op;
+    g->replica = (uint32_t)rand_u64();
     op->mf = g;
     bool compressed = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0;
     /* What a list of chunks takes is less than its text; a text that is inflated may be long. */

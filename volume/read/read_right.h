@@ -14,9 +14,8 @@
 #ifndef DFS_VOLUME_READ_READ_RIGHT_H
 #define DFS_VOLUME_READ_READ_RIGHT_H
 
+#include "net/http/http_retry.h"
 #include "volume/sets/sets.h"
-
-#define STALE_HEADER "X-Dfs-Stale"
 
 enum copy_verdict { COPY_ANSWERS, COPY_ANSWERS_STALE, COPY_RELAYS, COPY_REFUSES };
 
