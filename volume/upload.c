@@ -151,12 +151,23 @@ static int collect_pairs(struct upload *u)
     }
     jsonw_object_end(&w);
     int rc = jsonw_done(&w, &text);
-    if (rc == 0 && text.n > NEEDLE_PAIRS_MAX)
+    if (rc == 0 && (text.n > NEEDLE_PAIRS_MAX || (u->has_replicas && !replica_body_can_carry(text))))
         rc = DFS_ETOOBIG;
     if (rc == 0)
         u->pairs = vs_keep(u->r, text);
     jsonw_release(&w);
     return rc;
+}
+
+static void refuse_pairs(struct upload *u, int rc)
+{
+    if (rc != DFS_ETOOBIG)
+        vs_reply_error(u->r, 503, "cannot keep the Seaweed-* headers: %s", dfs_err_text(rc));
+    else if (u->has_replicas)
+        vs_reply_error(u->r, 431, "cannot keep the Seaweed-* headers: a replicated volume takes at most %u, with %u bytes in all",
+                       HTTP_FORWARDED_HEADERS_MAX, HTTP_FORWARDED_BYTES_MAX);
+    else
+        vs_reply_error(u->r, 431, "cannot keep the Seaweed-* headers: as JSON they have more than %u bytes", NEEDLE_PAIRS_MAX);
 }
 
 /* ---- encodings ---- */
@@ -304,6 +315,7 @@ static int check_volume(struct upload *u)
     }
     if (u->replicate)
         return 0;
+    u->has_replicas = v.copies > 1;
     if (ttl_is_none(u->ttl))
         u->ttl = v.ttl; /* a file inherits its volume's */
     /* A needle of version 2 has no append time, so its TTL runs from its modification time. */
@@ -598,7 +610,7 @@ int upload_begin(struct upload *u)
     note_encoding(u, http_header_get(&r->head, "Content-Encoding"));
     rc = collect_pairs(u);
     if (rc != 0) {
-        vs_reply_error(r, rc == DFS_ETOOBIG ? 431 : 503, "cannot keep the Seaweed-* headers: %s", dfs_err_text(rc));
+        refuse_pairs(u, rc);
         return rc;
     }
     if (form) {

@@ -21,6 +21,7 @@ struct upload {
     /* from the query */
     bool replicate, manifest;
     struct replica_terms terms;
+    bool has_replicas; /* a client writes to a replicated volume */
     uint64_t ts_s;
     uint64_t mtime_s; /* takes the place of ts_s where that cannot shorten a TTL; 0: none */
     struct ttl ttl;

@@ -111,6 +111,24 @@ bool header_is_of_body(struct bytes name)
            bytes_ieq(name, BYTES_LIT("Content-Encoding")) || (name.n > pair.n && bytes_ieq(bytes_of(name.p, pair.n), pair));
 }
 
+bool refuse_large_body_headers(struct http_req *r)
+{
+    const struct http_head *h = &r->head;
+    size_t bytes = 0, count = 0;
+
+    for (uint32_t i = 0; i < h->header_count; i++) {
+        if (!header_is_of_body(h->headers[i].name))
+            continue;
+        bytes += h->headers[i].name.n + h->headers[i].value.n + strlen(": \r\n");
+        count++;
+    }
+    if (bytes <= HTTP_FORWARDED_BYTES_MAX && count <= HTTP_FORWARDED_HEADERS_MAX)
+        return false;
+    http_reply_error(r, 431, "a master forwards at most %u Seaweed-* and Content-* headers, with %u bytes in all",
+                     HTTP_FORWARDED_HEADERS_MAX, HTTP_FORWARDED_BYTES_MAX);
+    return true;
+}
+
 static char *put(char *at, struct bytes b)
 {
     return b.n != 0 ? mempcpy(at, b.p, b.n) : at;
@@ -208,6 +226,8 @@ void relay_http(struct relay *r, const struct relay_request *request)
         refuse(request->http, 503, "follower", "this master does not lead");
         return;
     }
+    if (request->body != NULL && refuse_large_body_headers(request->http))
+        return;
     h = http_req_alloc(request->http, sizeof *h);
     if (h == NULL) {
         refuse(request->http, 503, "memory", "out of memory");

@@ -25,5 +25,7 @@ void relay_http(struct relay *r, const struct relay_request *request);
 
 /* Whether a header of a request tells of its body, and so goes wherever the body is carried. */
 bool header_is_of_body(struct bytes name);
+/* Responds with 431 and returns true if those headers of r are too many or too long to be forwarded.  On the loop of r. */
+bool refuse_large_body_headers(struct http_req *r);
 
 #endif

@@ -304,7 +304,7 @@ void submit_run(struct master_req *q)
         http_reply_error(q->http, 400, "request Content-Type isn't multipart/form-data");
         return;
     }
-    if (q->submit == NULL || master_req_assign(q) != 0)
+    if (q->submit == NULL || refuse_large_body_headers(q->http) || master_req_assign(q) != 0)
         return;
     q->assign.count = 1;
     q->assign.expected_bytes = q->submit->body.body_bytes;

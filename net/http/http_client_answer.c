@@ -50,7 +50,7 @@ static int stash_room(struct client_conn *conn)
     }
     if (conn->stash_n < conn->stash_cap)
         return 0;
-    /* The parser refuses a head that fills HTTP_HEAD_MAX without an end, so this stays small. */
+    /* The parser refuses a head that fills HTTP_RESPONSE_HEAD_MAX without an end, so this stays small. */
     char *p = realloc(conn->stash, conn->stash_cap * 2);
     if (p == NULL)
         return DFS_ENOMEM;

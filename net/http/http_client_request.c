@@ -29,7 +29,7 @@ static bool target_ok(struct bytes target)
 static bool headers_ok(struct bytes h)
 {
     size_t line = 0;
-    if (h.n > HTTP_HEAD_MAX / 2)
+    if (h.n > 2 * HTTP_HEAD_MAX) /* below that, the server says whether it is too much */
         return false;
     for (size_t i = 0; i < h.n; i++) {
         char c = h.p[i];

@@ -315,7 +315,7 @@ static int parse_headers(struct bytes lines, struct http_head *h, struct framing
         /* A blank before the colon or at the start of the line (folding) is no token byte and ends here as well. */
         if (!http_is_token(name) || !http_is_value(value))
             return 400;
-        if (h->header_count == HTTP_HEADERS_MAX)
+        if (h->header_count == (f->request ? HTTP_HEADERS_MAX : HTTP_RESPONSE_HEADERS_MAX))
             return 431;
         h->headers[h->header_count++] = (struct http_header){name, value};
         int status = take_header(h, f, name, value);
@@ -448,10 +448,10 @@ int http_parse_response(struct bytes in, size_t *scanned, struct http_head *out)
     size_t n = in.n < sizeof start - 1 ? in.n : sizeof start - 1;
     if (memcmp(in.p, start, n) != 0)
         return DFS_EPROTO;
-    if (find_end(in, 0, scanned, &end, &line_seen) != 0 || end > HTTP_HEAD_MAX)
+    if (find_end(in, 0, scanned, &end, &line_seen) != 0 || end > HTTP_RESPONSE_HEAD_MAX)
         return DFS_EPROTO;
     if (end == 0)
-        return in.n >= HTTP_HEAD_MAX ? DFS_EPROTO : DFS_ESHORT;
+        return in.n >= HTTP_RESPONSE_HEAD_MAX ? DFS_EPROTO : DFS_ESHORT;
 
     clear_head(out);
     struct framing f = {.request = false};

@@ -15,6 +15,12 @@
 #define HTTP_HEADERS_MAX 128u
 #define HTTP_TARGET_MAX (16u * 1024u)
 #define HTTP_REQUEST_ID_MAX 128u
+/* A response repeats the metadata of an upload and parameters of its own request, beside the server's headers. */
+#define HTTP_RESPONSE_HEAD_MAX (2u * HTTP_HEAD_MAX)
+#define HTTP_RESPONSE_HEADERS_MAX (HTTP_HEADERS_MAX + 32u)
+/* How much of a client's headers a server can forward: the rest of a request head is kept for its own lines. */
+#define HTTP_FORWARDED_BYTES_MAX (HTTP_HEAD_MAX - 8u * 1024u)
+#define HTTP_FORWARDED_HEADERS_MAX (HTTP_HEADERS_MAX - 16u)
 
 enum http_method {
     HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE, HTTP_OPTIONS, HTTP_OTHER,
@@ -38,7 +44,7 @@ struct http_head {
 
     int minor; /* HTTP/1.minor */
     uint32_t header_count;
-    struct http_header headers[HTTP_HEADERS_MAX];
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX];
 
     bool has_length;
     uint64_t content_length;

@@ -18,11 +18,11 @@ static bool inside(struct bytes view, struct bytes in)
 
 static void check_head(const struct http_head *h, struct bytes in)
 {
-    CHECK(h->head_bytes >= 4 && h->head_bytes <= in.n && h->head_bytes <= HTTP_HEAD_MAX);
+    CHECK(h->head_bytes >= 4 && h->head_bytes <= in.n && h->head_bytes <= (h->status != 0 ? HTTP_RESPONSE_HEAD_MAX : HTTP_HEAD_MAX));
     CHECK(memcmp(in.p + h->head_bytes - 4, "\r\n\r\n", 4) == 0 || h->header_count == 0);
     CHECK(h->minor == 0 || h->minor == 1);
     CHECK(!(h->chunked && h->has_length));
-    CHECK(h->header_count <= HTTP_HEADERS_MAX);
+    CHECK(h->header_count <= (h->status != 0 ? HTTP_RESPONSE_HEADERS_MAX : HTTP_HEADERS_MAX));
     CHECK(!h->has_length || h->content_length <= INT64_MAX);
     for (uint32_t i = 0; i < h->header_count; i++) {
         CHECK(inside(h->headers[i].name, in) && inside(h->headers[i].value, in));

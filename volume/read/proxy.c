@@ -17,7 +17,8 @@
 #include "volume/read/relay.h"
 #include "volume/sets/sets_read.h"
 
-#define PROXY_HEADERS_MAX 4096u
+#define PROXY_TOKEN_MAX 2048u
+#define PROXY_MARK "proxied=true"
 
 /* Where the servers to try come from, in this order. */
 enum proxy_source { FROM_SET, FROM_CACHE, FROM_MASTER, FROM_NOWHERE };
@@ -30,6 +31,7 @@ struct proxy {
     struct http_req *r;
     struct vs_loop *l;
     struct fid fid;
+    struct bytes target, headers; /* of the forwarded request, from the first try on */
     enum proxy_reason why;
     bool redirect, held, unknown; /* unknown: no master says where the volume is */
     struct addr *left; /* servers not tried yet */
@@ -63,6 +65,10 @@ static void proxy_free(struct proxy *p)
 static void reply_nowhere(struct proxy *p)
 {
     struct http_req *r = p->r;
+    if (p->target.n > HTTP_TARGET_MAX) {
+        vs_reply_error(r, 414, "volume %" PRIu32 " is not here, and this URL is too long to be forwarded", p->fid.volume_id);
+        return;
+    }
     if (p->in_doubt > 0 || ((p->unknown || p->may_exist) && !store_has_shards(p->l->server->store, p->fid.volume_id))) {
         vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " is not here, and %s: try again", p->fid.volume_id,
                          p->unknown ? "no master says where it is" : "no server that has it answers");
@@ -233,36 +239,49 @@ static bool is_forwarded(const struct http_head *h, struct bytes name)
     return false;
 }
 
-static size_t forward_headers(char *out, size_t cap, const struct http_head *h)
+/* All of them or none: without one of its conditions a request would mean something else.  BYTES_NONE: out of memory. */
+static struct bytes forward_headers(struct http_req *r)
 {
+    const struct http_head *h = &r->head;
     struct bytes token = token_of_request(h); /* it fits the path as the client has spelled it */
-    size_t n = 0;
-    if (token.n != 0 && token.n < cap / 2)
+    size_t n = 0, cap = h->head_bytes + h->header_count + sizeof TOKEN_LINE_START + min_u64(token.n, PROXY_TOKEN_MAX);
+    char *out = http_req_alloc(r, cap);
+    if (out == NULL)
+        return BYTES_NONE;
+    if (token.n != 0 && token.n < PROXY_TOKEN_MAX)
         n = (size_t)snprintf(out, cap, TOKEN_LINE_START "%.*s\r\n", (int)token.n, token.p);
     for (uint32_t i = 0; i < h->header_count; i++) {
         struct bytes name = h->headers[i].name, v = h->headers[i].value;
-        if (is_forwarded(h, name) && name.n + v.n + 5 <= cap - n)
+        if (is_forwarded(h, name))
             n += (size_t)snprintf(out + n, cap - n, "%.*s: %.*s\r\n", (int)name.n, name.p, (int)v.n, v.p);
     }
-    return n;
+    return bytes_of(out, n);
+}
+
+static struct bytes forward_target(struct http_req *r)
+{
+    const struct http_head *h = &r->head;
+    size_t cap = h->path.n + h->query.n + sizeof "?&" PROXY_MARK;
+    char *out = http_req_alloc(r, cap);
+    if (out == NULL)
+        return BYTES_NONE;
+    return bytes_of(out, (size_t)snprintf(out, cap, "%.*s?%.*s%s" PROXY_MARK, (int)h->path.n, h->path.p, (int)h->query.n,
+                                          h->query.p, h->query.n > 0 ? "&" : ""));
 }
 
 static void try_next(struct proxy *p)
 {
-    struct http_req *r = p->r;
-    char headers[PROXY_HEADERS_MAX];
-    size_t n = forward_headers(headers, sizeof headers, &r->head);
-    size_t cap = r->head.path.n + r->head.query.n + 32;
-    char *target = http_req_alloc(r, cap);
-    while (target != NULL && p->left_count > 0) {
+    if (p->target.p == NULL) {
+        p->headers = forward_headers(p->r);
+        p->target = forward_target(p->r);
+    }
+    while (p->headers.p != NULL && p->target.p != NULL && p->left_count > 0) {
         struct addr addr = p->left[--p->left_count];
         p->in_doubt++;
-        int len = snprintf(target, cap, "%.*s?%.*s%sproxied=true", (int)r->head.path.n, r->head.path.p, (int)r->head.query.n,
-                           r->head.query.p, r->head.query.n > 0 ? "&" : "");
         p->relay.on_head = on_relay_head;
         p->relay.on_failed = on_relay_failed;
         p->relay.on_ready = on_relay_ready;
-        if (relay_start(&p->relay, p->l->relays, &addr, bytes_of(target, (size_t)len), bytes_of(headers, n)) == 0)
+        if (relay_start(&p->relay, p->l->relays, &addr, p->target, p->headers) == 0)
             return;
     }
     next_source(p);
@@ -282,7 +301,7 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
         const char *host = v->public_url[0] != '\0' ? v->public_url : v->url;
         vs_reply_begin(r, status);
         http_reply_header(r, "Cache-Control", BYTES_LIT("no-cache")); /* volumes move, whatever 301 says */
-        http_reply_headerf(r, "Location", "%s%s%.*s?%.*s%sproxied=true", addr_scheme(host), host, (int)r->head.path.n,
+        http_reply_headerf(r, "Location", "%s%s%.*s?%.*s%s" PROXY_MARK, addr_scheme(host), host, (int)r->head.path.n,
                            r->head.path.p, (int)r->head.query.n, r->head.query.p, r->head.query.n > 0 ? "&" : "");
         http_reply_bytes(r, BYTES_NONE);
         proxy_free(p);

@@ -74,6 +74,17 @@ static size_t put_pairs(struct bytes pairs, char *out, size_t cap)
     return n;
 }
 
+bool replica_body_can_carry(struct bytes pairs)
+{
+    json_t *doc = pairs.n > 0 ? json_loadb(pairs.p, pairs.n, 0, NULL) : NULL, *value;
+    size_t bytes = 0, count = json_object_size(doc);
+    const char *key;
+    json_object_foreach(doc, key, value)
+        bytes += strlen("Seaweed-: \r\n") + strlen(key) + json_string_length(value);
+    json_decref(doc);
+    return bytes <= HTTP_FORWARDED_BYTES_MAX && count <= HTTP_FORWARDED_HEADERS_MAX;
+}
+
 static int make_headers(const struct replica_body *b, const char *first, char **out)
 {
     const struct needle *meta = b->meta;

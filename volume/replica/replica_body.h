@@ -39,6 +39,9 @@ void replica_body_release(struct replica_body *b);
 /* The request that carries it, as a form or bare; all of it lasts as long as the body.  DFS_ENOMEM. */
 int replica_body_request(struct replica_body *b, bool bare, struct bytes *headers, const struct bytes **pieces, uint32_t *count);
 
+/* Whether a needle's pairs, as Seaweed-* headers, fit into that request.  Any thread. */
+bool replica_body_can_carry(struct bytes pairs);
+
 /* Name and type of a body that came as bare bytes; they point into name and type.  DFS_EINVAL. */
 #define REPLICA_TEXT_MAX 256u
 int replica_body_texts(const struct http_head *head, char name[REPLICA_TEXT_MAX], struct bytes *name_out,
