@@ -28,6 +28,7 @@ struct download {
     const char *dir;
     int dir_fd;
     bool overwrite, allow_stale;
+    uint64_t listed_s; /* modification time that the list gives for the current file; 0: none */
     char **done; /* names that this run wrote */
     size_t done_n;
 };
@@ -157,6 +158,8 @@ static int finish(struct download *d, struct fetch *f, const char *part)
     choose_name(d, f, chosen);
     const char *path = f->path != NULL ? f->path : chosen, *name = basename(path);
     int failed = ftruncate(f->fd, (off_t)f->op.got_bytes); /* an earlier try may have brought more */
+    if (f->modified_s == 0)
+        f->modified_s = d->listed_s;
     if (failed == 0)
         restore_time(f, path);
     if (failed == 0 && !d->overwrite)
@@ -233,7 +236,11 @@ static int download_entry(struct download *d, json_t *entry)
         exact[n] = '\0';
         path = exact;
     }
-    return download_below(d, fid, d->dir_fd, path, path);
+    json_int_t listed_s = json_integer_value(json_object_get(entry, "mtime"));
+    d->listed_s = listed_s > 0 ? (uint64_t)listed_s : 0;
+    int status = download_below(d, fid, d->dir_fd, path, path);
+    d->listed_s = 0;
+    return status;
 }
 
 static int download_list(struct download *d, const char *list)

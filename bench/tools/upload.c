@@ -284,7 +284,8 @@ static void put_exact_path(struct jsonw *w, const char *path)
     json_decref(valid);
 }
 
-static void put_result(struct jsonw *w, const char *path, const char *below, int status, uint64_t size, const struct stored *s)
+static void put_result(const struct upload *u, struct jsonw *w, const char *path, const char *below, int status, uint64_t size,
+                       const struct stored *s)
 {
     char fid[FID_TEXT_MAX], address[ADDR_TEXT_MAX], url[ADDR_TEXT_MAX + FID_TEXT_MAX + 1];
 
@@ -298,6 +299,8 @@ static void put_result(struct jsonw *w, const char *path, const char *below, int
         jsonw_put_str(w, "fid", fid);
         jsonw_put_u64(w, "size", size);
         jsonw_put_str(w, "fileUrl", url); /* what release 0.76 of SeaweedFS called it */
+        if (size == 0 && u->modified_s > 0) /* an empty needle has no metadata */
+            jsonw_put_u64(w, "mtime", (uint64_t)u->modified_s);
     } else {
         jsonw_put_str(w, "error", tool_last_complaint());
     }
@@ -313,7 +316,7 @@ static int upload_into(struct upload *u, const char *path, const char *below, st
     struct stored s = {.addr = NULL};
     uint64_t size = 0;
     int status = store_file(u, path, &size, &s);
-    put_result(w, path, below, status, size, &s);
+    put_result(u, w, path, below, status, size, &s);
     return status;
 }
 
