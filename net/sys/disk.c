@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/eintr.h"
+#include "net/sys/memory.h"
 
 /* Zeros are written from one piece of them, many times in a vector. */
 #define ZEROS_BYTES ((size_t)64 << 10)
@@ -231,7 +232,7 @@ int disk_direct_block(int fd, uint32_t *bytes)
 
     if (ops()->fstat(fd, &st) == -1)
         return failed();
-    uint64_t block = max_u64((uint64_t)st.st_blksize, (uint64_t)sysconf(_SC_PAGESIZE));
+    uint64_t block = max_u64((uint64_t)st.st_blksize, memory_page_bytes());
     if (only_pretends_direct(fd) || DISK_DIRECT_BLOCK_MAX % block != 0)
         return DFS_EUNSUPPORTED;
     *bytes = (uint32_t)block;

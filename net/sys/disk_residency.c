@@ -18,10 +18,10 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/sys/memory.h"
 
 #define PART_SHIFT 32u
 #define PARTS 12u /* 8 TiB: where 5-byte offsets end */
-#define PAGE_BYTES 4096u
 #define NEVER_THERE ((uint64_t)1 << (PART_SHIFT + PARTS - 1)) /* 8 TiB */
 #define PAGES_AT_ONCE 512u
 /* Kept mapped by all files together: an eighth of what there is, in 4,096 parts at most. */
@@ -97,16 +97,17 @@ static char *part_map(struct disk_residency *r, unsigned k)
 static bool pages_resident(char *first, size_t pages)
 {
     unsigned char vec[PAGES_AT_ONCE];
+    size_t page_bytes = memory_page_bytes();
     while (pages > 0) {
         size_t n = pages < PAGES_AT_ONCE ? pages : PAGES_AT_ONCE;
-        if (disk_mincore(first, n * PAGE_BYTES, vec) != 0)
+        if (disk_mincore(first, n * page_bytes, vec) != 0)
             return false;
         unsigned char all = 1;
         for (size_t i = 0; i < n; i++)
             all &= vec[i];
         if ((all & 1) == 0)
             return false;
-        first += n * PAGE_BYTES;
+        first += n * page_bytes;
         pages -= n;
     }
     return true;
@@ -115,11 +116,11 @@ static bool pages_resident(char *first, size_t pages)
 /* By a mapping for this question alone. */
 static bool pages_resident_once(const struct disk_residency *r, uint64_t pos, size_t pages)
 {
-    char *p = disk_map(r->fd, pos, pages * PAGE_BYTES);
+    char *p = disk_map(r->fd, pos, pages * memory_page_bytes());
     if (p == NULL)
         return false;
     bool resident = pages_resident(p, pages);
-    disk_unmap(p, pages * PAGE_BYTES);
+    disk_unmap(p, pages * memory_page_bytes());
     return resident;
 }
 
@@ -128,10 +129,10 @@ static char *page_beyond(struct disk_residency *r)
     void *p = atomic_load_explicit(&r->beyond, memory_order_acquire);
     if (p != NULL)
         return p;
-    void *mine = disk_map(r->fd, NEVER_THERE, PAGE_BYTES);
+    void *mine = disk_map(r->fd, NEVER_THERE, memory_page_bytes());
     if (mine == NULL || atomic_compare_exchange_strong(&r->beyond, &p, mine))
         return mine;
-    disk_unmap(mine, PAGE_BYTES);
+    disk_unmap(mine, memory_page_bytes());
     return p;
 }
 
@@ -139,15 +140,15 @@ bool disk_residency_tells(struct disk_residency *r)
 {
     unsigned char there = 1;
     char *page = r == NULL ? NULL : page_beyond(r);
-    return page != NULL && disk_mincore(page, PAGE_BYTES, &there) == 0 && (there & 1) == 0;
+    return page != NULL && disk_mincore(page, memory_page_bytes(), &there) == 0 && (there & 1) == 0;
 }
 
 bool disk_said_resident(struct disk_residency *r, uint64_t pos, uint64_t n)
 {
-    uint64_t end = pos + n;
+    uint64_t end = pos + n, page_bytes = memory_page_bytes();
     if (r == NULL || end < pos)
         return false;
-    pos -= pos % PAGE_BYTES;
+    pos -= pos % page_bytes;
     while (pos < end) {
         unsigned k = part_of(pos);
         if (k >= PARTS)
@@ -156,11 +157,11 @@ bool disk_said_resident(struct disk_residency *r, uint64_t pos, uint64_t n)
         uint64_t stop = part_start(k) + part_bytes(k);
         if (stop > end)
             stop = end;
-        uint64_t pages = (stop - pos + PAGE_BYTES - 1) / PAGE_BYTES;
+        uint64_t pages = (stop - pos + page_bytes - 1) / page_bytes;
         if (base != NULL ? !pages_resident(base + (pos - part_start(k)), (size_t)pages)
                          : !pages_resident_once(r, pos, (size_t)pages))
             return false;
-        pos += pages * PAGE_BYTES;
+        pos += pages * page_bytes;
     }
     return true;
 }
@@ -181,6 +182,6 @@ void disk_residency_free(struct disk_residency *r)
     }
     void *beyond = atomic_load_explicit(&r->beyond, memory_order_relaxed);
     if (beyond != NULL)
-        disk_unmap(beyond, PAGE_BYTES);
+        disk_unmap(beyond, memory_page_bytes());
     free(r);
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "needle/bytes.h"
 #include "needle/check.h"
@@ -70,4 +71,9 @@ struct memory_room memory_room(const char *root)
     for (size_t i = 0; i < ARRAY_LEN(limits); i++)
         apply_limit(&room, root, &limits[i]);
     return room;
+}
+
+size_t memory_page_bytes(void)
+{
+    return (size_t)sysconf(_SC_PAGESIZE);
 }

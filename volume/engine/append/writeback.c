@@ -26,11 +26,11 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "net/sys/thread.h"
 
 #define STEP_MIN (1u << 20)
 #define STEP_MAX (2u << 20)
-#define PAGE_BYTES 4096u
 #define NS_PER_MS 1000000ull
 /* With somebody at the gate even a little dirt is not left to grow old. */
 #define PRESSED_AGE_MS 20u
@@ -504,7 +504,7 @@ static bool start_task(const struct writeback_file *f, bool anything, struct tas
         return false;
     uint64_t to = n > STEP_MAX ? f->started_pos + STEP_MAX : f->written_pos;
     if (n >= STEP_MIN)
-        to -= to % PAGE_BYTES;
+        to -= to % memory_page_bytes();
     *out = (struct task){(struct writeback_file *)f, START, f->started_pos, to};
     return true;
 }

@@ -7,17 +7,18 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/memory.h"
 #include "volume/engine/read/gen_read.h"
 
 int platter_open(struct platter *p, const char *path)
 {
     size_t got;
 
-    p->window = aligned_alloc(PLATTER_PAGE_BYTES, PLATTER_WINDOW_BYTES);
+    p->window = aligned_alloc(memory_page_bytes(), PLATTER_WINDOW_BYTES);
     if (p->window == NULL)
         return DFS_ENOMEM;
     p->direct = disk_open(path, O_RDONLY | O_DIRECT, &p->fd) == 0 &&
-                disk_read_direct(p->fd, p->window, PLATTER_PAGE_BYTES, 0, &got) != DFS_EINVAL;
+                disk_read_direct(p->fd, p->window, memory_page_bytes(), 0, &got) != DFS_EINVAL;
     if (p->direct)
         return 0;
     disk_close(&p->fd);
@@ -48,11 +49,11 @@ static int read_page_by_page(struct platter *p, size_t n)
 {
     int rc = 0;
 
-    for (size_t at = 0; rc == 0 && at < n; at += PLATTER_PAGE_BYTES) {
-        if (read_pages(p, at, PLATTER_PAGE_BYTES))
+    for (size_t at = 0; rc == 0 && at < n; at += memory_page_bytes()) {
+        if (read_pages(p, at, memory_page_bytes()))
             continue;
-        memset(p->window + at, 0, PLATTER_PAGE_BYTES);
-        p->lost[at / PLATTER_PAGE_BYTES] = true;
+        memset(p->window + at, 0, memory_page_bytes());
+        p->lost[at / memory_page_bytes()] = true;
         rc = ++p->failed_reads > PLATTER_FAILED_READS_MAX ? DFS_EIO : p->pace(p->arg, 0);
     }
     return rc;
@@ -61,12 +62,12 @@ static int read_page_by_page(struct platter *p, size_t n)
 /* The window doubles as long as reads follow each other. */
 static int move_window(struct platter *p, uint64_t pos, size_t n)
 {
-    uint64_t from = pos - pos % PLATTER_PAGE_BYTES, bytes = pos + n - from, before = p->window_end - p->window_pos;
+    uint64_t from = pos - pos % memory_page_bytes(), bytes = pos + n - from, before = p->window_end - p->window_pos;
     int rc;
 
     if (pos >= p->window_pos && pos <= p->window_end && bytes < 2 * before)
         bytes = min_u64(min_u64(2 * before, PLATTER_WINDOW_BYTES), p->end - from);
-    bytes = (bytes + PLATTER_PAGE_BYTES - 1) / PLATTER_PAGE_BYTES * PLATTER_PAGE_BYTES;
+    bytes = (bytes + memory_page_bytes() - 1) / memory_page_bytes() * memory_page_bytes();
     p->window_pos = p->window_end = from;
     memset(p->lost, 0, sizeof p->lost);
     rc = p->pace(p->arg, bytes);
@@ -87,7 +88,7 @@ int platter_read(struct platter *p, uint64_t pos, size_t n, const uint8_t **out,
     if (rc != 0)
         return rc;
     at = (size_t)(pos - p->window_pos);
-    for (size_t page = at / PLATTER_PAGE_BYTES; page <= (at + n - 1) / PLATTER_PAGE_BYTES; page++)
+    for (size_t page = at / memory_page_bytes(); page <= (at + n - 1) / memory_page_bytes(); page++)
         *lost |= p->lost[page];
     *out = p->window + at;
     return 0;

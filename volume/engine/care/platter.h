@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/sys/memory.h"
 #include "volume/engine/volume.h"
 
-#define PLATTER_PAGE_BYTES 4096u
 #define PLATTER_WINDOW_BYTES (1u << 20)
 #define PLATTER_READ_MAX (PLATTER_WINDOW_BYTES / 4)
 /* A disk may take seconds for each.  With more of them the file is given up. */
@@ -25,7 +25,7 @@ struct platter {
     bool direct;
     uint8_t *window;
     uint64_t window_pos, window_end;
-    bool lost[PLATTER_WINDOW_BYTES / PLATTER_PAGE_BYTES];
+    bool lost[PLATTER_WINDOW_BYTES / MEMORY_PAGE_BYTES_MIN];
     uint32_t failed_reads;
 };
 

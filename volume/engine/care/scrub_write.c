@@ -2,10 +2,12 @@
  *
  * No length, row or digest changes, and only stretches that the disk has wrong are written.  So a crash at any point leaves
  * the record mended or still corrupt, and all others as they were. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/memory.h"
 #include "volume/engine/append/direct.h"
 #include "volume/engine/care/scrub_run.h"
 
@@ -25,7 +27,7 @@ static int may_write(const struct scrub_run *r)
 /* Whether every record with a byte in that page is going to be written anew.  Else a later read may yet bring it. */
 static bool page_is_spare(const struct scrub_run *r, uint64_t page)
 {
-    uint64_t end = page + PLATTER_PAGE_BYTES, covered = page == 0 ? SUPERBLOCK_BYTES : 0;
+    uint64_t end = page + memory_page_bytes(), covered = page == 0 ? SUPERBLOCK_BYTES : 0;
 
     for (const struct doubt *d = r->doubts; r->tiles && d < r->doubts + r->doubt_count; d++) {
         uint64_t from = needle_offset_bytes(d->seen.row.offset), to = from + scrub_record_bytes(r, &d->seen.row);
@@ -33,23 +35,28 @@ static bool page_is_spare(const struct scrub_run *r, uint64_t page)
         if (from < end && to > page && doubt_has_cure(d))
             covered += min_u64(to, end) - (from > page ? from : page);
     }
-    return covered == PLATTER_PAGE_BYTES;
+    return covered == memory_page_bytes();
 }
 
 /* To write a part of a page the kernel reads the rest.  A whole one it just writes, and the disk then takes another sector. */
 static int write_lost_page(const struct scrub_run *r, uint64_t pos, const uint8_t *bytes, size_t n)
 {
-    uint8_t whole[PLATTER_PAGE_BYTES] = {0};
-    uint64_t page = pos - pos % PLATTER_PAGE_BYTES;
+    size_t page_bytes = memory_page_bytes();
+    uint64_t page = pos - pos % page_bytes;
 
-    if (page + PLATTER_PAGE_BYTES > r->dat.end)
+    if (page + page_bytes > r->dat.end)
         return DFS_EIO; /* the writer's */
     if (!page_is_spare(r, page))
         return DFS_ECORRUPT;
+    uint8_t *whole = calloc(1, page_bytes);
+    if (whole == NULL)
+        return DFS_ENOMEM;
     if (page == 0)
         superblock_encode(&r->sb, whole);
     memcpy(whole + (pos - page), bytes, n);
-    return disk_write(r->gen->fd, whole, sizeof whole, page);
+    int rc = disk_write(r->gen->fd, whole, page_bytes, page);
+    free(whole);
+    return rc;
 }
 
 /* Inside one page, over what is `there`, which differs; NULL: that cannot be read. */
@@ -62,7 +69,7 @@ static int write_piece(const struct scrub_run *r, uint64_t pos, const uint8_t *b
         from++;
     while (there != NULL && there[to - 1] == bytes[to - 1])
         to--;
-    known_records_doubt(&r->gen->known, pos - pos % PLATTER_PAGE_BYTES, PLATTER_PAGE_BYTES);
+    known_records_doubt(&r->gen->known, pos - pos % memory_page_bytes(), memory_page_bytes());
     rc = disk_write(r->gen->fd, bytes + from, to - from, pos + from);
     return rc == DFS_EIO && there == NULL ? write_lost_page(r, pos, bytes, n) : rc;
 }
@@ -70,20 +77,21 @@ static int write_piece(const struct scrub_run *r, uint64_t pos, const uint8_t *b
 /* bytes NULL: any that can be read will do.  Without `mends`, a difference is DFS_EIO. */
 static int compare(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n, bool mends)
 {
-    static const uint8_t zeros[PLATTER_PAGE_BYTES];
+    uint8_t *zeros = bytes == NULL ? calloc(1, memory_page_bytes()) : NULL;
     size_t part;
-    int rc = 0;
+    int rc = bytes == NULL && zeros == NULL ? DFS_ENOMEM : 0;
 
     platter_forget(&r->dat);
     for (uint64_t at = 0; rc == 0 && at < n; at += part) {
         const uint8_t *there;
         bool lost = false;
 
-        part = (size_t)min_u64(n - at, PLATTER_PAGE_BYTES - (pos + at) % PLATTER_PAGE_BYTES);
+        part = (size_t)min_u64(n - at, memory_page_bytes() - (pos + at) % memory_page_bytes());
         rc = platter_read(&r->dat, pos + at, part, &there, &lost);
         if (rc == 0 && (lost || (bytes != NULL && memcmp(there, bytes + at, part) != 0)))
             rc = mends ? write_piece(r, pos + at, bytes != NULL ? bytes + at : zeros, part, lost ? NULL : there) : DFS_EIO;
     }
+    free(zeros);
     return rc;
 }
 

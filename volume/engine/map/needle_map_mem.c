@@ -25,6 +25,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/memory.h"
 #include "net/sys/rand.h"
 #include "volume/engine/map/needle_map_backend.h"
 
@@ -36,7 +37,6 @@
 #define SLOTS_MAX 0xfffffff0u
 /* Larger tables are mapped, to whole pages: the heap would keep the holes that growing tables leave. */
 #define MAP_BYTES_MIN (16u * 1024u)
-#define PAGE_BYTES 4096u
 #define DELETED 0x80000000u
 #define SPINS_BEFORE_YIELD 64
 
@@ -220,7 +220,7 @@ static struct table *table_new(unsigned offset_width, uint64_t slots)
     struct table *t = NULL;
     bool mapped = false;
     if (bytes >= MAP_BYTES_MIN) {
-        uint64_t whole = (bytes + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+        uint64_t page_bytes = memory_page_bytes(), whole = (bytes + page_bytes - 1) / page_bytes * page_bytes;
         void *p = mmap(NULL, (size_t)whole, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (p != MAP_FAILED) {
             t = p;

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/sys/memory.h"
 
-#define PAGE_BYTES 4096u
 /* In volume->read_errors, beside their number: the last one came from a read that does not wait for the disk. */
 #define ERROR_OF_MEMORY 0x80000000u
 
@@ -87,10 +87,10 @@ static void doubt_absent(const struct volume_gen *g, uint64_t pos, uint64_t n, c
 
 void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos)
 {
-    uint64_t in = pos % PAGE_BYTES;
+    uint64_t page_bytes = memory_page_bytes(), in = pos % page_bytes;
 
-    if (in != 0 && known_records_any(&g->known, pos - in, PAGE_BYTES) && !disk_resident(g->residency, pos - in, in))
-        known_records_doubt(&g->known, pos - in, PAGE_BYTES);
+    if (in != 0 && known_records_any(&g->known, pos - in, page_bytes) && !disk_resident(g->residency, pos - in, in))
+        known_records_doubt(&g->known, pos - in, page_bytes);
 }
 
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
@@ -102,7 +102,7 @@ int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t po
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
     for (size_t at = 0, part; at < n; at += part) {
-        part = (size_t)min_u64(n - at, PAGE_BYTES - (pos + at) % PAGE_BYTES);
+        part = (size_t)min_u64(n - at, memory_page_bytes() - (pos + at) % memory_page_bytes());
         int rc = volume_gen_read(g, (char *)buf + at, part, pos + at);
 
         if (rc == DFS_EIO)

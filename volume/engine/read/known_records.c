@@ -4,11 +4,11 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/sys/memory.h"
 
 /* Up to here a mark is a number of blocks; each further one stands for twice as many as the one before.  Too many is no harm: the
  * sweep asks about more than it must. */
 #define EXACT_MAX 200u
-#define PAGE_BYTES 4096u
 
 static uint8_t mark_of(uint64_t blocks)
 {
@@ -91,7 +91,7 @@ static bool is_about(const struct known_check *c, uint64_t pos, uint64_t n)
 {
     uint64_t end = atomic_load(&c->end);
 
-    return end != 0 && atomic_load(&c->pos) < pos + n + PAGE_BYTES && pos < end + PAGE_BYTES;
+    return end != 0 && atomic_load(&c->pos) < pos + n + memory_page_bytes() && pos < end + memory_page_bytes();
 }
 
 static void doubt_checks(const struct known_records *k, uint64_t pos, uint64_t n, const struct known_check *own)
