@@ -147,8 +147,6 @@ void status_dir(struct master_server *m, struct jsonw *w);
 void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
 int master_metrics_init(struct master_server *m);
-/* Resident memory of this process; 0 when it cannot be told. */
-uint64_t master_resident_bytes(void);
 
 /* ---- collection.c ---- */
 /* Deletes every volume of it on every server; w->fn is called when this has returned 0, never inside.  DFS_ENOTFOUND; DFS_EAGAIN:

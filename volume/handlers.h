@@ -113,6 +113,7 @@ struct volume_server {
     atomic_uint state_version;
     struct in_flight uploads, downloads;
     struct in_flight pictures;        /* that are fetched and scaled; each counts as one */
+    struct in_flight image_memory;    /* granted to the processes that scale them */
     _Atomic uint64_t answer_bytes;    /* shares taken: answer_share.h */
     struct stamps stamps;
 

@@ -220,6 +220,7 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     in_flight_init(&s->uploads, o->upload_limit_bytes, o->upload_wait_ms);
     in_flight_init(&s->downloads, o->download_limit_bytes, o->download_wait_ms);
     in_flight_init(&s->pictures, IMAGE_TURNS_PER_THREAD * image_threads, IMAGE_TURN_MS);
+    in_flight_init(&s->image_memory, IMAGE_WORKERS_BYTES, IMAGE_TURN_MS);
     s->main_door = (struct vs_door){s, PORT_MAIN, NULL};
     s->public_door = (struct vs_door){s, PORT_PUBLIC, NULL};
     s->metrics_door = (struct vs_door){s, PORT_METRICS, NULL};
@@ -517,6 +518,7 @@ static void close_ports(struct volume_server *s)
     atomic_store(&s->stopping, true);
     in_flight_close(&s->uploads);
     in_flight_close(&s->pictures);
+    in_flight_close(&s->image_memory);
     if (c != NULL && s->control_started) { /* the master first: no new ids for this server */
         c->msg.run = on_control_stop;
         c->s = s;
@@ -617,6 +619,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_close(&s->uploads);
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
+    in_flight_close(&s->image_memory);
     grpc_caller_stop(s->caller);
     scrub_stop(s->scrub);
     mend_stop(s->mend);
@@ -662,6 +665,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->uploads);
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
+    in_flight_release(&s->image_memory);
     mend_free(s->mend);
     sweeper_free(s->sweeper);
     budget_free(s->budget);

@@ -19,6 +19,7 @@
 #include "net/health/forms.h"
 #include "net/http/access_log.h"
 #include "net/http/http_form.h"
+#include "net/sys/process.h"
 
 /* SeaweedFS looks at the method on few routes only, and its clients use any: DELETE for a vacuum, POST to assign. */
 enum route_flag {
@@ -192,7 +193,7 @@ static void run_stats_memory(struct master_req *q)
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     jsonw_put_object(&w, "Memory");
-    jsonw_put_u64(&w, "Self", master_resident_bytes());
+    jsonw_put_u64(&w, "Self", process_memory().resident_bytes);
     jsonw_object_end(&w);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
     jsonw_object_end(&w);

@@ -12,19 +12,6 @@
 #include "needle/superblock.h"
 #include "net/tls/setup.h"
 
-uint64_t master_resident_bytes(void)
-{
-    unsigned long size = 0, resident = 0;
-    FILE *f = fopen("/proc/self/statm", "re");
-
-    if (f == NULL)
-        return 0;
-    if (fscanf(f, "%lu %lu", &size, &resident) != 2)
-        resident = 0;
-    fclose(f);
-    return (uint64_t)resident * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 /* ---- /dir/status ---- */
 
 static int compare_ids(const void *a, const void *b)

@@ -22,14 +22,23 @@ static int posix_statvfs(const char *path, struct statvfs *out)
     return statvfs(path, out);
 }
 
+/* A container's seccomp profile may refuse a system call that it does not know with EPERM, which neither of these two returns for
+ * any other reason.  They then behave as on a kernel that lacks them. */
 static int posix_sync_file_range(int fd, off_t pos, off_t bytes, unsigned flags)
 {
-    return sync_file_range(fd, pos, bytes, flags);
+    int rc = sync_file_range(fd, pos, bytes, flags);
+    if (rc == -1 && errno == EPERM)
+        errno = ENOSYS;
+    return rc;
 }
 
 static ssize_t posix_preadv2(int fd, const struct iovec *iov, int count, off_t pos, int flags)
 {
-    return preadv2(fd, iov, count, pos, flags);
+    ssize_t n = preadv2(fd, iov, count, pos, flags);
+    if (n != -1 || errno != EPERM)
+        return n;
+    errno = ENOSYS;
+    return flags == 0 ? preadv(fd, iov, count, pos) : -1;
 }
 
 static void *posix_map(int fd, off_t pos, size_t bytes)

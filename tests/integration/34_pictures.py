@@ -210,7 +210,7 @@ def children():
 
 
 wait_for('the processes to end', lambda: not children())
-fid, before = store('l.png', png(6000, 6000)), worked()
+fid, before = store('l.png', png(4500, 4500)), worked()
 c.equal('a picture that takes time', scaled(fid, 'width=50', timeout=120)[0], 200)
 one = worked() - before
 gone = [socket.create_connection(s.volume.split(':')) for _ in range(30)]

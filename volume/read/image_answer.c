@@ -11,11 +11,17 @@
 #include "volume/read/image_scale.h"
 #include "volume/read/relay.h"
 
+#define GRANT_MAX (1u << 30) /* enough for IMAGE_PIXELS_MAX in any format */
+
 struct image_read {
     struct read_op *op;
     struct in_flight_place place;
     bool counted; /* it has its turn */
     struct answer_share share;
+    struct in_flight_place memory_place;
+    uint64_t grant_bytes;       /* memory for the worker */
+    bool granted;               /* it is counted in volume_server.image_memory */
+    struct answer_share excess; /* what of it is over IMAGE_WORKERS_BYTES */
     struct relay relay;
     struct image_wish wish;
     enum image_format as;
@@ -66,8 +72,17 @@ bool image_is_wanted(const struct read_op *op, struct bytes name)
 }
 
 /* ---- life ---- */
+static void end_grant(struct image_read *g)
+{
+    answer_share_give(&g->excess);
+    if (g->granted)
+        in_flight_give(&g->op->l->server->image_memory, g->grant_bytes);
+    g->granted = false;
+}
+
 static void end_turn(struct image_read *g)
 {
+    end_grant(g);
     if (g->counted)
         in_flight_give(&g->op->l->server->pictures, 1);
     g->counted = false;
@@ -147,11 +162,9 @@ static void answer_scaled(struct read_op *op)
     read_answer(op, g->data_n, false);
 }
 
-static void scaled(struct read_op *op, int rc)
+static void answer_verdict(struct read_op *op)
 {
     struct image_read *g = op->image;
-    (void)rc;
-    g->busy = false;
     image_file_close(g->fd);
     g->fd = -1;
     end_turn(g);
@@ -163,6 +176,7 @@ static void scaled(struct read_op *op, int rc)
         answer_stored(op, NULL);
         return;
     case IMAGE_TOO_LARGE:
+    case IMAGE_NO_MEMORY:
         answer_stored(op, "pixels");
         return;
     case IMAGE_NO_LIBRARY:
@@ -175,11 +189,54 @@ static void scaled(struct read_op *op, int rc)
     answer_stored(op, "image");
 }
 
+/* ---- the worker and its memory ---- */
+static void ask_for_memory(struct read_op *op);
+
+static void await(struct image_read *g)
+{
+    g->busy = g->op->pending = true;
+    read_op_hold(g->op);
+}
+
+static void submit(struct image_read *g, void (*run)(struct work *w), void (*done)(struct work *w))
+{
+    struct read_op *op = g->op;
+    if (op->l->server->images == NULL) { /* the server is being freed */
+        refuse_unread(op, DFS_ECANCELLED);
+        return;
+    }
+    await(g);
+    /* Privileged, as is all that this pool gets: otherwise it would keep a thread free. */
+    g->work = (struct work){.loop = op->l->loop, .privileged = true, .run = run, .done = done};
+    work_submit(op->l->server->images, &g->work);
+}
+
+/* An eighth of the memory for answers is left to others. */
+static uint64_t grant_max(const struct image_read *g)
+{
+    uint64_t pool_bytes = g->op->l->server->o.pool_bytes, kept = pool_bytes / 8 + g->share.bytes;
+    return min_u64(IMAGE_WORKERS_BYTES + pool_bytes - min_u64(pool_bytes, kept), GRANT_MAX);
+}
+
+static void scaled(struct read_op *op, int rc)
+{
+    struct image_read *g = op->image;
+    (void)rc;
+    g->busy = false;
+    end_grant(g);
+    if (g->verdict != IMAGE_NO_MEMORY || g->grant_bytes == grant_max(g)) {
+        answer_verdict(op);
+        return;
+    }
+    g->grant_bytes = min_u64(2 * g->grant_bytes, grant_max(g)); /* the estimate was too low */
+    ask_for_memory(op);
+}
+
 static void run_scale(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
     bool stopping = atomic_load(&g->op->l->server->stopping);
-    g->verdict = stopping ? IMAGE_FAILED : image_scale(g->fd, g->as, &g->wish, &g->data, &g->data_n);
+    g->verdict = stopping ? IMAGE_FAILED : image_scale(g->fd, g->as, &g->wish, (uint32_t)g->grant_bytes, &g->data, &g->data_n);
 }
 
 static void done_scale(struct work *w)
@@ -187,13 +244,73 @@ static void done_scale(struct work *w)
     read_op_arrived(CONTAINER_OF(w, struct image_read, work)->op, 0, scaled);
 }
 
+static void start_worker(struct read_op *op, int rc)
+{
+    struct image_read *g = op->image;
+    if (rc == 0 && g->busy && http_req_is_lost(op->r)) /* it had to wait, and so have others */
+        rc = DFS_ECANCELLED;
+    g->busy = false;
+    if (rc == 0 && g->grant_bytes > IMAGE_WORKERS_BYTES)
+        rc = answer_share_take(&g->excess, op->l, op->r, g->grant_bytes - IMAGE_WORKERS_BYTES);
+    if (rc != 0)
+        refuse_unread(op, rc == DFS_ETIMEOUT ? DFS_EBUSY : rc);
+    else
+        submit(g, run_scale, done_scale);
+}
+
+static void on_memory(struct in_flight_place *p, int rc)
+{
+    struct image_read *g = CONTAINER_OF(p, struct image_read, memory_place);
+    g->granted = rc == 0;
+    read_op_arrived(g->op, rc, start_worker);
+}
+
+static void ask_for_memory(struct read_op *op)
+{
+    struct image_read *g = op->image;
+    struct in_flight *f = &op->l->server->image_memory;
+    g->memory_place = (struct in_flight_place){.turn = on_memory};
+    g->granted = in_flight_try(f, g->grant_bytes);
+    if (g->granted)
+        start_worker(op, 0);
+    else if (in_flight_wait(f, &g->memory_place, op->r, g->grant_bytes) == 0)
+        await(g);
+    else
+        refuse_unread(op, DFS_EBUSY);
+}
+
+static void estimated(struct read_op *op, int rc)
+{
+    struct image_read *g = op->image;
+    g->busy = false;
+    if (rc != 0) {
+        refuse_unread(op, DFS_EBUSY);
+    } else if (g->grant_bytes == 0 || g->grant_bytes > grant_max(g)) {
+        g->verdict = g->grant_bytes == 0 ? IMAGE_KEEP : IMAGE_TOO_LARGE;
+        answer_verdict(op);
+    } else {
+        ask_for_memory(op);
+    }
+}
+
+/* On the pool, because the frame header of a JPEG may come after megabytes of other segments. */
+static void run_estimate(struct work *w)
+{
+    struct image_read *g = CONTAINER_OF(w, struct image_read, work);
+    g->refused = image_file_estimate(g->fd, g->got, g->as, &g->wish, &g->grant_bytes);
+}
+
+static void done_estimate(struct work *w)
+{
+    struct image_read *g = CONTAINER_OF(w, struct image_read, work);
+    read_op_arrived(g->op, g->refused, estimated);
+}
+
 /* ---- the stored picture ---- */
 static void collected(struct read_op *op, int rc)
 {
     struct image_read *g = op->image;
     relay_release(&g->relay);
-    if (rc == 0 && op->l->server->images == NULL) /* the server is being freed */
-        rc = DFS_ECANCELLED;
     if (g->refused == DFS_ETOOBIG) {
         end_turn(g);
         answer_stored(op, "size");
@@ -203,11 +320,7 @@ static void collected(struct read_op *op, int rc)
         refuse_unread(op, g->refused != 0 ? g->refused : rc);
         return;
     }
-    g->busy = op->pending = true;
-    read_op_hold(op);
-    /* Privileged, as is all that this pool gets: otherwise it would keep a thread free. */
-    g->work = (struct work){.loop = op->l->loop, .privileged = true, .run = run_scale, .done = done_scale};
-    work_submit(op->l->server->images, &g->work);
+    submit(g, run_estimate, done_estimate);
 }
 
 static int collect(struct image_read *g)
@@ -343,6 +456,5 @@ void image_answer(struct read_op *op, struct bytes name, uint64_t length, bool g
         refuse_unread(op, DFS_EBUSY);
         return;
     }
-    g->busy = op->pending = true;
-    read_op_hold(op);
+    await(g);
 }

@@ -2,13 +2,17 @@
  *
  * The whole picture is fetched over our own address like any file, so it does not matter whether it is large, compressed, in chunks
  * or damaged here and sound elsewhere.  What it takes in memory is a share of what answers may (answer_share.h).  Loop thread; the
- * waiting is done by a pool (volume_server.images), whose threads bound how many pictures are worked on at once. */
+ * waiting is done by a pool (volume_server.images), whose threads bound how many pictures are worked on at once.
+ *
+ * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted.  One that needs
+ * more than all of that runs alone, and takes the rest from the memory for answers. */
 #ifndef DFS_VOLUME_READ_IMAGE_ANSWER_H
 #define DFS_VOLUME_READ_IMAGE_ANSWER_H
 
 #include "volume/read/read_op.h"
 
 #define IMAGE_THREADS_MAX 4u
+#define IMAGE_WORKERS_BYTES (160u << 20)
 /* For each thread one picture is worked on and one is fetched; all others wait in line, which needs no memory for them. */
 #define IMAGE_TURNS_PER_THREAD 2u
 #define IMAGE_TURN_MS (5u * 60u * 1000u)

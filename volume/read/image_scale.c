@@ -1,23 +1,30 @@
 #include "volume/read/image_scale.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/log.h"
+
+#define ALIVE_FD 3 /* in the process: the write end of a pipe, which closes when it exits */
 
 int image_file_new(int *fd)
 {
     *fd = memfd_create("picture", MFD_CLOEXEC);
+    if (*fd == -1 && (errno == ENOSYS || errno == EPERM || errno == EACCES))
+        *fd = open("/dev/shm", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     return *fd != -1 ? 0 : errno == EMFILE || errno == ENFILE ? DFS_ENOFILES : DFS_ENOMEM;
 }
 
@@ -37,8 +44,22 @@ void image_file_close(int fd)
     close(fd);
 }
 
+int image_file_estimate(int fd, size_t n, enum image_format as, const struct image_wish *wish, uint64_t *memory_bytes)
+{
+    *memory_bytes = 0;
+    if (n == 0)
+        return 0;
+    void *p = mmap(NULL, n, PROT_READ, MAP_PRIVATE, fd, 0);
+    if (p == MAP_FAILED)
+        return DFS_ENOMEM;
+    *memory_bytes = image_memory_estimate(bytes_of(p, n), as, wish);
+    munmap(p, n);
+    return 0;
+}
+
 /* ---- the process ---- */
-static int start(int in, int out, char *const argv[], pid_t *pid)
+/* 0 or an errno. */
+static int start(int in, int out, int alive, char *const argv[], pid_t *pid)
 {
     static char *const no_environment[] = {NULL};
     posix_spawn_file_actions_t files;
@@ -46,35 +67,62 @@ static int start(int in, int out, char *const argv[], pid_t *pid)
     sigset_t none;
     sigemptyset(&none);
     if (posix_spawn_file_actions_init(&files) != 0)
-        return DFS_ENOMEM;
+        return ENOMEM;
     if (posix_spawnattr_init(&attr) != 0) {
         posix_spawn_file_actions_destroy(&files);
-        return DFS_ENOMEM;
+        return ENOMEM;
     }
     int rc = posix_spawn_file_actions_adddup2(&files, in, STDIN_FILENO);
     rc = rc != 0 ? rc : posix_spawn_file_actions_adddup2(&files, out, STDOUT_FILENO);
-    rc = rc != 0 ? rc : posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
+    rc = rc != 0 ? rc : posix_spawn_file_actions_adddup2(&files, alive, ALIVE_FD);
+    rc = rc != 0 ? rc : posix_spawn_file_actions_addclosefrom_np(&files, ALIVE_FD + 1);
     rc = rc != 0 ? rc : posix_spawnattr_setsigmask(&attr, &none);
     rc = rc != 0 ? rc : posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK);
     rc = rc != 0 ? rc : posix_spawn(pid, "/proc/self/exe", &files, &attr, argv, no_environment);
     posix_spawnattr_destroy(&attr);
     posix_spawn_file_actions_destroy(&files);
-    return rc == 0 ? 0 : DFS_ENOMEM;
+    return rc;
 }
 
-/* Its exit status; it is gone afterwards, whatever it did. */
-static enum image_verdict wait_for(pid_t pid)
+static enum image_verdict verdict_of(int status)
 {
-    int status, fd = (int)syscall(SYS_pidfd_open, pid, 0);
-    struct pollfd p = {fd, POLLIN, 0};
-    if (fd == -1 || poll(&p, 1, IMAGE_WAIT_MS) != 1)
-        kill(pid, SIGKILL);
-    if (fd != -1)
-        close(fd);
+    static atomic_bool warned;
+    if (!WIFEXITED(status))
+        return IMAGE_FAILED;
+    if ((WEXITSTATUS(status) & IMAGE_UNCONFINED) != 0 && !atomic_exchange(&warned, true))
+        log_warning("images are decoded without a sandbox: no seccomp filter can be installed on this system");
+    return (enum image_verdict)(WEXITSTATUS(status) & ~IMAGE_UNCONFINED);
+}
+
+/* Waits on a pipe, because pidfd_open() needs Linux 5.3 and some containers refuse it.  The process is gone afterwards, whatever it
+ * did: the signal does not change the status of one that is exiting already. */
+static enum image_verdict wait_for(pid_t pid, int alive)
+{
+    struct pollfd p = {alive, 0, 0};
+    int status;
+    while (poll(&p, 1, IMAGE_WAIT_MS) == -1 && errno == EINTR)
+        continue;
+    kill(pid, SIGKILL);
     while (waitpid(pid, &status, 0) == -1)
         if (errno != EINTR)
             return IMAGE_FAILED;
-    return WIFEXITED(status) ? (enum image_verdict)WEXITSTATUS(status) : IMAGE_FAILED;
+    return verdict_of(status);
+}
+
+static enum image_verdict run(int in, int out, char *const argv[])
+{
+    static atomic_bool warned;
+    int alive[2];
+    pid_t pid;
+    if (pipe2(alive, O_CLOEXEC) != 0)
+        return IMAGE_FAILED;
+    int err = start(in, out, alive[1], argv, &pid);
+    close(alive[1]);
+    if (err != 0 && !atomic_exchange(&warned, true))
+        log_warning("cannot start the process that scales an image: %s", strerror(err));
+    enum image_verdict verdict = err == 0 ? wait_for(pid, alive[0]) : IMAGE_FAILED;
+    close(alive[0]);
+    return verdict;
 }
 
 static enum image_verdict take_result(int fd, char **out, size_t *n)
@@ -92,20 +140,20 @@ static enum image_verdict take_result(int fd, char **out, size_t *n)
     return IMAGE_DONE;
 }
 
-enum image_verdict image_scale(int fd, enum image_format as, const struct image_wish *wish, char **out, size_t *n)
+enum image_verdict image_scale(int fd, enum image_format as, const struct image_wish *wish, uint32_t memory_bytes, char **out,
+                               size_t *n)
 {
     char text[IMAGE_WORKER_ARGS][12], *argv[IMAGE_WORKER_ARGS + 3] = {(char[]){"dfs"}, (char[]){IMAGE_WORKER_COMMAND}};
     uint32_t v[IMAGE_WORKER_ARGS] = {as, wish->width, wish->height, wish->mode, wish->crop[0], wish->crop[1], wish->crop[2],
-                                     wish->crop[3]};
+                                     wish->crop[3], memory_bytes};
     for (int i = 0; i < IMAGE_WORKER_ARGS; i++) {
         snprintf(text[i], sizeof text[i], "%u", v[i]);
         argv[i + 2] = text[i];
     }
     int result;
-    pid_t pid;
     if (image_file_new(&result) != 0)
         return IMAGE_FAILED;
-    enum image_verdict verdict = start(fd, result, argv, &pid) == 0 ? wait_for(pid) : IMAGE_FAILED;
+    enum image_verdict verdict = run(fd, result, argv);
     if (verdict == IMAGE_DONE)
         verdict = take_result(result, out, n);
     close(result);

@@ -37,7 +37,8 @@ static bool is_frame_header(uint8_t marker)
     return marker >= 0xc0 && marker <= 0xcf && marker != 0xc4 && marker != 0xc8 && marker != 0xcc;
 }
 
-static bool probe_jpeg(const uint8_t *p, size_t n, uint32_t *width, uint32_t *height)
+/* At least 9 bytes of it are there; NULL: there is none. */
+static const uint8_t *find_frame_header(const uint8_t *p, size_t n)
 {
     size_t at = 2;
     while (at + 9 <= n && p[at] == 0xff) {
@@ -46,14 +47,21 @@ static bool probe_jpeg(const uint8_t *p, size_t n, uint32_t *width, uint32_t *he
             at++;
             continue;
         }
-        if (is_frame_header(marker)) {
-            *height = be16_get(p + at + 5);
-            *width = be16_get(p + at + 7);
-            return true;
-        }
+        if (is_frame_header(marker))
+            return p + at;
         at += 2 + be16_get(p + at + 2);
     }
-    return false;
+    return NULL;
+}
+
+static bool probe_jpeg(const uint8_t *p, size_t n, uint32_t *width, uint32_t *height)
+{
+    const uint8_t *frame = find_frame_header(p, n);
+    if (frame == NULL)
+        return false;
+    *height = be16_get(frame + 5);
+    *width = be16_get(frame + 7);
+    return true;
 }
 
 /* Lossy, lossless, or extended: each has the size in bits of its own. */
@@ -213,4 +221,79 @@ bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height
         return cut;
     plan_scale(w, out);
     return true;
+}
+
+/* ---- what that takes ---- */
+#define TRUE_COLOR_BYTES 4u       /* of a pixel in libgd */
+#define ROW_OVERHEAD_BYTES 64u    /* libgd allocates each row by itself */
+#define COLUMN_BYTES 128u         /* the codecs' buffers of a few rows */
+#define CODEC_BYTES (2u << 20)    /* their tables */
+#define METADATA_BYTES (1u << 17) /* of a result: its header and a color profile */
+
+/* In bytes for each pixel of the result. */
+static const struct {
+    uint8_t encoder, file;
+} result_costs[] = {[IMAGE_JPEG] = {2, 2}, [IMAGE_PNG] = {10, 5}, [IMAGE_GIF] = {4, 2}, [IMAGE_WEBP] = {12, 3}};
+
+/* A progressive JPEG is held whole as coefficients: two bytes for each sample of each component. */
+static uint64_t jpeg_coefficient_bytes(const uint8_t *p, size_t n, uint64_t pixels)
+{
+    const uint8_t *frame = find_frame_header(p, n);
+    size_t left = n - (size_t)(frame - p);
+    unsigned samples = 0, finest = 1;
+    if ((frame[1] & 3) != 2 || left < 10)
+        return 0;
+    for (size_t i = 0; i < frame[9] && 11 + 3 * i < left; i++) {
+        unsigned factors = frame[11 + 3 * i], area = (factors >> 4) * (factors & 15);
+        samples += area;
+        finest = area > finest ? area : finest;
+    }
+    return pixels * 2 * samples / finest;
+}
+
+/* What the decoder holds beside the true-color image. */
+static uint64_t decoder_bytes(enum image_format is, struct bytes data, uint64_t pixels)
+{
+    enum { COLOR_TYPE_AT = 25, RGB = 2, GRAY_ALPHA = 4, RGB_ALPHA = 6 };
+    const uint8_t *p = (const uint8_t *)data.p;
+    uint8_t color_type = is == IMAGE_PNG && data.n > COLOR_TYPE_AT ? p[COLOR_TYPE_AT] : 0;
+    switch (is) {
+    case IMAGE_JPEG:
+        return jpeg_coefficient_bytes(p, data.n, pixels);
+    case IMAGE_PNG:
+        return pixels * (color_type == RGB ? 3 : color_type == GRAY_ALPHA || color_type == RGB_ALPHA ? 4 : 1);
+    case IMAGE_WEBP:
+        return pixels * 4 + data.n;
+    case IMAGE_GIF:
+    case IMAGE_NONE:
+        break;
+    }
+    return pixels;
+}
+
+static uint64_t bitmap_bytes(uint64_t width, uint64_t height)
+{
+    return width * height * TRUE_COLOR_BYTES + height * ROW_OVERHEAD_BYTES + width * COLUMN_BYTES;
+}
+
+uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan)
+{
+    uint64_t pixels = min_u64((uint64_t)plan->width * plan->height, IMAGE_PIXELS_MAX);
+    return min_u64(pixels * result_costs[as].file + METADATA_BYTES, IMAGE_BYTES_MAX);
+}
+
+uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish)
+{
+    uint32_t width, height;
+    struct image_plan plan;
+    enum image_format is = image_probe(data, &width, &height);
+    if (is == IMAGE_NONE || !image_plan_make(wish, width, height, &plan))
+        return 0;
+    uint64_t pixels = (uint64_t)width * height, result_pixels = (uint64_t)plan.width * plan.height;
+    if (pixels > IMAGE_PIXELS_MAX || result_pixels > IMAGE_PIXELS_MAX)
+        return UINT64_MAX;
+    /* The decoder has freed its buffers when the result is made. */
+    uint64_t encoding = bitmap_bytes(plan.width, plan.height) + result_pixels * result_costs[as].encoder;
+    return IMAGE_PROCESS_BYTES + CODEC_BYTES + bitmap_bytes(width, height) + max_u64(decoder_bytes(is, data, pixels), encoding) +
+           image_result_bytes_max(as, &plan);
 }

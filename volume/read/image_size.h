@@ -9,6 +9,10 @@
 
 #include "needle/bytes.h"
 
+#define IMAGE_PIXELS_MAX (64u << 20)   /* of source and result: 8192 x 8192, more than a camera of "50 megapixels" makes */
+#define IMAGE_BYTES_MAX (64u << 20)    /* of either file */
+#define IMAGE_PROCESS_BYTES (8u << 20) /* a worker with its libraries, before it decodes */
+
 enum image_format { IMAGE_NONE, IMAGE_JPEG, IMAGE_PNG, IMAGE_GIF, IMAGE_WEBP };
 
 /* ".jpg", in any case; IMAGE_NONE for all that is never scaled. */
@@ -47,5 +51,12 @@ struct image_plan {
 /* False: the picture stays as it is, because it is no larger than wished, and nothing is cut out.  width and height are those of
  * the source, and not 0.  Pictures are never enlarged in both directions. */
 bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height, struct image_plan *out);
+
+/* The largest file that a worker may write for that plan, in bytes. */
+uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan);
+
+/* How much memory a worker is expected to need for that wish, in bytes, with its result.  0: there is nothing to scale.  UINT64_MAX:
+ * over IMAGE_PIXELS_MAX.  Unusual encodings need more; the worker's limit is what enforces the bound. */
+uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish);
 
 #endif

@@ -3,19 +3,13 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <gd.h>
-#include <linux/audit.h>
-#include <linux/filter.h>
-#include <linux/seccomp.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "needle/check.h"
+#include "volume/read/image_sandbox.h"
 #include "volume/read/image_size.h"
 
 #define JPEG_QUALITY 85
@@ -50,53 +44,6 @@ static bool load_library(void)
 static void be_quiet(int priority, const char *format, va_list args)
 {
     (void)priority, (void)format, (void)args;
-}
-
-/* ---- what this process may still do ---- */
-static void limit(int resource, rlim_t value)
-{
-    struct rlimit r = {value, value};
-    setrlimit(resource, &r);
-}
-
-#define ALLOW(name) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_##name, 0, 1), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
-
-/* Everything that is not in the list fails with EPERM.  A kernel without seccomp leaves the limits. */
-static void forbid_the_rest(void)
-{
-#ifdef __x86_64__
-    static struct sock_filter program[] = {
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_X86_64, 1, 0),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        ALLOW(read), ALLOW(write), ALLOW(fstat), ALLOW(mmap), ALLOW(munmap), ALLOW(mremap), ALLOW(mprotect), ALLOW(madvise),
-        ALLOW(brk), ALLOW(futex), ALLOW(exit), ALLOW(exit_group), ALLOW(rt_sigreturn), ALLOW(rt_sigprocmask), ALLOW(getrandom),
-        ALLOW(clock_gettime), ALLOW(getpid), ALLOW(gettid), ALLOW(tgkill), ALLOW(sched_yield),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
-    };
-    struct sock_fprog p = {ARRAY_LEN(program), program};
-    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0)
-        prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &p);
-#endif
-}
-
-/* Sanitizers reserve terabytes of addresses and ask the system for more than this lets them. */
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-#define IS_SANITIZED true
-#else
-#define IS_SANITIZED false
-#endif
-
-static void lock_in(void)
-{
-    limit(RLIMIT_CORE, 0);
-    limit(RLIMIT_CPU, IMAGE_SECONDS_MAX);
-    limit(RLIMIT_FSIZE, IMAGE_BYTES_MAX);
-    if (IS_SANITIZED)
-        return;
-    limit(RLIMIT_AS, IMAGE_MEMORY_MAX);
-    forbid_the_rest();
 }
 
 /* ---- the picture ---- */
@@ -212,43 +159,60 @@ static bool write_jpeg(const uint8_t *p, size_t n, const struct image_marks *mar
            write_all(marks->colours.p, marks->colours.n) && write_all((const char *)p + first, n - first);
 }
 
-static enum image_verdict work_on(enum image_format as, const struct image_wish *wish, struct bytes in)
+/* The library does not say why it has failed, but malloc() does. */
+static enum image_verdict failure(enum image_verdict otherwise)
+{
+    return errno == ENOMEM ? IMAGE_NO_MEMORY : otherwise;
+}
+
+static enum image_verdict convert(enum image_format is, enum image_format as, const struct image_plan *plan, struct bytes in)
+{
+    errno = 0;
+    gdImagePtr im = decode(is, in);
+    if (im == NULL)
+        return failure(IMAGE_BROKEN);
+    int n = 0;
+    im = transform(im, plan);
+    char *out = im != NULL ? encode(as, im, &n) : NULL;
+    if (out == NULL || n <= 0)
+        return failure(IMAGE_FAILED);
+    struct image_marks marks = image_marks_of(in);
+    bool written = as == IMAGE_JPEG ? write_jpeg((const uint8_t *)out, (size_t)n, &marks) : write_all(out, (size_t)n);
+    return written ? IMAGE_DONE : IMAGE_FAILED;
+}
+
+/* Returns the exit status. */
+static int work_on(enum image_format as, const struct image_wish *wish, struct bytes in, uint64_t memory_bytes)
 {
     uint32_t width, height;
     struct image_plan plan;
     enum image_format is = image_probe(in, &width, &height);
     if (is == IMAGE_NONE || !image_plan_make(wish, width, height, &plan))
         return IMAGE_KEEP;
-    if ((uint64_t)width * height > IMAGE_PIXELS_MAX || (uint64_t)plan.width * plan.height > IMAGE_PIXELS_MAX)
-        return IMAGE_TOO_LARGE;
+    uint64_t result_bytes = image_result_bytes_max(as, &plan);
+    if (memory_bytes <= IMAGE_PROCESS_BYTES + result_bytes)
+        return IMAGE_NO_MEMORY;
     if (!load_library())
         return IMAGE_NO_LIBRARY;
     gd.gdSetErrorMethod(be_quiet);
-    lock_in();
-    gdImagePtr im = decode(is, in);
-    if (im == NULL)
-        return IMAGE_BROKEN;
-    int n = 0;
-    im = transform(im, &plan);
-    char *out = im != NULL ? encode(as, im, &n) : NULL;
-    if (out == NULL || n <= 0)
-        return IMAGE_FAILED;
-    struct image_marks marks = image_marks_of(in);
-    bool written = as == IMAGE_JPEG ? write_jpeg((const uint8_t *)out, (size_t)n, &marks) : write_all(out, (size_t)n);
-    return written ? IMAGE_DONE : IMAGE_FAILED;
+    bool confined = image_sandbox_enter(memory_bytes - IMAGE_PROCESS_BYTES - result_bytes, result_bytes);
+    return (int)convert(is, as, &plan, in) | (confined ? 0 : IMAGE_UNCONFINED);
 }
 
 int image_worker_main(int argc, char **argv)
 {
     uint32_t v[IMAGE_WORKER_ARGS];
     struct stat st;
+    image_sandbox_raise_oom_score();
     if (argc != IMAGE_WORKER_ARGS || fstat(STDIN_FILENO, &st) != 0 || st.st_size <= 0 || st.st_size > IMAGE_BYTES_MAX)
         return IMAGE_FAILED;
     for (int i = 0; i < IMAGE_WORKER_ARGS; i++)
         v[i] = (uint32_t)strtoul(argv[i], NULL, 10);
+    if (v[0] > IMAGE_WEBP)
+        return IMAGE_FAILED;
     void *in = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, STDIN_FILENO, 0);
     if (in == MAP_FAILED)
         return IMAGE_FAILED;
     struct image_wish wish = {v[1], v[2], (enum image_mode)v[3], {v[4], v[5], v[6], v[7]}};
-    _exit(work_on((enum image_format)v[0], &wish, bytes_of(in, (size_t)st.st_size)));
+    _exit(work_on((enum image_format)v[0], &wish, bytes_of(in, (size_t)st.st_size), v[8]));
 }

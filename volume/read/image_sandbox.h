@@ -1,0 +1,16 @@
+/* Confines the process that decodes an image.  For that process alone, which has one thread; nothing here can be undone. */
+#ifndef DFS_VOLUME_READ_IMAGE_SANDBOX_H
+#define DFS_VOLUME_READ_IMAGE_SANDBOX_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Makes this process the first choice of the kernel's OOM killer, instead of inheriting the server's protection. */
+void image_sandbox_raise_oom_score(void);
+
+/* From now on the process can map heap_bytes more, write a file of file_bytes, use IMAGE_SECONDS_MAX of processor time, and make only
+ * the system calls that computing needs.  False if the last cannot be enforced: the kernel or the container refuses seccomp, or
+ * there is no filter for this architecture. */
+bool image_sandbox_enter(uint64_t heap_bytes, uint64_t file_bytes);
+
+#endif
