@@ -13,6 +13,16 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "No master leads: no new file gets an id."}
+      - alert: DfsNoWrites
+        expr: max by (job) (dfs_cluster_findings{kind="no_writes"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "New files are refused: no volume is writable, and none can be created."}
+      - alert: DfsUnreachable
+        expr: max by (job) (dfs_cluster_findings{kind="unreachable"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A volume server is unreachable from the leader or from a peer: writes may fail."}
       - alert: DfsDiskFull
         expr: dfs_volume_findings{kind="disk_full"} > 0
         for: 1m

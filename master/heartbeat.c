@@ -11,6 +11,7 @@
 #include "master/api/grpc_serve.h"
 #include "master/assign.h"
 #include "master/greeting.h"
+#include "master/health/health.h"
 #include "master/health/node_health.h"
 #include "master/leadership.h"
 #include "master/master.h"
@@ -115,6 +116,7 @@ static void node_down(struct master_server *m, struct data_node *n, const char *
     n->stream = NULL;
     topology_node_down(&m->topology, n);
     keeper_server_changed(m->keeper, n);
+    health_invalidate(m);
     count_servers(m);
 }
 
@@ -171,6 +173,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     n->keeps_sets = hb->keeps_sets;
     n->named_all = false;
     keeper_server_changed(m->keeper, n);
+    health_invalidate(m);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
     greeting_send(m, n);
@@ -401,7 +404,7 @@ static void take_message(struct grpc_call *call, struct bytes message)
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
     if (n != NULL && hb->checkup.len > 0)
-        node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), m->loop);
+        node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), hb->peer_list, m->loop);
     else if (n != NULL && review(m, n, hb))
         take_beat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);

@@ -1,6 +1,7 @@
 #include "master/leadership.h"
 
 #include "master/assign.h"
+#include "master/health/health.h"
 #include "master/repair/repair.h"
 #include "master/sets/keeper.h"
 
@@ -19,11 +20,13 @@ static void on_gained(struct master_server *m)
     admin_locks_take_over(m);
     heartbeat_take_over(m);
     plans_take_over(&m->grower.plans);
+    health_invalidate(m);
 }
 
 static void on_leader_changed(struct master_server *m)
 {
     relay_leader_changed(m->relay);
+    health_invalidate(m);
     keep_connected_leader_changed(m);
     assign_retry(m);
 }

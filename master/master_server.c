@@ -441,6 +441,7 @@ void master_server_free(struct master_server *m)
         data_node_close(n);
     assign_refuse_all(m);
     jobs_release(&m->jobs);
+    health_stop(m->health);
     master_page_stop(m->page);
     work_pool_free(m->metrics_pool);
     http_server_free(m->http);

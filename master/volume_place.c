@@ -11,19 +11,30 @@
 /* Racks whose servers are tried as the main one: a bound on the work for a placement that no rack can meet. */
 #define RACKS_TRIED_MAX 1024u
 
+/* Which servers a dry run leaves out, besides those that fail their pings. */
+enum dry_run { NO_DRY_RUN, WITHOUT_FAILED, WITHOUT_BACKED_OFF, WITH_FAILED };
+
 struct placing {
     struct grower *grower;
     const struct place_filter *filter;
     uint8_t disk_type;
     uint64_t now_ms;
     bool prompt; /* without servers that are silent */
+    enum dry_run dry_run;
     struct data_node **chosen;
     uint32_t count;
 };
 
+static bool has_failed(const struct placing *p, const struct data_node *n)
+{
+    if (!n->reachable || (p->dry_run != NO_DRY_RUN && n->ping_fails))
+        return true;
+    return p->dry_run == WITHOUT_FAILED ? n->backoff_ms != 0 : p->dry_run != WITH_FAILED && n->backoff_until_ms > p->now_ms;
+}
+
 static bool usable(const struct placing *p, const struct data_node *n)
 {
-    return data_node_free_slots_on(n, p->disk_type) > 0 && n->reachable && n->backoff_until_ms <= p->now_ms &&
+    return data_node_free_slots_on(n, p->disk_type) > 0 && !has_failed(p, n) &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
 }
 
@@ -186,9 +197,11 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
         t->full++;
     } else if (!place_filter_match(p->filter, n)) {
         t->elsewhere++;
-    } else if (!n->reachable || n->backoff_until_ms > p->now_ms) {
+    } else if (has_failed(p, n)) {
         t->resting++;
-        t->resting_text = n->reachable ? n->last_error : "its name cannot be looked up";
+        t->resting_text = !n->reachable              ? "its name cannot be looked up"
+                          : n->last_error[0] != '\0' ? n->last_error
+                                                     : "its gRPC port is unreachable";
     } else {
         count_place(&t->centers, n, false);
         count_place(&t->racks, n, true);
@@ -324,4 +337,35 @@ int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t d
         return rc;
     *count = p.count;
     return 0;
+}
+
+/* ---- dry runs ---- */
+
+static const struct place_filter anywhere;
+
+static bool could_place(struct grower *g, const struct volume_layout *l, enum dry_run dry_run)
+{
+    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct placing p = {.grower = g, .filter = &anywhere, .disk_type = l->disk_type, .now_ms = loop_now_ms(g->loop),
+                        .dry_run = dry_run, .chosen = chosen};
+
+    return replica_placement_copies(l->placement) <= GROWTH_COPIES_MAX && choose_all(&p, l->placement);
+}
+
+int volume_growth_check(struct grower *g, const struct volume_layout *l)
+{
+    return could_place(g, l, WITHOUT_FAILED) ? 0 : could_place(g, l, WITH_FAILED) ? DFS_EAGAIN : DFS_ENOSPC;
+}
+
+void volume_growth_explain_check(struct grower *g, const struct volume_layout *l, char *reason, size_t cap)
+{
+    struct placing p = {.grower = g, .filter = &anywhere, .disk_type = l->disk_type, .now_ms = loop_now_ms(g->loop),
+                        .dry_run = WITHOUT_FAILED};
+
+    explain(&p, l->placement, reason, cap);
+}
+
+bool volume_growth_may_retry(struct grower *g, const struct volume_layout *l)
+{
+    return could_place(g, l, WITHOUT_BACKED_OFF);
 }

@@ -13,6 +13,7 @@
 #include "volume/care/sweeper.h"
 #include "volume/fence.h"
 #include "volume/handlers.h"
+#include "volume/health/checkup.h"
 #include "volume/heartbeat_message.h"
 #include "volume/master_link.h"
 #include "volume/sets/sets_life.h"
@@ -482,6 +483,8 @@ static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *
         take_greeting(m, r);
     if (r->vacuum != NULL && m == h->leader)
         sweeper_follow(h->s->sweeper, r->vacuum);
+    if (r->peer_list != 0 && m == h->leader)
+        checkup_set_peers(h->s->checkup, r->peer_list, r->peers, r->n_peers);
     told_duplicate(h, r);
     if (r->resend_full_volume_list)
         beat_in_full(m);
@@ -528,10 +531,11 @@ bool heartbeat_has_leader(const struct heartbeat *h)
     return h->leader != NULL;
 }
 
-void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, bool again)
+void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
 {
     MasterPb__Heartbeat hb = MASTER_PB__HEARTBEAT__INIT;
     hb.checkup = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
+    hb.peer_list = peer_list;
     for (uint32_t i = 0; i < h->count; i++) {
         struct master *m = h->masters[i];
         if (m->link.state != LINK_UP || !m->stream.keeps_sets || (m->stream.has_checkup && !again))

@@ -7,6 +7,7 @@
 #include "net/sys/clock.h"
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
+#include "volume/health/peers.h"
 #include "volume/health/phases.h"
 #include "volume/replica/replica_terms.h"
 #include "volume/volume_status.h"
@@ -211,6 +212,8 @@ static void on_close(struct http_req *r)
     struct vs_request *q = r->user;
     if (q != NULL && q->on_close != NULL)
         q->on_close(r);
+    if (bytes_eq(r->head.query, BYTES_LIT(PEER_PROBE_QUERY)) && bytes_eq(r->head.path, BYTES_LIT("/healthz")))
+        return;
     uint64_t took_ns = clock_mono_ns() - r->start_ns;
     server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
     uint32_t slow_ms = __atomic_load_n(&s->o.slow_ms, __ATOMIC_RELAXED);

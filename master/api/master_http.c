@@ -27,6 +27,7 @@ enum route_flag {
     ROUTE_GET = 1 << 1,    /* GET and HEAD alone */
     ROUTE_SUBMIT = 1 << 2, /* POST and PUT alone */
     ROUTE_LOCAL = 1 << 3,  /* with local=true the master that is asked says what it knows itself */
+    ROUTE_HEALTH = 1 << 4, /* it shows the findings: a follower fetches the leader's first */
 };
 
 /* ---- status documents ---- */
@@ -383,16 +384,16 @@ static const struct master_route routes[] = {
     {"/delete", NEED_DELETE, 0, BY_LEADER_ONCE, batch_delete},
     {"/collection/info", NEED_CLIENT, 0, BY_LEADER, run_collection_info},
     {"/cluster/status", NEED_PROBE, 0, BY_ANY, run_cluster_status},
-    {"/cluster/health", NEED_LOOK, 0, BY_ANY, run_cluster_health},
+    {"/cluster/health", NEED_LOOK, ROUTE_HEALTH, BY_ANY, run_cluster_health},
     {"/cluster/healthz", NEED_NOTHING, 0, BY_ANY, run_cluster_healthz},
     {"/healthz", NEED_NOTHING, 0, BY_ANY, run_healthz},
-    {"/readyz", NEED_NOTHING, 0, BY_ANY, run_readyz},
+    {"/readyz", NEED_NOTHING, ROUTE_HEALTH, BY_ANY, run_readyz},
     {"/stats/counter", NEED_CLIENT, 0, BY_ANY, run_stats_counter},
     {"/stats/memory", NEED_CLIENT, 0, BY_ANY, run_stats_memory},
     {"/stats/health", NEED_CLIENT, 0, BY_ANY, run_stats_health},
-    {"/metrics", NEED_LOOK, ROUTE_GET, BY_ANY, run_metrics},
-    {"/", NEED_LOOK, 0, BY_ANY, run_page},
-    {"/ui/index.html", NEED_LOOK, 0, BY_ANY, run_page},
+    {"/metrics", NEED_LOOK, ROUTE_GET | ROUTE_HEALTH, BY_ANY, run_metrics},
+    {"/", NEED_LOOK, ROUTE_HEALTH, BY_ANY, run_page},
+    {"/ui/index.html", NEED_LOOK, ROUTE_HEALTH, BY_ANY, run_page},
 };
 
 static const struct master_route file_route = {NULL, NEED_NOTHING, ROUTE_CORS, BY_ANY, master_redirect};
@@ -548,6 +549,13 @@ static bool is_ours_to_answer(const struct master_req *q)
            ((q->route->flags & ROUTE_LOCAL) != 0 && http_params_bool(&q->params, "local", false));
 }
 
+static void run_route(struct http_req *r)
+{
+    struct master_req *q = r->user;
+
+    q->route->run(q);
+}
+
 static void on_end(struct http_req *r)
 {
     struct master_req *q = r->user;
@@ -569,6 +577,8 @@ static void on_end(struct http_req *r)
         return;
     if (q->route == NULL)
         reply_unknown(r);
+    else if ((q->route->flags & ROUTE_HEALTH) != 0)
+        health_serve(q->master, r, run_route);
     else if (is_ours_to_answer(q))
         q->route->run(q);
     else if (q->route->run == master_assign)

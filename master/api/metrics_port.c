@@ -1,6 +1,7 @@
 /* -metricsPort: /metrics alone, on a listener of its own, with what else runs in this process behind the master's own text.
  *
  * That other part may take longer than a loop's step, so it is written by a worker. */
+#include "master/health/health.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -38,6 +39,21 @@ static void on_written(struct work *w)
     http_req_drop(p->r);
 }
 
+static void render(struct http_req *r)
+{
+    struct master_server *m = r->server_arg;
+    struct metrics_page *p = r->user;
+
+    metrics_render(m->metrics, &p->text);
+    if (m->options.more_metrics == NULL) {
+        send_page(p);
+        return;
+    }
+    http_req_hold(r);
+    p->work = (struct work){.loop = m->loop, .run = write_more, .done = on_written};
+    work_submit(m->metrics_pool, &p->work);
+}
+
 static void on_request(struct http_req *r)
 {
     struct master_server *m = r->server_arg;
@@ -56,14 +72,7 @@ static void on_request(struct http_req *r)
     }
     r->user = p;
     p->r = r;
-    metrics_render(m->metrics, &p->text);
-    if (m->options.more_metrics == NULL) {
-        send_page(p);
-        return;
-    }
-    http_req_hold(r);
-    p->work = (struct work){.loop = m->loop, .run = write_more, .done = on_written};
-    work_submit(m->metrics_pool, &p->work);
+    health_serve(m, r, render);
 }
 
 static int on_body(struct http_req *r, struct bytes in, size_t *taken)

@@ -14,10 +14,28 @@ struct exam {
     struct findings *out;
 };
 
-/* Notes in each node_health whether its server is heard. */
-void examine_presence(struct master_server *m);
+/* The result of a dry run of assigns.  Its pointers are valid for the current step of the loop. */
+struct write_check {
+    uint32_t blocked;                    /* layouts in use for which an assign would fail or wait */
+    const struct volume_layout *example; /* one of them, the default if it is among them */
+    int example_rc;                      /* of volume_growth_check() for it */
+    struct volume_layout *retry;         /* one that only failed allocations keep from growing; or NULL */
+    struct replica_placement pairs;      /* as in struct probes */
+};
+
+/* Only on the leader, as are the next two. */
+void writes_check(struct master_server *m, struct write_check *out);
+/* Starts a growth of check->retry, so that the finding ends without a client's assign once the cause is gone. */
+void writes_retry_growth(struct master_server *m, const struct write_check *check);
+/* Reports the layouts that take no new files. */
+void examine_writes(const struct exam *e, const struct write_check *check);
+
+/* Notes in each node_health whether its server is heard.  Returns whether that has changed for any server. */
+bool examine_presence(struct master_server *m);
 /* Who is down or refused, what the others have found of themselves, their capacity, and how old their last words are. */
 void examine_servers(const struct exam *e);
+/* A note if no server has a free slot, unless something is wrong already. */
+void examine_slots(const struct exam *e);
 /* Volumes with no copy, too few, or one in the wrong place. */
 void examine_copies(const struct exam *e);
 

@@ -104,7 +104,7 @@ static void pass_on(const struct exam *e, struct finding f)
 static void take_checkup(const struct exam *e, const struct data_node *n)
 {
     const struct node_health *h = n->health;
-    bool told = h->told_up_ms == n->up_ms;
+    bool told = node_health_is_current(n);
     struct capacity c = told ? h->capacity : (struct capacity){n->disk_total_bytes, n->disk_free_bytes, 0};
 
     e->out->capacity.total_bytes += c.total_bytes;
@@ -112,6 +112,17 @@ static void take_checkup(const struct exam *e, const struct data_node *n)
     e->out->capacity.bytes_per_day += c.bytes_per_day;
     for (uint32_t i = 0; told && i < h->count; i++)
         pass_on(e, h->list[i]);
+}
+
+static void tell_unreachable(const struct exam *e, const struct data_node *n)
+{
+    struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
+
+    finding_say(f.what, "The master %s cannot reach the volume server %s at its gRPC port %u: no volume can be created there.",
+                e->master->self, n->url, n->addr.grpc_port);
+    finding_say(f.doing, "It tries again every few seconds. The last error: %s.", n->health->probe.error);
+    finding_say(f.advice, "Open or publish that port, and check the server's -ip and -port.grpc.");
+    findings_add(e->out, &f);
 }
 
 static void tell_folder_lost(const struct exam *e, const char *url, enum severity severity)
@@ -140,7 +151,7 @@ static void examine_places(const struct exam *e)
             tell_folder_lost(e, a->places[i].server, m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
 }
 
-static void examine_slots(const struct exam *e)
+void examine_slots(const struct exam *e)
 {
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
     struct topology_sums sums;
@@ -164,16 +175,19 @@ static bool is_heard(const struct master_server *m, const struct data_node *n)
     return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
 }
 
-void examine_presence(struct master_server *m)
+bool examine_presence(struct master_server *m)
 {
+    bool changed = false;
+
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         struct node_health *h = node_health_of(n);
 
-        if (h != NULL && is_heard(m, n))
-            h->down_s = 0;
-        else if (h != NULL && h->down_s == 0)
-            h->down_s = loop_wall_s(m->loop);
+        if (h == NULL || is_heard(m, n) == (h->down_s == 0))
+            continue;
+        h->down_s = h->down_s == 0 ? loop_wall_s(m->loop) : 0;
+        changed = true;
     }
+    return changed;
 }
 
 static void examine_server(const struct exam *e, const struct data_node *n)
@@ -184,6 +198,8 @@ static void examine_server(const struct exam *e, const struct data_node *n)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
         take_checkup(e, n);
+        if (n->ping_fails && master_leads(e->master))
+            tell_unreachable(e, n);
         if (e->census != NULL && n->depot != NULL && n->depot->last.lost > 0)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;
@@ -198,7 +214,6 @@ void examine_servers(const struct exam *e)
 {
     const struct topology *t = &e->master->topology;
 
-    examine_presence(e->master);
     TOPOLOGY_FOREACH_NODE(n, t)
         if (n->health != NULL)
             examine_server(e, n);
@@ -207,8 +222,6 @@ void examine_servers(const struct exam *e)
         return;
     if (!keeper_rules(e->master->keeper))
         examine_places(e);
-    if (t->nodes_up > 0)
-        examine_slots(e);
-    else if (e->out->verdict != SEVERITY_UNREADABLE)
+    if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
         tell_none_up(e);
 }

@@ -51,10 +51,12 @@ static void count_volume(struct topo_volume *v, void *arg)
     c->foreign |= p.foreign;
 }
 
-bool file_count_step(struct file_count *c, struct topology *t, uint64_t now_s)
+bool file_count_step(struct file_count *c, struct topology *t, const struct loop *loop)
 {
-    if (c->cursor == 0)
-        c->began_s = now_s;
+    if (c->cursor == 0) {
+        c->began_s = loop_wall_s(loop);
+        c->began_ms = loop_now_ms(loop);
+    }
     if (topology_scan(t, &c->cursor, count_volume, c) && c->cursor < t->bucket_count)
         return false;
     TOPOLOGY_FOREACH_NODE(n, t) {

@@ -2,20 +2,39 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "master/api/group_words.h"
 #include "master/health/examine.h"
+#include "master/health/node_health.h"
 #include "master/leadership.h"
 #include "master/lookup.h"
 #include "needle/err.h"
 #include "net/health/certificate.h"
 #include "net/health/forms.h"
+#include "net/sys/clock.h"
 
 #define EVERY_MS 500u
 #define BETWEEN_SLICES_MS 10u
 #define ASK_EVERY_MS 1000u
 /* How long a follower waits for the leader's list, and goes on showing the last one. */
 #define LEADER_MS 4000u
+/* How long a request waits for it.  Probes of /readyz usually time out after a second. */
+#define WAIT_MS 500u
+/* For SETTLING_MS after a change the sources are polled this often, until all have reported. */
+#define SETTLING_EVERY_MS 50u
+#define SETTLING_MS 5000u
+/* Readers reuse a list for this many times as long as it took to build. */
+#define REUSE_FACTOR 10u
+
+/* A request on a follower, held until the leader's list is here. */
+struct waiter {
+    STAILQ_ENTRY(waiter) entry;
+    struct http_req *request;
+    void (*serve)(struct http_req *r);
+    uint64_t fetch; /* the number of the first fetch that starts after its arrival */
+    uint64_t until_ms;
+};
 
 struct health {
     struct master_server *master;
@@ -23,13 +42,89 @@ struct health {
     uint64_t due_ms; /* of the next list */
     struct file_count files, counting;
     struct findings shown, next;
+    uint64_t reuse_until_ms; /* of `shown` */
+
+    /* on the leader */
+    struct probes probes;
+    uint64_t changed_ms;
+    uint64_t reported_ms; /* since when all servers have reported after that change; 0 = they have not */
+    bool settled;         /* and their replicas have been counted and verified since */
 
     /* on a follower */
     struct findings leaders;
     uint64_t leaders_until_ms, ask_ms;
     struct metric_text answer;
     bool asking;
+    uint64_t fetches, fetch_epoch; /* how many were started; probes.epoch at the start of the last */
+    STAILQ_HEAD(, waiter) waiters;
+    struct loop_timer wait_timer;
 };
+
+/* ---- after a change ---- */
+
+static void invalidate(struct health *h)
+{
+    h->probes.epoch++;
+    h->changed_ms = loop_now_ms(h->master->loop);
+    h->settled = false;
+    h->reported_ms = h->reuse_until_ms = h->leaders_until_ms = h->ask_ms = 0;
+}
+
+void health_invalidate(struct master_server *m)
+{
+    struct health *h = m->health;
+
+    if (h == NULL)
+        return;
+    if (loop_now_ms(m->loop) >= h->changed_ms + SETTLING_EVERY_MS) /* a series of changes must not postpone the timer for ever */
+        loop_timer_set(&h->timer, 0);
+    invalidate(h);
+}
+
+static bool has_reported(const struct health *h, const struct data_node *n)
+{
+    bool attends = !n->keeps_sets || (node_health_is_current(n) && (!keeper_rules(h->master->keeper) || keeper_hears(n)));
+
+    return n->health != NULL && n->named_all && attends && probes_are_current(&h->probes, n);
+}
+
+/* Returns what the leader is still waiting for, or NULL.  A replica that has not been verified since its server restarted does not
+ * serve reads by itself, so the next server of a rolling restart must not be stopped before that. */
+static const char *settle(struct health *h, const struct census *c)
+{
+    struct master_server *m = h->master;
+    bool has_sets = keeper_rules(m->keeper);
+
+    if (h->settled)
+        return NULL;
+    if (h->reported_ms == 0) {
+        TOPOLOGY_FOREACH_NODE(n, &m->topology)
+            if (n->up && !has_reported(h, n))
+                return "not all volume servers have reported and been probed";
+        if (m->reception.bytes > 0 || (has_sets && !keeper_at_rest(m->keeper)))
+            return "their reports are being processed";
+        h->reported_ms = loop_now_ms(m->loop);
+        if (has_sets)
+            planner_stir(m->repair);
+    }
+    if (h->files.began_ms <= h->reported_ms || (has_sets && (c == NULL || c->began_ms <= h->reported_ms)))
+        return "the replicas are being counted";
+    if (has_sets && c->with[TRAIT_UNCHECKED] > 0)
+        return "the replicas are being verified";
+    h->settled = true;
+    return NULL;
+}
+
+static void examine_settling(struct health *h, const struct exam *e)
+{
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
+    const char *pending = settle(h, e->census);
+
+    if (pending == NULL || e->out->verdict != SEVERITY_FINE)
+        return;
+    finding_say(f.what, "The volume servers or the leader have just changed, and %s.", pending);
+    findings_add(e->out, &f);
+}
 
 /* ---- a list ---- */
 
@@ -85,12 +180,13 @@ static bool examine_knowledge(const struct exam *e)
     return false;
 }
 
-static void examine_all(struct health *h, uint64_t now_s)
+static void examine_all(struct health *h, uint64_t now_s, struct write_check *writes)
 {
     struct master_server *m = h->master;
     const struct census *c = planner_ready(m->repair) ? &m->repair->census : NULL;
     struct exam e = {m, c, &h->files, now_s, &h->next};
     char standing[FINDING_TEXT_MAX] = "";
+    bool known;
 
     findings_clear(e.out, h->files.began_s);
     examine_masters(&e);
@@ -98,7 +194,15 @@ static void examine_all(struct health *h, uint64_t now_s)
     examine_servers(&e);
     examine_copies(&e);
     certificate_examine(m->self, now_s, e.out);
-    if (examine_knowledge(&e) && e.out->verdict != SEVERITY_UNREADABLE)
+    known = examine_knowledge(&e);
+    if (master_leads(m)) {
+        writes_check(m, writes);
+        h->probes.pairs = writes->pairs;
+        examine_writes(&e, writes);
+        examine_settling(h, &e);
+        examine_slots(&e);
+    }
+    if (known && e.out->verdict != SEVERITY_UNREADABLE)
         file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNCHECKED] + c->with[TRAIT_DIFFERING] == 0, standing);
     findings_sum_up(e.out, standing);
 }
@@ -118,16 +222,21 @@ static bool follows(const struct master_server *m)
 }
 
 /* A follower looks for itself, too: when it comes to lead, it knows since when a server is down. */
-static void make_list(struct health *h)
+static struct write_check make_list(struct health *h)
 {
     struct master_server *m = h->master;
-    uint64_t now_s = loop_wall_s(m->loop);
+    uint64_t now_s = loop_wall_s(m->loop), began_ms = clock_mono_ms();
+    struct write_check writes = {0};
 
-    examine_all(h, now_s);
+    if (examine_presence(m))
+        invalidate(h);
+    examine_all(h, now_s, &writes);
     if (follows(m) && loop_now_ms(m->loop) < h->leaders_until_ms)
         repeat_leader(h, now_s);
     findings_date(&h->next, &h->shown, now_s);
     findings_copy(&h->shown, &h->next);
+    h->reuse_until_ms = loop_now_ms(m->loop) + 1 + REUSE_FACTOR * (clock_mono_ms() - began_ms);
+    return writes;
 }
 
 /* ---- the leader's list ---- */
@@ -141,18 +250,52 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return h->answer.len > FINDINGS_JSON_MAX ? DFS_ETOOBIG : 0;
 }
 
+static void ask_leader(struct health *h);
+
+static bool may_ask(const struct health *h)
+{
+    return h->master->relay->leader[0] != '\0' && !h->master->draining;
+}
+
+/* Serves those that waited for a fetch up to that number, and those whose time is over. */
+static void serve_waiters(struct health *h, uint64_t fetch)
+{
+    uint64_t now_ms = loop_now_ms(h->master->loop);
+    struct waiter *w;
+
+    while ((w = STAILQ_FIRST(&h->waiters)) != NULL && (w->fetch <= fetch || w->until_ms <= now_ms)) {
+        STAILQ_REMOVE_HEAD(&h->waiters, entry);
+        if (!w->request->dead)
+            w->serve(w->request);
+        http_req_drop(w->request);
+    }
+    if (w == NULL)
+        return;
+    loop_timer_set(&h->wait_timer, w->until_ms - now_ms);
+    if (!h->asking && may_ask(h))
+        ask_leader(h);
+}
+
+static void on_wait_over(void *arg)
+{
+    serve_waiters(arg, 0);
+}
+
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct health *h = arg;
     struct loop *loop = h->master->loop;
 
     (void)call;
-    if (rc == 0 && status == 200 && findings_parse(bytes_of(h->answer.data, h->answer.len), loop_wall_s(loop), &h->leaders) == 0) {
+    if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch &&
+        findings_parse(bytes_of(h->answer.data, h->answer.len), loop_wall_s(loop), &h->leaders) == 0) {
         h->leaders_until_ms = loop_now_ms(loop) + LEADER_MS;
-        make_list(h);
+        h->reuse_until_ms = 0;
     }
     metric_text_release(&h->answer);
     h->asking = false;
+    if (rc != DFS_ECANCELLED)
+        serve_waiters(h, h->fetch_epoch == h->probes.epoch ? h->fetches : 0);
 }
 
 static void ask_leader(struct health *h)
@@ -163,7 +306,24 @@ static void ask_leader(struct health *h)
                                      .deadline_ms = LEADER_MS, .ops = &ops, .arg = h};
 
     h->ask_ms = loop_now_ms(m->loop) + ASK_EVERY_MS;
+    h->fetches++;
+    h->fetch_epoch = h->probes.epoch;
     h->asking = http_call_start(m->client, &call, NULL) == 0;
+}
+
+void health_serve(struct master_server *m, struct http_req *r, void (*serve)(struct http_req *r))
+{
+    struct health *h = m->health;
+    struct waiter *w = may_ask(h) ? http_req_alloc(r, sizeof *w) : NULL;
+
+    if (w == NULL) {
+        serve(r);
+        return;
+    }
+    *w = (struct waiter){.request = r, .serve = serve, .fetch = h->fetches + 1, .until_ms = loop_now_ms(m->loop) + WAIT_MS};
+    http_req_hold(r);
+    STAILQ_INSERT_TAIL(&h->waiters, w, entry);
+    serve_waiters(h, 0);
 }
 
 /* ---- life ---- */
@@ -173,21 +333,25 @@ static void on_timer(void *arg)
     struct health *h = arg;
     struct master_server *m = h->master;
     uint64_t now_ms = loop_now_ms(m->loop);
-    bool counted;
+    bool counted, settling = master_leads(m) && !h->settled && now_ms < h->changed_ms + SETTLING_MS;
 
-    if (h->counting.cursor == 0)
-        examine_presence(m);
-    counted = file_count_step(&h->counting, &m->topology, loop_wall_s(m->loop));
-    loop_timer_set(&h->timer, counted ? EVERY_MS : BETWEEN_SLICES_MS);
+    if (h->counting.cursor == 0 && examine_presence(m))
+        invalidate(h);
+    counted = file_count_step(&h->counting, &m->topology, m->loop);
+    loop_timer_set(&h->timer, !counted ? BETWEEN_SLICES_MS : settling ? SETTLING_EVERY_MS : EVERY_MS);
     if (counted) {
         h->files = h->counting;
         h->counting = (struct file_count){0};
     }
     if (counted || now_ms >= h->due_ms) {
+        struct write_check writes = make_list(h);
+
         h->due_ms = now_ms + 2 * EVERY_MS;
-        make_list(h);
+        writes_retry_growth(m, &writes);
+        if (master_leads(m) && !m->draining)
+            probes_run(m, &h->probes);
     }
-    if (m->relay->leader[0] != '\0' && !m->draining && !h->asking && now_ms >= h->ask_ms)
+    if (may_ask(h) && !h->asking && now_ms >= h->ask_ms)
         ask_leader(h);
 }
 
@@ -199,11 +363,22 @@ int health_new(struct master_server *m, struct health **out)
         return DFS_ENOMEM;
     h->master = m;
     h->files.began_s = m->start_s;
+    h->probes.epoch = 1;
     findings_init(&h->shown, m->self, m->start_s);
+    STAILQ_INIT(&h->waiters);
+    loop_timer_init(&h->wait_timer, m->loop, on_wait_over, h);
     loop_timer_init(&h->timer, m->loop, on_timer, h);
     loop_timer_set(&h->timer, EVERY_MS);
     *out = h;
     return 0;
+}
+
+void health_stop(struct health *h)
+{
+    if (h == NULL)
+        return;
+    h->reuse_until_ms = UINT64_MAX;
+    serve_waiters(h, UINT64_MAX);
 }
 
 void health_free(struct health *h)
@@ -211,12 +386,15 @@ void health_free(struct health *h)
     if (h == NULL)
         return;
     loop_timer_release(&h->timer);
+    loop_timer_release(&h->wait_timer);
     metric_text_release(&h->answer);
     free(h);
 }
 
 const struct findings *health_findings(const struct master_server *m)
 {
+    if (loop_now_ms(m->loop) >= m->health->reuse_until_ms)
+        make_list(m->health);
     return &m->health->shown;
 }
 
@@ -225,7 +403,7 @@ void health_metrics(const struct master_server *m, struct metric_text *out)
     static const char name[] = "dfs_cluster_files";
     const struct file_count *c = &m->health->files;
 
-    findings_metrics(&m->health->shown, "cluster", loop_wall_s(m->loop), out);
+    findings_metrics(health_findings(m), "cluster", loop_wall_s(m->loop), out);
     if (!master_leads(m))
         return;
     metric_text_head(out, name, "gauge", "Files with a current copy; those with one only; those with fewer than they should have.");

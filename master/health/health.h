@@ -1,17 +1,21 @@
-/* How the cluster is: one list of findings, made anew every second from the group, the census of the copies, and what the volume
- * servers have found of themselves.  A follower shows the leader's list, and makes its own only while it gets none.  Belongs to the
- * master's loop. */
+/* How the cluster is: one list of findings, built from the group, the census of the replicas, a dry run of assigns, and what the
+ * volume servers have found of themselves.  It is rebuilt twice a second and whenever it is read.  After a change of the servers or
+ * the leader the verdict is not "fine" until every source has reported again.  A follower shows the leader's list, and its own only
+ * while it has none that is newer than the last change.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_HEALTH_H
 #define DFS_MASTER_HEALTH_HEALTH_H
 
 #include "net/health/findings.h"
 
 struct health;
+struct http_req;
 struct master_server;
 struct metric_text;
 
 /* After the planner.  DFS_ENOMEM. */
 int health_new(struct master_server *m, struct health **out);
+/* Serves the requests that wait, before the HTTP servers are freed.  NULL is allowed. */
+void health_stop(struct health *h);
 /* When the calls of the master's HTTP client have ended.  NULL is allowed. */
 void health_free(struct health *h);
 /* Adds the samples named dfs_cluster_*. */
@@ -19,5 +23,10 @@ void health_metrics(const struct master_server *m, struct metric_text *out);
 
 /* Never NULL; good for the present step of the loop. */
 const struct findings *health_findings(const struct master_server *m);
+/* A volume server has come or gone, or the leader has changed: what was known before no longer counts. */
+void health_invalidate(struct master_server *m);
+/* For a request that shows the findings: calls serve(r), at once or later, unless the client has gone.  A follower first fetches
+ * the leader's list, and waits half a second at most for it. */
+void health_serve(struct master_server *m, struct http_req *r, void (*serve)(struct http_req *r));
 
 #endif

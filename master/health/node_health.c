@@ -16,7 +16,12 @@ struct node_health *node_health_of(struct data_node *n)
     return n->health;
 }
 
-static void keep(struct data_node *n, const struct findings *told, uint64_t now_ms)
+bool node_health_is_current(const struct data_node *n)
+{
+    return n->up && n->health != NULL && n->health->told_up_ms == n->up_ms;
+}
+
+static void keep(struct data_node *n, const struct findings *told, uint32_t peer_list, uint64_t now_ms)
 {
     struct node_health *h = realloc(n->health, sizeof *h + told->count * sizeof *h->list);
 
@@ -25,6 +30,7 @@ static void keep(struct data_node *n, const struct findings *told, uint64_t now_
     n->health = h;
     h->told_ms = now_ms;
     h->told_up_ms = n->up_ms;
+    h->peer_list = peer_list;
     h->capacity = told->capacity;
     h->count = told->count;
     memcpy(h->list, told->list, told->count * sizeof *h->list);
@@ -49,13 +55,13 @@ static void compare_clocks(struct data_node *n, struct findings *told, uint64_t 
         log_warning("%s", f.what);
 }
 
-void node_health_take(struct data_node *n, struct bytes json, const struct loop *loop)
+void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop)
 {
     struct findings *told = malloc(sizeof *told);
 
     if (told != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), told) == 0) {
         compare_clocks(n, told, loop_wall_s(loop));
-        keep(n, told, loop_now_ms(loop));
+        keep(n, told, peer_list, loop_now_ms(loop));
     }
     free(told);
 }

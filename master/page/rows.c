@@ -48,7 +48,7 @@ static const char *trouble_of(const struct finding *f)
         [FINDING_SERVER_DOWN] = "does not answer", [FINDING_FOLDER_GONE] = "folder gone",  [FINDING_BROKEN] = "broken volumes",
         [FINDING_CORRUPT] = "corrupt records",     [FINDING_BEHIND] = "old copies",        [FINDING_DISK_FULL] = "disk full",
         [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",                [FINDING_SPACE] = "fills up",
-        [FINDING_CERTIFICATE] = "certificate ends",
+        [FINDING_CERTIFICATE] = "certificate ends", [FINDING_UNREACHABLE] = "network fault",
     };
 
     return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);

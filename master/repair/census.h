@@ -48,6 +48,7 @@ struct census_examples {
 };
 
 struct census {
+    uint64_t began_ms; /* loop time at which its round began */
     uint32_t volumes;
     uint32_t with[TRAITS];
     uint32_t balance_moves;

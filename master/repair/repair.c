@@ -101,6 +101,7 @@ static void begin_round(struct repair *r)
 
     r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .census.locked = lock != NULL};
     r->stirred = false;
+    r->round.census.began_ms = planner_now_ms(r);
     memcpy(r->round.census.master, r->master->self, sizeof r->round.census.master);
     if (lock != NULL)
         memcpy(r->round.census.locked_by, lock->agreed.client, sizeof r->round.census.locked_by);

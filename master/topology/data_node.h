@@ -129,6 +129,7 @@ struct data_node {
     data_node_mandate_fn *mandate; /* NULL: calls show none */
     const void *mandate_arg;
     bool closed;                   /* the master is ending: no new channel */
+    bool ping_fails;               /* the leader cannot call it: master/health/probes.h */
     uint64_t backoff_until_ms;
     uint32_t backoff_ms;
     char last_error[ADDR_TEXT_MAX + 128];          /* of the last failed allocation */

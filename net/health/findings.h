@@ -23,6 +23,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(NO_LEADER, "no_leader", "no master leads") \
     X(NO_MASTER, "no_master", "no master is reached") \
     X(SERVER_DOWN, "server_down", "a volume server is down") \
+    X(UNREACHABLE, "unreachable", "a volume server is unreachable from another server") \
     X(FOLDER_GONE, "folder_gone", "a data folder is gone") \
     X(BROKEN, "broken", "the files of a volume are broken") \
     X(UNREADABLE, "unreadable", "a volume has no current copy") \
@@ -31,6 +32,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(FEW_COPIES, "few_copies", "files have too few copies") \
     X(DISK_FULL, "disk_full", "a disk is full") \
     X(READ_ONLY, "read_only", "a volume takes no writes") \
+    X(NO_WRITES, "no_writes", "new files are refused") \
     X(MASTERS, "masters", "a master is down or in trouble") \
     X(SLOW, "slow", "a disk is slow") \
     X(SPACE, "space", "space runs out") \

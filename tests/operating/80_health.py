@@ -111,7 +111,8 @@ def a_copy_is_missing(c):
     with store().up() as s:
         story, _ = Story(c, s), fill(s)
         emptied = s.calm().servers()[0].wipe().start('-rack=r2')
-        story.expect(AT_RISK, 'folder_gone few_copies', f'{emptied.volume} has come back without', '1 volume with 5 files has too few')
+        story.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has come back without',
+                     '1 volume with 5 files has too few')
         story.fine('All 5 files have 2 checked copies.', server=emptied.restart().volume)
 
 
@@ -123,7 +124,7 @@ def an_old_copy_returns(c):
         s.wait('the delete', lambda: new.delete(fid) in (202, 404))
         new.kill()
         old.start()
-        story.expect(UNREADABLE, 'server_down unreadable behind', f'dfs volume accept {volume} {old.volume}', 'out of date',
+        story.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'out of date',
                      server=(old.volume, AT_RISK, 'behind', 200))
         new.start()
         story.fine('All 4 files have 2 checked copies.', server=old.volume)
@@ -137,7 +138,7 @@ def the_last_copy_goes_under_its_server(c, kind):
         os.rename(first.data, first.data + '.away') if whole else first.kill()
         s.wait('the set', lambda: second.delete(fid) and s.full(volume) == [second])
         os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
-        story.expect(UNREADABLE, f'{kind} few_copies' + ' server_down' * (not whole), 'no other current copy',
+        story.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current copy',
                      server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
         c.ok('the part on copies does not deny it', 'Nothing is lost' not in story.get(s[0].master, '/')[1])
 
@@ -180,7 +181,7 @@ def a_record_is_corrupt(c):
 def a_folder_is_gone(c):
     with lone(c) as (story, node, _):
         os.rename(node.data, node.data + '.away')
-        story.expect(UNREADABLE, 'folder_gone', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
+        story.expect(UNREADABLE, 'folder_gone no_writes', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
         story.cluster.wait("the volume's row", lambda: 'may be lost: see its server' in marked(node.master))
         os.rename(node.data + '.away', node.data)
         story.fine(server=node.volume)
@@ -216,7 +217,8 @@ def a_disk_is_full(c):
     with small_disk('32m') as disk, lone(c, data=disk) as (story, node, _):
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
-        story.expect(AT_RISK, 'disk_full', f"'{disk}' on {node.volume} is full", server=(node.volume, AT_RISK, 'disk_full', 200))
+        story.expect(AT_RISK, 'disk_full no_writes', f"'{disk}' on {node.volume} is full",
+                     server=(node.volume, AT_RISK, 'disk_full', 200))
         pathlib.Path(disk, 'other').unlink()
         story.fine(server=node.volume)
 
@@ -253,7 +255,7 @@ def an_empty_folder_is_read_only(c):
         os.makedirs(server.data, exist_ok=True)
         os.chmod(server.data, 0o555)
         s.start()
-        story.expect(AT_RISK, 'read_only', f"'{server.data}' of {server.volume} cannot be written",
+        story.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} cannot be written",
                      server=(server.volume, AT_RISK, 'read_only', 200))
         os.chmod(server.data, 0o755)
         story.fine(server=server.restart().volume)

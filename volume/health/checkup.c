@@ -6,6 +6,7 @@
 #include "net/health/certificate.h"
 #include "net/sys/clock.h"
 #include "volume/handlers.h"
+#include "volume/health/peers.h"
 #include "volume/health/volumes.h"
 #include "volume/heartbeat.h"
 
@@ -17,6 +18,8 @@ struct checkup {
     struct volume_server *server;
     struct loop_timer timer;
     uint32_t rounds;
+    struct peer_probes *peers;
+    uint32_t peer_list; /* whose probes `shown` covers */
     struct findings next;
     pthread_mutex_t lock; /* of these two; the control loop, which alone writes them, reads without it */
     struct findings shown;
@@ -61,7 +64,7 @@ static void tell_masters(struct checkup *c, bool again)
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
-        heartbeat_tell_checkup(c->server->heartbeat, json, again);
+        heartbeat_tell_checkup(c->server->heartbeat, json, c->peer_list, again);
     jsonw_release(&w);
 }
 
@@ -71,6 +74,7 @@ static void on_timer(void *arg)
     struct volume_server *s = c->server;
     uint64_t now_s = loop_wall_s(s->control);
     struct volume_totals totals;
+    uint32_t peer_list;
     bool news;
 
     loop_timer_set(&c->timer, EVERY_MS);
@@ -80,10 +84,12 @@ static void on_timer(void *arg)
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
         folder_examine(s, i, &c->folders[i], &c->next);
     examine_masters(s, &c->next);
+    peer_list = peer_probes_examine(c->peers, &c->next);
     certificate_examine(s->self_url, now_s, &c->next);
     findings_date(&c->next, &c->shown, now_s);
     sum_up(&totals, &c->next);
-    news = findings_differ(&c->next, &c->shown);
+    news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;
+    c->peer_list = peer_list;
     pthread_mutex_lock(&c->lock);
     findings_copy(&c->shown, &c->next);
     c->unreadable = totals.unreadable;
@@ -91,7 +97,19 @@ static void on_timer(void *arg)
     tell_masters(c, news || ++c->rounds % TELL_EVERY == 0);
 }
 
+static void on_peer_news(void *arg)
+{
+    struct checkup *c = arg;
+
+    loop_timer_set(&c->timer, 0);
+}
+
 /* ---- for others ---- */
+
+void checkup_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count)
+{
+    peer_probes_set(c->peers, list_id, urls, count);
+}
 
 struct findings *checkup_findings(struct volume_server *s)
 {
@@ -134,8 +152,10 @@ int checkup_new(struct volume_server *s, struct checkup **out)
 {
     struct checkup *c = calloc(1, sizeof *c + store_location_count(s->store) * sizeof *c->folders);
 
-    if (c == NULL)
+    if (c == NULL || peer_probes_new(s, on_peer_news, c, &c->peers) != 0) {
+        free(c);
         return DFS_ENOMEM;
+    }
     c->server = s;
     findings_init(&c->shown, s->self_url, s->start_s);
     pthread_mutex_init(&c->lock, NULL);
@@ -153,6 +173,7 @@ void checkup_free(struct checkup *c)
 {
     if (c == NULL)
         return;
+    peer_probes_free(c->peers);
     loop_timer_release(&c->timer);
     pthread_mutex_destroy(&c->lock);
     free(c);

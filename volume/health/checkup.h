@@ -14,6 +14,9 @@ void checkup_start(struct checkup *c);
 /* After that loop has ended.  NULL is allowed. */
 void checkup_free(struct checkup *c);
 
+/* The leader names the peers to probe: see peer_probes_set().  On the control loop. */
+void checkup_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count);
+
 /* The last list in the forms of net/health/forms.h.  Any thread. */
 void checkup_status(struct checkup *c, struct jsonw *w);
 void checkup_metrics(struct checkup *c, struct metric_text *out);

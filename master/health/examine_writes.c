@@ -1,0 +1,129 @@
+/* Whether an assign would succeed now: a dry run for the default replication and for every layout that has volumes.  Layouts that
+ * clients have only asked for do not count, so a mistyped request changes nothing. */
+#include "master/health/examine.h"
+
+#include <stdio.h>
+
+#include "master/lookup.h"
+#include "needle/err.h"
+
+#define VERDICTS_KEPT 16u
+#define REASON_MAX 480u
+
+/* Placement is expensive and does not depend on collection or ttl. */
+struct growth_verdict {
+    const struct volume_layout *layout;
+    int rc;
+};
+
+struct dry_run {
+    struct master_server *master;
+    struct volume_layout *default_layout;
+    struct growth_verdict verdicts[VERDICTS_KEPT];
+    uint32_t verdict_count;
+    struct write_check *out;
+};
+
+static int check_growth(struct dry_run *d, const struct volume_layout *l)
+{
+    int rc;
+
+    for (const struct growth_verdict *v = d->verdicts; v < d->verdicts + d->verdict_count; v++)
+        if (v->layout->disk_type == l->disk_type &&
+            replica_placement_to_byte(v->layout->placement) == replica_placement_to_byte(l->placement))
+            return v->rc;
+    rc = volume_growth_check(&d->master->grower, l);
+    if (d->verdict_count < VERDICTS_KEPT)
+        d->verdicts[d->verdict_count++] = (struct growth_verdict){l, rc};
+    return rc;
+}
+
+/* A growth in progress may hold the last free slots. */
+static bool is_about_to_grow(const struct master_server *m, const struct volume_layout *l)
+{
+    static const struct place_filter anywhere;
+
+    if (!volume_growth_active(l) || !volume_growth_hopeful(l, &anywhere, loop_now_ms(m->loop)))
+        return false;
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        if (n->pending_volumes > 0 && (n->backoff_ms != 0 || n->ping_fails))
+            return false;
+    return true;
+}
+
+static int check_layout(struct volume_layout *l, void *arg)
+{
+    struct dry_run *d = arg;
+    struct write_check *out = d->out;
+    int rc;
+
+    if (l->volume_count == 0 && l != d->default_layout)
+        return 0;
+    out->pairs.same_rack |= l->placement.same_rack;
+    out->pairs.other_racks |= l->placement.other_racks;
+    out->pairs.other_data_centers |= l->placement.other_data_centers;
+    if (l->writable_count > 0)
+        return 0;
+    rc = check_growth(d, l);
+    if (rc == DFS_ENOSPC && is_about_to_grow(d->master, l))
+        rc = 0;
+    if (rc == 0 && !lookup_starting(d->master))
+        return 0;
+    if (out->blocked++ == 0 || l == d->default_layout) {
+        out->example = l;
+        out->example_rc = rc;
+    }
+    if (rc == DFS_EAGAIN)
+        out->retry = l;
+    return 0;
+}
+
+void writes_check(struct master_server *m, struct write_check *out)
+{
+    struct assign plain = {.master = m};
+    struct dry_run d = {.master = m, .out = out};
+
+    *out = (struct write_check){0};
+    if (assign_layout(&plain, &d.default_layout) != 0)
+        d.default_layout = NULL;
+    volume_layout_each(&m->topology, check_layout, &d);
+}
+
+void writes_retry_growth(struct master_server *m, const struct write_check *check)
+{
+    char reason[REASON_MAX];
+
+    if (check->retry != NULL && !m->draining && !lookup_starting(m) && !volume_growth_active(check->retry) &&
+        volume_growth_may_retry(&m->grower, check->retry))
+        volume_growth_start(&m->grower, &(struct growth_request){.layout = check->retry, .count = 1}, NULL, reason, sizeof reason);
+}
+
+void examine_writes(const struct exam *e, const struct write_check *check)
+{
+    struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, "");
+    const struct volume_layout *l = check->example;
+    const struct disk_types *types = &e->master->topology.disk_types;
+    char replication[4], collection[COLLECTION_NAME_MAX + 32] = "", disk[DISK_TYPE_NAME_MAX + 32] = "", reason[REASON_MAX];
+
+    if (check->blocked == 0)
+        return;
+    replica_placement_format(l->placement, replication);
+    if (l->collection[0] != '\0')
+        snprintf(collection, sizeof collection, " in collection '%s'", l->collection);
+    if (types->last != DISK_TYPE_HDD)
+        snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(types, l->disk_type));
+    finding_say(f.what, "New files%s with replication %s%s are refused: no volume is writable, and none can be created.",
+                collection, replication, disk);
+    if (check->blocked > 1)
+        finding_say(f.what, "The same holds for %s of collection, replication, ttl and disk type.",
+                    phrase_count(check->blocked - 1, "more combination", "more combinations").text);
+    if (check->example_rc == 0) {
+        finding_say(f.doing, "The master has just started. It waits up to %u s for its volume servers.", MASTER_WARM_UP_MS / 1000);
+    } else {
+        volume_growth_explain_check(&e->master->grower, l, reason, sizeof reason);
+        finding_say(f.advice, "Remove the cause (%s).", reason);
+    }
+    if (check->retry != NULL)
+        finding_say(f.doing, "The master tries again to create a volume, at least once a minute.");
+    findings_add(e->out, &f);
+}

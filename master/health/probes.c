@@ -1,0 +1,138 @@
+/* Pings volume servers, and chooses the peers that each of them probes. */
+#include "master/health/probes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "master/health/node_health.h"
+#include "master/master.h"
+#include "master/topology/placement.h"
+#include "net/health/peer_probe.h"
+#include "net/pb/master.pb-c.h"
+#include "net/pb/volume.pb-c.h"
+#include "net/sys/log.h"
+
+#define PING_EVERY_MS 2000u
+#define PING_DEADLINE_MS 3000u
+/* One failure may be a connection to a process that has restarted since. */
+#define PING_FAILURES 2u
+#define NODES_PER_RUN 256u
+/* In a larger cluster a server's peers are chosen among this many that follow it in the topology. */
+#define PEER_CANDIDATES 128u
+
+/* ---- from the leader to a server ---- */
+
+static void on_ping(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct data_node *n = arg;
+    struct node_probe *p = &n->health->probe;
+
+    (void)response;
+    p->running = false;
+    if (p->discard || status == GRPC_CANCELLED)
+        return;
+    if (status == GRPC_OK || status == GRPC_UNIMPLEMENTED) {
+        if (n->ping_fails) {
+            log_info("volume server %s is reachable again", n->url);
+            data_node_allocation_worked(n);
+        }
+        n->ping_fails = false;
+        p->answered = true;
+        p->failures = 0;
+        return;
+    }
+    snprintf(p->error, sizeof p->error, "%s %.*s", grpc_status_name(status), BYTES_SHOWN(message, 120));
+    if (++p->failures < PING_FAILURES) {
+        p->due_ms = 0;
+    } else if (!n->ping_fails) {
+        log_warning("volume server %s is unreachable at its gRPC port %u: %s", n->url, n->addr.grpc_port, p->error);
+        n->ping_fails = true;
+    }
+}
+
+static void ping(struct master_server *m, struct data_node *n)
+{
+    VolumeServerPb__PingRequest request = VOLUME_SERVER_PB__PING_REQUEST__INIT;
+    struct node_probe *p = &n->health->probe;
+    int rc;
+
+    p->discard = false;
+    rc = data_node_call(n, m->loop, "/volume_server_pb.VolumeServer/Ping", &request.base,
+                        &volume_server_pb__ping_response__descriptor, PING_DEADLINE_MS, on_ping, n);
+    p->running = rc == 0;
+    if (rc != 0)
+        on_ping(n, GRPC_UNAVAILABLE, bytes_str(n->reachable ? "the call cannot be started" : "its name does not resolve"), NULL);
+}
+
+/* ---- between servers ---- */
+
+static bool may_share_volumes(struct replica_placement pairs, const struct data_node *a, const struct data_node *b)
+{
+    if (!placement_same_data_center(a, b))
+        return pairs.other_data_centers > 0;
+    return placement_same_rack(a, b) ? pairs.same_rack > 0 : pairs.other_racks > 0;
+}
+
+/* The id also changes when a peer restarts, so that an earlier result is not taken for the new process. */
+static void send_peers(struct master_server *m, const struct probes *all, struct data_node *n)
+{
+    MasterPb__HeartbeatResponse response = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
+    const struct topology *t = &m->topology;
+    char *peers[PEER_PROBES_MAX];
+    uint64_t hash = m->reign;
+
+    for (uint32_t i = 1; i < t->node_count && i <= PEER_CANDIDATES && response.n_peers < PEER_PROBES_MAX; i++) {
+        struct data_node *peer = t->node_array[(n->number - 1 + i) % t->node_count];
+
+        if (!peer->up || (peer->health != NULL && peer->health->down_s != 0) || !may_share_volumes(all->pairs, n, peer))
+            continue;
+        peers[response.n_peers++] = peer->url;
+        hash = (hash ^ peer->up_ms ^ (uint64_t)peer->number << 40) * 0x9e3779b97f4a7c15u;
+    }
+    response.peers = peers;
+    response.peer_list = response.n_peers == 0 ? PEER_LIST_EMPTY : (uint32_t)(hash >> 32) | 1u << 31;
+    n->health->probe.peer_list = response.peer_list;
+    n->health->probe.epoch = all->epoch;
+    if (node_health_is_current(n) && n->health->peer_list != 0 && n->health->peer_list != response.peer_list)
+        grpc_call_send(n->stream, &response.base);
+}
+
+/* ---- all ---- */
+
+static void probe_node(struct master_server *m, const struct probes *all, struct data_node *n)
+{
+    struct node_probe *p = &n->health->probe;
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    if (p->reign != m->reign || p->up_ms != n->up_ms) {
+        *p = (struct node_probe){.reign = m->reign, .up_ms = n->up_ms, .running = p->running, .discard = true};
+        n->ping_fails = false;
+    }
+    if (now_ms >= p->due_ms || !probes_are_current(all, n))
+        send_peers(m, all, n);
+    if (now_ms < p->due_ms || p->running || (!n->reachable && n->looking_up))
+        return;
+    p->due_ms = now_ms + PING_EVERY_MS;
+    ping(m, n);
+}
+
+void probes_run(struct master_server *m, struct probes *p)
+{
+    const struct topology *t = &m->topology;
+
+    for (uint32_t i = 0; i < t->node_count && i < NODES_PER_RUN; i++) {
+        struct data_node *n = t->node_array[p->cursor++ % t->node_count];
+
+        if (n->up && node_health_of(n) != NULL)
+            probe_node(m, p, n);
+    }
+}
+
+bool probes_are_current(const struct probes *p, const struct data_node *n)
+{
+    const struct node_health *h = n->health;
+    bool probes_peers = node_health_is_current(n) && h->peer_list != 0;
+
+    return h->probe.epoch == p->epoch && (h->probe.answered || n->ping_fails) &&
+           (!probes_peers || h->peer_list == h->probe.peer_list);
+}

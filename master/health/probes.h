@@ -1,0 +1,36 @@
+/* The leader's probes of the paths that a write needs and that heartbeats do not exercise.  It pings each volume server at its gRPC
+ * port, and tells each server which peers to probe in turn (volume/health/peers.h).  Belongs to the master's loop. */
+#ifndef DFS_MASTER_HEALTH_PROBES_H
+#define DFS_MASTER_HEALTH_PROBES_H
+
+#include "master/topology/data_node.h"
+#include "needle/replica_placement.h"
+
+struct master_server;
+
+/* Part of struct node_health. */
+struct node_probe {
+    uint64_t reign, up_ms; /* the leadership and the heartbeat stream that the results belong to */
+    uint64_t due_ms;
+    uint64_t epoch;        /* of the cluster when peer_list was computed */
+    uint32_t peer_list;    /* id of the list that the server should probe */
+    uint32_t failures;     /* consecutive failed pings */
+    bool running;          /* a ping is in flight */
+    bool discard;          /* it was sent before the last reset */
+    bool answered;         /* a ping has succeeded */
+    char error[160];       /* of the last failed ping */
+};
+
+/* Zeroed, it is ready for use. */
+struct probes {
+    uint64_t epoch;                 /* incremented when a server comes or goes, or the leader changes */
+    struct replica_placement pairs; /* a digit is nonzero if a replication in use has replicas at that distance */
+    uint32_t cursor;                /* into the topology's nodes */
+};
+
+/* Starts the probes that are due, a bounded number per call.  Only on the leader. */
+void probes_run(struct master_server *m, struct probes *p);
+/* Whether both kinds of probes of the server, which is up and has a node_health, have a result for the current epoch. */
+bool probes_are_current(const struct probes *p, const struct data_node *n);
+
+#endif

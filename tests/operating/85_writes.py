@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""`dfs status` exits with 0 only while new files are accepted, without any client traffic, and recovers by itself.  After a restart
+no master shows findings from before it.
+scale: every"""
+import os
+import pathlib
+import re
+import resource
+import time
+
+import beside  # noqa: F401
+from kit import ask
+from rig import Checks, arguments
+
+from cluster.link import Link
+from cluster.nodes import json_of, side_by_side
+from copies import dat
+from copies.store import Store
+from operating.story import AT_RISK, Story
+
+o = arguments(__doc__)
+ELSEWHERE = '127.0.0.9'
+
+
+def writes_at_once(c, s, query=''):
+    a = s[0].assign(query)
+    c.equal('the first write after that succeeds', 'fid' in a and s.at(a['url']).write(a['fid'], b'x'), 201)
+
+
+def replication_cannot_be_met(c):
+    with Store(o.dfs, 1, ['r1', 'r2', 'r3'], ['-defaultReplication=001']).up() as s:
+        story = Story(c, s)
+        story.expect(AT_RISK, 'no_writes', 'with replication 001 are refused', 'stand in 3 racks')
+        s.add_server('r1').start()
+        story.fine()
+        writes_at_once(c, s)
+
+
+def a_mistyped_assign_changes_nothing(c):
+    with Store(o.dfs, 1, 2).up() as s:
+        story = Story(c, s)
+        story.fine()
+        for query in ('replication=200', 'replication=010&collection=new', 'dataCenter=typo', 'rack=typo', 'disk=typo', 'ttl=x'):
+            c.ok(f'{query} is refused', 'fid' not in s[0].assign(query))
+            c.equal('and writes are not in doubt', {'no_writes', 'unknown'} & set(s[0].get('/cluster/health')['Kinds']), set())
+
+
+def a_collection_cannot_grow(c):
+    with Store(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']).up(0) as s:
+        story = Story(c, s)
+        s.put(b'x', '000')
+        fid, server = s.assign('000', 'collection=photos')
+        story.fine('No server takes another volume')
+        c.equal('a write fills its volume', server.write(fid, os.urandom(1500000)), 201)
+        story.expect(AT_RISK, 'no_writes', "in collection 'photos'", 'had no free slot')
+        c.ok('assigns agree', 'fid' in s[0].assign() and 'fid' not in s[0].assign('collection=photos'))
+        server.restart('-max=3')
+        story.fine()
+        writes_at_once(c, s, 'collection=photos')
+
+
+def a_port_is_closed(c, port):
+    """The second server listens at another address than it announces, and a relay publishes the port or does not."""
+    with Store(o.dfs, 1, 2, ['-defaultReplication=001'], ['-accessLog=access']) as s:
+        story, (first, hidden) = Story(c, s), s.volume_nodes
+        hidden.options = [*hidden.options, *([f'-ip.bind.cluster={ELSEWHERE}'] if port == 'grpc' else
+                                             [f'-ip.bind={ELSEWHERE}', '-ip.bind.cluster=127.0.0.1'])]
+        s.start()
+        if port == 'grpc':
+            broken = (AT_RISK, 'unreachable no_writes', f'{hidden.volume} at its gRPC port {hidden.grpc}')
+        else:
+            broken = (AT_RISK, 'unreachable', f'{first.volume} cannot reach the volume server {hidden.volume}')
+        verdicts = set()
+
+        def note_verdict():
+            verdicts.add(s[0].get('/cluster/health').get('Verdict'))
+        story.expect(*broken, meanwhile=note_verdict)
+        c.ok('it was never fine before', 'fine' not in verdicts)
+        number = hidden.grpc if port == 'grpc' else hidden.port
+        link = Link(('127.0.0.1', number), (ELSEWHERE, number))
+        story.fine()
+        link.break_after(0, silent=port == 'http')
+        story.expect(*broken)
+        link.mend()
+        story.fine()
+        writes_at_once(c, s)
+        c.ok('probes stay out of the access log', '/healthz' not in pathlib.Path(first.folder, 'access').read_text())
+
+
+def allocations_fail(c):
+    """The server answers every probe, but cannot open another file."""
+    with Store(o.dfs, 1, 1).up(0) as s:
+        story, pid = Story(c, s), s.volume_nodes[0].process.pid
+        story.fine()
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        c.ok('an assign fails', 'fid' not in s[0].assign())
+        tries, kinds = s[0].status()['MaxVolumeId'], []
+
+        def has_retried():
+            kinds.append(s[0].get('/cluster/health')['Kinds'])
+            return s[0].status()['MaxVolumeId'] > tries
+        s.wait("the master's own retry", has_retried)
+        c.ok('the finding outlasts the backoff', all('no_writes' in x for x in kinds), kinds)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        story.fine()
+        writes_at_once(c, s)
+
+
+def is_fine(master, way):
+    status, _, body = ask(master, way)
+    if way == '/cluster/health':
+        return json_of(body).get('Verdict') == 'fine'
+    return status == 200 and re.search({'/metrics': rb'\ndfs_cluster_health 0\n', '/readyz': rb'^fine\n'}[way], body)
+
+
+def a_quick_restart(c):
+    """The first "fine" after a restart, from any master and in any form, means that the server's replicas serve again."""
+    with Store(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
+        story, volume = Story(c, s), dat.volume_of(s.put(b'x'))
+        for i, way in enumerate(['/cluster/health', '/metrics', '/readyz'] * 2):
+            s.calm()
+            story.fine()
+            master, server = (s.leader() if i < 2 else s.followers()[0]).master, s.volume_nodes[i % 2]
+            server.end() if i % 3 else server.kill()
+            server.start()
+            s.wait('its port', lambda server=server: ask(server.volume, '/healthz')[0])
+            s.wait('fine', lambda master=master, way=way: any(is_fine(master, way) or time.sleep(0.002) for _ in range(50)))
+            own = server.sets().get(volume, {})
+            c.ok(f'{way}: its replica is listed and verified', server in s.listed(volume) and own.get('Checked'), own)
+
+
+checks = Checks()
+side_by_side(checks, [a_quick_restart, replication_cannot_be_met, a_mistyped_assign_changes_nothing, a_collection_cannot_grow,
+                      (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail])
+checks.done()
