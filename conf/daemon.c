@@ -17,11 +17,15 @@
 #include "conf/service/reload.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk_monitor.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/sys/thread.h"
 
 #define OPEN_FILES_WANTED 1048576u
 #define SAME_WISH_MS 1000u
+/* After -stopTimeout: the time in which the volumes on the other disks are closed. */
+#define HUNG_DISK_GRACE_MS 10000u
 
 struct daemon {
     struct loop *loop;
@@ -97,6 +101,26 @@ static void on_hang_up(struct daemon *d)
     security_reload(d->config);
 }
 
+/* A stop joins threads, and one that waits for a disk that hangs would never end.  What was acknowledged is as safe as after a
+ * crash.  A disk that is only slow is waited for. */
+static void *exit_if_a_disk_hangs(void *arg)
+{
+    clock_sleep_ms((uintptr_t)arg);
+    while (!disk_monitor_any_hangs())
+        clock_sleep_ms(DISK_TICK_MS);
+    log_error("a disk hangs: exiting without closing what is still open");
+    _exit(1);
+}
+
+static void limit_stop(const struct daemon *d)
+{
+    uintptr_t after_ms = 1000ul * d->config->common.stop_timeout_s + HUNG_DISK_GRACE_MS;
+    pthread_t thread;
+
+    if (thread_start(&thread, exit_if_a_disk_hangs, (void *)after_ms) == 0)
+        pthread_detach(thread);
+}
+
 static void on_signal(evutil_socket_t fd, short what, void *arg)
 {
     struct daemon *d = arg;
@@ -121,6 +145,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
         d->stop_ms = clock_mono_ms();
         log_info("signal %u: stopping", info.ssi_signo);
         notify("STOPPING=1");
+        limit_stop(d);
         d->calls.stop(d->calls.arg);
     }
 }

@@ -33,6 +33,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "A data folder of {{ $labels.instance }} is gone."}
+      - alert: DfsDiskFailed
+        expr: dfs_volume_disk_health > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The disk of {{ $labels.name }} on {{ $labels.instance }} hangs or returns errors."}
       - alert: DfsNotScraped
         expr: up{job="dfs"} < 1
         for: 5m
@@ -77,7 +82,7 @@ groups:
         expr: dfs_volume_findings{kind="slow"} > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "A disk of {{ $labels.instance }} is slow, or hangs."}
+        annotations: {summary: "A disk of {{ $labels.instance }} is slow."}
       - alert: DfsSpaceRunsOut
         expr: dfs_volume_space_days_left < 14
         for: 2h

@@ -82,7 +82,9 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
 static void why_not(const struct location_info *loc, char *out, size_t cap)
 {
     out[0] = '\0';
-    if (loc->offline)
+    if (loc->disk.state != DISK_HEALTHY)
+        (void)snprintf(out, cap, "the disk of '%.100s' has %s", loc->dir_as_given, disk_state_name(loc->disk.state));
+    else if (loc->offline)
         (void)snprintf(out, cap, "data folder '%.100s' is gone", loc->dir_as_given);
     else if (loc->low_space)
         (void)snprintf(out, cap, "data folder '%.100s' is low on space: %" PRIu64 " MB free", loc->dir_as_given,

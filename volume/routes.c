@@ -7,6 +7,7 @@
 #include "net/sys/clock.h"
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
+#include "volume/health/disk_clear.h"
 #include "volume/health/peers.h"
 #include "volume/health/phases.h"
 #include "volume/replica/replica_terms.h"
@@ -91,6 +92,7 @@ static const struct route routes[] = {
     {"/ui/index.html", NEED_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
     {"/delete", NEED_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), vs_batch_delete_request, NULL},
     {"/scrub", NEED_ADMIN, MAIN, WRITES, scrub_request, NULL},
+    {"/disk/clear", NEED_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
     {"/query", NEED_NOTHING, MAIN, ANY, reply_no_query, NULL},
     {"/admin/", NEED_NOTHING, MAIN, ANY, NULL, reply_no_admin},
     {"", NEED_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},

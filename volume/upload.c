@@ -301,6 +301,8 @@ static int check_volume(struct upload *u)
         rc = DFS_ENOVOLUME;
     else if ((v.no_write & VOLUME_LOADING) != 0)
         rc = DFS_ELOADING;
+    else if ((v.no_write & VOLUME_DISK_FAILED) != 0 && (u->replicate || v.copies == 1)) /* else a peer replica may take it */
+        rc = DFS_EUNAVAILABLE;
     if (rc != 0) {
         vs_reply_write_failed(u->r, id, rc, 0);
         return rc;

@@ -17,6 +17,7 @@
 #include "volume/care/budget.h"
 #include "volume/care/scrub.h"
 #include "volume/care/sweeper.h"
+#include "volume/engine/store_care.h"
 #include "volume/fence.h"
 #include "volume/grpc/maintenance.h"
 #include "volume/grpc/volume_grpc.h"
@@ -437,7 +438,9 @@ int volume_server_start(struct volume_server *s)
         rc = open_door(s, &s->metrics_door, o->metrics_ip, o->metrics_port, "-metricsPort");
     if (rc != 0)
         return rc;
-    rc = store_load_start(s->store);
+    rc = store_monitor_disks(s->store);
+    if (rc == 0)
+        rc = store_load_start(s->store);
     if (rc == 0)
         rc = scrub_start(s->scrub);
     if (rc != 0) {

@@ -142,6 +142,7 @@ static void put_disks(struct jsonw *w, struct volume_server *s, bool old_names)
             jsonw_put_bool(w, "low_space", loc.low_space);
             jsonw_put_bool(w, "offline", loc.offline);
             jsonw_put_bool(w, "loading", loc.loading);
+            jsonw_put_str(w, "health", disk_state_name(loc.disk.state));
             if (loc.flush_seconds != NULL)
                 put_pacing(w, &loc);
         }

@@ -24,6 +24,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(NO_MASTER, "no_master", "no master is reached") \
     X(SERVER_DOWN, "server_down", "a volume server is down") \
     X(UNREACHABLE, "unreachable", "a volume server is unreachable from another server") \
+    X(DISK_FAILED, "disk_failed", "a disk hangs or returns errors") \
     X(FOLDER_GONE, "folder_gone", "a data folder is gone") \
     X(BROKEN, "broken", "the files of a volume are broken") \
     X(UNREADABLE, "unreadable", "a volume has no current copy") \

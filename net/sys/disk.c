@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <linux/magic.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -73,6 +74,24 @@ int disk_open(const char *path, int flags, int *fd)
         (void)fcntl(got, F_SETFL, (flags & (O_APPEND | O_DIRECT)) | O_NONBLOCK | O_NOATIME);
     *fd = got;
     return 0;
+}
+
+int disk_open_unnamed(const char *dir, int *fd)
+{
+    static atomic_uint serial;
+    char path[PATH_MAX + 64];
+    int rc = disk_open(dir, O_TMPFILE | O_RDWR, fd);
+
+    if (rc == 0 || rc == DFS_ENOSPC || rc == DFS_ENOMEM || rc == DFS_ENOFILES)
+        return rc;
+    snprintf(path, sizeof path, "%s/.stage-%ld-%u", dir, (long)getpid(), atomic_fetch_add(&serial, 1));
+    rc = disk_open(path, O_CREAT | O_EXCL | O_RDWR, fd);
+    if (rc != 0)
+        return rc;
+    rc = disk_unlink(path);
+    if (rc != 0)
+        disk_close(fd);
+    return rc;
 }
 
 void disk_close(int *fd)

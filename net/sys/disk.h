@@ -58,6 +58,8 @@ void disk_on_full(bool (*fn)(dev_t dev));
 /* O_CLOEXEC added; new files get DISK_FILE_MODE.  Reading leaves the access time as it is, where we may ask for that: nobody looks
  * at it, and changing it makes a read on a loop write to the file system's journal, which may have to wait. */
 int disk_open(const char *path, int flags, int *fd);
+/* A new file in that directory for reading and writing, which has no name and goes when it is closed. */
+int disk_open_unnamed(const char *dir, int *fd);
 void disk_close(int *fd); /* -1 is fine; becomes -1 */
 
 /* Whole range or DFS_ESHORT at the end of the file (*got tells; may be NULL). */

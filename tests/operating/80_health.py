@@ -302,8 +302,8 @@ def a_disk_hangs(c):
         switch.write_text('for good')
         with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
             client.request('PUT', '/' + fid, b'x')
-            story.expect(AT_RISK, 'slow', 'No flush has ended for', server=(server.volume, AT_RISK, 'slow', 200))
-        c.equal("the folder's row", marked(server.volume), ['slow'])
+            story.expect(AT_RISK, 'disk_failed', 'flushes do not return', server=(server.volume, AT_RISK, 'disk_failed', 200))
+        c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
         switch.unlink()
         story.fine(server=server.volume)
 

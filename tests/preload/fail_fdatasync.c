@@ -1,10 +1,12 @@
 /* Preloaded into a server: while the file that FAIL_FDATASYNC names exists and holds a number above 0, fdatasync(2) fails with
- * EIO and counts it down; further calls go through.  For the scripts only. */
+ * EIO and counts it down; further calls go through, as do those of a disk probe, whose file has no name.
+ * For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 int fdatasync(int fd);
@@ -31,10 +33,11 @@ static int take_failure(void)
 int fdatasync(int fd)
 {
     static int (*next)(int);
+    struct stat st;
 
     if (next == NULL)
         next = (int (*)(int))dlsym(RTLD_NEXT, "fdatasync");
-    if (take_failure()) {
+    if (fstat(fd, &st) == 0 && st.st_nlink > 0 && take_failure()) {
         errno = EIO;
         return -1;
     }

@@ -436,29 +436,11 @@ static int append_memory(struct stage *s, struct bytes in, size_t *took)
 
 /* ---- the file ---- */
 
-static int open_file(struct stage *s)
-{
-    static atomic_uint serial;
-    char path[VOLUME_PATH_MAX + 64];
-    int rc = disk_open(s->loc->dir, O_TMPFILE | O_RDWR, &s->fd);
-
-    if (rc == 0 || rc == DFS_ENOSPC || rc == DFS_ENOMEM || rc == DFS_ENOFILES)
-        return rc;
-    snprintf(path, sizeof path, "%s/.stage-%ld-%u", s->loc->dir, (long)getpid(), atomic_fetch_add(&serial, 1));
-    rc = disk_open(path, O_CREAT | O_EXCL | O_RDWR, &s->fd);
-    if (rc != 0)
-        return rc;
-    rc = disk_unlink(path);
-    if (rc != 0)
-        disk_close(&s->fd);
-    return rc;
-}
-
 static int write_flight(struct stage *s)
 {
     struct iovec iov[SPILL_BATCH_MAX];
     uint64_t left = s->flight_bytes;
-    int rc = s->fd == -1 ? open_file(s) : 0;
+    int rc = s->fd == -1 ? disk_open_unnamed(s->loc->dir, &s->fd) : 0;
 
     if (rc != 0)
         return rc;

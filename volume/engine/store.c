@@ -130,13 +130,8 @@ static void end_vacuums(struct volume **list, uint32_t count)
     }
 }
 
-static void close_volumes(struct store *s)
+static void close_listed(struct volume **list, uint32_t count)
 {
-    struct volume **list = NULL;
-    uint32_t count = 0;
-
-    if (store_volumes(s, &list, &count) != 0)
-        log_error("out of memory while closing: the volumes will be checked at the next start");
     for (uint32_t i = 0; i < count; i++) {
         store_keep_read_failed(list[i]); /* maintenance may not have been there since */
         volume_set_no_write(list[i], VOLUME_CLOSING, NULL);
@@ -148,6 +143,28 @@ static void close_volumes(struct store *s)
         if (rc != 0)
             log_error("volume %" PRIu32 " was not closed cleanly: %s", list[i]->id, dfs_err_text(rc));
     }
+}
+
+/* Those on a disk that hangs come last, since the process may have to exit without them. */
+static void close_volumes(struct store *s)
+{
+    struct volume **list = NULL;
+    uint32_t count = 0, ready = 0;
+
+    if (store_volumes(s, &list, &count) != 0) {
+        log_error("out of memory while closing: the volumes will be checked at the next start");
+        return;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct volume *v = list[i];
+
+        if (disk_monitor_hangs(v->location->monitor))
+            continue;
+        list[i] = list[ready];
+        list[ready++] = v;
+    }
+    close_listed(list, ready);
+    close_listed(list + ready, count - ready);
     store_volumes_free(list, count);
 }
 
@@ -163,6 +180,8 @@ void store_stop(struct store *s)
     if (s->admin != NULL)
         work_pool_free(s->admin);
     s->admin = NULL;
+    for (uint32_t i = 0; i < s->location_count; i++)
+        disk_location_join_calls(s->locations[i]);
     close_volumes(s); /* those that it was just making or mounting */
     for (uint32_t i = 0; i < s->location_count; i++)
         disk_location_stop(s->locations[i]);
@@ -172,6 +191,8 @@ void store_free(struct store *s)
 {
     if (s == NULL)
         return;
+    for (uint32_t i = 0; i < s->location_count; i++)
+        disk_location_join_calls(s->locations[i]);
     store_table_release(s);
     shared_release(&s->shared);
     for (uint32_t i = 0; i < s->location_count; i++)

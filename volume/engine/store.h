@@ -14,6 +14,7 @@
 #include "needle/ttl.h"
 #include "net/chunkq.h"
 #include "net/metrics.h"
+#include "net/sys/disk_health.h"
 #include "net/sys/loop.h"
 #include "net/sys/work.h"
 #include "volume/engine/cluster_mark.h"
@@ -146,6 +147,7 @@ struct location_info {
     uint64_t attic_losses; /* how often something was given up before its time */
     bool low_space, offline, loading;
     bool read_only; /* it could not be written at the start */
+    struct disk_status disk;
     uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors, direct_bytes;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
     const struct metric_histogram *read_seconds;  /* of reads that the page cache could not answer */

@@ -74,6 +74,43 @@ static int take_slot(struct store *s, const struct allocation *a, const bool *tr
     return rc;
 }
 
+struct creation {
+    struct volume *volume; /* in the table, and with a reference, until it has been tried */
+    struct superblock sb;
+    uint64_t preallocate_bytes;
+    int rc, error; /* error: errno */
+};
+
+static void end_creation(void *arg)
+{
+    struct creation *c = arg;
+
+    if (c->rc != 0)
+        store_table_remove(c->volume->location->store, c->volume);
+    volume_unref(c->volume);
+}
+
+static void run_creation(void *arg)
+{
+    struct creation *c = arg;
+
+    c->rc = volume_create(c->volume, &c->sb, c->preallocate_bytes);
+    c->error = errno;
+}
+
+/* Takes the reference.  DFS_ETIMEOUT: the disk hangs, and the volume may still appear when it is back. */
+static int create_volume(struct volume *v, const struct allocation *a)
+{
+    static const struct disk_job job = {.run = run_creation, .release = end_creation, .arg_bytes = sizeof(struct creation)};
+    struct creation c = {v, a->sb, a->preallocate_bytes, DFS_ETIMEOUT, 0};
+
+    if (!disk_location_run(v->location, &job, &c))
+        return DFS_ETIMEOUT;
+    end_creation(&c);
+    errno = c.error;
+    return c.rc;
+}
+
 /* Where it has tried, and in *rc how that went; NULL, and *rc as it was, when no slot is left. */
 static struct disk_location *try_allocation(struct store *s, const struct allocation *a, const bool *tried, int *rc)
 {
@@ -83,24 +120,22 @@ static struct disk_location *try_allocation(struct store *s, const struct alloca
 
     if (loc != NULL)
         *rc = slot_rc;
-    if (slot_rc != 0)
-        return loc;
-    *rc = volume_create(v, &a->sb, a->preallocate_bytes);
-    if (*rc != 0)
-        store_table_remove(s, v);
-    volume_unref(v);
+    if (slot_rc == 0)
+        *rc = create_volume(v, a);
     return loc;
 }
 
 static void explain_no_slot(struct store *s, char reason[256])
 {
-    uint32_t low = 0, offline = 0, full = 0;
+    uint32_t low = 0, offline = 0, full = 0, failed = 0;
 
     for (uint32_t i = 0; i < s->location_count; i++) {
         struct disk_location *loc = s->locations[i];
 
         if (atomic_load(&loc->offline))
             offline++;
+        else if (disk_location_no_write(loc) != 0)
+            failed++;
         else if (atomic_load(&loc->low_space))
             low++;
         else
@@ -108,6 +143,8 @@ static void explain_no_slot(struct store *s, char reason[256])
     }
     (void)snprintf(reason, 256, "no slot for a volume: of %" PRIu32 " data folders %" PRIu32 " have all slots taken, %" PRIu32
                    " are low on space, %" PRIu32 " are gone", s->location_count, full, low, offline);
+    if (failed > 0)
+        (void)snprintf(reason + strlen(reason), 256 - strlen(reason), ", %" PRIu32 " have a stalled or failed disk", failed);
 }
 
 int store_check_untaken(struct store *s, uint32_t id, char reason[256])
@@ -165,7 +202,7 @@ static int allocate(struct store *s, struct allocation a, bool *tried, char reas
         }
         (void)snprintf(reason, 256, "cannot create volume %" PRIu32 " in '%.120s': %s", volume_id, loc->dir_as_given,
                        dfs_err_text(rc));
-        if (rc == DFS_EEXIST || rc == DFS_EINVAL)
+        if (rc == DFS_EEXIST || rc == DFS_EINVAL || rc == DFS_ETIMEOUT)
             return rc;
         log_error("%s (%s)", reason, strerror(errno));
         tried[loc->index] = true;
@@ -203,11 +240,13 @@ int store_allocate_in(struct store *s, uint32_t folder, uint32_t volume_id, stru
 
 /* ---- closing one ---- */
 
-/* From here on nobody else closes or deletes it.  DFS_ELOADING, DFS_EBUSY. */
+/* From here on nobody else closes or deletes it.  DFS_ELOADING, DFS_EBUSY; DFS_EUNAVAILABLE: its disk hangs. */
 static int begin_closing(struct volume *v)
 {
     unsigned before = atomic_load(&v->no_write);
 
+    if (disk_monitor_hangs(v->location->monitor))
+        return DFS_EUNAVAILABLE;
     do {
         if ((before & VOLUME_LOADING) != 0 && (before & VOLUME_BROKEN) == 0)
             return DFS_ELOADING;
@@ -319,6 +358,10 @@ static int set_copies_aside(const struct volume *v)
 
         if (loc == v->location || disk_location_path(loc, name, base) != 0)
             continue;
+        if (disk_monitor_hangs(loc->monitor)) { /* its last listing has to do */
+            rc = store_has_unserved(loc->store, v->id) ? DFS_EUNAVAILABLE : 0;
+            continue;
+        }
         (void)snprintf(path, sizeof path, "%s.dat", base);
         if (disk_stat(path, &st) != 0)
             continue;
@@ -467,8 +510,9 @@ static int find_unmounted(struct store *s, uint32_t volume_id, struct volume **o
     struct volume *v = NULL;
 
     for (uint32_t i = 0; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
         struct volume *found;
-        int rc = disk_location_add(s->locations[i], volume_id, &found);
+        int rc = disk_monitor_hangs(loc->monitor) ? DFS_ENOTFOUND : disk_location_add(loc, volume_id, &found);
 
         if (rc != 0 && rc != DFS_ENOTFOUND && v == NULL)
             return rc;
@@ -600,6 +644,10 @@ int store_mark(struct store *s, uint32_t volume_id, enum volume_mark mark, bool 
 
     if (v == NULL)
         return DFS_ENOVOLUME;
+    if (disk_monitor_hangs(v->location->monitor)) {
+        volume_unref(v);
+        return DFS_EUNAVAILABLE;
+    }
     pthread_mutex_lock(&v->location->vif_lock);
     rc = mark_volume(v, mark, persist);
     pthread_mutex_unlock(&v->location->vif_lock);
@@ -661,7 +709,7 @@ static int write_replication(const struct volume *v, struct replica_placement rp
 
 static int configure(struct volume *v, struct replica_placement rp)
 {
-    int rc = volume_on_writer(v, configure_on_writer, &rp);
+    int rc = volume_try_on_writer(v, configure_on_writer, &rp);
 
     if (rc != 0)
         return rc;

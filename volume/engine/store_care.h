@@ -14,6 +14,24 @@ uint32_t store_disk_of(const struct store *s, uint32_t folder);
 /* A number that rises whenever a client's write is paced on that disk, or a read takes long there. */
 uint64_t store_disk_hold_ups(struct store *s, uint32_t disk);
 
+/* ---- disks that hang or fail; `index` is that of a data directory ---- */
+/* Starts a monitor for each directory (net/sys/disk_monitor.h); without one a disk counts as healthy.  store_free() ends them.
+ * DFS_ENOTHREAD. */
+int store_monitor_disks(struct store *s);
+/* Returns a failed disk to service without waiting for its probes.  Any thread. */
+void store_clear_disk(struct store *s, uint32_t index);
+
+/* File calls in one directory, for a thread that serves the other directories too. */
+struct disk_job {
+    void (*run)(void *arg);
+    void (*release)(void *arg); /* frees what arg owns when the caller does not get it back; may be NULL */
+    size_t arg_bytes;
+    uint32_t timeout_ms; /* 0 = the caller waits until the disk is found to hang */
+};
+/* Runs the job on a copy of *arg, and copies that back.  False: the disk hangs, or the time is over.  The job has then not been
+ * started, or goes on without the caller, so *arg must not point at anything that ends before the store stops.  Blocks. */
+bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
+
 /* ---- reasons for a scrub ---- */
 /* A part of a volume, by the buckets of its digest. */
 struct scrub_part {

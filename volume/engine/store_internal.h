@@ -37,8 +37,6 @@ struct store {
     struct taken_id *taken; /* taken_ids.h */
     uint32_t taken_count;
     struct key_table guards; /* volume id to its packed guard: store_copy.h */
-    uint32_t sweep_next; /* maintenance: the volume whose known records are looked at next */
-    uint32_t checkpoint_next; /* and the one that is the first to get a checkpoint */
     _Atomic uint64_t map_rebuilds; /* since start */
     void (*on_delete)(void *arg, uint32_t volume_id);
     void *on_delete_arg;

@@ -95,10 +95,10 @@ static void checkpoint(struct volume *v, uint64_t now_ms)
 }
 
 /* Begins behind the last one of the round before, so that each volume has its turn however many are written to. */
-static void make_checkpoints(struct store *s, struct volume **list, uint32_t count)
+static void make_checkpoints(struct disk_location *loc, struct volume **list, uint32_t count)
 {
     uint64_t began_ms = clock_mono_ms(), now_ms = began_ms;
-    uint32_t first = s->checkpoint_next, made = 0;
+    uint32_t first = loc->checkpoint_next, made = 0;
 
     for (uint32_t i = 0; i < count && made < CHECKPOINTS_MAX && now_ms - began_ms < CHECKPOINTS_MS; i++) {
         struct volume *v = list[(first + i) % count];
@@ -108,7 +108,7 @@ static void make_checkpoints(struct store *s, struct volume **list, uint32_t cou
         checkpoint(v, now_ms);
         made++;
         now_ms = clock_mono_ms();
-        s->checkpoint_next = (first + i + 1) % count;
+        loc->checkpoint_next = (first + i + 1) % count;
     }
 }
 
@@ -129,41 +129,81 @@ static uint64_t sweep_one(struct volume *v, uint64_t budget)
 }
 
 /* Begins where the last round stopped. */
-static void sweep(struct store *s, struct volume **list, uint32_t count)
+static void sweep(struct disk_location *loc, struct volume **list, uint32_t count)
 {
     uint64_t left = SWEEP_BLOCKS;
 
     for (uint32_t i = 0; i < count && left > 0; i++) {
-        struct volume *v = list[(s->sweep_next + i) % count];
+        struct volume *v = list[(loc->sweep_next + i) % count];
         uint64_t asked = sweep_one(v, left);
 
         left -= asked < left ? asked : left;
         if (left == 0)
-            s->sweep_next = (s->sweep_next + i + (v->sweep_block == 0)) % count;
+            loc->sweep_next = (loc->sweep_next + i + (v->sweep_block == 0)) % count;
     }
 }
 
-void store_maintain(struct store *s)
+/* ---- a round ---- */
+
+/* Moves the volumes of that directory to the front, and returns how many there are. */
+static uint32_t select_volumes(const struct disk_location *loc, struct volume **list, uint32_t count)
+{
+    uint32_t own = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct volume *v = list[i];
+
+        if (v->location != loc)
+            continue;
+        list[i] = list[own];
+        list[own++] = v;
+    }
+    return own;
+}
+
+static void maintain_volumes(struct disk_location *loc)
 {
     uint64_t now_s = clock_wall_s(), look_until_ms = clock_mono_ms() + EXPIRY_LOOK_MS;
     struct volume **list;
     uint32_t count;
 
+    if (store_volumes(loc->store, &list, &count) != 0)
+        return;
+    uint32_t own = select_volumes(loc, list, count);
+
+    for (uint32_t i = own; i < count; i++) /* a round that hangs must not hold the volumes of other disks */
+        volume_unref(list[i]);
+    for (uint32_t i = 0; i < own; i++) {
+        volume_map_retry(list[i]);
+        store_keep_read_failed(list[i]);
+        expire(loc->store, list[i], now_s, look_until_ms);
+    }
+    make_checkpoints(loc, list, own);
+    sweep(loc, list, own);
+    store_volumes_free(list, own);
+}
+
+static void maintain_location(void *arg)
+{
+    struct disk_location *loc = *(struct disk_location **)arg;
+
+    if (atomic_exchange(&loc->maintaining, true))
+        return;
+    disk_location_check(loc);
+    if (disk_location_no_write(loc) == 0)
+        maintain_volumes(loc);
+    atomic_store(&loc->maintaining, false);
+}
+
+void store_maintain(struct store *s)
+{
+    static const struct disk_job job = {.run = maintain_location, .arg_bytes = sizeof(struct disk_location *)};
+
     CHECK(loop_current() == NULL);
     if (atomic_load(&s->shared.stopping))
         return;
     for (uint32_t i = 0; i < s->location_count; i++)
-        disk_location_check(s->locations[i]);
-    if (store_volumes(s, &list, &count) == 0) {
-        for (uint32_t i = 0; i < count; i++) {
-            volume_map_retry(list[i]);
-            store_keep_read_failed(list[i]);
-            expire(s, list[i], now_s, look_until_ms);
-        }
-        make_checkpoints(s, list, count);
-        sweep(s, list, count);
-        store_volumes_free(list, count);
-    }
+        (void)disk_location_run(s->locations[i], &job, &(struct disk_location *){s->locations[i]});
     if (epoch_reclaim(s->shared.epoch) > 0)
         shared_nudge_loops(&s->shared);
 }

@@ -47,7 +47,7 @@ bool store_volume_facts(struct store *s, uint32_t volume_id, struct volume_facts
     sb = v->sb;
     pthread_mutex_unlock(&v->lock);
     *out = (struct volume_facts){
-        .no_write = atomic_load_explicit(&v->no_write, memory_order_relaxed),
+        .no_write = atomic_load_explicit(&v->no_write, memory_order_relaxed) | disk_location_no_write(v->location),
         .copies = replica_placement_copies(sb.placement),
         .ttl = sb.ttl,
         .version = sb.version,
@@ -143,6 +143,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .offline = atomic_load_explicit(&loc->offline, memory_order_relaxed),
         .loading = atomic_load(&loc->loaded) < atomic_load(&loc->to_load),
         .read_only = loc->read_only,
+        .disk = disk_monitor_status(loc->monitor),
         .dirty_bytes = wb.dirty_bytes,
         .window_bytes = wb.window_bytes,
         .paced_ns = wb.paced_ns,
@@ -230,6 +231,20 @@ static void collection_metrics(struct metric_text *out, const struct collection_
     for (uint32_t i = 0; i < n; i++) {
         sample(out, sizes, "collection", c[i].label, "deleted_bytes", c[i].deleted_bytes);
         sample(out, sizes, "collection", c[i].label, "normal", c[i].dat_bytes);
+    }
+}
+
+static void disk_health_metrics(struct store *s, struct metric_text *out)
+{
+    static const char name[] = "dfs_volume_disk_health";
+    char dir[VOLUME_PATH_MAX], labels[VOLUME_PATH_MAX + 16];
+
+    head(out, name, "State of the disk of each data directory: 0 healthy, 1 stalled, 2 failed.");
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        const struct disk_location *loc = s->locations[i];
+
+        snprintf(labels, sizeof labels, "name=\"%s\"", metric_label_escape(bytes_str(loc->dir_as_given), dir, sizeof dir));
+        metric_text_u64(out, name, labels, disk_monitor_state(loc->monitor));
     }
 }
 
@@ -347,5 +362,6 @@ void store_metrics(struct store *s, struct metric_text *out)
     free(sums);
     free(infos);
     location_metrics(s, out);
+    disk_health_metrics(s, out);
     pacing_metrics(s, out);
 }

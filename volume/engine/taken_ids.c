@@ -148,20 +148,27 @@ static void remember(struct store *s, struct look *l)
     s->taken_count = n;
 }
 
+static void look_in_directory(void *arg)
+{
+    struct look *l = arg;
+    struct store *s = l->loc->store;
+    int rc = disk_location_verify(l->loc);
+
+    if (rc == 0)
+        rc = disk_list(l->loc->dir, on_name, l);
+    pthread_mutex_lock(&s->lock);
+    if (rc == 0)
+        remember(s, l);
+    pthread_mutex_unlock(&s->lock);
+    free(l->found);
+}
+
 void taken_ids_look(struct store *s, uint32_t id)
 {
-    for (uint32_t i = 0; i < s->location_count; i++) {
-        struct look l = {.loc = s->locations[i], .id = id};
-        int rc = disk_location_verify(l.loc);
+    static const struct disk_job job = {.run = look_in_directory, .arg_bytes = sizeof(struct look)};
 
-        if (rc == 0)
-            rc = disk_list(l.loc->dir, on_name, &l);
-        pthread_mutex_lock(&s->lock);
-        if (rc == 0)
-            remember(s, &l);
-        pthread_mutex_unlock(&s->lock);
-        free(l.found);
-    }
+    for (uint32_t i = 0; i < s->location_count; i++)
+        (void)disk_location_run(s->locations[i], &job, &(struct look){.loc = s->locations[i], .id = id});
 }
 
 int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count)

@@ -227,6 +227,7 @@ static const struct no_write_name {
     const char *text;
 } no_write_names[] = {
     {VOLUME_BROKEN, "broken"},     {VOLUME_OFFLINE, "offline"},   {VOLUME_CLOSING, "closing"}, {VOLUME_UNMOUNTED, "unmounted"},
+    {VOLUME_DISK_FAILED, "its disk has failed"}, {VOLUME_DISK_STALLED, "its disk has stalled"},
     {VOLUME_LOADING, "loading"},   {VOLUME_FLUSH_FAILED, "flush failed"}, {VOLUME_READ_FAILED, "read errors"},
     {VOLUME_DAMAGED, "damaged"},   {VOLUME_PROTECTED, "write-protected"}, {VOLUME_DISK_LOW, "disk low"},
     {VOLUME_TIME_AHEAD, "times over a year ahead of the clock"}, {VOLUME_MARKED, "marked read-only"},
@@ -344,7 +345,7 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     /* A fill brings the oldest files first. */
     bool ages_known = atomic_load(&v->ages_unknown) == 0 && !ledger_guard(v->ledger).filling;
     out->alive_until_s = ages_known ? atomic_load(&v->alive_until_s) : 0;
-    out->no_write = atomic_load_explicit(&v->no_write, memory_order_acquire);
+    out->no_write = atomic_load_explicit(&v->no_write, memory_order_acquire) | disk_location_no_write(v->location);
     if (ledger_guard(v->ledger).generation != 0 && !ledger_time_may_be(atomic_load(&v->ledger->closed_ns), clock_wall_ns()))
         out->no_write |= VOLUME_TIME_AHEAD;
     out->corrupt_count = atomic_load_explicit(&v->corrupt_count, memory_order_relaxed);

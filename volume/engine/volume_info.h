@@ -25,6 +25,9 @@ enum volume_no_write {
     VOLUME_PROTECTED = 1 << 11,   /* .dat or .idx has no write permission; if it was opened so, it is DAMAGED, too */
     VOLUME_READ_FAILED = 1 << 12, /* too many read errors in a row (persisted in .vif, as a mark): gen_read.h */
     VOLUME_TIME_AHEAD = 1 << 13,  /* only in volume_info: a member of a strict set has a time that no write passes */
+    /* These two are the directory's (disk_location_no_write()), and are added to volume_info and volume_facts. */
+    VOLUME_DISK_STALLED = 1 << 14, /* it gets no new file ids, but writes that come still wait for the disk */
+    VOLUME_DISK_FAILED = 1 << 15,  /* writes and deletes are refused, and another replica takes its place */
 };
 
 /* Of a volume that is open: takes neither puts nor deletes. */

@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include "net/sys/disk_monitor.h"
+#include "net/tls/tls.h"
 #include "volume/engine/store_care.h"
 #include "volume/handlers.h"
 
@@ -36,6 +38,33 @@ static void tell_gone(const struct visit *v)
         finding_say(f.doing, "Reads of %s go to other copies, if any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
     finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
+    add(v, &f);
+}
+
+static void tell_disk(const struct visit *v, uint32_t index)
+{
+    const struct folder_health *h = v->health;
+    const struct disk_status *d = &h->disk;
+    bool unreadable = h->sole_volumes > 0 && d->recover_ms == 0 && (d->io == DISK_IO_READ || d->io == DISK_IO_METADATA);
+    struct finding f = finding_of(FINDING_DISK_FAILED, unreadable ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
+    char cause[DISK_STATUS_TEXT_MAX];
+
+    finding_say(f.what, "The disk of '%s' on %s has %s: %s.", v->folder.dir_as_given, v->server, disk_state_name(d->state),
+                disk_status_text(d, cause));
+    if (h->sole_volumes > 0)
+        finding_say(f.what, "%s no other current replica.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
+    if (d->state == DISK_STALLED)
+        finding_say(f.doing, "It gets no new files. If it does not respond within seconds, its replicas are rebuilt elsewhere.");
+    else if (d->recover_ms > 0)
+        finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
+    else
+        finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere, "
+                             "where another replica exists and a server fits.");
+    finding_say(f.advice, "Check the disk (dmesg, smartctl). If it is lost, replace it or remove it from -dir, "
+                          "and restart the server.");
+    if (d->state == DISK_FAILED && !d->hangs)
+        finding_say(f.advice, "If it has been fixed, to use it at once: curl -X POST '%s%s/disk/clear?diskId=%" PRIu32 "'",
+                    tls_is_on(TLS_HTTP_VOLUME) ? "https://" : "", v->server, index);
     add(v, &f);
 }
 
@@ -116,10 +145,12 @@ void folder_examine(struct volume_server *s, uint32_t index, struct folder_healt
     struct visit v = {.health = h, .server = s->self_url, .masters = s->o.masters, .out = out};
 
     store_location_info(s->store, index, &v.folder);
-    if (h->gone) {
+    if (h->disk.state != DISK_HEALTHY)
+        tell_disk(&v, index);
+    if (h->gone)
         tell_gone(&v);
+    if (h->gone || h->disk.state != DISK_HEALTHY)
         return;
-    }
     if (v.folder.read_only)
         tell_read_only(&v);
     if (v.folder.low_space)

@@ -1,8 +1,9 @@
-/* Findings on a data folder: gone, full, filling up, slow.  Control loop. */
+/* Findings on a data folder: failed, gone, full, filling up, slow.  Control loop. */
 #ifndef DFS_VOLUME_HEALTH_FOLDERS_H
 #define DFS_VOLUME_HEALTH_FOLDERS_H
 
 #include "net/health/findings.h"
+#include "net/sys/disk_health.h"
 #include "net/sys/log.h"
 #include "volume/health/trend.h"
 
@@ -14,7 +15,8 @@ struct folder_health {
     struct pace flushes, reads, queue;
     struct log_gate slow_gate;
     bool gone;
-    uint32_t volumes, sole_volumes; /* sole: counted when it is gone; they have no other current copy */
+    struct disk_status disk;
+    uint32_t volumes, sole_volumes; /* sole: counted when it is gone or its disk is not healthy; they have no other current copy */
 };
 
 /* Once a second, after volumes_examine().  Also adds its disk to the capacity. */

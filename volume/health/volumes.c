@@ -54,6 +54,14 @@ static bool is_last(const struct volume_info *v, const struct set_view *set)
     return member ? set->full == 0 : is_sole(v) && set->count == 0;
 }
 
+static bool is_last_replica(struct volume_server *s, const struct volume_info *v)
+{
+    struct set_view set = {.role = SET_LOOSE};
+
+    sets_view(s->sets, v->id, &set);
+    return is_last(v, &set);
+}
+
 /* TROUBLES: none. */
 static enum trouble trouble_of(struct volume_server *s, const struct volume_info *v)
 {
@@ -86,6 +94,8 @@ struct volume_verdict volumes_judge(struct volume_server *s, const struct volume
         verdict = (struct volume_verdict){troubles[t].severity, troubles[t].state};
     if ((t < LOADING || t == TROUBLES) && v->no_write != 0 && v->reason[0] != '\0')
         verdict.state = v->reason;
+    if (verdict.severity == SEVERITY_FINE && (v->no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0)
+        verdict.severity = SEVERITY_AT_RISK;
     if (verdict.severity == SEVERITY_FINE && scrub_has_faults(s->scrub, v))
         verdict = (struct volume_verdict){SEVERITY_UNREADABLE, "corrupt records"};
     return verdict;
@@ -162,6 +172,7 @@ static void note_folders(struct volume_server *s, struct folder_health *folders)
 
         store_location_info(s->store, i, &folder);
         folders[i].gone = folder.offline;
+        folders[i].disk = folder.disk;
         folders[i].volumes = folders[i].sole_volumes = 0;
     }
 }
@@ -179,13 +190,16 @@ int volumes_examine(struct volume_server *s, struct folder_health *folders, stru
     *totals = (struct volume_totals){.volumes = count};
     for (const struct volume_info *v = all; v < all + count; v++) {
         struct folder_health *folder = &folders[v->location_index];
+        bool bad_disk = folder->disk.state != DISK_HEALTHY;
         enum trouble t = folder->gone ? TROUBLES : trouble_of(s, v);
 
+        if (bad_disk && t == OUTSIDE) /* the finding about the disk says so */
+            t = TROUBLES;
         totals->files += v->live_count;
         totals->sole_files += is_sole(v) ? v->live_count : 0;
         totals->unreadable += folder->gone || t == LOST || t == BROKEN;
         folder->volumes++;
-        folder->sole_volumes += folder->gone && trouble_of(s, v) == LOST;
+        folder->sole_volumes += (folder->gone || bad_disk) && is_last_replica(s, v);
         if (with[t]++ == 0 || v->id < first[t]->id)
             first[t] = v;
     }

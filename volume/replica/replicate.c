@@ -347,6 +347,8 @@ static int refusal_here(struct replicated_write *w)
     struct volume_facts v;
     if (!store_volume_facts(server_of(w)->store, w->fid.volume_id, &v))
         return DFS_ENOVOLUME;
+    if ((v.no_write & VOLUME_DISK_FAILED) != 0)
+        return DFS_EUNAVAILABLE;
     return (v.no_write & VOLUME_READS_ONLY) != 0 ? DFS_EREADONLY : 0;
 }
 

@@ -15,7 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/store_copy.h"
 
-#define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED)
+#define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
 #define STATE(name) DFS_PB__COPY_STATE__COPY_##name
 
 _Static_assert(STORE_LOCATIONS_MAX <= 64, "a bit for each folder");

@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/store_aside.h"
+#include "volume/engine/store_care.h"
 
 #define WAITING_BYTES_MAX (64u << 20)
 #define TEND_EVERY_MS 5000u
@@ -88,19 +89,48 @@ static int stage(struct copies *t, const DfsPb__SetNews *news, enum news_source 
 }
 
 /* ---- to the disk ---- */
+struct sets_write {
+    struct intake *in;
+    uint32_t folder;
+    uint8_t *packed;
+    size_t bytes;
+    int rc;
+};
+
+static void run_write(void *arg)
+{
+    struct sets_write *w = arg;
+    struct store *store = w->in->table->store;
+    struct set_file *file = &w->in->files[w->folder];
+    struct bytes body = bytes_of(w->packed, w->bytes);
+    w->rc = store_folder_writable(store, w->folder);
+    if (w->rc == 0)
+        w->rc = set_file_write(file, body);
+    if (w->rc == DFS_ENOSPC && store_folder_make_room(store, w->folder))
+        w->rc = set_file_write(file, body);
+}
+
+static void end_write(void *arg)
+{
+    struct sets_write *w = arg;
+    free(w->packed);
+    w->in->writing[w->folder] = false;
+}
+
 static int write_kept(struct intake *in, uint32_t folder, const DfsPb__KeptSets *kept)
 {
-    uint8_t *packed = malloc(dfs_pb__kept_sets__get_packed_size(kept));
-    if (packed == NULL)
+    static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct sets_write)};
+    if (in->writing[folder]) /* an earlier write still waits for the disk */
+        return DFS_ETIMEOUT;
+    struct sets_write w = {in, folder, .packed = malloc(dfs_pb__kept_sets__get_packed_size(kept))};
+    if (w.packed == NULL)
         return DFS_ENOMEM;
-    struct bytes body = bytes_of(packed, dfs_pb__kept_sets__pack(kept, packed));
-    int rc = store_folder_writable(in->table->store, folder);
-    if (rc == 0)
-        rc = set_file_write(&in->files[folder], body);
-    if (rc == DFS_ENOSPC && store_folder_make_room(in->table->store, folder))
-        rc = set_file_write(&in->files[folder], body);
-    free(packed);
-    return rc;
+    w.bytes = dfs_pb__kept_sets__pack(kept, w.packed);
+    in->writing[folder] = true;
+    if (!store_run_on_disk(in->table->store, folder, &job, &w))
+        return DFS_ETIMEOUT;
+    end_write(&w);
+    return w.rc;
 }
 
 static int save_folder(struct intake *in, uint32_t folder)

@@ -31,6 +31,7 @@ struct intake {
     bool busy, tends, tend_due;
     uint64_t failed; /* a bit for each folder whose file could not be written */
     struct set_file files[STORE_LOCATIONS_MAX];
+    atomic_bool writing[STORE_LOCATIONS_MAX];
 };
 
 /* Reads the folders' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD. */

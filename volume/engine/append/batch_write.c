@@ -251,7 +251,8 @@ bool append_batch_write(struct append_batch *b)
     bool waits = false;
 
     CHECK(b->state == APPEND_WRITING);
-    b->rc = write_turn(b, &waits);
+    struct disk_call call = disk_call_begin(b->volume->location->monitor, DISK_IO_WRITE);
+    b->rc = disk_call_end(call, write_turn(b, &waits));
     b->turn_end_ns = clock_mono_ns();
     b->write_ns += b->turn_end_ns - began_ns;
     if (b->rc != 0) {

@@ -202,8 +202,9 @@ static void write_piece(struct work *work)
     struct direct_piece *p = CONTAINER_OF(work, struct direct_piece, work);
     struct writeback *wb = p->direct->loc->writeback;
     uint64_t began_ns = writeback_direct_begins(wb);
+    struct disk_call call = disk_call_begin(p->direct->loc->monitor, DISK_IO_WRITE);
 
-    p->rc = p->bytes == 0 ? grow_file(p->run) : disk_write(p->run->fd, memory_of(p), p->bytes, p->pos);
+    p->rc = disk_call_end(call, p->bytes == 0 ? grow_file(p->run) : disk_write(p->run->fd, memory_of(p), p->bytes, p->pos));
     writeback_direct_ends(wb, began_ns);
     writer_post(p->direct->loc->inbox, &p->cmd);
 }

@@ -18,6 +18,8 @@ int needle_write_refusal(const struct needle_write *w, bool queued)
 {
     unsigned bits = atomic_load_explicit(&w->volume->no_write, memory_order_acquire);
 
+    if (disk_location_no_write(w->volume->location) == VOLUME_DISK_FAILED)
+        return DFS_EUNAVAILABLE;
     if (queued)
         bits &= ~(unsigned)VOLUME_CLOSING;
     if (w->merged != NULL)

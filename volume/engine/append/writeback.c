@@ -25,6 +25,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/disk_monitor.h"
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
 #include "net/sys/thread.h"
@@ -440,7 +441,8 @@ int writeback_datasync(struct writeback *wb, struct writeback_file *f, int fd)
     struct writeback_use use;
     if (!begin_sync(wb, f, &use))
         return disk_datasync(fd);
-    int rc = disk_datasync(fd);
+    struct disk_call call = disk_call_begin(wb->options.monitor, DISK_IO_FLUSH);
+    int rc = disk_call_end(call, disk_datasync(fd));
     metric_observe_ns(&wb->flush_seconds, clock_mono_ns() - use.began_ns);
     return end_sync(wb, f, &use, rc);
 }
@@ -536,11 +538,12 @@ static bool choose_locked(struct writeback *wb, struct task *out)
     return false;
 }
 
-static int carry_out(const struct task *t, int fd)
+static int carry_out(const struct writeback *wb, const struct task *t, int fd)
 {
+    struct disk_call call = disk_call_begin(wb->options.monitor, t->action == START ? DISK_IO_WRITE : DISK_IO_FLUSH);
     if (t->action == SYNC)
-        return disk_datasync(fd);
-    return (t->action == START ? disk_writeback_start : disk_writeback_wait)(fd, t->from, t->to - t->from);
+        return disk_call_end(call, disk_datasync(fd));
+    return disk_call_end(call, (t->action == START ? disk_writeback_start : disk_writeback_wait)(fd, t->from, t->to - t->from));
 }
 
 static void tell_if_slow(const struct writeback *wb, uint64_t ns)
@@ -584,7 +587,7 @@ static void flush_one_locked(struct writeback *wb, const struct task *t)
     f->busy = true;
     pthread_mutex_unlock(&wb->lock);
 
-    int rc = carry_out(t, fd);
+    int rc = carry_out(wb, t, fd);
     int err = errno;
     uint64_t took_ns = clock_mono_ns() - use.began_ns;
     tell_if_slow(wb, took_ns);

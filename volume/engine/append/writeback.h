@@ -24,11 +24,14 @@ struct writeback_use;
 #define WRITEBACK_WINDOW_MIN (4u * 1024u * 1024u)
 #define WRITEBACK_AGE_DEFAULT_MS 1000u
 
+struct disk_monitor;
+
 struct writeback_options {
     const char *name;       /* thread name */
     uint64_t window_bytes;  /* -dirtyMB; at least WRITEBACK_WINDOW_MIN */
     bool datasync;          /* close each window of any file with fdatasync (paced) */
     uint32_t max_age_ms;    /* of dirty bytes before they are flushed anyway; 0 = WRITEBACK_AGE_DEFAULT_MS */
+    struct disk_monitor *monitor; /* is told of each flush; may be NULL */
 };
 
 /* One file that is written to; embedded in its owner (a volume generation), all of it private but on_error.  Must be detached

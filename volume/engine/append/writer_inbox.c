@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/loop.h"
+#include "net/sys/thread.h"
 #include "volume/engine/location/disk_location.h"
 
 /* Loops whose small writes of one step wake the writer together; those of further loops do it one by one. */
@@ -175,6 +176,87 @@ int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), v
 
     writer_run(v->location->inbox, &c.cmd);
     return c.rc;
+}
+
+/* A call that its sender may cancel until the writer begins it.  The writer frees one that was cancelled. */
+struct cancellable_call {
+    struct writer_call call;
+    pthread_mutex_t lock;
+    pthread_cond_t ran;
+    enum { CALL_QUEUED, CALL_RUNNING, CALL_DONE, CALL_CANCELLED } state;
+};
+
+static void free_cancellable(struct cancellable_call *c)
+{
+    volume_unref(c->call.volume);
+    pthread_cond_destroy(&c->ran);
+    pthread_mutex_destroy(&c->lock);
+    free(c);
+}
+
+static void run_cancellable(struct writer_cmd *cmd)
+{
+    struct cancellable_call *c = CONTAINER_OF(cmd, struct cancellable_call, call.cmd);
+
+    pthread_mutex_lock(&c->lock);
+    bool cancelled = c->state == CALL_CANCELLED;
+
+    c->state = CALL_RUNNING;
+    pthread_mutex_unlock(&c->lock);
+    if (cancelled) {
+        free_cancellable(c);
+        return;
+    }
+    run_writer_call(cmd);
+    pthread_mutex_lock(&c->lock);
+    c->state = CALL_DONE;
+    pthread_cond_signal(&c->ran);
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* False: it has been cancelled. */
+static bool wait_or_cancel(struct cancellable_call *c, const struct disk_monitor *monitor)
+{
+    pthread_mutex_lock(&c->lock);
+    while (c->state != CALL_DONE && !(c->state == CALL_QUEUED && disk_monitor_hangs(monitor))) {
+        struct timespec deadline = thread_deadline(DISK_TICK_MS);
+
+        (void)thread_wait(&c->ran, &c->lock, &deadline);
+    }
+    bool done = c->state == CALL_DONE;
+
+    if (!done)
+        c->state = CALL_CANCELLED;
+    pthread_mutex_unlock(&c->lock);
+    return done;
+}
+
+int volume_try_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg)
+{
+    struct disk_location *loc = v->location;
+
+    if (!atomic_load(&loc->monitored) || atomic_load(&loc->inbox->closed))
+        return volume_on_writer(v, fn, arg);
+    if (disk_monitor_hangs(loc->monitor))
+        return DFS_EUNAVAILABLE;
+    struct cancellable_call *c = malloc(sizeof *c);
+
+    if (c == NULL)
+        return DFS_ENOMEM;
+    *c = (struct cancellable_call){
+        .call = {.cmd = {.run = run_cancellable, .volume = v}, .volume = v, .fn = fn, .arg = arg},
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .ran = PTHREAD_COND_INITIALIZER,
+    };
+    CHECK(claimed != loc->inbox);
+    volume_ref(v);
+    writer_post(loc->inbox, &c->call.cmd);
+    if (!wait_or_cancel(c, loc->monitor))
+        return DFS_EUNAVAILABLE;
+    int rc = c->call.rc;
+
+    free_cancellable(c);
+    return rc;
 }
 
 /* ---- the writer ---- */

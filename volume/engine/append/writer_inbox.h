@@ -23,6 +23,8 @@ void writer_post_after_step(struct writer_inbox *in, struct writer_cmd *cmd);
 void writer_run(struct writer_inbox *in, struct writer_cmd *cmd);
 /* The same for fn(v, arg), behind what is queued for v; returns what fn does. */
 int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg);
+/* The same for a thread that serves other disks too.  DFS_EUNAVAILABLE: the disk hangs, and fn is not called.  DFS_ENOMEM. */
+int volume_try_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg);
 
 /* ---- the writer ---- */
 /* The calling thread is the writer. */

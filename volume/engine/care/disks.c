@@ -29,3 +29,20 @@ uint64_t store_disk_hold_ups(struct store *s, uint32_t disk)
     }
     return sum;
 }
+
+int store_monitor_disks(struct store *s)
+{
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        int rc = disk_monitor_start(s->locations[i]->monitor);
+
+        if (rc != 0)
+            return rc;
+        atomic_store(&s->locations[i]->monitored, true);
+    }
+    return 0;
+}
+
+void store_clear_disk(struct store *s, uint32_t index)
+{
+    disk_monitor_clear(s->locations[index]->monitor);
+}

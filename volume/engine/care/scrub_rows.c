@@ -227,7 +227,7 @@ int scrub_rows_open(struct scrub_run *r)
     int rc = open_files(r);
 
     if (rc == 0)
-        rc = volume_on_writer(r->volume, see_volume, &m);
+        rc = volume_try_on_writer(r->volume, see_volume, &m);
     if (rc != 0)
         return rc;
     r->live = calloc((size_t)(r->rows / 8 + 1), 1);

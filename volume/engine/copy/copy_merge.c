@@ -225,7 +225,7 @@ static int merge_part(struct merge *g)
     for (uint32_t round = 0; rc == DFS_EAGAIN && round < ROUNDS_MAX; round++) {
         rc = round > 0 ? look_up(g) : 0;
         if (rc == 0)
-            rc = volume_on_writer(g->volume, queue_on_writer, g);
+            rc = volume_try_on_writer(g->volume, queue_on_writer, g);
         if (rc != 0)
             return rc;
         while (sem_wait(&g->call.answered) == -1)
@@ -244,7 +244,7 @@ int store_copy_merge(struct store *s, uint32_t volume_id, const struct copy_term
     if (g.volume == NULL || g.part == NULL)
         rc = g.volume == NULL ? DFS_ENOVOLUME : DFS_ENOMEM;
     if (rc == 0)
-        rc = volume_on_writer(g.volume, begin_on_writer, &g);
+        rc = volume_try_on_writer(g.volume, begin_on_writer, &g);
     sem_init(&g.call.answered, 0, 0);
     for (uint32_t done = 0; done < count && rc == 0; done += g.count) {
         for (g.count = 0; g.count < PART_VERSIONS && done + g.count < count; g.count++)

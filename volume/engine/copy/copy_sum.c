@@ -139,7 +139,7 @@ int store_copy_sum(struct store *s, uint32_t volume_id, int (*pace)(void *arg, u
     v = sum.view.volume;
     rc = needle_map_memory_new(v->shared->epoch, v->offset_width, 0, &sum.watch.replaced);
     if (rc == 0)
-        rc = volume_on_writer(v, begin_on_writer, &sum);
+        rc = volume_try_on_writer(v, begin_on_writer, &sum);
     if (rc == 0) {
         sum.rc = copy_view_each_row(&sum.view, 0, sum.view.rows, add_row, &sum);
         if (sum.rc == 0)

@@ -55,7 +55,7 @@ int copy_view_open(struct store *s, uint32_t volume_id, struct copy_view *view)
         return DFS_ENOVOLUME;
     *view = (struct copy_view){.volume = v, .idx_fd = -1};
     atomic_fetch_add(&v->ledger->views, 1);
-    rc = volume_on_writer(v, open_on_writer, view);
+    rc = volume_try_on_writer(v, open_on_writer, view);
     if (rc == 0)
         rc = disk_open(volume_path(v, ".idx", path), O_RDONLY, &view->idx_fd);
     if (rc == 0 && epoch_register(v->shared->epoch, &view->epoch) != 0)

@@ -65,7 +65,7 @@ static int run_if_open(struct volume *v, void *arg)
 static int call(struct store *s, uint32_t volume_id, struct ledger_call c)
 {
     struct volume *v = store_get(s, volume_id);
-    int rc = v == NULL ? DFS_ENOVOLUME : volume_on_writer(v, run_if_open, &c);
+    int rc = v == NULL ? DFS_ENOVOLUME : volume_try_on_writer(v, run_if_open, &c);
 
     volume_unref(v);
     return rc;

@@ -10,6 +10,8 @@
 
 /* What must have been freed before a disk that was full is written to again. */
 #define FULL_SLACK_BYTES (1u << 20)
+/* After so long the last known figures will do. */
+#define SPACE_TIMEOUT_MS 500u
 
 int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX])
 {
@@ -42,17 +44,25 @@ int disk_location_ask_space(struct disk_location *loc, struct disk_space *out)
     return 0;
 }
 
+static void refresh_space(void *arg)
+{
+    struct disk_space space;
+
+    (void)disk_location_ask_space(*(struct disk_location **)arg, &space);
+}
+
 void disk_location_space(struct disk_location *loc, struct disk_space *out)
 {
-    struct disk_space fresh;
-    bool old;
+    static const struct disk_job job = {.run = refresh_space, .arg_bytes = sizeof loc, .timeout_ms = SPACE_TIMEOUT_MS};
 
     pthread_mutex_lock(&loc->lock);
+    if (loop_current() == NULL && (loc->space_at_ms == 0 || clock_mono_ms() - loc->space_at_ms >= LOCATION_SPACE_AGE_MS)) {
+        pthread_mutex_unlock(&loc->lock);
+        (void)disk_location_run(loc, &job, &(struct disk_location *){loc});
+        pthread_mutex_lock(&loc->lock);
+    }
     *out = loc->space;
-    old = loc->space_at_ms == 0 || clock_mono_ms() - loc->space_at_ms >= LOCATION_SPACE_AGE_MS;
     pthread_mutex_unlock(&loc->lock);
-    if (old && loop_current() == NULL && disk_location_ask_space(loc, &fresh) == 0)
-        *out = fresh;
 }
 
 void disk_location_found_full(struct disk_location *loc)
@@ -92,7 +102,7 @@ uint32_t disk_location_free_slots(struct disk_location *loc)
     uint32_t used = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
 
     if (loc->read_only || atomic_load_explicit(&loc->low_space, memory_order_relaxed) ||
-        atomic_load_explicit(&loc->offline, memory_order_relaxed))
+        atomic_load_explicit(&loc->offline, memory_order_relaxed) || disk_location_no_write(loc) != 0)
         return 0;
     return used < max ? max - used : 0;
 }

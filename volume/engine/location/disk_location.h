@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "net/sys/disk_monitor.h"
 #include "net/sys/work.h"
 #include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/writeback.h"
@@ -16,6 +17,7 @@
 #include "volume/engine/attic/brakes.h"
 #include "volume/engine/cluster_mark.h"
 #include "volume/engine/epoch.h"
+#include "volume/engine/store_care.h"
 #include "volume/engine/volume.h"
 
 #define LOCATION_READERS 4
@@ -54,6 +56,14 @@ struct disk_location {
     atomic_uint volume_count;
     atomic_bool low_space, offline;
     _Atomic uint64_t full_below_bytes; /* free space at which a write has found no room, and a little more; 0 = none did */
+    struct disk_monitor *monitor;
+    atomic_bool monitored;          /* its threads run: only in a server */
+    pthread_cond_t call_done;       /* these two: location_guard.c, under lock */
+    uint32_t abandoned_calls;
+    atomic_bool maintaining;        /* a round of store_maintain() is under way here */
+    uint32_t sweep_next;            /* maintenance: the volume whose known records are looked at next */
+    uint32_t checkpoint_next;       /* and the one that is the first to get a checkpoint */
+    atomic_bool writing_cluster;
 
     struct work_pool *readers;      /* cold reads, staging files, gzip */
     struct work_pool *syncers;      /* fdatasync of a batch's files side by side */
@@ -83,7 +93,7 @@ struct disk_location {
 };
 
 /* ---- disk_location.c ---- */
-/* Slots left for new volumes; 0 when low or offline. */
+/* Slots left for new volumes; 0 when low or offline, or when its disk is not healthy. */
 uint32_t disk_location_free_slots(struct disk_location *loc);
 uint32_t disk_location_max_volumes(struct disk_location *loc);
 /* Free and total bytes, at most LOCATION_SPACE_AGE_MS old; on a loop as old as they are (it never asks the file system). */
@@ -100,6 +110,20 @@ int disk_location_verify(struct disk_location *loc);
 int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX]);
 /* 4 when the location holds volumes and all have 4-byte offsets, else as the store's options say. */
 unsigned disk_location_offset_width(struct disk_location *loc);
+
+/* The bit of enum volume_no_write that the state of the disk adds to all its volumes, or 0.  Any thread. */
+static inline unsigned disk_location_no_write(const struct disk_location *loc)
+{
+    enum disk_state state = disk_monitor_state(loc->monitor);
+
+    return state == DISK_HEALTHY ? 0 : state == DISK_STALLED ? VOLUME_DISK_STALLED : VOLUME_DISK_FAILED;
+}
+
+/* ---- location_guard.c ---- */
+/* store_run_on_disk(). */
+bool disk_location_run(struct disk_location *loc, const struct disk_job *job, void *arg);
+/* Waits for the jobs that went on without their callers. */
+void disk_location_join_calls(struct disk_location *loc);
 
 /* ---- location_open.c ---- */
 /* Creates the folder if need be, locks it, reads or makes vol_dir.uuid, checks identity. */

@@ -13,10 +13,13 @@
 
 #define MARK ".aside-"
 #define SECOND_DIGITS_MAX 18u
+#define LIST_TIMEOUT_MS 2000u
 #define PATH_BYTES (2 * VOLUME_PATH_MAX)
 
 int store_folder_writable(struct store *s, uint32_t folder)
 {
+    if (disk_location_no_write(s->locations[folder]) != 0)
+        return DFS_EIO;
     return s->locations[folder]->read_only ? DFS_EREADONLY : disk_location_verify(s->locations[folder]);
 }
 
@@ -165,6 +168,7 @@ struct listing {
     struct disk_location *loc;
     struct aside *v;
     uint32_t count, cap;
+    int rc;
 };
 
 /* Names come in order, so those of one copy follow one another. */
@@ -191,19 +195,48 @@ static int list_file(const char *name, void *arg)
     return 0;
 }
 
+static void list_directory(void *arg)
+{
+    struct listing *l = arg;
+
+    l->rc = disk_list(l->loc->dir, list_file, l);
+}
+
+static void release_listing(void *arg)
+{
+    free(((struct listing *)arg)->v);
+}
+
+/* A disk that does not respond is left out. */
+static int append_directory(struct listing *all, struct disk_location *loc)
+{
+    static const struct disk_job job = {list_directory, release_listing, sizeof(struct listing), LIST_TIMEOUT_MS};
+    struct listing l = {.loc = loc};
+
+    if (!disk_location_run(loc, &job, &l))
+        return 0;
+    struct aside *v = l.rc != DFS_ENOMEM ? realloc(all->v, ((size_t)all->count + l.count + 1) * sizeof *v) : NULL;
+
+    if (v != NULL)
+        all->v = v;
+    for (uint32_t i = 0; v != NULL && i < l.count; i++)
+        v[all->count++] = l.v[i];
+    free(l.v);
+    return v != NULL ? 0 : DFS_ENOMEM;
+}
+
 int store_list_aside(struct store *s, struct aside **out, uint32_t *count)
 {
-    struct listing l = {.v = NULL};
+    struct listing all = {.v = NULL};
 
     for (uint32_t i = 0; i < s->location_count; i++) {
-        l.loc = s->locations[i];
-        if (disk_list(l.loc->dir, list_file, &l) == DFS_ENOMEM) {
-            free(l.v);
+        if (append_directory(&all, s->locations[i]) != 0) {
+            free(all.v);
             return DFS_ENOMEM;
         }
     }
-    *out = l.v;
-    *count = l.count;
+    *out = all.v;
+    *count = all.count;
     return 0;
 }
 

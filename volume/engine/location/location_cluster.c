@@ -75,6 +75,23 @@ static int keep(struct disk_location *loc, const struct cluster_mark *m)
     return 0;
 }
 
+struct cluster_write {
+    struct disk_location *loc;
+    struct cluster_mark mark;
+    int rc;
+};
+
+/* An earlier write may still be waiting for the disk. */
+static void run_cluster_write(void *arg)
+{
+    struct cluster_write *w = arg;
+
+    if (atomic_exchange(&w->loc->writing_cluster, true))
+        return;
+    w->rc = keep(w->loc, &w->mark);
+    atomic_store(&w->loc->writing_cluster, false);
+}
+
 static bool is_news(const struct cluster_mark *m, const struct cluster_mark *had)
 {
     if (strcmp(had->id, m->id) != 0)
@@ -84,20 +101,21 @@ static bool is_news(const struct cluster_mark *m, const struct cluster_mark *had
 
 int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers)
 {
+    static const struct disk_job job = {.run = run_cluster_write, .arg_bytes = sizeof(struct cluster_write)};
     int rc = 0;
 
     CHECK(m != NULL);
     if (!uuid_is_text(bytes_str(m->id)))
         return DFS_EINVAL;
     for (uint32_t i = 0; i < s->location_count; i++) {
+        struct cluster_write w = {s->locations[i], *m, DFS_ETIMEOUT};
         struct cluster_mark had;
-        int one;
 
         store_cluster(s, i, &had);
         if (s->locations[i]->read_only || !(had.id[0] == '\0' ? strangers : is_news(m, &had)))
             continue;
-        one = keep(s->locations[i], m);
-        rc = rc != 0 ? rc : one;
+        (void)disk_location_run(w.loc, &job, &w);
+        rc = rc != 0 ? rc : w.rc;
     }
     return rc;
 }

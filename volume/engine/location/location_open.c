@@ -147,6 +147,18 @@ static int read_or_make_uuid(struct disk_location *loc)
     return 0;
 }
 
+static void on_disk_change(void *arg)
+{
+    shared_changed(arg);
+}
+
+static int new_monitor(struct disk_location *loc)
+{
+    struct disk_monitor_options o = {.dir = loc->dir, .read_only = loc->read_only, .on_change = on_disk_change, .arg = loc->shared};
+
+    return disk_monitor_new(&o, &loc->monitor);
+}
+
 static int start_threads(struct disk_location *loc)
 {
     const struct store_options *o = &loc->shared->options;
@@ -156,6 +168,7 @@ static int start_threads(struct disk_location *loc)
         .window_bytes = o->dirty_bytes,
         .datasync = o->durability == DURABILITY_PACED,
         .max_age_ms = PACED_WINDOW_MS,
+        .monitor = loc->monitor,
     };
     int rc;
 
@@ -196,6 +209,7 @@ int disk_location_open(struct store *store, uint32_t index, const char *dir, uin
     loc->max_volumes_auto = max_volumes == 0;
     pthread_mutex_init(&loc->lock, NULL);
     pthread_mutex_init(&loc->vif_lock, NULL);
+    pthread_cond_init(&loc->call_done, NULL);
     rc = resolve_dir(loc, dir);
     if (rc == 0)
         rc = learn_identity(loc);
@@ -205,6 +219,8 @@ int disk_location_open(struct store *store, uint32_t index, const char *dir, uin
         rc = read_or_make_uuid(loc);
     if (rc == 0)
         location_cluster_read(loc);
+    if (rc == 0)
+        rc = new_monitor(loc);
     if (rc == 0)
         rc = start_threads(loc);
     if (rc != 0) {
@@ -254,6 +270,8 @@ void disk_location_free(struct disk_location *loc)
     writer_inbox_free(loc->inbox);
     disk_close(&loc->lock_fd);
     disk_close(&loc->dir_fd);
+    disk_monitor_free(loc->monitor);
+    pthread_cond_destroy(&loc->call_done);
     pthread_mutex_destroy(&loc->lock);
     pthread_mutex_destroy(&loc->vif_lock);
     free(loc);

@@ -48,7 +48,7 @@ int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out)
         free(d);
         return rc;
     }
-    rc = volume_on_writer(d->view.volume, measure, d);
+    rc = volume_try_on_writer(d->view.volume, measure, d);
     if (rc == 0)
         *out = &d->shown;
     else

@@ -230,6 +230,7 @@ static void run_step(struct work *work)
 {
     struct needle_read *r = CONTAINER_OF(work, struct needle_read, work);
     uint64_t began_ns = clock_mono_ns();
+    struct disk_call call = disk_call_begin(r->volume->location->monitor, DISK_IO_READ);
 
     switch ((enum needle_read_step)r->step) {
     case NEEDLE_READ_FETCH:
@@ -245,6 +246,7 @@ static void run_step(struct work *work)
     case NEEDLE_READ_READY:
         break;
     }
+    (void)disk_call_end(call, r->rc);
     note_waits(r, began_ns);
 }
 
@@ -289,9 +291,15 @@ static int hold(struct needle_read *r, const struct volume_gen *g)
     return locate(r, r->gen);
 }
 
+/* Reads must not pile up behind readers that hang.  Where only writes or flushes do, reads go on. */
+static bool readers_hang(const struct disk_location *loc)
+{
+    return disk_monitor_hangs(loc->monitor) && work_pending(loc->readers) >= LOCATION_READERS;
+}
+
 static int fetch_by_pool(struct needle_read *r, const struct volume_gen *g)
 {
-    int rc = hold(r, g);
+    int rc = readers_hang(r->volume->location) ? DFS_EUNAVAILABLE : hold(r, g);
 
     if (rc != 0)
         return rc;

@@ -1,0 +1,335 @@
+/* The probe of a disk, the counters of its real I/O, and the thread that judges both. */
+#include "net/sys/disk_monitor.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "net/sys/thread.h"
+
+#define PROBE_BYTES 4096u
+
+struct monitor_thread {
+    pthread_t id;
+    bool started, stop;
+};
+
+struct disk_monitor {
+    struct disk_monitor_options o;
+    _Atomic enum disk_state state;
+    atomic_bool hangs;
+
+    struct {
+        _Atomic uint64_t begun, ended;
+        _Atomic uint32_t errors;
+    } io[DISK_IO_KINDS];
+    /* A call counts in the phase in which it began.  The next phase begins when all calls of the previous one have returned, so a
+     * phase that lasts shows a call that does not return. */
+    _Atomic uint64_t phase;
+    _Atomic uint32_t in_phase[2];
+
+    pthread_mutex_t lock; /* of all below; never held over a file call */
+    pthread_cond_t wake;
+    struct monitor_thread prober, judge;
+    struct disk_sample sample; /* the prober keeps `probe` up to date */
+    struct disk_health health;
+};
+
+static atomic_uint hanging_disks;
+
+/* ---- real I/O ---- */
+
+struct disk_call disk_call_begin(struct disk_monitor *m, enum disk_io io)
+{
+    if (m == NULL)
+        return (struct disk_call){.monitor = NULL};
+    unsigned phase = atomic_load_explicit(&m->phase, memory_order_relaxed) % 2;
+
+    atomic_fetch_add_explicit(&m->io[io].begun, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&m->in_phase[phase], 1, memory_order_relaxed);
+    return (struct disk_call){m, io, phase};
+}
+
+int disk_call_end(struct disk_call call, int rc)
+{
+    struct disk_monitor *m = call.monitor;
+
+    if (m == NULL)
+        return rc;
+    if (rc == DFS_EIO)
+        atomic_fetch_add_explicit(&m->io[call.io].errors, 1, memory_order_relaxed);
+    else if (rc == 0)
+        atomic_store_explicit(&m->io[call.io].errors, 0, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&m->in_phase[call.phase], 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&m->io[call.io].ended, 1, memory_order_relaxed);
+    return rc;
+}
+
+/* False: the thread is to end. */
+static bool sleep_locked(struct disk_monitor *m, const struct monitor_thread *t, uint32_t ms)
+{
+    struct timespec deadline = thread_deadline(ms);
+
+    while (!t->stop && thread_wait(&m->wake, &m->lock, &deadline) != DFS_ETIMEOUT)
+        ;
+    return !t->stop;
+}
+
+/* ---- the probe ---- */
+
+struct probe {
+    struct disk_monitor *monitor;
+    struct stat dir; /* as the first probe found it */
+    int fd;
+    uint64_t calls;
+    enum disk_io io, failed;
+    int error; /* errno of the last failure of this probe, or 0 */
+};
+
+static void probe_next_call(struct probe *p, enum disk_io io)
+{
+    struct disk_monitor *m = p->monitor;
+
+    pthread_mutex_lock(&m->lock);
+    m->sample.probe.call = ++p->calls;
+    m->sample.probe.io = p->io = io;
+    pthread_mutex_unlock(&m->lock);
+}
+
+/* Notes a failure that is the disk's, and returns whether the call has succeeded.  The kernel remounts a file system read-only
+ * after errors; network and user-space file systems have codes of their own for a lost server. */
+static bool probe_check(struct probe *p, int rc)
+{
+    if (rc == DFS_EIO || rc == DFS_ESTALE || rc == DFS_ECLOSED || rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE ||
+        (rc == DFS_EREADONLY && errno == EROFS)) {
+        p->error = errno;
+        p->failed = p->io;
+    }
+    return rc == 0;
+}
+
+/* False also when the directory is gone or is another one, as after an unmount: its user reports that. */
+static bool probe_directory(struct probe *p)
+{
+    const char *dir = p->monitor->o.dir;
+    struct disk_space space;
+    struct stat st;
+
+    probe_next_call(p, DISK_IO_METADATA);
+    if (!probe_check(p, disk_stat(dir, &st)))
+        return false;
+    if (p->dir.st_mode == 0)
+        p->dir = st;
+    if (st.st_dev != p->dir.st_dev || st.st_ino != p->dir.st_ino)
+        return false;
+    probe_next_call(p, DISK_IO_METADATA);
+    (void)probe_check(p, disk_space(dir, &space));
+    return true;
+}
+
+/* The file stays open, and its block is overwritten: that needs no free space, and no commit of the file system's journal. */
+static void probe_file(struct probe *p)
+{
+    uint64_t block[PROBE_BYTES / sizeof(uint64_t)] = {rand_u64()}; /* ZFS skips a write that changes nothing */
+
+    probe_next_call(p, DISK_IO_METADATA);
+    if (p->fd == -1 && !probe_check(p, disk_open_unnamed(p->monitor->o.dir, &p->fd)))
+        return;
+    probe_next_call(p, DISK_IO_WRITE);
+    (void)probe_check(p, disk_write(p->fd, block, sizeof block, 0));
+    probe_next_call(p, DISK_IO_FLUSH);
+    (void)probe_check(p, disk_datasync(p->fd));
+    probe_next_call(p, DISK_IO_READ);
+    disk_drop_cache(p->fd, 0, sizeof block);
+    (void)probe_check(p, disk_read(p->fd, block, sizeof block, 0, NULL));
+}
+
+static void probe_once(struct probe *p)
+{
+    struct disk_monitor *m = p->monitor;
+
+    p->error = 0;
+    bool found = probe_directory(p);
+
+    if (found && !m->o.read_only)
+        probe_file(p);
+    if (!found || p->error != 0) /* the next probe takes another block, so that one bad sector does not condemn the disk */
+        disk_close(&p->fd);
+    pthread_mutex_lock(&m->lock);
+    m->sample.probe.call = 0;
+    if (p->error != 0) {
+        m->sample.probe.errors++;
+        m->sample.probe.error = p->error;
+        m->sample.probe.failed = p->failed;
+    } else if (found) {
+        m->sample.probe.errors = 0;
+        m->sample.probe.passed++;
+    }
+    pthread_mutex_unlock(&m->lock);
+}
+
+static void *prober_main(void *arg)
+{
+    struct disk_monitor *m = arg;
+    struct probe p = {.monitor = m, .fd = -1};
+
+    pthread_setname_np(pthread_self(), "disk-probe");
+    for (bool more = true; more;) {
+        probe_once(&p);
+        pthread_mutex_lock(&m->lock);
+        more = sleep_locked(m, &m->prober, p.error != 0 || m->state != DISK_HEALTHY ? DISK_TICK_MS : DISK_PROBE_EVERY_MS);
+        pthread_mutex_unlock(&m->lock);
+    }
+    probe_next_call(&p, DISK_IO_METADATA);
+    disk_close(&p.fd);
+    return NULL;
+}
+
+/* ---- the verdict ---- */
+
+const char *disk_status_text(const struct disk_status *s, char out[DISK_STATUS_TEXT_MAX])
+{
+    if (s->error == 0)
+        snprintf(out, DISK_STATUS_TEXT_MAX, "%s do not return", disk_io_name(s->io));
+    else
+        snprintf(out, DISK_STATUS_TEXT_MAX, "%s fail with %s", disk_io_name(s->io), strerror(s->error));
+    return out;
+}
+
+static void sample_locked(struct disk_monitor *m)
+{
+    uint64_t phase = m->phase;
+
+    for (enum disk_io io = 0; io < DISK_IO_KINDS; io++) {
+        m->sample.io[io].begun = m->io[io].begun;
+        m->sample.io[io].ended = m->io[io].ended;
+        m->sample.io[io].errors = m->io[io].errors;
+    }
+    m->sample.oldest = m->in_phase[(phase + 1) % 2] > 0 ? phase : 0;
+    if (m->sample.oldest == 0)
+        m->phase = phase + 1;
+}
+
+static void set_hangs(struct disk_monitor *m, bool hangs)
+{
+    if (atomic_exchange(&m->hangs, hangs) != hangs)
+        atomic_fetch_add(&hanging_disks, hangs ? 1u : -1u);
+}
+
+/* The log is written last and without the lock: it may be on the disk that hangs. */
+static void publish_and_unlock(struct disk_monitor *m)
+{
+    struct disk_status s = m->health.status;
+    bool changed = atomic_exchange(&m->state, s.state) != s.state;
+    char text[DISK_STATUS_TEXT_MAX];
+
+    set_hangs(m, s.hangs);
+    pthread_mutex_unlock(&m->lock);
+    if (!changed)
+        return;
+    if (m->o.on_change != NULL)
+        m->o.on_change(m->o.arg);
+    if (s.state == DISK_HEALTHY)
+        log_info("the disk of '%s' is in use again", m->o.dir);
+    else
+        log_error("the disk of '%s' has %s: %s", m->o.dir, disk_state_name(s.state), disk_status_text(&s, text));
+}
+
+static void *judge_main(void *arg)
+{
+    struct disk_monitor *m = arg;
+
+    pthread_setname_np(pthread_self(), "disk-monitor");
+    pthread_mutex_lock(&m->lock);
+    while (sleep_locked(m, &m->judge, DISK_TICK_MS)) {
+        sample_locked(m);
+        disk_health_tick(&m->health, &m->sample);
+        publish_and_unlock(m);
+        pthread_mutex_lock(&m->lock);
+    }
+    pthread_mutex_unlock(&m->lock);
+    return NULL;
+}
+
+struct disk_status disk_monitor_status(struct disk_monitor *m)
+{
+    pthread_mutex_lock(&m->lock);
+    struct disk_status s = m->health.status;
+
+    pthread_mutex_unlock(&m->lock);
+    return s;
+}
+
+enum disk_state disk_monitor_state(const struct disk_monitor *m)
+{
+    return atomic_load_explicit(&m->state, memory_order_relaxed);
+}
+
+bool disk_monitor_hangs(const struct disk_monitor *m)
+{
+    return atomic_load_explicit(&m->hangs, memory_order_relaxed);
+}
+
+bool disk_monitor_any_hangs(void)
+{
+    return atomic_load(&hanging_disks) > 0;
+}
+
+void disk_monitor_clear(struct disk_monitor *m)
+{
+    pthread_mutex_lock(&m->lock);
+    disk_health_clear(&m->health);
+    publish_and_unlock(m);
+}
+
+/* ---- life ---- */
+
+int disk_monitor_new(const struct disk_monitor_options *o, struct disk_monitor **out)
+{
+    struct disk_monitor *m = calloc(1, sizeof *m);
+
+    if (m == NULL)
+        return DFS_ENOMEM;
+    m->o = *o;
+    m->phase = 1;
+    pthread_mutex_init(&m->lock, NULL);
+    pthread_cond_init(&m->wake, NULL);
+    *out = m;
+    return 0;
+}
+
+int disk_monitor_start(struct disk_monitor *m)
+{
+    m->judge.started = thread_start(&m->judge.id, judge_main, m) == 0;
+    m->prober.started = m->judge.started && thread_start(&m->prober.id, prober_main, m) == 0;
+    return m->prober.started ? 0 : DFS_ENOTHREAD;
+}
+
+static void end_thread(struct disk_monitor *m, struct monitor_thread *t)
+{
+    pthread_mutex_lock(&m->lock);
+    t->stop = true;
+    pthread_cond_broadcast(&m->wake);
+    pthread_mutex_unlock(&m->lock);
+    if (t->started)
+        pthread_join(t->id, NULL);
+    t->started = false;
+}
+
+void disk_monitor_free(struct disk_monitor *m)
+{
+    if (m == NULL)
+        return;
+    end_thread(m, &m->prober); /* first, so that a probe that hangs is still noticed */
+    end_thread(m, &m->judge);
+    set_hangs(m, false);
+    pthread_cond_destroy(&m->wake);
+    pthread_mutex_destroy(&m->lock);
+    free(m);
+}

@@ -1,0 +1,123 @@
+/* Runs file calls on a thread of their own, so that a thread that serves all disks can give up on one that hangs. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/thread.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/store_internal.h"
+
+/* Threads of one directory that may be left waiting for its disk. */
+#define ABANDONED_MAX 16u
+
+struct guarded_call {
+    struct disk_location *loc;
+    struct disk_job job;
+    bool done, abandoned; /* under loc->lock */
+    max_align_t arg[];
+};
+
+static void *call_main(void *arg)
+{
+    struct guarded_call *c = arg;
+    struct disk_location *loc = c->loc;
+
+    pthread_setname_np(pthread_self(), "disk-call");
+    c->job.run(c->arg);
+    pthread_mutex_lock(&loc->lock);
+    bool abandoned = c->abandoned;
+
+    c->done = true;
+    pthread_cond_broadcast(&loc->call_done);
+    pthread_mutex_unlock(&loc->lock);
+    if (!abandoned)
+        return NULL;
+    if (c->job.release != NULL)
+        c->job.release(c->arg);
+    free(c);
+    pthread_mutex_lock(&loc->lock);
+    loc->abandoned_calls--;
+    pthread_cond_broadcast(&loc->call_done);
+    pthread_mutex_unlock(&loc->lock);
+    return NULL;
+}
+
+static bool may_start(struct disk_location *loc, const struct disk_job *job)
+{
+    pthread_mutex_lock(&loc->lock);
+    uint32_t abandoned = loc->abandoned_calls;
+
+    pthread_mutex_unlock(&loc->lock);
+    return !disk_monitor_hangs(loc->monitor) && abandoned < (job->timeout_ms != 0 ? 1 : ABANDONED_MAX);
+}
+
+/* False: the call now belongs to its thread. */
+static bool wait_for(struct guarded_call *c)
+{
+    struct disk_location *loc = c->loc;
+    uint64_t until_ms = c->job.timeout_ms != 0 ? clock_mono_ms() + c->job.timeout_ms : UINT64_MAX;
+
+    pthread_mutex_lock(&loc->lock);
+    while (!c->done && !disk_monitor_hangs(loc->monitor) && clock_mono_ms() < until_ms) {
+        struct timespec deadline = thread_deadline(DISK_TICK_MS / 5);
+
+        (void)thread_wait(&loc->call_done, &loc->lock, &deadline);
+    }
+    bool done = c->done;
+
+    c->abandoned = !done;
+    loc->abandoned_calls += !done;
+    pthread_mutex_unlock(&loc->lock);
+    return done;
+}
+
+static bool run_here(const struct disk_job *job, void *arg)
+{
+    job->run(arg);
+    return true;
+}
+
+bool disk_location_run(struct disk_location *loc, const struct disk_job *job, void *arg)
+{
+    if (!atomic_load(&loc->monitored))
+        return run_here(job, arg);
+    CHECK(loop_current() == NULL);
+    if (!may_start(loc, job)) {
+        if (job->release != NULL)
+            job->release(arg);
+        return false;
+    }
+    struct guarded_call *c = malloc(sizeof *c + job->arg_bytes);
+    pthread_t thread;
+
+    if (c != NULL) {
+        *c = (struct guarded_call){.loc = loc, .job = *job};
+        memcpy(c->arg, arg, job->arg_bytes);
+    }
+    if (c == NULL || thread_start(&thread, call_main, c) != 0) {
+        free(c);
+        return run_here(job, arg);
+    }
+    if (!wait_for(c)) {
+        pthread_detach(thread);
+        return false;
+    }
+    pthread_join(thread, NULL);
+    memcpy(arg, c->arg, job->arg_bytes);
+    free(c);
+    return true;
+}
+
+bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg)
+{
+    return disk_location_run(s->locations[index], job, arg);
+}
+
+void disk_location_join_calls(struct disk_location *loc)
+{
+    pthread_mutex_lock(&loc->lock);
+    while (loc->abandoned_calls > 0)
+        pthread_cond_wait(&loc->call_done, &loc->lock);
+    pthread_mutex_unlock(&loc->lock);
+}
