@@ -56,14 +56,16 @@ static int check_without_key(struct security_settings *s, const struct master_op
     return 0;
 }
 
-/* A key that came with a rotation of the log would cut this server off from the others. */
+/* A key that came with a rotation of the log would cut this server off from the others, unless it is optional. */
 int gate_check_reload(struct security_settings *s)
 {
     const struct setting *file = &s->options.cluster_key_file;
 
-    if (is_set(file) != (keyring_count() != 0))
-        return security_settings_refuse(s, "%s is %s: only a restart switches the key on or off", file->name,
-                                        is_set(file) ? "new" : "gone");
+    if (!is_set(file) && keyring_count() != 0)
+        return security_settings_refuse(s, "%s is gone: only a restart switches the key off", file->name);
+    if (is_set(file) && keyring_count() == 0 && s->options.cluster_optional.number == 0)
+        return security_settings_refuse(s, "%s is new: only a restart switches the key on, unless cluster.optional is set",
+                                        file->name);
     return is_set(file) ? read_keys(s, false) : 0;
 }
 
@@ -87,8 +89,16 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
             .replicate_by_token = o->replicate_by_token.number != 0,
             .master_http_certified = is_set(&o->https_master.ca) && is_set(&o->https_master.cert),
         };
+        if (strlen(o->cluster_aliases.text) >= sizeof at_start.aliases)
+            return security_settings_refuse(s, "%s: %s is longer than %zu bytes", o->cluster_aliases.where, o->cluster_aliases.name,
+                                            sizeof at_start.aliases - 1);
+        memcpy(at_start.aliases, o->cluster_aliases.text, strlen(o->cluster_aliases.text));
         gate_configure(&at_start);
     }
+    if (strcmp(o->cluster_aliases.text, at_start.aliases) != 0)
+        log_warning("%s has changed: that takes a restart", o->cluster_aliases.name);
+    keyring_set_optional(o->cluster_optional.number != 0);
+    proof_legacy_force(o->legacy_proofs.number != 0);
     warn_of_change(&o->access_ui, at_start.ui);
     warn_of_change(&o->replicate_by_token, at_start.replicate_by_token);
     return is_set(&o->cluster_key_file) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);

@@ -30,6 +30,7 @@ void greeting_send(struct master_server *m, const struct data_node *n)
 
     resp.volume_size_limit = m->options.volume_size_limit_bytes;
     resp.takes_updates = true;
+    resp.no_legacy_proofs = !m->has_legacy_nodes;
     resp.keeps_sets = n->keeps_sets;
     resp.preallocate = m->options.volume_preallocate;
     resp.leader = master_leads(m) ? m->self_grpc : pb_text(view->leader);
@@ -71,7 +72,7 @@ static uint32_t add_text(uint32_t crc, const char *s)
 uint32_t greeting_digest(const struct master_server *m)
 {
     const struct group_view *view = group_view(m->group);
-    uint64_t numbers[] = {view->role, master_leads(m) ? sequencer_term(m->sequencer) : 0};
+    uint64_t numbers[] = {view->role, master_leads(m) ? sequencer_term(m->sequencer) : 0, m->has_legacy_nodes};
     uint32_t crc = crc32c(0, numbers, sizeof numbers);
 
     crc = add_text(crc, view->leader);

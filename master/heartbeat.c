@@ -128,6 +128,31 @@ static bool review(struct master_server *m, struct data_node *n, const MasterPb_
     return n->up;
 }
 
+static bool proves_in_legacy_form(const struct grpc_call *stream)
+{
+    struct proof_headers shown = grpc_call_proofs(stream);
+
+    return shown.current.n == 0 && shown.legacy.n != 0;
+}
+
+/* Older volume servers talk to the others as soon as they are greeted, so those hear of them first.  joining: a stream that no node
+ * has yet, or NULL. */
+static void check_legacy_nodes(struct master_server *m, const struct grpc_call *joining)
+{
+    bool any = joining != NULL && proves_in_legacy_form(joining);
+
+    if (joining != NULL && !any)
+        return;
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        any = any || (n->stream != NULL && proves_in_legacy_form(n->stream));
+    if (any)
+        proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
+    if (any == m->has_legacy_nodes)
+        return;
+    m->has_legacy_nodes = any;
+    heartbeat_tell_news(m);
+}
+
 /* The first beat of a stream: who is it? */
 static struct data_node *bind_node(struct master_server *m, struct grpc_call *call, const MasterPb__Heartbeat *hb)
 {
@@ -142,6 +167,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     }
     if (hb->allegiance == NULL && greeting_redirect(m, call))
         return NULL;
+    check_legacy_nodes(m, call);
     if (topology_node(&m->topology, &addr, &n) != 0) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for another volume server");
         return NULL;
@@ -486,6 +512,7 @@ void heartbeat_sweep(struct master_server *m)
     uint64_t now_ms = loop_now_ms(m->loop), limit_ms = (uint64_t)m->options.pulse_s * 1000 * MISSED_BEATS_MAX;
 
     forgive_own_pause(m, now_ms);
+    check_legacy_nodes(m, NULL);
     count_servers(m);
     membership_settle(m, now_ms);
     if (master_leads(m))

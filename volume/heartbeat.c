@@ -34,6 +34,7 @@ struct master {
         bool member;          /* of a cluster: its answers to look-ups mean something */
         bool keeps_sets;      /* it can tell a half-filled copy from a whole one */
         bool other_name;      /* it calls itself by another name than the one that was dialled */
+        bool legacy_proofs;   /* it needs them, or knows a volume server that does */
         bool names_other;     /* as the leader */
         bool leads;           /* so it says, with this mandate: */
         struct mandate mandate;
@@ -56,6 +57,7 @@ struct heartbeat {
     struct master *leader;
     struct heartbeat_allegiance allegiance; /* as the masters were told */
     bool sets_known; /* the master that greeted last keeps sets */
+    bool legacy_proofs; /* what the masters said when there last were any */
     bool stopped;
     atomic_bool connected;
 
@@ -300,8 +302,24 @@ static void tell_sets(struct heartbeat *h)
 }
 
 /* After anything that may have changed who leads, or what we know. */
+static void check_legacy_proofs(struct heartbeat *h)
+{
+    bool greeted = false, needed = false;
+    for (uint32_t i = 0; i < h->count; i++) {
+        greeted |= h->masters[i]->stream.taken;
+        needed |= h->masters[i]->stream.legacy_proofs;
+    }
+    if (greeted)
+        h->legacy_proofs = needed;
+    if (h->legacy_proofs)
+        proof_legacy_needed(1000 * h->s->o.pulse_s + PROOF_LEGACY_LINGER_MS);
+    if (greeted)
+        proof_legacy_decided();
+}
+
 static void take_stock(struct heartbeat *h)
 {
+    check_legacy_proofs(h);
     choose_leader(h);
     tell_allegiance(h);
     keep_news(h);
@@ -455,7 +473,9 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
 {
     struct heartbeat *h = m->h;
     bool named_partial = may_name_partial_copies(h);
+    m->stream.legacy_proofs = !r->no_legacy_proofs;
     take_role(m, r);
+    check_legacy_proofs(h); /* before any other call to it */
     if (may_name_partial_copies(h) != named_partial && h->last != NULL && h->last->partial > 0)
         beat(h, true);
     choose_leader(h);

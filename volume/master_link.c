@@ -62,6 +62,8 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     uint64_t more;
     if (l->call != call)
         return;
+    if (status == GRPC_UNAUTHENTICATED) /* an older master has seen no proof: the next attempt has both forms */
+        proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
     if (refused)
         told_refusal(l, message);
     else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))

@@ -135,13 +135,13 @@ static void reply_no_route(struct http_req *r)
 /* A token may do for what SeaweedFS asks of a replica.  Servers of dfs ask for more, and show a key with it.  Without a key file
  * they have one only from a master of dfs, so there it is demanded just for what happens under no other master: a delete without
  * its cookie. */
-static enum need need_of_replica(const struct http_params *params)
+static void ask_as_replica(const struct http_params *params, struct gate_question *q)
 {
     struct replica_terms t;
 
     (void)replica_terms_parse(params, true, &t); /* the handler refuses what is wrong */
-    bool of_dfs = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
-    return t.any_cookie || (of_dfs && keyring_count() != 0) ? NEED_SERVER : NEED_REPLICA;
+    q->has_dfs_terms = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
+    q->need = t.any_cookie ? NEED_SERVER : NEED_REPLICA;
 }
 
 /* False: the request has been answered. */
@@ -156,11 +156,11 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         return false;
     if (params != NULL) {
         if (bytes_eq(http_params_get(params, "type"), BYTES_LIT("replicate")))
-            q.need = need_of_replica(params);
+            ask_as_replica(params, &q);
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
-    if (route->need == NEED_WRITE && keyring_count() == 0 && (s->gate.white_list.n != 0 || q.need == NEED_SERVER))
+    if (route->need == NEED_WRITE && !keyring_enforced() && (s->gate.white_list.n != 0 || q.need == NEED_SERVER))
         q.has_told_key = cluster_key_allows(&s->cluster_key, &r->head);
     if (gate_admits(&s->gate, r, &q))
         return true;

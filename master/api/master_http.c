@@ -563,6 +563,8 @@ static void on_end(struct http_req *r)
 
     if (q == NULL || r->replied || q->passed_on)
         return;
+    if (q->submit == NULL && !gate_admits_form(&q->master->gate, r, q->form_read))
+        return;
     if (q->form_read.n != 0) {
         q->body = &q->form_read;
         q->body_count = 1;

@@ -48,7 +48,8 @@ static void answer_here(struct http_req *r)
 void master_req_pass_on(struct master_req *q, enum answered_by by)
 {
     const char *key = group_agreed(q->master->group)->ids.cluster_key;
+    bool is_form = q->body == &q->form_read;
 
     q->passed_on = true;
-    relay_http(q->master->relay, &(struct relay_request){q->http, by, key, q->body, q->body_count, answer_here});
+    relay_http(q->master->relay, &(struct relay_request){q->http, by, key, q->body, q->body_count, answer_here, is_form});
 }

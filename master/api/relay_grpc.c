@@ -92,27 +92,14 @@ static void on_connected(void *arg, struct grpc_channel *ch)
 
 int relay_grpc_call(struct relay *r, const struct relay_call *c, struct grpc_call **out)
 {
-    struct grpc_call *call;
-    int rc;
-
     if (r->grpc == NULL) {
-        rc = grpc_channel_new(r->loop, &r->leader_at, NULL, NULL, &r->grpc);
+        int rc = grpc_channel_new(r->loop, &r->leader_at, NULL, NULL, &r->grpc);
         if (rc != 0)
             return rc;
         grpc_channel_set_message_max(r->grpc, GRPC_SEND_BUFFER_MAX);
     }
-    rc = grpc_call_start(c->channel != NULL ? c->channel : r->grpc, c->path, c->ops, NULL, c->deadline_ms, &call);
-    if (rc != 0)
-        return rc;
-    rc = grpc_call_send_raw(call, c->marked);
-    if (rc != 0) {
-        grpc_call_cancel(call);
-        return rc;
-    }
-    grpc_call_half_close(call);
-    grpc_call_set_user(call, c->user);
-    *out = call;
-    return 0;
+    return grpc_call_request(c->channel != NULL ? c->channel : r->grpc, c->path, (struct grpc_request){.raw = c->marked}, c->ops,
+                             c->user, c->deadline_ms, out);
 }
 
 static void recall(struct errand *e)

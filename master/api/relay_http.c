@@ -177,6 +177,7 @@ static int send_errand(struct errand *e, uint32_t deadline_ms)
         .method = h->request.body != NULL ? HTTP_POST : HTTP_GET, /* no route that is passed on tells the others apart */
         .body = h->request.body,
         .body_count = h->request.body_count,
+        .body_is_form = h->request.body_is_form,
         .deadline_ms = deadline_ms,
         .fresh_connection = e->by == BY_LEADER_ONCE, /* when a kept one breaks, nobody knows whether the request arrived */
         .ops = &ops,

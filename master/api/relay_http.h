@@ -18,6 +18,7 @@ struct relay_request {
     uint32_t body_count;
     /* Called instead of an answer when this master has become the leader, or is to answer a lookup itself after all. */
     void (*answer_here)(struct http_req *http);
+    bool body_is_form; /* as in struct http_call_request */
 };
 
 /* Holds the request and sees to its answer, perhaps before it returns. */

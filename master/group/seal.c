@@ -15,6 +15,9 @@
 #define HASH_STACK_BYTES 8192u
 #define TAG_BYTES crypto_aead_chacha20poly1305_ABYTES
 
+#define FLAG_CURRENT_PROOFS 1u
+#define FLAG_KEY_FILE 2u
+
 enum side { ACCEPTER, DIALLER };
 
 /* letter: 'a' and 'd' for the proofs, 'f' for the frames.  key: which of the key file's, if there is one. */
@@ -23,7 +26,7 @@ static void derive(const struct seal *s, uint32_t key, uint8_t letter, uint8_t o
     uint8_t text[1 + sizeof s->nonces] = {letter}, of_text[SEAL_KEY_BYTES];
 
     memcpy(text + 1, s->nonces, sizeof s->nonces);
-    if (keyring_count() != 0) {
+    if (s->by_key_file) {
         keyring_derive(key, bytes_of(text, sizeof text), out);
     } else {
         crypto_generichash(of_text, sizeof of_text, (const uint8_t *)s->key_text, strlen(s->key_text), NULL, 0);
@@ -49,7 +52,7 @@ static void prove(const struct seal *s, enum side side, uint8_t out[SEAL_KEY_BYT
 /* Whether that side's proof was made with one of our keys, which is s->shared then. */
 static bool find_shared(struct seal *s, enum side side, const uint8_t *proof)
 {
-    bool by_halves = side == DIALLER && keyring_count() != 0;
+    bool by_halves = side == DIALLER && s->by_key_file;
     uint8_t own[SEAL_KEY_BYTES];
 
     for (s->shared = 0; s->shared < KEYRING_KEYS_MAX; s->shared++) {
@@ -61,6 +64,15 @@ static bool find_shared(struct seal *s, enum side side, const uint8_t *proof)
     return false;
 }
 
+static bool dialler_is_known(struct seal *s, const uint8_t *proof)
+{
+    s->by_key_file = keyring_count() != 0;
+    if (s->by_key_file && find_shared(s, DIALLER, proof))
+        return true;
+    s->by_key_file = false;
+    return !keyring_enforced() && find_shared(s, DIALLER, proof);
+}
+
 static void greet(const struct seal *s, enum side side, bool with_proof, struct codec *out)
 {
     uint8_t greeting[SEAL_GREETING_BYTES] = MAGIC;
@@ -68,6 +80,8 @@ static void greet(const struct seal *s, enum side side, bool with_proof, struct 
     memcpy(greeting + NONCE_AT, s->nonces[side], SEAL_NONCE_BYTES);
     if (with_proof)
         prove(s, side, greeting + PROOF_AT);
+    else
+        greeting[PROOF_AT] = FLAG_CURRENT_PROOFS | (keyring_count() != 0 ? FLAG_KEY_FILE : 0);
     codec_append(out, bytes_of(greeting, sizeof greeting));
 }
 
@@ -86,11 +100,13 @@ static int take_greeting(struct seal *s, const uint8_t *greeting, struct codec *
     if (s->state != SEAL_PROVED)
         memcpy(s->nonces[accepted ? DIALLER : ACCEPTER], greeting + NONCE_AT, SEAL_NONCE_BYTES);
     if (s->state == SEAL_DIALLED) {
+        s->by_key_file = keyring_enforced() || (keyring_count() != 0 && (greeting[PROOF_AT] & FLAG_KEY_FILE) != 0);
+        s->peer_is_legacy = (greeting[PROOF_AT] & FLAG_CURRENT_PROOFS) == 0;
         greet(s, DIALLER, true, out);
         s->state = SEAL_PROVED;
         return 0;
     }
-    right = find_shared(s, accepted ? DIALLER : ACCEPTER, greeting + PROOF_AT);
+    right = accepted ? dialler_is_known(s, greeting + PROOF_AT) : find_shared(s, ACCEPTER, greeting + PROOF_AT);
     if (accepted)
         greet(s, ACCEPTER, right, out);
     if (!right)
@@ -107,6 +123,8 @@ static int take_frame(struct seal *s, uint8_t *in, size_t n, size_t *used, struc
 
     if (n < LENGTH_BYTES)
         return DFS_ESHORT;
+    if (!s->by_key_file && keyring_enforced()) /* the key was optional at the handshake: the dialler has to prove it now */
+        return DFS_ECLOSED;
     length = be32_get(in);
     if (length == 0 || length > (s->frames == 0 ? SEAL_FIRST_FRAME_MAX : SEAL_FRAME_MAX))
         return DFS_EPROTO;

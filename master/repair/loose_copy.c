@@ -80,8 +80,10 @@ static const struct data_node *best_source(const struct condition *v)
     return best->node;
 }
 
-static void send_request(struct grpc_call *call, const struct condition *v, const struct data_node *target)
+static int send_request(struct grpc_channel *ch, struct loose_copy *f, const struct condition *v, const struct data_node *target)
 {
+    static const struct grpc_call_ops ops = {.on_message = on_progress, .on_closed = on_closed};
+    uint32_t deadline_ms = (uint32_t)min_u64(COPY_MS + v->bytes / 1024, INT32_MAX);
     VolumeServerPb__VolumeCopyRequest req = VOLUME_SERVER_PB__VOLUME_COPY_REQUEST__INIT;
     const struct data_node *source = best_source(v);
     char address[ADDR_TEXT_MAX + 8];
@@ -93,23 +95,19 @@ static void send_request(struct grpc_call *call, const struct condition *v, cons
     req.disk_type = pb_text(disk_types_shown(&v->survey.volume->layout->topology->disk_types,
                                              data_node_pick_disk_type(target, condition_disk_type(v))));
     req.io_byte_per_second = (int64_t)keeper_background_bytes_per_s(source);
-    if (grpc_call_send(call, &req.base) == 0)
-        grpc_call_half_close(call);
-    else
-        grpc_call_cancel(call);
+    return grpc_call_request(ch, "/volume_server_pb.VolumeServer/VolumeCopy", (struct grpc_request){.message = &req.base}, &ops, f,
+                             deadline_ms, &f->call);
 }
 
 int loose_copy_begin(struct repair *r, const struct condition *v, struct data_node *target)
 {
-    static const struct grpc_call_ops ops = {.on_message = on_progress, .on_closed = on_closed};
-    uint32_t deadline_ms = (uint32_t)min_u64(COPY_MS + v->bytes / 1024, INT32_MAX);
     struct loose_copy *f = calloc(1, sizeof *f);
     struct grpc_channel *ch = NULL;
     int rc = f != NULL ? data_node_leader_channel(target, r->master->loop, &ch) : DFS_ENOMEM;
 
     CHECK(loose_copy_is_safe(r, v));
     if (rc == 0)
-        rc = grpc_call_start(ch, "/volume_server_pb.VolumeServer/VolumeCopy", &ops, f, deadline_ms, &f->call);
+        rc = send_request(ch, f, v, target);
     if (rc != 0) {
         free(f);
         return rc;
@@ -118,7 +116,6 @@ int loose_copy_begin(struct repair *r, const struct condition *v, struct data_no
     f->volume_id = v->survey.set.volume_id;
     f->target = target;
     LIST_INSERT_HEAD(&r->loose_copies, f, entry);
-    send_request(f->call, v, target);
     return 0;
 }
 

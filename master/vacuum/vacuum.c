@@ -269,21 +269,17 @@ static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
     struct grpc_call *call;
     int rc = data_node_leader_channel(rep->node, t->run->master->loop, &ch);
 
+    req.volume_id = t->volume_id;
+    req.run_token = t->token;
+    req.preallocate = (int64_t)t->run->master->grower.preallocate_bytes;
     if (rc == 0)
-        rc = grpc_call_start(ch, "/volume_server_pb.VolumeServer/VacuumVolumeCompact", &compact_ops, rep,
-                             timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX, &call);
+        rc = grpc_call_request(ch, "/volume_server_pb.VolumeServer/VacuumVolumeCompact",
+                               (struct grpc_request){.message = &req.base}, &compact_ops, rep,
+                               timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX, &call);
     if (rc != 0)
         return rc;
     t->pending++;
     rep->compaction = call;
-    req.volume_id = t->volume_id;
-    req.run_token = t->token;
-    req.preallocate = (int64_t)t->run->master->grower.preallocate_bytes;
-    rc = grpc_call_send(call, &req.base);
-    if (rc == 0)
-        grpc_call_half_close(call);
-    else
-        grpc_call_cancel(call); /* on_closed follows and counts it */
     return 0;
 }
 

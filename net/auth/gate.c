@@ -13,7 +13,7 @@
 #include "net/sys/log.h"
 #include "net/tls/tls.h"
 
-#define WARNINGS_MAX 2u
+#define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
 
 static const char *const refusal_words[GATE_REFUSALS] = {
@@ -26,7 +26,10 @@ static struct gate_settings settings;
 /* One request at the gate.  The functions that take it say whether it may go on, and note why not. */
 struct visit {
     struct gate *gate;
+    bool lenient; /* keys that are optional are left out of account */
     enum proof_verdict proof;
+    struct proof_destination destination;
+    bool misdirected; /* the proof is good, but for another server */
     enum gate_refusal refusal;
     char why[256];
 };
@@ -45,6 +48,13 @@ static bool refuse(struct visit *v, enum gate_refusal refusal, const char *fmt, 
 
 static bool refuse_for_key(struct visit *v)
 {
+    if (v->misdirected)
+        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is for port %u of %.*s; if that is this server, behind NAT "
+                      "or a proxy, add the host to its cluster.aliases", v->destination.port,
+                      BYTES_SHOWN(v->destination.hosts, 100));
+    if (v->proof == PROOF_OBSOLETE)
+        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is in the legacy form, which no node needs any more: upgrade "
+                      "the caller, or set cluster.legacy_proofs");
     if (v->proof == PROOF_STALE)
         return refuse(v, REFUSED_KEY, "the proof of the cluster's key is old, or the clocks are over %d s apart", PROOF_GOOD_S);
     if (v->proof == PROOF_WRONG)
@@ -69,7 +79,7 @@ static void count_refusal(struct visit *v, const char *peer)
     static struct log_gate rate;
     uint64_t before;
 
-    if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE)
+    if (v->misdirected || v->proof == PROOF_WRONG || v->proof == PROOF_STALE || v->proof == PROOF_OBSOLETE)
         refuse_for_key(v);
     atomic_fetch_add_explicit(&v->gate->refused[v->refusal], 1, memory_order_relaxed);
     if (v->refusal == REFUSED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
@@ -94,11 +104,53 @@ static bool has_any_key(void)
     return has_key_file() || tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ);
 }
 
+static bool demands_key(const struct visit *v)
+{
+    return v->lenient ? keyring_enforced() : has_key_file();
+}
+
+static bool demands_token(const struct visit *v, enum token_use use)
+{
+    return v->lenient ? tokens_enforced(use) : tokens_needed(use);
+}
+
+static bool demands_any_key(const struct visit *v)
+{
+    return demands_key(v) || demands_token(v, TOKEN_WRITE) || demands_token(v, TOKEN_READ);
+}
+
+static bool has_optional_key(void)
+{
+    return has_key_file() != keyring_enforced() || tokens_needed(TOKEN_WRITE) != tokens_enforced(TOKEN_WRITE) ||
+           tokens_needed(TOKEN_READ) != tokens_enforced(TOKEN_READ);
+}
+
+/* The count tells the operator when the keys can be made mandatory, and the log who is not ready. */
+static bool tolerate(struct visit *v, const char *peer)
+{
+    static struct log_gate rate;
+    uint64_t before;
+
+    atomic_fetch_add_explicit(&v->gate->tolerated, 1, memory_order_relaxed);
+    if (log_every(&rate, LOG_EVERY_MS, &before))
+        log_info("admitted %s (and %llu requests before) only because a key is optional: %s", peer, (unsigned long long)before,
+                 v->why);
+    return true;
+}
+
+/* fd: the request's socket. */
+static bool proves_key(struct visit *v, struct proof_headers shown, const struct proof_request *q, int fd)
+{
+    v->proof = proof_check(shown, q, &v->destination);
+    v->misdirected = v->proof == PROOF_GOOD && !own_address_is(&v->gate->o.address, settings.aliases, fd, &v->destination);
+    return v->proof == PROOF_GOOD_LEGACY || (v->proof == PROOF_GOOD && !v->misdirected);
+}
+
 /* ---- HTTP ---- */
 
-static bool told_key_counts(const struct gate_question *q)
+static bool told_key_counts(const struct visit *v, const struct gate_question *q)
 {
-    return q->has_told_key && !has_key_file();
+    return q->has_told_key && !demands_key(v);
 }
 
 /* Of a request that another master has passed on, the client counts, not that master. */
@@ -113,7 +165,7 @@ static bool is_listed(struct visit *v, struct http_req *r, const struct gate_que
 
     if (list->n == 0)
         return true;
-    if (!told_key_counts(q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
+    if (!told_key_counts(v, q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
         return refuse_address(v, http_req_peer(r));
     return client_is_listed(v, q);
 }
@@ -122,7 +174,7 @@ static bool has_token(struct visit *v, struct http_req *r, const struct gate_que
 {
     char why[TOKEN_WHY_MAX];
 
-    if (!tokens_needed(use))
+    if (!demands_token(v, use))
         return true;
     struct bytes token = token_of_request(&r->head);
     enum jwt_verdict verdict = q->as_manifest ? token_check_manifest(token, q->file, why) : token_check(use, token, q->file, why);
@@ -150,7 +202,7 @@ static bool may_write(struct visit *v, struct http_req *r, const struct gate_que
 
 static bool may_look(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
-    if (!has_any_key())
+    if (!demands_any_key(v))
         return true;
     if (q->port == PORT_PUBLIC)
         return refuse(v, REFUSED_CLOSED, "this port only reads files");
@@ -163,11 +215,11 @@ static bool may_administrate(struct visit *v, struct http_req *r, const struct g
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
         return false;
-    if (told_key_counts(q))
+    if (told_key_counts(v, q))
         return true;
     if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
         return refuse(v, REFUSED_ADMIN, "this is served only at -master.port.admin");
-    if (!has_any_key())
+    if (!demands_any_key(v))
         return true;
     return v->gate->white_list.n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
@@ -183,13 +235,13 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
     case NEED_PROBE:
         return may_look(v, r, q);
     case NEED_UI:
-        if (tokens_needed(TOKEN_WRITE) && !settings.ui)
+        if (demands_token(v, TOKEN_WRITE) && !settings.ui)
             return refuse(v, REFUSED_CLOSED, "with jwt.signing this page needs access.ui");
         return may_look(v, r, q);
     case NEED_CLIENT:
         return is_listed(v, r, q);
     case NEED_UPLOAD:
-        return is_listed(v, r, q) && (!tokens_needed(TOKEN_WRITE) || is_not_from_page(v, r));
+        return is_listed(v, r, q) && (!demands_token(v, TOKEN_WRITE) || is_not_from_page(v, r));
     case NEED_DELETE:
         return is_listed(v, r, q) && is_not_from_page(v, r);
     case NEED_READ:
@@ -197,18 +249,20 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
     case NEED_WRITE:
         return may_write(v, r, q);
     case NEED_BATCH:
-        if (tokens_needed(TOKEN_WRITE))
+        if (demands_token(v, TOKEN_WRITE))
             return refuse(v, REFUSED_TOKEN, "wrong jwt: a token is for one file; use DELETE, or /delete of a master");
         return is_listed(v, r, q) && is_not_from_page(v, r);
     case NEED_REPLICA:
-        if (has_key_file() && !settings.replicate_by_token && !http_req_certified(r))
+        if (demands_key(v) && q->has_dfs_terms)
+            return refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
+        if (demands_key(v) && !settings.replicate_by_token && !http_req_certified(r))
             return refuse(v, REFUSED_KEY, "type=replicate needs the cluster's key, a client certificate or "
                                           "cluster.replicate_by_token");
         return may_write(v, r, q) && is_not_from_page(v, r);
     case NEED_ADMIN:
         return may_administrate(v, r, q);
     case NEED_SERVER:
-        return told_key_counts(q) || refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
+        return told_key_counts(v, q) || refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
     case NEED_UNSAID:
         break;
     }
@@ -226,27 +280,49 @@ static bool answered_as_probe(const struct visit *v, struct http_req *r, const s
     return true;
 }
 
+static bool request_proves_key(struct visit *v, struct http_req *r)
+{
+    const struct http_head *h = &r->head;
+    struct proof_headers shown = {http_header_get(h, PROOF_HEADER), http_header_get(h, PROOF_LEGACY_HEADER)};
+    struct proof_request q = {h->method_text, h->path, h->query, h->chunked ? UINT64_MAX : h->content_length};
+
+    return proves_key(v, shown, &q, http_req_fd(r));
+}
+
+static bool turn_request_away(struct visit *v, struct http_req *r)
+{
+    count_refusal(v, http_req_peer(r));
+    http_reply_begin(r, 401);
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v->refusal]));
+    http_reply_error_body(r, 401, bytes_str(v->why));
+    return false;
+}
+
 /* The proof is looked for last, so that it costs clients nothing. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q)
 {
-    const struct http_head *head = &r->head;
     struct visit v;
 
     v.gate = g;
+    v.lenient = v.misdirected = false;
     v.proof = PROOF_MISSING;
     if (request_meets(&v, r, q))
         return true;
-    if (q->need != NEED_UNSAID)
-        v.proof = proof_check(http_header_get(head, PROOF_HEADER), head->method_text, head->path, head->query);
-    if (v.proof == PROOF_GOOD && client_is_listed(&v, q))
+    if (q->need != NEED_UNSAID && request_proves_key(&v, r) && client_is_listed(&v, q))
         return true;
-    if (answered_as_probe(&v, r, q))
-        return false;
-    count_refusal(&v, http_req_peer(r));
-    http_reply_begin(r, 401);
-    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v.refusal]));
-    http_reply_error_body(r, 401, bytes_str(v.why));
-    return false;
+    v.lenient = true;
+    if (has_optional_key() && request_meets(&v, r, q))
+        return tolerate(&v, http_req_peer(r));
+    return !answered_as_probe(&v, r, q) && turn_request_away(&v, r);
+}
+
+bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
+{
+    if (proof_fits_body(http_header_get(&r->head, PROOF_HEADER), form))
+        return true;
+    struct visit v = {.gate = g, .proof = PROOF_MISSING};
+    refuse(&v, REFUSED_KEY, "the proof of the cluster's key was made for another request");
+    return turn_request_away(&v, r);
 }
 
 /* ---- gRPC ---- */
@@ -258,10 +334,10 @@ static bool call_meets(struct visit *v, struct grpc_call *call)
 
     if (method->need == NEED_UNSAID)
         return refuse_unsaid(v);
-    if (!has_key_file() || grpc_call_certified(call))
+    if (!demands_key(v) || grpc_call_certified(call))
         return true;
-    v->proof = proof_check(grpc_call_proof(call), PROOF_GRPC, bytes_str(method->path), BYTES_NONE);
-    if (v->proof == PROOF_GOOD)
+    struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(method->path)};
+    if (proves_key(v, grpc_call_proofs(call), &q, grpc_call_fd(call)))
         return true;
     /* Who needs a certificate to get tokens over HTTP does not get them here without one. */
     bool for_clients = method->need == NEED_CLIENT && !settings.master_http_certified;
@@ -281,7 +357,10 @@ bool gate_admits_call(struct gate *g, struct grpc_call *call)
 {
     struct visit v = {.gate = g, .proof = PROOF_MISSING};
 
-    return call_meets(&v, call) || turn_call_away(&v, call);
+    if (call_meets(&v, call))
+        return true;
+    v.lenient = true;
+    return !keyring_enforced() && call_meets(&v, call) ? tolerate(&v, grpc_call_peer(call)) : turn_call_away(&v, call);
 }
 
 /* With a key file the caller has shown its own right to the call, and answers for its clients. */
@@ -289,7 +368,7 @@ bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *c
 {
     struct visit v = {.gate = g, .proof = PROOF_MISSING};
 
-    return client[0] == '\0' || has_key_file() || address_is_listed(&v, bytes_str(client)) || turn_call_away(&v, call);
+    return client[0] == '\0' || keyring_enforced() || address_is_listed(&v, bytes_str(client)) || turn_call_away(&v, call);
 }
 
 /* ---- what stays open ---- */
@@ -301,6 +380,8 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     bool serves_anybody = (g->o.http_exposed || grpc_open) && !settings.master_http_certified;
     uint32_t n = 0;
 
+    if (has_optional_key())
+        out[n++] = "a key is optional and keeps nobody out: remove `optional` from security.toml once everybody has the key";
     if (!has_key_file() && grpc_open)
         out[n++] = "no key between the servers: whoever reaches the gRPC port can delete volumes; `dfs key new` makes one";
     else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
@@ -325,6 +406,8 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
     jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
     jsonw_put_bool(w, "WhiteList", g->white_list.n != 0);
+    jsonw_put_bool(w, "LegacyProofs", has_key_file() && proof_legacy_in_use());
+    jsonw_put_u64(w, "Tolerated", g->tolerated);
     jsonw_put_array(w, "Warnings");
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
         jsonw_string(w, bytes_str(texts[i]));
@@ -339,6 +422,7 @@ void gate_status(const struct gate *g, struct jsonw *w)
 void gate_metrics(const struct gate *g, struct metric_text *out)
 {
     const char *refused = g->o.of_master ? "dfs_master_gate_refused_total" : "dfs_volume_gate_refused_total";
+    const char *tolerated = g->o.of_master ? "dfs_master_gate_tolerated_total" : "dfs_volume_gate_tolerated_total";
     const char *warned = g->o.of_master ? "dfs_master_gate_warnings" : "dfs_volume_gate_warnings";
     const char *texts[WARNINGS_MAX];
     char label[32];
@@ -348,6 +432,8 @@ void gate_metrics(const struct gate *g, struct metric_text *out)
         snprintf(label, sizeof label, "reason=\"%s\"", refusal_words[i]);
         metric_text_u64(out, refused, label, g->refused[i]);
     }
+    metric_text_head(out, tolerated, "counter", "requests that were admitted only because a key is optional");
+    metric_text_u64(out, tolerated, "", g->tolerated);
     metric_text_head(out, warned, "gauge", "things that the status names as open to everybody");
     metric_text_u64(out, warned, "", warnings(g, texts));
 }

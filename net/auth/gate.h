@@ -10,6 +10,7 @@
 #include <stdbool.h>
 
 #include "needle/bytes.h"
+#include "net/auth/own_address.h"
 #include "net/need.h"
 #include "net/whitelist.h"
 
@@ -27,6 +28,7 @@ struct gate_options {
     const char *white_list;
     bool http_exposed, grpc_exposed; /* other machines can reach that port */
     bool has_admin_port;
+    struct own_address address; /* borrowed */
 };
 
 /* One for each daemon. */
@@ -34,13 +36,17 @@ struct gate {
     struct gate_options o;
     struct whitelist white_list;
     _Atomic uint64_t refused[GATE_REFUSALS];
+    _Atomic uint64_t tolerated; /* requests that got in only because a key is optional */
 };
+
+#define GATE_ALIASES_MAX 1024u /* with a closing zero */
 
 /* What the settings of security say, for all gates of the process. */
 struct gate_settings {
     bool ui;                    /* access.ui */
     bool replicate_by_token;    /* SeaweedFS's programs have no more to show for that */
     bool master_http_certified; /* the port takes nobody without a certificate */
+    char aliases[GATE_ALIASES_MAX]; /* cluster.aliases */
 };
 /* Main thread, before the first gate_init(). */
 void gate_configure(const struct gate_settings *s);
@@ -55,11 +61,14 @@ struct gate_question {
     enum gate_port port;
     struct bytes file;   /* the decoded path, where a token may be needed */
     bool as_manifest;    /* that file is to be written as a chunk manifest */
+    bool has_dfs_terms;  /* a replica write asks for more than SeaweedFS does */
     bool has_told_key;   /* net/http/cluster_key.h; counts only without a key file */
     struct bytes client; /* the address for which a master says that it passes the request on, or none */
 };
 /* False: the request has been answered, and counted.  On the request's loop. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q);
+/* The same once more, when the form of an admitted request is whole; empty if it has none. */
+bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);
 /* Whether the response to an admitted request to a master may carry a token: not if a web page could read it. */
 bool gate_gives_tokens(const struct http_head *head);
 /* The same as gate_admits() for a call, by the need of its method. */

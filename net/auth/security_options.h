@@ -17,6 +17,7 @@ struct token_settings {
     struct setting key;       /* signs and verifies */
     struct setting other_key; /* only verifies: the next or the former key during an exchange */
     struct setting expires_s; /* 0: never */
+    struct setting optional;  /* while they are switched on node by node */
 };
 
 /* [grpc.master], [grpc.volume] and [grpc.client] */
@@ -34,7 +35,7 @@ struct security_options {
     struct token_settings write, read;
     struct setting access_ui;
     struct setting white_list;
-    struct setting cluster_key_file, replicate_by_token;
+    struct setting cluster_key_file, replicate_by_token, cluster_optional, cluster_aliases, legacy_proofs;
 
     struct setting grpc_ca, grpc_wildcard_domain;
     struct grpc_tls_settings grpc_master, grpc_volume, grpc_client;

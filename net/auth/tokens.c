@@ -22,7 +22,7 @@ struct key_pair {
 
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
 static struct key_pair *pairs; /* one for each use; never NULL once `needed` was set */
-static atomic_bool needed[TOKEN_USES];
+static atomic_bool needed[TOKEN_USES], enforced[TOKEN_USES];
 
 static void set_pair(enum token_use use, const struct token_settings *s)
 {
@@ -33,6 +33,7 @@ static void set_pair(enum token_use use, const struct token_settings *s)
     p->count = s->key.text[0] == '\0' ? 0 : s->other_key.text[0] == '\0' ? 1 : 2;
     p->expires_s = s->expires_s.number;
     atomic_store(&needed[use], p->count != 0);
+    atomic_store(&enforced[use], p->count != 0 && s->optional.number == 0);
 }
 
 int tokens_configure(const struct security_options *o)
@@ -53,6 +54,11 @@ int tokens_configure(const struct security_options *o)
 bool tokens_needed(enum token_use use)
 {
     return atomic_load(&needed[use]);
+}
+
+bool tokens_enforced(enum token_use use)
+{
+    return atomic_load(&enforced[use]);
 }
 
 /* ---- issuing ---- */
@@ -216,7 +222,7 @@ bool token_covers_chunks(enum token_use use, const struct http_head *head)
 {
     struct jwt_claims claims;
 
-    if (!tokens_needed(use))
+    if (!tokens_enforced(use))
         return true;
     enum jwt_verdict verdict = verify(use, token_of_request(head), clock_wall_s(), &claims);
     return verdict == JWT_MISSING || ((verdict == JWT_GOOD || verdict == JWT_EXPIRED) && !claims.no_chunks);

@@ -17,6 +17,7 @@
 
 #include "needle/bytes.h"
 #include "net/addr.h"
+#include "net/auth/proof.h"
 #include "net/mandate.h"
 #include "net/need.h"
 #include "net/sys/loop.h"
@@ -116,6 +117,15 @@ void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m);
 int grpc_call_start(struct grpc_channel *ch, const char *path, const struct grpc_call_ops *ops, void *user,
                     uint32_t deadline_ms, struct grpc_call **out);
 
+struct grpc_request {
+    const ProtobufCMessage *message; /* or NULL, and its bytes in: */
+    struct bytes raw;
+};
+/* Starts a call, sends its only request and half-closes it.  The proof of the cluster key covers that request, so use this wherever
+ * a method takes one.  Fails as grpc_call_start() and grpc_call_send() do, and then never calls back. */
+int grpc_call_request(struct grpc_channel *ch, const char *path, struct grpc_request request, const struct grpc_call_ops *ops,
+                      void *user, uint32_t deadline_ms, struct grpc_call **out);
+
 /* Unary call in one go: `done` is called exactly once, never before this returns 0.  response is NULL unless status is GRPC_OK;
  * borrowed until return. */
 typedef void grpc_unary_cb(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response);
@@ -141,7 +151,9 @@ size_t grpc_call_pending_bytes(const struct grpc_call *call);
 /* Server: what the caller shows, for mandate_parse(); empty when it shows none.  Valid as long as the call. */
 struct bytes grpc_call_mandate(const struct grpc_call *call);
 /* The same for proof_check(). */
-struct bytes grpc_call_proof(const struct grpc_call *call);
+struct proof_headers grpc_call_proofs(const struct grpc_call *call);
+/* The connection's socket, to ask for its local address. */
+int grpc_call_fd(const struct grpc_call *call);
 
 /* Queue one message.  DFS_ETOOBIG beyond GRPC_SEND_BUFFER_MAX or GRPC_SEND_BUFFERS_MAX (the call is then reset), DFS_ECLOSED,
  * DFS_ENOMEM. */

@@ -42,6 +42,11 @@ const char *grpc_call_path(const struct grpc_call *call)
     return call->method != NULL ? call->method->path : call->path;
 }
 
+int grpc_call_fd(const struct grpc_call *call)
+{
+    return h2_fd(call->conn->h2);
+}
+
 bool grpc_call_certified(const struct grpc_call *call)
 {
     return h2_is_certified(call->conn->h2);
@@ -317,6 +322,8 @@ static void give_message(struct grpc_call *call, struct bytes message)
     call->any_message = true;
     if (call->unary_done != NULL)
         client_unary_message(call, message);
+    else if (call->server && !proof_fits_body(grpc_call_proofs(call).current, message))
+        grpc_call_finish(call, GRPC_UNAUTHENTICATED, "the proof of the cluster's key was made for another request");
     else
         call->ops->on_message(call, message);
 }

@@ -150,17 +150,13 @@ static void stream_start(struct grpc_stream *st)
     int rc = line_for(st->caller, &st->to, &st->line);
     if (rc == 0) {
         grpc_channel_set_message_max(st->line->channel, st->message_max);
-        rc = grpc_call_start(st->line->channel, st->path, &ops, st, st->deadline_ms, &st->call);
+        rc = grpc_call_request(st->line->channel, st->path, (struct grpc_request){.raw = bytes_of(request->p, request->n)}, &ops,
+                               st, st->deadline_ms, &st->call);
     }
-    if (rc != 0) {
+    if (rc != 0)
         stream_end(st, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)));
-    } else {
+    else
         st->line->calls++;
-        if (grpc_call_send_raw(st->call, bytes_of(request->p, request->n)) == 0)
-            grpc_call_half_close(st->call);
-        else
-            grpc_call_cancel(st->call);
-    }
     free(request);
 }
 

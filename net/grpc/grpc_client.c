@@ -5,6 +5,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc_internal.h"
+#include "net/keyring.h"
 
 /* A caller that starts anew whenever a call fails must not turn into a storm of connects. */
 #define DIAL_INTERVAL_MS 100u
@@ -12,6 +13,7 @@
 struct grpc_channel {
     struct loop *loop;
     struct addr addr;
+    struct addr resolved; /* addr, looked up */
     struct addr_sockets to;
     struct grpc_channel_ops ops;
     void *arg;
@@ -44,6 +46,7 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
     }
     ch->loop = loop;
     ch->addr = *addr;
+    ch->resolved = numeric;
     ch->tls = TLS_GRPC_CLIENT;
     if (ops != NULL)
         ch->ops = *ops;
@@ -162,12 +165,13 @@ static int usable_conn(struct grpc_channel *ch, struct grpc_conn **out)
     return 0;
 }
 
-static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t deadline_ms)
+/* request: the only message that will follow, or NULL. */
+static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct bytes *request, uint32_t deadline_ms)
 {
     static const nghttp2_data_provider provider = {.read_callback = call_fill};
     const char *scheme = tls_is_on(ch->tls) ? "https" : "http";
-    char timeout[GRPC_TIMEOUT_TEXT_MAX], proof[PROOF_TEXT_MAX];
-    nghttp2_nv nv[10] = {
+    char timeout[GRPC_TIMEOUT_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy[PROOF_LEGACY_TEXT_MAX];
+    nghttp2_nv nv[11] = {
         GRPC_NV(":method", "POST"),
         GRPC_NV_COPY(":scheme", scheme, strlen(scheme)),
         GRPC_NV_COPY(":path", call->path, strlen(call->path)),
@@ -181,9 +185,12 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, uint32_t dead
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("grpc-timeout", timeout, grpc_timeout_format(deadline_ms, timeout));
     if (ch->mandate[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->mandate, strlen(ch->mandate));
-    size_t proof_n = proof_make(PROOF_GRPC, bytes_str(call->path), proof);
+    struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(call->path)};
+    size_t proof_n = proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof), legacy_n = proof_make_legacy(&q, legacy);
     if (proof_n != 0)
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_HEADER, proof, proof_n);
+    if (legacy_n != 0)
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_LEGACY_HEADER, legacy, legacy_n);
     int32_t id = nghttp2_submit_request(h2_session(call->conn->h2), NULL, nv, n, &provider, call);
     if (id < 0)
         return id == NGHTTP2_ERR_NOMEM ? DFS_ENOMEM : DFS_ECLOSED;
@@ -200,7 +207,8 @@ static void abandon(struct grpc_call *call)
     conn_close_call(call, GRPC_CANCELLED, BYTES_NONE);
 }
 
-static int start(struct grpc_channel *ch, const char *path, uint32_t deadline_ms, struct grpc_call **out)
+static int start(struct grpc_channel *ch, const char *path, const struct bytes *request, uint32_t deadline_ms,
+                 struct grpc_call **out)
 {
     size_t path_n = strlen(path);
     if (path_n > GRPC_PATH_MAX)
@@ -218,7 +226,7 @@ static int start(struct grpc_channel *ch, const char *path, uint32_t deadline_ms
         return DFS_ENOMEM;
     memcpy(call->path, path, path_n + 1);
     grpc_reader_init(&call->reader, ch->message_bytes_max);
-    rc = submit(ch, call, deadline_ms);
+    rc = submit(ch, call, request, deadline_ms);
     if (rc != 0) {
         abandon(call);
         return rc;
@@ -235,11 +243,47 @@ int grpc_call_start(struct grpc_channel *ch, const char *path, const struct grpc
 {
     CHECK(ops->on_message != NULL && ops->on_closed != NULL);
     struct grpc_call *call;
-    int rc = start(ch, path, deadline_ms, &call);
+    int rc = start(ch, path, NULL, deadline_ms, &call);
     if (rc != 0)
         return rc;
     call->ops = ops;
     call->user = user;
+    *out = call;
+    return 0;
+}
+
+/* The headers go first and their proof covers the message, so with a key it is packed before them. */
+static int start_request(struct grpc_channel *ch, const char *path, struct grpc_request request, uint32_t deadline_ms,
+                         struct grpc_call **out)
+{
+    uint8_t *packed = NULL;
+    if (request.message != NULL && keyring_count() != 0) {
+        packed = malloc(protobuf_c_message_get_packed_size(request.message) + 1);
+        if (packed == NULL)
+            return DFS_ENOMEM;
+        request = (struct grpc_request){.raw = bytes_of(packed, protobuf_c_message_pack(request.message, packed))};
+    }
+    int rc = start(ch, path, request.message == NULL ? &request.raw : NULL, deadline_ms, out);
+    if (rc == 0) {
+        rc = request.message != NULL ? grpc_call_send(*out, request.message) : grpc_call_send_raw(*out, request.raw);
+        if (rc != 0)
+            abandon(*out);
+    }
+    free(packed);
+    return rc;
+}
+
+int grpc_call_request(struct grpc_channel *ch, const char *path, struct grpc_request request, const struct grpc_call_ops *ops,
+                      void *user, uint32_t deadline_ms, struct grpc_call **out)
+{
+    CHECK(ops->on_message != NULL && ops->on_closed != NULL);
+    struct grpc_call *call;
+    int rc = start_request(ch, path, request, deadline_ms, &call);
+    if (rc != 0)
+        return rc;
+    call->ops = ops;
+    call->user = user;
+    grpc_call_half_close(call);
     *out = call;
     return 0;
 }
@@ -354,14 +398,9 @@ int grpc_unary(struct grpc_channel *ch, const char *path, const ProtobufCMessage
                const ProtobufCMessageDescriptor *response_type, uint32_t deadline_ms, grpc_unary_cb *done, void *arg)
 {
     struct grpc_call *call;
-    int rc = start(ch, path, deadline_ms, &call);
+    int rc = start_request(ch, path, (struct grpc_request){.message = request}, deadline_ms, &call);
     if (rc != 0)
         return rc;
-    rc = grpc_call_send(call, request);
-    if (rc != 0) {
-        abandon(call);
-        return rc;
-    }
     call->unary_done = done;
     call->unary_type = response_type;
     call->user = arg;

@@ -13,7 +13,6 @@
 #include "net/grpc/grpc_wire.h"
 #include "net/grpc/h2.h"
 #include "net/http/http_parse.h"
-#include "net/keyring.h"
 
 /* on_writable is due when the send buffer was above the first and has come down to the second. */
 #define GRPC_SEND_HIGH_BYTES (1024u * 1024u)
@@ -89,8 +88,9 @@ struct grpc_call {
     char path[GRPC_PATH_MAX + 1];
     uint8_t request_id_n; /* server: what the client calls its request */
     char request_id[HTTP_REQUEST_ID_MAX];
-    uint8_t mandate_n, proof_n; /* server */
-    char mandate[MANDATE_TEXT_MAX], proof[PROOF_TEXT_MAX];
+    uint8_t mandate_n, legacy_proof_n; /* server */
+    uint16_t proof_n;
+    char mandate[MANDATE_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX];
 
     /* client, unary */
     grpc_unary_cb *unary_done;

@@ -62,16 +62,20 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         if (bytes_eq(name, BYTES_LIT("dfs-mandate"))) { /* one that is cut is still too long to be parsed */
             call->mandate_n = (uint8_t)(value.n < sizeof call->mandate ? value.n : sizeof call->mandate);
             memcpy(call->mandate, value.p, call->mandate_n);
-        } else if (bytes_eq(name, BYTES_LIT(PROOF_HEADER))) {
-            call->proof_n = (uint8_t)min_u64(value.n, sizeof call->proof);
-            memcpy(call->proof, value.p, call->proof_n);
+        } else if (bytes_eq(name, BYTES_LIT(PROOF_LEGACY_HEADER))) {
+            call->legacy_proof_n = (uint8_t)min_u64(value.n, sizeof call->legacy_proof);
+            memcpy(call->legacy_proof, value.p, call->legacy_proof_n);
         }
         return;
     case 12:
-        if (bytes_eq(name, BYTES_LIT("content-type")))
+        if (bytes_eq(name, BYTES_LIT("content-type"))) {
             call->content_type_seen = grpc_is_content_type(value);
-        else if (bytes_eq(name, BYTES_LIT("grpc-timeout")) && grpc_timeout_parse(value, &call->timeout_ms) != 0)
+        } else if (bytes_eq(name, BYTES_LIT(PROOF_HEADER))) {
+            call->proof_n = (uint16_t)min_u64(value.n, sizeof call->proof);
+            memcpy(call->proof, value.p, call->proof_n);
+        } else if (bytes_eq(name, BYTES_LIT("grpc-timeout")) && grpc_timeout_parse(value, &call->timeout_ms) != 0) {
             call->bad_timeout = true;
+        }
         return;
     case 16:
         if (bytes_eq(name, BYTES_LIT("x-amz-request-id")) && http_is_request_id(value)) {
@@ -89,9 +93,9 @@ struct bytes grpc_call_mandate(const struct grpc_call *call)
     return bytes_of(call->mandate, call->mandate_n);
 }
 
-struct bytes grpc_call_proof(const struct grpc_call *call)
+struct proof_headers grpc_call_proofs(const struct grpc_call *call)
 {
-    return bytes_of(call->proof, call->proof_n);
+    return (struct proof_headers){bytes_of(call->proof, call->proof_n), bytes_of(call->legacy_proof, call->legacy_proof_n)};
 }
 
 static bool is_admitted(struct grpc_call *call)

@@ -309,6 +309,11 @@ void h2_set_tls(struct h2 *h, enum tls_use use, const char *host)
     snprintf(h->host, sizeof h->host, "%s", host);
 }
 
+int h2_fd(const struct h2 *h)
+{
+    return h->sock.fd;
+}
+
 bool h2_is_certified(const struct h2 *h)
 {
     return tls_is_certified(&h->sock);

@@ -66,6 +66,7 @@ struct http_call_request {
      * nothing here but http_call_set_deadline(). */
     int (*more)(void *arg, struct http_call *call, uint64_t off, struct bytes *out);
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
+    bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
     bool fresh_connection;          /* do not reuse a kept one */
     bool patient;                   /* an answer 429 or 503 that says Retry-After is not told: the call is made again when it says,
                                        as far as the deadline allows, 8 times at most */

@@ -3,6 +3,7 @@
 
 #include "needle/err.h"
 #include "net/ascii.h"
+#include "net/auth/proof.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/keyring.h"
@@ -67,14 +68,18 @@ static char *put_token(char *w, const struct http_call_request *req)
     return stpcpy(stpcpy(stpcpy(w, TOKEN_LINE_START), token), "\r\n");
 }
 
-#define PROOF_LINE_MAX (sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX)
+#define PROOF_LINES_MAX (2 * sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX + PROOF_LEGACY_TEXT_MAX)
 
-static char *put_proof(char *w, const char *method, struct bytes target)
+static char *put_proofs(char *w, const struct http_call_request *req, const struct addr *to, uint64_t body_bytes)
 {
-    static const char name[] = PROOF_HEADER ": ";
+    struct proof_request q = {.method = bytes_str(method_texts[req->method]), .query = req->target, .body_bytes = body_bytes};
+    char legacy[PROOF_LEGACY_TEXT_MAX];
 
-    w = put(w, name, sizeof name - 1);
-    w += proof_make(bytes_str(method), target, w);
+    bytes_split(&q.query, '?', &q.path);
+    w = stpcpy(w, PROOF_HEADER ": ");
+    w += proof_make(&q, to, to->port, req->body_is_form ? req->body : NULL, w);
+    if (proof_make_legacy(&q, legacy) != 0)
+        w = stpcpy(stpcpy(w, "\r\n" PROOF_LEGACY_HEADER ": "), legacy);
     return put(w, "\r\n", 2);
 }
 
@@ -82,10 +87,11 @@ static int build_text(struct http_call *call, const struct http_call_request *re
 {
     const char *method = method_texts[req->method];
     const struct client_peer *peer = call->peer;
-    size_t need = strlen(method) + req->target.n + peer->host_n + req->headers.n + NUMBER_TEXT_MAX + PROOF_LINE_MAX + 64;
+    size_t need = strlen(method) + req->target.n + peer->host_n + req->headers.n + NUMBER_TEXT_MAX + 64;
+    bool with_proofs = keyring_count() != 0;
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
 
-    need += TOKEN_LINE_MAX;
+    need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
     if (need > call->text_cap) {
         size_t cap = need < 512 ? 512 : need;
         char *text = realloc(call->text, cap);
@@ -106,8 +112,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = put(w, number, number_text_u64(body_bytes, number));
         w = put(w, "\r\n", 2);
     }
-    if (keyring_count() != 0)
-        w = put_proof(w, method, req->target);
+    if (with_proofs)
+        w = put_proofs(w, req, &peer->addr, body_bytes);
     w = put(w, req->headers.p, req->headers.n);
     w = put_token(w, req);
     w = put(w, "\r\n", 2);

@@ -87,6 +87,11 @@ struct bytes http_req_id(struct http_req *r)
     return r->head.request_id;
 }
 
+int http_req_fd(const struct http_req *r)
+{
+    return r->conn->sock.fd;
+}
+
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r)
 {
     struct http_exchange *x = (struct http_exchange *)r; /* a cache behind the caller's view */

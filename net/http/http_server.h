@@ -142,6 +142,8 @@ void *http_req_alloc(struct http_req *r, size_t n);
 /* What the request is called in its answer and in log lines: as its client named it (X-Amz-Request-Id), else by us.  Valid until
  * on_close returns. */
 struct bytes http_req_id(struct http_req *r);
+/* The connection's socket, to ask for its local address. */
+int http_req_fd(const struct http_req *r);
 /* Peer address as text, without port. */
 const char *http_req_peer(struct http_req *r);
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r);

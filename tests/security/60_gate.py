@@ -64,14 +64,15 @@ def http_routes():
             status, reason, _, body = call(STRANGER, addr, p)
             c.equal(f'{name}: a probe of {p} learns nothing', (status, reason, list(json.loads(body))), (200, 'whitelist', ['error']))
         for what, key, want in (('another key', OTHER_KEY, OPEN & set(paths)), ('the key', k.key, set(paths))):
-            c.equal(f'{name}: open to {what}', {p for p in paths if call(STRANGER, addr, p, headers=proof(key, 'GET', p))[0] != 401}, want)
+            c.equal(f'{name}: open to {what}', {p for p in paths if call(STRANGER, addr, p, headers=proof(key, addr, 'GET', p))[0] != 401},
+                    want)
     c.equal('the public port has only health checks without a token', {p for p in volume if call(LISTED, public, p or '/' + fid)[0] < 400},
             {'/healthz', '/readyz', '/favicon.ico'})
     c.ok('a tool outside the list says so', 'white list' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_folder())[1])
     c.equal('the metrics port', [call(who, metrics, p)[0] for who in (STRANGER, LISTED) for p in ('/metrics', '/' + fid)],
             [401, 404, 200, 404])
     c.equal('a stranger cannot name a client', call(STRANGER, s.master, '/dir/assign', headers={'X-Dfs-Passed-For': LISTED})[0], 401)
-    passed = [{**proof(k.key, 'GET', '/dir/status'), 'X-Dfs-Passed-For': who} for who in (STRANGER, LISTED)]
+    passed = [{**proof(k.key, s.master, 'GET', '/dir/status'), 'X-Dfs-Passed-For': who} for who in (STRANGER, LISTED)]
     c.equal('of what a master passes on, the client counts', [call(STRANGER, s.master, '/dir/status', headers=h)[0] for h in passed],
             [401, 200])
 
@@ -92,11 +93,12 @@ def grpc_routes():
                         (s.vgrpc, volume_methods())):
         with Peer(f'127.0.0.1:{port}') as peer:
             for path in paths:
-                proofs = ({}, proof(OTHER_KEY, 'gRPC', path), proof(k.key, 'gRPC', path, 3600), proof(k.key, 'gRPC', MASTER),
-                          proof(k.key, 'gRPC', path))
+                proofs = ({}, proof(OTHER_KEY, peer.addr, 'gRPC', path), proof(k.key, peer.addr, 'gRPC', path, 3600),
+                          proof(k.key, peer.addr, 'gRPC', MASTER), proof(k.key, f'127.0.0.9:{port}', 'gRPC', path),
+                          proof(k.key, peer.addr, 'gRPC', path))
                 *refused, right = (peer.code(path, b'\xff', metadata=list(p.items())) for p in proofs)
                 first = Code.PERMISSION_DENIED if path.removeprefix(MASTER) in FOR_CLIENTS else Code.UNAUTHENTICATED
-                c.ok(f'{path} takes only the right proof', refused == [first] + 3 * [Code.UNAUTHENTICATED] and right not in refused,
+                c.ok(f'{path} takes only the right proof', refused == [first] + 4 * [Code.UNAUTHENTICATED] and right not in refused,
                      (refused, right))
 
 
@@ -113,7 +115,8 @@ def files():
         c.equal(f'{method} with a token, not on the list', call(STRANGER, s.volume, '/' + fid, method, b'', write)[:2], (401, 'whitelist'))
     c.equal('forged replica writes are counted', refused_for_key(), before + 6)
     c.equal('a batch delete', call(LISTED, s.volume, '/delete?fid=' + fid, 'POST', b'', write)[:2], (401, 'token'))
-    c.ok('a clock that is an hour off', 'clocks' in call(STRANGER, s.volume, '/status', headers=proof(k.key, 'GET', '/status', 3600))[3])
+    c.ok('a clock that is an hour off',
+         'clocks' in call(STRANGER, s.volume, '/status', headers=proof(k.key, s.volume, 'GET', '/status', 3600))[3])
     read = call(LISTED, s.master, f'/dir/lookup?fileId={fid}&volumeId={fid}&read=yes')[2]
     c.equal('the file is as it was', call(STRANGER, public, '/' + fid, headers=read)[::3], (200, 'kept'))
     c.equal('/submit', call(LISTED, s.master, '/submit', 'POST', *form(b'x'))[0], 201)

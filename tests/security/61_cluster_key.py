@@ -70,7 +70,8 @@ with Cluster(o.dfs, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.m
     signal_and_wait(g[1], 'cluster.key:1: the key is too short')
     fid = works('a broken file at SIGHUP')
     for key, want in ((k.key, 401), (keys_in(k.file)[0], 200)):
-        c.equal(f'the old key, then the new: {want}', ask(g[1].volume, '/ui/index.html', headers=proof(key, 'GET', '/ui/index.html'))[0], want)
+        c.equal(f'the old key, then the new: {want}',
+                ask(g[1].volume, '/ui/index.html', headers=proof(key, g[1].volume, 'GET', '/ui/index.html'))[0], want)
     c.equal('no range without a token, relayed or not', [ask(n.volume, '/' + fid, headers={'Range': 'bytes=2-4'})[0] for n in g.nodes],
             3 * [401])
     g.wait('`dfs cluster` without the key to be told so', lambda: 'cluster.key_file' in g.command('transfer')[1])

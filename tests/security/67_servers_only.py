@@ -40,8 +40,8 @@ def deletes_without_a_cookie(c, sections):
     c.equal('the file stays', [ask_signed(v.volume, fid)[0] for v in servers], [200, 200])
     wait_for('a strict set', lambda: [x for x in json.loads(ask(m.master, '/vol/sets')[2])['Sets']
                                       if x['Id'] == int(fid.split(',')[0]) and not x['Loose']])
-    shown = proof(keys_in(sections['cluster']['key_file'])[0], 'gRPC', VOLUME + 'BatchDelete') if sections else {}
     with Peer(f'127.0.0.1:{servers[0].grpc}') as peer:
+        shown = proof(keys_in(sections['cluster']['key_file'])[0], peer.addr, 'gRPC', VOLUME + 'BatchDelete') if sections else {}
         wait_for('the batch', lambda: peer.code(VOLUME + 'BatchDelete', message({1: guess, 2: 1}), metadata=list(shown.items())) and
                  [ask_signed(v.volume, fid)[0] for v in servers] == [404, 404])
     c.equal('all end', [x.end() for x in (*servers, m)], [0, 0, 0])

@@ -1,4 +1,4 @@
-"""What `dfs key` writes, and proofs of the cluster's key as net/keyring.h describes them."""
+"""What `dfs key` writes, and proofs of the cluster's key as net/auth/proof.h describes them."""
 import hashlib
 import os
 import re
@@ -20,9 +20,20 @@ def keys_in(path):
         return re.findall('[0-9a-f]{64}', f.read())
 
 
-def proof(key, method, target, age_s=0):
-    """The header, as a dict."""
-    stamp = int(time.time() - age_s).to_bytes(8, 'big')
+def proof(key, addr, method, target, age_s=0, body=b'', covered=False):
+    """The header for the server at addr, as a dict."""
+    fixed = int(time.time() - age_s).to_bytes(8, 'big') + (hashlib.blake2b(body, digest_size=16).digest() if covered else bytes(16))
+    host, port = addr.rsplit(':', 1)
+    path, _, query = target.partition('?')
+    length = (0 if method == 'gRPC' else len(body)).to_bytes(8, 'big')
+    text = b'\n'.join([b'dfsproof', fixed, length, f'{port} {host}\n{method}\n{path}\n{query}\n'.encode()])
+    tag = hashlib.blake2b(hashlib.blake2b(text, digest_size=32).digest(), key=bytes.fromhex(key), digest_size=16)
+    return {'x-dfs-proof2': f'{fixed.hex()}{tag.hexdigest()} {port} {host}'}
+
+
+def legacy_proof(key, method, target):
+    """The header of release 184e384."""
+    stamp = int(time.time()).to_bytes(8, 'big')
     path, _, query = target.partition('?')
     digest = hashlib.blake2b(stamp + f'\n{method}\n{path}\n{query}\n'.encode(), digest_size=32).digest()
     return {'x-dfs-proof': stamp.hex() + hashlib.blake2b(digest, key=bytes.fromhex(key), digest_size=16).hexdigest()}

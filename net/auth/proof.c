@@ -1,0 +1,214 @@
+/* Makes and checks proofs of the cluster key, and knows whether the legacy form is still in use. */
+#include "net/auth/proof.h"
+
+#include <sodium.h>
+#include <stdatomic.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/ascii.h"
+#include "net/keyring.h"
+#include "net/number_text.h"
+#include "net/sys/clock.h"
+
+#define TIME_BYTES 8u
+#define DIGEST_BYTES 16u
+#define FIXED_BYTES (TIME_BYTES + DIGEST_BYTES)
+#define TAGS_BYTES_MAX (KEYRING_KEYS_MAX * KEYRING_TAG_BYTES)
+#define HEX_MAX (2 * (FIXED_BYTES + TAGS_BYTES_MAX))
+_Static_assert(PROOF_TEXT_MAX >= HEX_MAX + sizeof " 65535 ," + 2 * ADDR_HOST_MAX, "a proof fits");
+_Static_assert(PROOF_LEGACY_TEXT_MAX == 2 * (TIME_BYTES + TAGS_BYTES_MAX) + 1, "a legacy proof fits");
+
+/* ---- when the legacy form is in use ---- */
+
+static _Atomic uint64_t legacy_until_ms;
+static atomic_bool legacy_decided, legacy_forced;
+
+void proof_legacy_needed(uint32_t for_ms)
+{
+    uint64_t until_ms = clock_mono_ns() / 1000000 + for_ms, before_ms = atomic_load(&legacy_until_ms);
+
+    while (before_ms < until_ms && !atomic_compare_exchange_weak(&legacy_until_ms, &before_ms, until_ms))
+        ;
+}
+
+void proof_legacy_decided(void)
+{
+    atomic_store(&legacy_decided, true);
+}
+
+void proof_legacy_force(bool on)
+{
+    atomic_store(&legacy_forced, on);
+}
+
+static bool legacy_is_needed(void)
+{
+    uint64_t until_ms = atomic_load(&legacy_until_ms);
+
+    return atomic_load(&legacy_forced) || (until_ms != 0 && clock_mono_ns() / 1000000 < until_ms);
+}
+
+bool proof_legacy_in_use(void)
+{
+    return !atomic_load(&legacy_decided) || legacy_is_needed();
+}
+
+/* A master learns of an older volume server by its heartbeat stream, so that call is accepted in the legacy form at any time.
+ * In return it is never sent in that form on a mere guess: an upgraded cluster leaves no such proof to replay. */
+static bool is_heartbeat(const struct proof_request *q)
+{
+    return bytes_eq(q->method, PROOF_GRPC) && bytes_eq(q->path, BYTES_LIT("/master_pb.Seaweed/SendHeartbeat"));
+}
+
+/* ---- tags ---- */
+
+/* Returns their length.  Each part is hashed with a line end, which only parts of fixed length may contain. */
+static size_t tag_parts(const struct bytes *parts, size_t count, uint8_t out[TAGS_BYTES_MAX])
+{
+    uint8_t digest[crypto_generichash_BYTES];
+    crypto_generichash_state state;
+
+    crypto_generichash_init(&state, NULL, 0, sizeof digest);
+    for (size_t i = 0; i < count; i++) {
+        crypto_generichash_update(&state, (const uint8_t *)parts[i].p, parts[i].n);
+        crypto_generichash_update(&state, (const uint8_t *)"\n", 1);
+    }
+    crypto_generichash_final(&state, digest, sizeof digest);
+    return keyring_tags(bytes_of(digest, sizeof digest), out);
+}
+
+/* The label stands where the legacy form has its time, and is no valid one: a tag of one form is never good in the other. */
+static size_t tag_current(const uint8_t fixed[FIXED_BYTES], struct bytes destination, const struct proof_request *q,
+                          uint8_t out[TAGS_BYTES_MAX])
+{
+    uint8_t length[8];
+
+    be64_put(length, q->body_bytes);
+    const struct bytes parts[] = {BYTES_LIT("dfsproof"), bytes_of(fixed, FIXED_BYTES), bytes_of(length, sizeof length),
+                                  destination, q->method, q->path, q->query};
+    return tag_parts(parts, ARRAY_LEN(parts), out);
+}
+
+static size_t tag_legacy(const uint8_t time[TIME_BYTES], const struct proof_request *q, uint8_t out[TAGS_BYTES_MAX])
+{
+    const struct bytes parts[] = {bytes_of(time, TIME_BYTES), q->method, q->path, q->query};
+
+    return tag_parts(parts, ARRAY_LEN(parts), out);
+}
+
+static void digest_body(struct bytes body, uint8_t out[DIGEST_BYTES])
+{
+    crypto_generichash(out, DIGEST_BYTES, (const uint8_t *)body.p, body.n, NULL, 0);
+}
+
+/* ---- making ---- */
+
+size_t proof_make(const struct proof_request *q, const struct addr *to, uint16_t port, const struct bytes *body,
+                  char out[PROOF_TEXT_MAX])
+{
+    uint8_t proof[FIXED_BYTES + TAGS_BYTES_MAX] = {0};
+    char destination[PROOF_TEXT_MAX - HEX_MAX];
+
+    if (keyring_count() == 0)
+        return 0;
+    char *end = stpcpy(destination + number_text_u64(port, destination), " ");
+    if (to->name[0] != '\0' && strcmp(to->name, to->host) != 0)
+        end = stpcpy(stpcpy(end, to->name), ",");
+    end = stpcpy(end, to->host);
+    be64_put(proof, clock_wall_s());
+    if (body != NULL)
+        digest_body(*body, proof + TIME_BYTES);
+    size_t n = FIXED_BYTES + tag_current(proof, bytes_of(destination, (size_t)(end - destination)), q, proof + FIXED_BYTES);
+    sodium_bin2hex(out, PROOF_TEXT_MAX, proof, n);
+    return (size_t)(stpcpy(stpcpy(out + 2 * n, " "), destination) - out);
+}
+
+size_t proof_make_legacy(const struct proof_request *q, char out[PROOF_LEGACY_TEXT_MAX])
+{
+    uint8_t proof[TIME_BYTES + TAGS_BYTES_MAX];
+
+    if (keyring_count() == 0 || !(is_heartbeat(q) ? legacy_is_needed() : proof_legacy_in_use()))
+        return 0;
+    be64_put(proof, clock_wall_s());
+    size_t n = TIME_BYTES + tag_legacy(proof, q, proof + TIME_BYTES);
+    sodium_bin2hex(out, PROOF_LEGACY_TEXT_MAX, proof, n);
+    return 2 * n;
+}
+
+/* ---- checking ---- */
+
+struct decoded {
+    uint8_t bytes[FIXED_BYTES + TAGS_BYTES_MAX];
+    struct bytes tags;
+};
+
+static bool decode(struct bytes hex, size_t tags_at, struct decoded *out)
+{
+    size_t n;
+
+    if (hex.n == 0 || sodium_hex2bin(out->bytes, tags_at + TAGS_BYTES_MAX, hex.p, hex.n, NULL, &n, NULL) != 0 || n <= tags_at)
+        return false;
+    out->tags = bytes_of(out->bytes + tags_at, n - tags_at);
+    return out->tags.n % KEYRING_TAG_BYTES == 0;
+}
+
+/* A proof is good when one of its tags is made with one of our keys. */
+static enum proof_verdict judge(const struct decoded *given, const uint8_t *own, size_t own_n)
+{
+    uint64_t made_s = be64_get(given->bytes), now_s = clock_wall_s();
+    bool right = false;
+
+    for (size_t g = 0; g < given->tags.n; g += KEYRING_TAG_BYTES)
+        for (size_t o = 0; o < own_n; o += KEYRING_TAG_BYTES)
+            right |= sodium_memcmp(given->tags.p + g, own + o, KEYRING_TAG_BYTES) == 0;
+    if (!right)
+        return PROOF_WRONG;
+    return (made_s > now_s ? made_s - now_s : now_s - made_s) <= PROOF_GOOD_S ? PROOF_GOOD : PROOF_STALE;
+}
+
+static enum proof_verdict check_legacy(struct bytes text, const struct proof_request *q)
+{
+    uint8_t own[TAGS_BYTES_MAX];
+    struct decoded given;
+
+    if (!decode(text, TIME_BYTES, &given))
+        return PROOF_WRONG;
+    enum proof_verdict verdict = judge(&given, own, tag_legacy(given.bytes, q, own));
+    if (verdict != PROOF_GOOD)
+        return verdict;
+    return proof_legacy_in_use() || is_heartbeat(q) ? PROOF_GOOD_LEGACY : PROOF_OBSOLETE;
+}
+
+enum proof_verdict proof_check(struct proof_headers shown, const struct proof_request *q, struct proof_destination *to)
+{
+    struct bytes destination = shown.current, hex, port;
+    uint8_t own[TAGS_BYTES_MAX];
+    struct decoded given;
+    uint64_t number;
+
+    if (keyring_count() == 0 || (shown.current.n == 0 && shown.legacy.n == 0))
+        return PROOF_MISSING;
+    if (shown.current.n == 0)
+        return check_legacy(shown.legacy, q);
+    if (!bytes_split(&destination, ' ', &hex) || !decode(hex, FIXED_BYTES, &given))
+        return PROOF_WRONG;
+    struct bytes hosts = destination;
+    if (!bytes_split(&hosts, ' ', &port) || hosts.n == 0 || !bytes_u64(port, &number) || number > UINT16_MAX)
+        return PROOF_WRONG;
+    *to = (struct proof_destination){hosts, (uint16_t)number};
+    return judge(&given, own, tag_current(given.bytes, destination, q, own));
+}
+
+bool proof_fits_body(struct bytes current, struct bytes body)
+{
+    uint8_t own[DIGEST_BYTES];
+    struct decoded given;
+    struct bytes hex;
+
+    if (current.n == 0 || !bytes_split(&current, ' ', &hex) || !decode(hex, FIXED_BYTES, &given) ||
+        sodium_is_zero(given.bytes + TIME_BYTES, DIGEST_BYTES))
+        return true;
+    digest_body(body, own);
+    return memcmp(own, given.bytes + TIME_BYTES, DIGEST_BYTES) == 0;
+}

@@ -1,0 +1,21 @@
+/* Any bytes as a proof of the cluster key, in both forms, and as the destination that a proof names. */
+#include "needle/check.h"
+#include "net/auth/own_address.h"
+#include "net/keyring.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const struct proof_request q = {.method = BYTES_LIT("GET"), .path = BYTES_LIT("/status")};
+    static const struct own_address own = {"node1", 8080, 18080};
+    struct bytes input = bytes_of(data, size);
+    struct proof_destination to;
+
+    CHECK(keyring_set(&(struct keyring){.keys = {{1}, {2}}, .count = 2}) == 0);
+    CHECK(proof_check((struct proof_headers){.current = input}, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
+    CHECK(proof_check((struct proof_headers){.legacy = input}, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
+    (void)proof_fits_body(input, input);
+    CHECK(!own_address_is(&own, "", -1, &(struct proof_destination){input, 8081}));
+    return 0;
+}
