@@ -168,10 +168,17 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
     return false;
 }
 
+static bool is_for_file(const struct http_req *r)
+{
+    return r->head.path.n > 1 && ascii_is_digit(r->head.path.p[1]);
+}
+
 static void on_request(struct http_req *r)
 {
     struct bytes path;
     r->user = r->notes = NULL;
+    if (is_for_file(r))
+        server_metrics_file_begun(&vs_of(r)->metrics, r->head.method);
     if (r->head.expect_other) {
         vs_reply_error(r, 417, "only 100-continue can be expected");
         return;
@@ -218,6 +225,8 @@ static void on_close(struct http_req *r)
         return;
     uint64_t took_ns = clock_mono_ns() - r->start_ns;
     server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
+    if (is_for_file(r))
+        server_metrics_file_ended(&s->metrics, r->head.method, http_logged_status(r));
     uint32_t slow_ms = __atomic_load_n(&s->o.slow_ms, __ATOMIC_RELAXED);
     if (slow_ms != 0 && took_ns / 1000000 >= slow_ms)
         phases_tell_slow(r, took_ns);

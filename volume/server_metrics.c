@@ -6,7 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/process_metrics.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
 #include "volume/care/scrub.h"
@@ -75,6 +77,52 @@ static void show_requests(struct metric_text *out, struct server_metrics *m)
                            metric_value(&m->events[i]));
 }
 
+static void show_count(struct metric_text *out, const char *name, const char *help, const struct metric_counter *c)
+{
+    metric_text_head(out, name, "counter", help);
+    metric_text_u64(out, name, "", metric_value(c));
+}
+
+static void show_failures(struct metric_text *out, struct server_metrics *m)
+{
+    show_count(out, "SeaweedFS_volumeServer_file_read_failures", "Reads of files that ended with 404 or 5xx.", &m->read_failures);
+    show_count(out, "SeaweedFS_volumeServer_file_read_invalid_needles", "Reads of files or volumes that do not exist.",
+               &m->events[EVENT_GET_NOT_FOUND]);
+    show_count(out, "SeaweedFS_volumeServer_file_write_failures", "Writes and deletes of files that failed.", &m->write_failures);
+    head(out, "upload_error_total", "counter", "Failed writes to peer replicas, by HTTP status; 0: no response.");
+    metric_text_u64(out, "SeaweedFS_upload_error_total", "code=\"0\"", metric_value(&m->uploads_unanswered));
+    for (unsigned c = 0; c < SERVER_METRICS_CODES; c++) {
+        uint64_t v = metric_value(&m->upload_errors[c]);
+        if (v != 0 && c < SERVER_METRICS_CODES - 1)
+            metric_text_printf(out, "SeaweedFS_upload_error_total{code=\"%d\"} %" PRIu64 "\n", codes[c], v);
+        else if (v != 0)
+            metric_text_u64(out, "SeaweedFS_upload_error_total", "code=\"other\"", v);
+    }
+}
+
+static void show_in_flight(struct metric_text *out, struct server_metrics *m)
+{
+    head(out, "volumeServer_in_flight_requests", "gauge", "Requests for files that are under way.");
+    for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++) {
+        uint64_t ended = metric_value(&m->files_ended[i]), begun = metric_value(&m->files_begun[i]);
+        metric_text_u64(out, "SeaweedFS_volumeServer_in_flight_requests", method_labels[i], begun - min_u64(begun, ended));
+    }
+}
+
+static void show_replication_targets(struct metric_text *out, struct server_metrics *m)
+{
+    uint64_t count = 0;
+    head(out, "volumeServer_replication_targets", "histogram", "Peer replicas that a replicated write or delete was sent to.");
+    for (unsigned i = 0; i <= SERVER_METRICS_TARGETS; i++) {
+        count += metric_value(&m->replication_targets[i]);
+        if (i < SERVER_METRICS_TARGETS)
+            metric_text_printf(out, "SeaweedFS_volumeServer_replication_targets_bucket{le=\"%u\"} %" PRIu64 "\n", i + 1, count);
+    }
+    metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_bucket", "le=\"+Inf\"", count);
+    metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_sum", "", metric_value(&m->replication_targets_sum));
+    metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_count", "", count);
+}
+
 static void show_replication(struct metric_text *out, struct server_metrics *m)
 {
     head(out, "volumeServer_replication_operations_total", "counter", "Calls to sister replicas.");
@@ -119,18 +167,16 @@ static void show_limits(struct metric_text *out, struct volume_server *s)
     head(out, "volumeServer_connections", "gauge", "Open HTTP connections.");
     metric_text_printf(out, "SeaweedFS_volumeServer_connections %u\n",
                        s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
-    head(out, "build_info", "gauge", "What is running.");
-    metric_text_printf(out,
-                       "SeaweedFS_build_info{commit=\"\",goarch=\"amd64\",goos=\"linux\",sizelimit=\"8000GB\",version=\"%s\"} "
-                       "1\n",
-                       DFS_NAME_AND_VERSION);
 }
 
 static void collect(struct metric_text *out, void *arg)
 {
     struct volume_server *s = arg;
     show_requests(out, &s->metrics);
+    show_failures(out, &s->metrics);
+    show_in_flight(out, &s->metrics);
     show_replication(out, &s->metrics);
+    show_replication_targets(out, &s->metrics);
     show_limits(out, s);
     gate_metrics(&s->gate, out);
     store_metrics(s->store, out);
@@ -152,6 +198,10 @@ int server_metrics_init(struct server_metrics *m, struct volume_server *s)
     if (rc == 0)
         rc = metrics_histogram(m->set, "SeaweedFS_volumeServer_request_seconds", "type=\"writeToReplicas\"",
                                "Time of requests.", &m->replica_write_seconds);
+    for (unsigned op = 0; rc == 0 && op < 2; op++)
+        rc = metrics_histogram(m->set, "SeaweedFS_volumeServer_replication_seconds",
+                               op == 0 ? "operation=\"write\"" : "operation=\"delete\"",
+                               "Time until all replicas have responded.", &m->replication_seconds[op]);
     if (rc == 0)
         rc = metrics_counter(m->set, "SeaweedFS_volumeServer_master_disconnections", "", "Lost streams to the master.",
                              &m->master_disconnections);
@@ -166,6 +216,8 @@ int server_metrics_init(struct server_metrics *m, struct volume_server *s)
         rc = metrics_collector(m->set, collect, s);
     if (rc == 0)
         rc = metrics_collector(m->set, tls_metrics, NULL);
+    if (rc == 0)
+        rc = metrics_collector(m->set, process_metrics, NULL);
     return rc;
 }
 
@@ -191,9 +243,46 @@ static unsigned code_slot(int status)
     }
 }
 
+static unsigned method_slot(enum http_method method)
+{
+    return (unsigned)method < SERVER_METRICS_METHODS ? (unsigned)method : SERVER_METRICS_METHODS - 1;
+}
+
+void server_metrics_file_begun(struct server_metrics *m, enum http_method method)
+{
+    metric_add(&m->files_begun[method_slot(method)], 1);
+}
+
+/* As in SeaweedFS, a request that the access rules turn away is no failure, and neither is a delete of what is not there. */
+void server_metrics_file_ended(struct server_metrics *m, enum http_method method, int status)
+{
+    bool reads = method == HTTP_GET || method == HTTP_HEAD;
+    bool writes = method == HTTP_POST || method == HTTP_PUT || (method == HTTP_DELETE && status != 404);
+
+    metric_add(&m->files_ended[method_slot(method)], 1);
+    if (reads && (status == 404 || status >= 500))
+        metric_add(&m->read_failures, 1);
+    if (writes && status >= 400 && status != 401)
+        metric_add(&m->write_failures, 1);
+}
+
+void server_metrics_replicated(struct server_metrics *m, bool is_delete, uint32_t targets, uint64_t ns)
+{
+    if (targets == 0)
+        return;
+    metric_observe_ns(&m->replication_seconds[is_delete], ns);
+    metric_add(&m->replication_targets[min_u64(targets - 1, SERVER_METRICS_TARGETS)], 1);
+    metric_add(&m->replication_targets_sum, targets);
+}
+
+void server_metrics_upload_error(struct server_metrics *m, int status)
+{
+    metric_add(status == 0 ? &m->uploads_unanswered : &m->upload_errors[code_slot(status)], 1);
+}
+
 void server_metrics_request(struct server_metrics *m, enum http_method method, int status, uint64_t ns)
 {
-    unsigned i = (unsigned)method < SERVER_METRICS_METHODS ? (unsigned)method : SERVER_METRICS_METHODS - 1;
+    unsigned i = method_slot(method);
     metric_add(&m->requests[i][code_slot(status)], 1);
     metric_observe_ns(&m->seconds[i], ns);
 }

@@ -17,6 +17,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/forms.h"
+#include "net/health/process_metrics.h"
 #include "net/http/access_log.h"
 #include "net/http/http_form.h"
 #include "net/sys/process.h"
@@ -163,6 +164,8 @@ static void run_metrics(struct master_req *q)
     struct metric_text t = {0};
 
     metrics_render(q->master->metrics, &t);
+    if (q->master->options.more_metrics != NULL) /* -metricsPort has them from the volume server, but this page does not */
+        process_metrics(&t, NULL);
     http_reply_begin(q->http, t.failed ? 500 : 200);
     http_reply_header(q->http, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));
     http_reply_bytes(q->http, bytes_of(t.data, t.failed ? 0 : t.len));

@@ -10,6 +10,7 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
+#include "net/health/process_metrics.h"
 #include "net/tls/setup.h"
 
 /* ---- /dir/status ---- */
@@ -366,6 +367,24 @@ static int put_crowded_gauge(struct volume_layout *l, void *text)
     return put_layout_gauge(text, l, "crowded", l->nearly_full_count);
 }
 
+/* One series for each client, however many locks it holds. */
+static void put_admin_locks(struct metric_text *t, const struct master_server *m)
+{
+    char client[3 * sizeof m->locks[0].agreed.client];
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    metric_text_head(t, "SeaweedFS_master_admin_lock", "gauge", "clients that hold an administrator's lock");
+    for (const struct admin_lock *l = m->locks; l < m->locks + ARRAY_LEN(m->locks); l++) {
+        bool shown = l->until_ms > now_ms;
+
+        for (const struct admin_lock *earlier = m->locks; shown && earlier < l; earlier++)
+            shown = earlier->until_ms <= now_ms || strcmp(earlier->agreed.client, l->agreed.client) != 0;
+        if (shown)
+            metric_text_printf(t, "SeaweedFS_master_admin_lock{client=\"%s\"} 1\n",
+                               metric_label_escape(bytes_str(l->agreed.client), client, sizeof client));
+    }
+}
+
 static void collect(struct metric_text *t, void *arg)
 {
     struct master_server *m = arg;
@@ -377,6 +396,7 @@ static void collect(struct metric_text *t, void *arg)
     copies_status_metrics(m, t);
     health_metrics(m, t);
     gate_metrics(&m->gate, t);
+    put_admin_locks(t, m);
     metric_text_printf(t,
                        "# TYPE SeaweedFS_master_received_heartbeats counter\n"
                        "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"
@@ -423,5 +443,7 @@ int master_metrics_init(struct master_server *m)
 
     if (rc == 0 && m->options.more_metrics == NULL) /* else the volume server of this process shows them */
         rc = metrics_collector(m->metrics, tls_metrics, NULL);
+    if (rc == 0 && m->options.more_metrics == NULL)
+        rc = metrics_collector(m->metrics, process_metrics, NULL);
     return rc != 0 ? rc : metrics_collector(m->metrics, collect, m);
 }

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
+#include "net/metrics.h"
 #include "volume/engine/copy/key_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store.h"
@@ -20,6 +21,12 @@
 #define STORE_CHUNKS_RESERVED_DIV 4
 
 struct volume_table; /* store_table.c */
+
+/* Of one step of a vacuum, whoever has asked for it. */
+struct vacuum_metrics {
+    struct metric_counter succeeded, failed;
+    struct metric_histogram seconds;
+};
 
 struct store {
     struct store_shared shared;
@@ -38,6 +45,7 @@ struct store {
     uint32_t taken_count;
     struct key_table guards; /* volume id to its packed guard: store_copy.h */
     _Atomic uint64_t map_rebuilds; /* since start */
+    struct vacuum_metrics compactions, commits;
     void (*on_delete)(void *arg, uint32_t volume_id);
     void *on_delete_arg;
 };

@@ -280,6 +280,38 @@ static void location_metrics(struct store *s, struct metric_text *out)
                        rebuilds, rebuilds, rebuilds, atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
 }
 
+static void vacuum_step_metrics(struct metric_text *out, const char *name, const char *help, const struct vacuum_metrics *m)
+{
+    metric_text_head(out, name, "counter", help);
+    metric_text_u64(out, name, "success=\"false\"", metric_value(&m->failed));
+    metric_text_u64(out, name, "success=\"true\"", metric_value(&m->succeeded));
+}
+
+static void vacuum_metrics(struct store *s, struct metric_text *out)
+{
+    static const char seconds[] = "SeaweedFS_volumeServer_vacuuming_seconds";
+
+    vacuum_step_metrics(out, "SeaweedFS_volumeServer_vacuuming_compact_count", "Compactions of volumes.", &s->compactions);
+    vacuum_step_metrics(out, "SeaweedFS_volumeServer_vacuuming_commit_count", "Commits of compacted volumes.", &s->commits);
+    metric_text_head(out, seconds, "histogram", "Time of those steps.");
+    metric_text_histogram(out, seconds, "type=\"commit\"", &s->commits.seconds);
+    metric_text_histogram(out, seconds, "type=\"compact\"", &s->compactions.seconds);
+}
+
+static void disk_error_metrics(struct store *s, struct metric_text *out)
+{
+    static const char name[] = "SeaweedFS_volumeServer_disk_error_status";
+    char dir[2 * VOLUME_PATH_MAX];
+    struct location_info l;
+
+    head(out, name, "1 if the disk of a data directory cannot be used.");
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        store_location_info(s, i, &l);
+        sample(out, name, "name", metric_label_escape(bytes_str(l.dir_as_given), dir, sizeof dir), "error",
+               l.offline || disk_monitor_state(s->locations[i]->monitor) != DISK_HEALTHY);
+    }
+}
+
 /* The speed of each folder's disk, and how writes are held to it. */
 enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS, QUEUES, DIRECT, PACING_FAMILIES };
 
@@ -363,5 +395,7 @@ void store_metrics(struct store *s, struct metric_text *out)
     free(infos);
     location_metrics(s, out);
     disk_health_metrics(s, out);
+    disk_error_metrics(s, out);
+    vacuum_metrics(s, out);
     pacing_metrics(s, out);
 }

@@ -281,6 +281,8 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
     if (t->lags && age_ms(w) < REPLICA_OUT_WAIT_MS)
         return LAGS;
     metric_add(&m->replication_failed[w->is_delete][failure_kind(t->rc)], 1);
+    if (!w->is_delete)
+        server_metrics_upload_error(m, t->refused ? t->end_status : 0);
     if (w->error[0] == '\0')
         snprintf(w->error, sizeof w->error, "failed to %s replicas for volume %u: [%.128s]: %.200s",
                  w->is_delete ? "delete on" : "write to", w->fid.volume_id, t->url,
@@ -312,6 +314,7 @@ static void judge(struct replicated_write *w)
         all = v > all ? v : all;
     }
     metric_observe_ns(&m->replica_write_seconds, took_ns);
+    server_metrics_replicated(m, w->is_delete, w->replica_count, took_ns);
     if (here == TOO_OLD && w->asked.stamp_ns != 0) {
         w->error[0] = '\0';
         fail(w, DFS_ESTALE);

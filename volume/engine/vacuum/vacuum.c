@@ -22,6 +22,7 @@
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
+#include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
 /* On top of the copy, where it can be had: for what is written meanwhile. */
@@ -371,6 +372,12 @@ static int compact(struct vacuum *r, struct vacuum_outcome *out)
     return rc == 0 ? on_writer(r->volume, r, run_ready) : rc;
 }
 
+static void count_step(struct vacuum_metrics *m, int rc, uint64_t start_ns)
+{
+    metric_add(rc == 0 ? &m->succeeded : &m->failed, 1);
+    metric_observe_ns(&m->seconds, clock_mono_ns() - start_ns);
+}
+
 int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
                          void *arg, struct vacuum_outcome *out)
 {
@@ -399,6 +406,7 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
         return rc;
     }
     rc = compact(r, &told);
+    count_step(&s->compactions, rc, start_ns);
     if (out != NULL)
         *out = told;
     /* Its argument lives as long as this call; the commit copies too, for another caller. */
@@ -520,7 +528,7 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
 {
     struct volume *v = store_get(s, volume_id);
     struct vacuum_call c = {.volume = v, .token = token};
-    uint64_t before, after;
+    uint64_t start_ns = clock_mono_ns(), before, after;
     int rc;
 
     if (out != NULL)
@@ -532,10 +540,12 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
     rc = c.rc;
     if (rc != 0) {
         refuse(&c, "commit", out);
+        count_step(&s->commits, rc, start_ns);
         volume_unref(v);
         return rc;
     }
     rc = commit(c.run, &c);
+    count_step(&s->commits, rc, start_ns);
     before = c.run->dat_end;
     after = c.run->dat_bytes;
     if (c.run->map != NULL) { /* not published */

@@ -1,0 +1,10 @@
+/* The series that describe a process rather than a daemon: Prometheus's standard process_* and SeaweedFS_build_info. */
+#ifndef DFS_NET_HEALTH_PROCESS_METRICS_H
+#define DFS_NET_HEALTH_PROCESS_METRICS_H
+
+#include "net/metrics.h"
+
+/* A collector for metrics_collector(); arg is not used.  A page must have it only once.  Any thread; never waits for a disk. */
+void process_metrics(struct metric_text *out, void *arg);
+
+#endif
