@@ -88,6 +88,11 @@ for name, future in asked.items():
 c.ok(f'the workers took {peak_kb >> 10} MiB together', 0 < peak_kb >> 10 <= WORKERS_MB + POOL_MB)
 c.equal("they are the OOM killer's first choice", scores, {'1000'})
 
+# A baseline JPEG whose components come in separate scans is buffered like a progressive one, which its frame header does not say.
+jpeg = made_by_gd(gd.gdImageJpegPtr, 2500, 95)
+scan = jpeg.index(b'\xff\xda\0\x0c')
+jpeg = jpeg[:scan] + b'\xff\xda\0\x08\1\1\0\0\x3f\0' + jpeg[scan + 14:]
+c.equal('an image that needs more than its estimate', thumbnail(s, store(s, 'b.jpg', jpeg)), SCALED)
 for name, data in (('large', png(5200, 5200)), ('narrow and tall', png(60, 1000000))):
     c.equal(f'{name}: more than can be granted', thumbnail(s, store(s, 'b.png', data)), (200, 'pixels', data[:24]))
 

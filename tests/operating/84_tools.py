@@ -12,7 +12,7 @@ import tarfile
 
 import beside  # noqa: F401
 from kit import ask, folder_digest, run, seed_of, volumes_of
-from rig import Checks, Server, arguments, temp_folder
+from rig import FIXTURES, Checks, Server, arguments, temp_folder, wait_for
 
 from copies import dat
 
@@ -78,6 +78,12 @@ for name, options in (('chunks', []), ('ttl', ['-ttl=5m'])):
     dfs(f'{name}: down', 0, '', 'download', there, '-list=list2', f'-dir={name}')
     c.ok(f'{name}: old files come back with their times', (tree(work / name), times(work / name)) == (TREE, TIMES))
 c.equal('that server ends', other.end(), 0)
+old = temp_folder()
+shutil.copytree(os.path.join(FIXTURES, 'volumes/v2-ttl'), old + '/data', copy_function=shutil.copyfile)
+other = Server(o.dfs, old)
+wait_for('a volume of version 2', lambda: ask(other.volume, '/5,ff01020304?mtime=1000', 'PUT', b'x')[0] in (201, 204))
+c.equal('its ttl does not run from mtime', ask(other.volume, '/5,ff01020304')[::2], (200, b'x'))
+c.equal('that server ends too', other.end(), 0)
 for options in ([], ['-overwrite']):
     (work / 'down/sub/a.txt').write_bytes(b'mine!')
     dfs(f'again, with {options}', 0, '', *DOWNLOAD, *options)
