@@ -4,6 +4,7 @@ Everything runs in network namespaces, with a hosts file in place of DNS.
 scale: asan
 it waits"""
 import contextlib
+import itertools
 import os
 import pathlib
 import shutil
@@ -200,6 +201,31 @@ def a_master_follows_the_name_of_a_volume_server(c):
         c.ok('then the name is looked up again', upload(f'{a.host}:9333'))
 
 
+def a_stale_name_leads_a_replica_write_to_its_sender(c):
+    """The sender must not count its own replica twice."""
+    m, a, b = machine(), machine(), machine()
+    master = f'{m.host}:9333'
+    dns({'sender': a.host, 'peer': b.host})
+    with (daemon(m, 'master', f'-ip={m.host}'), daemon(a, 'volume', '-ip=sender', f'-master={master}'),
+          daemon(b, 'volume', '-ip=peer', f'-master={master}')):
+        volume = upload(master, 'replication=001').split(',')[0]
+        wait_for('a replica set', lambda: json_of(ask(master, '/vol/sets')[2]).get('Level') == 2)
+        dns({'peer': a.host})
+        keys, missing = itertools.count(1 << 20), []
+
+        def write():
+            path = f'/{volume},{next(keys):08x}12345678'
+            status, _, body = ask(f'{a.host}:8080', path, 'POST', *form(b'data'))
+            if status == 201 and ask(f'{b.host}:8080', path)[0] == 404:
+                missing.append(path)
+            return status, body
+        wait_for('the stale address', lambda: b'not meant for sender:8080' in write()[1] or missing or
+                 b'peer:8080' not in ask(master, f'/dir/lookup?volumeId={volume}')[2])
+        dns({'peer': b.host})
+        wait_for('a write', lambda: write()[0] == 201)
+        c.equal('acknowledged files that the peer denies', missing, [])
+
+
 def the_raft_port_is_closed(c, when):
     with Cluster(o.dfs, 0) as g:
         for _ in range(3):
@@ -260,6 +286,7 @@ with world:
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
         without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
+        a_stale_name_leads_a_replica_write_to_its_sender,
         (its_own_name_comes_late, 'master', 'unknown'), (its_own_name_comes_late, 'volume', 'unknown'),
         (its_own_name_comes_late, 'server', 'stale'),
     ] if o.scale == 'full' else [masters_find_themselves_in_the_peer_list, (two_nodes_exchange_addresses, 'late')])

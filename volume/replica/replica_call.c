@@ -255,11 +255,14 @@ static int call_now(struct replica_call *s, bool fresh)
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};
     s->bare = s->body != NULL && known_make(s) == MAKE_DFS_BARE;
-    char key[CLUSTER_KEY_LINE_MAX];
+    char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
+    char *target_end = mempcpy(target, s->target, s->target_len);
+    if (s->sister != NULL && s->addr.name[0] != '\0')
+        target_end = replica_put_recipient(target_end, s->sister->at.url);
     struct http_call_request req = {
         .addr = &s->addr,
         .method = s->method,
-        .target = bytes_of(s->target, s->target_len),
+        .target = bytes_of(target, (size_t)(target_end - target)),
         .headers = bytes_str(cluster_key_line(&s->l->server->cluster_key, key)), /* of a delete; a body has its own */
         .deadline_ms = s->deadline_ms,
         .fresh_connection = fresh,

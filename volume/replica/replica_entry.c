@@ -76,6 +76,10 @@ int replica_enter(struct http_req *r, uint32_t volume_id, struct replica_terms *
         vs_reply_refused(r, 400, "clock", "the time of this write is over a year ahead of the clock of %s", vs_of(r)->self_url);
         return DFS_EINVAL;
     }
+    if (t->recipient != 0 && t->recipient != replica_recipient(vs_of(r)->self_url)) {
+        vs_reply_refused(r, 503, "volume", "this write is not meant for %s: a DNS record is out of date", vs_of(r)->self_url);
+        return DFS_EINVAL;
+    }
     t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_full_member(r, volume_id);
     int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
     struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;

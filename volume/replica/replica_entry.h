@@ -12,9 +12,9 @@
  * fails with DFS_EVERSION. */
 bool replica_is_alone(struct volume_server *s, uint32_t volume_id);
 
-/* A replica write is let in when its time is credible and this server is a member of the very generation that it names.  0: it is.
- * DFS_EAGAIN: the server has yet to hear of that generation; go_on() is called if the write is let in then.  Else, also later, the
- * request is refused.
+/* A replica write is let in when its time is credible, it is meant for this server, and this server is a member of the very
+ * generation that it names.  0: it is.  DFS_EAGAIN: the server has yet to hear of that generation; go_on() is called if the write
+ * is let in then.  Else, also later, the request is refused.
  *
  * One that names neither a generation nor a time comes from a client that sends its bytes to each copy itself, as SeaweedFS's
  * gateways can.  It knows of no member that fills, so a full member takes it as relayed. */

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "needle/crc.h"
 #include "net/ascii.h"
 #include "volume/replica/stamps.h"
 
@@ -49,6 +50,16 @@ size_t replica_target(const struct fid *fid, const struct needle *meta, const st
     return (size_t)(w - out);
 }
 
+uint32_t replica_recipient(const char *url)
+{
+    return crc32c(0, url, strlen(url)) | 1;
+}
+
+char *replica_put_recipient(char *end, const char *url)
+{
+    return put_number(end, "&to=", replica_recipient(url));
+}
+
 static bool parse_undo(const struct http_params *p, struct needle_undo *out)
 {
     struct bytes rest = http_params_get(p, "undo_ns"), one;
@@ -66,7 +77,7 @@ static bool parse_undo(const struct http_params *p, struct needle_undo *out)
 
 const char *replica_terms_parse(const struct http_params *p, bool replicate, struct replica_terms *out)
 {
-    uint64_t generation;
+    uint64_t generation, recipient;
 
     *out = (struct replica_terms){0};
     if (http_params_bool(p, "fsync", false))
@@ -79,7 +90,10 @@ const char *replica_terms_parse(const struct http_params *p, bool replicate, str
         return "ts_ns is not a time";
     if (http_params_u64(p, "gen", 0, &generation) != 0 || generation > UINT32_MAX)
         return "gen is not the generation of a replica set";
+    if (http_params_u64(p, "to", 0, &recipient) != 0 || recipient > UINT32_MAX)
+        return "to does not identify a server";
     out->generation = (uint32_t)generation;
+    out->recipient = (uint32_t)recipient;
     out->explicit_ts = http_params_bool(p, "ts_given", false);
     out->relayed = http_params_bool(p, "relayed", false);
     out->with_chunks = out->relayed && http_params_bool(p, "chunks", false);

@@ -57,7 +57,7 @@ static void test_both_ends(void **state)
     struct fid fid = {.volume_id = UINT32_MAX, .key = UINT64_MAX, .cookie = UINT32_MAX};
     struct needle n = sample();
     struct needle_undo undo = {{UINT64_MAX, UINT64_MAX - 1, UINT64_MAX - 2, UINT64_MAX - 3}, 4, true, UINT64_MAX - 4};
-    struct replica_terms all = {DURABILITY_GROUP, STAMP_MAX_NS, UINT32_MAX, true, true, true, true, undo}, got;
+    struct replica_terms all = {DURABILITY_GROUP, STAMP_MAX_NS, UINT32_MAX, 0, true, true, true, true, undo}, got;
 
     (void)state;
     n.flags |= NEEDLE_CHUNK_MANIFEST;
@@ -76,7 +76,7 @@ static void test_both_ends(void **state)
 static void test_refusals(void **state)
 {
     static const char *const bad[] = {"undo_ns=1,2,3,4,5", "undo_ns=x", "undo_ns=1,,2", "undo_ns=1&before_ns=-1", "gen=4294967296",
-                                      "gen=x", "ts_ns=18446744073709551615"};
+                                      "gen=x", "to=x", "to=4294967296", "ts_ns=18446744073709551615"};
     struct replica_terms got;
 
     (void)state;
