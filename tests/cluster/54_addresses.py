@@ -191,6 +191,31 @@ def two_nodes_exchange_addresses(c, when):
                  g.wait('the files', lambda new=new: all(ask(x.volume, '/' + fid)[2] == b'data' for x in g.nodes for fid in (old, new))))
 
 
+def a_stale_name_leads_a_heartbeat_stream_to_another_master(c):
+    with named_cluster('crossed', 'master').start() as g:
+        g.settled()
+        a, b, m = g[0], g[1], machine()
+        right = {n.host: records[n.host] for n in (a, b)}
+        dns({a.host: right[b.host], b.host: machine().host})
+        with daemon(m, 'volume', f'-ip={m.host}', '-pulseSeconds=1', f'-master={g.masters}'):
+            g.wait('the crossed stream', lambda: nodes_of(right[b.host] + ':9333', '?local=true'))
+            dns(right)
+            c.ok('every master gets a stream', g.wait('the streams', lambda: all(nodes_of(n.master, '?local=true') for n in g.nodes)))
+
+
+def volume_servers_exchange_their_ip_options(c):
+    m, *machines = (machine() for _ in range(3))
+    master, directories, files = f'{m.host}:9333', [temp_folder(), temp_folder()], []
+    with daemon(m, 'master', f'-ip={m.host}'):
+        for order in (directories, directories[::-1]):
+            with contextlib.ExitStack() as stack:
+                for x, directory in zip(machines, order, strict=True):
+                    stack.enter_context(daemon(x, 'volume', f'-ip={x.host}', f'-dir={directory}', '-max=30', f'-master={master}'))
+                files += [upload(master, f'replication={replication}') for replication in ('001', '000')]
+                c.ok(f'each server gives {len(files)} files',
+                     wait_for('the files', lambda: all(ask(f'{x.host}:8080', '/' + f)[2] == b'data' for x in machines for f in files)))
+
+
 def a_master_follows_the_name_of_a_volume_server(c):
     a, b = machine(), machine()
     dns({'moved-volume': machine().host})
@@ -286,7 +311,8 @@ with world:
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
         without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
-        a_stale_name_leads_a_replica_write_to_its_sender,
+        a_stale_name_leads_a_replica_write_to_its_sender, a_stale_name_leads_a_heartbeat_stream_to_another_master,
+        volume_servers_exchange_their_ip_options,
         (its_own_name_comes_late, 'master', 'unknown'), (its_own_name_comes_late, 'volume', 'unknown'),
         (its_own_name_comes_late, 'server', 'stale'),
     ] if o.scale == 'full' else [masters_find_themselves_in_the_peer_list, (two_nodes_exchange_addresses, 'late')])
