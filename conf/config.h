@@ -41,6 +41,7 @@ struct common_options {
     const char *options_file;
     const char *conf_file;
     const char *security_file;
+    bool strict_security;
     uint32_t cert_days;
     bool run_master, run_volume;
     bool service;

@@ -81,6 +81,7 @@ int daemon_prepare(const struct config *c)
         fprintf(stderr, "dfs: cannot open -accessLog '%s': %s\n", c->common.access_log, dfs_err_text(rc));
         return -1;
     }
+    security_log();
     raise_open_files();
     rc = rand_init();
     if (rc != 0)

@@ -22,6 +22,7 @@
 #include "conf/version.h"
 #include "master/group/seed.h"
 #include "needle/check.h"
+#include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
@@ -140,7 +141,7 @@ static void take_masters_of_node(struct config *c)
     config_release(&node);
 }
 
-static int read_settings(struct config *c, enum command_id cmd, const char *config_dir, int argc, char **argv, int *rest)
+static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
     int rc = option_parse(c, cmd, argc, argv, rest);
 
@@ -150,23 +151,26 @@ static int read_settings(struct config *c, enum command_id cmd, const char *conf
         rc = config_finish(c, cmd);
     if (rc == 0 && cmd == CMD_STATUS)
         take_masters_of_node(c);
-    return rc != 0 ? rc : security_start(c, cmd, config_dir);
+    return rc != 0 ? rc : security_start(c, cmd);
 }
 
-static int command_main(enum command_id cmd, const char *config_dir, int argc, char **argv)
+static int command_main(enum command_id cmd, int argc, char **argv)
 {
     struct config c;
     int rest = 0, rc;
 
     if (config_init(&c) != 0)
         return 1;
-    rc = cmd == CMD_CONFIG ? config_check(&c, config_dir, argc, argv) : read_settings(&c, cmd, config_dir, argc, argv, &rest);
+    rc = cmd == CMD_CONFIG ? config_check(&c, argc, argv) : read_settings(&c, cmd, argc, argv, &rest);
     sodium_stackzero(SETTINGS_STACK_BYTES); /* keys have passed through it */
     if (rc > 0) {
         help_command(stdout, cmd);
         rc = 0;
     } else if (rc < 0) {
         rc = EXIT_USAGE;
+    } else if (tls_renewal_start() != 0) {
+        fprintf(stderr, "dfs: cannot start the thread that reloads certificates\n");
+        rc = 1;
     } else {
         rc = run_command(&c, cmd, argc - rest, argv + rest);
     }
@@ -265,7 +269,7 @@ static int run(int argc, char **argv)
     cmd = command_find(argc - i, argv + i, &words);
     if (cmd < 0)
         return no_command("", argv[i]);
-    return command_main((enum command_id)cmd, config_dir, argc - i - words, argv + i + words);
+    return command_main((enum command_id)cmd, argc - i - words, argv + i + words);
 }
 
 int main(int argc, char **argv)

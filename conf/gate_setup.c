@@ -25,6 +25,8 @@ static int read_keys(struct security_settings *s, bool take)
     struct keyring k;
     int rc = key_file_read(file->text, &k, why);
 
+    if (rc == 0 && !key_file_is_private(file->text, why) && security_settings_warn(s, "%s: %s", file->where, why) != 0)
+        rc = -1;
     if (rc == 0 && take)
         rc = keyring_set(&k);
     sodium_memzero(&k, sizeof k);
@@ -39,20 +41,20 @@ static int is_other_master(struct bytes entry, void *arg)
     return addr_parse(entry, &a) == 0 && (a.port != (*own)->port || strcmp(a.host, (*own)->ip) != 0);
 }
 
-/* Without a key file, certificates can close the gRPC ports, and -master.key the Raft port. */
+/* Without a key file, certificates can close the gRPC ports.  Without -master.key too, they also protect the Raft port. */
 static int check_without_key(struct security_settings *s, const struct master_options *master, bool volume)
 {
     const struct security_options *o = &s->options;
     const struct setting *closing = is_set(&o->write.key) ? &o->write.key : &o->read.key;
 
     if (is_set(closing) && ((master != NULL && !tls_is_on(TLS_GRPC_MASTER)) || (volume && !tls_is_on(TLS_GRPC_VOLUME))))
-        return security_settings_refuse(s, "%s: %s is set, but the gRPC port would obey everybody: " LINE_TO_ADD, closing->where,
-                                        closing->name);
+        return security_settings_warn(s, "%s: %s is set, but the gRPC port obeys everybody: " LINE_TO_ADD, closing->where,
+                                      closing->name);
     if (master != NULL && tls_is_on(TLS_GRPC_MASTER) && master->key[0] == '\0' &&
         addr_list_each(bytes_str(master->peers), is_other_master, (void *)&master) != 0)
-        return security_settings_refuse(s, "%s: %s is set, but the Raft port would take everybody for a master: add key = SECRET "
-                                        "under [master] in dfs.ini, or " LINE_TO_ADD, o->grpc_master.cert.where,
-                                        o->grpc_master.cert.name);
+        return security_settings_warn(s, "%s: %s is set, but the Raft port takes every allowed certificate for a master's: add "
+                                      "key = SECRET under [master] in dfs.ini, or " LINE_TO_ADD, o->grpc_master.cert.where,
+                                      o->grpc_master.cert.name);
     return 0;
 }
 
@@ -87,7 +89,7 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
         at_start = (struct gate_settings){
             .ui = o->access_ui.number != 0,
             .replicate_by_token = o->replicate_by_token.number != 0,
-            .master_http_certified = is_set(&o->https_master.ca) && is_set(&o->https_master.cert),
+            .master_http_certified = is_set(&o->https_master.ca) && is_set(&o->https_master.cert) && is_set(&o->https_master.key),
         };
         if (strlen(o->cluster_aliases.text) >= sizeof at_start.aliases)
             return security_settings_refuse(s, "%s: %s is longer than %zu bytes", o->cluster_aliases.where, o->cluster_aliases.name,

@@ -1,4 +1,4 @@
-/* Hands the cluster's key and the settings to the gate, and refuses settings that look closed and are open.  Main thread. */
+/* Hands the cluster's key and the settings to the gate, and warns of settings that look closed and are open.  Main thread. */
 #ifndef DFS_CONF_GATE_SETUP_H
 #define DFS_CONF_GATE_SETUP_H
 

@@ -71,8 +71,6 @@ int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_M
         return fail(why, "cannot open the key file '%s': %m", path);
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)sizeof text)
         rc = fail(why, "'%s' is no key file", path);
-    else if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
-        rc = fail(why, "others have access to the key file (mode %04o): chmod 600 %s", st.st_mode & ALLPERMS, path);
     else if (read(fd, text, sizeof text) != st.st_size)
         rc = fail(why, "cannot read all of the key file '%s'", path);
     else
@@ -80,6 +78,17 @@ int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_M
     sodium_memzero(text, sizeof text);
     close(fd);
     return rc;
+}
+
+bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX])
+{
+    struct stat st;
+
+    if (stat(path, &st) != 0 || (st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+        return true;
+    fail(why, "others have access to the key file (mode %04o): chmod 600 %s, or mount it with that mode", st.st_mode & ALLPERMS,
+         path);
+    return false;
 }
 
 /* ---- dfs key ---- */
@@ -170,6 +179,8 @@ static int exchange(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
 
     if (rc != 0)
         return rc;
+    if (!key_file_is_private(path, why)) /* the new file has mode 0600, which could lock the daemon out */
+        return DFS_EINVAL;
     if (add && k.count == KEYRING_KEYS_MAX)
         return fail(why, "'%s' has two keys already; `dfs key drop` ends that exchange", path);
     if (!add && k.count == 1)

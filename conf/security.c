@@ -1,113 +1,41 @@
-/* A server refuses weak keys and files that it cannot read.  A client takes what it finds: the store is not its to guard, and its
- * user may have no right to the servers' files. */
+/* A server warns of weak settings, and refuses files that it cannot read.  A client takes what it finds: the store is not its to
+ * guard, and its user may have no right to the servers' files. */
 #include "conf/security.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "conf/complaint.h"
 #include "conf/gate_setup.h"
-#include "conf/ini.h"
+#include "conf/security_files.h"
 #include "conf/security_settings.h"
-#include "needle/check.h"
+#include "net/addr.h"
 #include "net/auth/tokens.h"
 #include "net/sys/log.h"
 #include "net/tls/setup.h"
+#include "net/whitelist.h"
 
-#define FILE_BYTES_MAX (128u * 1024u)
+#define NO_CLIENT "0.0.0.0" /* no connection comes from this address */
 
 static struct {
     enum command_id cmd;
-    const char *config_dir;
     const char *white_list; /* guard.white_list as it was then */
 } started;
 
+static struct security_files files; /* of the last reading */
+static uint32_t file_warnings;      /* how many the settings in effect had, before they were applied */
+
 /* All that holds a secret on its way, in memory that is not dumped and is wiped at the end. */
 struct reading {
-    struct security_settings settings;
-    char toml_path[PATH_MAX];
-    char text[FILE_BYTES_MAX];
+    struct security_settings settings, scratch;
 };
 
 static bool is_server(void)
 {
     return started.cmd == CMD_SERVER || started.cmd == CMD_MASTER || started.cmd == CMD_VOLUME;
-}
-
-/* ---- files ---- */
-
-/* For a server, a link to nowhere counts, and so does a folder of SeaweedFS that it may not look into. */
-static bool is_found(const char *folder, const char *path, bool folder_is_for_it)
-{
-    struct stat st;
-
-    if (!is_server())
-        return access(path, R_OK) == 0;
-    return lstat(path, &st) == 0 || (errno == EACCES && folder_is_for_it && lstat(folder, &st) == 0);
-}
-
-/* Where SeaweedFS looks, in its order, and then beside dfs.ini. */
-static const char *find_toml(const char *conf_file, char path[PATH_MAX])
-{
-    const char *slash = strrchr(conf_file, '/');
-    char conf_dir[PATH_MAX];
-    const char *const places[][2] = {{started.config_dir, ""}, {".", ""}, {getenv("HOME"), "/.seaweedfs"},
-                                     {"/usr/local/etc", "/seaweedfs"}, {"/etc", "/seaweedfs"}, {conf_dir, ""}, {"/etc/dfs", ""}};
-    char folder[PATH_MAX - sizeof "/security.toml"];
-
-    snprintf(conf_dir, sizeof conf_dir, "%.*s", slash != NULL ? (int)(slash - conf_file) : 0, conf_file);
-    for (size_t i = 0; i < ARRAY_LEN(places); i++) {
-        if (places[i][0] == NULL || places[i][0][0] == '\0')
-            continue;
-        snprintf(folder, sizeof folder, "%s%s", places[i][0], places[i][1]);
-        snprintf(path, PATH_MAX, "%s/security.toml", folder);
-        if (is_found(folder, path, strcmp(folder, ".") != 0))
-            return path;
-    }
-    return NULL;
-}
-
-static int check_mode(struct security_settings *s, const char *path)
-{
-    struct stat st;
-
-    if (!is_server() || s->secret_line == 0 || stat(path, &st) != 0 || (st.st_mode & (S_IROTH | S_IWOTH)) == 0)
-        return 0;
-    return security_settings_refuse(s, "%s:%u: a signing key in a file that is open to all users (mode %04o): chmod o-rw %s", path,
-                                    s->secret_line, st.st_mode & ACCESSPERMS, path);
-}
-
-static int read_toml(struct reading *r, const char *path)
-{
-    struct security_settings *s = &r->settings;
-    FILE *f = fopen(path, "re");
-    size_t n = 0;
-    int err = errno;
-
-    if (f != NULL) {
-        setvbuf(f, NULL, _IONBF, 0); /* no copy of the keys on the heap */
-        n = fread(r->text, 1, sizeof r->text, f);
-        err = ferror(f) ? errno : n == sizeof r->text ? EFBIG : 0;
-        fclose(f);
-    }
-    if (err != 0)
-        return security_settings_refuse(s, "cannot read '%s': %s", path, strerror(err));
-    security_settings_begin(s, path);
-    return security_settings_from_toml(s, bytes_of(r->text, n)) != 0 ? -1 : check_mode(s, path);
-}
-
-static int read_ini(struct security_settings *s, const char *path)
-{
-    if (!is_server() && access(path, R_OK) != 0)
-        return 0;
-    security_settings_begin(s, path);
-    return ini_read_security(s, path) != 0 ? -1 : check_mode(s, path);
 }
 
 /* ---- checks ---- */
@@ -116,8 +44,8 @@ static int check_length(struct security_settings *s, const struct setting *key)
 {
     if (key->text[0] == '\0' || strlen(key->text) >= SIGNING_KEY_MIN_BYTES)
         return 0;
-    return security_settings_refuse(s, "%s: %s is too short: it needs %u bytes or more, such as `openssl rand -hex 32` prints",
-                                    key->where, key->name, SIGNING_KEY_MIN_BYTES);
+    return security_settings_warn(s, "%s: %s is too short: it needs %u bytes or more, such as `openssl rand -hex 32` prints",
+                                  key->where, key->name, SIGNING_KEY_MIN_BYTES);
 }
 
 static int check_keys(struct security_settings *s, const struct token_settings *t, enum token_use use)
@@ -134,12 +62,8 @@ static int check_keys(struct security_settings *s, const struct token_settings *
 static int read_all(struct reading *r, const struct config *c)
 {
     struct security_settings *s = &r->settings;
-    const char *ini = ini_find(c->common.conf_file), *named = c->common.security_file;
-    const char *toml = named[0] != '\0' ? named : find_toml(ini != NULL ? ini : "", r->toml_path);
 
-    security_settings_init(s);
-    if ((toml != NULL && read_toml(r, toml) != 0) || (ini != NULL && read_ini(s, ini) != 0) ||
-        security_settings_from_environment(s) != 0)
+    if (security_files_read(c, is_server(), &files, s, &r->scratch) != 0)
         return -1;
     if (is_server() && (check_keys(s, &s->options.write, TOKEN_WRITE) != 0 || check_keys(s, &s->options.read, TOKEN_READ) != 0))
         return -1;
@@ -148,28 +72,57 @@ static int read_all(struct reading *r, const struct config *c)
 
 /* ---- handing on ---- */
 
-/* guard.white_list adds to -whiteList. */
-static int add_white_list(struct config *c, const struct setting *list)
-{
-    const char *before = c->common.white_list;
-    struct option_origin *origin = config_origin(c, "whiteList", SHARED), own = *origin;
-    char *both;
-    int n;
+struct address_list {
+    FILE *valid; /* with a comma before each */
+    unsigned invalid;
+};
 
-    started.white_list = "";
-    if (!is_server() || list->text[0] == '\0')
+static int sort_address(struct bytes entry, void *arg)
+{
+    struct address_list *list = arg;
+    struct whitelist one;
+
+    whitelist_init(&one);
+    if (whitelist_add(&one, entry, NULL) == 0)
+        fprintf(list->valid, ",%.*s", (int)entry.n, entry.p);
+    else
+        list->invalid++;
+    whitelist_release(&one);
+    return 0;
+}
+
+/* guard.white_list adds to -whiteList, if `take`.  As in SeaweedFS, an entry that is no address matches nobody. */
+static int check_white_list(struct security_settings *s, struct config *take)
+{
+    const struct setting *setting = &s->options.white_list;
+    struct address_list list = {0};
+    char *text = NULL;
+    size_t n = 0;
+
+    if (!is_server() || setting->text[0] == '\0')
         return 0;
-    *origin = (struct option_origin){0}; /* the option only lends its check */
-    if (option_set(c, started.cmd, "whiteList", list->text, list->where) != 0)
-        return -1;
-    *origin = own;
-    started.white_list = c->common.white_list;
-    n = asprintf(&both, "%s%s%s", before, before[0] != '\0' ? "," : "", started.white_list);
-    if (n == -1)
-        return -1;
-    c->common.white_list = c->master.white_list = c->volume.white_list = config_keep(c, both, (size_t)n);
-    free(both);
-    return c->common.white_list != NULL ? 0 : -1;
+    list.valid = open_memstream(&text, &n);
+    if (list.valid == NULL)
+        return security_settings_refuse(s, "out of memory");
+    addr_list_each(bytes_str(setting->text), sort_address, &list);
+    bool none = ftell(list.valid) == 0;
+    if (none)
+        fputs("," NO_CLIENT, list.valid);
+    if (take != NULL && take->common.white_list[0] != '\0')
+        fprintf(list.valid, ",%s", take->common.white_list);
+    bool fine = fclose(list.valid) == 0;
+    if (fine && take != NULL) {
+        started.white_list = config_keep(take, setting->text, strlen(setting->text));
+        take->common.white_list = take->master.white_list = take->volume.white_list = config_keep(take, text + 1, n - 1);
+        fine = started.white_list != NULL && take->common.white_list != NULL;
+    }
+    free(text);
+    if (!fine)
+        return security_settings_refuse(s, "out of memory");
+    if (list.invalid == 0 && !none)
+        return 0;
+    return security_settings_warn(s, "%s: %s is no list of addresses and networks such as 10.0.0.7,192.168.0.0/16: other entries "
+                                  "match no client", setting->where, setting->name);
 }
 
 static int apply_tls(struct security_settings *s, const struct config *c)
@@ -181,21 +134,93 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     /* No other tool speaks gRPC, and its user may have no right to these files. */
     if (started.cmd != CMD_CLUSTER && started.cmd != CMD_BACKUP && started.cmd != CMD_UNDO && started.cmd != CMD_PURGE)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
-    const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL);
+    const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
     return why == NULL ? 0 : security_settings_refuse(s, "%s", why);
+}
+
+static int refuse_warnings(struct security_settings *s)
+{
+    for (uint32_t i = 0; i < s->notes.count; i++)
+        log_warning("%s", s->notes.list[i]);
+    return security_settings_refuse(s, "they have more warnings than before, which only a restart accepts");
 }
 
 /* Not 0: s->error says why, or is empty when that has been said. */
 static int apply(struct security_settings *s, const struct config *c, bool again)
 {
     const struct security_options *o = &s->options;
+    uint32_t warnings = s->notes.count;
 
+    /* A new weakness in a running server is more likely a slip of the editor than an existing deployment. */
+    if (again && warnings > file_warnings)
+        return refuse_warnings(s);
     if ((again && gate_check_reload(s) != 0) || apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
     if (again && strcmp(o->white_list.text, started.white_list) != 0)
         log_warning("%s has changed: that takes a restart", o->white_list.name);
-    return tokens_configure(o) == 0 ? 0 : security_settings_refuse(s, "out of memory");
+    if (tokens_configure(o) != 0)
+        return security_settings_refuse(s, "out of memory");
+    file_warnings = warnings;
+    security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
+    return 0;
 }
+
+/* ---- reporting ---- */
+
+static void report(void (*inform)(const char *line), void (*warn)(const char *line))
+{
+    struct security_notes notes;
+    char line[2 * PATH_MAX], cwd[PATH_MAX];
+
+    if (files.used == NULL)
+        snprintf(line, sizeof line, "no security file was found; `man dfs.ini` lists the directories that were searched");
+    else if (files.used[0] != '/' && getcwd(cwd, sizeof cwd) != NULL)
+        snprintf(line, sizeof line, "the security file is '%s/%s'", cwd, files.used + (strncmp(files.used, "./", 2) == 0 ? 2 : 0));
+    else
+        snprintf(line, sizeof line, "the security file is '%s'", files.used);
+    inform(line);
+    for (const struct settings_file *f = files.found.list; f < files.found.list + files.found.count; f++) {
+        snprintf(line, sizeof line, "the security file '%s' is ignored", f->path);
+        if (f->path != files.used)
+            inform(line);
+    }
+    security_notes_current(&notes);
+    for (uint32_t i = 0; i < notes.count; i++)
+        warn(notes.list[i]);
+}
+
+static void log_as_info(const char *line)
+{
+    log_info("%s", line);
+}
+
+static void log_as_warning(const char *line)
+{
+    log_warning("%s", line);
+}
+
+static void print_info(const char *line)
+{
+    printf("# %s\n", line);
+}
+
+static void print_warning(const char *line)
+{
+    fflush(stdout); /* both streams may go to one file */
+    complain(NULL, NULL, "warning: %s", line);
+}
+
+static void print_nothing(const char *line)
+{
+    (void)line;
+}
+
+void security_log(void)
+{
+    report(log_as_info, log_as_warning);
+}
+
+/* ---- start and reload ---- */
 
 static bool has_settings(enum command_id cmd)
 {
@@ -205,7 +230,7 @@ static bool has_settings(enum command_id cmd)
     return false;
 }
 
-int security_start(struct config *c, enum command_id cmd, const char *config_dir)
+int security_start(struct config *c, enum command_id cmd)
 {
     struct reading *r;
     bool fine;
@@ -213,12 +238,13 @@ int security_start(struct config *c, enum command_id cmd, const char *config_dir
     if (!has_settings(cmd))
         return 0;
     started.cmd = cmd;
-    started.config_dir = config_dir;
+    started.white_list = "";
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
-    fine = r != NULL && read_all(r, c) == 0 && add_white_list(c, &r->settings.options.white_list) == 0 &&
-           apply(&r->settings, c, false) == 0;
+    fine = r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
         complain(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
+    if (fine && !is_server())
+        report(print_nothing, print_warning);
     sodium_free(r);
     return fine ? 0 : -1;
 }
@@ -229,6 +255,7 @@ void security_show(const struct config *c, setting_show_fn *show)
 
     if (r != NULL && read_all(r, c) == 0)
         security_settings_show(&r->settings, show);
+    report(print_info, print_warning);
     sodium_free(r);
 }
 
@@ -236,9 +263,11 @@ void security_reload(const struct config *c)
 {
     struct reading *r = sodium_malloc(sizeof *r);
 
-    if (r != NULL && read_all(r, c) == 0 && apply(&r->settings, c, true) == 0)
+    if (r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, NULL) == 0 && apply(&r->settings, c, true) == 0) {
+        security_log();
         log_info("security settings read anew");
-    else
+    } else {
         log_error("security settings not taken: %s", r != NULL ? r->settings.error : "out of memory");
+    }
     sodium_free(r);
 }

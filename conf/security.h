@@ -7,11 +7,14 @@
 #include "conf/option.h"
 #include "conf/security_settings.h"
 
-/* After config_finish(), before the command runs; does nothing for a command without -security.  config_dir: where to look first,
- * or NULL; borrowed for the life of the process.  0, or -1 after one line on standard error. */
-int security_start(struct config *c, enum command_id cmd, const char *config_dir);
+/* After config_finish(), before the command runs; does nothing for a command without -security.  A tool's warnings go to standard
+ * error.  0, or -1 after one line there. */
+int security_start(struct config *c, enum command_id cmd);
 
-/* After security_start(): see security_settings_show(). */
+/* For a daemon, once its log is open: which security file is used, which are ignored, and the warnings. */
+void security_log(void);
+
+/* After security_start(): see security_settings_show().  Also prints what security_log() would log. */
 void security_show(const struct config *c, setting_show_fn *show);
 
 /* Reads all of it anew.  What is wrong, or would switch tokens off, is logged, and the keys stay as they were. */

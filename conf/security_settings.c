@@ -1,4 +1,4 @@
-/* Names are compared without case, as SeaweedFS does.  An unknown one is an error: a misspelled key is an open store. */
+/* Names are compared without case, as SeaweedFS does.  An unknown one is reported: a misspelled key is an open store. */
 #include "conf/security_settings.h"
 
 #include <ctype.h>
@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "conf/option.h"
-#include "conf/toml.h"
+#include "conf/parsers/toml.h"
 #include "needle/check.h"
 #include "net/ascii.h"
 
@@ -67,6 +67,9 @@ static const struct row {
     {"https.client.ca", AT(https_client.ca), PATH, 0},
     {"https.client.enabled", AT(https_client_enabled), SWITCH, 0},
     {"https.client.insecure_skip_verify", AT(https_client_skip_verify), SWITCH, 0},
+    {"tls.min_version", AT(tls_min_version), TEXT, 0},
+    {"tls.max_version", AT(tls_max_version), TEXT, 0},
+    {"tls.cipher_suites", AT(tls_cipher_suites), TEXT, 0},
 };
 _Static_assert(ARRAY_LEN(rows) * sizeof(struct setting) == sizeof(struct security_options), "every setting has its row");
 _Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
@@ -76,7 +79,7 @@ _Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
 static const char *const of_others[] = {
     "cors.allowed_origins.values", "filer.expose_directory_metadata.enabled", "jwt.filer_signing", "jwt.filer_signing.read",
     "admin", "admin.readonly", "s3.sse", "s3.sse.kek", "s3.trusted_proxies", "https.admin", "https.filer", "https.s3",
-    "grpc.admin", "grpc.filer", "grpc.mq", "grpc.msg_agent", "grpc.msg_broker", "grpc.s3", "grpc.worker",
+    "grpc.admin", "grpc.filer", "grpc.mount", "grpc.mq", "grpc.msg_agent", "grpc.msg_broker", "grpc.s3", "grpc.worker",
 };
 
 static struct setting *setting_of(struct security_settings *s, const struct row *r)
@@ -87,8 +90,18 @@ static struct setting *setting_of(struct security_settings *s, const struct row 
 void security_settings_init(struct security_settings *s)
 {
     memset(s, 0, offsetof(struct security_settings, kept));
+    s->strict = true;
     for (const struct row *r = rows; r < rows + ARRAY_LEN(rows); r++)
         *setting_of(s, r) = (struct setting){r->name, "", "", r->dflt};
+}
+
+__attribute__((format(printf, 2, 0)))
+static void write_error(struct security_settings *s, const char *fmt, va_list ap)
+{
+    vsnprintf(s->error, sizeof s->error, fmt, ap);
+    for (char *p = s->error; *p != '\0'; p++) /* a name in quotes may have any */
+        if (ascii_is_control(*p))
+            *p = '?';
 }
 
 int security_settings_refuse(struct security_settings *s, const char *fmt, ...)
@@ -96,12 +109,23 @@ int security_settings_refuse(struct security_settings *s, const char *fmt, ...)
     va_list ap;
 
     va_start(ap, fmt);
-    vsnprintf(s->error, sizeof s->error, fmt, ap);
+    write_error(s, fmt, ap);
     va_end(ap);
-    for (char *p = s->error; *p != '\0'; p++) /* a name in quotes may have any */
-        if (ascii_is_control(*p))
-            *p = '?';
     return -1;
+}
+
+int security_settings_warn(struct security_settings *s, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    write_error(s, fmt, ap);
+    va_end(ap);
+    if (s->strict)
+        return -1;
+    security_notes_add(&s->notes, s->error);
+    s->error[0] = '\0';
+    return 0;
 }
 
 void security_settings_show(struct security_settings *s, setting_show_fn *show)
@@ -139,6 +163,15 @@ static bool parse_switch(const char *value, uint64_t *out)
     return false;
 }
 
+/* SeaweedFS drops a fraction. */
+static bool parse_seconds(const char *value, uint64_t *out)
+{
+    size_t whole = strcspn(value, ".");
+    const char *fraction = value + whole + (value[whole] == '.');
+
+    return fraction[strspn(fraction, "0123456789")] == '\0' && bytes_u64(bytes_of(value, whole), out) && *out <= UINT32_MAX;
+}
+
 /* Messages repeat the name of a file, so what was pasted in its place gets no further: PEM, PEM in base64, the cluster's key. */
 static bool is_content_of_file(const char *value)
 {
@@ -156,10 +189,10 @@ static int store(struct security_settings *s, const struct row *r, const char *v
         return 0;
     if (r->kind == PATH && is_content_of_file(value))
         return security_settings_refuse(s, "%s: %s must be the name of a file, not what is in it", where, r->name);
-    if (r->kind == SECONDS && (!bytes_u64(bytes_str(value), &number) || number > UINT32_MAX))
-        return security_settings_refuse(s, "%s: %s must be a number of seconds, or 0 for never", where, r->name);
+    if (r->kind == SECONDS && !parse_seconds(value, &number))
+        return security_settings_warn(s, "%s: %s must be a number of seconds, or 0 for never", where, r->name);
     if (r->kind == SWITCH && !parse_switch(value, &number))
-        return security_settings_refuse(s, "%s: %s must be true or false", where, r->name);
+        return security_settings_warn(s, "%s: %s must be true or false", where, r->name);
     struct setting set = {r->name, keep(s, value), keep(s, where), (uint32_t)number};
     if (set.text == NULL || set.where == NULL)
         return security_settings_refuse(s, "%s: the settings have more than %zu bytes together", where, sizeof s->kept);
@@ -185,26 +218,33 @@ static bool is_of_others(const char *name)
     return false;
 }
 
-static int check_section(struct security_settings *s, const char *name, unsigned line)
+static bool is_section(const char *name)
 {
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (is_within(rows[i].name, name))
-            return 0;
+            return true;
     for (size_t i = 0; i < ARRAY_LEN(of_others); i++)
         if (strcasecmp(name, of_others[i]) == 0 || is_within(of_others[i], name))
-            return 0;
-    return security_settings_refuse(s, "%s:%u: unknown section [%s]; `man dfs.ini` lists them", s->path, line, name);
+            return true;
+    return false;
+}
+
+static int check_section(struct security_settings *s, const char *name, unsigned line)
+{
+    if (is_section(name))
+        return 0;
+    return security_settings_warn(s, "%s:%u: unknown section [%s]; `man dfs.ini` lists them", s->path, line, name);
 }
 
 /* The name is not repeated: a key in base64 that has slipped onto a line of its own looks like one. */
-static int refuse_name(struct security_settings *s, const char *name, const char *where)
+static int warn_of_name(struct security_settings *s, const char *name, const char *where)
 {
     const char *nearest = rows[0].name;
 
     for (size_t i = 1; i < ARRAY_LEN(rows); i++)
         if (name_distance(name, rows[i].name) < name_distance(name, nearest))
             nearest = rows[i].name;
-    return security_settings_refuse(s, "%s: unknown setting; the nearest is %s", where, nearest);
+    return security_settings_warn(s, "%s: unknown setting; the nearest is %s", where, nearest);
 }
 
 /* ---- sources ---- */
@@ -212,8 +252,8 @@ static int refuse_name(struct security_settings *s, const char *name, const char
 void security_settings_begin(struct security_settings *s, const char *path)
 {
     s->path = path;
-    s->secret_line = 0;
-    memset(s->line_of, 0, sizeof s->line_of);
+    s->secret_where = NULL;
+    memset(s->seen, 0, sizeof s->seen);
 }
 
 int security_settings_set(struct security_settings *s, const char *name, const char *value, unsigned line)
@@ -221,17 +261,21 @@ int security_settings_set(struct security_settings *s, const char *name, const c
     char where[PATH_MAX];
     size_t i = 0;
 
-    snprintf(where, sizeof where, "%s:%u", s->path, line);
+    settings_file_place(s->path, line, where);
     while (i < ARRAY_LEN(rows) && strcasecmp(name, rows[i].name) != 0)
         i++;
     if (i == ARRAY_LEN(rows))
-        return is_of_others(name) ? 0 : refuse_name(s, name, where);
-    if (s->line_of[i] != 0)
+        return is_of_others(name) || (value[0] == '\0' && is_section(name)) ? 0 : warn_of_name(s, name, where);
+    if (s->seen[i] && line == 0)
+        return security_settings_refuse(s, "%s: %s is set twice", where, rows[i].name);
+    if (s->seen[i])
         return security_settings_refuse(s, "%s: %s is already set in line %u", where, rows[i].name, s->line_of[i]);
+    s->seen[i] = true;
     s->line_of[i] = line;
+    int rc = store(s, &rows[i], value, where);
     if (rows[i].kind == SECRET && value[0] != '\0')
-        s->secret_line = line;
-    return store(s, &rows[i], value, where);
+        s->secret_where = setting_of(s, &rows[i])->where;
+    return rc;
 }
 
 static const char *on_entry(void *arg, const char *name, const char *value, unsigned line)
@@ -250,6 +294,12 @@ int security_settings_from_toml(struct security_settings *s, struct bytes text)
     if (wrong == NULL)
         return 0;
     return wrong == s->error ? -1 : security_settings_refuse(s, "%s:%u: %s", s->path, line, wrong);
+}
+
+int security_settings_from_file(struct security_settings *s, const char *path)
+{
+    security_settings_begin(s, path);
+    return settings_file_read(path, on_entry, s, s->error);
 }
 
 int security_settings_from_environment(struct security_settings *s)

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "conf/settings_formats.h"
+#include "conf/parsers/settings_formats.h"
 #include "needle/check.h"
 
 static const struct format {
@@ -112,7 +112,7 @@ static settings_parser *parser_of(const char *path)
     const char *dot = strrchr(path, '.');
 
     for (size_t i = 0; dot != NULL && i < ARRAY_LEN(formats); i++)
-        if (formats[i].parse != NULL && strcmp(dot + 1, formats[i].suffix) == 0)
+        if (formats[i].parse != NULL && strcasecmp(dot + 1, formats[i].suffix) == 0)
             return formats[i].parse;
     return toml_parse;
 }

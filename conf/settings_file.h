@@ -6,7 +6,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "conf/toml.h"
+#include "conf/parsers/toml.h"
 
 #define SETTINGS_FILES_MAX 16u
 #define SETTINGS_FILE_BYTES_MAX (128u * 1024u)

@@ -136,7 +136,7 @@ static void show_all(const struct config *c)
            c->ini_path != NULL ? c->ini_path : "");
 }
 
-int config_check(struct config *c, const char *config_dir, int argc, char **argv)
+int config_check(struct config *c, int argc, char **argv)
 {
     enum command_id cmd = take_daemon(&argc, &argv);
     int rest, rc = option_parse(c, cmd, argc, argv, &rest);
@@ -146,7 +146,7 @@ int config_check(struct config *c, const char *config_dir, int argc, char **argv
     if (c->ini_path != NULL && strcmp(c->ini_path, INI_OF_SERVICE) == 0 && config_origin(c, "service", SHARED)->value == NULL)
         rc |= option_set(c, cmd, "service", "true", "as in the units");
     rc |= config_finish(c, cmd);
-    rc |= security_start(c, cmd, config_dir);
+    rc |= security_start(c, cmd);
     rc |= check_folders(c);
     rc |= check_log(c, "logFile", c->common.log_file);
     rc |= check_log(c, "accessLog", c->common.access_log);

@@ -6,6 +6,6 @@
 
 /* c: after config_init().  argv: a daemon's options, with its name in front or behind; "server" without.  Prints every mistake to
  * standard error, or else every value to standard output.  Returns what option_parse() does. */
-int config_check(struct config *c, const char *config_dir, int argc, char **argv);
+int config_check(struct config *c, int argc, char **argv);
 
 #endif

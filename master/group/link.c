@@ -6,8 +6,10 @@
 #include "master/group/seal.h"
 #include "needle/err.h"
 #include "net/auth/proof.h"
+#include "net/keyring.h"
 #include "net/sys/loop.h"
 #include "net/sys/sock.h"
+#include "net/tls/tls.h"
 
 struct link {
     struct loop *loop;
@@ -125,6 +127,14 @@ static void on_recv(evutil_socket_t fd, short what, void *arg)
         end(l, rc);
 }
 
+/* SeaweedFS runs Raft over gRPC, so certificates alone protect it there.  The seal proves nothing without a required key. */
+static bool start_tls_if_keyless(struct link *l, bool dialled, const char *key)
+{
+    if (key[0] != '\0' || keyring_enforced() || !tls_is_on(TLS_GRPC_MASTER))
+        return true;
+    return dialled ? tls_connect(&l->sock, TLS_GRPC_CLIENT, "") : tls_accept(&l->sock, TLS_GRPC_MASTER);
+}
+
 struct link *link_new(struct loop *loop, int fd, bool dialled, const char *key, const struct link_ops *ops, void *arg)
 {
     struct link *l = calloc(1, sizeof *l);
@@ -141,7 +151,7 @@ struct link *link_new(struct loop *loop, int fd, bool dialled, const char *key, 
     loop_timer_init(&l->timer, loop, on_timer, l);
     loop_timer_set(&l->timer, LINK_TIMEOUT_MS);
     seal_init(&l->seal, key, dialled, &l->out);
-    l->rc = sock_wait_recv(&l->sock, true) ? 0 : DFS_ENOMEM;
+    l->rc = start_tls_if_keyless(l, dialled, key) && sock_wait_recv(&l->sock, true) ? 0 : DFS_ENOMEM;
     flush(l);
     return l;
 }

@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/health/certificate.h"
 #include "net/health/forms.h"
+#include "net/health/security.h"
 #include "net/sys/clock.h"
 
 #define EVERY_MS 500u
@@ -194,6 +195,7 @@ static void examine_all(struct health *h, uint64_t now_s, struct write_check *wr
     examine_servers(&e);
     examine_copies(&e);
     certificate_examine(m->self, now_s, e.out);
+    security_examine(m->self, e.out);
     known = examine_knowledge(&e);
     if (master_leads(m)) {
         writes_check(m, writes);
@@ -212,6 +214,7 @@ static void repeat_leader(struct health *h, uint64_t now_s)
 {
     findings_copy(&h->next, &h->leaders);
     certificate_examine(h->master->self, now_s, &h->next);
+    security_examine(h->master->self, &h->next);
     if (h->next.verdict != h->leaders.verdict)
         findings_sum_up(&h->next, h->leaders.summary);
 }

@@ -41,6 +41,7 @@ struct security_options {
     struct grpc_tls_settings grpc_master, grpc_volume, grpc_client;
     struct https_settings https_master, https_volume, https_client;
     struct setting https_client_enabled, https_client_skip_verify;
+    struct setting tls_min_version, tls_max_version, tls_cipher_suites;
 };
 
 #endif

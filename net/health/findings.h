@@ -38,6 +38,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(SLOW, "slow", "a disk is slow") \
     X(SPACE, "space", "space runs out") \
     X(CERTIFICATE, "certificate", "a certificate expires") \
+    X(SECURITY, "security", "the security settings have a weakness") \
     X(PLACEMENT, "placement", "a copy is not in its place") \
     X(UNKNOWN, "unknown", "not all is known yet") \
     X(OTHER, "other", "something needs an operator")

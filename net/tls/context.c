@@ -2,36 +2,61 @@
 
 #include <fcntl.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "net/tls/policy.h"
 
-/* Forward secrecy and authenticated ciphers only.  The cheapest comes first; the kernel's TLS has them all. */
-#define CIPHERS_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
-#define CIPHERS_1_2 "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20"
 #define HOST_SLOT 0 /* of a session's extra data: the one that OpenSSL leaves to the application */
 
-static char refusal[1024];
+static _Thread_local char refusal[1024];
 
 const char *tls_refusal(void)
 {
     return refusal;
 }
 
-bool tls_refuse(const struct setting *s, const char *fmt, ...)
+__attribute__((format(printf, 2, 0)))
+static void describe(const struct setting *s, const char *fmt, va_list args)
 {
     char why[512];
+
+    vsnprintf(why, sizeof why, fmt, args);
+    snprintf(refusal, sizeof refusal, "%s%s%s '%s' %s", s->where, s->where[0] != '\0' ? ": " : "", s->name, s->text, why);
+    for (char *p = refusal; *p != '\0'; p++)
+        if (ascii_is_control(*p))
+            *p = '?';
+}
+
+bool tls_refuse(const struct setting *s, const char *fmt, ...)
+{
     va_list args;
 
     va_start(args, fmt);
-    vsnprintf(why, sizeof why, fmt, args);
+    describe(s, fmt, args);
     va_end(args);
-    snprintf(refusal, sizeof refusal, "%s%s%s '%s' %s", s->where, s->where[0] != '\0' ? ": " : "", s->name, s->text, why);
     return false;
+}
+
+bool tls_warn(struct security_notes *notes, bool strict, const struct setting *s, const char *fmt, ...)
+{
+    va_list args;
+
+    va_start(args, fmt);
+    describe(s, fmt, args);
+    va_end(args);
+    if (!strict)
+        security_notes_add(notes, refusal);
+    return !strict;
 }
 
 /* ---- who the other end is ---- */
@@ -46,12 +71,26 @@ static bool is_numeric(const char *host)
 /* SeaweedFS checks no host name in gRPC, so its sites have certificates with only a common name: those name no other host. */
 static bool names_host(const struct tls_context *c, X509 *cert, const char *host)
 {
-    if (c->grpc && ossl.X509_get_ext_by_NID(cert, NID_subject_alt_name, -1) < 0)
+    if (c->plan.grpc && ossl.X509_get_ext_by_NID(cert, NID_subject_alt_name, -1) < 0)
         return true;
     if (is_numeric(host))
         return ossl.X509_check_ip_asc(cert, host, 0) == 1;
     /* With a dot in front OpenSSL would take every name below it. */
     return host[0] != '.' && ossl.X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+}
+
+/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers. */
+static bool accepts_host(const struct tls_context *c, X509 *cert, const char *host)
+{
+    static atomic_flag logged = ATOMIC_FLAG_INIT;
+
+    if ((c->plan.grpc && host[0] == '\0') || names_host(c, cert, host))
+        return true;
+    if (!c->plan.grpc || c->plan.strict)
+        return false;
+    if (!atomic_flag_test_and_set(&logged))
+        log_warning("the gRPC certificate of %s names another host; it is accepted, because it passes grpc.ca", host);
+    return true;
 }
 
 static int is_same_name(struct bytes entry, void *name)
@@ -61,10 +100,10 @@ static int is_same_name(struct bytes entry, void *name)
 
 static bool is_allowed(const struct tls_context *c, struct bytes name)
 {
-    size_t n = strlen(c->domain);
-    if (n > 0 && name.n >= n && memcmp(name.p + name.n - n, c->domain, n) == 0)
+    size_t n = strlen(c->plan.domain);
+    if (n > 0 && name.n >= n && memcmp(name.p + name.n - n, c->plan.domain, n) == 0)
         return true;
-    return addr_list_each(bytes_str(c->names), is_same_name, &name) != 0;
+    return addr_list_each(bytes_str(c->plan.names), is_same_name, &name) != 0;
 }
 
 static bool has_allowed_name(const struct tls_context *c, X509 *cert)
@@ -73,7 +112,7 @@ static bool has_allowed_name(const struct tls_context *c, X509 *cert)
     int at = ossl.X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     unsigned char *name = NULL;
 
-    if (c->names[0] == '\0' && c->domain[0] == '\0')
+    if (c->plan.names[0] == '\0' && c->plan.domain[0] == '\0')
         return true;
     if (at < 0 || ossl.X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
         return false; /* none, or two */
@@ -91,7 +130,7 @@ static int verify_other_end(X509_STORE_CTX *chain, void *context)
 
     if (ossl.X509_verify_cert(chain) != 1)
         return 0;
-    if (host != NULL ? names_host(context, cert, host) : has_allowed_name(context, cert))
+    if (host != NULL ? accepts_host(context, cert, host) : has_allowed_name(context, cert))
         return 1;
     ossl.X509_STORE_CTX_set_error(chain, host != NULL ? X509_V_ERR_HOSTNAME_MISMATCH : X509_V_ERR_APPLICATION_VERIFICATION);
     return 0;
@@ -101,7 +140,7 @@ static int verify_other_end(X509_STORE_CTX *chain, void *context)
 
 static struct bytes protocols(const struct tls_context *c)
 {
-    return c->grpc ? BYTES_LIT("\002h2") : BYTES_LIT("\010http/1.1\010http/1.0");
+    return c->plan.grpc ? BYTES_LIT("\002h2") : BYTES_LIT("\010http/1.1\010http/1.0");
 }
 
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_n, const unsigned char *offered, unsigned n,
@@ -136,13 +175,12 @@ static bool set_rules(struct tls_context *c, bool server)
     } else if (ossl.SSL_CTX_set_alpn_protos(c->ssl, (const void *)ours.p, (unsigned)ours.n) != 0) { /* here 0 is success */
         return false;
     }
-    return ossl.SSL_CTX_set_min_proto_version(c->ssl, TLS1_2_VERSION) == 1 &&
-           ossl.SSL_CTX_set_cipher_list(c->ssl, CIPHERS_1_2) == 1 && ossl.SSL_CTX_set_ciphersuites(c->ssl, CIPHERS_1_3) == 1;
+    return true;
 }
 
 /* ---- files ---- */
 
-static bool check_file(const struct setting *s, bool secret)
+static bool check_file(struct tls_context *c, const struct setting *s, bool secret)
 {
     struct stat st;
 
@@ -151,7 +189,7 @@ static bool check_file(const struct setting *s, bool secret)
     if (!S_ISREG(st.st_mode))
         return tls_refuse(s, "is not a file");
     if (secret && (st.st_mode & (S_IROTH | S_IWOTH)) != 0)
-        return tls_refuse(s, "is open to others: chmod 600 it");
+        return tls_warn(&c->notes, c->plan.strict, s, "is open to others: chmod 600 it, or mount it with that mode");
     return true;
 }
 
@@ -161,7 +199,7 @@ static bool load_authority(struct tls_context *c, const struct setting *ca)
         return true;
     if (ca->text[0] == '\0')
         return ossl.SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_refuse(ca, "is needed: %s", openssl_reason());
-    if (!check_file(ca, false))
+    if (!check_file(c, ca, false))
         return false;
     /* As in Go, whatever the file holds is trusted, be it a root or not. */
     ossl.X509_STORE_set_flags(ossl.SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
@@ -226,37 +264,96 @@ static bool load_key(struct tls_context *c, const struct tls_plan *p)
     return fits || tls_refuse(p->key, "is not the key of '%s': %s", p->cert->text, openssl_reason());
 }
 
-static bool load_identity(struct tls_context *c, const struct tls_plan *p)
+static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool may_be_invalid)
 {
     if (p->cert->text[0] == '\0')
         return true;
-    if (!check_file(p->cert, false) || !check_file(p->key, true))
+    if (!check_file(c, p->cert, false) || !check_file(c, p->key, true))
         return false;
     if (ossl.SSL_CTX_use_certificate_chain_file(c->ssl, p->cert->text) != 1)
         return tls_refuse(p->cert, "cannot be used as a certificate in PEM form: %s", openssl_reason());
     if (!load_key(c, p))
         return false;
     X509 *cert = ossl.SSL_CTX_get0_certificate(c->ssl);
-    if (p->host != NULL && !names_host(c, cert, p->host))
-        return tls_refuse(p->cert, "names another host than '%s', by which the others call this server (-ip)", p->host);
+    if (p->host != NULL && !names_host(c, cert, p->host) &&
+        !tls_warn(&c->notes, p->strict, p->cert, "names another host than '%s', by which the others call this server (-ip)",
+                  p->host))
+        return false;
     c->setting = p->cert->name;
-    return check_dates(c, p->cert, cert) && check_chain(c, p, cert);
+    c->invalid = !check_dates(c, p->cert, cert) || !check_chain(c, p, cert);
+    if (c->invalid && may_be_invalid)
+        security_notes_add(&c->notes, tls_refusal());
+    return !c->invalid || may_be_invalid;
 }
 
-struct tls_context *tls_context_new(const struct tls_plan *p)
+uint64_t tls_plan_stamp(const struct tls_plan *p)
 {
-    struct tls_context *c = calloc(1, sizeof *c);
+    const struct setting *const files[] = {p->cert, p->key, p->ca};
+    uint64_t stamp = 0;
+
+    for (size_t i = 0; i < ARRAY_LEN(files); i++) {
+        struct stat st;
+
+        if (files[i]->text[0] == '\0' || disk_system_ops()->stat(files[i]->text, &st) == -1)
+            st = (struct stat){0};
+        const uint64_t parts[] = {st.st_dev, st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
+                                  (uint64_t)st.st_ctim.tv_nsec};
+        for (size_t k = 0; k < ARRAY_LEN(parts); k++)
+            stamp = rand_mix64(stamp + parts[k] + 1);
+    }
+    return stamp;
+}
+
+/* A zeroed context that has a copy of the plan, or NULL. */
+static struct tls_context *allocate(const struct tls_plan *p)
+{
+    struct tls_context *c, head = {.plan = *p};
+    const struct setting **settings[] = {&head.plan.cert,        &head.plan.key,         &head.plan.ca,
+                                         &head.plan.min_version, &head.plan.max_version, &head.plan.cipher_suites};
+    const char **texts[3 + 2 * ARRAY_LEN(settings)] = {&head.plan.host, &head.plan.names, &head.plan.domain};
+    size_t bytes = 0;
+
+    _Static_assert(ARRAY_LEN(settings) == ARRAY_LEN(head.settings), "each setting of a plan has its copy");
+    head.plan.names = p->names != NULL ? p->names : "";
+    head.plan.domain = p->domain != NULL ? p->domain : "";
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
+        head.settings[i] = **settings[i];
+        texts[3 + 2 * i] = &head.settings[i].text;
+        texts[4 + 2 * i] = &head.settings[i].where;
+    }
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+        bytes += *texts[i] != NULL ? strlen(*texts[i]) + 1 : 0;
+    c = malloc(sizeof *c + bytes);
+    if (c == NULL)
+        return NULL;
+    char *room = c->texts;
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        if (*texts[i] == NULL)
+            continue;
+        size_t n = strlen(*texts[i]) + 1;
+        *texts[i] = memcpy(room, *texts[i], n);
+        room += n;
+    }
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++)
+        *settings[i] = &c->settings[i];
+    memcpy(c, &head, offsetof(struct tls_context, texts));
+    return c;
+}
+
+struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_context *before)
+{
+    bool replaces_valid = before != NULL && !before->invalid && before->expires_s > (int64_t)clock_wall_s();
+    struct tls_context *c = allocate(p);
 
     if (c != NULL) {
-        c->grpc = p->grpc;
+        c->users = 1;
+        c->stamp = tls_plan_stamp(p);
         c->verifies = p->server ? p->ca->text[0] != '\0' : !p->trusts_anybody;
-        c->names = strdup(p->names != NULL ? p->names : "");
-        c->domain = strdup(p->domain != NULL ? p->domain : "");
         c->ssl = ossl.SSL_CTX_new(ossl.TLS_method());
     }
-    if (c == NULL || c->names == NULL || c->domain == NULL || c->ssl == NULL || !set_rules(c, p->server))
+    if (c == NULL || c->ssl == NULL || !set_rules(c, p->server))
         tls_refuse(p->cert, "cannot be used: %s", openssl_reason());
-    else if (load_authority(c, p->ca) && load_identity(c, p))
+    else if (tls_policy_apply(c) && load_authority(c, p->ca) && load_identity(c, p, !p->strict && !replaces_valid))
         return c;
     tls_context_free(c);
     return NULL;
@@ -267,8 +364,6 @@ void tls_context_free(struct tls_context *c)
     if (c == NULL)
         return;
     ossl.SSL_CTX_free(c->ssl);
-    free(c->names);
-    free(c->domain);
     free(c);
 }
 
@@ -283,7 +378,8 @@ SSL *tls_context_session(struct tls_context *c, char *host)
         return ssl;
     }
     ossl.SSL_set_connect_state(ssl);
-    if (ossl.SSL_set_ex_data(ssl, HOST_SLOT, host) == 1 && (is_numeric(host) || ossl.SSL_set_tlsext_host_name(ssl, host) == 1))
+    bool is_name = host[0] != '\0' && !is_numeric(host);
+    if (ossl.SSL_set_ex_data(ssl, HOST_SLOT, host) == 1 && (!is_name || ossl.SSL_set_tlsext_host_name(ssl, host) == 1))
         return ssl;
     ossl.SSL_free(ssl);
     return NULL;

@@ -5,35 +5,51 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/auth/security_notes.h"
 #include "net/auth/security_options.h"
 #include "net/tls/openssl.h"
 
 struct tls_plan {
     bool on, server, grpc;
+    bool strict;                           /* warnings are errors, and gRPC checks host names */
     bool trusts_anybody;                   /* client */
     const struct setting *cert, *key, *ca; /* never NULL, but may be unset */
     const char *host;                      /* what cert must name; NULL: anything */
     const char *names, *domain;            /* allowed common names of clients, and their allowed end; NULL or both "": any */
+    const struct setting *min_version, *max_version, *cipher_suites; /* never NULL, but may be unset */
 };
 
 struct tls_context {
     SSL_CTX *ssl;
-    bool grpc, verifies;
-    char *names, *domain;
+    struct tls_plan plan; /* a deep copy, for the renewal; names and domain are not NULL */
+    uint64_t stamp;       /* tls_plan_stamp() before the files were read */
+    bool verifies;
+    bool invalid; /* peers reject its certificate, for its dates or its issuer */
+    struct security_notes notes;
     const char *setting; /* the name of the certificate's; NULL: it has none */
     int64_t expires_s;   /* Unix time, the first of its chain */
     uint32_t users;      /* net/tls/setup.c counts them */
+
+    /* what `plan` points to */
+    struct setting settings[6];
+    char texts[];
 };
 
-/* Reads files.  NULL: see tls_refusal().  Main thread. */
-struct tls_context *tls_context_new(const struct tls_plan *p);
+/* Reads files.  before: the context that it is to replace, or NULL; an invalid certificate does not replace a valid one.
+ * The result has one user.  NULL: see tls_refusal().  Any thread. */
+struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_context *before);
+/* A number that changes when one of the plan's files does.  Blocks on the disk.  Any thread. */
+uint64_t tls_plan_stamp(const struct tls_plan *p);
 /* After the last of its sessions.  NULL is allowed. */
 void tls_context_free(struct tls_context *c);
 /* A session for the server's side (host NULL) or for a client of host, which must outlive it.  NULL: no memory.  Any thread. */
 SSL *tls_context_session(struct tls_context *c, char *host);
 
-/* Notes what is wrong with a setting, for tls_refusal(), and returns false.  Main thread. */
+/* Notes what is wrong with a setting, for tls_refusal() of the same thread, and returns false. */
 bool tls_refuse(const struct setting *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* For what SeaweedFS runs with: adds a note and returns true, or if `strict` does what tls_refuse() does. */
+bool tls_warn(struct security_notes *notes, bool strict, const struct setting *s, const char *fmt, ...)
+    __attribute__((format(printf, 4, 5)));
 const char *tls_refusal(void);
 
 #endif

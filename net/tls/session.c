@@ -196,7 +196,7 @@ static void tell_failure(struct session *s, int reason)
 
     if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))
         log_warning("TLS with %s %s failed: %s", s->server ? "the client" : "the server",
-                    s->server ? sock_other_address(&s->wire.sock, other) : s->host, failure_text(s, reason));
+                    s->host[0] == '\0' ? sock_other_address(&s->wire.sock, other) : s->host, failure_text(s, reason));
     if (reason == SSL_R_HTTP_REQUEST)
         (void)sock_send(&s->wire.sock, plain, sizeof plain - 1);
 }

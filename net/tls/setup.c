@@ -16,8 +16,9 @@
 /* Not changed once threads run. */
 static bool settled, any_on, on[TLS_USES], masters_are_plain, kernel_has_it;
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for current[] and each context's users */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for current[], plan_notes and each context's users */
 static struct tls_context *current[TLS_USES];
+static struct security_notes plan_notes;
 static struct metric_counter handshakes[TLS_OUTCOMES];
 
 bool tls_is_on(enum tls_use use)
@@ -58,6 +59,28 @@ void tls_context_give_back(struct tls_context *c)
     pthread_mutex_unlock(&lock);
     if (last)
         tls_context_free(c);
+}
+
+static void publish_notes_locked(void)
+{
+    struct security_notes all = plan_notes;
+
+    for (int use = 0; use < TLS_USES; use++)
+        if (current[use] != NULL)
+            security_notes_merge(&all, &current[use]->notes);
+    security_notes_publish(NOTES_OF_TLS, &all);
+}
+
+void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_context *next)
+{
+    pthread_mutex_lock(&lock);
+    bool still_current = current[use] == old;
+    if (still_current) {
+        current[use] = next;
+        publish_notes_locked();
+    }
+    pthread_mutex_unlock(&lock);
+    tls_context_give_back(still_current ? old : next);
 }
 
 /* ---- expiry ---- */
@@ -164,88 +187,123 @@ static bool is_set(const struct setting *s)
     return s->text != NULL && s->text[0] != '\0';
 }
 
-/* Half of the settings would leave a port open that looks closed. */
-static bool needs(const struct setting *s, const struct setting *other)
+struct planning {
+    const struct security_options *o;
+    bool strict;
+    struct security_notes notes;
+    struct tls_plan plans[TLS_USES];
+};
+
+/* Half of the settings leave a port open that looks closed.  SeaweedFS then runs without TLS; `fatal`: it does not run. */
+static bool check_pair(struct planning *g, const struct setting *s, const struct setting *other, bool fatal)
 {
     if (!is_set(s) || is_set(other))
         return true;
     const char *dot = strrchr(other->name, '.');
-    return tls_refuse(s, "is not enough: add %s = \"FILE\" to [%.*s]", dot + 1, (int)(dot - other->name), other->name);
+    return tls_warn(&g->notes, g->strict || fatal, s, "is not enough: add %s = \"FILE\" to [%.*s]", dot + 1,
+                    (int)(dot - other->name), other->name);
 }
 
-static bool go_together(const struct setting *a, const struct setting *b)
+static bool needs(struct planning *g, const struct setting *s, const struct setting *other)
 {
-    return needs(a, b) && needs(b, a);
+    return check_pair(g, s, other, false);
 }
 
-static bool plan_grpc_client(const struct security_options *o, const struct grpc_tls_settings *s, struct tls_plan *p)
+static bool go_together(struct planning *g, const struct setting *a, const struct setting *b)
 {
-    bool apart = is_set(&s->client_cert);
+    return needs(g, a, b) && needs(g, b, a);
+}
+
+static bool plan_grpc_client(struct planning *g, const struct grpc_tls_settings *s, enum tls_use use)
+{
+    bool apart = is_set(&s->client_cert) && is_set(&s->client_key);
+    struct tls_plan *p = &g->plans[use];
 
     *p = (struct tls_plan){
-        .on = is_set(&s->cert), .grpc = true, .ca = &o->grpc_ca,
-        .cert = apart ? &s->client_cert : &s->cert, .key = apart ? &s->client_key : &s->key,
+        .grpc = true, .ca = &g->o->grpc_ca, .cert = apart ? &s->client_cert : &s->cert, .key = apart ? &s->client_key : &s->key,
     };
-    return go_together(&s->cert, &s->key) && go_together(&s->client_cert, &s->client_key) && needs(&s->client_cert, &s->cert) &&
-           needs(&s->cert, &o->grpc_ca);
+    p->on = is_set(p->cert) && is_set(p->key) && is_set(p->ca);
+    return go_together(g, &s->cert, &s->key) && go_together(g, &s->client_cert, &s->client_key) &&
+           needs(g, &s->client_cert, &s->cert) && needs(g, &s->cert, p->ca);
 }
 
-static bool plan_grpc_server(const struct security_options *o, const struct grpc_tls_settings *s, const char *host,
-                             struct tls_plan *p)
+static bool plan_grpc_server(struct planning *g, const struct grpc_tls_settings *s, const char *host, enum tls_use use)
 {
-    *p = (struct tls_plan){
-        .on = is_set(&s->cert), .server = true, .grpc = true, .cert = &s->cert, .key = &s->key, .ca = &o->grpc_ca, .host = host,
-        .names = s->common_names.text, .domain = o->grpc_wildcard_domain.text,
+    const struct security_options *o = g->o;
+
+    g->plans[use] = (struct tls_plan){
+        .on = is_set(&s->cert) && is_set(&s->key) && is_set(&o->grpc_ca), .server = true, .grpc = true, .cert = &s->cert,
+        .key = &s->key, .ca = &o->grpc_ca, .host = host, .names = s->common_names.text, .domain = o->grpc_wildcard_domain.text,
     };
-    return needs(&o->grpc_ca, &s->cert) && needs(&s->common_names, &s->cert) && needs(&o->grpc_wildcard_domain, &s->cert);
+    return needs(g, &o->grpc_ca, &s->cert) && needs(g, &s->common_names, &s->cert) && needs(g, &o->grpc_wildcard_domain, &s->cert);
 }
 
-static bool plan_http_client(const struct security_options *o, struct tls_plan *p)
+static bool plan_http_client(struct planning *g)
 {
-    const struct https_settings *s = &o->https_client;
+    const struct https_settings *s = &g->o->https_client;
+    struct tls_plan *p = &g->plans[TLS_HTTP_CLIENT];
 
     *p = (struct tls_plan){
-        .on = o->https_client_enabled.number != 0, .cert = &s->cert, .key = &s->key, .ca = &s->ca,
-        .trusts_anybody = o->https_client_skip_verify.number != 0,
+        .on = g->o->https_client_enabled.number != 0, .cert = &s->cert, .key = &s->key, .ca = &s->ca,
+        .trusts_anybody = g->o->https_client_skip_verify.number != 0,
     };
-    return !p->on || go_together(&s->cert, &s->key);
+    return !p->on || (check_pair(g, &s->cert, &s->key, true) && check_pair(g, &s->key, &s->cert, true));
 }
 
-static bool plan_http_server(const struct security_options *o, const struct https_settings *s, const char *host, struct tls_plan *p)
+static bool has_https(const struct https_settings *s)
 {
-    *p = (struct tls_plan){
-        .on = is_set(&s->cert), .server = true, .cert = &s->cert, .key = &s->key, .ca = &s->ca,
+    return is_set(&s->cert) && is_set(&s->key);
+}
+
+static bool plan_http_server(struct planning *g, const struct https_settings *s, const char *host, enum tls_use use)
+{
+    const struct security_options *o = g->o;
+    bool volume = use == TLS_HTTP_VOLUME;
+
+    g->plans[use] = (struct tls_plan){
+        .on = has_https(s), .server = true, .cert = &s->cert, .key = &s->key, .ca = &s->ca,
         .host = o->https_client_skip_verify.number != 0 ? NULL : host,
     };
-    if (p->on && o->https_client_enabled.number == 0)
-        return tls_refuse(&s->cert, "is not enough, since servers call one another: add enabled = true to [https.client]");
-    return go_together(&s->cert, &s->key) && needs(&s->ca, &s->cert) && needs(&s->ca, &o->https_client.cert);
-}
-
-static bool plan_master(const struct security_options *o, const char *host, struct tls_plan plans[TLS_USES])
-{
-    return plan_grpc_client(o, &o->grpc_master, &plans[TLS_GRPC_CLIENT]) &&
-           plan_grpc_server(o, &o->grpc_master, host, &plans[TLS_GRPC_MASTER]) &&
-           plan_http_server(o, &o->https_master, host, &plans[TLS_HTTP_MASTER]);
-}
-
-static bool plan_volume(const struct security_options *o, const char *host, struct tls_plan plans[TLS_USES])
-{
-    return plan_grpc_client(o, &o->grpc_volume, &plans[TLS_GRPC_VOLUME_CLIENT]) &&
-           plan_grpc_server(o, &o->grpc_volume, host, &plans[TLS_GRPC_VOLUME]) &&
-           plan_http_server(o, &o->https_volume, host, &plans[TLS_HTTP_VOLUME]) &&
-           (o->https_client_enabled.number == 0 || needs(&o->https_client_enabled, &o->https_volume.cert));
-}
-
-static bool plan_all(const struct security_options *o, const char *master_host, const char *volume_host,
-                     struct tls_plan plans[TLS_USES])
-{
-    if (!plan_http_client(o, &plans[TLS_HTTP_CLIENT]))
+    if (has_https(s) && o->https_client_enabled.number == 0 &&
+        !tls_warn(&g->notes, g->strict, &s->cert,
+                  "is not enough, since servers call one another: add enabled = true to [https.client]"))
         return false;
-    if (master_host == NULL && volume_host == NULL)
-        return plan_grpc_client(o, &o->grpc_client, &plans[TLS_GRPC_CLIENT]);
-    return (master_host == NULL || plan_master(o, master_host, plans)) &&
-           (volume_host == NULL || plan_volume(o, volume_host, plans));
+    /* With `ca` and no certificate, a volume server of SeaweedFS serves nobody; ours must not serve everybody. */
+    return check_pair(g, &s->cert, &s->key, volume && is_set(&s->ca)) && check_pair(g, &s->key, &s->cert, !volume) &&
+           check_pair(g, &s->ca, &s->cert, volume) && needs(g, &s->ca, &o->https_client.cert);
+}
+
+static bool plan_master(struct planning *g, const char *host)
+{
+    return plan_grpc_client(g, &g->o->grpc_master, TLS_GRPC_CLIENT) &&
+           plan_grpc_server(g, &g->o->grpc_master, host, TLS_GRPC_MASTER) &&
+           plan_http_server(g, &g->o->https_master, host, TLS_HTTP_MASTER);
+}
+
+static bool plan_volume(struct planning *g, const char *host)
+{
+    const struct security_options *o = g->o;
+
+    return plan_grpc_client(g, &o->grpc_volume, TLS_GRPC_VOLUME_CLIENT) &&
+           plan_grpc_server(g, &o->grpc_volume, host, TLS_GRPC_VOLUME) &&
+           plan_http_server(g, &o->https_volume, host, TLS_HTTP_VOLUME) &&
+           (o->https_client_enabled.number == 0 || needs(g, &o->https_client_enabled, &o->https_volume.cert));
+}
+
+static bool plan_all(struct planning *g, const char *master_host, const char *volume_host)
+{
+    bool is_tool = master_host == NULL && volume_host == NULL;
+
+    if (!plan_http_client(g) || (is_tool && !plan_grpc_client(g, &g->o->grpc_client, TLS_GRPC_CLIENT)) ||
+        (master_host != NULL && !plan_master(g, master_host)) || (volume_host != NULL && !plan_volume(g, volume_host)))
+        return false;
+    for (struct tls_plan *p = g->plans; p < g->plans + TLS_USES; p++) {
+        p->strict = g->strict;
+        p->min_version = &g->o->tls_min_version;
+        p->max_version = &g->o->tls_max_version;
+        p->cipher_suites = &g->o->tls_cipher_suites;
+    }
+    return true;
 }
 
 /* ---- from plans to contexts ---- */
@@ -260,7 +318,7 @@ static bool checks_clients_as_before(const struct tls_plan *p, const struct tls_
 {
     if (is_set(p->ca) != before->verifies)
         return tls_refuse(p->ca, "is not taken: only a restart switches client certificates on or off");
-    if (p->grpc && limits_names(before->names, before->domain) && !limits_names(p->names, p->domain))
+    if (p->grpc && limits_names(before->plan.names, before->plan.domain) && !limits_names(p->names, p->domain))
         return tls_refuse(p->cert, "is not taken: the allowed names are gone, and only a restart lets every name in");
     return true;
 }
@@ -276,9 +334,7 @@ static bool make_context(const struct tls_plan *p, const struct tls_context *bef
     const char *why = openssl_load();
     if (why != NULL)
         return tls_refuse(p->cert, "needs OpenSSL 3: %s", why);
-    *out = tls_context_new(p);
-    if (*out != NULL)
-        (*out)->users = 1;
+    *out = tls_context_new(p, before);
     return *out != NULL;
 }
 
@@ -302,7 +358,7 @@ static void settle(const struct security_options *o, bool is_master, const struc
     }
     if (on[TLS_HTTP_CLIENT]) {
         addr_use_https();
-        masters_are_plain = !is_set(&o->https_master.cert) && (is_master || is_set(&o->https_volume.cert));
+        masters_are_plain = !has_https(&o->https_master) && (is_master || is_set(&o->https_volume.cert));
     }
     if (on[TLS_HTTP_VOLUME]) {
         kernel_has_it = ask_kernel();
@@ -312,7 +368,7 @@ static void settle(const struct security_options *o, bool is_master, const struc
     settled = true;
 }
 
-static void swap_with_current(struct tls_context *contexts[TLS_USES])
+static void swap_with_current(struct tls_context *contexts[TLS_USES], const struct security_notes *notes)
 {
     pthread_mutex_lock(&lock);
     for (int use = 0; use < TLS_USES; use++) {
@@ -320,22 +376,28 @@ static void swap_with_current(struct tls_context *contexts[TLS_USES])
         current[use] = contexts[use];
         contexts[use] = old;
     }
+    plan_notes = *notes;
+    publish_notes_locked();
     pthread_mutex_unlock(&lock);
 }
 
-const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host)
+const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host, bool strict)
 {
-    struct tls_plan plans[TLS_USES] = {0};
+    struct planning g = {.o = o, .strict = strict};
     struct tls_context *contexts[TLS_USES] = {0};
-    bool ok = plan_all(o, master_host, volume_host, plans);
+    bool ok = plan_all(&g, master_host, volume_host);
 
-    for (int use = 0; use < TLS_USES && ok; use++)
-        ok = make_context(&plans[use], current[use], &contexts[use]); /* no other thread writes current[] */
+    for (enum tls_use use = 0; use < TLS_USES && ok; use++) {
+        struct tls_context *before = on[use] ? tls_context_take(use) : NULL;
+
+        ok = make_context(&g.plans[use], before, &contexts[use]);
+        tls_context_give_back(before);
+    }
     if (ok) {
-        swap_with_current(contexts);
+        swap_with_current(contexts, &g.notes);
         warn_of_expiries();
         if (!settled)
-            settle(o, master_host != NULL, plans);
+            settle(o, master_host != NULL, g.plans);
     }
     for (int use = 0; use < TLS_USES; use++)
         tls_context_give_back(contexts[use]);

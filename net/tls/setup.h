@@ -1,4 +1,4 @@
-/* The certificates of this process: read at the start and at each SIGHUP, shown in status and metrics. */
+/* The certificates of this process: read at the start, at SIGHUP and on a change (renewal.h); shown in status and metrics. */
 #ifndef DFS_NET_TLS_SETUP_H
 #define DFS_NET_TLS_SETUP_H
 
@@ -9,8 +9,9 @@
 
 /* master_host, volume_host: by what the others call these servers; NULL for one that is not in this process, so both in a tool.
  * The first call, before any thread, settles which uses are on; later ones replace their certificates, for new connections.
+ * What SeaweedFS would run with is published as a warning (net/auth/security_notes.h), unless `strict`.
  * All or nothing: returns NULL, or one line that says why not, valid until the next call.  Reads files.  Main thread. */
-const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host);
+const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host, bool strict);
 
 /* All below: any thread. */
 
@@ -23,6 +24,8 @@ const char *tls_expires_soon(int64_t *at_s);
 /* For sessions.  The context of a use that is on; it outlives a reload until it is given back (NULL is allowed there). */
 struct tls_context *tls_context_take(enum tls_use use);
 void tls_context_give_back(struct tls_context *c);
+/* For the renewal.  Takes `next`, and makes it the current context unless a reload has replaced `old` meanwhile. */
+void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_context *next);
 /* Whether the kernel could encrypt when the process started. */
 bool tls_kernel_has_it(void);
 enum tls_outcome { TLS_BY_LIBRARY, TLS_BY_KERNEL, TLS_FAILED, TLS_OUTCOMES };

@@ -27,7 +27,7 @@ bool tls_masters_are_plain(void);
 /* Both follow sock_init() at once, on its thread, and do nothing when the use is off.  False: no memory, and s must be closed.
  * Until the handshake is over every call on s says EAGAIN; after one that failed, or took too long, EPROTO or ETIMEDOUT. */
 bool tls_accept(struct sock *s, enum tls_use use);
-/* host: what the server's certificate must name; copied.  s counts as connected when the handshake is over. */
+/* host: what the server's certificate must name, or ""; copied.  s counts as connected when the handshake is over. */
 bool tls_connect(struct sock *s, enum tls_use use, const char *host);
 
 /* TCP is connected.  The handshake has a time limit of its own, so the owner's for connecting is over. */

@@ -13,6 +13,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (security_settings_from_toml(&s, bytes_of(data, size)) != 0)
         CHECK(strncmp(s.error, "f:", 2) == 0 && strchr(s.error, '\n') == NULL);
     else
-        CHECK(s.error[0] == '\0' && (s.options.write.key.text[0] == '\0' || s.secret_line != 0));
+        CHECK(s.error[0] == '\0' && (s.options.write.key.text[0] == '\0' || s.secret_where != NULL));
     return 0;
 }

@@ -33,7 +33,7 @@ static void set_up_certificates(void)
     o->grpc_ca.text = o->https_client.ca.text = o->grpc_master.cert.text = o->https_master.cert.text = cert;
     o->grpc_master.key.text = o->https_master.key.text = key;
     o->https_client_enabled.number = 1;
-    CHECK(tls_setup(o, "node", NULL) == NULL);
+    CHECK(tls_setup(o, "node", NULL, true) == NULL);
     CHECK(unlink(cert) == 0 && unlink(key) == 0 && rmdir(folder) == 0);
     identity_release(&node);
     identity_release(&ca);

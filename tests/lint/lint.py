@@ -56,15 +56,16 @@ ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
 FOLDER_MAY_INCLUDE = {
     'needle': set(),
-    'conf': {'conf/service'},
+    'conf/parsers': set(),
+    'conf': {'conf/parsers', 'conf/service'},
     'conf/service': {'conf'},
     'net': {'net/sys', 'net/pb'},
     'net/sys': {'net/ascii.h'},
-    'net/tls': {'net', 'net/sys', 'net/auth/security_options.h'},
+    'net/tls': {'net', 'net/sys', 'net/auth/security_notes.h', 'net/auth/security_options.h'},
     'net/auth': {'net', 'net/sys', 'net/tls/tls.h', 'net/http', 'net/grpc/grpc.h'},
     'net/http': {'net', 'net/sys', 'net/auth/proof.h', 'net/auth/tokens.h', 'net/tls/tls.h'},
     'net/grpc': {'net', 'net/sys', 'net/auth/proof.h', 'net/tls/tls.h', 'net/http'},
-    'net/health': {'net', 'net/tls/setup.h'},
+    'net/health': {'net', 'net/auth/security_notes.h', 'net/tls/setup.h'},
     'net/page': {'net', 'net/sys', 'net/health/findings.h', 'net/http/http_util.h'},
     'net/client': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h', 'net/http'},
     **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
@@ -155,7 +156,8 @@ DOORS = {
     'conf/ini.c': (['fopen', 'access', 'fstat', 'stat'], 'dfs.ini and -options files'),
     'conf/service/config_check.c': (['stat'], 'whether the folders are there'),
     'conf/service/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
-    'conf/security.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml'),
+    'conf/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
+    'conf/settings_file.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml and master.toml'),
     'bench/*': (FILE_CALLS, 'files that a client reads, writes and lists'),
 }
 

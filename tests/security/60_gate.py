@@ -233,7 +233,7 @@ def bad_input():
         write_private(folder + '/security.toml', toml)
         write_private(folder + '/k', text, mode)
         for command in ('master', 'volume'):
-            status, said = run([o.dfs, command, f'-port={s.mport}'], cwd=folder)
+            status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.mport}'], cwd=folder)
             c.ok(f'{command}: {want}', status == 2 and said.count('\n') == 1 and want in said and 'security.toml:2' in said and
                  '5a5a5a5a' not in said and not os.path.exists(folder + '/data'), said)
     for page in ('conf/CLUSTER.md', 'conf/dfs.ini.5'):

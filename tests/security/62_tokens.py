@@ -37,7 +37,7 @@ def bad_settings(c):
             ('dfs.ini', '[security]\njwt.singing.' + key, 0o600, 'dfs.ini:2: unknown setting; the nearest is jwt.signing.key')):
         folder = temp_folder()
         os.chmod(write_private(f'{folder}/{name}', text), mode)
-        status, out = run([o.dfs, 'master', '-ip.bind=127.0.0.1', f'-port={free_port()}'], cwd=folder)
+        status, out = run([o.dfs, 'master', '-strictSecurity', '-ip.bind=127.0.0.1', f'-port={free_port()}'], cwd=folder)
         c.ok(said, (status, out.count('\n'), os.listdir(folder)) == (2, 1, [name]) and said in out and 'the key for' not in out, out)
 
 
@@ -170,7 +170,8 @@ def tools(c, g, folder):
     etc = temp_folder()
     write_private(etc + '/security.toml', '[no.such]\nkey = "x"\n')
     ini = write_private(etc + '/dfs.ini', '')
-    status, out = run([o.dfs, 'master', '-conf=' + ini, f'-port={free_port()}', f'-port.grpc={free_port()}'], 20, temp_folder())
+    status, out = run([o.dfs, 'master', '-strictSecurity', '-conf=' + ini, f'-port={free_port()}', f'-port.grpc={free_port()}'], 20,
+                      temp_folder())
     c.ok('a security.toml beside -conf is read', status == 2 and etc in out, out)
     c.equal('dfs delete takes the chunks along', (tool('delete', fid)[0], {ask_signed(g[0].volume, x)[0] for x in chunks}), (0, {404}))
     status, out = tool('benchmark', '-n=100', '-c=4', '-replication=000', f'-list={folder}/list')

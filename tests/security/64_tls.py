@@ -136,8 +136,8 @@ def host_names():
     c.ok('HTTP: a server under a name that is not its own', 'names another host' in run(status, cwd=site.folder)[1])
     text = run(status, cwd=site.folder, env={'WEED_HTTPS_CLIENT_INSECURE_SKIP_VERIFY': 'true'})[1]
     c.ok('insecure_skip_verify', 'names another host' not in text and m.master in text, text)
-    v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.folder, wait=False)
-    c.ok('gRPC: the same', v.says('names another host') and 'connected to master' not in v.log_text())
+    v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.folder, ['-strictSecurity'], wait=False)
+    c.ok('gRPC: the same, with -strictSecurity', v.says('names another host') and 'connected to master' not in v.log_text())
     site.cert('127.0.0.1,127.0.0.2')
     m.p.send_signal(signal.SIGHUP)
     c.ok('it joins once the certificate has the name', v.says('connected to master'))
@@ -211,6 +211,10 @@ def reload():
             shutil.copy(site.path('certs/client/node.key'), site.path('tls/node.key'))
             hang_up('is not the key of')
             site.cert('127.0.0.1')
+            c.ok('whole files are taken without a signal', wait_quiet(lambda: len(now := set(serials())) == 1 and now != second))
+            second = set(serials())
+            shutil.copytree(site.path('certs/client'), site.path('elsewhere'))
+            edit(site, 'tls/', 'elsewhere/')
             edit(site, r'\Z', '[cluster]\nkey_file = "none"\n')
             hang_up('only a restart switches the key')
             edit(site, r'(?s).+', '')
@@ -223,7 +227,7 @@ def reload():
 
 
 def refused(what, site, words, options=(), env=None):
-    s = Server(o.dfs, site.folder, options, env, wait=False)
+    s = Server(o.dfs, site.folder, ['-strictSecurity', *options], env, wait=False)
     status, text = s.p.wait(PATIENCE_S), s.log_text()
     c.ok(what, status == 2 and re.fullmatch(rf'dfs: \S*security.toml:\d+: .*{re.escape(words)}.*\n', text) and not os.path.exists(s.data),
          f'{status} {text}')

@@ -4,6 +4,7 @@
 
 #include "needle/err.h"
 #include "net/health/certificate.h"
+#include "net/health/security.h"
 #include "net/sys/clock.h"
 #include "volume/handlers.h"
 #include "volume/health/peers.h"
@@ -86,6 +87,7 @@ static void on_timer(void *arg)
     examine_masters(s, &c->next);
     peer_list = peer_probes_examine(c->peers, &c->next);
     certificate_examine(s->self_url, now_s, &c->next);
+    security_examine(s->self_url, &c->next);
     findings_date(&c->next, &c->shown, now_s);
     sum_up(&totals, &c->next);
     news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;

@@ -1,5 +1,5 @@
 /* Flattens JSON (jansson), YAML (libyaml) and dotenv files into dotted names and text values. */
-#include "conf/settings_formats.h"
+#include "conf/parsers/settings_formats.h"
 
 #include <jansson.h>
 #include <stdio.h>

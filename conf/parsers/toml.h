@@ -1,7 +1,7 @@
 /* TOML 1.0 as a flat list of dotted names with text values.  Numbers and dates are passed on as they are written, without "+" and
  * "_"; the tables of an array share one name.  Pure; allocates nothing; any bytes are fine. */
-#ifndef DFS_CONF_TOML_H
-#define DFS_CONF_TOML_H
+#ifndef DFS_CONF_PARSERS_TOML_H
+#define DFS_CONF_PARSERS_TOML_H
 
 #include "needle/bytes.h"
 

@@ -1,10 +1,10 @@
 /* The formats besides TOML that SeaweedFS accepts for its configuration files.  Each parser has the contract of toml_parse():
  * nested names are joined with dots, lists with commas, a null is the empty text, and messages quote nothing of the input.
  * Only TOML reports the heads of tables.  Any bytes are safe.  Any thread. */
-#ifndef DFS_CONF_SETTINGS_FORMATS_H
-#define DFS_CONF_SETTINGS_FORMATS_H
+#ifndef DFS_CONF_PARSERS_SETTINGS_FORMATS_H
+#define DFS_CONF_PARSERS_SETTINGS_FORMATS_H
 
-#include "conf/toml.h"
+#include "conf/parsers/toml.h"
 
 typedef const char *settings_parser(struct bytes text, unsigned *line, toml_entry_cb *on_entry, void *arg);
 

@@ -1,5 +1,5 @@
 /* Recursive descent.  The first error stays and uses up the input, so every loop ends without a test of its own. */
-#include "conf/toml.h"
+#include "conf/parsers/toml.h"
 
 #include <stdlib.h>
 #include <string.h>

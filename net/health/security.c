@@ -1,0 +1,19 @@
+/* Turns the warnings of net/auth/security_notes.h into a finding.  One for each server, so that they cannot fill the list. */
+#include "net/health/security.h"
+
+#include "net/auth/security_notes.h"
+
+void security_examine(const char *server, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, server);
+    struct security_notes notes;
+
+    security_notes_current(&notes);
+    if (notes.count == 0 || findings_find(out, FINDING_SECURITY, server) != NULL)
+        return;
+    finding_say(f.what, "The security settings of %s have %u warning%s.", server, notes.count, notes.count == 1 ? "" : "s");
+    for (uint32_t i = 0; i < notes.count; i++)
+        finding_say(f.what, "(%u) %s.", i + 1, notes.list[i]);
+    finding_say(f.advice, "The server's log lists them all. With -strictSecurity they prevent the start.");
+    findings_add(out, &f);
+}

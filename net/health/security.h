@@ -1,0 +1,10 @@
+/* The note in the status of a master or a volume server about weaknesses of its security configuration.  Any thread. */
+#ifndef DFS_NET_HEALTH_SECURITY_H
+#define DFS_NET_HEALTH_SECURITY_H
+
+#include "net/health/findings.h"
+
+/* Adds one finding of severity "fine" if this process, which is called `server`, has any such warning. */
+void security_examine(const char *server, struct findings *out);
+
+#endif
