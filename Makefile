@@ -53,10 +53,10 @@ VARIANT_MAKE = $(SUBMAKE) OPT="-O1 -g" HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
 ASAN_MAKE = $(VARIANT_MAKE) B=build/asan SAN="$(ASAN_FLAGS)"
 TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 
-# What a bare Debian 12 needs: libraries first, then what only the tests use.
+# What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev
-DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-14-dev shellcheck python3 python3-venv curl strace mandoc binutils xz-utils \
+DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium e2fsprogs iproute2 nftables openssl
 DEPS_TEST += dpkg-dev systemd procps xfsprogs zsh
 DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd qemu-system-x86
@@ -65,6 +65,9 @@ DEPS_BENCH := wrk nginx-light strace fio
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
 DEPS_SEEDS := ceph-mon ceph-osd ceph-common
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
+# Collects in $missing the packages of its argument that are not installed.
+FIND_MISSING = missing=""; for p in $(1); do \
+	dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done
 # The last line of a recipe that has collected names in $missing.  Who may not install is told what to ask for.  sudo drops the
 # caller's environment, so the variable that keeps apt from asking questions is set behind it.
 INSTALL_MISSING = if [ -n "$$missing" ]; then \
@@ -151,12 +154,14 @@ asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
 # Pure functions over memory have no races to find.
 tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)/dfs
 
-deps: ## install what building and testing needs (Debian 12; root or sudo)
-	@missing=""; for p in $(DEPS_BUILD) $(DEPS_TEST); do \
-		dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done; \
+deps-build: ## install what building and the demo need (Debian 12 or 13; root or sudo)
+	@$(call FIND_MISSING,$(DEPS_BUILD) python3); $(INSTALL_MISSING)
+	@$(HAVE_RAFT) || $(SUDO) sh conf/install-raft.sh
+
+deps: deps-build ## the same, and what the tests need
+	@$(call FIND_MISSING,$(DEPS_TEST)); \
 	command -v node >/dev/null && command -v npm >/dev/null || missing="$$missing nodejs npm"; \
 	$(INSTALL_MISSING)
-	@$(HAVE_RAFT) || $(SUDO) sh conf/install-raft.sh
 
 # Unpacked and not installed: the package would start a server on this machine.
 build/prometheus/usr/bin/prometheus:
@@ -174,7 +179,7 @@ deps-seeds: deps-bench ## the same for the seeds' workloads: Ceph's programs bes
 	@missing=""; for p in $(DEPS_SEEDS); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
 	( $(INSTALL_MISSING) ) || echo "going on without$$missing" >&2
 
-demo: deps ## a store on this machine, a file put and fetched, the benchmark
+demo: deps-build ## a store on this machine, a file put and fetched, the benchmark
 	@$(SUBMAKE) dfs
 	@python3 tests/demo.py ./dfs
 
@@ -237,9 +242,7 @@ soak: deps ## the long runs, seven hours; tests/README.md names each, to be run 
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
 
 deps-soak:
-	@missing=""; for p in $(DEPS_SOAK); do \
-		dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done; \
-	$(INSTALL_MISSING)
+	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
 
 soak-deploy: dfs deps-soak
 	@DFS_TEST_WHOLE=1 python3 tests/operating/82_deploy.py
@@ -377,7 +380,7 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)
