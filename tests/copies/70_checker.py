@@ -5,7 +5,7 @@ import beside  # noqa: F401
 from rig import Checks, arguments
 
 from copies import checker, dat
-from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Copy, History, Request, Volume
+from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Copy, Green, History, Request, Volume
 from copies.clients import bytes_of, version_in
 
 arguments(__doc__)
@@ -71,6 +71,14 @@ for outcome in (FAILED, UNANSWERED, STALE):
     judged(f'a read {outcome} before a fault', checker.failures_in_calm, requests=[read(15, 2, outcome)])
     judged(f'a read {outcome} 11 s after it', checker.failures_in_calm, requests=[read(36, 4, outcome)])
 judged('the same on a slow machine', None, requests=[read(36, None, FAILED)], stretch=1)
+FAILURE = write(50, 6, FAILED)
+judged('a green status with requests that succeed', None, greens=[Green(50, 52, None)])
+judged('a green status with a write that fails', checker.false_greens, greens=[Green(50, 52, FAILURE)])
+for onset, rule in ((34, checker.false_greens), (36, None), (51, None), (53, checker.false_greens)):
+    judged(f'the same at 50 s with a fault that began at {onset} s', rule, greens=[Green(50, 52, FAILURE)], onsets=[onset])
+judged('an older fault on a slow machine', None, greens=[Green(50, 52, FAILURE, 2)], onsets=[34])
+for failed, rule in (((34, 60), checker.unnoticed_disks), ((36, 60), None), ((20, 51), None)):
+    judged(f'a green status at 50 s with a disk that failed during {failed}', rule, greens=[Green(50, 52, None)], failed_disks=[failed])
 for last in (read(99, 2), read(99, GONE), read(99, 5, fid=DELETED), read(99, None, FAILED), read(99, 4, STALE)):
     judged(f'a member that ends with {last.version}, {last.outcome},', checker.wrong_at_the_end, last_reads=[last])
 judged('a volume that is gone', checker.wrong_at_the_end, requests=[write(1, 6, fid='3,03cccccccc')])

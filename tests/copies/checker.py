@@ -6,6 +6,7 @@ import time
 from copies import dat
 
 GRACE_S = 10  # requests may fail so long after a fault
+DETECTION_S = 15  # `dfs status` may exit 0 for so long after a fault began
 SETTLE_S = 60  # then all must be in order
 GONE, GARBAGE = 'nothing', 'garbage'  # in place of the number of a version
 # The outcomes of a request.  DECLINED is no failure: the volume is full, or the server has no copy to write to.
@@ -14,6 +15,9 @@ WALL_CLOCK = time.time() - time.monotonic()
 
 Copy = collections.namedtuple('Copy', 'server center rack content digest')  # the digest as the server tells it, or None
 Volume = collections.namedtuple('Volume', 'id replication copies foreign')
+# A run of `dfs status` that exited 0, and the requests made right after it: `ended` is the end of the last, `failure` one that failed or None,
+# and `stretch` the factor of the time limits at that moment.
+Green = collections.namedtuple('Green', 'began ended failure stretch', defaults=(1,))
 Finding = collections.namedtuple('Finding', 'text fid volume at', defaults=(None, None, None))
 
 
@@ -34,6 +38,9 @@ class History:
     def __init__(self):
         self.requests = []
         self.faults = []  # (began, ended)
+        self.onsets = []  # when each fault began; one that strikes several times has several
+        self.failed_disks = []  # (began, ended) of each disk that hung or was dead
+        self.greens = []
         self.standstills = 0  # so many of them were the machine's own
         self.stretch = 1  # of the time limits, on a busy machine
         # The end.  `last_reads` has every file from every member, once as it is served and once as it lies on the disk.
@@ -75,6 +82,23 @@ def failures_in_calm(h):
     """requests fail only during a fault and 10 s after"""
     return [Finding(str(r), r.fid, at=r.ended) for r in h.requests if r.outcome in (FAILED, UNANSWERED, STALE) and
             not any(began <= r.ended and r.began <= ended + GRACE_S * h.stretch for began, ended in h.faults)]
+
+
+def greens_after_detection(h):
+    """Those for which no recent fault is an excuse."""
+    return [g for g in h.greens if not any(g.began - DETECTION_S * g.stretch <= onset <= g.ended for onset in h.onsets)]
+
+
+def false_greens(h):
+    """whenever dfs status exits 0, a write and a read succeed, unless a fault began in the last 15 s"""
+    return [Finding(f'dfs status exited 0 at {clock(g.began)}, and then {g.failure}', g.failure.fid, at=g.ended)
+            for g in greens_after_detection(h) if g.failure]
+
+
+def unnoticed_disks(h):
+    """dfs status does not exit 0 once a disk has hung or been dead for 15 s"""
+    return [Finding(f'dfs status exited 0 at {clock(g.began)}; a disk had failed at {clock(began)}')
+            for g in h.greens for began, ended in h.failed_disks if began + DETECTION_S * g.stretch < g.began and g.ended < ended]
 
 
 def wrong_at_the_end(h):
@@ -130,7 +154,7 @@ def unrest(h):
 
 
 END_RULES = (wrong_at_the_end, unequal_records, wrong_digests, misplaced, leftovers, unrest)
-RULES = (ids_twice, wrong_reads, failures_in_calm, *END_RULES)
+RULES = (ids_twice, wrong_reads, failures_in_calm, false_greens, unnoticed_disks, *END_RULES)
 
 
 def violations(h, rules=RULES):

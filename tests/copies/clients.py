@@ -7,16 +7,17 @@ import re
 import threading
 import time
 
-from kit import Client, Refused
+from kit import Client, Refused, run
 from rig import PATIENCE_S
 
 from cluster.nodes import json_of
 from copies import dat
-from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, History, Request
+from copies.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Green, History, Request
 from copies.store import BINARY
 
 LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
 STRETCH_MAX = 5
+ASSIGNS_MAX = 5
 STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
 
 
@@ -52,19 +53,26 @@ class Caller:
         self.history.requests.append(request)
         return request
 
-    def assign(self, master, replication):
-        """(fid, server), or None."""
+    def try_assign(self, master, replication):
+        """(the Request, the server or None)."""
         r, _, _, body = self.ask('assign', None, master, 'GET', f'/dir/assign?replication={replication}&dataSize=5000')
         a = json_of(body)
-        self.note(r._replace(fid=a['fid'], outcome=DONE) if 'fid' in a else r)
-        return (a['fid'], self.s.at(a['url'])) if 'fid' in a else None
+        return (self.note(r._replace(fid=a['fid'], outcome=DONE)), self.s.at(a['url'])) if 'fid' in a else (self.note(r), None)
+
+    def assign(self, master, replication):
+        """(fid, server), or None."""
+        r, server = self.try_assign(master, replication)
+        return server and (r.fid, server)
+
+    def try_lookup(self, master, fid):
+        """(the Request, the servers)."""
+        r, _, _, body = self.ask('lookup', fid, master, 'GET', f'/dir/lookup?volumeId={dat.volume_of(fid)}')
+        servers = [self.s.at(x['url']) for x in json_of(body).get('locations') or []]
+        return self.note(r._replace(outcome=DONE, said=str(servers)) if servers else r), servers
 
     def lookup(self, master, fid):
         """The servers."""
-        r, _, _, body = self.ask('lookup', fid, master, 'GET', f'/dir/lookup?volumeId={dat.volume_of(fid)}')
-        servers = [self.s.at(x['url']) for x in json_of(body).get('locations') or []]
-        self.note(r._replace(outcome=DONE, said=str(servers)) if servers else r)
-        return servers
+        return self.try_lookup(master, fid)[1]
 
     def note_write(self, r, reason, done, listed):
         declined = reason == 'full' or (reason == 'volume' and not listed)
@@ -92,10 +100,15 @@ class Caller:
     def read(self, server, fid):
         return self.note(self.peek(server, fid))
 
+    def onset(self):
+        """Notes that a fault begins now, and returns the time."""
+        self.history.onsets.append(now := time.monotonic())
+        return now
+
     @contextlib.contextmanager
     def fault(self):
         """Requests may fail meanwhile."""
-        began = time.monotonic()
+        began = self.onset()
         try:
             yield
         finally:
@@ -107,8 +120,9 @@ class Crowd:
 
     def __init__(self, step, count, pause_s, seed):
         self.step, self.pause_s, self.over, self.errors = step, pause_s, False, []
-        self.woken, self.rush_until = threading.Condition(), 0
-        self.threads = [threading.Thread(target=self.run, args=(random.Random(f'{seed} {i}'),), daemon=True) for i in range(count)]
+        self.woken, self.rush_until, self.step_locks = threading.Condition(), 0, [threading.Lock() for _ in range(count)]
+        self.threads = [threading.Thread(target=self.run, args=(random.Random(f'{seed} {i}'), lock), daemon=True)
+                        for i, lock in enumerate(self.step_locks)]
 
     def rush(self, seconds):
         """No pauses for so long."""
@@ -116,15 +130,24 @@ class Crowd:
             self.rush_until = time.monotonic() + seconds
             self.woken.notify_all()
 
+    @contextlib.contextmanager
+    def suspended(self):
+        """Waits for the steps that are running, and lets no other begin."""
+        with contextlib.ExitStack() as held:
+            for lock in self.step_locks:
+                held.enter_context(lock)
+            yield
+
     def goes_on_after_pause(self, rng):
         with self.woken:
             self.woken.wait_for(lambda: self.over or time.monotonic() < self.rush_until, rng.uniform(0, 2 * self.pause_s))
         return not self.over
 
-    def run(self, rng):
+    def run(self, rng, lock):
         try:
             while self.goes_on_after_pause(rng):
-                self.step(rng)
+                with lock:
+                    self.step(rng)
         except Exception as e:  # raised again where it fails the test
             self.errors.append(e)
 
@@ -152,9 +175,35 @@ def watch_machine(history, stretches):
         if last - before > STANDSTILL_S:
             history.standstills += 1
             history.faults.append((before, last))
+            history.onsets += [before, last]
         if stretches:
             history.stretch = max(history.stretch, min(STRETCH_MAX, os.getloadavg()[0] / len(os.sched_getaffinity(0))))
     return Crowd(look, 1, 0.05, 0)
+
+
+class StatusCheck:
+    """A step for a Crowd: runs `dfs status`.  When that exits 0, it writes a new file with each placement and reads it back."""
+
+    def __init__(self, caller, placements):
+        self.caller, self.s, self.placements = caller, caller.s, placements
+
+    def __call__(self, rng):
+        began = time.monotonic()
+        if run([self.s.dfs, 'status', '-master=' + self.s.masters])[0] == 0:
+            failure = next(filter(None, (self.write_and_read(rng, placement) for placement in self.placements)), None)
+            self.caller.history.greens.append(Green(began, time.monotonic(), failure, self.caller.history.stretch))
+
+    def write_and_read(self, rng, placement):
+        """The request that failed, or None.  A volume may fill up between the assign and the write; then the client asks for another id."""
+        for _ in range(ASSIGNS_MAX):
+            r, server = self.caller.try_assign(rng.choice(self.s.nodes), placement)
+            if server is None or (r := self.caller.put(server, r.fid)).outcome != DECLINED:
+                break
+        if r.outcome == DONE:
+            r, servers = self.caller.try_lookup(rng.choice(self.s.nodes), r.fid)
+            if servers:
+                r = self.caller.read(rng.choice([v for v in servers if v.dfs == self.s.dfs] or servers), r.fid)
+        return None if r.outcome == DONE else r
 
 
 class Mix:

@@ -60,17 +60,38 @@ class Machines(contextlib.ExitStack):
     def stop_disk(self, node):
         unflushed = pathlib.Path(node.data, 'unflushed')
         unflushed.write_text('lost')
-        with open(unflushed) as f:
-            fcntl.ioctl(f, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
-        sh('umount', node.data)
-        sh('mount', '-o', 'loop', self.images[node], node.data)
+        self.shut_down_file_system(node)
+        self.remount(node)
         kept = unflushed.exists() and unflushed.read_text() == 'lost'
         unflushed.unlink(missing_ok=True)
         return not kept
 
+    @staticmethod
+    def shut_down_file_system(node):
+        """From now on it returns EIO, and what was not flushed is lost."""
+        directory = os.open(node.data, os.O_RDONLY)
+        fcntl.ioctl(directory, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
+        os.close(directory)
+
+    def remount(self, node):
+        sh('umount', node.data)
+        sh('mount', '-o', 'loop', self.images[node], node.data)
+
+    @contextlib.contextmanager
+    def dead_disk(self, node):
+        """The disk returns errors while its server runs on; without a loop device only its flushes do.  Afterwards the disk works
+        again, and the server has been killed."""
+        if node in self.images:
+            self.shut_down_file_system(node)
+        with self.flushes(node, 'failing'):
+            yield
+            node.kill()
+        if node in self.images:
+            self.remount(node)
+
     @contextlib.contextmanager
     def flushes(self, node, how):
-        """'slow' or 'failing'."""
+        """'slow', 'failing' or 'hanging'; with the last, writes hang too."""
         flag = self.faults / f'{node.host}-{how}'
         flag.touch()
         yield

@@ -16,7 +16,7 @@ from rig import PATIENCE_S
 from cluster.world import sh
 from copies import checker, dat
 from copies.audit import audit, judge
-from copies.clients import Caller, Crowd, Mix, version_in, watch_machine
+from copies.clients import Caller, Crowd, Mix, StatusCheck, version_in, watch_machine
 from copies.machines import Machines
 from copies.store import Store
 
@@ -30,6 +30,8 @@ LAYOUTS = ((('r1', 'r1', 'r1', 'r2', 'dc2/r1'), PLACEMENTS), (('r1', 'r1', 'r1',
            (('r1', 'r1', 'r1', 'r2', 'r2'), PLACEMENTS), (('r1', 'r1', 'r1', 'r2', 'dc2/r1'), (*PLACEMENTS, '100')))
 CLIENTS, PAUSE_S, TIMEOUT_S = 24, 0.4, 3
 RUSH_S, REST_S = 0.15, checker.GRACE_S + 2
+STATUS_PAUSE_S = 0.7
+OBSERVED_S = 4  # a long fault lasts so much longer than `dfs status` may take to notice it
 FAULTS = []
 
 
@@ -78,8 +80,8 @@ def is_rotten(volume_id, record):
 
 
 class Nemesis:
-    def __init__(self, machines, caller, crowd, seed):
-        self.crowd, self.backups = crowd, {}
+    def __init__(self, machines, caller, crowd, monitor, seed):
+        self.crowd, self.monitor, self.backups = crowd, monitor, {}
         self.m, self.world, self.caller, self.s = machines, machines.world, caller, caller.s
         self.plan, self.rng = random.Random(seed), None  # each round has dice of its own, as what it finds depends on the timing
         self.counts, self.struck, self.afterwards, self.leader = collections.Counter(), [], [], None
@@ -104,6 +106,12 @@ class Nemesis:
         say(f"dfs {words} {' '.join(more)}: {status} {text.strip()[-200:]!r}")
         return status == 0
 
+    def outlast_detection(self):
+        """Waits until `dfs status` has been observed for a while without a recent fault as its excuse."""
+        began = time.monotonic()
+        while (left := began + checker.DETECTION_S * self.caller.history.stretch + OBSERVED_S - time.monotonic()) > 0:
+            time.sleep(left)
+
     # ---- processes ----
 
     @fault()
@@ -125,6 +133,7 @@ class Nemesis:
         node = self.any_server().kill()
         yield
         for _ in range(3):
+            self.caller.onset()
             node.restart()
             time.sleep(self.rng.uniform(0, 0.6))
 
@@ -156,6 +165,31 @@ class Nemesis:
         for node in nodes:
             node.start()
 
+    @fault('copies', 'all')
+    def stop_all_and_one_stays_away(self):
+        """The clients pause, and all processes are stopped cleanly, one after the other.  The last volume server and one master stay
+        away.  No replica has missed a write, so every volume that has several must be readable without them."""
+        order = self.rng.sample(self.s.everybody(), len(self.s.everybody()))
+        self.struck += [[n for n in order if n in self.s.volume_nodes][-1], self.rng.choice(self.s.nodes)]
+        with self.crowd.suspended(), self.monitor.suspended():
+            replicated = {x['Id'] for x in self.s.calm().sets().values() if x['Replication'] != '000'}
+            written = {dat.volume_of(r.fid): r.fid for r in self.caller.history.requests if r.kind == 'write' and r.outcome == checker.DONE}
+            for node in order:
+                self.caller.onset()
+                stop(node)
+                time.sleep(self.rng.uniform(0, 1.5))
+            for node in order:
+                if node not in self.struck:
+                    node.start()
+            for fid in (written[volume_id] for volume_id in replicated & set(written)):
+                self.s.wait(f'a current read of {fid} without {self.struck}', functools.partial(self.is_readable, fid))
+        yield
+        self.s.start()
+
+    def is_readable(self, fid):
+        servers = self.caller.lookup(self.rng.choice(self.s.awake()), fid)
+        return any(self.caller.read(server, fid).outcome == checker.DONE for server in servers)
+
     def without_power(self, nodes):
         self.counts['(disks that lost unflushed bytes)'] += self.m.cut_power(nodes)
         yield
@@ -178,6 +212,7 @@ class Nemesis:
             self.m.set_clock(node, ahead_s := self.rng.choice([-3600, -20, 20, 3600]))
             say(f'the clock of {node} is {ahead_s} s ahead')
         yield
+        self.caller.onset()
         for node in nodes:
             self.m.set_clock(node, 0)
 
@@ -233,7 +268,29 @@ class Nemesis:
         node = self.pick(self.ours())
         with self.m.flushes(node, 'failing'):
             yield
+        self.caller.onset()
         node.restart()
+
+    def with_failed_disk(self):
+        """The fault lasts long enough for the status to be judged, and for the replicas to be rebuilt elsewhere."""
+        began = time.monotonic()
+        self.outlast_detection()
+        yield
+        self.caller.history.failed_disks.append((began, time.monotonic()))
+
+    @fault('copies')
+    def hang_disk(self):
+        """The disk recovers, and its server is not restarted."""
+        with self.m.flushes(self.pick(self.ours()), 'hanging'):
+            yield from self.with_failed_disk()
+
+    @fault('copies')
+    def kill_disk(self):
+        node = self.pick(self.ours())
+        with self.m.dead_disk(node):
+            yield from self.with_failed_disk()
+            self.caller.onset()
+        node.start()
 
     @fault('copies')
     def empty_disk(self):
@@ -331,7 +388,7 @@ class Nemesis:
 
     # ---- rounds ----
 
-    def strike(self, faults):
+    def strike(self, faults, long=False):
         if any('copies' in f.claims for f in faults):
             self.s.calm()
         self.rng, self.struck, self.leader = random.Random(self.plan.random()), [], self.s.leader()
@@ -341,11 +398,15 @@ class Nemesis:
                     taken = len(self.struck)
                     self.crowd.rush(2 * RUSH_S)  # so that it meets requests half done
                     time.sleep(RUSH_S)
+                    if f.harms:
+                        self.caller.onset()
                     lasting.enter_context(f(self))
                     say(f'{f.__name__} {self.struck[taken:]}; {self.leader} led')
                     self.counts[f.__name__] += 1
                     time.sleep(self.plan.uniform(0, 0.5))
                 time.sleep(self.plan.choice([0.5, 2.5, 4, 4.5]))  # before, about and after an OUT
+                if long:
+                    self.outlast_detection()
             self.world.heal()
             self.crowd.rush(RUSH_S)
             say('over')
@@ -362,18 +423,19 @@ class Nemesis:
         time.sleep(REST_S)
 
     def run(self, faults, seconds):
-        """Each of the faults once, in pairs, however long that takes.  Then more until the time is over, also alone, and with rests."""
+        """Each of the faults once, in pairs, however long that takes.  Then more until the time is over: also alone, with rests, and
+        some for so long that the status must notice them, unless SeaweedFS takes part."""
         end, deck, first_deck = time.monotonic() + seconds, self.plan.sample(faults, len(faults)), True
         while first_deck or time.monotonic() < end:
             one = deck.pop()
             other = [f for f in deck if may_meet(one, f)][:first_deck or self.plan.random() < 0.7]
-            self.strike([one, *other])
+            self.strike([one, *other], not first_deck and self.plan.random() < 0.25 and self.ours() == self.s.volume_nodes)
             if not first_deck and self.plan.random() < 0.2:
                 self.rest()
             deck = [f for f in deck if f not in other]
             if not deck:
                 deck, first_deck = self.plan.sample(faults, len(faults)), False
-        self.rest()
+        self.outlast_detection()
 
 
 def settled_beside_seaweedfs(s, weed, copies):
@@ -415,14 +477,15 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
             node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
         caller = Caller(s, TIMEOUT_S)
         crowd = Crowd(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
-        nemesis, h = Nemesis(machines, caller, crowd, seed), caller.history
+        monitor = Crowd(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
+        nemesis, h = Nemesis(machines, caller, crowd, monitor, seed), caller.history
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
         with caller.fault():  # a start is the end of one
             s.up(0 if release else 2)
         with watch_machine(h, stretches):
             try:
-                with crowd:
+                with crowd, monitor:
                     s.wait('the first files', lambda: len(mix.changed) > 40)
                     if release:
                         nemesis.upgrade()
@@ -430,10 +493,13 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
                     nemesis.run(faults, seconds)
             except RuntimeError as e:  # what the checker says may tell why
                 c.ok('the store comes through every fault', False, e)
-            judge(c, caller, audit(caller, checker.SETTLE_S - REST_S))
+            judge(c, caller, audit(caller, checker.SETTLE_S - checker.DETECTION_S - OBSERVED_S))
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         c.equal('every placement had files', {v.replication for v in h.volumes if v.copies and v.copies[0].content}, set(placements))
+        c.ok('dfs status exited 0 at times', h.greens)
         c.equal('all end well', s.end(), {})
-        counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills}.items()))
+        counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,
+                              '(green statuses)': len(h.greens),
+                              '(green statuses without a recent fault)': len(checker.greens_after_detection(h))}.items()))
         say(f'seed {seed}, time limits times {h.stretch:.1f}: {counts}')
         return counts

@@ -23,12 +23,12 @@ from steps import ASAN_ENV, TSAN_ENV
 
 
 def one_round(folder):
-    """One in three begins with an upgrade."""
+    """Two in three begin with an upgrade."""
     weed = weed_binary() if o.weed else None
-    release = released_program(BEFORE_SETS) if SEED % 3 == 0 and not weed else None
+    release = released_program((BEFORE_SETS, '184e384')[SEED % 3]) if SEED % 3 < 2 and not weed else None
     faults = [f for f in FAULTS if any(word in f.__name__ for word in o.faults.split(','))]
-    if weed:  # a copy in a set with SeaweedFS answers before it is compared
-        faults = [f for f in faults if f is not Nemesis.restore_backup]
+    if weed:  # a copy in a set with SeaweedFS answers before it is compared, and SeaweedFS is not kept away for long
+        faults = [f for f in faults if f not in (Nemesis.restore_backup, Nemesis.stop_all_and_one_stays_away)]
     with make_world() as world:
         counts = run_nemesis(checks, o.dfs, world, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, weed, release, folder)
     (folder / 'counts').write_text(json.dumps(counts))

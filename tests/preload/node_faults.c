@@ -3,7 +3,8 @@
  *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below NODE_FOLDER.
  *   FAULTS=FOLDER    what namespaces and mounts do for root.  Connections begin at the address NODE_HOST.  While the folder has a
  *                    file FROM-TO-PORT, what FROM sends to TO is lost if one end has that port (0 = any); while it has FROM-full,
- *                    nothing is written below NODE_FOLDER; with FROM-slow or FROM-failing, that is what flushes there are. */
+ *                    nothing is written below NODE_FOLDER; with FROM-slow or FROM-failing, that is what flushes there are.
+ *                    With FROM-hanging, writes and flushes there block until that file is removed. */
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -22,6 +23,7 @@
 
 #define FDS_MAX       1024
 #define SLOW_FLUSH_US 1200000 /* longer than a first server waits before it asks whether its sister lives */
+#define HANG_POLL_US  50000
 #define NEXT(name)    ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
 static bool in_folder(int fd)
@@ -55,9 +57,16 @@ static void count_flush(int fd)
         raise(SIGKILL);
 }
 
+static void block_while_hanging(int fd)
+{
+    while (has_fault("hanging") && in_folder(fd))
+        usleep(HANG_POLL_US);
+}
+
 static bool flush_fails(int fd)
 {
     count_flush(fd);
+    block_while_hanging(fd);
     if (has_fault("slow") && in_folder(fd))
         usleep(SLOW_FLUSH_US);
     if (!has_fault("failing") || !in_folder(fd))
@@ -86,11 +95,13 @@ static bool no_space(int fd)
 
 ssize_t pwrite(int fd, const void *p, size_t n, off_t at)
 {
+    block_while_hanging(fd);
     return no_space(fd) ? -1 : NEXT(pwrite)(fd, p, n, at);
 }
 
 ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t at)
 {
+    block_while_hanging(fd);
     return no_space(fd) ? -1 : NEXT(pwritev)(fd, iov, count, at);
 }
 
