@@ -5,7 +5,7 @@ import sys
 
 from rig import PATIENCE_S, venv_with
 
-GRPCIO_VERSION = '1.62.1'
+GRPCIO_VERSION = '1.71.0'
 sys.path += glob.glob(os.path.join(venv_with('grpcio', 'grpcio', GRPCIO_VERSION), 'lib', 'python*', 'site-packages'))
 import grpc  # noqa: E402
 
