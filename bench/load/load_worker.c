@@ -345,7 +345,7 @@ static int make_slots(struct load_worker *w, uint32_t first_slot, uint32_t slots
 
 static int make_due_timer(struct load_worker *w)
 {
-    w->due_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    w->due_fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
     if (w->due_fd == -1)
         return DFS_EUNAVAILABLE;
     w->due_event = event_new(loop_base(w->loop), w->due_fd, EV_READ | EV_PERSIST, on_due, w);

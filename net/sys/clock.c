@@ -39,7 +39,7 @@ uint64_t clock_wall_s(void)
 
 uint64_t clock_mono_ns(void)
 {
-    return __builtin_expect(ops.mono_ns == NULL, 1) ? read_clock_ns(CLOCK_MONOTONIC) : ops.mono_ns(ops.arg);
+    return __builtin_expect(ops.mono_ns == NULL, 1) ? read_clock_ns(CLOCK_BOOTTIME) : ops.mono_ns(ops.arg);
 }
 
 uint64_t clock_mono_ms(void)

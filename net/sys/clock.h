@@ -16,7 +16,8 @@ struct clock_ops {
 uint64_t clock_wall_ns(void);
 uint64_t clock_wall_s(void);
 
-/* Never goes back; the zero point means nothing. */
+/* CLOCK_BOOTTIME: never goes back, and counts the time in which the machine is suspended, so a lease ends on time.  The zero point
+ * means nothing.  A kernel timer that is set to one of these values must use the same clock. */
 uint64_t clock_mono_ns(void);
 uint64_t clock_mono_ms(void);
 
