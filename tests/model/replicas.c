@@ -5,6 +5,9 @@
  * digest is its version.  Messages are never taken off the network: each may come late, twice or not at all.  A server that is down
  * is one that nothing reaches.  What a server believes about the set may be of any age.
  *
+ * A server that the leader knows to have stopped stays a full member until a delete or the check of a restarted member waits for
+ * it.  So servers may stop in any order, and every one that has missed no write still counts.
+ *
  * Taken for granted: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set as it is, and
  * spares one full member.  Left out: buckets, ttl, equal times, loose sets, sets that the log does not know. */
 #include "tests/model/replicas.h"
@@ -13,10 +16,11 @@
 
 #include "tests/model/explore.h"
 
-#define COPIES 2
+#define COPIES (2 + bounds.three)
 
 struct bounds {
-    uint8_t writes, restarts, restores, outs, fills;
+    uint8_t writes, restarts, restores, outs, fills, stops;
+    bool three;     /* replicas, in place of two */
     bool retries;   /* what is refused is sent again */
     bool compares;  /* full members mend and agree meanwhile, not only at the end */
     bool slow;      /* what was fetched may be stored much later; word of an agreed cut may reach only one */
@@ -33,7 +37,10 @@ struct bounds {
     X(AN_OUT, 2, .outs = 1)                                                                                                        \
     X(A_FILL, 1, .outs = 1, .fills = 1, .compares = true)                                                                          \
     X(A_RETURN, 2, .outs = 1, .fills = 1, .returns = true, .late_news = true, .skew = true)                                        \
-    X(A_BACKUP, 1, .restores = 1, .outs = 1, .compares = true, .slow = true)
+    X(A_BACKUP, 1, .restores = 1, .outs = 1, .compares = true, .slow = true)                                                       \
+    X(TWO_STOP, 2, .stops = 2)                                                                                                     \
+    X(THREE_STOP, 1, .stops = 3, .three = true)                                                                                    \
+    X(A_STOP_AND_AN_OUT, 1, .stops = 1, .outs = 1, .fills = 1, .returns = true, .compares = true)
 #define WIDE_SETTINGS(X)                                                                                                           \
     X(RETRIES_AND_SKEW, 2, .retries = true, .compares = true, .skew = true)                                                        \
     X(A_RESTART_AND_AN_OUT, 2, .restarts = 1, .outs = 1, .compares = true)                                                         \
@@ -42,6 +49,7 @@ struct bounds {
     X(A_FILL_AND_A_BACKUP, 1, .late_news = true, .restores = 1, .outs = 1, .fills = 1, .compares = true)                           \
     X(A_FILL_AND_TWO_WRITES, 2, .fills = 1, .skew = true)                                                                          \
     X(A_RETURN_AND_RETRIES, 2, .outs = 1, .fills = 1, .returns = true, .retries = true)                                            \
+    X(THREE_STOP_AND_TWO_WRITES, 2, .stops = 3, .three = true)                                                                     \
     X(TWO_FILLS, 1, .outs = 1, .fills = 2, .compares = true)                                                                       \
     X(TWO_FILLS_AND_OUTS, 1, .outs = 2, .fills = 2)
 
@@ -77,7 +85,13 @@ struct bounds {
     X(UNCHECKED_SERVES, 1, .restores = 1)                                                                                          \
     X(UNCHECKED_IS_SOURCE, 1, .restores = 1, .fills = 1)                                                                           \
     X(CHECKED_IN_OLD_SET, 1, .restores = 1, .outs = 1, .fills = 1)                                                                 \
-    X(BACKUP_IS_MENDED, 1, .restores = 1, .compares = true)
+    X(BACKUP_IS_MENDED, 1, .restores = 1, .compares = true)                                                                        \
+    X(STOPPED_GOES_OUT_AT_ONCE, 1, .stops = 2)                                                                                     \
+    X(REFUSED_PUT_TAKES_OUT, 1, .stops = 2)                                                                                        \
+    X(CHECK_TAKES_NOBODY_OUT, 1, .stops = 2)                                                                                       \
+    X(STOPPED_GETS_NO_DELETE, 1, .stops = 2)                                                                                       \
+    X(STOPPED_IS_NOT_ASKED, 1, .stops = 1, .outs = 1)                                                                              \
+    X(OUTDATED_COUNTS_WHEN_ALONE, 2, .stops = 2)
 
 #define TRIALS(X)            SETTINGS(X) WIDE_SETTINGS(X) MISTAKES(X)
 #define AS_NAME(name, ...)   name,
@@ -113,9 +127,20 @@ static void close_cut(struct server *s, uint8_t cut)
     see_time(s, cut);
 }
 
+static uint8_t stopped_servers(const struct state *z)
+{
+    uint8_t bits = 0;
+
+    for (int x = 0; x < SERVERS; x++)
+        bits |= (z->s[x].life == STOPPED) << x;
+    return bits;
+}
+
 /* A call names a generation.  Who meets a newer one takes the whole set first.  False: the call is refused. */
 static bool meet(struct server *s, struct set set)
 {
+    if (s->life == STOPPED)
+        return false;
     if (set.generation <= s->set.generation)
         return set.generation == s->set.generation;
     if (mistake == NUMBER_WITHOUT_LIST && s->set.generation == 1)
@@ -137,7 +162,7 @@ static bool hear_leader(void *state, int x, int way)
 /* OUT comes after the end of a lease, so who has one is a full member. */
 static bool leased(const struct state *z, int x)
 {
-    return among(z->s[x].set.full, x) && (among(z->log.full, x) || mistake == NO_LEASE);
+    return z->s[x].life != STOPPED && among(z->s[x].set.full, x) && (among(z->log.full, x) || mistake == NO_LEASE);
 }
 
 /* ---- writes ---- */
@@ -178,7 +203,7 @@ static bool begin_write(struct state *z, int x, bool deletes, bool behind)
         else if (z->w[i].first == x)
             return false; /* they take turns */
     }
-    if (i == bounds.writes || (behind && !bounds.skew))
+    if (i == bounds.writes || (behind && !bounds.skew) || z->s[x].life == STOPPED)
         return false;
     z->w[i] = (struct write){
         .state = RUNNING, .bytes = deletes ? 0 : FIRST_BYTES + 1 + i, .first = x, .before = z->s[x].has, .follows = follows};
@@ -224,6 +249,8 @@ static bool get_write(void *state, int x, int i)
         return false;
     if (w->state == RUNNING) {
         w->stored |= 1 << x;
+        if (mistake == STOPPED_GETS_NO_DELETE && w->bytes == 0)
+            w->stored |= stopped_servers(z) & receivers(&w->now);
         if (w->stored == receivers(&w->now))
             w->state = ACKNOWLEDGED;
     }
@@ -334,6 +361,13 @@ static void start_with(struct state *z, struct server *s, struct version on_disk
         close_cut(s, now(z, s));
 }
 
+static void abandon_writes(struct state *z, int x)
+{
+    for (struct write *w = z->w; w < z->w + WRITES; w++)
+        if (w->state == RUNNING && w->first == x)
+            w->state = FAILED; /* and no undo */
+}
+
 static bool restart(void *state, int x, int way)
 {
     struct state *z = state;
@@ -342,10 +376,36 @@ static bool restart(void *state, int x, int way)
     (void)way;
     if (z->restarts++ == bounds.restarts)
         return false;
-    for (struct write *w = z->w; w < z->w + WRITES; w++)
-        if (w->state == RUNNING && w->first == x)
-            w->state = FAILED; /* and no undo */
+    abandon_writes(z, x);
     start_with(z, s, s->unwritten ? (struct version){0} : s->has);
+    return true;
+}
+
+static bool stop(void *state, int x, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->stops++ == bounds.stops || x >= COPIES || z->s[x].life != NEVER_STOPPED)
+        return false;
+    abandon_writes(z, x);
+    z->s[x].life = STOPPED;
+    z->s[x].job = (struct job){0};
+    return true;
+}
+
+static bool start(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x];
+
+    (void)way;
+    if (s->life != STOPPED)
+        return false;
+    s->life = UNCHECKED;
+    start_with(z, s, s->has);
+    if (mistake == OUTDATED_COUNTS_WHEN_ALONE && (z->log.full & ~stopped_servers(z)) == 0)
+        z->log = s->set = (struct set){z->log.generation + 1, 1 << x, 0};
     return true;
 }
 
@@ -377,12 +437,36 @@ static void commit(struct state *z, int x, uint8_t full, uint8_t filling)
         hear_leader(z, x, 0);
 }
 
+static bool runs_write(const struct state *z, int x, bool deletes)
+{
+    for (const struct write *w = z->w; w < z->w + WRITES; w++)
+        if (w->state == RUNNING && w->first == x && (w->bytes == 0) == deletes)
+            return true;
+    return false;
+}
+
+/* Whether a full member that is up needs the stopped ones to go OUT.  A put does not: without them it has too few replicas. */
+static bool out_is_needed(const struct state *z)
+{
+    for (int y = 0; y < SERVERS; y++) {
+        if (!among(z->log.full & ~stopped_servers(z), y))
+            continue;
+        if (runs_write(z, y, true) || (z->s[y].life == UNCHECKED && mistake != CHECK_TAKES_NOBODY_OUT) || z->log.filling != 0)
+            return true;
+        if (mistake == STOPPED_GOES_OUT_AT_ONCE || (mistake == REFUSED_PUT_TAKES_OUT && runs_write(z, y, false)))
+            return true;
+    }
+    return false;
+}
+
 static bool log_out(void *state, int x, int way)
 {
     struct state *z = state;
 
     (void)way;
-    if (z->outs++ == bounds.outs || !among(members(z->log), x) || !has_another_sound_member(z, x))
+    if (!among(members(z->log), x) || !has_another_sound_member(z, x))
+        return false;
+    if (z->s[x].life == STOPPED ? !out_is_needed(z) : z->outs++ == bounds.outs)
         return false;
     commit(z, x, z->log.full & ~(1 << x), z->log.filling & ~(1 << x));
     return true;
@@ -425,7 +509,7 @@ static bool same_digest(const struct server *a, const struct server *b)
 /* A source has the filler's generation and a lease, and is checked. */
 static bool call_source(struct state *z, int x, int y)
 {
-    if (x == y || !among(z->s[x].set.filling, x))
+    if (x == y || !among(z->s[x].set.filling, x) || z->s[x].life == STOPPED || z->s[y].life == UNCHECKED)
         return false;
     if (mistake != SOURCE_NOT_TOLD && !meet(&z->s[y], z->s[x].set))
         return false;
@@ -498,6 +582,8 @@ static bool merge(void *state, int x, int way)
     if (mistake != FILLING_TAKES_OLD_UNDOS)
         s->replaced = UNKNOWN;
     s->restored = false;
+    if (s->life == UNCHECKED)
+        s->life = CHECKED;
     s->job = (struct job){.phase = COPIED, .source = s->job.source};
     return true;
 }
@@ -523,6 +609,8 @@ static bool call_sister(struct state *z, int x, int y)
 {
     const struct set *set = &z->s[x].set;
 
+    if (z->s[x].life == STOPPED)
+        return false;
     return x != y && among(set->full, x) && (mistake == MENDS_FROM_OUTSIDE || (among(set->full, y) && meet(&z->s[y], *set)));
 }
 
@@ -564,7 +652,9 @@ static bool check(void *state, int x, int way)
     struct server *s = &z->s[x];
 
     (void)way;
-    if (!s->restored || !leased(z, x) || (s->set.generation != z->log.generation && mistake != CHECKED_IN_OLD_SET))
+    if (!s->restored && s->life != UNCHECKED)
+        return false;
+    if (!leased(z, x) || (s->set.generation != z->log.generation && mistake != CHECKED_IN_OLD_SET))
         return false;
     for (int y = 0; y < SERVERS; y++) {
         if (y == x || !among(s->set.full, y))
@@ -575,6 +665,8 @@ static bool check(void *state, int x, int way)
             keep(s, z->s[y].has);
     }
     s->restored = false;
+    if (s->life == UNCHECKED)
+        s->life = CHECKED;
     return true;
 }
 
@@ -650,10 +742,36 @@ static bool answers(const struct state *z, int x)
         return s->has.time != 0;
     if (!among(s->set.full, x) || (s->restored && mistake != UNCHECKED_SERVES))
         return false;
-    for (int y = 0; y < SERVERS && !leased(z, x); y++)
-        if (among(asked, y) && z->s[y].set.generation > s->set.generation)
+    if (s->life == STOPPED || s->life == UNCHECKED)
+        return false;
+    for (int y = 0; y < SERVERS && !leased(z, x); y++) {
+        if (!among(asked, y) || (mistake == STOPPED_IS_NOT_ASKED && z->s[y].life != NEVER_STOPPED))
+            continue;
+        if (z->s[y].life == STOPPED || z->s[y].set.generation > s->set.generation)
             return false;
+    }
     return true;
+}
+
+/* While servers only stop, and clients only put, every replica counts: whichever returns can serve. */
+static bool a_stop_has_cost_a_replica(const struct state *z)
+{
+    for (int i = 0; i < WRITES; i++)
+        if (z->w[i].state != UNUSED && z->w[i].bytes == 0)
+            return false;
+    for (int x = 0; x < SERVERS; x++)
+        if (z->s[x].life > STOPPED)
+            return false;
+    return z->outs == 0 && z->fills == 0 && __builtin_popcount(z->log.full) < COPIES;
+}
+
+/* A member that has returned must not wait for one that may never do so. */
+static bool a_check_is_stuck(const struct state *z)
+{
+    for (int x = 0; x < SERVERS; x++)
+        if (among(z->log.full, x) && z->s[x].life == UNCHECKED && (z->log.full & stopped_servers(z)) != 0)
+            return !out_is_needed(z);
+    return false;
 }
 
 /* Left alone, full members take the latest version that one of them has. */
@@ -681,7 +799,7 @@ static bool broken(const void *state)
     for (int x = 0; x < SERVERS; x++)
         if (answers(z, x) && !may_be_read(z, z->s[x].has.bytes))
             return true;
-    return !writes_run(z) && !ends_well(z);
+    return a_stop_has_cost_a_replica(z) || a_check_is_stuck(z) || (!writes_run(z) && !ends_well(z));
 }
 
 static void begin(void *state, int trial, bool wide)
@@ -719,6 +837,8 @@ int main(int argc, char **argv)
         {"undoes write", WRITES, get_undo},
         {"sends, with a new time, the undo of write", WRITES, undo_again},
         {"dies and starts again", 1, restart},
+        {"stops", 1, stop},
+        {"starts after its stop", 1, start},
         {"starts from a backup", 1, restore},
         {"goes OUT in the log", 1, log_out},
         {"gets a FILL in the log", 1, log_fill},

@@ -44,6 +44,9 @@ struct job {
     struct version fetched;
 };
 
+/* A server stops at most once, cleanly or by a kill: the leader sees both in the same way. */
+enum life { NEVER_STOPPED, STOPPED, UNCHECKED, CHECKED };
+
 struct server {
     struct set set; /* as it believes; it refuses older generations */
     struct version has;
@@ -55,11 +58,12 @@ struct server {
     uint8_t restored;  /* from a backup, and not compared since */
     uint8_t in_asked;  /* its request for IN is on its way */
     uint8_t unwritten; /* its tombstone is in memory only: a mistake */
+    uint8_t life;      /* enum life */
     struct job job;
 };
 
 struct state {
-    uint8_t clock, restarts, restores, outs, fills;
+    uint8_t clock, restarts, restores, outs, fills, stops;
     struct set log;
     struct server s[SERVERS];
     struct write w[WRITES];
