@@ -75,7 +75,7 @@ static void run_vol_sets(struct master_req *q)
         return;
     }
     jsonw_init(&w, master_req_pretty(q));
-    listing_json(group_agreed(q->master->group), first, one.n != 0 ? first : UINT32_MAX, &w);
+    listing_json(q->master->keeper, first, one.n != 0 ? first : UINT32_MAX, &w);
     master_reply_json(q, 200, &w);
 }
 

@@ -236,6 +236,7 @@ static void take_beat(struct attendant *a, const DfsPb__SetBeat *b)
     a->beat = b->number;
     a->beat_ms = loop_now_ms(a->keeper->loop);
     a->background_bytes_per_s = b->background_bytes_per_s;
+    a->reports_needs_out = b->reports_needs_out != 0;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;
     for (size_t i = 0; i < b->n_copies; i++)

@@ -124,6 +124,21 @@ static void act(struct keeper *k, const struct survey *s)
     tidy_notes(k, s);
 }
 
+static void note_deferred_outs(struct keeper *k, const struct survey *s)
+{
+    bool deferred = false;
+
+    SURVEY_EACH(c, s) {
+        if (!rules_defer_out(s, c))
+            continue;
+        deferred = true;
+        past_note_stop(k, s->set.volume_id, c->place);
+    }
+    SURVEY_EACH(c, s)
+        if (c->reported && c->replica != NULL && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND)
+            ledger_copy(c->node->attendant, s->set.volume_id)->out_deferred = deferred;
+}
+
 static void review(struct keeper *k, uint32_t volume_id)
 {
     struct survey s;
@@ -133,6 +148,7 @@ static void review(struct keeper *k, uint32_t volume_id)
         relist(k, volume_id);
     survey_take(k, volume_id, &s);
     past_find_witnesses(&s);
+    note_deferred_outs(k, &s);
     if (is_being_deleted(k, &s))
         ledger_put_off(k, volume_id);
     else if (!s.changing)

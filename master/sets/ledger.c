@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/sets/news.h"
 #include "needle/check.h"
 #include "needle/order.h"
 
@@ -194,9 +195,11 @@ bool ledger_report(struct attendant *a, const DfsPb__CopyReport *r)
     release_report(&c->report);
     c->folder = (uint8_t)r->folder;
     c->brought |= r->state == DFS_PB__COPY_STATE__COPY_BROUGHT;
+    c->out_deferred &= r->state == DFS_PB__COPY_STATE__COPY_SOUND || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
     c->report = (struct copy_report){
         .generation = r->generation,
         .state = r->state,
+        .needs_out = r->needs_out != 0,
         .corrupt = r->corrupt,
         .mended = r->mended,
         .done_bytes = r->done_bytes,
@@ -278,10 +281,12 @@ unsigned ledger_place_state(struct keeper *k, uint32_t place)
     unsigned state = agreed->use != PLACE_IN_USE ? PLACE_OUT_OF_USE : 0;
 
     if (n == NULL)
-        return state | (is_forfeit(k, p) ? PLACE_FORFEIT : 0) | (is_gone(k, agreed) ? PLACE_GONE : 0);
+        return state | (is_forfeit(k, p) ? PLACE_FORFEIT | PLACE_STOPPED : 0) | (is_gone(k, agreed) ? PLACE_GONE : 0);
     state |= PLACE_UP | (!n->named_all || n->loading || p->owner->leaving ? 0 : PLACE_NAMED_ALL);
     if (!n->keeps_sets)
         return state | PLACE_FOREIGN | PLACE_HEARD;
+    if (p->owner->leaving && is_forfeit(k, p))
+        state |= PLACE_STOPPED;
     return state | (keeper_hears(n) ? PLACE_HEARD : is_forfeit(k, p) ? PLACE_FORFEIT : 0);
 }
 
@@ -294,6 +299,8 @@ void ledger_check_place(struct keeper *k, uint32_t place)
         return;
     if (p->state & PLACE_HEARD)
         p->away_ms = loop_now_ms(k->loop);
+    if ((state ^ p->state) & PLACE_STOPPED)
+        news_of_place(k, place);
     p->state = (uint8_t)state;
     for (uint32_t i = 0; i < p->volumes.count; i++)
         ledger_touch(k, p->volumes.ids[i]);

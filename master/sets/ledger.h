@@ -36,6 +36,7 @@ struct attendant {
     bool listed;  /* its first list is whole */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
+    bool reports_needs_out;
     bool pinged, silent;
     bool dropping;    /* a foreign one: a VolumeDelete is under way */
     uint64_t drop_ms; /* none before */
@@ -56,7 +57,8 @@ struct copy_note {
     uint8_t order; /* DfsPb__OrderKind: the last one */
     uint8_t folder;
     bool retiring, brought;
-    bool witness; /* past.h */
+    bool witness;      /* past.h */
+    bool out_deferred; /* survey.h */
     struct copy_report report;
 };
 
@@ -74,6 +76,7 @@ enum place_state {
     PLACE_FORFEIT = 16,
     PLACE_GONE = 32,
     PLACE_OUT_OF_USE = 64,
+    PLACE_STOPPED = 128,
 };
 
 struct place_note {

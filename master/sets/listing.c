@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "master/sets/ledger.h"
+#include "master/sets/rules.h"
 
 static bool lies_at(const struct replica *r, const struct agreed_place *place)
 {
@@ -64,7 +65,32 @@ static void put_members(const struct agreed *a, const struct agreed_set *set, en
     jsonw_array_end(w);
 }
 
-static void put_set(const struct agreed *a, const struct agreed_set *set, struct jsonw *w)
+static bool has_forfeit_member(struct keeper *k, const struct agreed_set *set)
+{
+    for (uint32_t i = 0; k->rules && i < set->count; i++)
+        if (set->members[i].role == ROLE_FULL && (ledger_place(k, set->members[i].place)->state & PLACE_FORFEIT))
+            return true;
+    return false;
+}
+
+/* A member whose OUT is deferred serves nobody, so it is shown as awaited.  "InSync" tells it from one that has missed writes. */
+static void put_roles(struct keeper *k, const struct agreed_set *set, struct jsonw *w)
+{
+    struct agreed_set shown = *set;
+    struct survey s;
+
+    if (has_forfeit_member(k, set) && survey_take(k, set->volume_id, &s))
+        SURVEY_EACH(c, &s)
+            if (rules_defer_out(&s, c))
+                agreed_set_put(&shown, c->place, ROLE_AWAITED);
+    put_members(k->agreed, &shown, ROLE_FULL, "Full", w);
+    put_members(k->agreed, &shown, ROLE_FILLING, "Filling", w);
+    put_members(k->agreed, &shown, ROLE_AWAITED, "Awaited", w);
+    if (agreed_set_count(&shown, ROLE_FULL) < agreed_set_count(set, ROLE_FULL))
+        put_members(k->agreed, set, ROLE_FULL, "InSync", w);
+}
+
+static void put_set(struct keeper *k, const struct agreed_set *set, struct jsonw *w)
 {
     jsonw_object(w);
     jsonw_put_u64(w, "Id", set->volume_id);
@@ -73,9 +99,7 @@ static void put_set(const struct agreed *a, const struct agreed_set *set, struct
     if (set->flags & SET_IS_UNSURE)
         jsonw_put_bool(w, "Unsure", true);
     jsonw_put_printf(w, "Replication", "%03u", set->replication);
-    put_members(a, set, ROLE_FULL, "Full", w);
-    put_members(a, set, ROLE_FILLING, "Filling", w);
-    put_members(a, set, ROLE_AWAITED, "Awaited", w);
+    put_roles(k, set, w);
     jsonw_object_end(w);
 }
 
@@ -112,8 +136,9 @@ static void put_others(const struct agreed *a, uint32_t volume_id, struct jsonw 
     jsonw_array_end(w);
 }
 
-void listing_json(const struct agreed *a, uint32_t first, uint32_t last, struct jsonw *w)
+void listing_json(struct keeper *k, uint32_t first, uint32_t last, struct jsonw *w)
 {
+    const struct agreed *a = k->agreed;
     struct agreed_set set = {.volume_id = first > 0 ? first - 1 : 0};
     uint32_t count = 0;
 
@@ -122,7 +147,7 @@ void listing_json(const struct agreed *a, uint32_t first, uint32_t last, struct 
     jsonw_put_array(w, "Sets");
     while (agreed_sets_next(&a->sets, set.volume_id, &set) && set.volume_id <= last && count++ < LISTING_SETS_MAX)
         if (!(set.flags & SET_IS_DELETED))
-            put_set(a, &set, w);
+            put_set(k, &set, w);
     jsonw_array_end(w);
     if (first == last)
         put_others(a, first, w);

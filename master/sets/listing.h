@@ -2,9 +2,10 @@
 #ifndef DFS_MASTER_SETS_LISTING_H
 #define DFS_MASTER_SETS_LISTING_H
 
-#include "master/group/agreed.h"
 #include "master/topology/topology.h"
 #include "net/jsonw.h"
+
+struct keeper;
 
 /* So many sets are listed at once. */
 #define LISTING_SETS_MAX 100000u
@@ -12,6 +13,6 @@
 /* topology.judge; arg: the keeper. */
 void listing_judge(void *arg, struct topo_volume *v);
 /* The document of /vol/sets, for the ids from `first` to `last`. */
-void listing_json(const struct agreed *a, uint32_t first, uint32_t last, struct jsonw *w);
+void listing_json(struct keeper *k, uint32_t first, uint32_t last, struct jsonw *w);
 
 #endif

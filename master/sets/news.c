@@ -74,13 +74,15 @@ static void add_set(struct keeper *k, struct letter *l, const struct agreed_set 
     p->set.kind = &p->kind;
 }
 
-static void describe_place(struct keeper *k, const struct agreed_place *place, DfsPb__Place *out)
+static void describe_place(struct keeper *k, uint32_t number, DfsPb__Place *out)
 {
+    const struct agreed_place *place = &k->agreed->places[number - 1];
     struct data_node *n = topology_node_at(k->topology, bytes_str(place->server));
 
     dfs_pb__place__init(out);
     out->uuid = pb_text(place->uuid);
     out->url = pb_text(place->server);
+    out->stopped = k->rules && (ledger_place_state(k, number) & PLACE_STOPPED) != 0;
     if (n == NULL || !(n->up || n->away))
         return;
     out->public_url = n->public_url;
@@ -95,7 +97,7 @@ static void add_places(struct keeper *k, struct letter *l)
     if (l->failed)
         return;
     for (; l->news.n_places < l->places.count; l->news.n_places++)
-        describe_place(k, &k->agreed->places[l->places.ids[l->news.n_places] - 1], l->news.places[l->news.n_places]);
+        describe_place(k, l->places.ids[l->news.n_places], l->news.places[l->news.n_places]);
     for (size_t i = 0; i < l->news.n_sets; i++) {
         DfsPb__ReplicaSet *set = l->news.sets[i];
 
@@ -187,7 +189,7 @@ void news_order(struct copy_note *c, DfsPb__OrderKind kind, uint32_t generation)
     queue(c->attendant, &c->attendant->orders, c->volume_id);
 }
 
-static void news_of_place(struct keeper *k, uint32_t place)
+void news_of_place(struct keeper *k, uint32_t place)
 {
     const struct id_list *volumes = &ledger_place(k, place)->volumes;
 

@@ -16,6 +16,8 @@ void news_of_set(struct attendant *a, uint32_t volume_id);
 void news_order(struct copy_note *c, DfsPb__OrderKind kind, uint32_t generation);
 /* to all who share a set with that server, where it is now. */
 void news_of_server(struct attendant *a);
+/* The same for one place. */
+void news_of_place(struct keeper *k, uint32_t place);
 
 /* To all for whom something is due.  A stream that does not take it is ended. */
 void news_send(struct keeper *k);

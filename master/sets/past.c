@@ -13,6 +13,7 @@ struct past {
     uint64_t saved_ns;
     struct heard_cut next, last; /* the oldest that may not be saved yet, and the newest */
     bool went_back;              /* kept, since it is sent the newest set, and a sole member agrees with itself */
+    bool was_stopped;            /* in this generation, and stayed a member */
 };
 
 static void follow_cuts(struct past *p, struct heard_cut now)
@@ -50,6 +51,7 @@ void past_note(struct copy_note *c)
     if (p == NULL)
         return;
     p->went_back |= (r->generation != 0 && r->generation < p->generation) || (sound && r->agreed_ns < p->saved_ns);
+    p->was_stopped &= r->generation == p->generation;
     p->generation = r->generation;
     if (sound && r->generation == set.generation && agreed_set_count(&set, ROLE_FULL) > 1) { /* compared with its sisters */
         p->went_back = false;
@@ -73,6 +75,21 @@ bool past_went_back(struct keeper *k, uint32_t volume_id, const struct surveyed_
     const struct past *p = id_table_find(&ledger_place(k, c->place)->pasts, volume_id);
 
     return p != NULL && c->reported && (p->went_back || (c->replica != NULL && c->report->agreed_ns < p->saved_ns));
+}
+
+void past_note_stop(struct keeper *k, uint32_t volume_id, uint32_t place)
+{
+    struct past *p = id_table_find(&ledger_place(k, place)->pasts, volume_id);
+
+    if (p != NULL)
+        p->was_stopped = true;
+}
+
+bool past_was_stopped(struct keeper *k, uint32_t volume_id, uint32_t place)
+{
+    const struct past *p = id_table_find(&ledger_place(k, place)->pasts, volume_id);
+
+    return p != NULL && p->was_stopped;
 }
 
 void past_forget(struct keeper *k, uint32_t volume_id, uint32_t place)

@@ -12,6 +12,9 @@ void past_note(struct copy_note *c);
 void past_find_witnesses(const struct survey *s);
 /* Whether the copy has less than it once had on its disk, and has not been compared since. */
 bool past_went_back(struct keeper *k, uint32_t volume_id, const struct surveyed_copy *c);
+/* The member's server has stopped, and its OUT is deferred.  The note lasts until the member reports another generation. */
+void past_note_stop(struct keeper *k, uint32_t volume_id, uint32_t place);
+bool past_was_stopped(struct keeper *k, uint32_t volume_id, uint32_t place);
 /* The copy is taken as it is. */
 void past_forget(struct keeper *k, uint32_t volume_id, uint32_t place);
 

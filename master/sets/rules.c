@@ -410,10 +410,15 @@ static void judge_deleted(const struct survey *s, struct verdict *v)
 
 /* ---- strict sets ---- */
 
+/* A server that is back without the member's directory has nothing to report.  One member at least must vouch for the set. */
 static bool all_have_reported(const struct survey *s)
 {
+    bool any_heard = false;
+
     SURVEY_EACH(c, s)
-        if (c->role <= ROLE_FILLING && !c->heard && !c->draining)
+        any_heard |= c->role <= ROLE_FILLING && c->heard;
+    SURVEY_EACH(c, s)
+        if (c->role <= ROLE_FILLING && !c->heard && !c->draining && !(c->folder_gone && any_heard))
             return false;
     return true;
 }
@@ -454,6 +459,33 @@ static void take_out(const struct survey *s, struct verdict *v, const struct sur
         put(s, v, c, is_stand_in ? ROLE_OUTSIDE : ROLE_AWAITED, CAUSE_LOST);
 }
 
+/* Whether the copy, whose server is heard, cannot go on while a full member is away.  A check, a repair and a fill involve all full
+ * members; so does the removal of a copy outside.  A server of an older version does not say when a delete waits. */
+static bool needs_all_members(const struct survey *s, const struct surveyed_copy *c)
+{
+    if (c->role != ROLE_FULL)
+        return c->role == ROLE_FILLING || c->replica != NULL || (c->reported && !copy_report_says_gone(c->report));
+    if (!stays(s, c))
+        return is_deleted(c);
+    return !c->reports_needs_out || c->report->state != STATE(SOUND) ||
+           (c->report->needs_out && c->report->generation == s->set.generation);
+}
+
+bool rules_defer_out(const struct survey *s, const struct surveyed_copy *c)
+{
+    bool is_returning = c->forfeit && c->node != NULL && !c->settled; /* its heartbeats come before it attends */
+    uint32_t staying;
+
+    if (c->role != ROLE_FULL || !(c->stopped || is_returning) || c->draining || c->folder_gone || has_resigned(s, c) ||
+        (s->set.flags & (SET_IS_LOOSE | SET_IS_UNSURE | SET_IS_DELETED)))
+        return false;
+    SURVEY_EACH(o, s)
+        if (o->heard && needs_all_members(s, o))
+            return false;
+    staying = count_staying(s);
+    return staying > 0 && staying < s->wanted;
+}
+
 static bool is_at_a_member(const struct survey *s, const struct surveyed_copy *c)
 {
     SURVEY_EACH(o, s)
@@ -471,7 +503,9 @@ static bool can_be_filled(const struct survey *s, const struct surveyed_copy *c)
 static void judge_members(const struct survey *s, struct verdict *v, uint32_t staying)
 {
     SURVEY_EACH(c, s) {
-        if (c->role <= ROLE_FILLING)
+        if (rules_defer_out(s, c))
+            v->again |= !c->stopped;
+        else if (c->role <= ROLE_FILLING)
             take_out(s, v, c);
         else if (c->report->state == STATE(BROUGHT) && !c->retiring && can_be_filled(s, c))
             put(s, v, c, ROLE_FILLING, CAUSE_BROUGHT);
@@ -480,6 +514,8 @@ static void judge_members(const struct survey *s, struct verdict *v, uint32_t st
         else if (c->role == ROLE_AWAITED && (is_deleted(c) || is_broken(c)))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
     }
+    SURVEY_EACH(c, s) /* a backup that was taken during its stop is then known by the older generation */
+        v->changes |= c->returned && stays(s, c) && says(s, c, STATE(SOUND));
     if (staying >= s->wanted)
         stop_awaiting(s, v);
     if (s->wanted == 1 && v->set.count == 1)
@@ -496,6 +532,23 @@ static void bury_or_hand_on(const struct survey *s, struct verdict *v)
         if (c->brought && is_of_use(c) && agreed_set_count(&v->set, ROLE_FULL) == 0)
             put(s, v, c, ROLE_FULL, CAUSE_ACCEPTED);
     set_flag(v, SET_IS_DELETED, agreed_set_count(&v->set, ROLE_FULL) == 0);
+}
+
+/* When all members that were left have been deleted or have expired, the stopped ones have missed the end of the volume. */
+static void take_out_after_the_end(const struct survey *s, struct verdict *v)
+{
+    bool ended = false;
+
+    SURVEY_EACH(c, s) {
+        if (c->role != ROLE_FULL || c->stopped)
+            continue;
+        if (!c->out_deferred || !(is_deleted(c) || (s->expires && c->heard && c->missing)))
+            return;
+        ended = true;
+    }
+    SURVEY_EACH(c, s)
+        if (ended && role_now(v, c) == ROLE_FULL && c->role == ROLE_FULL && c->stopped)
+            put(s, v, c, ROLE_AWAITED, CAUSE_LOST);
 }
 
 /* Nobody goes OUT.  A new generation ends resignations, but not for a copy that may be older than a sister that is away. */
@@ -526,10 +579,12 @@ static void judge_strict(const struct survey *s, struct verdict *v)
     SURVEY_EACH(c, s)
         if (c->role == ROLE_FILLING && c->heard && says(s, c, STATE(FILLED)))
             put(s, v, c, ROLE_FULL, CAUSE_FILLED);
-    if (staying > 0)
+    if (staying > 0) {
         judge_members(s, v, staying);
-    else
-        judge_deserted(s, v);
+        return;
+    }
+    judge_deserted(s, v);
+    take_out_after_the_end(s, v);
 }
 
 /* ---- all of them ---- */
@@ -622,6 +677,9 @@ int rules_fill(const struct survey *s, uint32_t place, struct verdict *out)
         return DFS_ENOSPC;
     if (target != NULL)
         out->causes[target - s->copies] = CAUSE_PLANNED;
+    SURVEY_EACH(c, s)
+        if (rules_defer_out(s, c))
+            take_out(s, out, c);
     conclude(s, out);
     return 0;
 }

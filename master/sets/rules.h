@@ -19,6 +19,9 @@ struct verdict {
 
 /* What is due without anybody's asking. */
 void rules_judge(const struct survey *s, struct verdict *out);
+/* Whether this full member of a strict set stays one although its server has stopped.  Nothing is acknowledged without a member, so
+ * it misses no write, and still counts if the others fail before it returns.  It goes OUT when another member needs that. */
+bool rules_defer_out(const struct survey *s, const struct surveyed_copy *c);
 /* Whether the copy knows of a set that the log lacks. */
 bool rules_is_ahead(const struct survey *s, uint32_t generation);
 /* A fill makes a set strict.  That takes deletes without those who are away, and a foreign copy can never catch up.  So there is

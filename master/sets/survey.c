@@ -24,6 +24,7 @@ static void add_what_it_says(struct survey *s, struct surveyed_copy *c, const st
     uint32_t place = place_of(a, note, r);
 
     c->node = a->node;
+    c->reports_needs_out = a->reports_needs_out;
     c->settled = a->keeper->ticked_ms > a->node->up_ms + (a->keeper->master->options.pulse_s + 1) * 1000ull;
     if (place != c->place && place != 0 && (r != NULL || note == NULL || !copy_report_says_gone(&note->report))) {
         c->elsewhere = true;
@@ -38,6 +39,8 @@ static void add_what_it_says(struct survey *s, struct surveyed_copy *c, const st
     c->reported = true;
     c->retiring = note->retiring;
     c->brought = note->brought;
+    c->out_deferred = note->out_deferred;
+    c->returned = past_was_stopped(a->keeper, s->set.volume_id, c->place);
     s->doubted &= !(note->witness && c->role == ROLE_FULL);
 }
 
@@ -59,6 +62,7 @@ static void add_copy(struct keeper *k, struct survey *s, uint32_t place, enum co
         .folder_gone = state & PLACE_GONE,
         .draining = state & PLACE_OUT_OF_USE,
         .forfeit = state & PLACE_FORFEIT,
+        .stopped = state & PLACE_STOPPED,
     };
     if (!c->heard)
         c->away_ms = p->state & PLACE_HEARD ? loop_now_ms(k->loop) : p->away_ms;

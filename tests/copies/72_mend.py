@@ -72,6 +72,7 @@ class Scene(Store):
 
     def leave(self, server):
         self.c.equal('it ends well', server.end(), 0)
+        self.delete(self.fid())  # a stopped member stays one until it misses something
         self.wait('its OUT', lambda: server not in self.full(self.id))
 
     def backup(self, server):
@@ -292,7 +293,7 @@ def a_bad_sector_in_the_last_copy(c, size):
         a.end()
         a.start()
         s.wait('the volume', lambda: a.read(fids[0]) == s.files[fids[0]])
-        hit = {r.key for r in dat.records(a.dats()[s.id]) if 4096 - size < r.offset < 8192}
+        hit = {r.key for r in dat.records(a.dats()[s.id]) if not r.deletes and 4096 - size < r.offset < 8192}
         a.fault.write_text('page 1')
         b.start()
         s.wait('its IN', lambda: b in s.full(s.id))
@@ -353,7 +354,7 @@ def rot_that_no_checksum_covers(c):
         s.write_many(4)
         s.leave(b)
         s.restore(b, empty)
-        _, cookie, key, _ = dat.records(a.dats()[s.id])
+        _, cookie, key, _ = (r for r in dat.records(a.dats()[s.id]) if not r.deletes)
         with open(a.dats()[s.id], 'r+b') as f:
             for at in cookie.offset, key.offset + 4:
                 f.seek(at)

@@ -197,6 +197,7 @@ def an_old_copy_is_accepted(c):
         single = one_volume(s, '000', f'dataNode={lost.volume}')[1]
         c.equal('a volume that is there is not written off', dfs(s, 'volume accept', single, 'none')[0], 1)
         old.end()
+        s.wait('a delete that it misses', lambda: lost.delete(f'{volume},10000badc0de') == 404)
         s.wait('one member', lambda: s.full(volume) == [lost])
         lost.end()
         told(s, 'which is away. Start that server.')

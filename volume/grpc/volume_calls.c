@@ -91,7 +91,12 @@ static int mark_readonly(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkReadonlyRequest *q = c->request;
     enum volume_mark mark = q->can_delete ? VOLUME_MARK_DELETES_ONLY : VOLUME_MARK_READONLY;
-    return answer(c, q->volume_id, store_mark(c->s->store, q->volume_id, mark, q->persist));
+    struct set_view set;
+    int rc = store_mark(c->s->store, q->volume_id, mark, q->persist);
+    sets_view(c->s->sets, q->volume_id, &set);
+    if (rc == 0 && q->persist && set.stopped != 0) /* that member gets the mark with its fill */
+        sets_report_needs_out(c->s->sets, q->volume_id, set.generation);
+    return answer(c, q->volume_id, rc);
 }
 
 static int mark_writable(struct rpc *c)

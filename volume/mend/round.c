@@ -86,7 +86,8 @@ static void enter(struct round *r, struct tended *t)
 static void compare_with(struct round *r, uint32_t sister)
 {
     pair_with(r->pair, sister);
-    int rc = pair_compare(r->pair, r->questions, r->count, r->standings);
+    bool stopped = (r->pair->view.stopped >> sister & 1) != 0;
+    int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->standings);
     for (uint32_t i = 0; i < r->count; i++) {
         if (rc == 0)
             hear(&r->entrants[i], &r->standings[i]);

@@ -113,6 +113,8 @@ static void await_set(struct replicated_write *w, uint32_t generation)
 /* New data need every copy.  A delete needs the members that are there, so it waits until the missing one is none. */
 static void replica_is_away(struct replicated_write *w)
 {
+    if (w->is_delete && w->generation != 0)
+        sets_report_needs_out(server_of(w)->sets, w->fid.volume_id, w->generation);
     if (w->is_delete && (w->generation != 0 || w->relaying))
         await_set(w, w->known_generation + 1);
     else
@@ -492,8 +494,9 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
     uint32_t count = mistake_for_tests == MISTAKE_NO_SPOOL ? set->full : set->count;
-    if (!w->is_delete && set->count + 1 < copies_wanted(w)) {
-        fail_too_few(w, set->count + 1);
+    uint32_t up = set->count + 1 - (uint32_t)__builtin_popcount(set->stopped);
+    if (!w->is_delete && up < copies_wanted(w)) {
+        fail_too_few(w, up);
         return;
     }
     if (!new_replicas(w, count))

@@ -37,6 +37,7 @@ static void add_report(struct beat *b, struct copy *c)
     r->folder = copy_home(c, c->set);
     r->generation = copy_generation(c);
     r->state = c->state;
+    r->needs_out = c->needs_out_until_ms != 0;
     r->why = c->why;
     r->done_bytes = c->done_bytes;
     r->total_bytes = c->total_bytes;
@@ -72,6 +73,7 @@ static bool fill_beat_locked(struct attend *a, struct beat *b)
     b->m.silent = b->silent;
     b->m.more = a->listed_beat == 0 && c != NULL;
     b->m.leaving = a->leaving;
+    b->m.reports_needs_out = true;
     b->m.places = b->sets.places;
     b->m.n_places = b->sets.place_count;
     b->m.sets = b->sets.sets;
@@ -288,7 +290,10 @@ static void mark_untold(struct attend *a, bool all)
         bool agreed = c->set != NULL && store_copy_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
         if (agreed)
             c->agreed_ns = facts.agreed_ns;
-        c->untold |= all || agreed;
+        bool wait_ended = c->needs_out_until_ms != 0 && clock_mono_ms() >= c->needs_out_until_ms;
+        if (wait_ended)
+            c->needs_out_until_ms = 0;
+        c->untold |= all || agreed || wait_ended;
     }
     pthread_mutex_unlock(&t->lock);
 }

@@ -100,6 +100,8 @@ static enum set_role role_without_set(const struct copies *t, const struct copy 
 
 static enum set_role role_of(const struct copies *t, const struct copy *c)
 {
+    if (t->duplicate)
+        return SET_UNKNOWN;
     if (t->masters == MASTERS_KEEP_NONE)
         return c->partial ? SET_OUTSIDE : SET_LOOSE;
     if (c->chore != CHORE_NONE)
@@ -218,7 +220,7 @@ static void begin_generation(struct copy *c, const struct members *m)
     c->deleted &= !is_filling(m);
     c->resigned = false;
     c->said = STATE(SOUND);
-    c->done_bytes = c->total_bytes = 0;
+    c->done_bytes = c->total_bytes = c->needs_out_until_ms = 0;
     if (!c->deleted)
         c->since_ms = clock_mono_ms();
     if (is_full(c->set))
@@ -425,9 +427,11 @@ static void read_shown(struct copy *c, struct set_view *out)
     out->rank = c->shown.rank;
     out->full = c->shown.full;
     out->count = c->shown.count;
+    out->stopped = 0;
     for (uint32_t i = 0; i < out->count; i++) {
         struct place *p = c->shown.others[i];
         out->sisters[i] = &atomic_load(&p->contact)->sister;
+        out->stopped |= (uint32_t)p->stopped << i;
     }
 }
 
@@ -461,6 +465,8 @@ void copies_view(struct copies *t, uint32_t volume_id, struct set_view *out)
         view_with_lock(t, volume_id, out);
     /* Not the time that the loop keeps for its step: the process may have been stopped since. */
     out->leased = out->leased && out->generation != 0 && clock_mono_ms() < until_ms;
+    if (!out->leased)
+        out->stopped = 0;
 }
 
 /* ---- life ---- */

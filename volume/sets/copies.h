@@ -57,6 +57,7 @@ struct copy {
     DfsPb__CopyState said;
     char why[COPY_WHY_MAX];
     uint64_t done_bytes, total_bytes;
+    uint64_t needs_out_until_ms; /* 0: no delete waits for an OUT */
     struct scrub_report scrub;
 
     /* towards the leader */
@@ -81,6 +82,7 @@ struct copies {
     uint32_t count;
     struct places places;
     bool started;        /* the volumes that were found at the start have their entries */
+    bool duplicate;      /* sets_mark_duplicate() */
     bool had_log;        /* the folders have served masters with a log */
     uint64_t answered;   /* the last beat that was */
     uint64_t incomplete; /* a bit for each folder whose file was lost */

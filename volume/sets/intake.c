@@ -75,6 +75,8 @@ static int stage(struct copies *t, const DfsPb__SetNews *news, enum news_source 
         rc = places_learn(&t->places, news->places[i], source == NEWS_OF_LEADER, &known[i]);
         if (rc == 0)
             place_spare(known[i]);
+        if (rc == 0 && source == NEWS_OF_LEADER)
+            known[i]->stopped = news->places[i]->stopped != 0;
     }
     for (size_t i = 0; rc == 0 && i < news->n_sets; i++) {
         struct members *m;

@@ -28,6 +28,7 @@ struct place {
     char uuid[PLACE_UUID_MAX];
     uint32_t folder; /* of this server, or NOT_OURS */
     _Atomic(struct contact *) contact;
+    atomic_bool stopped; /* the leader has said so */
 };
 
 /* Begins zeroed. */

@@ -248,6 +248,17 @@ void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_re
     unlock(s);
 }
 
+void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
+{
+    struct copy *c = lock_copy(s, volume_id);
+    if (c != NULL && copy_generation(c) == generation) {
+        c->untold |= c->needs_out_until_ms == 0;
+        c->needs_out_until_ms = clock_mono_ms() + SETS_NEEDS_OUT_MS;
+    }
+    unlock(s);
+    on_table_change(&s->table);
+}
+
 void sets_report_silent(struct sets *s, const char *url)
 {
     attend_tell_silent(&s->attend, url);
@@ -303,6 +314,16 @@ void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets)
     }
     unlock(s);
     attend_follow(&s->attend, keeps_sets ? leader : NULL);
+}
+
+void sets_mark_duplicate(struct sets *s, bool duplicate)
+{
+    pthread_mutex_lock(&s->table.lock);
+    if (s->table.duplicate != duplicate) {
+        s->table.duplicate = duplicate;
+        copies_settle_all(&s->table);
+    }
+    unlock(s);
 }
 
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)

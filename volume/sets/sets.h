@@ -41,6 +41,7 @@ struct set_view {
     uint32_t rank;   /* of a full member: how many are named before it */
     uint32_t full;   /* so many of the sisters, the first ones, are full members; the others fill */
     uint32_t count;
+    uint32_t stopped; /* a bit for each of them whose server the leader reports as stopped; 0 without a lease */
     const struct sister *sisters[SET_MEMBERS_MAX]; /* the other members */
 };
 /* No lock, system call or allocation, unless the volume is not here, has just come, or its view changes at this moment. */
@@ -87,6 +88,10 @@ struct scrub_report {
     uint64_t corrupt_keys[SCRUB_KEYS_TOLD];
 };
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
+/* A delete or a read-only mark cannot reach a member of that generation.  The leader takes a stopped member OUT when it is told so;
+ * the report lasts SETS_NEEDS_OUT_MS. */
+#define SETS_NEEDS_OUT_MS 2500u
+void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* The server at "host:port" answered neither a write nor a Ping. */
 void sets_report_silent(struct sets *s, const char *url);
 

@@ -18,6 +18,9 @@ void sets_free(struct sets *s);
 
 /* The channel to the leader, good until the next call, or NULL; whether that keeps sets.  Control loop. */
 void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets);
+/* While another server has one of our directories, no volume here is known to be current: reads are marked stale, and writes fail.
+ * Control loop. */
+void sets_mark_duplicate(struct sets *s, bool duplicate);
 /* Gives up the lease for good and tells the leader that the server stops.  `left` is called when the leader knows, or after a
  * second; never inside.  Control loop. */
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg);

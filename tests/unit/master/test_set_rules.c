@@ -19,8 +19,10 @@
 /* A copy is a word: its role (Full, fIlling, Awaited, Outside), then any of
  *   ?  its server is away       !  and no lease covers it     w  foreign            -  no heartbeat names it
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
- *   f  filled   s  resigned   b  broken   a  absent   d  deleted   c  COPY_BROUGHT */
-static const char roles[] = "FIAO", states[] = "....f.sbadc", marks[] = "?!w-+r#<>0fsbadc";
+ *   z  its server has stopped, and no lease covers it         g  and is back without the directory
+ *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
+ *   R  it is back from a stop        u  unchecked   f  filled   s  resigned   b  broken   a  absent   d  deleted   c  COPY_BROUGHT */
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRw-+r#<>0ufsbadc";
 static struct survey s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -36,7 +38,8 @@ static void add_copy(const char *word)
 
     reports[i] = (struct copy_report){0};
     *c = (struct surveyed_copy){.place = i + 1, .role = (unsigned)(strchr(roles, word[0]) - roles), .report = &reports[i],
-                                .forfeit = strchr(word, '!'), .heard = strpbrk(word, "?!") == NULL};
+                                .forfeit = strpbrk(word, "!zg"), .stopped = strpbrk(word, "zg"),
+                                .folder_gone = strchr(word, 'g'), .heard = strpbrk(word, "?!zg") == NULL};
     agreed_set_put(&s.set, c->place, c->role);
     if (!c->heard)
         return;
@@ -52,6 +55,10 @@ static void add_copy(const char *word)
     if (c->foreign)
         return;
     c->reported = true;
+    c->reports_needs_out = strchr(word, 'o') == NULL;
+    c->out_deferred = strchr(word, 'e');
+    c->returned = strchr(word, 'R');
+    reports[i].needs_out = strchr(word, 'D');
     c->retiring = strchr(word, 'r');
     reports[i].state = state != NULL ? (unsigned)(strchr(states, *state) - states) : 0;
     if ((s.set.flags & SET_IS_TOLD) && strchr(word, '0') == NULL)
@@ -86,6 +93,14 @@ static void by_the_table(void **state)
         {2, STRICT, "F Fs", "FA strict"}, {2, STRICT, "F Fs<", "=.."}, {2, STRICT, "F Fb", "FO strict"},
         {2, STRICT, "Fs Fs", "FF strict"}, {2, STRICT, "Fs F!", "=.."}, {2, STRICT, "F A<", "FI strict"}, {2, STRICT, "F! A<", "=.."},
         {2, STRICT, "F If", "FF strict"}, {2, STRICT, "F If<", "=.."}, {2, STRICT, "F F A!", "FFO strict"},
+        {2, STRICT, "F Fz", "=.."}, {3, STRICT, "F Fz Fz", "=..."}, {3, STRICT, "F Fz Az", "=..."}, {2, STRICT, "Fz Fz", "=.."},
+        {2, STRICT, "FD Fz", "FA strict"}, {2, STRICT, "FD< Fz", "=.."}, {2, STRICT, "Fu Fz", "FA strict"},
+        {3, STRICT, "F Fo Fz", "FFA strict"}, {3, STRICT, "F F! Fz", "FAF strict"}, {2, STRICT, "F Fg", "FA strict"},
+        {2, STRICT, "F F Fz", "FFO strict"}, {3, STRICT, "F Fz A<", "FAI strict"}, {2, STRICT, "F Fz Iz", "FFA strict"},
+        {2, STRICT, "Fb Fz", "=.."}, {2, STRICT, "Fd- Fz", "=.."}, {2, STRICT, "Fde- Fz", "FA strict"}, {2, STRICT, "Fe- Fz", "=.."},
+        {3, STRICT | SET_IS_UNSURE, "F Fg Fg", "FFF strict"}, {3, STRICT | SET_IS_UNSURE, "F Fg Fz", "=..."},
+        {2, STRICT | SET_IS_UNSURE, "Fg Fg", "=.."}, {2, STRICT, "F FR", "FF strict"}, {2, STRICT, "F FRu", "=.."},
+        {2, STRICT, "F FR<", "=.."},
         {2, STRICT, "F F Fr", "=..R"}, {2, STRICT, "F F? Fr", "=..."}, {2, STRICT, "F Fr Fr", "=..."},
         {2, STRICT, "F F Or", "=..S"}, {2, STRICT, "F! F! Or", "=..."}, {1, STRICT, "Frs F", "OF loose"},
         {2, STRICT, "F Fd-", "FO strict"}, {2, STRICT, "Fd- Fd-", "OO deleted"}, {2, STRICT, "Fd- F!", "=.."},
