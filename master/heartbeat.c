@@ -10,6 +10,7 @@
 
 #include "master/api/grpc_serve.h"
 #include "master/assign.h"
+#include "master/duplicates.h"
 #include "master/greeting.h"
 #include "master/health/health.h"
 #include "master/health/node_health.h"
@@ -48,30 +49,6 @@ static void copy_public_url(struct data_node *n, const char *text)
     }
     memcpy(n->public_url, text, length);
     n->public_url[length] = '\0';
-}
-
-/* One folder served by two servers would be written by both. */
-static bool refuse_duplicates(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb)
-{
-    MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    char *uuids[DATA_NODE_UUIDS_MAX], why[DATA_NODE_REFUSAL_MAX];
-
-    resp.duplicated_uuids = uuids;
-    for (size_t i = 0; i < hb->n_location_uuids && resp.n_duplicated_uuids < DATA_NODE_UUIDS_MAX; i++) {
-        const struct data_node *owner = topology_uuid_owner(&m->topology, n, bytes_str(hb->location_uuids[i]));
-
-        if (owner == NULL)
-            continue;
-        snprintf(why, sizeof why, "a folder of this server is served by another one: %.100s has the uuid %.40s too.  If one "
-                 "folder is a copy of the other, stop the copy's server and give it an empty one", owner->url,
-                 hb->location_uuids[i]);
-        uuids[resp.n_duplicated_uuids++] = hb->location_uuids[i];
-    }
-    if (resp.n_duplicated_uuids == 0)
-        return false;
-    grpc_call_send(call, &resp.base);
-    membership_refuse(m, call, n, why);
-    return true;
 }
 
 static int node_address(const MasterPb__Heartbeat *hb, struct addr *out)
@@ -156,7 +133,7 @@ static void check_legacy_nodes(struct master_server *m, const struct grpc_call *
 /* The first beat of a stream: who is it? */
 static struct data_node *bind_node(struct master_server *m, struct grpc_call *call, const MasterPb__Heartbeat *hb)
 {
-    struct data_node *n;
+    struct data_node *n, *loser;
     struct addr addr;
 
     if (node_address(hb, &addr) != 0) {
@@ -172,10 +149,12 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for another volume server");
         return NULL;
     }
-    if (refuse_duplicates(m, call, n, hb))
+    if (!duplicates_admit(m, call, n, hb, &loser) || !membership_admit(m, call, n, hb))
         return NULL;
-    if (!membership_admit(m, call, n, hb))
-        return NULL;
+    if (loser != NULL) {
+        duplicates_refuse_loser(m, loser, n, hb);
+        node_down(m, loser, "another server has its data directory");
+    }
     if (n->stream != NULL && n->stream != call) {
         /* The server came back before its old stream was seen to break. */
         grpc_call_set_user(n->stream, NULL);
@@ -389,6 +368,7 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     n->last_beat_ms = loop_now_ms(m->loop);
     take_capacity(m, n, hb);
     take_state(m, n, hb);
+    duplicates_note(n, hb);
     if (hb->max_file_key != 0)
         sequencer_saw_key(m->sequencer, hb->max_file_key);
     if (full || hb->stands_for_list)

@@ -56,6 +56,7 @@ struct heartbeat {
     uint32_t next_turn, untried, backoff_ms;
     struct master *leader;
     struct heartbeat_allegiance allegiance; /* as the masters were told */
+    struct heartbeat_duplicate duplicate;
     bool sets_known; /* the master that greeted last keeps sets */
     bool legacy_proofs; /* what the masters said when there last were any */
     bool stopped;
@@ -197,6 +198,7 @@ static void beat(struct heartbeat *h, bool pulse)
         if (now == NULL && heartbeat_report_new(h->s, may_name_partial_copies(h), &now) != 0)
             return; /* next pulse */
         now->allegiance = &h->allegiance;
+        now->duplicate = &h->duplicate;
         if (m->stream.needs_full || !send_less(m, now, pulse))
             heartbeat_send_full(m->link.call, now);
         m->stream.needs_full = false;
@@ -237,6 +239,14 @@ static void done_keep(struct work *w)
     keep_news(h);
 }
 
+/* url "": this server is no duplicate. */
+static void set_duplicate(struct heartbeat *h, const char *url, const char *uuid)
+{
+    snprintf(h->duplicate.url, sizeof h->duplicate.url, "%s", url);
+    snprintf(h->duplicate.uuid, sizeof h->duplicate.uuid, "%s", uuid);
+    sets_mark_duplicate(h->s->sets, url[0] != '\0');
+}
+
 static bool may_lead(const struct master *m)
 {
     return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->s->fence, &m->stream.mandate)));
@@ -253,6 +263,7 @@ static void choose_leader(struct heartbeat *h)
             h->leader = h->masters[i];
     if (h->leader == NULL)
         return;
+    set_duplicate(h, "", "");
     volume_lookup_master_is_new(h->s->asker);
     sweeper_follow(h->s->sweeper, NULL);
     if (h->to_all && h->count > 1)
@@ -506,6 +517,8 @@ static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *
     if (r->peer_list != 0 && m == h->leader)
         checkup_set_peers(h->s->checkup, r->peer_list, r->peers, r->n_peers);
     told_duplicate(h, r);
+    if (r->duplicate_of != NULL && (h->leader == NULL || h->leader == m))
+        set_duplicate(h, r->duplicate_of->url, r->duplicate_of->uuid);
     if (r->resend_full_volume_list)
         beat_in_full(m);
     if (!h->to_all)

@@ -216,6 +216,15 @@ static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now
     m->no_room = pb_text(now->no_room);
 }
 
+/* 1 for a directory without a write, since 0 means unknown. */
+static void find_newest_writes(const struct heartbeat_report *now, uint64_t out_ns[STORE_LOCATIONS_MAX])
+{
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        out_ns[i] = 1;
+    for (const struct volume_info *v = now->v; v < now->v + now->n; v++)
+        out_ns[v->location_index] = max_u64(out_ns[v->location_index], v->last_append_ns);
+}
+
 /* Adds all that there is to say of the server itself. */
 static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, const struct heartbeat_report *now)
 {
@@ -225,7 +234,9 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX], *disk_types[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
-    uint64_t room[STORE_LOCATIONS_MAX];
+    uint64_t room[STORE_LOCATIONS_MAX], newest_ns[STORE_LOCATIONS_MAX];
+    MasterPb__DuplicateOf duplicate = MASTER_PB__DUPLICATE_OF__INIT;
+    find_newest_writes(now, newest_ns);
     fill_node(&m, s);
     m.has_no_ec_shards = true;
     m.keeps_sets = true;
@@ -238,6 +249,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         store_location_info(s->store, i, &loc);
         loc.free_bytes += loc.attic_bytes; /* no volume or repair is to be refused for them */
         if (loc.uuid != NULL) {
+            newest_ns[m.n_location_uuids] = newest_ns[i];
             uuids[m.n_location_uuids++] = pb_text(loc.uuid);
             disk_types[m.n_location_disk_types++] = pb_text(store_disk_type(s->store, i));
             room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
@@ -250,6 +262,11 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.location_uuids = uuids;
     m.location_disk_types = disk_types;
     m.location_room_bytes = room;
+    m.location_newest_ns = newest_ns;
+    m.n_location_newest_ns = now->loading ? 0 : m.n_location_uuids;
+    duplicate.url = pb_text(now->duplicate->url);
+    duplicate.uuid = pb_text(now->duplicate->uuid);
+    m.duplicate_of = duplicate.url[0] != '\0' ? &duplicate : NULL;
     m.cluster_ids = clusters;
     m.allegiance = &allegiance;
     fill_room(&m, now, &maps);

@@ -7,6 +7,7 @@
 
 #include "net/grpc/grpc.h"
 #include "net/mandate.h"
+#include "net/uuid.h"
 #include "volume/engine/store.h"
 #include "volume/heartbeat_room.h"
 
@@ -18,9 +19,16 @@ struct heartbeat_allegiance {
     char leader[ADDR_TEXT_MAX]; /* "" = nobody now */
 };
 
+/* The server that a leader has preferred for one of our directories. */
+struct heartbeat_duplicate {
+    char url[ADDR_TEXT_MAX]; /* "" = none */
+    char uuid[UUID_BYTES + 1];
+};
+
 struct heartbeat_report {
     struct volume_server *s;
     const struct heartbeat_allegiance *allegiance; /* set by the caller */
+    const struct heartbeat_duplicate *duplicate;   /* the same */
     struct volume_info *v; /* by id */
     uint64_t *digests;     /* of each as it is told */
     uint64_t limit_bytes;

@@ -49,6 +49,7 @@ struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
     struct data_node *node;
     uint64_t room_bytes; /* for a new copy; told by servers that keep sets */
+    uint64_t newest_ns;  /* of its newest write; 0 = not reported */
     uint8_t disk_type;
 };
 
@@ -63,6 +64,13 @@ struct node_vacuum {
     bool itself;
     uint64_t reign, told_ms; /* these four as of the last policy that was made for it */
     uint32_t volume_count, digest;
+};
+
+/* It was refused for a directory that another server has, and that one was asked for a full heartbeat: master/duplicates.h. */
+struct node_contest {
+    uint32_t owner;    /* that server's number; 0 = none */
+    uint32_t beat_seq; /* that server's, at the time */
+    uint64_t asked_ms;
 };
 
 struct data_node {
@@ -110,6 +118,7 @@ struct data_node {
     uint8_t last_type;             /* the greatest index in use */
 
     struct node_claim claim;
+    struct node_contest contest;
     struct node_vacuum vacuum;
     uint32_t place;                /* of its first folder in the log (master/places.h); 0 = not looked up */
     enum node_standing standing;
