@@ -69,11 +69,9 @@ static void refuse(struct master_server *m, struct grpc_call *call, struct data_
     MasterPb__DuplicateOf winner = MASTER_PB__DUPLICATE_OF__INIT;
     char why[DATA_NODE_REFUSAL_MAX];
 
-    snprintf(why, sizeof why, "a data directory of this server is served by another one: %.100s has the uuid %.40s too%s", other,
-             uuids[0],
-             lost ? ", with writes that are at least as new.  Stop this server and give it an empty directory; keep the old one if "
-                    "clients have written to it.  If the other server is permanently lost, restart this one to use its files"
-                  : ".  If one directory is a clone of the other, stop the clone's server and give it an empty one");
+    snprintf(why, sizeof why, "a data directory of this server is served by another one: %.100s has the uuid %.40s too.  The one "
+             "with the newer writes is taken.  Stop the server that stays refused and give it an empty directory (keep the old "
+             "one if clients have written to it), or restart it if the other is permanently lost", other, uuids[0]);
     winner.url = pb_text(other);
     winner.uuid = uuids[0];
     resp.duplicate_of = lost && master_leads(m) ? &winner : NULL;

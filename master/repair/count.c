@@ -97,6 +97,26 @@ static bool say_choice(const struct condition *v, const char *master, const stru
     return true;
 }
 
+/* Full members have missed no write, so any of them can serve.  False: at most one is away and may return. */
+static bool say_any_will_do(const struct condition *v, const char *master, const struct speaker *s)
+{
+    const struct surveyed_copy *first = NULL, *last = NULL;
+    uint32_t id = v->survey.set.volume_id;
+
+    SURVEY_EACH(c, &v->survey) {
+        if (c->role != ROLE_FULL || c->away_ms == 0 || copy_is_lost(c))
+            continue;
+        first = first != NULL ? first : c;
+        last = c;
+    }
+    if (v->loose || first == last)
+        return false;
+    sayf(s, "Volume %u was last on %s, which is away. Start that server. %s has missed no write either, and can serve alone. If "
+            "no replica will return, write the volume off: dfs volume accept %u none -master %s", id, last->url, first->url, id,
+         master);
+    return true;
+}
+
 static void say_unavailable(struct repair *r, const struct condition *v)
 {
     struct speaker s = planner_speaker(r, &r->round.census.unavailable);
@@ -104,11 +124,11 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     uint32_t id = v->survey.set.volume_id;
     const char *fate = "which does not serve it", *unless = "If that is for good", *remedy = "write the volume off";
 
-    if (say_choice(v, r->master->self, &s))
+    if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))
         return;
     SURVEY_EACH(c, &v->survey) {
         if (c->role == ROLE_FULL)
-            last = c;
+            last = copy_is_lost(c) && last->role == ROLE_FULL && !copy_is_lost(last) ? last : c;
         else if (!copy_is_lost(c) && (c->replica != NULL || (old == NULL && c->role == ROLE_AWAITED && c->node == NULL)))
             old = c;
     }

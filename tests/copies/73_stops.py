@@ -7,6 +7,7 @@ import time
 
 import beside  # noqa: F401
 from kit import ask, preload
+from peer_grpc import VOLUME, Peer, message
 from rig import Checks, arguments
 
 from cluster.nodes import Cluster, empty_folder, json_of, side_by_side
@@ -52,6 +53,7 @@ def only_the_first_to_stop_returns(c, replicas, how):
             c.equal('an overwrite is refused', last.write(fid, b'y'), 500)
         c.equal('none has missed a write', in_sync(s, fid), set(s.volume_nodes))
         getattr(last, how)()
+        s.wait('advice to start any of them', lambda: 'has missed no write either' in s.command('status')[1])
         s[0].restart()
         first = earlier[0].start()
         c.equal('it serves', read(s, first, fid), b'x')
@@ -79,6 +81,18 @@ def a_replica_that_missed_a_delete_does_not_count(c, how, old):
         c.ok('alone it has no current response', s.holds(lambda: not current(first.volume, fid) and not s.listed(volume_of(fid)), 4))
         back = (last if eager else second).start()
         c.equal('the delete holds', [read(s, v, fid) for v in (back, first)], [404, 404])
+
+
+def a_deleted_volume_does_not_return_with_a_stopped_replica(c):
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x')
+        first, last = s.calm().volume_nodes
+        stop(s, first, fid, 'end')
+        with Peer(f'{last.host}:{last.grpc}') as peer:
+            peer.unary(VOLUME + 'VolumeDelete', message({1: volume_of(fid)}))
+        s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
+        first.start()
+        c.ok('its replica is set aside', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
 
 
 def no_delete_passes_a_stopped_replica_without_the_masters(c):
@@ -167,7 +181,7 @@ side_by_side(checks, [
     *((only_the_first_to_stop_returns, replicas, how) for replicas in (2, 3) for how in ('end', 'kill')),
     (a_replica_that_missed_a_delete_does_not_count, 'kill', ''),
     *((a_replica_that_missed_a_delete_does_not_count, 'end', old) for old in ('', 'master', 'first', 'last')),
-    no_delete_passes_a_stopped_replica_without_the_masters,
+    no_delete_passes_a_stopped_replica_without_the_masters, a_deleted_volume_does_not_return_with_a_stopped_replica,
     (nodes_stop_in_turn, '002', 2), (nodes_stop_in_turn, '001', 2), (nodes_stop_in_turn, '001', 1),
     (a_wiped_server_is_not_waited_for, 2, True), (a_wiped_server_is_not_waited_for, 1, False),
     (a_wiped_disk_is_not_waited_for, True), (a_wiped_disk_is_not_waited_for, False),

@@ -161,6 +161,7 @@ def a_twin_and_a_wrong_clock(c):
         is_told_once(c, s, f'The clock of {second.volume}')
         c.equal('the file', [v.read(fid) for v in s.calm().servers()], [b'kept'] * 2)
         first.end()
+        s.wait('a delete that it misses', lambda: second.delete(f'{volume_of(fid)},10000badc0de') == 404)
         s.wait('its OUT', lambda: s.full(volume_of(fid)) == [second])
         second.end()
         said = s.wait('advice', lambda: 'dfs volume accept' in (x := s.command('status')[1]) and x)
