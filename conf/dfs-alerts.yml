@@ -89,10 +89,10 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is full in {{ $value | humanize }} days."}
       - alert: DfsCertificateExpires
-        expr: (min by (job, instance) (dfs_tls_certificate_expiry_seconds) - time()) / 86400 < 28
+        expr: dfs_tls_certificates_expiring > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanize }} days."}
+        annotations: {summary: "A certificate of {{ $labels.instance }} is near the end of its lifetime."}
       - alert: DfsAtRisk
         expr: max by (job) (dfs_cluster_health) > 0
         for: 1h

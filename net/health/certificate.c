@@ -1,9 +1,13 @@
 #include "net/health/certificate.h"
 
+#include "net/sys/log.h"
 #include "net/tls/setup.h"
+
+#define LOG_EVERY_MS 3600000u
 
 void certificate_examine(const char *server, uint64_t now_s, struct findings *out)
 {
+    static struct log_gate log_rate;
     struct finding f = finding_of(FINDING_CERTIFICATE, SEVERITY_AT_RISK, server);
     int64_t at_s = 0;
     const char *setting = tls_expires_soon(&at_s);
@@ -15,6 +19,8 @@ void certificate_examine(const char *server, uint64_t now_s, struct findings *ou
                     phrase_span((uint64_t)at_s - now_s).text, phrase_time((uint64_t)at_s).text);
     else
         finding_say(f.what, "The certificate of %s (%s) has expired: new connections fail.", server, setting);
-    finding_say(f.advice, "Make a new one (dfs cert HOST), put it in the old one's place, and send the server SIGHUP.");
+    finding_say(f.advice, "Issue a new one (dfs cert HOST) and put it in the old one's place. The server reloads it by itself.");
     findings_add(out, &f);
+    if (log_every(&log_rate, LOG_EVERY_MS, NULL))
+        log_warning("%s", f.what);
 }

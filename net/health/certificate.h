@@ -4,7 +4,7 @@
 
 #include "net/health/findings.h"
 
-/* Adds one if a certificate of this process, which is called `server`, expires soon. */
+/* Adds one if a certificate of this process, which is called `server`, expires soon, and logs it once an hour. */
 void certificate_examine(const char *server, uint64_t now_s, struct findings *out);
 
 #endif

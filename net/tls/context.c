@@ -16,6 +16,8 @@
 #include "net/sys/rand.h"
 #include "net/tls/policy.h"
 
+#define WARNING_SHARE 5
+#define WARNING_MAX_S (60 * 86400)
 #define HOST_SLOT 0 /* of a session's extra data: the one that OpenSSL leaves to the application */
 
 static _Thread_local char refusal[1024];
@@ -212,11 +214,22 @@ static int64_t unix_time(const ASN1_TIME *t)
     return ossl.ASN1_TIME_to_tm(t, &tm) == 1 ? timegm(&tm) : 0;
 }
 
+/* Automatic renewal usually happens when a third of the lifetime is left, so the warning starts at a fifth.  The limit keeps a
+ * certificate for ten years from warning for two of them. */
+static int64_t warning_time(X509 *cert)
+{
+    int64_t end_s = unix_time(ossl.X509_get0_notAfter(cert));
+    int64_t margin_s = (end_s - unix_time(ossl.X509_get0_notBefore(cert))) / WARNING_SHARE;
+
+    return end_s - (margin_s < WARNING_MAX_S ? margin_s : WARNING_MAX_S);
+}
+
 static bool check_dates(struct tls_context *c, const struct setting *s, X509 *cert)
 {
     int64_t now_s = (int64_t)clock_wall_s(), from_s = unix_time(ossl.X509_get0_notBefore(cert));
 
     c->expires_s = unix_time(ossl.X509_get0_notAfter(cert));
+    c->warn_s = warning_time(cert);
     if (c->expires_s <= now_s)
         return tls_refuse(s, "expired %lld hours ago by this machine's clock", (long long)(now_s - c->expires_s) / 3600);
     if (from_s > now_s)
@@ -238,7 +251,9 @@ static bool check_chain(struct tls_context *c, const struct tls_plan *p, X509 *c
         const OPENSSL_STACK *chain = (const OPENSSL_STACK *)ossl.X509_STORE_CTX_get0_chain(check);
         for (int i = 0; i < ossl.OPENSSL_sk_num(chain); i++) {
             int64_t end_s = unix_time(ossl.X509_get0_notAfter(ossl.OPENSSL_sk_value(chain, i)));
+            int64_t warn_s = warning_time(ossl.OPENSSL_sk_value(chain, i));
             c->expires_s = end_s < c->expires_s ? end_s : c->expires_s;
+            c->warn_s = warn_s < c->warn_s ? warn_s : c->warn_s;
         }
     }
     ossl.X509_STORE_CTX_free(check);

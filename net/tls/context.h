@@ -28,6 +28,7 @@ struct tls_context {
     struct security_notes notes;
     const char *setting; /* the name of the certificate's; NULL: it has none */
     int64_t expires_s;   /* Unix time, the first of its chain */
+    int64_t warn_s;      /* from when on a certificate of its chain expires soon */
     uint32_t users;      /* net/tls/setup.c counts them */
 
     /* what `plan` points to */

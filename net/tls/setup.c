@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "net/addr.h"
+#include "net/speaker.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/tls/context.h"
 
 #define DAY_S 86400
-#define WARNING_DAYS 28
 
 /* Not changed once threads run. */
 static bool settled, any_on, on[TLS_USES], masters_are_plain, kernel_has_it;
@@ -106,7 +106,7 @@ static size_t list_expiries(struct expiry out[TLS_USES])
         if (skip)
             continue;
         int64_t days = (c->expires_s - now_s) / DAY_S;
-        out[n++] = (struct expiry){c->setting, c->expires_s, days, days < WARNING_DAYS};
+        out[n++] = (struct expiry){c->setting, c->expires_s, days, now_s >= c->warn_s};
     }
     pthread_mutex_unlock(&lock);
     return n;
@@ -118,7 +118,7 @@ static void warn_of_expiries(void)
 
     for (size_t i = 0, n = list_expiries(all); i < n; i++)
         if (all[i].soon)
-            log_warning("%s expires in %lld days: replace it and send SIGHUP", all[i].setting, (long long)all[i].days_left);
+            log_warning("%s expires at %s: replace it", all[i].setting, phrase_time((uint64_t)all[i].at_s).text);
 }
 
 const char *tls_expires_soon(int64_t *at_s)
@@ -173,7 +173,7 @@ void tls_metrics(struct metric_text *out, void *unused)
         metric_text_i64(out, "dfs_tls_certificate_expiry_seconds", label, all[i].at_s);
         soon += all[i].soon;
     }
-    metric_text_head(out, "dfs_tls_certificates_expiring", "gauge", "Certificates with less than four weeks left.");
+    metric_text_head(out, "dfs_tls_certificates_expiring", "gauge", "Certificates near the end of their lifetime.");
     metric_text_u64(out, "dfs_tls_certificates_expiring", "", soon);
     metric_text_head(out, "dfs_tls_handshakes_total", "counter", "Handshakes that failed, and the others by who then encrypts.");
     for (int i = 0; i < TLS_OUTCOMES; i++)

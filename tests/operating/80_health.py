@@ -349,7 +349,8 @@ def old_knowledge_is_called_old(c):
 # ---- certificates, Prometheus ----
 
 def with_tls(s, days):
-    site = Site(o.dfs, f'-days={days}', '127.0.0.1')
+    site = Site(o.dfs)
+    site.cert('-days=90', '127.0.0.1', days_ago=90 - days)
     for n in s.everybody():
         n.folder = site.folder
     s.start()

@@ -202,10 +202,10 @@ def reload():
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         reader = pool.submit(read_on)
         try:
-            for days, want in ((29, ({False}, [b'0'])), (27, ({True}, [b'5']))):
-                site.cert(f'-days={days}', '127.0.0.1')
+            for left, days, soon in ((1, 1, False), (20, 90, False), (16, 90, True), (61, 900, False), (59, 900, True)):
+                site.cert(f'-days={days}', '127.0.0.1', days_ago=days - left)
                 hang_up('read anew')
-                c.equal(f'{days} days left: status and metrics', warns(), want)
+                c.equal(f'{left} of {days} days left: status and metrics', warns(), ({soon}, [b'5' if soon else b'0']))
             second = set(serials())
             c.ok('every port shows the new certificate', len(second) == 1 and second != first)
             shutil.copy(site.path('certs/client/node.key'), site.path('tls/node.key'))

@@ -5,8 +5,10 @@ import json
 import os
 import socket
 import ssl
+import struct
 import subprocess
 
+from kit import preload
 from rig import PATIENCE_S, Server, temp_folder, wait_for
 
 BYTES = {'Content-Type': 'application/octet-stream'}
@@ -29,8 +31,13 @@ class Site:
     def path(self, *names):
         return os.path.join(self.folder, *names)
 
-    def cert(self, *words):
-        subprocess.run([self.dfs, 'cert', *words], cwd=self.folder, check=True, stdout=subprocess.DEVNULL)
+    def cert(self, *words, days_ago=0):
+        env = None
+        if days_ago:
+            with open(self.path('shift'), 'wb') as f:
+                f.write(struct.pack('q', -days_ago * 86400))
+            env = {**os.environ, 'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': self.path('shift')}
+        subprocess.run([self.dfs, 'cert', *words], cwd=self.folder, env=env, check=True, stdout=subprocess.DEVNULL)
 
     def context(self, shows=None, protocols=None):
         """shows: the folder of the client's certificate."""
