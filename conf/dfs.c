@@ -22,6 +22,7 @@
 #include "conf/version.h"
 #include "master/group/seed.h"
 #include "needle/check.h"
+#include "net/health/advice.h"
 #include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"
 
@@ -151,6 +152,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         rc = config_finish(c, cmd);
     if (rc == 0 && cmd == CMD_STATUS)
         take_masters_of_node(c);
+    if (rc == 0 && c->common.security_file[0] != '\0')
+        advice_set_security_file(c->common.security_file);
     return rc != 0 ? rc : security_start(c, cmd);
 }
 
@@ -254,6 +257,7 @@ static int run(int argc, char **argv)
         i += needs_value ? 2 : 1;
     }
     settings_file_set_directory(config_dir);
+    advice_set_config_dir(config_dir);
     if (i >= argc) {
         help_overview(stderr);
         return EXIT_USAGE;

@@ -573,7 +573,9 @@ const struct command command_table[CMD_COUNT] = {
                   "dfs undo -master 127.0.0.1:9333 -since 14:00 -dry", true},
     [CMD_PURGE] = {"purge", IN_PURGE, "[FID ...]", "remove for good what `dfs undo` could bring back",
                    "dfs purge -master 127.0.0.1:9333 3,01637037d6", true},
-    [CMD_CLUSTER] = {"cluster", IN_CLUSTER, "status | repair -now | remove MASTER | add MASTER | transfer [MASTER]",
+    [CMD_CLUSTER] = {"cluster", IN_CLUSTER,
+                     "status | repair -now | scrub SERVER ID | clear-disk SERVER ID | remove MASTER | add MASTER | "
+                     "transfer [MASTER]",
                      "show masters and copies, change the masters or their leader",
                      "dfs cluster status -master 127.0.0.1:9333,127.0.0.1:9334,127.0.0.1:9335", true},
     [CMD_BALANCE] = {"balance", IN_BALANCE, NULL, "even out the bytes on the volume servers; a dry run without -apply",

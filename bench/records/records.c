@@ -8,6 +8,7 @@
 #include "bench/records/record_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/sys/memory.h"
 
@@ -59,8 +60,8 @@ void records_list_end(struct records *r, uint64_t left)
     if (left == 0 ? object_list_unlink(&r->list) != 0 : object_list_seal(&r->list) != 0)
         r->good = records_complain("cannot write list '%s'", r->list.path) == 0;
     if (left > 0)
-        printf("left %" PRIu64 " needles, listed in '%s': `dfs benchmark cleanup -run-name %s` deletes them\n", left, r->list.path,
-               r->name);
+        printf("left %" PRIu64 " needles, listed in '%s': `%s` deletes them\n", left, r->list.path,
+               advice_command("dfs benchmark cleanup -run-name %s", r->name).text);
 }
 
 double records_now_s(const struct records *r)

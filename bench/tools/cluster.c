@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
+#include "net/health/advice.h"
 #include "net/pb/master.pb-c.h"
 
 #define EXIT_DEGRADED 3
@@ -34,8 +35,8 @@ static void add_remarks(json_t *remarks, const struct surveyed *m, const struct 
     else if (cluster[0] != '\0' && strcmp(cluster, survey_text(best->status, "TopologyId")) != 0)
         json_array_append_new(remarks, json_sprintf("%s belongs to another cluster, %s.", m->name, cluster));
     else if (strcmp(survey_text(m->group, "Role"), "removed") == 0)
-        json_array_append_new(remarks, json_sprintf("%s was removed. Stop it, or: dfs cluster add -master %s %s", m->name,
-                                                    best->name, m->name));
+        json_array_append_new(remarks, json_sprintf("%s was removed. Stop it, or: %s", m->name,
+                                                    advice_command("dfs cluster add -master %s %s", best->name, m->name).text));
     else if (trouble[0] != '\0' && strcmp(trouble, survey_text(best->group, "Trouble")) != 0)
         json_array_append_new(remarks, json_sprintf("%s says: %s", m->name, trouble));
     for (size_t i = 0; json_is_string(json_array_get(notices, i)); i++)
@@ -226,6 +227,10 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
 
     if (argc == 1 && strcmp(argv[0], "repair") == 0)
         return tool_repair(o);
+    if (argc > 0 && strcmp(argv[0], "scrub") == 0)
+        return tool_scrub(o, argc - 1, argv + 1);
+    if (argc > 0 && strcmp(argv[0], "clear-disk") == 0)
+        return tool_clear_disk(o, argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
         struct order order = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
         struct addr a;
@@ -236,5 +241,6 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
             return tool_usage("cluster", "name the master as host:port, as `dfs cluster status` does");
         return survey_and_run(&order, verbs[i].run);
     }
-    return tool_usage("cluster", "say status, repair -now, remove MASTER, add MASTER or transfer [MASTER]");
+    return tool_usage("cluster", "say status, repair -now, scrub SERVER ID, clear-disk SERVER ID, remove MASTER, "
+                                 "add MASTER or transfer [MASTER]");
 }

@@ -7,6 +7,7 @@
 #include "bench/tools/survey.h"
 #include "bench/tools/tool_run.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/health/forms.h"
 #include "net/sys/clock.h"
 
@@ -101,7 +102,9 @@ static void print_part(const char *label, const char *text)
     for (int indent = (int)strlen(label); *text != '\0'; label = "") {
         size_t n = strcspn(text, "\n");
 
-        printf("  %*s%.*s\n", indent, label, (int)n, text);
+        printf("  %*s", indent, label);
+        advice_print(stdout, text, n);
+        putchar('\n');
         text += n + (text[n] != '\0');
     }
 }

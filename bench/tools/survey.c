@@ -7,6 +7,7 @@
 
 #include "bench/tools/tool_run.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/http/http_client.h"
 #include "net/tls/tls.h"
 
@@ -29,8 +30,10 @@ void survey_print_json(json_t *document)
 
 void survey_print_lines(const json_t *texts)
 {
-    for (size_t i = 0; json_is_string(json_array_get(texts, i)); i++)
-        puts(json_string_value(json_array_get(texts, i)));
+    for (size_t i = 0; json_is_string(json_array_get(texts, i)); i++) {
+        advice_print(stdout, json_string_value(json_array_get(texts, i)), json_string_length(json_array_get(texts, i)));
+        putchar('\n');
+    }
 }
 
 static bool leads(const struct surveyed *m)

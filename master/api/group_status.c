@@ -79,6 +79,18 @@ static void put_peers(const struct master_server *m, const struct group_view *v,
     jsonw_array_end(w);
 }
 
+/* For the tools, whose requests the HTTP port refuses when there is an admin port. */
+static void put_admin_address(const struct master_options *o, struct jsonw *w)
+{
+    const char *host = o->ip_admin[0] != '\0' ? o->ip_admin : o->ip_bind;
+    char address[ADDR_TEXT_MAX];
+
+    if (o->port_admin == 0)
+        return;
+    addr_join(bytes_str(addr_text_is_any(host) ? o->ip : host), o->port_admin, address);
+    jsonw_put_str(w, "AdminAddress", address);
+}
+
 void group_status_json(const struct master_server *m, struct jsonw *w)
 {
     const struct group_view *v = group_view(m->group);
@@ -88,6 +100,7 @@ void group_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_put_str(w, "Leader", v->leader);
     if (v->member_count > 1)
         put_peers(m, v, w);
+    put_admin_address(&m->options, w);
     tls_status(w);
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));

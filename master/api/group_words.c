@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "net/health/advice.h"
 #include "net/speaker.h"
 
 /* ---- members ---- */
@@ -122,9 +123,9 @@ static void say_member(const struct group_view *v, const struct speaker *s, cons
     struct master_name name = master_name(m->address);
 
     if (!m->up && v->leader[0] != '\0')
-        sayf(s, "%s has been down %s. Start it again or, if it is running, open its Raft port %u; if it is gone for good: dfs "
-                "cluster remove -master %s %s", name.text, phrase_since(s, m->down_since_s).text, m->raft_port,
-             master_name(v->leader).text, name.text);
+        sayf(s, "%s has been down %s. Start it again or, if it is running, open its Raft port %u; if it is gone for good: %s",
+             name.text, phrase_since(s, m->down_since_s).text, m->raft_port,
+             advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
     else if (!m->up)
         sayf(s, "%s has been down %s.", name.text, phrase_since(s, m->down_since_s).text);
     else if (m->cannot_write)

@@ -3,6 +3,7 @@
 
 #include "master/health/node_health.h"
 #include "master/leadership.h"
+#include "net/health/advice.h"
 
 /* A heartbeat that is so late is missed. */
 #define LATE_MS 2500u
@@ -17,7 +18,8 @@ static void say_remedy(const struct exam *e, struct finding *f)
 {
     finding_say(f->advice, "Start it again, or mend its network.");
     if (e->census != NULL && f->severity == SEVERITY_AT_RISK)
-        finding_say(f->advice, "If it is gone for good: dfs volume drain -master %s %s", e->master->self, f->server);
+        finding_say(f->advice, "If it is gone for good: %s",
+                    advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
 }
 
 /* Not when they have turned up elsewhere, or were written off. */
@@ -80,11 +82,14 @@ static void tell_refused(const struct exam *e, const struct data_node *n)
 
 static void tell_none_up(const struct exam *e)
 {
-    bool had_volumes = sequencer_max_volume_id(e->master->sequencer) > 0;
+    const struct master_server *m = e->master;
+    bool had_volumes = sequencer_max_volume_id(m->sequencer) > 0;
+    bool has_usual_ports = m->options.port_grpc == m->options.port + ADDR_GRPC_PORT_STEP;
     struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
     finding_say(f.what, "No volume server is up: nothing can be read or written.");
-    finding_say(f.advice, "Start them: dfs volume -dir FOLDER -master %s", e->master->self);
+    finding_say(f.advice, "Start them, each with its own -dir and -ip: %s",
+                advice_command("dfs volume -master %s", has_usual_ports ? m->self : m->self_grpc).text);
     findings_add(e->out, &f);
 }
 
@@ -134,7 +139,8 @@ static void tell_folder_lost(const struct exam *e, const char *url, enum severit
     finding_say(f.what, "%s has come back without a folder that it had before, and without the files in it.", url);
     finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
     if (e->census == NULL)
-        finding_say(f.advice, "If that folder was empty, or is gone for good: dfs cluster repair -now -master %s", e->master->self);
+        finding_say(f.advice, "If that folder was empty, or is gone for good: %s",
+                    advice_command("dfs cluster repair -now -master %s", e->master->self).text);
     else
         finding_say(f.advice, "If the disk is new, this ends when the copies have been made again.");
     findings_add(e->out, &f);

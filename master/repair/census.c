@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "net/health/advice.h"
+
 bool census_settled(const struct census *c)
 {
     for (unsigned t = 0; t < TRAITS; t++)
@@ -58,9 +60,10 @@ static void say_waiting(const struct census *c, const struct speaker *s)
         return;
     if (c->braked_by > 0)
         sayf(s, "%u servers went together, so for an hour only volumes that are down to one copy are repaired.", c->braked_by);
-    sayf(s, "The repair of %s begins in %s if it is still needed and a server fits; to begin at once: "
-            "dfs cluster repair -now -master %s", phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
-         phrase_span(c->due_s > s->now_s ? c->due_s - s->now_s : 0).text, c->master);
+    sayf(s, "The repair of %s begins in %s if it is still needed and a server fits; to begin at once: %s",
+         phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
+         phrase_span(c->due_s > s->now_s ? c->due_s - s->now_s : 0).text,
+         advice_command("dfs cluster repair -now -master %s", c->master).text);
 }
 
 static void say_progress(const struct census *c, const struct speaker *s)
@@ -114,9 +117,9 @@ static void say_awaited(const struct census *c, const struct speaker *s)
     const struct census_server *a = &c->awaited;
 
     if (a->volumes > 0)
-        sayf(s, "%s tombstones and expired files until %s is back and compared. If it is gone for good: "
-                "dfs volume drain %s -master %s", phrase_count(a->volumes, "volume keeps", "volumes keep").text, a->url, a->url,
-             c->master);
+        sayf(s, "%s tombstones and expired files until %s is back and compared. If it is gone for good: %s",
+             phrase_count(a->volumes, "volume keeps", "volumes keep").text, a->url,
+             advice_command("dfs volume drain %s -master %s", a->url, c->master).text);
 }
 
 void census_words(const struct census *c, bool has_loss, const struct speaker *s)

@@ -7,6 +7,7 @@
 #include "master/repair/drain.h"
 #include "master/repair/loose_copy.h"
 #include "master/repair/step.h"
+#include "net/health/advice.h"
 
 /* While it has one of these, the planner is not done with a volume. */
 #define OUT_OF_SHAPE (TRAIT(LACKING) | TRAIT(FILLING) | TRAIT(SURPLUS) | TRAIT(MISPLACED) | TRAIT(MOVING) | TRAIT(CHANGING))
@@ -78,6 +79,11 @@ static void count_corrupt(struct repair *r, const struct condition *v, const str
     sayf(&s, "Volume %u has %u of them on %s%s.", v->survey.set.volume_id, c->report->corrupt, c->url, text);
 }
 
+static struct advice_command advice_to_accept(uint32_t volume_id, const char *server, const char *master)
+{
+    return advice_command("dfs volume accept %u %s -master %s", volume_id, server, master);
+}
+
 /* Of full members that are there and do not count.  Each may have files that the others lack, so an operator chooses. */
 static bool say_choice(const struct condition *v, const char *master, const struct speaker *s)
 {
@@ -90,10 +96,10 @@ static bool say_choice(const struct condition *v, const char *master, const stru
             best = c;
     if (best == NULL)
         return false;
-    sayf(s, "Volume %u on %s is %s, or go on with what this copy has: dfs volume accept %u %s -master %s", id, best->url,
+    sayf(s, "Volume %u on %s is %s, or go on with what this copy has: %s", id, best->url,
          best->restored ? "older than it was, as a backup would be. Start the servers of its other copies"
                         : "broken, and no sound copy is up. Mend the disks and restart the servers",
-         id, best->url, master);
+         advice_to_accept(id, best->url, master).text);
     return true;
 }
 
@@ -140,8 +146,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         fate = "which is away";
         unless = "Start that server. If it is gone for good";
     }
-    sayf(&s, "Volume %u was last on %s, %s. %s, %s: dfs volume accept %u %s -master %s", id, last->url, fate, unless, remedy, id,
-         old != NULL ? old->url : "none", r->master->self);
+    sayf(&s, "Volume %u was last on %s, %s. %s, %s: %s", id, last->url, fate, unless, remedy,
+         advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 
 /* Neither server knows of the other, so neither relays.  A copy that VolumeCopy has brought is part of a move, and soon alone. */
@@ -158,7 +164,7 @@ static void say_doubled(struct repair *r, const struct condition *v)
             *(topo_volume_names(v->survey.volume, c->node) ? &listed : &other) = c;
     if (listed != NULL && other != NULL)
         sayf(&s, "Volume %u has a second copy on %s: who asks there gets old files, and what is written there is not found. "
-                 "To have it set aside: dfs volume accept %u %s -master %s", id, other->url, id, listed->url, r->master->self);
+                 "To have it set aside: %s", id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
 }
 
 /* Returns how many of its records were replaced. */

@@ -51,7 +51,7 @@ static void write_head(const struct frame *f, struct metric_text *out)
 
 static bool begins_command(const char *at)
 {
-    return strncmp(at, ": dfs ", 6) == 0 || strncmp(at, ": curl ", 7) == 0;
+    return strncmp(at, ": dfs ", 6) == 0;
 }
 
 /* Up to the end of its line or of its sentence. */

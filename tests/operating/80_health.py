@@ -174,7 +174,8 @@ def a_record_is_corrupt(c):
         c.equal('a read', ask(node.volume, '/' + fid)[0], 500)
         said = story.expect(UNREADABLE, 'corrupt', f'begins with {fid[:-8]} ', server=(node.volume, UNREADABLE, 'corrupt', 200))
         c.ok('its row', 'corrupt records' in marked(node.volume))
-        c.equal('what it says to do', (write(node, fid), run(['sh', '-c', re.search('curl .*', said)[0]])[0]), (201, 0))
+        c.equal('what it says to do', (write(node, fid), run([o.dfs, *re.search('dfs (cluster scrub .*)', said)[1].split()])[0]),
+                (201, 0))
         story.fine(f'The one file has one copy. If {node.volume} dies now', server=node.volume)
 
 
@@ -302,7 +303,8 @@ def a_disk_hangs(c):
         switch.write_text('for good')
         with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
             client.request('PUT', '/' + fid, b'x')
-            story.expect(AT_RISK, 'disk_failed', 'flushes do not return', server=(server.volume, AT_RISK, 'disk_failed', 200))
+            story.expect(AT_RISK, 'disk_failed no_writes', 'flushes do not return',
+                         server=(server.volume, AT_RISK, 'disk_failed', 200))
         c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
         switch.unlink()
         story.fine(server=server.volume)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/health/certificate.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
@@ -38,7 +39,8 @@ static void examine_masters(const struct volume_server *s, struct findings *out)
     if (connected && heartbeat_has_leader(s->heartbeat))
         return;
     finding_say(f.what, "%s has no %s: it gets no new files.", s->self_url, connected ? "master that leads" : "master");
-    finding_say(f.advice, "Look at the masters, and at this server's log: dfs status -master %s", s->o.masters);
+    finding_say(f.advice, "Look at the masters, and at this server's log: %s",
+                advice_command("dfs status -master %s", s->o.masters).text);
     findings_add(out, &f);
 }
 

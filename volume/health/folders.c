@@ -2,15 +2,14 @@
 
 #include <inttypes.h>
 
+#include "net/health/advice.h"
 #include "net/sys/disk_monitor.h"
-#include "net/tls/tls.h"
 #include "volume/engine/store_care.h"
 #include "volume/handlers.h"
 
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u
 #define LOG_EVERY_MS 60000u
-#define MORE_ROOM "Make room there, add a folder to -dir, or add a server and type: dfs balance -apply -master %s"
 
 struct visit {
     struct location_info folder;
@@ -63,8 +62,8 @@ static void tell_disk(const struct visit *v, uint32_t index)
     finding_say(f.advice, "Check the disk (dmesg, smartctl). If it is lost, replace it or remove it from -dir, "
                           "and restart the server.");
     if (d->state == DISK_FAILED && !d->hangs)
-        finding_say(f.advice, "If it has been fixed, to use it at once: curl -X POST '%s%s/disk/clear?diskId=%" PRIu32 "'",
-                    tls_is_on(TLS_HTTP_VOLUME) ? "https://" : "", v->server, index);
+        finding_say(f.advice, "If it has been fixed, to use it at once: %s",
+                    advice_command("dfs cluster clear-disk %s %u", v->server, index).text);
     add(v, &f);
 }
 
@@ -78,6 +77,12 @@ static void tell_read_only(const struct visit *v)
     findings_add(v->out, &f);
 }
 
+static void advise_more_room(const struct visit *v, struct finding *f)
+{
+    finding_say(f->advice, "Make room there, add a folder to -dir, or add a server and type: %s",
+                advice_command("dfs balance -apply -master %s", v->masters).text);
+}
+
 static void tell_full(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
@@ -85,7 +90,7 @@ static void tell_full(const struct visit *v)
     finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->folder.dir_as_given,
                 v->server, phrase_bytes(v->folder.free_bytes).text, phrase_bytes(v->folder.total_bytes).text);
     finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
-    finding_say(f.advice, MORE_ROOM, v->masters);
+    advise_more_room(v, &f);
     add(v, &f);
 }
 
@@ -108,7 +113,7 @@ static void examine_space(const struct visit *v, struct min_free keep)
     if (l->low_space || !fill_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
         return;
     finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_words(&c, now_s, words));
-    finding_say(f.advice, MORE_ROOM, v->masters);
+    advise_more_room(v, &f);
     add(v, &f);
 }
 

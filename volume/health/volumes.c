@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "net/health/advice.h"
 #include "net/sys/clock.h"
-#include "net/tls/tls.h"
 #include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/sets/sets.h"
@@ -129,8 +129,8 @@ static void examine_records(struct volume_server *s, struct findings *out)
         finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
     finding_say(f.doing, "Other copies, if there are any, are asked again every few minutes.");
     finding_say(f.advice, "If a server with another copy is down, start it. If there is none, write such a file anew or delete it; "
-                          "\"Scrub\" in the server's /status has the keys. Then: curl -X POST '%s%s/scrub?volumeId=%u'",
-                tls_is_on(TLS_HTTP_VOLUME) ? "https://" : "", s->self_url, faults.volume_id);
+                          "\"Scrub\" in the server's /status has the keys. Then: %s",
+                advice_command("dfs cluster scrub %s %u", s->self_url, faults.volume_id).text);
     findings_add(out, &f);
 }
 

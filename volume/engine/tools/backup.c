@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/speaker.h"
 #include "net/sys/clock.h"
 #include "volume/engine/tools/catalog.h"
@@ -78,8 +79,9 @@ static void back_up_volume(struct backup *b, const struct shelf_note *listed)
         return;
     }
     if (m.note.corrupt != 0)
-        console_complain(&b->console, "volume %u has no sound copy: %s corrupt in the backup, too; `dfs check %s` says which",
-                         listed->id, phrase_count(m.note.corrupt, "file is", "files are").text, b->shelf.dir);
+        console_complain(&b->console, "volume %u has no sound copy: %s corrupt in the backup, too; `%s` says which",
+                         listed->id, phrase_count(m.note.corrupt, "file is", "files are").text,
+                         advice_command("dfs check %s", b->shelf.dir).text);
     b->shelf.label.volumes += find(listed, b->shelf.notes, b->shelf.count) == NULL;
     b->volumes++;
     b->bytes += m.note.bytes[ARRIVAL_DAT];

@@ -5,6 +5,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/speaker.h"
 #include "net/sys/disk.h"
 #include "volume/engine/store.h"
@@ -158,8 +159,8 @@ static int fill_store(struct restore *r, master_seed_fn *seed, const char *maste
     if (r->left_out)
         console_say(&r->console, "Mend that and run this again before a server starts there: afterwards it cannot go on.");
     if (master_dir[0] != '\0') /* a dfs.ini of this machine would lead to the ports and peers of the store that was saved */
-        console_say(&r->console, "Name these folders in dfs.ini, or try it: dfs server -conf /dev/null -dir %s -master.dir %s",
-                    r->options->dirs, master_dir);
+        console_say(&r->console, "Name these folders in dfs.ini, or try it: %s",
+                    advice_command("dfs server -conf /dev/null -dir %s -master.dir %s", r->options->dirs, master_dir).text);
     return 0;
 }
 

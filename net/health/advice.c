@@ -1,0 +1,84 @@
+/* Builds suggested commands, and completes them where a tool prints them. */
+#include "net/health/advice.h"
+
+#include <stdarg.h>
+#include <stdbool.h>
+#include <string.h>
+
+#include "needle/check.h"
+
+#define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.,:/@%+"
+#define COMMAND_START ": dfs "
+
+static struct {
+    const char *security_file, *config_dir;
+} given;
+
+struct writer {
+    struct advice_command command;
+    size_t length; /* may exceed the buffer */
+};
+
+static void put(struct writer *w, const char *text, size_t n)
+{
+    if (w->length + n < sizeof w->command.text)
+        memcpy(w->command.text + w->length, text, n);
+    w->length += n;
+}
+
+static void put_word(struct writer *w, const char *word)
+{
+    if (word[0] != '\0' && word[strspn(word, PLAIN_CHARACTERS)] == '\0') {
+        put(w, word, strlen(word));
+        return;
+    }
+    put(w, "'", 1);
+    for (; *word != '\0'; word++)
+        put(w, *word == '\'' ? "'\\''" : word, *word == '\'' ? 4 : 1);
+    put(w, "'", 1);
+}
+
+struct advice_command advice_command(const char *fmt, ...)
+{
+    struct writer w = {0};
+    char number[16];
+    va_list ap;
+
+    va_start(ap, fmt);
+    for (; *fmt != '\0'; fmt++) {
+        if (*fmt != '%') {
+            put(&w, fmt, 1);
+        } else if (*++fmt == 's') {
+            put_word(&w, va_arg(ap, const char *));
+        } else {
+            CHECK(*fmt == 'u');
+            put(&w, number, (size_t)snprintf(number, sizeof number, "%u", va_arg(ap, unsigned)));
+        }
+    }
+    va_end(ap);
+    return w.length < sizeof w.command.text ? w.command : (struct advice_command){"(the command is too long to show)"};
+}
+
+void advice_set_security_file(const char *path)
+{
+    given.security_file = path;
+}
+
+void advice_set_config_dir(const char *path)
+{
+    given.config_dir = path;
+}
+
+void advice_print(FILE *out, const char *line, size_t length)
+{
+    const char *start = memmem(line, length, COMMAND_START, strlen(COMMAND_START));
+    size_t head = start != NULL ? (size_t)(start - line) + strlen(COMMAND_START) : length;
+    bool is_command = start != NULL && line[length - 1] != '.';
+
+    fwrite(line, 1, head, out);
+    if (is_command && given.config_dir != NULL)
+        fputs(advice_command("-config_dir %s ", given.config_dir).text, out);
+    fwrite(line + head, 1, length - head, out);
+    if (is_command && given.security_file != NULL)
+        fputs(advice_command(" -security %s", given.security_file).text, out);
+}

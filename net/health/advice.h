@@ -1,0 +1,25 @@
+/* Commands that are suggested to an operator, in a form that a shell takes as it is printed.  Every suggested command with an
+ * argument is built here.  A command is the last thing on its line, and follows ": ".  Any thread. */
+#ifndef DFS_NET_HEALTH_ADVICE_H
+#define DFS_NET_HEALTH_ADVICE_H
+
+#include <stdio.h>
+
+#define ADVICE_COMMAND_MAX 1024u
+
+struct advice_command {
+    char text[ADVICE_COMMAND_MAX];
+};
+
+/* Like printf with %s and %u only.  The value of each %s becomes one shell word, quoted if it needs that.  A result that does not
+ * fit is replaced by a remark: a command that is cut short might do something else. */
+struct advice_command advice_command(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+
+/* For tools: the file or directory that this process was told to take its keys and certificates from, which a server cannot know.
+ * Either may be NULL.  Borrowed for the life of the process.  Before any thread starts. */
+void advice_set_security_file(const char *path);
+void advice_set_config_dir(const char *path);
+/* Prints one line of a server's text, without a newline.  A suggested command in it gets those options. */
+void advice_print(FILE *out, const char *line, size_t length);
+
+#endif
