@@ -40,7 +40,7 @@ static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1
     int rc = name_is_safe(a->collection) ? collection_name_text(a->collection, text)
                                          : collection_find(a->master, a->collection, text);
 
-    if (rc == 0)
+    if (rc == 0 || rc == DFS_EUNAVAILABLE)
         return 0;
     if (rc == DFS_EAGAIN)
         return refuse(a, DFS_ENOTFOUND, 503, "collection '%.100s' is not known yet: " LOOKUP_STARTING, text);

@@ -5,6 +5,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/repair/planner.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -28,26 +29,86 @@ struct deletion_call {
     struct data_node *node;
 };
 
-static int has_volumes(struct volume_layout *l, void *arg)
-{
-    const struct bytes *name = arg;
+/* ---- which exist ---- */
 
-    return l->volume_count > 0 && bytes_eq(bytes_str(l->collection), *name) ? 1 : 0;
+struct search {
+    const char *name;
+    uint64_t hash;
+    bool online, offline; /* it has volumes on servers that are up; it had some on one that went down */
+};
+
+static uint64_t hash_of(struct volume_layout *l)
+{
+    if (l->collection_hash == 0)
+        l->collection_hash = agreed_collection(l->collection);
+    return l->collection_hash;
 }
 
-static bool has_any(struct master_server *m, struct bytes name)
+bool collection_layout_exists(const struct master_server *m, struct volume_layout *l)
 {
-    return volume_layout_each(&m->topology, has_volumes, &name) != 0;
+    const struct agreed *a = group_agreed(m->group);
+
+    if (l->volume_count > 0)
+        return true;
+    if (!l->went_offline || m->topology.nodes_away == 0)
+        return false;
+    if (a->level >= LEVEL_SETS) /* it may have been deleted or written off meanwhile */
+        l->went_offline = agreed_sets_in_collection(&a->sets, hash_of(l));
+    return l->went_offline;
+}
+
+static int match_hash(struct volume_layout *l, void *arg)
+{
+    struct search *s = arg;
+
+    s->name = hash_of(l) == s->hash ? l->collection : NULL;
+    return s->name != NULL;
+}
+
+const char *collection_name_of(struct master_server *m, uint64_t hash)
+{
+    struct search s = {.hash = hash};
+
+    volume_layout_each(&m->topology, match_hash, &s);
+    return s.name;
+}
+
+static int match_name(struct volume_layout *l, void *arg)
+{
+    struct search *s = arg;
+
+    if (strcmp(l->collection, s->name) == 0) {
+        s->online |= l->volume_count > 0;
+        s->offline |= l->went_offline;
+    }
+    return s->online;
+}
+
+/* The log also knows the servers that went down before this master started.  Searching it takes time by the number of volumes, so
+ * that is done only while some may be offline. */
+static bool is_offline(const struct master_server *m, const struct search *s)
+{
+    const struct agreed *a = group_agreed(m->group);
+
+    if (a->level < LEVEL_SETS)
+        return s->offline && m->topology.nodes_away > 0;
+    if (m->topology.nodes_away == 0 && planner_ready(m->repair) && m->repair->census.with[TRAIT_UNAVAILABLE] == 0)
+        return false;
+    return agreed_sets_in_collection(&a->sets, agreed_collection(s->name));
 }
 
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
 {
+    struct search s = {.name = text};
+
     if (collection_name_text(name, text) != 0)
         return DFS_EINVAL;
-    if (has_any(m, bytes_str(text)))
+    if (volume_layout_each(&m->topology, match_name, &s) != 0)
         return 0;
-    return lookup_may_miss(m) ? DFS_EAGAIN : DFS_ENOTFOUND;
+    return lookup_may_miss(m) ? DFS_EAGAIN : is_offline(m, &s) ? DFS_EUNAVAILABLE : DFS_ENOTFOUND;
 }
+
+/* ---- deleting ---- */
 
 static bool node_has_it(const struct data_node *n, const char *name)
 {

@@ -151,11 +151,17 @@ int master_metrics_init(struct master_server *m);
 
 /* ---- collection.c ---- */
 /* Deletes every volume of it on every server; w->fn is called when this has returned 0, never inside.  DFS_ENOTFOUND; DFS_EAGAIN:
- * not all servers have told what they have; DFS_EBUSY, DFS_EINVAL, DFS_ENOMEM. */
+ * not all servers have told what they have; DFS_EUNAVAILABLE: its only server is down; DFS_EBUSY, DFS_EINVAL, DFS_ENOMEM. */
 int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w);
 /* Finds a collection that has volumes, whatever characters its name has, and the name's text.  DFS_EINVAL: no collection can be
- * called so; DFS_ENOTFOUND; DFS_EAGAIN instead while lookup_may_miss(), with the text. */
+ * called so; DFS_ENOTFOUND; DFS_EAGAIN instead while lookup_may_miss(), with the text; DFS_EUNAVAILABLE, also with the text: all its
+ * volumes are offline. */
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
+/* Whether the layout is to be listed: it has volumes, even if their servers are down. */
+bool collection_layout_exists(const struct master_server *m, struct volume_layout *l);
+/* The name that the log knows only by this agreed_collection(), valid for the current step of the loop.  NULL: no server has
+ * reported it since this master started. */
+const char *collection_name_of(struct master_server *m, uint64_t hash);
 
 /* ---- master_grpc.c ---- */
 extern const struct grpc_method master_grpc_methods[];

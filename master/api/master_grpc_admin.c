@@ -64,6 +64,7 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
 /* ---- collections ---- */
 
 struct collection_names {
+    const struct master_server *master;
     MasterPb__Collection *storage, **list;
     size_t n, cap;
 };
@@ -72,7 +73,7 @@ static int add_name(struct volume_layout *l, void *arg)
 {
     struct collection_names *c = arg;
 
-    if (l->volume_count == 0)
+    if (!collection_layout_exists(c->master, l))
         return 0;
     for (size_t i = 0; i < c->n; i++)
         if (strcmp(c->storage[i].name, l->collection) == 0)
@@ -88,6 +89,7 @@ static int add_name(struct volume_layout *l, void *arg)
 
 static bool collect_names(struct master_server *m, struct collection_names *c)
 {
+    c->master = m;
     c->cap = m->topology.layout_count;
     c->storage = calloc(c->cap + 1, sizeof *c->storage);
     c->list = calloc(c->cap + 1, sizeof *c->list);

@@ -88,6 +88,11 @@ static void run_cluster_status(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+static void refuse_as_offline(struct master_req *q, const char *collection)
+{
+    http_reply_error(q->http, 503, "collection %.100s is unavailable: all its volumes are offline", collection);
+}
+
 static void run_collection_info(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
@@ -102,6 +107,10 @@ static void run_collection_info(struct master_req *q)
     rc = collection_find(q->master, name, text);
     if (rc == DFS_EAGAIN) {
         master_reply_refused(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, text);
+        return;
+    }
+    if (rc == DFS_EUNAVAILABLE) {
+        refuse_as_offline(q, text);
         return;
     }
     if (rc != 0) {
@@ -362,6 +371,8 @@ static void run_collection_delete(struct master_req *q)
         http_reply_error(q->http, 400, "collection %.100s does not exist", name.p);
     else if (rc == DFS_EAGAIN)
         master_reply_refused(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, name.p);
+    else if (rc == DFS_EUNAVAILABLE)
+        refuse_as_offline(q, name.p);
     else
         http_reply_error(q->http, 500, "%s", dfs_err_text(rc));
     http_req_drop(q->http);

@@ -90,12 +90,17 @@ static void put_id(const struct topo_volume *v, void *arg)
     jsonw_u64(arg, v->id);
 }
 
+static bool is_listed(struct volume_layout *l)
+{
+    return collection_layout_exists(CONTAINER_OF(l->topology, struct master_server, topology), l);
+}
+
 static int put_layout(struct volume_layout *l, void *arg)
 {
     struct jsonw *w = arg;
     char rp[4];
 
-    if (l->volume_count == 0)
+    if (!is_listed(l))
         return 0;
     replica_placement_format(l->placement, rp);
     jsonw_object(w);
@@ -343,11 +348,11 @@ static uint32_t count_jobs(const struct job_list *list)
     return n;
 }
 
-static int put_layout_gauge(struct metric_text *t, const struct volume_layout *l, const char *what, uint32_t value)
+static int put_layout_gauge(struct metric_text *t, struct volume_layout *l, const char *what, uint32_t value)
 {
     char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1], disk[2 * DISK_TYPE_NAME_MAX + 1];
 
-    if (l->volume_count == 0)
+    if (!is_listed(l))
         return 0;
     replica_placement_format(l->placement, rp);
     ttl_format(l->ttl, ttl);

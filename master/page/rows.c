@@ -160,11 +160,11 @@ static void offer_reported(struct topo_volume *v, void *table)
     table_offer(table, &row);
 }
 
-/* The log does not have the name of its collection. */
-static void offer_missed(struct keeper *k, uint32_t id, struct table *table)
+static void offer_missed(struct master_server *m, uint32_t id, struct table *table)
 {
     struct replica_placement placement = {0};
     struct server_list servers = {""};
+    const char *collection;
     struct survey s;
     char replication[4];
     struct table_row row = {
@@ -173,11 +173,14 @@ static void offer_missed(struct keeper *k, uint32_t id, struct table *table)
         .cells = {{.number = id}, {.text = "no copy is up"}, {.text = "?"}, {.text = replication}, {.text = servers.text}},
     };
 
-    if (!survey_take(k, id, &s) || s.being_made || survey_has_expired(&s))
+    if (!survey_take(m->keeper, id, &s) || s.being_made || survey_has_expired(&s))
         return;
     SURVEY_EACH(c, &s)
         if (c->role == ROLE_FULL)
             list_server(&servers, c->url);
+    collection = collection_name_of(m, s.collection);
+    if (collection != NULL)
+        row.cells[2].text = collection;
     replica_placement_from_byte(s.replication, &placement);
     replica_placement_format(placement, replication);
     table_offer(table, &row);
@@ -203,7 +206,7 @@ bool rows_of_volumes(struct master_server *m, const struct view *view, struct vo
             return true;
         w->set_id = set.volume_id;
         if (topology_find(t, set.volume_id) == NULL)
-            offer_missed(m->keeper, set.volume_id, &w->table);
+            offer_missed(m, set.volume_id, &w->table);
     }
     return false;
 }

@@ -129,6 +129,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     const struct surveyed_copy *last = v->survey.copies, *old = NULL;
     uint32_t id = v->survey.set.volume_id;
     const char *fate = "which does not serve it", *unless = "If that is for good", *remedy = "write the volume off";
+    const char *collection = collection_name_of(r->master, v->survey.collection);
+    char of_collection[100] = "";
 
     if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))
         return;
@@ -146,7 +148,9 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         fate = "which is away";
         unless = "Start that server. If it is gone for good";
     }
-    sayf(&s, "Volume %u was last on %s, %s. %s, %s: %s", id, last->url, fate, unless, remedy,
+    if (collection != NULL && collection[0] != '\0')
+        snprintf(of_collection, sizeof of_collection, " of collection '%.80s'", collection);
+    sayf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
          advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 

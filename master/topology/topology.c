@@ -239,6 +239,7 @@ void topology_node_down(struct topology *t, struct data_node *n)
     n->away |= n->up;
     n->up = false;
     while (n->volume_count > 0) {
+        n->volumes[n->volume_count - 1]->layout->went_offline = true;
         note_behind(n->volumes[n->volume_count - 1], n);
         drop_replica(t, n, n->volumes[n->volume_count - 1]);
     }
@@ -863,6 +864,7 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
         return;
     if (v->behind == n->number)
         v->behind = 0;
+    v->layout->went_offline &= t->nodes_away > 0;
     drop_replica(t, n, v);
     /* It was removed and is not just away: servers that were refused because of it may have its number now. */
     for (struct data_node *o = t->refused; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_refused)
