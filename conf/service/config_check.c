@@ -11,6 +11,7 @@
 #include "conf/complaint.h"
 #include "conf/ini.h"
 #include "conf/security.h"
+#include "conf/service/config_meaning.h"
 
 #define ROW "%-34s %-22s %-8s %s\n"
 
@@ -132,6 +133,7 @@ static void show_all(const struct config *c)
         if (option_is_shown(o, c->cmd))
             show_option(c, o);
     security_show(c, show_row);
+    config_meaning_show(c);
     printf("\nNo mistakes for `dfs %s`%s%s.\n", command_table[c->cmd].name, c->ini_path != NULL ? " in " : "; no dfs.ini was found",
            c->ini_path != NULL ? c->ini_path : "");
 }

@@ -49,6 +49,16 @@ def values_and_sources():
     c.equal('what would end a start', (status, re.findall(r'dfs.ini:(\d)', text)), (2, ['1', '2', '3', '5']))
 
 
+def values_that_are_easy_to_misread():
+    for line, meaning in (('defaultReplication = 3', '003: 4 replicas'), ('defaultReplication = 10', '1 in one rack, 1 in other racks'),
+                          ('defaultReplication = 0', 'no redundancy'), ('repairDelay = 5', '5 seconds'), ('repairDelay = 90m', '1.5 hours'),
+                          ('volumeSizeLimitMB = 30', '30 MiB'), ('garbageThreshold = 1', '100 % of a volume'),
+                          ('minFreeSpace = 10', '10 % of the disk'), ('minFreeSpace = 10GiB', '10 GiB kept free'),
+                          ('max = 0', 'as many volumes as fit'), ('backgroundMBps = 2048', '2 GiB per second')):
+        status, text = check(f'dir = disk\n{line}\n')
+        c.ok(line, status == 0 and re.search(f'{line} means .*{meaning}', text), text)
+
+
 def all_mistakes_at_once():
     lines = [('logLevle = info', 'logLevel'), ('rack r1', 'name = value'), ('rack =\xa0r1', 'no-break'), ('dir = dfs.ini', 'no folder'),
              ('[mastr]', '[master]'), ('port = 99999', '65535'), ('peers = 127.0.0.1:x', 'peers'), ('[volume', "']'"),
@@ -177,7 +187,7 @@ def completion():
         c.equal(shell, pathlib.Path(folder, 'typed').read_text().splitlines(), list(lines.values()))
 
 
-for case in (values_and_sources, all_mistakes_at_once, as_people_save_it, reloading, one_loop_stands_still, which_store_a_tool_asks,
-             completion):
+for case in (values_and_sources, values_that_are_easy_to_misread, all_mistakes_at_once, as_people_save_it, reloading,
+             one_loop_stands_still, which_store_a_tool_asks, completion):
     run_case(c, case)
 c.done()
