@@ -154,8 +154,8 @@ int master_metrics_init(struct master_server *m);
  * not all servers have told what they have; DFS_EUNAVAILABLE: its only server is down; DFS_EBUSY, DFS_EINVAL, DFS_ENOMEM. */
 int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w);
 /* Finds a collection that has volumes, whatever characters its name has, and the name's text.  DFS_EINVAL: no collection can be
- * called so; DFS_ENOTFOUND; DFS_EAGAIN instead while lookup_may_miss(), with the text; DFS_EUNAVAILABLE, also with the text: all its
- * volumes are offline. */
+ * called so; DFS_ENOTFOUND; DFS_EAGAIN instead while lookup_may_miss(), with the text; DFS_EUNAVAILABLE, also with the text: all
+ * its volumes are offline. */
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
 /* Whether the layout is to be listed: it has volumes, even if their servers are down. */
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l);
