@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "conf/settings_file.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
@@ -144,12 +145,17 @@ static bool append_sections(const char *own)
 
 static bool update_toml(void)
 {
-    char here[PATH_MAX], own[PATH_MAX + sizeof OWN], *text = NULL;
+    char here[PATH_MAX], own[PATH_MAX + sizeof OWN], other[PATH_MAX], *text = NULL;
     size_t n;
 
     if (getcwd(here, sizeof here) == NULL || strpbrk(here, "\"\\\n") != NULL)
         snprintf(here, sizeof here, ".");
     snprintf(own, sizeof own, "%s/" OWN, here);
+    if (settings_file_has_other_format(".", "security", other)) {
+        printf("%s: not changed, since it is not TOML; add these settings to it:\n", other);
+        print_sections(stdout, own);
+        return true;
+    }
     int rc = disk_read_file(TOML, TOML_BYTES_MAX, &text, &n);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? append_sections(own) : cannot("read", TOML, dfs_err_text(rc));

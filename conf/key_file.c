@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "conf/settings_file.h"
 #include "needle/err.h"
 #include "net/ascii.h"
 #include "net/sys/rand.h"
@@ -136,14 +137,17 @@ static const char *random_digits(char out[KEY_DIGITS + 1])
 /* A security.toml beside the key file.  One that is there is the site's own, and is left alone. */
 static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
 {
-    char whole[PATH_MAX], path[PATH_MAX + 16], text[PATH_MAX + 512], keys[2][KEY_DIGITS + 1];
+    char whole[PATH_MAX], directory[PATH_MAX], other[PATH_MAX], path[PATH_MAX + 16];
+    char text[PATH_MAX + 512], keys[2][KEY_DIGITS + 1];
 
     if (realpath(key_path, whole) == NULL || strpbrk(whole, "\"\\\n") != NULL)
         return fail(why, "cannot spell the path of '%s' for a security.toml: set cluster.key_file by hand", key_path);
-    snprintf(path, sizeof path, "%.*s/security.toml", (int)(strrchr(whole, '/') - whole), whole);
-    if (access(path, F_OK) == 0) {
+    snprintf(directory, sizeof directory, "%.*s", (int)(strrchr(whole, '/') - whole), whole);
+    snprintf(path, sizeof path, "%s/security.toml", directory);
+    bool has_other = settings_file_has_other_format(directory, "security", other);
+    if (has_other || access(path, F_OK) == 0) {
         printf("%s is left as it is; it needs these lines, and for tokens a key under [jwt.signing]:\n\n"
-               "[cluster]\nkey_file = \"%s\"\n\n", path, whole);
+               "[cluster]\nkey_file = \"%s\"\n\n", has_other ? other : path, whole);
         return 0;
     }
     snprintf(text, sizeof text, "[cluster]\nkey_file = \"%s\"\n\n[jwt.signing]\nkey = \"%s\"\n\n"

@@ -95,6 +95,15 @@ void settings_file_find(const char *name, const char *ini_path, bool for_server,
             search(directory, name, places[i].dfs_only, for_server, out);
 }
 
+bool settings_file_has_other_format(const char *directory, const char *name, char out[PATH_MAX])
+{
+    for (size_t i = 0; i < ARRAY_LEN(formats); i++)
+        if (formats[i].parse != NULL && formats[i].parse != toml_parse &&
+            snprintf(out, PATH_MAX, "%s/%s.%s", directory, name, formats[i].suffix) < PATH_MAX && access(out, F_OK) == 0)
+            return true;
+    return false;
+}
+
 /* ---- reading ---- */
 
 const char *settings_file_place(const char *path, unsigned line, char out[PATH_MAX])

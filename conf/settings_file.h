@@ -30,6 +30,10 @@ void settings_file_set_directory(const char *config_dir);
  * A server also finds what it cannot read (a dangling link, a closed directory), so that reading it reports the error. */
 void settings_file_find(const char *name, const char *ini_path, bool for_server, struct settings_files *out);
 
+/* Whether the directory has NAME in a supported format other than TOML, which a new NAME.toml would hide or be hidden by.  If so,
+ * `out` is its path. */
+bool settings_file_has_other_format(const char *directory, const char *name, char out[PATH_MAX]);
+
 /* Calls on_entry() for each setting of the file, with names as they are written: compare them without case.  JSON has no line
  * numbers and reports line 0.  Returns 0, or -1 with one line in `error` that names the place and quotes no value. */
 int settings_file_read(const char *path, toml_entry_cb *on_entry, void *arg, char error[SETTINGS_ERROR_MAX]);

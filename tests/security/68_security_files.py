@@ -85,6 +85,14 @@ def hidden_files():
         c.equal('it ends', s.end(), 0)
 
 
+def generated_settings():
+    for command, words in ((['key', 'new'], 'key_file = '), (['cert', '127.0.0.1'], '[grpc.master]')):
+        folder = site({'security.yaml': FORMATS['yaml']})
+        status, said = run([o.dfs, *command], cwd=folder)
+        c.ok(f'dfs {command[0]} prints its settings, and writes no file that would hide security.yaml',
+             status == 0 and 'security.yaml' in said and words in said and 'security.toml' not in os.listdir(folder), said)
+
+
 def warnings():
     for files, words in (
             ({'security.toml': '', 'home/.seaweedfs/security.toml': TOML}, "sets jwt.signing.key, but is hidden by './security.toml'"),
@@ -142,6 +150,6 @@ def notes_in_the_status():
     c.equal('they end', [p.end() for p in (*volumes, m)], [0, 0, 0])
 
 
-for case in (formats, order, hidden_files, warnings, white_list_with_names, notes_in_the_status):
+for case in (formats, order, hidden_files, generated_settings, warnings, white_list_with_names, notes_in_the_status):
     run_case(c, case)
 c.done()
