@@ -14,7 +14,7 @@
 
 #include "conf/complaint.h"
 #include "conf/config.h"
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
 

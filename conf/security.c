@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "conf/complaint.h"
-#include "conf/gate_setup.h"
-#include "conf/security_files.h"
-#include "conf/security_settings.h"
+#include "conf/security/gate_setup.h"
+#include "conf/security/security_files.h"
+#include "conf/security/security_settings.h"
 #include "net/addr.h"
 #include "net/auth/tokens.h"
 #include "net/sys/log.h"

@@ -5,7 +5,7 @@
 
 #include "conf/config.h"
 #include "conf/option.h"
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 
 /* After config_finish(), before the command runs; does nothing for a command without -security.  A tool's warnings go to standard
  * error.  0, or -1 after one line there. */

@@ -1,5 +1,5 @@
 /* Any bytes as a security.toml: they are taken, or refused in one line that names the file. */
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 #include "needle/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

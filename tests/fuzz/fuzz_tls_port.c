@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"

@@ -57,7 +57,8 @@ ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_
 FOLDER_MAY_INCLUDE = {
     'needle': set(),
     'conf/parsers': set(),
-    'conf': {'conf/parsers', 'conf/service'},
+    'conf/security': {'conf', 'conf/parsers'},
+    'conf': {'conf/parsers', 'conf/security', 'conf/service'},
     'conf/service': {'conf'},
     'net': {'net/sys', 'net/pb'},
     'net/sys': {'net/ascii.h'},
@@ -156,7 +157,7 @@ DOORS = {
     'conf/ini.c': (['fopen', 'access', 'fstat', 'stat'], 'dfs.ini and -options files'),
     'conf/service/config_check.c': (['stat'], 'whether the folders are there'),
     'conf/service/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
-    'conf/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
+    'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml and master.toml'),
     'bench/*': (FILE_CALLS, 'files that a client reads, writes and lists'),
 }

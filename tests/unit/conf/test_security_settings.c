@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 #include "needle/check.h"
 
 static struct security_settings s;

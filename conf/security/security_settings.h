@@ -1,7 +1,7 @@
 /* The names of the settings of security, and one reading of their values.  They are no options: a command line is shown by ps.
  * Main thread. */
-#ifndef DFS_CONF_SECURITY_SETTINGS_H
-#define DFS_CONF_SECURITY_SETTINGS_H
+#ifndef DFS_CONF_SECURITY_SECURITY_SETTINGS_H
+#define DFS_CONF_SECURITY_SECURITY_SETTINGS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,10 +1,10 @@
 /* Chooses and reads the files with security settings: SeaweedFS's security file, and the section [security] of dfs.ini.
  * Blocks on the disk.  Main thread. */
-#ifndef DFS_CONF_SECURITY_FILES_H
-#define DFS_CONF_SECURITY_FILES_H
+#ifndef DFS_CONF_SECURITY_SECURITY_FILES_H
+#define DFS_CONF_SECURITY_SECURITY_FILES_H
 
 #include "conf/config.h"
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 #include "conf/settings_file.h"
 
 struct security_files {

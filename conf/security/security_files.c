@@ -1,5 +1,5 @@
 /* As in SeaweedFS, only the first security file of the search is used.  A later one that would protect more is a warning. */
-#include "conf/security_files.h"
+#include "conf/security/security_files.h"
 
 #include <string.h>
 #include <sys/stat.h>

@@ -1,10 +1,10 @@
 /* Hands the cluster's key and the settings to the gate, and warns of settings that look closed and are open.  Main thread. */
-#ifndef DFS_CONF_GATE_SETUP_H
-#define DFS_CONF_GATE_SETUP_H
+#ifndef DFS_CONF_SECURITY_GATE_SETUP_H
+#define DFS_CONF_SECURITY_GATE_SETUP_H
 
 #include "conf/config.h"
 #include "conf/option.h"
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 
 /* At SIGHUP, before anything is taken: whether the key file is fine, and was there at the start.  Not 0: s->error says why. */
 int gate_check_reload(struct security_settings *s);

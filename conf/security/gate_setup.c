@@ -1,4 +1,4 @@
-#include "conf/gate_setup.h"
+#include "conf/security/gate_setup.h"
 
 #include <sodium.h>
 

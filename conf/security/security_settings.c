@@ -1,5 +1,5 @@
 /* Names are compared without case, as SeaweedFS does.  An unknown one is reported: a misspelled key is an open store. */
-#include "conf/security_settings.h"
+#include "conf/security/security_settings.h"
 
 #include <ctype.h>
 #include <limits.h>
