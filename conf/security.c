@@ -180,7 +180,7 @@ static void report(void (*inform)(const char *line), void (*warn)(const char *li
         snprintf(line, sizeof line, "the security file is '%s'", files.used);
     inform(line);
     for (const struct settings_file *f = files.found.list; f < files.found.list + files.found.count; f++) {
-        snprintf(line, sizeof line, "the security file '%s' is ignored", f->path);
+        snprintf(line, sizeof line, "the security file '%.*s' is ignored", PATH_MAX, f->path);
         if (f->path != files.used)
             inform(line);
     }
