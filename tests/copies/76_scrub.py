@@ -3,6 +3,7 @@
 scale: every
 it waits"""
 import random
+import shutil
 
 import beside  # noqa: F401
 from kit import ask, form, seed_of
@@ -163,7 +164,43 @@ def passes_under_writes_find_nothing(c):
         c.equal('nothing is reported', [line for v in s.servers() for line in v.log_text().splitlines() if 'scrub' in line], [])
 
 
-side_by_side(checks, [flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
+def what_was_appended_from_outside_is_removed(c, suffix):
+    """The only replica.  The next start would believe an appended tombstone or record."""
+    with Store(o.dfs, servers=1).up(0) as s:
+        fid = s.put(b'stays', '000')
+        server, = s.volume_nodes
+        a = Copy(server, volume_of(fid))
+        path = a.path.with_suffix(suffix)
+        before = path.read_bytes()
+        with open(path, 'ab') as f:
+            f.write(before[:-4] + b'\xff' * 4 if suffix == '.idx' else before[8:])
+        s.wait('a pass that nobody asked for', lambda: a.said().get('Mended') == 1)
+        c.equal('the file is as it was', (path.read_bytes(), a.said()['Corrupt']), (before, 0))
+        server.kill().start()
+        s.wait('the stored file', lambda: server.read(fid) == b'stays')
+
+
+INDEX_CHANGES = {
+    'replaced': lambda idx: shutil.copy(idx, idx.with_suffix('.new')).rename(idx),
+    'removed': lambda idx: idx.unlink(),
+    'truncated': lambda idx: idx.write_bytes(idx.read_bytes()[:20]),
+    'overwritten': lambda idx: idx.write_bytes(idx.read_bytes()[::-1]),
+}
+
+
+def a_replica_with_a_changed_index_is_rebuilt(c, how):
+    with Store(o.dfs).up() as s:
+        files, (a, _) = fill(s, 3)
+        INDEX_CHANGES[how](a.path.with_suffix('.idx'))
+        s.wait('the old files to be retired', lambda: a.server.status().get('SetAside'))
+        s.calm()
+        c.equal('both replicas are whole', (len(s.full(a.id)), s.differences(a.id)), (2, {}))
+        c.equal('the new one serves', {fid: a.server.read(fid) for fid in files}, files)
+
+
+side_by_side(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')),
+                      *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
+                      flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
                       what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,
                       a_replaced_copy_gives_what_rotted_meanwhile], at_once=7)
 checks.done()

@@ -19,7 +19,7 @@ int folder_watch_open(struct store *store)
         struct location_info folder;
 
         store_location_info(store, i, &folder);
-        (void)inotify_add_watch(fd, folder.dir, IN_CLOSE_WRITE | IN_EXCL_UNLINK);
+        (void)inotify_add_watch(fd, folder.dir, IN_CLOSE_WRITE | IN_MOVE | IN_DELETE | IN_EXCL_UNLINK);
     }
     return fd;
 }
@@ -30,7 +30,7 @@ void folder_watch_close(int fd)
         close(fd);
 }
 
-void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id), void *arg)
+void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id, bool written), void *arg)
 {
     char events[READ_BYTES];
     struct inotify_event e;
@@ -44,6 +44,6 @@ void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id), v
             memcpy(&e, events + at, sizeof e);
             volume_id = store_volume_of_file(bytes_of(name, strnlen(name, e.len)));
             if (volume_id != 0)
-                touched(arg, volume_id);
+                touched(arg, volume_id, (e.mask & IN_CLOSE_WRITE) != 0);
         }
 }

@@ -3,6 +3,7 @@
 #ifndef DFS_VOLUME_CARE_FOLDER_WATCH_H
 #define DFS_VOLUME_CARE_FOLDER_WATCH_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct store;
@@ -10,7 +11,8 @@ struct store;
 /* A descriptor for all folders of the store; -1: the kernel has none to give. */
 int folder_watch_open(struct store *store);
 void folder_watch_close(int fd);
-/* Calls touched() for what has happened since the last call.  Does not block; -1 is fine.  Any thread. */
-void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id), void *arg);
+/* Calls touched() for what has happened since the last call.  Unless `written`, a file was renamed or removed, which the server
+ * does too.  Does not block; -1 is fine.  Any thread. */
+void folder_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id, bool written), void *arg);
 
 #endif

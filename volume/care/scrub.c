@@ -141,9 +141,12 @@ bool scrub_soon(struct scrub *s, uint32_t volume_id)
     return order_pass(s, volume_id, 0);
 }
 
-static void on_touched(void *arg, uint32_t volume_id)
+static void on_touched(void *arg, uint32_t volume_id, bool written)
 {
-    (void)order_pass(arg, volume_id, TOUCHED_DELAY_MS);
+    struct scrub *s = arg;
+
+    if (written || store_files_changed(s->store, volume_id))
+        (void)order_pass(s, volume_id, TOUCHED_DELAY_MS);
 }
 
 static void take_suspects(struct scrub *s, uint32_t folder)
@@ -183,6 +186,7 @@ static void judge_file(const struct scrub *s, struct scrub_entry *e, const struc
 static void review_volume(struct scrub *s, const struct volume_info *v, bool own)
 {
     uint64_t changed_ns = store_volume_changed_ns(s->store, v->id);
+    bool foreign = !own && store_files_changed(s->store, v->id);
     struct scrub_report first = {0};
     struct scrub_entry *e;
 
@@ -193,6 +197,8 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
         e->report.scrubbed_s = e->scrubbed_ms / 1000;
         if (!own && s->period_ms != 0)
             judge_file(s, e, v, changed_ns);
+        if (foreign && s->period_ms != 0 && e->report.corrupt == 0)
+            due_within(&e->all_due_ms, TOUCHED_DELAY_MS);
         if (e->dat_bytes == 0)
             first = e->report;
         s->folders[v->location_index].unsaved |= e->changed_ns != changed_ns;

@@ -54,6 +54,9 @@ uint64_t store_suspicions(struct store *s, uint32_t folder);
 bool store_take_suspects(struct store *s, uint32_t volume_id, struct scrub_part *part);
 /* When its .dat was last changed by anybody (st_ctim); 0 = not known.  Also after store_stop().  Blocks. */
 uint64_t store_volume_changed_ns(struct store *s, uint32_t volume_id);
+/* Whether another process has appended to its .dat or .idx, or has truncated, replaced or removed its .idx.  Reads no more than the
+ * end of the .dat.  Blocks; not after store_stop(). */
+bool store_files_changed(struct store *s, uint32_t volume_id);
 /* The volume whose .dat or .idx has that name; 0 = it is another file.  Pure. */
 uint32_t store_volume_of_file(struct bytes name);
 

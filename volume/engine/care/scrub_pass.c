@@ -237,18 +237,43 @@ static int mend_all(struct scrub_run *r)
     return rc == 0 && r->doubt_count > 0 ? volume_on_writer(r->volume, mends_will_last, r->gen) : rc;
 }
 
+static void tell_index_changed(struct scrub_run *r)
+{
+    tell(r, 0, false, "the .idx is not the one that was written: unmount the volume, remove that file, and mount it again");
+    r->pass->hopeless = true;
+    r->summed = r->tiles = false;
+}
+
+static void remove_appended(struct scrub_run *r, const struct file_changes *c)
+{
+    int rc = c->idx_appended > 0 || c->dat_appended > 0 ? scrub_remove_appended(r) : DFS_ESTALE;
+
+    if (rc == DFS_ESTALE)
+        return;
+    tell(r, 0, rc == 0, "another process has appended %" PRIu64 " bytes to the .idx and %" PRIu64 " to the .dat; %s",
+         c->idx_appended, c->dat_appended, rc == 0 ? "removed" : "kept: the files cannot be written");
+    r->pass->needs_all |= rc != 0;
+}
+
 static int run(struct scrub_run *r)
 {
+    struct file_changes changes = {0};
     int rc = scrub_rows_open(r);
 
+    if (rc == 0 || rc == DFS_ENOTFOUND)
+        (void)scrub_find_changes(r->volume, &changes);
+    if (rc == DFS_ENOTFOUND && changes.idx_replaced) {
+        tell_index_changed(r);
+        return 0;
+    }
     if (rc != 0)
         return rc;
     r->pass->rows = r->rows;
-    if (!r->index_sound) {
-        tell(r, 0, false, "the .idx is not the one that was written: unmount the volume, remove that file, and mount it again");
-        r->pass->hopeless = true;
-        r->summed = r->tiles = false;
-    }
+    r->index_sound &= !changes.idx_replaced;
+    if (r->index_sound)
+        remove_appended(r, &changes);
+    else
+        tell_index_changed(r);
     rc = scrub_each_row(r, read_row);
     if (rc == 0)
         rc = scrub_choose(r);

@@ -114,6 +114,18 @@ void scrub_rows_close(struct scrub_run *r); /* also after a failure */
 typedef int scrub_row_fn(struct scrub_run *r, const struct idx_row *row, struct doubt *d);
 int scrub_each_row(struct scrub_run *r, scrub_row_fn *fn);
 
+/* ---- scrub_files.c ---- */
+/* What another process has done to the files. */
+struct file_changes {
+    bool idx_replaced; /* or removed: the writer's file no longer has that name */
+    bool idx_truncated;
+    uint64_t idx_appended, dat_appended; /* bytes */
+};
+/* Of a volume that is not loading.  The errors of volume_try_on_writer(). */
+int scrub_find_changes(struct volume *v, struct file_changes *out);
+/* Truncates both files to what the writer has written, durably.  DFS_EREADONLY, DFS_ESTALE, DFS_EIO. */
+int scrub_remove_appended(struct scrub_run *r);
+
 /* ---- scrub_look.c ---- */
 /* The errors of platter_read(). */
 int scrub_look(struct scrub_run *r, const struct idx_row *row, struct sighting *out);
