@@ -166,7 +166,7 @@ void leading_step(struct node *n)
 {
     if (!may_change(n))
         return;
-    if (n->disk_rc != 0) {
+    if (node_disk_rc(n) != 0) {
         leave_to_a_working_disk(n);
         return;
     }

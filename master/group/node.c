@@ -94,7 +94,7 @@ uint32_t node_voters_up(const struct node *n, const struct roster *r, bool writi
         const struct peer *p = node_peer(n, m);
 
         if (m->role == MEMBER_VOTER && (p != NULL || m->id == n->journal.self_id))
-            up += !writing || (p != NULL ? !p->status.cannot_write : n->disk_rc == 0);
+            up += !writing || (p != NULL ? !p->status.cannot_write : node_disk_rc(n) == 0);
     }
     return up;
 }
@@ -134,12 +134,13 @@ int node_disk_trouble(const struct node *n, char why[GROUP_TEXT_MAX])
 {
     const struct roster *r = &n->consensus.roster;
     uint32_t voters = roster_voters(r), writing = node_voters_up(n, r, true), up = node_voters_up(n, r, false);
+    int disk_rc = node_disk_rc(n);
 
     if (writing > voters / 2 || writing == up)
         return 0;
-    if (n->disk_rc != 0) {
-        snprintf(why, GROUP_TEXT_MAX, NODE_DISK_TEXT, n->options.dir, dfs_err_text(n->disk_rc));
-        return n->disk_rc == DFS_ENOSPC ? DFS_ENOSPC : DFS_EIO;
+    if (disk_rc != 0) {
+        snprintf(why, GROUP_TEXT_MAX, NODE_DISK_TEXT, n->options.dir, dfs_err_text(disk_rc));
+        return disk_rc == DFS_ENOSPC ? DFS_ENOSPC : DFS_EIO;
     }
     snprintf(why, GROUP_TEXT_MAX, "%u of %u masters cannot write their state (no space left, or a broken disk), and the rest is no "
                                   "majority: `dfs cluster status` names them", up - writing, voters);
@@ -157,7 +158,7 @@ void node_status(const struct node *n, struct peer_status *out)
         .understood = LEVEL_UNDERSTOOD,
         .list_digest = n->list.digest,
         .question = n->question,
-        .cannot_write = n->disk_rc != 0,
+        .cannot_write = node_disk_rc(n) != 0,
         .leaving = n->leaving,
         .halted = n->phase >= NODE_SUPERSEDED,
         .group_id = n->journal.group_id,
@@ -265,6 +266,13 @@ int node_propose(struct node *n, const struct entry *e)
 
 /* ---- the disk ---- */
 
+int node_disk_rc(const struct node *n)
+{
+    if (n->disk_rc != 0 || disk_monitor_state(n->monitor) == DISK_HEALTHY)
+        return n->disk_rc;
+    return disk_monitor_hangs(n->monitor) ? DFS_ETIMEOUT : DFS_EIO;
+}
+
 static void run_write(struct work *w)
 {
     struct node *n = CONTAINER_OF(w, struct node, work);
@@ -356,6 +364,10 @@ int node_init(struct node *n, const struct group_options *o, struct loop *loop,
     rc = peer_list_parse(o, &n->list, why);
     if (rc != 0)
         log_error("%s", why);
+    if (rc == 0)
+        rc = disk_monitor_new(&(struct disk_monitor_options){.dir = n->options.dir}, &n->monitor);
+    if (rc == 0)
+        rc = disk_monitor_start(n->monitor);
     return rc != 0 ? rc : work_pool_new("dfs-m-state", 1, &n->writer);
 }
 
@@ -365,4 +377,5 @@ void node_release(struct node *n)
     peers_release(&n->peers); /* runs what was posted: the end of a write, too */
     node_end_log(n);
     folder_close(&n->folder);
+    disk_monitor_free(n->monitor);
 }

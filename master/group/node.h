@@ -7,6 +7,7 @@
 #include "master/group/consensus.h"
 #include "master/group/folder.h"
 #include "master/group/peers.h"
+#include "net/sys/disk_monitor.h"
 
 /* After a write has failed. */
 #define NODE_RETRY_MS 500u
@@ -52,6 +53,7 @@ struct node {
 
     /* The disk: one write at a time, on a thread of its own. */
     struct folder folder;
+    struct disk_monitor *monitor;
     struct work_pool *writer;
     struct work work;
     struct folder_write next, write;
@@ -102,6 +104,8 @@ const struct peer *node_leader(const struct node *n);
 uint32_t node_voters_up(const struct node *n, const struct roster *r, bool writing);
 /* For a leader: no later one was elected before this time of the loop. */
 uint64_t node_confirmed_ms(const struct node *n);
+/* 0, or why this master cannot write its state: the last write has failed, or the probes show that its disk hangs or fails. */
+int node_disk_rc(const struct node *n);
 /* 0, or the code and the sentence for a leader that can have nothing agreed on because of disks. */
 int node_disk_trouble(const struct node *n, char why[GROUP_TEXT_MAX]);
 /* Its status, but for the fields about the receiver. */

@@ -98,8 +98,10 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
 
 static void fill_notices(struct node *n, const struct peer_status *self, struct group_view *v)
 {
-    if (n->disk_rc != 0)
-        say(v->notices[v->notice_count++], NODE_DISK_TEXT, n->options.dir, dfs_err_text(n->disk_rc));
+    int disk_rc = node_disk_rc(n);
+
+    if (disk_rc != 0)
+        say(v->notices[v->notice_count++], NODE_DISK_TEXT, n->options.dir, dfs_err_text(disk_rc));
     if (n->peers.misnamed[0] != '\0')
         say(v->notices[v->notice_count++], "%s", n->peers.misnamed);
     PEERS_EACH(p, &n->peers) {
