@@ -71,6 +71,8 @@ bool choice_allows(const struct choice *c, const struct depot *d)
     if (!depot_is_open(d) || d->node == c->without || !(d->node->keeps_sets ? keeper_hears(d->node) : c->by_volume_copy))
         return false;
     there = condition_copy_at(c->volume, d->node);
+    if (there != NULL && there->report->disk_failed) /* a server has one replica of a volume, whichever disk it is on */
+        return false;
     if (there != NULL && c->by_volume_copy)
         return may_be_copied_over(c->volume, there) && has_room(c->volume, d);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_FILLING))

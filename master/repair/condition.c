@@ -56,6 +56,8 @@ static unsigned traits_of_copy(const struct condition *v, const struct surveyed_
 {
     unsigned traits = c->retiring ? TRAIT(CHANGING) : 0;
 
+    if (copy_strays(c) && c->report->disk_failed) /* its retirement waits for the disk, and must not hold up repairs */
+        return 0;
     if (copy_strays(c))
         return traits | (v->full >= v->survey.wanted ? TRAIT(SURPLUS) : 0);
     if (c->role == ROLE_FILLING)

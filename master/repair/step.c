@@ -106,6 +106,8 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     const char *keep = c->role != ROLE_FILLING ? condition_why_keep(s->volume, c) : NULL;
     int rc;
 
+    if (c->report->disk_failed)
+        return 0;
     if (keep != NULL) {
         sayf(&s->blocked, "Volume %u keeps its copy on %s: %s. Look at it; volume.delete of `weed shell` removes it.", s->id,
              c->url, keep);

@@ -200,6 +200,7 @@ bool ledger_report(struct attendant *a, const DfsPb__CopyReport *r)
         .generation = r->generation,
         .state = r->state,
         .needs_out = r->needs_out != 0,
+        .disk_failed = r->disk_failed,
         .corrupt = r->corrupt,
         .mended = r->mended,
         .done_bytes = r->done_bytes,

@@ -121,8 +121,9 @@ s = Server(o.dfs, options=[*one, '-volume.durability=paced'])
 s.put(b'first')
 t = Strace(s.pid, CALLS, s.folder)
 some()
-wait_for('a flush behind the last write',
-         lambda: re.search('fdatasync.*= 0', open(t.path, errors='replace').read().rpartition('pwritev')[2]))
+# Of the .dat, since the disk probe writes and flushes too.  strace may print the end of a call on a later line of the same thread.
+DAT_WRITE, DAT_FLUSH = r'pwritev\(\d+<.*\.dat>', r'(?m)^(\d+) .*fdatasync\(\d+<.*\.dat>(.*= 0|(?s:.*)^\1 .*resumed.*= 0)'
+wait_for('a flush behind the last write', lambda: re.search(DAT_FLUSH, re.split(DAT_WRITE, open(t.path, errors='replace').read())[-1]))
 events = order_of(t.stop())
 writes = [e for k, _, e in events if k == 'write']
 flushes = [b for k, b, _ in events if k == 'flush']

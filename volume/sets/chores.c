@@ -123,6 +123,14 @@ static void done_chore(struct work *w)
     chores_wake(h);
 }
 
+/* The leader gives an order once, so a removal is kept until the disk can carry it out. */
+static bool waits_for_disk(const struct chores *h, const struct copy *c)
+{
+    struct volume_info v;
+    return c->chore != CHORE_MAKE && store_volume_info(h->table->store, c->id, &v) &&
+           (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0;
+}
+
 static bool has_to_wait(const struct copy *c)
 {
     bool loading = c->present && !c->open && !c->broken;
@@ -136,7 +144,7 @@ static struct copy *most_urgent_locked(struct chores *h)
     for (struct copy *c = NULL; (c = copies_next(h->table, c)) != NULL;) {
         if (c->chore == CHORE_NONE)
             continue;
-        if (has_to_wait(c))
+        if (has_to_wait(c) || waits_for_disk(h, c))
             loop_timer_set(&h->again, LOOK_AGAIN_MS);
         else if (best == NULL || c->chore == CHORE_MAKE)
             best = c;

@@ -258,7 +258,7 @@ void copy_say(struct copies *t, struct copy *c, DfsPb__CopyState state, const ch
 
 static void went(struct copy *c)
 {
-    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = false;
+    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = c->disk_failed = false;
     c->since_ms = clock_mono_ms();
 }
 
@@ -326,6 +326,8 @@ static void look(struct copies *t, struct copy *c)
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
         c->replicated = replica_placement_copies(v.placement) > 1;
+        c->untold |= c->disk_failed != ((v.no_write & VOLUME_DISK_FAILED) != 0);
+        c->disk_failed = (v.no_write & VOLUME_DISK_FAILED) != 0;
         /* One that an operator has sealed by chmod must not be replaced by one that takes writes. */
         c->broken = (v.no_write & OF_NO_USE & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0)) != 0;
         if (c->broken)
