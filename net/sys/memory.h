@@ -17,8 +17,8 @@ struct memory_room {
  * for a disk. */
 struct memory_room memory_room(const char *root);
 
-/* The unit of mappings and of the page cache: a power of two, 4 KiB on x86-64, up to 64 KiB on arm64 and POWER.  No system call; any
- * thread. */
+/* The unit of mappings and of the page cache: a power of two, 4 KiB on x86-64, up to 64 KiB on arm64 and POWER.  No system call;
+ * any thread. */
 size_t memory_page_bytes(void);
 
 #endif

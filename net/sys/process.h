@@ -7,6 +7,7 @@
 struct process_memory {
     uint64_t virtual_bytes, resident_bytes;
 };
+/* The address space in use, and how much of it is in memory. */
 struct process_memory process_memory(void);
 
 /* User and system time of all threads, without child processes. */

@@ -66,7 +66,7 @@ FOLDER_MAY_INCLUDE = {
     'net/auth': {'net', 'net/sys', 'net/tls/tls.h', 'net/http', 'net/grpc/grpc.h'},
     'net/http': {'net', 'net/sys', 'net/auth/proof.h', 'net/auth/tokens.h', 'net/tls/tls.h'},
     'net/grpc': {'net', 'net/sys', 'net/auth/proof.h', 'net/tls/tls.h', 'net/http'},
-    'net/health': {'net', 'net/sys/log.h', 'net/auth/security_notes.h', 'net/tls/setup.h'},
+    'net/health': {'net', 'net/sys/log.h', 'net/sys/process.h', 'net/auth/security_notes.h', 'net/tls/setup.h'},
     'net/page': {'net', 'net/sys', 'net/health/findings.h', 'net/http/http_util.h'},
     'net/client': {'net', 'net/sys', 'net/auth/tokens.h', 'net/tls/tls.h', 'net/http'},
     **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),

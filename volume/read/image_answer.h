@@ -4,8 +4,8 @@
  * or damaged here and sound elsewhere.  What it takes in memory is a share of what answers may (answer_share.h).  Loop thread; the
  * waiting is done by a pool (volume_server.images), whose threads bound how many pictures are worked on at once.
  *
- * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted.  One that needs
- * more than all of that runs alone, and takes the rest from the memory for answers. */
+ * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted.  One that
+ * needs more than all of that runs alone, and takes the rest from the memory for answers. */
 #ifndef DFS_VOLUME_READ_IMAGE_ANSWER_H
 #define DFS_VOLUME_READ_IMAGE_ANSWER_H
 

@@ -5,6 +5,7 @@ scale: every"""
 import http.client
 import json
 
+import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, form, run
 from rig import Checks, arguments, get_json, temp_folder
 

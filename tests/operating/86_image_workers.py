@@ -15,6 +15,7 @@ import struct
 import sys
 import zlib
 
+import beside  # noqa: F401
 from kit import ask, form
 from rig import Checks, Server, arguments, temp_folder, wait_for
 
@@ -32,7 +33,8 @@ def png(width, height):
         return struct.pack('>I', len(data)) + name + data + struct.pack('>I', zlib.crc32(name + data))
     z = zlib.compressobj(1)
     rows = b''.join(z.compress(b'\0' + b'\x20\x40\x60\xff' * width) for _ in range(height)) + z.flush()
-    return b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', width, height, 8, 6, 0, 0, 0)) + chunk(b'IDAT', rows) + chunk(b'IEND', b'')
+    header = struct.pack('>IIBBBBB', width, height, 8, 6, 0, 0, 0)
+    return b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', header) + chunk(b'IDAT', rows) + chunk(b'IEND', b'')
 
 
 def made_by_gd(encode, side, *args, interlaced=False):
