@@ -406,8 +406,6 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
     jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
     jsonw_put_bool(w, "WhiteList", g->white_list.n != 0);
-    jsonw_put_bool(w, "LegacyProofs", has_key_file() && proof_legacy_in_use());
-    jsonw_put_u64(w, "Tolerated", g->tolerated);
     jsonw_put_array(w, "Warnings");
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
         jsonw_string(w, bytes_str(texts[i]));
@@ -416,6 +414,8 @@ void gate_status(const struct gate *g, struct jsonw *w)
     for (size_t i = 0; i < GATE_REFUSALS; i++)
         jsonw_put_u64(w, refusal_words[i], g->refused[i]);
     jsonw_object_end(w);
+    jsonw_put_bool(w, "LegacyProofs", has_key_file() && proof_legacy_in_use());
+    jsonw_put_u64(w, "Tolerated", g->tolerated);
     jsonw_object_end(w);
 }
 
