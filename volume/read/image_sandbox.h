@@ -9,8 +9,8 @@
 void image_sandbox_raise_oom_score(void);
 
 /* From now on the process can map heap_bytes more, write a file of file_bytes, use IMAGE_SECONDS_MAX of processor time, and make
- * only the system calls that computing needs.  False if the last cannot be enforced: the kernel or the container refuses seccomp, or
- * there is no filter for this architecture. */
+ * only the system calls that computing needs.  False if the last cannot be enforced: the kernel or the container refuses
+ * seccomp, or there is no filter for this architecture. */
 bool image_sandbox_enter(uint64_t heap_bytes, uint64_t file_bytes);
 
 #endif
