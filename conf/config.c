@@ -100,8 +100,9 @@ static int parse_min_free(const char *text, struct min_free *out)
     char *end;
     double v = strtod(text, &end);
 
-    if (end == text || !(v >= 0) || !isdigit((unsigned char)text[0]))
+    if (end == text || !(v >= 0) || (!isdigit((unsigned char)text[0]) && text[0] != '.'))
         return -1;
+    end += strspn(end, " ");
     if (*end == '\0' || strcmp(end, "%") == 0) {
         *out = (struct min_free){.percent = v};
         return v <= 100 ? 0 : -1;
@@ -268,6 +269,20 @@ static const char *keep_label(struct config *c, const char *name)
     return config_keep(c, text, strlen(text));
 }
 
+/* Clients get the server's own address in place of one that they cannot use. */
+static void finish_public_url(struct config *c, const char *prefix)
+{
+    const char *url = c->volume.public_url;
+    struct addr a;
+
+    if (url[0] == '\0' || (addr_is_public(bytes_str(url)) && !addr_text_is_any(addr_parse(bytes_str(url), &a) == 0 ? a.host : url)))
+        return;
+    if (!c->again)
+        complain(NULL, config_origin(c, "publicUrl", IN_VOLUME)->where,
+                 "option '-%spublicUrl' is ignored: '%s' is no address, URL or path that clients can use", prefix, url);
+    c->volume.public_url = "";
+}
+
 static int finish_volume(struct config *c, int cmd)
 {
     static const uint32_t leveldb_cache[] = {0, 2u << 20, 4u << 20, 8u << 20};
@@ -298,6 +313,9 @@ static int finish_volume(struct config *c, int cmd)
     v->read_check_always = c->common.read_check == 1;
     if (config_given(c, "read.redirect", IN_VOLUME) && !config_given(c, "readMode", IN_VOLUME))
         v->read_mode = c->common.read_redirect ? VOLUME_READ_REDIRECT : VOLUME_READ_LOCAL;
+    finish_public_url(c, prefix);
+    if (v->dir_idx[0] != '\0' && (v->dir_idx = keep_folder(c, v->dir_idx, strlen(v->dir_idx))) == NULL)
+        return complain(NULL, NULL, "out of memory");
     return rc | finish_folders(c, prefix);
 }
 

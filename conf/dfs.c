@@ -9,6 +9,7 @@
 
 #include "bench/undo/undo.h"
 #include "conf/cert.h"
+#include "conf/complaint.h"
 #include "conf/config.h"
 #include "conf/dfs_server.h"
 #include "conf/help.h"
@@ -16,6 +17,7 @@
 #include "conf/key_file.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
+#include "conf/seaweedfs_options.h"
 #include "conf/security.h"
 #include "conf/service/config_check.h"
 #include "conf/settings_file.h"
@@ -27,34 +29,6 @@
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
-
-/* SeaweedFS's global flags, which stand before the command; dfs logs to standard error whatever they say. */
-static bool is_global_flag(const char *word, bool *needs_value)
-{
-    static const char *const with_value[] = {"v", "logdir", "log_dir", "stderrthreshold", "vmodule", "log_backtrace_at",
-                                             "config_dir"};
-    static const char *const alone[] = {"logtostderr", "alsologtostderr", "log_json"};
-    char name[64];
-    size_t n;
-
-    word += strspn(word, "-");
-    n = strcspn(word, "=");
-    if (n >= sizeof name)
-        return false;
-    memcpy(name, word, n);
-    name[n] = '\0';
-    for (size_t i = 0; i < ARRAY_LEN(with_value); i++) {
-        if (strcmp(name, with_value[i]) == 0) {
-            *needs_value = word[n] != '=';
-            return true;
-        }
-    }
-    *needs_value = false;
-    for (size_t i = 0; i < ARRAY_LEN(alone); i++)
-        if (strcmp(name, alone[i]) == 0)
-            return true;
-    return false;
-}
 
 static int run_command(struct config *c, enum command_id cmd, int argc, char **argv)
 {
@@ -247,17 +221,13 @@ static int after_output(int status)
 
 static int run(int argc, char **argv)
 {
-    int i = 1, cmd, words;
-    const char *config_dir = NULL;
-    bool needs_value;
+    struct global_options global;
+    int i = 1 + global_options_parse(argc - 1, argv + 1, &global), cmd, words;
 
-    while (i < argc && argv[i][0] == '-' && is_global_flag(argv[i], &needs_value)) {
-        if (strncmp(argv[i] + strspn(argv[i], "-"), "config_dir", strlen("config_dir")) == 0)
-            config_dir = needs_value ? argv[i + 1] : strchr(argv[i], '=') + 1;
-        i += needs_value ? 2 : 1;
-    }
-    settings_file_set_directory(config_dir);
-    advice_set_config_dir(config_dir);
+    if (i < 1)
+        return EXIT_USAGE;
+    settings_file_set_directory(global.config_dir);
+    advice_set_config_dir(global.config_dir);
     if (i >= argc) {
         help_overview(stderr);
         return EXIT_USAGE;
@@ -273,6 +243,8 @@ static int run(int argc, char **argv)
     cmd = command_find(argc - i, argv + i, &words);
     if (cmd < 0)
         return no_command("", argv[i]);
+    if (global.ignored[0] != '\0' && (cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME))
+        complain(NULL, NULL, "SeaweedFS's logging options are ignored (%s): see -logFile and -logLevel", global.ignored);
     return command_main((enum command_id)cmd, argc - i - words, argv + i + words);
 }
 

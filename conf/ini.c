@@ -362,19 +362,7 @@ static char *split_pair(char *name)
     return trim(p);
 }
 
-static int options_line(struct config *c, enum command_id cmd, char *line, const char *where)
-{
-    char *name = line, *value;
-
-    if (name[0] == '\0')
-        return 0;
-    while (*name == '-')
-        name++;
-    value = split_pair(name);
-    return option_set(c, cmd, name, value, where);
-}
-
-int options_file_read(struct config *c, enum command_id cmd, const char *path)
+int options_file_each(const char *path, options_line_cb *on_line, void *arg)
 {
     struct text_file t = {.file = open_file(path), .path = path};
     char buffer[BUFSIZ], *line;
@@ -382,28 +370,28 @@ int options_file_read(struct config *c, enum command_id cmd, const char *path)
     if (t.file == NULL)
         return -1;
     setvbuf(t.file, buffer, _IOFBF, sizeof buffer); /* no copy of a key on the heap; the stack is wiped before a command runs */
-    while ((line = next_line(&t)) != NULL)
-        t.rc |= options_line(c, cmd, line, t.where);
+    while ((line = next_line(&t)) != NULL) {
+        char *name = line + strspn(line, "-");
+
+        if (line[0] != '\0')
+            t.rc |= on_line(arg, name, split_pair(name), t.where);
+    }
     return close_file(t.file, path, t.rc);
 }
 
-int environment_read(struct config *c, enum command_id cmd)
+struct options_target {
+    struct config *config;
+    enum command_id cmd;
+};
+
+static int set_option(void *arg, const char *name, const char *value, const char *where)
 {
-    static const char *const suffixes[4] = {"1", "2", "3", "OTHER"};
+    const struct options_target *t = arg;
 
-    if (cmd != CMD_SERVER && cmd != CMD_MASTER)
-        return 0;
-    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
-        char name[64], option[32];
-        const char *value;
+    return option_set(t->config, t->cmd, name, value, where);
+}
 
-        snprintf(name, sizeof name, "WEED_MASTER_VOLUME_GROWTH_COPY_%s", suffixes[i]);
-        value = getenv(name);
-        if (value == NULL || value[0] == '\0')
-            continue;
-        snprintf(option, sizeof option, "growth.copy%zu", i + 1);
-        if (option_set(c, cmd, option, value, name) != 0)
-            return -1;
-    }
-    return 0;
+int options_file_read(struct config *c, enum command_id cmd, const char *path)
+{
+    return options_file_each(path, set_option, &(struct options_target){c, cmd});
 }

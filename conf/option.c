@@ -11,7 +11,10 @@
 
 #include "conf/complaint.h"
 #include "conf/config.h"
+#include "conf/duration.h"
 #include "conf/ini.h"
+#include "conf/option_lenient.h"
+#include "conf/seaweedfs_options.h"
 #include "needle/check.h"
 
 static const char *command_prefix(const struct option *o, enum command_id cmd)
@@ -207,31 +210,6 @@ static bool parse_count(const char *text, uint64_t *out)
     return errno == 0 && *end == '\0';
 }
 
-static bool parse_duration_ms(const char *text, uint32_t *out)
-{
-    static const struct {
-        const char *unit;
-        double ms;
-    } units[] = {{"ms", 1}, {"s", 1000}, {"m", 60e3}, {"h", 3600e3}, {"", 1000}};
-    size_t n = strspn(text, "0123456789.");
-    char number[32];
-    double v;
-
-    if (n == 0 || n >= sizeof number)
-        return false;
-    memcpy(number, text, n);
-    number[n] = '\0';
-    if (!parse_number(number, &v))
-        return false;
-    for (size_t i = 0; i < ARRAY_LEN(units); i++) {
-        if (strcmp(text + n, units[i].unit) == 0 && v * units[i].ms <= UINT32_MAX) {
-            *out = (uint32_t)(v * units[i].ms);
-            return true;
-        }
-    }
-    return false;
-}
-
 /* "4m" -> 4194304. */
 static bool parse_bytes(const char *text, uint64_t *out)
 {
@@ -308,7 +286,6 @@ static const char *store_value(struct config *c, const struct option *o, const c
     void *at = (char *)c + o->offset;
     const char *why = NULL;
     uint64_t u = 0;
-    uint32_t ms;
     double d = 0;
     int choice;
 
@@ -341,9 +318,9 @@ static const char *store_value(struct config *c, const struct option *o, const c
             *(uint64_t *)at = u;
         return why;
     case OPTION_DURATION:
-        if (!parse_duration_ms(text, &ms))
-            return "must be a time such as 500ms, 60s, 5m or 1h";
-        *(uint32_t *)at = ms;
+        if (!duration_parse_ms(text, &d) || d < 0 || d > UINT32_MAX)
+            return "must be a time such as 500ms, 60s, 1m30s or 1h, of at most 49 days";
+        *(uint32_t *)at = d > 0 && d < 1 ? 1 : (uint32_t)(d + 0.5); /* 0 often means "off" */
         return NULL;
     case OPTION_TEXT:
         *(const char **)at = option_is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
@@ -428,12 +405,30 @@ static int note_origin(struct config *c, const struct option *o, const char *val
     return g->value != NULL && (where == NULL || g->where != NULL) ? 0 : complain(NULL, NULL, "out of memory");
 }
 
-static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
-                   const char *where)
+/* Sets a value that SeaweedFS or an earlier release accepted, and dfs would refuse.  False: it remains a mistake. */
+static bool set_tolerated(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
+                          const char *why, const char *where)
 {
-    char bare[4096];
+    char buf[4096], unused[256];
+    const char *nearest = option_nearest_value(o, value, buf, sizeof buf);
 
-    if (o->type == OPTION_REFUSED) {
+    if (nearest == NULL && (o->scope & WAS_IGNORED) == 0)
+        return false;
+    if (nearest != NULL && (store_value(c, o, nearest, unused, sizeof unused) != NULL || note_origin(c, o, nearest, where) != 0))
+        return false;
+    if (!c->again)
+        complain(command_table[cmd].name, where, "value '%s' of option '-%s' %s: %s is %s", value, name, why,
+                 nearest != NULL ? nearest : "it", nearest != NULL ? "used" : "ignored");
+    return true;
+}
+
+/* in_ini: SeaweedFS does not read dfs.ini, so what only it accepts is a mistake there. */
+static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
+                   const char *where, bool in_ini)
+{
+    char bare[4096], why_buf[256];
+
+    if (o->type == OPTION_REFUSED && strcmp(name, o->name) == 0) {
         bool wanted = true;
 
         /* `-filer=false` asks for nothing. */
@@ -441,28 +436,54 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
             return 0;
         return complain(command_table[cmd].name, where, "option '-%s': %s", name, o->help);
     }
-    if (o->type == OPTION_IGNORED) {
+    if (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED) {
         if (!c->again)
             complain(command_table[cmd].name, NULL, "option '-%s' is accepted but does nothing here: %s", name, o->help);
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
-    if ((o->scope & WAS_IGNORED) != 0 && o->type == OPTION_CHOICE && choice_index(o->choices, value) < 0) {
-        if (!c->again)
-            complain(command_table[cmd].name, where, "option '-%s' does nothing unless it is one of %s", name, o->choices);
-        return 0;
+    if ((o->scope & WAS_IGNORED) != 0 || (!in_ini && option_is_lenient(o))) {
+        const char *why;
+
+        if (value[0] == '\0' && o->dflt[0] != '\0')
+            return 0;
+        why = store_value(c, o, value, why_buf, sizeof why_buf);
+        if (why == NULL && (o->scope & WAS_IGNORED) != 0)
+            return note_origin(c, o, value, where);
+        if (why != NULL && set_tolerated(c, cmd, o, name, value, why, where))
+            return 0;
     }
     return take_value(c, cmd, o, name, value, where) != 0 ? -1 : note_origin(c, o, value, where);
+}
+
+/* `-filer.port` does not start a filer, so it is ignored where `-filer` is refused. */
+static const struct option *find_with_groups(enum command_id cmd, const char *name, bool *twice)
+{
+    const struct option *o = find(cmd, name, twice);
+
+    return o != NULL ? o : refused_group(cmd, name);
+}
+
+static bool is_daemon_option(const char *name)
+{
+    bool twice;
+
+    return find(CMD_MASTER, name, &twice) != NULL || find(CMD_VOLUME, name, &twice) != NULL ||
+           find_with_groups(CMD_SERVER, name, &twice) != NULL;
 }
 
 int option_set(struct config *c, enum command_id cmd, const char *name, const char *value, const char *where)
 {
     bool twice;
-    const struct option *o = find(cmd, name, &twice);
+    const struct option *o = find_with_groups(cmd, name, &twice);
 
-    if (o == NULL)
+    if (o != NULL)
+        return set_row(c, cmd, o, name, value, where, false);
+    if (!is_daemon_option(name))
         return complain_unknown(cmd, name, twice, where);
-    return set_row(c, cmd, o, name, value, where);
+    if (!c->again) /* SeaweedFS lets several commands share one -options file */
+        complain(command_table[cmd].name, where, "option '-%s' is ignored: it belongs to another command", name);
+    return 0;
 }
 
 int option_set_in_section(struct config *c, enum command_id cmd, enum command_id section, const char *name, const char *value,
@@ -478,7 +499,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     if (o == NULL)
         return complain_unknown(section, name, twice, where);
     if (option_applies(o, cmd))
-        return set_row(c, cmd, o, name, value, where);
+        return set_row(c, cmd, o, name, value, where, true);
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */
     if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED || (o->scope & WAS_IGNORED) != 0)
         return 0;
@@ -566,14 +587,14 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
         }
         if (strcmp(name, "h") == 0 || strcmp(name, "help") == 0)
             return 1;
-        o = find(cmd, name, &twice);
+        o = find_with_groups(cmd, name, &twice);
         if (o == NULL)
             return complain_unknown(cmd, name, twice, NULL);
-        if (value == NULL && (o->type == OPTION_BOOL || o->type == OPTION_REFUSED))
+        if (value == NULL && (o->type == OPTION_BOOL || (o->type == OPTION_REFUSED && strcmp(name, o->name) == 0)))
             value = "true";
         if (value == NULL && o->type == OPTION_IGNORED && o->dflt != NULL)
             value = "true";
-        if (value == NULL && (o->type == OPTION_IGNORED || (o->scope & WAS_IGNORED) != 0))
+        if (value == NULL && (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED || (o->scope & WAS_IGNORED) != 0))
             value = i + 1 < end && argv[i + 1][0] != '-' ? argv[++i] : "";
         if (value == NULL) {
             if (++i >= end)
@@ -582,7 +603,7 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
         }
         if (only != NULL && strcmp(o->name, only) != 0)
             continue;
-        if (set_row(c, cmd, o, name, value, NULL) != 0)
+        if (set_row(c, cmd, o, name, value, NULL, false) != 0)
             return -1;
         if (option_is_secret(o))
             hide_value(argv[i], strlen(value));
@@ -629,6 +650,7 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
 
 int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
+    const char *options_file;
     int rc;
 
     c->cmd = cmd;
@@ -641,9 +663,12 @@ int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, i
         rc = check_rest(cmd, argc, argv, *rest);
     if (rc != 0)
         return rc;
-    rc = environment_read(c, cmd);
+    options_file = c->common.options_file;
+    rc = seaweedfs_settings_read(c, cmd);
     rc |= ini_read(c, cmd, c->common.conf_file);
-    if (c->common.options_file[0] != '\0')
-        rc |= options_file_read(c, cmd, c->common.options_file);
+    if (options_file[0] == '\0') /* the command line wins over a variable */
+        options_file = c->common.options_file;
+    if (options_file[0] != '\0')
+        rc |= options_file_read(c, cmd, options_file);
     return rc | walk(c, cmd, argc, argv, NULL, rest);
 }

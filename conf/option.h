@@ -3,7 +3,8 @@
  *
  * Names.  An option of a daemon is `-x` in `dfs volume` and `-volume.x` in `dfs server`; shared ones have no prefix.  In
  * `dfs server` an unprefixed name is taken when only one daemon has it.  `-x v`, `-x=v`, `--x=v`; a boolean is `-x` or
- * `-x=false`.  The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, environment, default.
+ * `-x=false`.  The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, environment,
+ * master.toml, default.
  *
  * Main thread, at the start and at SIGHUP.  Strings live until config_release(). */
 #ifndef DFS_CONF_OPTION_H
@@ -23,7 +24,7 @@ enum option_type {
     OPTION_U64,    /* uint64_t, scaled */
     OPTION_DOUBLE, /* double */
     OPTION_BYTES,    /* uint64_t; written "4096", "4k", "4m", "10g" (powers of 1024) */
-    OPTION_DURATION, /* uint32_t milliseconds; written "500ms", "60s", "5m", "1h", or a bare number of seconds */
+    OPTION_DURATION, /* uint32_t milliseconds; written "500ms", "1m30s", "1h", or a bare number of seconds */
     OPTION_TEXT,   /* const char * */
     OPTION_CHOICE, /* int: index into the choices */
     OPTION_IGNORED, /* accepted with one line: dfs does not need it */

@@ -91,27 +91,6 @@ static const char *check_addresses_or_none(const char *value)
     return value[0] == '\0' ? NULL : check_addresses(value);
 }
 
-static const char *check_announced(const char *value)
-{
-    return addr_text_is_any(value) ? "is every address of this machine: name the one that others reach it at; -ip.bind may be "
-                                     "0.0.0.0" : NULL;
-}
-
-/* "host:port", or a URL: refuses only an address that nobody can reach. */
-static const char *check_public_url(const char *value)
-{
-    struct addr a;
-
-    if (value[strcspn(value, " \t\r\n")] != '\0')
-        return "has blanks in it";
-    return addr_parse(bytes_str(value), &a) == 0 ? check_announced(a.host) : check_announced(value);
-}
-
-static const char *check_no_dir_idx(const char *value)
-{
-    return value[0] == '\0' ? NULL : "is not supported: an index lies beside its data";
-}
-
 const struct option option_table[] = {
     /* where and who */
     {"dir", NULL, SHARED | IN_VOLUME, OPTION_TEXT, COMMON(dir), 0, 0, 0, NULL, "./data", "folder[,folder]",
@@ -171,6 +150,8 @@ const struct option option_table[] = {
      "gRPC port; 0: the HTTP port plus 10000", NULL},
     {"port.admin", NULL, IN_MASTER, OPTION_U16, MASTER(port_admin), 0, 0, 65535, NULL, "0", "port",
      "serve /vol/grow, /col/delete and other orders only here; 0: at the HTTP port", NULL},
+    {"disableHttp", NULL, IN_MASTER | SHARED, OPTION_BOOL, MASTER(disable_http), 0, 0, 0, NULL, "false", NULL,
+     "the master's HTTP port serves only status and health checks; clients use gRPC, and port.admin stays open", NULL},
     {"ip.admin", NULL, IN_MASTER, OPTION_TEXT, MASTER(ip_admin), 0, 0, 0, NULL, "127.0.0.1", "address",
      "the address of port.admin; empty: that of -ip.bind", NULL},
     {"dir", "mdir", IN_MASTER, OPTION_TEXT, MASTER(dir), 0, 0, 0, NULL, "", "folder",
@@ -181,7 +162,7 @@ const struct option option_table[] = {
      "where the masters talk, as far from the HTTP port on every one; 0: the HTTP port plus 20000", NULL},
     {"key", NULL, IN_MASTER, OPTION_TEXT, MASTER(key), 0, 0, 0, NULL, "", "text",
      "secret by which the masters know each other where there is no key file; long, random, and best in dfs.ini", check_key},
-    {"electionTimeout", NULL, IN_MASTER, OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
+    {"electionTimeout", NULL, IN_MASTER | WAS_IGNORED, OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
      "a leader that is silent for once to twice as long is replaced; kept within 100ms and 60s", NULL},
     {"found", NULL, IN_MASTER, OPTION_U32, MASTER(found), 0, 0, 9, NULL, "0", "masters",
      "found a new cluster when so many masters have answered; 0: all, as a missing one may have a cluster", NULL},
@@ -219,7 +200,7 @@ const struct option option_table[] = {
     {"port.grpc", NULL, IN_VOLUME, OPTION_U16, VOLUME(port_grpc), 0, 0, 65535, NULL, "0", "port",
      "gRPC port; 0: the HTTP port plus 10000", NULL},
     {"publicUrl", NULL, IN_VOLUME, OPTION_TEXT, VOLUME(public_url), 0, 0, 0, NULL, "", "address",
-     "what clients from outside are told: host:port, or with scheme and path as https://files.example/store", check_public_url},
+     "what clients from outside are told: host:port, a URL such as https://files.example/store, or only a path", NULL},
     {"id", NULL, IN_VOLUME, OPTION_TEXT, VOLUME(id), 0, 0, 0, NULL, "", "name", "a name of its own for this server", NULL},
     {"master", "mserver", IN_VOLUME, OPTION_TEXT, VOLUME(masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
      "the masters", check_addresses},
@@ -228,7 +209,7 @@ const struct option option_table[] = {
     {"disk", NULL, IN_VOLUME | WAS_IGNORED, OPTION_TEXT, COMMON(disk), 0, 0, 0, NULL, "", "type[,type]",
      "disk type that assigns can ask for: hdd, ssd or any tag; one for all directories or one each; empty: hdd", NULL},
     {"dir.idx", NULL, IN_VOLUME, OPTION_TEXT, VOLUME(dir_idx), 0, 0, 0, NULL, "", "folder",
-     "folder of the indexes; must stay empty", check_no_dir_idx},
+     "directory in which SeaweedFS kept the indexes; at the start they are moved beside their volumes", NULL},
     {"index", NULL, IN_VOLUME, OPTION_CHOICE, COMMON(index), 0, 0, 0, "memory|leveldb|leveldbMedium|leveldbLarge", "memory",
      NULL, "where the needle maps live; leveldb bounds memory and costs a few microseconds a request", NULL},
     {"offsetBytes", NULL, IN_VOLUME, OPTION_CHOICE, COMMON(offset_bytes), 0, 0, 0, "4|5", "5", NULL,
@@ -271,12 +252,12 @@ const struct option option_table[] = {
      "below this much free space no more is written; percent, or a size such as 5GiB; one for all folders or one each", NULL},
     {"concurrentUploadLimitMB", NULL, IN_VOLUME, OPTION_U64, VOLUME(upload_limit_bytes), MB, 0, 1048576, NULL, "0", "MB",
      "bodies of uploads under way, more wait for their turn; 0: bounded by -poolMB alone", NULL},
-    {"inflightUploadDataTimeout", NULL, IN_VOLUME, OPTION_DURATION, VOLUME(upload_wait_ms), 0, 0, 0, NULL, "60s", NULL,
-     "how long an upload waits for its turn before it is answered 429", NULL},
+    {"inflightUploadDataTimeout", NULL, IN_VOLUME | WAS_IGNORED, OPTION_DURATION, VOLUME(upload_wait_ms), 0, 0, 0, NULL, "60s",
+     NULL, "how long an upload waits for its turn before it is answered 429", NULL},
     {"concurrentDownloadLimitMB", NULL, IN_VOLUME, OPTION_U64, VOLUME(download_limit_bytes), MB, 0, 1048576, NULL, "0", "MB",
      "bodies of downloads under way, more go to a replica or wait for their turn; 0: no bound", NULL},
-    {"inflightDownloadDataTimeout", NULL, IN_VOLUME, OPTION_DURATION, VOLUME(download_wait_ms), 0, 0, 0, NULL, "60s", NULL,
-     "how long a download waits for its turn before it is answered 429", NULL},
+    {"inflightDownloadDataTimeout", NULL, IN_VOLUME | WAS_IGNORED, OPTION_DURATION, VOLUME(download_wait_ms), 0, 0, 0, NULL, "60s",
+     NULL, "how long a download waits for its turn before it is answered 429", NULL},
     {"loops", NULL, IN_VOLUME, OPTION_U32, VOLUME(loops), 0, 0, VOLUME_LOOPS_MAX, NULL, "0", NULL,
      "threads that serve HTTP; 0: one for each core, at most 8", NULL},
 
@@ -511,7 +492,7 @@ const struct option option_table[] = {
     IGNORED("cacheMB", IN_VOLUME, "the page cache is the only one"),
     IGNORED("tags", IN_VOLUME, "folders have no tags"),
     IGNORED("index.leveldbTimeout", IN_VOLUME, "maps stay open"),
-    IGNORED_FLAG("images.fix.orientation", IN_VOLUME, "bytes are stored as they are sent"),
+    IGNORED_FLAG_AS("images.fix.orientation", "fixJpgOrientation", IN_VOLUME, "bytes are stored as they are sent"),
     IGNORED_FLAG("cache.enable", IN_VOLUME, "the page cache is the cache"),
     IGNORED_FLAG("hasSlowRead", IN_VOLUME, "slow reads never hold others up"),
     IGNORED("readBufferSizeMB", IN_VOLUME, "large files are sent without a buffer"),
@@ -530,7 +511,6 @@ const struct option option_table[] = {
     REFUSED("sftp", IN_SERVER, "dfs has none"),
     REFUSED("mq.broker", IN_SERVER, "dfs has none"),
     REFUSED("mq.agent", IN_SERVER, "dfs has none"),
-    REFUSED("disableHttp", IN_MASTER, "clients need HTTP"),
     REFUSED("secure.secret", IN_DAEMONS | IN_BENCHMARK | IN_TOOLS, "ps would show it: set jwt.signing.key in security.toml"),
 #undef REFUSED
 };

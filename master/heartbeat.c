@@ -44,6 +44,8 @@ static void copy_public_url(struct data_node *n, const char *text)
     while (length > 0 && text[length - 1] == '/') /* ids follow it behind a slash */
         length--;
     if (length >= sizeof n->public_url || !addr_is_public(bytes_of(text, length))) {
+        if (text[0] != '\0')
+            log_warning("volume server %s: its -publicUrl is ignored: it is no address, URL or path", n->url);
         text = n->url;
         length = strlen(text);
     }

@@ -47,6 +47,7 @@ struct master_options {
     uint64_t file_size_limit_bytes;  /* /submit */
     uint32_t idle_timeout_s;
     uint32_t max_connections;
+    bool disable_http; /* -disableHttp */
     uint32_t ration; /* net/crowd.h */
     const char *white_list;
     const char *ip_bind_cluster; /* of the gRPC and Raft ports; "" = ip_bind */

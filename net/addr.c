@@ -100,6 +100,8 @@ bool addr_is_public(struct bytes text)
 {
     size_t at = scheme_length(text);
 
+    if (text.n > 1 && text.p[0] == '/') /* a path; "//" would begin a host */
+        at = 1;
     if (at == text.n || (!ascii_is_alnum(text.p[at]) && text.p[at] != '['))
         return false;
     for (size_t i = at; i < text.n; i++)
@@ -118,6 +120,11 @@ static const char *own_scheme = "http://";
 void addr_use_https(void)
 {
     own_scheme = "https://";
+}
+
+const char *addr_for_redirect(const char *public_url, const char *url)
+{
+    return public_url[0] != '\0' && public_url[0] != '/' ? public_url : url;
 }
 
 const char *addr_scheme(const char *public_url)

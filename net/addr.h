@@ -31,10 +31,12 @@ struct addr {
 int addr_parse(struct bytes text, struct addr *out);
 
 /* Whether the text can stand before "/3,01637037d6" in a URL: "host:port", or with scheme and path as
- * "https://files.example/store".  Nothing that would end a header or a quoted text. */
+ * "https://files.example/store", or only a path.  Nothing that would end a header or a quoted text. */
 bool addr_is_public(struct bytes text);
 /* What has to stand before such an address in a URL: "http://", or "" when it has a scheme itself. */
 const char *addr_scheme(const char *public_url);
+/* Where a redirect to a volume server goes: its public URL, unless that is empty or only a path, which names no host. */
+const char *addr_for_redirect(const char *public_url, const char *url);
 /* Makes that "https://".  Before any thread starts. */
 void addr_use_https(void);
 /* What the certificate of the server at a must name.  Points into a. */

@@ -85,10 +85,8 @@ static int check_options(struct volume_server *s)
         log_error("-dir: between 1 and %u folders", STORE_LOCATIONS_MAX);
         return DFS_EINVAL;
     }
-    if (o->dir_idx[0] != '\0') {
-        log_error("-dir.idx is not supported: an index lies beside its data");
-        return DFS_EINVAL;
-    }
+    if (o->dir_idx[0] != '\0')
+        log_info("-dir.idx: indexes are kept beside their volumes, and are moved there from '%s'", o->dir_idx);
     if (o->ip[0] == '\0')
         o->ip = "127.0.0.1";
     if (o->ip_bind[0] == '\0')
@@ -160,6 +158,7 @@ static int open_store(struct volume_server *s)
     memcpy(so.max_volumes, o->max_volumes, sizeof so.max_volumes);
     memcpy(so.disk_types, o->disk_types, sizeof so.disk_types);
     so.dir_count = o->dir_count;
+    so.dir_idx = o->dir_idx[0] != '\0' ? o->dir_idx : NULL;
     so.index_kind = o->index_kind;
     so.leveldb_cache_bytes = o->leveldb_cache_bytes;
     so.durability = (int)o->durability;

@@ -64,7 +64,7 @@ struct volume_options {
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* -max, one each; 0 = automatic */
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* -disk, one each, canonical */
     uint32_t dir_count;
-    const char *dir_idx;    /* -dir.idx: only "" (beside the data) is supported; else start fails with one line */
+    const char *dir_idx;    /* -dir.idx: indexes found there are moved beside their volumes; "" = none */
     enum needle_map_kind index_kind; /* -index */
     uint32_t leveldb_cache_bytes;    /* each volume; by -index leveldb, leveldbMedium, leveldbLarge */
     unsigned offset_width;  /* -offsetBytes of new volumes: 4 or 5 */

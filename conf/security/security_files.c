@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "conf/ini.h"
+#include "conf/seaweedfs_options.h"
 #include "needle/check.h"
 
 /* The name of a protection that `a` switches on and `b` does not, or NULL. */
@@ -110,6 +111,8 @@ int security_files_read(const struct config *c, bool for_server, struct security
     }
     if (files->used != NULL &&
         (security_settings_from_file(s, files->used) != 0 || (for_server && check_mode(s, files->used) != 0)))
+        return -1;
+    if (for_server && master_file_read_security(c, s) != 0)
         return -1;
     if (ini != NULL && (for_server || access(ini, R_OK) == 0) &&
         (read_ini(s, ini) != 0 || (for_server && check_mode(s, ini) != 0)))

@@ -498,6 +498,18 @@ static bool refused_at_once(struct http_req *r, const struct master_route *route
     return true;
 }
 
+/* -disableHttp leaves what SeaweedFS leaves, the page and the probes, and the status that the page shows.  The admin port is
+ * opened on purpose by an option of its own. */
+static bool is_disabled(const struct http_req *r, const struct master_route *route)
+{
+    const struct master_server *m = r->server_arg;
+
+    if (!m->options.disable_http || r->server == m->http_admin)
+        return false;
+    return route == NULL || route->run == run_metrics ||
+           (route->need != NEED_NOTHING && route->need != NEED_PROBE && route->need != NEED_LOOK);
+}
+
 static void on_request(struct http_req *r)
 {
     struct master_server *m = r->server_arg;
@@ -506,6 +518,10 @@ static void on_request(struct http_req *r)
     int rc;
 
     m->counts[COUNT_HTTP]++;
+    if (is_disabled(r, route)) {
+        http_reply_error(r, 404, "this master runs with -disableHttp: use gRPC");
+        return;
+    }
     /* All other paths are files.  A page of another origin follows a redirect to one only when the redirect allows it, too. */
     r->cors = route == NULL || (route->flags & ROUTE_CORS) != 0;
     if (refused_at_once(r, route != NULL ? route : &file_route))

@@ -283,7 +283,9 @@ static void redirect(struct master_req *q, struct bytes path)
     } else if (rc != 0) {
         master_reply_refused(q, 404, "volume", "volume id %u not found", id);
     } else {
-        to = v->replicas[rand_below(topo_volume_named(v))].node->public_url;
+        const struct data_node *n = v->replicas[rand_below(topo_volume_named(v))].node;
+
+        to = addr_for_redirect(n->public_url, n->url);
         http_reply_begin(q->http, 308);
         http_reply_header(q->http, "Cache-Control", BYTES_LIT("no-cache")); /* 308 says for ever, but volumes move */
         http_reply_headerf(q->http, "Location", "%s%s%.*s%s%.*s", addr_scheme(to), to, (int)h->path.n, h->path.p,

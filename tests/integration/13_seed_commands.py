@@ -209,9 +209,8 @@ runs('F21 server -filer=false runs', ['server', '-filer=false', '-dir=fa', '-ip=
                                       f'-master.port.grpc={mg}', f'-volume.port={v}', f'-volume.port.grpc={vg}'], f)
 
 for word in ('-filer.port=8888', '-filer.dir=x', '-s3.port=8333', '-webdav.port=7333'):
-    ends(f'F21 server {word}: it says that there is none', 2, ['server', word, '-dir=fa'],
+    ends(f'F21 server {word}: it says that there is none, and goes on', 1, ['server', word, '-dir=/dev/null/fa'],
          'dfs has none' if 'webdav' in word else 'dfs has no ', folder=f)
-ends('F21 blanks in an address', 2, ['volume', '-publicUrl=a b:80', *common], 'blanks', folder=f)
 
 # A container engine makes a folder where the file to mount is missing.
 f = temp_folder()

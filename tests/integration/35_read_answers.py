@@ -335,14 +335,6 @@ def tools(s):
     c.equal('they are gone', [ask(s.volume, p)[0] for p in paths], [404] * 4)
 
 
-@case
-def announced(s):
-    folder = temp_folder()
-    for words in (['volume', '-publicUrl=0.0.0.0:8080'], ['volume', '-publicUrl=[::]:8080'], ['volume', '-publicUrl=0']):
-        r = subprocess.run([o.dfs, *words], cwd=folder, capture_output=True, text=True, timeout=60)
-        c.ok(f'refused: {words}', r.returncode == 2 and r.stderr.count('\n') == 1 and 'every address' in r.stderr, (r.returncode, r.stderr))
-
-
 public = free_port()
 server = Server(o.dfs, options=['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=64', '-volume.compress=auto',
                                 f'-volume.port.public={public}'])

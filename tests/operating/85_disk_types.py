@@ -141,6 +141,18 @@ def plain_assigns_survive_the_upgrade(c, disks):
     until('a green status', lambda: dfs(m, 'status')[0] == 0)
 
 
+def the_status_with_only_ssd(c):
+    m = master()
+    v = server(m, 'ssd', '-max=1')
+    until('a green status without volumes', lambda: dfs(m, 'status')[0] == 0)
+    c.equal('a write', holders(put(m), v), set(v.dirs))
+    c.equal('green with the last slot in use', dfs(m, 'status')[0], 0)
+    m = master('-defaultReplication=001')
+    server(m, 'ssd')
+    status, said = until('a verdict', lambda: "'ssd'" in (r := dfs(m, 'status'))[1] and r)
+    c.ok('not green while assigns fail', status != 0 and 'fid' not in m.assign(), said)
+
+
 def beside_seaweedfs(c, leader):
     if leader == 'dfs':
         m = master(WEED_PULSE)
@@ -171,7 +183,7 @@ def rack_names_stay_distinct(c, program):
 
 
 checks = Checks()
-side_by_side(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type,
+side_by_side(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type, the_status_with_only_ssd,
                       (plain_assigns_survive_the_upgrade, 'ssd ssd'), (plain_assigns_survive_the_upgrade, 'ssd hdd'),
                       (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'),
                       (rack_names_stay_distinct, 'dfs'), (rack_names_stay_distinct, 'weed')])

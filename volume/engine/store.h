@@ -43,6 +43,7 @@ struct store_options {
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* 0 = by free space: disk_location_max_volumes() */
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* canonical: disk_type_name() */
     uint32_t dir_count;
+    const char *dir_idx;          /* location/location_import.h; NULL = none; must outlive the store */
     enum needle_map_kind index_kind;
     uint32_t leveldb_cache_bytes; /* each volume */
     int durability;               /* enum durability */

@@ -298,7 +298,7 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
         const struct volume_location *v = &at->v[(first + i) % at->count];
         if (strcmp(v->url, s->self_url) == 0)
             continue;
-        const char *host = v->public_url[0] != '\0' ? v->public_url : v->url;
+        const char *host = addr_for_redirect(v->public_url, v->url);
         vs_reply_begin(r, status);
         http_reply_header(r, "Cache-Control", BYTES_LIT("no-cache")); /* volumes move, whatever 301 says */
         http_reply_headerf(r, "Location", "%s%s%.*s?%.*s%s" PROXY_MARK, addr_scheme(host), host, (int)r->head.path.n,

@@ -726,6 +726,7 @@ static void demand_is_spread_over_disks(void **state)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
+    char uuids[3][DATA_NODE_UUID_BYTES + 1];
     struct volume_layout *l;
 
     (void)state;
@@ -740,7 +741,9 @@ static void demand_is_spread_over_disks(void **state)
     assert_non_null(volume_layout_pick(l, &(struct place_filter){0}, 1, LAYOUT_BUSY_BYTES, 9000)); /* one, but large */
     assert_true(volume_layout_busy(l, 9000));
     assert_int_equal(volume_growth_spread(&g, l), 2);
-    a->uuid_count = 3;
+    for (int i = 0; i < 3; i++)
+        snprintf(uuids[i], sizeof uuids[i], "%036d", i);
+    topology_set_uuids(&topology, a, (char *[]){uuids[0], uuids[1], uuids[2]}, 3);
     assert_int_equal(volume_growth_spread(&g, l), 3);
     add_node("h2", 1, "d", "r", 10);
     assert_int_equal(volume_growth_spread(&g, l), 4);

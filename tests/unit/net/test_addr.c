@@ -74,8 +74,9 @@ static void test_format(void **state)
 
 static void test_public(void **state)
 {
-    static const char *const good[] = {"h:1", "files.example", "[::1]:80", "http://h", "https://files.example/store", "HTTPS://h:1/a%20b"};
-    static const char *const bad[] = {"", "http://", "/store", "ftp://h@x", "h:1 x", "h\r\nX: y", "h\"", "<b>", "a?b", "a#b"};
+    static const char *const good[] = {"h:1", "files.example", "[::1]:80", "http://h", "https://files.example/store", "HTTPS://h:1/a%20b",
+                                       "/store"};
+    static const char *const bad[] = {"", "http://", "/", "//h", "ftp://h@x", "h:1 x", "h\r\nX: y", "h\"", "<b>", "a?b", "a#b"};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(good); i++)

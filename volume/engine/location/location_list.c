@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/location_import.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/raw/arrival_files.h"
@@ -133,6 +134,8 @@ static void refuse_if_unfinished(struct volume *v)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
 
+    if (!location_import_index(v))
+        volume_set_no_write(v, VOLUME_BROKEN, "its index cannot be moved here from -dir.idx");
     for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
         (void)snprintf(path, sizeof path, "%s%s", v->base, suffixes[i]);
         if (disk_stat(path, &st) != DFS_ENOTFOUND)
@@ -373,6 +376,7 @@ int disk_location_list(struct disk_location *loc)
     int rc;
 
     loc->read_only |= sync_names(loc) != 0; /* what is there can be read all the same */
+    location_import_indexes(loc);
     rc = disk_list(loc->dir, on_side_file, &l);
     if (rc == 0)
         rc = disk_list(loc->dir, on_dat, &l);

@@ -1,0 +1,263 @@
+#!/usr/bin/env python3
+"""What SeaweedFS and the releases of dfs start with, this program starts with: every option that their help lists, the command
+lines of common deployments, variables and master.toml.  Also what -disableHttp, -dir.idx and -publicUrl then do."""
+import glob
+import json
+import os
+import pathlib
+import re
+import shutil
+
+import beside  # noqa: F401
+from kit import Master, VolumeServer, ask, form, run, small_disk, volumes_of
+from peer_grpc import MASTER, Peer, message
+from rig import Checks, arguments, free_port, get_json, temp_folder, wait_for, weed_binary
+
+from cluster.nodes import side_by_side
+from cluster.release import released_program
+
+o = arguments(__doc__)
+WEED = weed_binary()
+NOWHERE = '/dev/null/x'  # a daemon that has accepted its options fails on this directory, with status 1
+DIRECTORY = {'master': '-mdir', 'volume': '-dir', 'server': '-dir'}
+DURATIONS = ['0', '0s', '1m30s', '1m0s', '1h2m3.5s', '1.5h', '.5s', '5.s', '+3s', '-3s', '250us', '250µs', '250μs', '7ns', '2540400h']
+NOT_BUILT = {'filer', 's3', 'iam', 'webdav', 'sftp', 'mq.broker', 'mq.agent'}
+
+
+def refusal(program, command, words, before=(), env=None):
+    """What the program says if it refuses these options, else None.  Nothing is started."""
+    daemon = command in DIRECTORY
+    last = [f'{DIRECTORY[command]}={NOWHERE}'] if daemon else ['-timeout=the-last-word']
+    status, said = run([program, *before, *command.split(), *words, *last], cwd=temp_folder(), env=env)
+    return None if (status == 1 if daemon else 'the-last-word' in said) else f'{status}: {said[-300:]}'
+
+
+def listed(*argv):
+    """(name, type, description) of each option in a help text."""
+    return re.findall(r'^  -([\w.-]+) ?([^\t\n]*)\s+(.*)', run([*argv, '-h'])[1], re.M)
+
+
+def weed_values(name, kind, description):
+    default = re.search(r'\(default "?([^"]*?)"?\)$', description)
+    if name == 'ip':
+        return ['127.0.0.1']
+    if name in NOT_BUILT:
+        return ['false']
+    if kind == 'duration':
+        return DURATIONS
+    if kind in ('int', 'uint') and re.search('Limit|Timeout|Seconds|MBps', name) and 'volumeSize' not in name:
+        return ['0', '0x10', '2000000000'] + (['-1'] if kind == 'int' else [])
+    return {'': ['true', 'false'], 'float': ['0', '1e-2', '2']}.get(kind) or [default[1] if default else '0' * (kind != 'string')]
+
+
+def every_option_of_seaweedfs(c, command):
+    options = listed(WEED, command)
+    c.ok('weed lists its options', len(options) > 25, options)
+    for name, kind, description in options:
+        # The last of repeated options wins, and each is checked.
+        said = refusal(o.dfs, command, [f'-{name}={value}' for value in weed_values(name, kind, description)])
+        c.ok('-' + name, said is None, said)
+
+
+def every_global_option(c):
+    options = listed(WEED)
+    c.ok('weed lists its options', len(options) > 10, options)
+    for name, kind, _ in options:
+        value = {'options': os.devnull, 'config_dir': '.'}.get(name, '1')
+        for before in ([f'-{name}={value}'], ['--' + name, value] if kind else ['-' + name]):
+            said = refusal(o.dfs, 'master', [], before)
+            c.ok(' '.join(before), said is None, said)
+    said = run([o.dfs, '-log_max_files=3', '-v', '1', 'master', '-mdir=' + NOWHERE])[1]
+    c.equal('one line for all', [x for x in said.splitlines() if 'ignored' in x and '-log_max_files, -v' in x], said.splitlines()[:1])
+
+
+def command_lines_of_deployments(c):
+    """As SeaweedFS's Helm chart, operator, compose files and image pass them, with loopback addresses."""
+    peers = '127.0.0.1:9333,127.0.0.1:9334,127.0.0.1:9335'
+    for command, line in (
+            ('master', '-port=9333 -ip.bind=127.0.0.1 -defaultReplication=000 -volumePreallocate -metrics.address="127.0.0.1:9091" '
+                       '-metricsPort=9327 -volumeSizeLimitMB=1000 -disableHttp -resumeState -raftHashicorp -raftBootstrap '
+                       f'-electionTimeout=10s -heartbeatInterval=300ms -garbageThreshold=0.3 -ip=127.0.0.1 -peers={peers}'),
+            ('master', f'-pulseSeconds=5 -defaultReplication= -resumeState=false -port.grpc=19333 -peers={peers}'),
+            ('volume', '-dir.idx=idx -max 0 -rack=Rack_é -dataCenter= -id=pod:0 -readMode=proxy -whiteList=127.0.0.1 -disk=ssd '
+                       f'-images.fix.orientation -index= -minFreeSpacePercent=1 -minFreeSpace= -compactionMBps=50 -master={peers}'),
+            ('volume', f'-max=0 -idleTimeout=0 -fixJpgOrientation=true -publicUrl=pod-0.example -mserver={peers} -preStopSeconds=1'),
+            ('server', '-master -volume -disableHttp=true -volume.max=0 -master.volumeSizeLimitMB=1024 -volume.dir.idx idx '
+                       '-volume.disk ssd -volume.fileSizeLimitMB=1000000 -filer=false -filer.port 8888 -s3.iam -s3.port=8333')):
+        said = refusal(o.dfs, command, line.split(), ['-logtostderr=true', '-logdir=logs', '-v=1'])
+        c.ok(f'{command} {line[:40]}', said is None, said)
+
+
+def released_values(name, kind, description):
+    if re.search('address|host:port', kind) or name in ('peers', 'listen'):
+        return ['', '0.0.0.0:8080', '/store', 'a?b'] if 'publicUrl' in name else ['', '127.0.0.1', '127.0.0.1:9333']
+    if kind == 'duration':
+        return ['0', '5', '1.5', '500ms', '.5h', '1000h']
+    values = re.findall(r'\(default (\S+)\)', description) + [x for r in re.findall(r'\[(\S+)\.\.(\S+)\]$', description) for x in r]
+    return values + (kind.split('|') if '|' in kind else ['on', 'F'] if not kind else ['', 'a.b', '"7"'])
+
+
+def every_option_of_a_release(c, commit, command):
+    old = released_program(commit)
+    tries = [[f'-{name}={value}'] for name, *rest in listed(old, *command.split()) for value in released_values(name, *rest)]
+    c.ok('the release lists its options', len(tries) > 5 and refusal(old, command, []) is None, tries)
+    if command in DIRECTORY:  # its help leaves out those that it ignores
+        for name in ({x[0] for x in listed(WEED, command)} | {'cacheMB', 'writeCache', 'maxCpu', 'cache.enable'}) - \
+                {x[0] for x in listed(old, command)} - {'mdir'}:
+            if name.split('.')[0] not in {x.split('.')[0] for x in NOT_BUILT}:
+                tries += [[f'-{name}'], [f'-{name}=1m30s', f'-{name}=', f'-{name}=a b,c,d', f'-{name}=-1']]
+    c.equal('refused now', [(words, said) for words in tries
+                            if (said := refusal(o.dfs, command, words)) and refusal(old, command, words) is None], [])
+
+
+def effective(folder, *words, before=(), env=None):
+    """({option: its value}, all that `dfs config check` says)."""
+    status, said = run([o.dfs, *before, 'config', 'check', *words], cwd=folder, env=env)
+    return dict(re.findall(r'^(\S+) +(\S+) +re(?:load|start) ', said, re.M)) if status == 0 else {}, said
+
+
+def variables_and_files(c):
+    folder = pathlib.Path(temp_folder())
+    env = {'WEED_WHITELIST': '127.0.0.2', 'WEED_VOLUME_MAX': '3', 'WEED_MASTER_PORT': 'tcp://127.0.0.1:1', 'WEED_RACK': 'r1'}
+    values, said = effective(folder, '-rack=r2', env=env)
+    c.equal('variables', [values.get(x) for x in ('whiteList', 'volume.max', 'master.port', 'rack')], ['127.0.0.2', '3', '9333', 'r2'])
+    c.ok('an invalid one is named', 'WEED_MASTER_PORT' in said, said)
+    (folder / 'shared').write_text('volumeSizeLimitMB=64\nfiler.port=8888\nmax=5\n')
+    c.equal('an -options file of several commands', effective(folder, 'volume', '-options=shared')[0].get('max'), '5')
+    c.equal('a limit beyond ours', effective(folder, 'volume', '-fileSizeLimitMB=1000000')[0].get('fileSizeLimitMB'), '2047')
+
+    for given, used in (('app.example,127.0.0.2', '127.0.0.2'), ('app.example', '0.0.0.0'), (',', '0.0.0.0')):
+        c.equal('-whiteList=' + given, effective(folder, '-whiteList=' + given)[0].get('whiteList'), used)
+
+    (folder / 'etc').mkdir()
+    (folder / 'etc/master.yaml').write_text('master:\n  volume_growth:\n    copy_2: 5\n    copy_3: 5\n')
+    (folder / 'global').write_text('v=1\nconfig_dir=etc\n')
+    for before, env in ((['-config_dir', 'etc'], {}), (['-options=global'], {}), ([], {'WEED_CONFIG_DIR': 'etc'})):
+        values, _ = effective(folder, 'master', before=before, env={**env, 'WEED_MASTER_VOLUME_GROWTH_COPY_3': '2'})
+        c.equal(f'the directory of {before or env}', (values.get('growth.copy2'), values.get('growth.copy3')), ('5', '2'))
+    (folder / 'master.toml').write_text('[master.volume_growth\n')
+    values, said = effective(folder, 'master')
+    c.ok('a broken master.toml is named, and does not prevent the start', values and 'master.toml:1' in said, said)
+
+
+def master_toml(c):
+    folder = temp_folder()
+    text = run([WEED, 'scaffold', '-config=master'])[1]
+    for name, value in (('copy_1', '4'), ('threshold', '0.5'), ('type', '"snowflake"')):
+        text, count = re.subn(rf'^{name} = \S+', f'{name} = {value}', text, flags=re.M)
+        c.equal(f"SeaweedFS's template has {name}", count, 1)
+    pathlib.Path(folder, 'master.toml').write_text(text)
+    m = Master(o.dfs, folder)
+    v = VolumeServer(o.dfs, m.full, options=['-max=10'])
+    wait_for('an id', lambda: 'fid' in m.assign())
+    c.equal('copy_1', len(volumes_of(v.volume)), 4)
+    c.equal('a line for each setting that is not obeyed', re.findall(r'master\.toml.*?: (.*?) (?:is|are) ignored', m.log_text()),
+            ['master.maintenance.scripts', 'master.sequencer.type', 'master.volume_growth.threshold'])
+    pathlib.Path(folder := temp_folder(), 'master.toml').write_text('[guard]\nwhite_list = "127.0.0.2"\n')
+    c.ok('a white list in it holds', ask(Master(o.dfs, folder).master, '/dir/status')[0] in (401, 403))
+
+
+def disable_http(c):
+    admin = free_port()
+    ours = Master(o.dfs, options=['-disableHttp', f'-port.admin={admin}'])
+    theirs = Master(WEED, options=['-disableHttp', '-peers=none', '-telemetry=false'])
+    VolumeServer(o.dfs, ours.full, wait=False)
+    routes = re.findall(r'^    \{"(/[^"]*)", NEED', pathlib.Path(__file__).parents[2].joinpath('master/api/master_http.c').read_text(), re.M)
+    paths = [*routes, '/1,01637037d6']
+    ours_open, theirs_open = ({p for p in paths if ask(m.master, p)[0] != 404} for m in (ours, theirs))
+    c.ok('the routes were found', '/dir/assign' in routes and '/cluster/status' in theirs_open, (routes, theirs_open))
+    c.equal('only the status is open beyond what SeaweedFS has', ours_open ^ theirs_open, {'/cluster/health'})
+    with Peer(f'127.0.0.1:{ours.grpc}') as peer:
+        wait_for('an id over gRPC', lambda: peer.code(MASTER + 'Assign', message({1: 1})).name == 'OK')
+    wait_for('a green status', lambda: run([o.dfs, 'status', '-master=' + ours.master])[0] == 0)
+    c.equal('the admin port', ask(f'127.0.0.1:{admin}', '/vol/grow?count=1')[0], 200)
+
+
+def store(m, data):
+    wait_for('an id', lambda: 'fid' in m.assign())
+    a = m.assign()
+    assert ask(a['url'], '/' + a['fid'], 'POST', *form(data))[0] == 201
+    return '/' + a['fid']
+
+
+def indexes_in_their_own_directory(c):
+    """SeaweedFS, dfs, SeaweedFS; before the last start, the Helm chart's step that moves all indexes to -dir.idx."""
+    m, folder, idx = Master(o.dfs, options=['-growth=1']), temp_folder(), temp_folder()
+    data, ports = os.path.join(folder, 'volume'), [free_port(), free_port()]
+    os.mkdir(data)
+
+    def start(program):
+        v = VolumeServer(program, m.full, folder, [f'-dir.idx={idx}', '-index=leveldb', '-preStopSeconds=0'], ports=ports)
+        wait_for('the volume', lambda: not files or ask(v.volume, files[0])[0] == 200)
+        return v
+
+    def statuses(v):
+        return [ask(v.volume, f)[0] for f in files]
+    files = []
+    v = start(WEED)
+    files += [store(m, b'%d' % i) for i in range(4)]
+    ask(v.volume, files[1], 'DELETE')
+    v.end()
+    c.ok('SeaweedFS uses the directory', '1.idx' in os.listdir(idx), os.listdir(idx))
+    # This delete is in the index alone, as after a power cut: key, offset 0, size -1.
+    with open(os.path.join(idx, '1.idx'), 'ab') as f:
+        f.write(int(files[2].split(',')[1][:-8], 16).to_bytes(8, 'big') + bytes(5) + b'\xff' * 4)
+    pathlib.Path(idx, '77.idx').write_bytes(b'of another server')
+
+    v = start(o.dfs)
+    c.equal('no deleted file is back', statuses(v), [200, 404, 404, 200])
+    c.equal('nothing of the volume is left behind', os.listdir(idx), ['77.idx'])
+    wait_for('a delete', lambda: ask(v.volume, files[3], 'DELETE')[0] == 202)
+    files.append(store(m, b'new'))
+    v.end()
+    for moved in (False, True):
+        for name in glob.glob(data + '/*.idx') if moved else ():
+            shutil.move(name, idx)
+        v = start(WEED)
+        c.equal(f'the way back, indexes moved: {moved}', statuses(v), [200, 404, 404, 404, 200])
+        v.end()
+
+    shutil.copy(os.path.join(idx, '1.idx'), data)
+    os.truncate(os.path.join(idx, '1.idx'), 4 * 17)
+    v = start(o.dfs)
+    c.equal('the index beside the volume wins, as in SeaweedFS', statuses(v), [200, 404, 404, 404, 200])
+    c.ok('and the stale one loses its name', '1.idx' not in os.listdir(idx), os.listdir(idx))
+
+
+def an_index_that_cannot_be_moved(c):
+    m, idx = Master(o.dfs, options=['-growth=1']), temp_folder()
+    with small_disk() as data:
+        v = VolumeServer(o.dfs, m.full, data=data)
+        path = store(m, b'hello')
+        v.end()
+        shutil.move(data + '/1.idx', idx)
+        size = os.path.getsize(idx + '/1.idx')
+        os.truncate(idx + '/1.idx', 200 << 20)
+        v = VolumeServer(o.dfs, m.full, data=data, options=['-dir.idx=' + idx], ports=v.ports)
+        c.ok('the volume is not served without it', '-dir.idx' in volumes_of(v.volume)[1].get('Reason', '') and
+             ask(v.volume, path)[0] != 200 and os.listdir(idx) == ['1.idx'] and not glob.glob(data + '/1.i*'), os.listdir(data))
+        v.end()
+        os.truncate(idx + '/1.idx', size)
+        v = VolumeServer(o.dfs, m.full, data=data, options=['-dir.idx=' + idx], ports=v.ports)
+        wait_for('the file', lambda: ask(v.volume, path)[2] == b'hello')
+        v.end()
+
+
+def public_urls(c):
+    m = Master(o.dfs)
+    for given, told in (('/store/v1', '/store/v1'), ('0.0.0.0:8080', None), ('a b:80', None)):
+        v = VolumeServer(o.dfs, m.full, options=['-publicUrl=' + given])
+        a = json.loads(ask(m.master, f'/submit?dataNode={v.volume}', 'POST', *form(b'x'))[2])
+        location = get_json(f'http://{m.master}/dir/lookup?volumeId={a["fid"]}')['locations'][0]
+        c.equal(given, (location['publicUrl'], v.log_text().count('publicUrl')), (told or v.volume, 0 if told else 1))
+        c.equal(f'{given}: a redirect names a host', ask(m.master, '/' + a['fid'])[1]['location'], f'http://{v.volume}/{a["fid"]}')
+
+
+checks = Checks()
+TOOLS = ['benchmark', 'benchmark objects', 'benchmark mix', 'benchmark records', 'upload', 'download']
+side_by_side(checks, [indexes_in_their_own_directory, an_index_that_cannot_be_moved, disable_http, master_toml, public_urls,
+                      variables_and_files, every_global_option, command_lines_of_deployments,
+                      *((every_option_of_seaweedfs, command) for command in DIRECTORY),
+                      *((every_option_of_a_release, 'b64e86f', command) for command in [*DIRECTORY, *TOOLS]),
+                      (every_option_of_a_release, '184e384', 'server')])
+checks.done()
