@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -185,11 +186,22 @@ static const char *failure_text(const struct session *s, int reason)
     return ossl.X509_verify_cert_error_string(verdict);
 }
 
+/* The response states its length because closing the socket with the request unread resets the connection, and a client cannot
+ * take a reset for the end of a body. */
+static void reject_plain_http(struct session *s)
+{
+    static const char body[] = "{\"error\":\"this port speaks TLS: use https://, or give dfs its security.toml (-security)\"}\n";
+    char response[256];
+    int bytes = snprintf(response, sizeof response,
+                         "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n"
+                         "Connection: close\r\nX-Content-Type-Options: nosniff\r\n\r\n%s",
+                         sizeof body - 1, body);
+
+    (void)sock_send(&s->wire.sock, response, (size_t)bytes);
+}
+
 static void tell_failure(struct session *s, int reason)
 {
-    static const char plain[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nConnection: close\r\n"
-                                "X-Content-Type-Options: nosniff\r\n\r\n"
-                                "{\"error\":\"this port speaks TLS: use https://, or give dfs its security.toml (-security)\"}\n";
     static struct log_gate gates[TLS_USES];
     char other[SOCK_ADDRESS_TEXT_MAX];
     uint64_t swallowed;
@@ -198,7 +210,7 @@ static void tell_failure(struct session *s, int reason)
         log_warning("TLS with %s %s failed: %s", s->server ? "the client" : "the server",
                     s->host[0] == '\0' ? sock_other_address(&s->wire.sock, other) : s->host, failure_text(s, reason));
     if (reason == SSL_R_HTTP_REQUEST)
-        (void)sock_send(&s->wire.sock, plain, sizeof plain - 1);
+        reject_plain_http(s);
 }
 
 /* A call of OpenSSL has returned rc without success, on this thread. */
