@@ -149,6 +149,7 @@ def foreign_certificates():
     site = Site(o.dfs)
     status, text = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost', '-CA', 'certs/ca.crt',
                         '-CAkey', 'certs/ca.key', '-keyout', 'tls/node.key', '-out', 'tls/node.crt'], cwd=site.folder)
+    site.trust.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the default of Python 3.13 rejects such a certificate
     c.ok('openssl issues with our authority', status == 0, text)
     s = site.server('-ip=localhost')
     v = VolumeServer(o.dfs, s.master_full, site.folder, ['-ip=localhost'], wait=False)
