@@ -300,6 +300,7 @@ def a_broken_member_of_a_mixed_set_stays_out(c):
         c.ok('it is not listed', s.holds(lambda: broken not in s.listed(volume), 1))
         c.ok('no write goes past SeaweedFS', stays.write(f'{volume},10010badc0de', b'x') >= 500)
         weed.start()
+        s.wait('SeaweedFS', lambda: weed in s.listed(volume))  # else the repair replaces it
         s.wait('its end', lambda: s.command('repair', '-now') and volume not in broken.dats())
         c.equal('the members', set(s.full(volume)), {stays, weed, spare})
         c.equal('wrong files', [f for v in (stays, weed, spare) for f, data in files.items()
