@@ -123,8 +123,9 @@ static void put_servers(const struct agreed *a, struct jsonw *w)
 }
 
 /* For `dfs undo` and `dfs purge`: who may have files of that volume, besides its members. */
-static void put_others(const struct agreed *a, uint32_t volume_id, struct jsonw *w)
+static void put_others(struct keeper *k, uint32_t volume_id, struct jsonw *w)
 {
+    const struct agreed *a = k->agreed;
     struct agreed_set set;
 
     put_servers(a, w);
@@ -132,7 +133,8 @@ static void put_others(const struct agreed *a, uint32_t volume_id, struct jsonw 
         return;
     jsonw_put_array(w, "Leftover");
     for (uint32_t i = 0; i < set.count; i++)
-        jsonw_string(w, bytes_str(a->places[set.members[i].place - 1].server));
+        if (!k->rules || !(ledger_place_state(k, set.members[i].place) & PLACE_GONE))
+            jsonw_string(w, bytes_str(a->places[set.members[i].place - 1].server));
     jsonw_array_end(w);
 }
 
@@ -150,7 +152,7 @@ void listing_json(struct keeper *k, uint32_t first, uint32_t last, struct jsonw 
             put_set(k, &set, w);
     jsonw_array_end(w);
     if (first == last)
-        put_others(a, first, w);
+        put_others(k, first, w);
     if (count > LISTING_SETS_MAX)
         jsonw_put_u64(w, "Next", set.volume_id);
     jsonw_object_end(w);

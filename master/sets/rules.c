@@ -395,7 +395,7 @@ static void judge_deleted(const struct survey *s, struct verdict *v)
         if (was_put_there(c))
             continue;
         remains = true;
-        if (is_back && !c->heard && c->draining) /* it will never give its files up */
+        if (is_back && !c->heard && (c->draining || c->folder_gone)) /* it will never give its files up */
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
         if (!c->heard)
             continue;

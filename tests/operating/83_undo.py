@@ -250,13 +250,17 @@ def a_dropped_collection_comes_back(c):
         c.equal('leaves nothing', files_with(s, noise(100)) + files_with(s, noise(101)), [])
 
 
-def a_dropped_collection_has_lost_a_server(c):
+def a_dropped_collection_has_lost_a_server(c, fate):
     with Store(o.dfs).up() as s:
         fid = s.put(b'kept', '001', 'collection=pics')
         a, b = s.calm().volume_nodes
         b.kill()
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(a))
-        s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
+        if fate == 'drained':
+            s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
+        else:
+            b.wipe().start()
+            s.settled()
         expect(c, 'undo', dfs(s, 'undo', '-collection=pics'), 0, 'in 1 copy')
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
 
@@ -435,8 +439,9 @@ def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
         s.wait('its end', lambda: not files_with(s, noise(100)) and v.read(gone + '?readDeleted=true') == 404)
 
 
-side_by_side(checks, [it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
-                      a_dropped_collection_comes_back, a_dropped_collection_has_lost_a_server, purge_reaches_every_copy,
+side_by_side(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in ('drained', 'wiped')),
+                      it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
+                      a_dropped_collection_comes_back, purge_reaches_every_copy,
                       the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
                       the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
                       a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
