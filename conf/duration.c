@@ -33,7 +33,8 @@ static double take_unit(const char **text)
     static const struct {
         const char *name;
         double ms;
-    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"\u00b5s", 1e-3}, {"\u03bcs", 1e-3}, {"ms", 1}, {"s", 1e3}, {"m", 60e3}, {"h", 3600e3}};
+    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"\u00b5s", 1e-3}, {"\u03bcs", 1e-3}, {"ms", 1},
+                 {"s", 1e3}, {"m", 60e3}, {"h", 3600e3}};
     struct bytes name = bytes_of(*text, strcspn(*text, "0123456789."));
 
     *text += name.n;

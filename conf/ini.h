@@ -26,7 +26,7 @@ int ini_read_security(struct security_settings *s, const char *path);
  * blanks around name and value and quotes around the value dropped. */
 int options_file_read(struct config *c, enum command_id cmd, const char *path);
 
-/* Calls on_line() for each setting of such a file; where is "file:line".  0, or -1 when the file cannot be read or a call failed. */
+/* Calls on_line() for each setting of such a file; where is "file:line".  0, or -1 when it cannot be read or a call failed. */
 typedef int options_line_cb(void *arg, const char *name, const char *value, const char *where);
 int options_file_each(const char *path, options_line_cb *on_line, void *arg);
 

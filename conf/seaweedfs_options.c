@@ -175,7 +175,8 @@ struct master_file {
     char unknown[512];
 };
 
-static void take_setting(struct config *c, enum command_id cmd, const struct master_setting *s, const char *value, const char *where)
+static void take_setting(struct config *c, enum command_id cmd, const struct master_setting *s, const char *value,
+                         const char *where)
 {
     if (s->option != NULL)
         (void)option_set(c, cmd, s->option, value, where);

@@ -73,8 +73,10 @@ static uint8_t first_disk_type(const struct topology *t)
     return DISK_TYPE_HDD;
 }
 
-/* Mixed volumes come last.  So their layout grows only while no single type can hold a volume, and what it creates is mixed. */
-uint8_t assign_default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
+/* The disk type for a request that names none: hdd if such a volume is writable or can be created, else the first other type for
+ * which that holds.  With `grows`, writable volumes do not count.  Mixed volumes come last, so their layout grows only while no
+ * single type can hold a volume, and what it creates is mixed. */
+static uint8_t default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
                                  const struct place_filter *f, bool grows)
 {
     unsigned last = m->topology.disk_types.last;
@@ -114,7 +116,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         return refuse(a, DFS_EINVAL, 406, "ttl '%.*s' is not one of 1..255 with a unit m, h, d, w, M or y",
                       BYTES_SHOWN(a->ttl, 40));
     if (a->disk.n == 0)
-        disk_type = assign_default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
+        disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
     else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
         return refuse_disk_type(a);
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);

@@ -75,11 +75,6 @@ void assign_refuse_all(struct master_server *m);
 /* Answers what has waited too long. */
 void assign_sweep(struct master_server *m);
 
-/* The disk type for a request that names none: hdd if such a volume is writable or can be created, else the first other type for
- * which that holds, else DISK_TYPE_ANY if a volume can span several types.  With `grows`, writable volumes do not count.  When
- * nothing fits, a type that servers have. */
-uint8_t assign_default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
-                                 const struct place_filter *f, bool grows);
 /* The layout that the parameters name; 0 or DFS_EINVAL with a reason and 400 or 406. */
 int assign_layout(struct assign *a, struct volume_layout **out);
 

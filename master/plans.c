@@ -189,7 +189,8 @@ static bool make_missing_copies(struct plan *p, struct topo_volume *v)
     log_info("volume %u was left unfinished: its other copies are made", p->volume_id);
     for (uint32_t i = 0; i < count; i++)
         if (topo_volume_replica(v, nodes[i]) == NULL && !nodes[i]->maintenance)
-            p->pending += copy_make(nodes[i], p->plans->loop, p->volume_id, v->layout, v->layout->disk_type, 0, on_copy_made, p) == 0;
+            p->pending += copy_make(nodes[i], p->plans->loop, p->volume_id, v->layout, v->layout->disk_type, 0,
+                                    on_copy_made, p) == 0;
     return true;
 }
 

@@ -288,7 +288,8 @@ static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char
     count_loads(g);
     rc = a == NULL ? DFS_ENOMEM
                    : (places_tried == 0 ? volume_growth_place : volume_growth_place_prompt)(
-                         g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes, &a->count, reason, cap);
+                         g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes, &a->count,
+                         reason, cap);
     if (rc == 0) {
         a->growth = g;
         a->places_tried = places_tried;

@@ -21,6 +21,7 @@ struct promises {
     struct promise all, any, by_type[DISK_TYPES_MAX];
 };
 
+/* Negative bytes are those of a replica that is to leave. */
 void promises_add(struct promises *p, uint8_t disk_type, int64_t bytes, uint32_t slots);
 
 /* What one round counts. */

@@ -111,7 +111,7 @@ def repair_keeps_the_type(c):
 
 def balance_keeps_the_type(c):
     m = master()
-    full = server(m, 'hdd,ssd')
+    server(m, 'hdd,ssd')
     volumes = {disk: [put(m, f'disk={disk}&collection=c{i}', random.Random(i).randbytes(200000)) for i in range(4)]
                for disk in ('hdd', 'ssd')}
     empty, other = server(m, 'ssd,hdd'), server(m, 'nvme')

@@ -96,10 +96,11 @@ static bool import_volume(const struct disk_location *loc, struct bytes base)
 {
     const char *from_dir = loc->shared->options.dir_idx;
 
-    /* An index beside a .dat belongs to that one: -dir.idx may name a data directory.  Nothing changes in a read-only directory,
-     * so its indexes stay valid where they are. */
-    if (from_dir == NULL || loc->read_only || !may_exist(loc->dir, base, ".dat") || may_exist(from_dir, base, ".dat"))
+    /* An index beside a .dat belongs to that one: -dir.idx may name a data directory. */
+    if (from_dir == NULL || !may_exist(loc->dir, base, ".dat") || may_exist(from_dir, base, ".dat"))
         return true;
+    if (loc->read_only)
+        return may_exist(loc->dir, base, ".idx") || !may_exist(from_dir, base, ".idx");
     /* SeaweedFS would rebuild these caches only from the position that they have reached. */
     (void)volume_remove_folder(path_of(from_dir, base, VOLUME_LDB_SUFFIX).text);
     (void)volume_remove_folder(path_of(from_dir, base, ".cpldb").text);
