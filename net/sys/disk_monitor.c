@@ -22,8 +22,6 @@ struct monitor_thread {
 
 struct disk_monitor {
     struct disk_monitor_options o;
-    _Atomic enum disk_state state;
-    atomic_bool hangs;
 
     struct {
         _Atomic uint64_t begun, ended;
@@ -39,6 +37,9 @@ struct disk_monitor {
     struct monitor_thread prober, judge;
     struct disk_sample sample; /* the prober keeps `probe` up to date */
     struct disk_health health;
+    /* Every request reads these two without the lock, so they are kept away from the cache lines of the counters. */
+    _Atomic enum disk_state state;
+    atomic_bool hangs;
 };
 
 static atomic_uint hanging_disks;

@@ -7,17 +7,18 @@ import os
 import pathlib
 import random
 import re
+import shlex
 import threading
 import time
 
 import beside  # noqa: F401
-from kit import ask, metric, preload
+from kit import ask, metric, preload, run
 from rig import Checks, arguments
 
-from cluster.nodes import json_of, side_by_side
+from cluster.nodes import Cluster, json_of, side_by_side
 from copies.dat import volume_of
 from copies.store import Store
-from operating.story import AT_RISK, Story
+from operating.story import AT_RISK, FINE, Story
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
@@ -178,14 +179,14 @@ def an_operator_clears_it(c):
             found = [f for f in server.get('/health').get('Findings', []) if f['Kind'] == 'disk_failed']
             return found and re.search(r'returns to service in \d\d s', found[0]['Doing']) and found[0]['Advice']
         disk.set('EIO write .dat')
-        path = re.search(rf"curl -X POST '{server.volume}(\S+)'", s.wait('a long hold-down time', long_hold_down))[1]
+        command = re.search(r': dfs (cluster clear-disk .*)', s.wait('a long hold-down time', long_hold_down))[1]
         disk.fix()
-        c.equal('the advice works', (ask(server.volume, path, 'POST', b'')[0], server.write(fid, b'y')), (200, 201))
+        c.equal('the advice works', (run([o.dfs, *shlex.split(command)])[0], server.write(fid, b'y')), (0, 201))
         for query in '', '?diskId=1', '?diskId=x':
             c.equal(f'/disk/clear{query}', ask(server.volume, '/disk/clear' + query, 'POST', b'')[0], 400)
         disk.set('hang flush')
         s.wait('the stall', lambda: disk.health() != 'healthy')
-        c.equal('a disk that hangs cannot be cleared', ask(server.volume, path, 'POST', b'')[0], 409)
+        c.equal('a disk that hangs cannot be cleared', ask(server.volume, '/disk/clear?diskId=0', 'POST', b'')[0], 409)
         disk.fix()
 
 
@@ -221,10 +222,30 @@ def the_disk_of_a_master(c, masters, fault):
         story.fine()
 
 
+def the_only_disk_of_a_leading_server(c):
+    """`dfs server`: the master's state and the volumes hang together."""
+    with Cluster(o.dfs, 3, 'server') as g:
+        disks, story = {n: Disk(n, n.folder) for n in g.nodes}, Story(c, g)
+
+        def stored():
+            a = json_of(ask(g.leader().master, '/dir/assign?replication=001', timeout=2)[2])
+            return 'fid' in a and ask(a['url'], '/' + a['fid'], 'PUT', b'x', timeout=2)[0] == 201
+        bad = g.start().settled()
+        g.wait('a write', stored)
+        disks[bad].set('hang all')
+        g.wait('the status', lambda: (said := story.status())[0] == AT_RISK and f'{bad.volume} has failed' in said[1])
+        g.wait('another leader', lambda: g.leader() is not bad)
+        g.wait('ten writes in a row', lambda: all(stored() for _ in range(10)))
+        disks[bad].fix()
+        g.wait('the end', lambda: story.status()[0] == FINE)
+        c.ok('writes go on', g.wait('a write', stored))
+
+
 checks = Checks()
 FAULTS = ['hang write', 'hang flush', 'hang read', 'hang all', 'hang write .dat', 'hang flush .dat', 'hang read .dat', 'EIO all',
           'EIO read', 'EROFS write']
-CASES = [the_other_disk_goes_on, an_operator_clears_it, *((a_bad_disk_is_repaired_around, x) for x in FAULTS),
+CASES = [the_other_disk_goes_on, an_operator_clears_it, the_only_disk_of_a_leading_server,
+         *((a_bad_disk_is_repaired_around, x) for x in FAULTS),
          *((a_dead_disk_is_no_target, x) for x in ('fixed', 'spares')), all_replicas_hang_and_return, a_stop_does_not_wait_forever,
          *((it_is_not_condemned, x) for x in ('slow flush', 'ENOSPC write', 'paused')),
          (the_disk_of_a_master, 1, 'hang flush'), (the_disk_of_a_master, 3, 'hang all'), (the_disk_of_a_master, 3, 'EIO write')]
