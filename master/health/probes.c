@@ -56,6 +56,9 @@ static void ping(struct master_server *m, struct data_node *n)
     struct node_probe *p = &n->health->probe;
     int rc;
 
+    /* A connection that lost packets may stay silent long after the network is back. */
+    if (n->ping_fails && n->channel != NULL && grpc_channel_is_idle(n->channel))
+        data_node_hang_up(n);
     p->discard = false;
     rc = data_node_call(n, m->loop, "/volume_server_pb.VolumeServer/Ping", &request.base,
                         &volume_server_pb__ping_response__descriptor, PING_DEADLINE_MS, on_ping, n);

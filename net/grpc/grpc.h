@@ -105,6 +105,8 @@ int grpc_channel_new(struct loop *loop, const struct addr *addr, const struct gr
                      struct grpc_channel **out);
 /* Closes all calls with GRPC_CANCELLED; on_down is not called.  NULL is allowed. */
 void grpc_channel_free(struct grpc_channel *ch);
+/* Whether it has no open call, so that freeing it cancels nothing. */
+bool grpc_channel_is_idle(const struct grpc_channel *ch);
 /* Largest message that calls started from now on take. */
 void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes);
 /* Whose certificate it shows from its next connection on; at first TLS_GRPC_CLIENT. */

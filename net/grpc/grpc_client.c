@@ -75,6 +75,15 @@ void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m)
     mandate_format(m, ch->mandate);
 }
 
+bool grpc_channel_is_idle(const struct grpc_channel *ch)
+{
+    const struct grpc_conn *conn;
+    TAILQ_FOREACH(conn, &ch->conns, entry)
+        if (!TAILQ_EMPTY(&conn->calls))
+            return false;
+    return true;
+}
+
 static void forget_conn(struct grpc_channel *ch, struct grpc_conn *conn)
 {
     TAILQ_REMOVE(&ch->conns, conn, entry);

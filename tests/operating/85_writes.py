@@ -79,7 +79,7 @@ def a_port_is_closed(c, port):
         number = hidden.grpc if port == 'grpc' else hidden.port
         link = Link(('127.0.0.1', number), (ELSEWHERE, number))
         story.fine()
-        link.break_after(0, silent=port == 'http')
+        link.break_after(0, silent=True)
         story.expect(*broken)
         link.mend()
         story.fine()
