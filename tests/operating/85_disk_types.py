@@ -153,6 +153,23 @@ def the_status_with_only_ssd(c):
     c.ok('not green while assigns fail', status != 0 and 'fid' not in m.assign(), said)
 
 
+def shell(m, commands):
+    r = subprocess.run([WEED, 'shell', '-master=' + m.full], input=commands, capture_output=True, text=True, timeout=PATIENCE_S)
+    return r.stdout + r.stderr
+
+
+def the_shell_moves_a_volume_to_another_type(c):
+    m = master()
+    source = server(m, 'ssd')
+    volume = put(m, 'disk=ssd')
+    target = server(m, 'ssd,hdd')
+    source_at, target_at = (f'{v.volume}.{v.grpc}' for v in (source, target))
+    said = shell(m, f'lock\nvolume.move -source {source_at} -target {target_at} -volumeId {volume} -disk hdd\nunlock\n')
+    c.ok('volume.move -disk', holders(volume, source, target) == {target.dirs[1]}, said)
+    until('the volume to change its layout', lambda: [x['diskType'] for x in
+                                                      get_json(f'http://{m.master}/dir/status')['Topology']['Layouts']] == ['hdd'])
+
+
 def beside_seaweedfs(c, leader):
     if leader == 'dfs':
         m = master(WEED_PULSE)
@@ -163,8 +180,7 @@ def beside_seaweedfs(c, leader):
     volume = put(m, 'disk=ssd&replication=001')
     c.equal('ssd', holders(volume, ours, theirs), {ours.dirs[1], theirs.dirs[0]})
     c.equal('no type', holders(put(m, 'replication=001'), ours, theirs), {ours.dirs[0], theirs.dirs[1]})
-    listing = subprocess.run([WEED, 'shell', '-master=' + m.full], input='volume.list\n', capture_output=True, text=True,
-                             timeout=PATIENCE_S).stdout
+    listing = shell(m, 'volume.list\n')
     c.ok('volume.list', listing.count('Disk ssd(') == 2 and listing.count('Disk hdd(') == 2, listing)
 
 
@@ -185,6 +201,6 @@ def rack_names_stay_distinct(c, program):
 checks = Checks()
 side_by_side(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type, the_status_with_only_ssd,
                       (plain_assigns_survive_the_upgrade, 'ssd ssd'), (plain_assigns_survive_the_upgrade, 'ssd hdd'),
-                      (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'),
+                      (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'), the_shell_moves_a_volume_to_another_type,
                       (rack_names_stay_distinct, 'dfs'), (rack_names_stay_distinct, 'weed')])
 checks.done()
