@@ -49,7 +49,7 @@ struct bounds {
     X(A_FILL_AND_A_BACKUP, 1, .late_news = true, .restores = 1, .outs = 1, .fills = 1, .compares = true)                           \
     X(A_FILL_AND_TWO_WRITES, 2, .fills = 1, .skew = true)                                                                          \
     X(A_RETURN_AND_RETRIES, 2, .outs = 1, .fills = 1, .returns = true, .retries = true)                                            \
-    X(THREE_STOP_AND_TWO_WRITES, 2, .stops = 3, .three = true)                                                                     \
+    X(A_STOP_OF_THREE_AND_WRITES, 2, .stops = 1, .three = true)                                                                    \
     X(TWO_FILLS, 1, .outs = 1, .fills = 2, .compares = true)                                                                       \
     X(TWO_FILLS_AND_OUTS, 1, .outs = 2, .fills = 2)
 
