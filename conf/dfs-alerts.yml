@@ -17,7 +17,7 @@ groups:
         expr: max by (job) (dfs_cluster_findings{kind="no_writes"}) > 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "New files are refused: no volume is writable, and none can be created."}
+        annotations: {summary: "New files are refused."}
       - alert: DfsUnreachable
         expr: max by (job) (dfs_cluster_findings{kind="unreachable"}) > 0
         for: 1m

@@ -130,6 +130,16 @@ static void tell_unreachable(const struct exam *e, const struct data_node *n)
     findings_add(e->out, &f);
 }
 
+static void tell_token_refused(const struct exam *e, const struct data_node *n)
+{
+    struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
+
+    finding_say(f.what, "The volume server %s refuses the write tokens of the master %s: %s.", n->url, e->master->self,
+                n->health->probe.token_error);
+    finding_say(f.advice, "Give both the same jwt.signing.key and send SIGHUP, and check their clocks.");
+    findings_add(e->out, &f);
+}
+
 static void tell_folder_lost(const struct exam *e, const char *url, enum severity severity)
 {
     struct finding f = finding_of(FINDING_FOLDER_GONE, severity, url);
@@ -206,6 +216,8 @@ static void examine_server(const struct exam *e, const struct data_node *n)
         take_checkup(e, n);
         if (n->ping_fails && master_leads(e->master))
             tell_unreachable(e, n);
+        else if (n->health->probe.token_error[0] != '\0' && master_leads(e->master))
+            tell_token_refused(e, n);
         if (e->census != NULL && n->depot != NULL && n->depot->last.lost > 0)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;

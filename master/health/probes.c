@@ -7,6 +7,7 @@
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/topology/placement.h"
+#include "net/auth/tokens.h"
 #include "net/health/peer_probe.h"
 #include "net/pb/master.pb-c.h"
 #include "net/pb/volume.pb-c.h"
@@ -16,6 +17,8 @@
 #define PING_DEADLINE_MS 3000u
 /* One failure may be a connection to a process that has restarted since. */
 #define PING_FAILURES 2u
+/* No assign gives out this key (SEQUENCER_KEY_END), so the sample token opens no file. */
+#define SAMPLE_FILE "4294967295,fffffffffffffff000000001"
 #define NODES_PER_RUN 256u
 /* In a larger cluster a server's peers are chosen among this many that follow it in the topology. */
 #define PEER_CANDIDATES 128u
@@ -24,10 +27,10 @@
 
 static void on_ping(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
+    const VolumeServerPb__PingResponse *r = (const VolumeServerPb__PingResponse *)response;
     struct data_node *n = arg;
     struct node_probe *p = &n->health->probe;
 
-    (void)response;
     p->running = false;
     if (p->discard || status == GRPC_CANCELLED)
         return;
@@ -37,6 +40,7 @@ static void on_ping(void *arg, enum grpc_status status, struct bytes message, co
             data_node_allocation_worked(n);
         }
         n->ping_fails = false;
+        snprintf(p->token_error, sizeof p->token_error, "%s", r != NULL ? r->token_error : "");
         p->answered = true;
         p->failures = 0;
         return;
@@ -54,8 +58,14 @@ static void ping(struct master_server *m, struct data_node *n)
 {
     VolumeServerPb__PingRequest request = VOLUME_SERVER_PB__PING_REQUEST__INIT;
     struct node_probe *p = &n->health->probe;
+    char file[] = SAMPLE_FILE, token[JWT_TEXT_MAX];
+    struct token_grant grant = {.use = TOKEN_WRITE, .file = bytes_str(file), .count = 1, .longer_s = PING_DEADLINE_MS / 1000,
+                                .no_manifest = true, .no_chunks = true};
     int rc;
 
+    token_issue(&grant, token);
+    request.sample_file = file;
+    request.sample_token = token;
     /* A connection that lost packets may stay silent long after the network is back. */
     if (n->ping_fails && n->channel != NULL && grpc_channel_is_idle(n->channel))
         data_node_hang_up(n);

@@ -1,5 +1,6 @@
 /* The leader's probes of the paths that a write needs and that heartbeats do not exercise.  It pings each volume server at its gRPC
- * port, and tells each server which peers to probe in turn (volume/health/peers.h).  Belongs to the master's loop. */
+ * port, with a sample write token, and tells each server which peers to probe in turn (volume/health/peers.h).  Belongs to
+ * the master's loop. */
 #ifndef DFS_MASTER_HEALTH_PROBES_H
 #define DFS_MASTER_HEALTH_PROBES_H
 
@@ -19,6 +20,7 @@ struct node_probe {
     bool discard;          /* it was sent before the last reset */
     bool answered;         /* a ping has succeeded */
     char error[160];       /* of the last failed ping */
+    char token_error[160]; /* why the server refused the last sample token; or "" */
 };
 
 /* Zeroed, it is ready for use. */

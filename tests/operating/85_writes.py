@@ -107,6 +107,18 @@ def allocations_fail(c):
         writes_at_once(c, s)
 
 
+def signing_keys_differ(c, masters_key):
+    with Store(o.dfs, 1, 1) as s:
+        story, server = Story(c, s), s.volume_nodes[0]
+        s[0].env = {'WEED_JWT_SIGNING_KEY': masters_key * 32} if masters_key != 'none' else None
+        server.env = {'WEED_JWT_SIGNING_KEY': 'v' * 32}
+        s.start()
+        story.expect(AT_RISK, 'no_writes', f'{server.volume} refuses the write tokens')
+        s[0].env = server.env
+        s[0].restart()
+        story.fine()
+
+
 def is_fine(master, way):
     status, _, body = ask(master, way)
     if way == '/cluster/health':
@@ -132,5 +144,6 @@ def a_quick_restart(c):
 
 checks = Checks()
 side_by_side(checks, [a_quick_restart, replication_cannot_be_met, a_mistyped_assign_changes_nothing, a_collection_cannot_grow,
-                      (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail])
+                      (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail,
+                      (signing_keys_differ, 'm'), (signing_keys_differ, 'none')])
 checks.done()

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/grpc/calls.h"
@@ -77,6 +78,11 @@ static void on_pinged(void *arg, int rc, int64_t remote_ns)
 {
     struct ping *p = arg;
     VolumeServerPb__PingResponse m = VOLUME_SERVER_PB__PING_RESPONSE__INIT;
+    const VolumeServerPb__PingRequest *q = p->call->request;
+    char why[TOKEN_WHY_MAX];
+    if (q->sample_file[0] != '\0' && tokens_enforced(TOKEN_WRITE) &&
+        token_check(TOKEN_WRITE, bytes_str(q->sample_token), bytes_str(q->sample_file), why) != JWT_GOOD)
+        m.token_error = why;
     m.start_time_ns = p->began_ns;
     m.remote_time_ns = remote_ns;
     m.stop_time_ns = (int64_t)clock_wall_ns();
