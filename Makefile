@@ -212,9 +212,9 @@ define TIDY
 	$(Q)touch $@
 endef
 # Two rules: make takes one with two patterns for a recipe that makes both files.
-$(B)/tidy/%.ok: %.c $(B)/%.o .clang-tidy
+$(B)/tidy/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 	$(call TIDY)
-$(B)/tidy-quick/%.ok: %.c $(B)/%.o .clang-tidy
+$(B)/tidy-quick/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 	$(call TIDY,--checks=-clang-analyzer-*)
 
 tidy: ## clang-tidy on what has changed
