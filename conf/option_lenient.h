@@ -8,8 +8,7 @@
 bool option_is_lenient(const struct option *o);
 
 /* The substitute for a refused value, static or in buf; NULL when there is none.  For a number or duration in Go's syntax: the same
- * in ours, the maximum for a greater one, the default for one below the minimum.  For -whiteList: its valid entries, or one that
- * matches no client. */
+ * in ours, the maximum for a greater one, the default for one below the minimum. */
 const char *option_nearest_value(const struct option *o, const char *value, char *buf, size_t cap);
 
 #endif

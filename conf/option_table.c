@@ -7,7 +7,6 @@
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/http/http_util.h"
-#include "net/whitelist.h"
 
 #define COMMON(field) offsetof(struct config, common.field)
 #define MASTER(field) offsetof(struct config, master.field)
@@ -57,19 +56,6 @@ static const char *check_run_name_or_none(const char *value)
     return value[0] == '\0' ? NULL : check_run_name(value);
 }
 
-static const char *check_white_list(const char *value)
-{
-    struct whitelist list;
-    int rc;
-
-    whitelist_init(&list);
-    rc = whitelist_add(&list, bytes_str(value), NULL);
-    if (rc == 0 && list.n == 0 && value[0] != '\0')
-        rc = DFS_EINVAL; /* an empty list lets everyone in: only when asked for */
-    whitelist_release(&list);
-    return rc == 0 ? NULL : "is no list of addresses and networks such as 10.0.0.7,192.168.0.0/16";
-}
-
 static int check_address(struct bytes entry, void *arg)
 {
     struct addr a;
@@ -106,7 +92,7 @@ const struct option option_table[] = {
     {"rack", NULL, SHARED | IN_VOLUME, OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
      "the rack this node stands in", NULL},
     {"whiteList", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(white_list), 0, 0, 0, NULL, "", "address[,network]",
-     "who may write, delete and administrate, besides the cluster's own servers; empty: everyone", check_white_list},
+     "who may write, delete and administrate, besides the cluster's own servers; empty: everyone", NULL},
     {"idleTimeout", NULL, IN_DAEMONS, OPTION_U32, COMMON(idle_timeout_s), 0, 1, 86400, NULL, "30", "s",
      "close a connection without progress after this", NULL},
     {"pulseSeconds", NULL, IN_DAEMONS, OPTION_U32, COMMON(pulse_s), 0, 1, 60, NULL, "5", "s",

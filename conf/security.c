@@ -22,7 +22,7 @@
 
 static struct {
     enum command_id cmd;
-    const char *white_list; /* guard.white_list as it was then */
+    const char *option_list, *white_list; /* -whiteList and guard.white_list as they were then */
 } started;
 
 static struct security_files files; /* of the last reading */
@@ -73,8 +73,8 @@ static int read_all(struct reading *r, const struct config *c)
 /* ---- handing on ---- */
 
 struct address_list {
-    FILE *valid; /* with a comma before each */
-    unsigned invalid;
+    FILE *out; /* with a comma before each */
+    unsigned valid, invalid;
 };
 
 static int sort_address(struct bytes entry, void *arg)
@@ -83,46 +83,59 @@ static int sort_address(struct bytes entry, void *arg)
     struct whitelist one;
 
     whitelist_init(&one);
-    if (whitelist_add(&one, entry, NULL) == 0)
-        fprintf(list->valid, ",%.*s", (int)entry.n, entry.p);
-    else
+    if (whitelist_add(&one, entry, NULL) == 0) {
+        fprintf(list->out, ",%.*s", (int)entry.n, entry.p);
+        list->valid++;
+    } else {
         list->invalid++;
+    }
     whitelist_release(&one);
     return 0;
 }
 
-/* guard.white_list adds to -whiteList, if `take`.  As in SeaweedFS, an entry that is no address matches nobody. */
-static int check_white_list(struct security_settings *s, struct config *take)
+/* As in SeaweedFS, an entry that is no address matches nobody. */
+static int add_addresses(struct security_settings *s, const struct setting *setting, bool strict, FILE *out)
 {
-    const struct setting *setting = &s->options.white_list;
-    struct address_list list = {0};
+    struct address_list list = {.out = out};
+
+    if (setting->text[0] == '\0')
+        return 0;
+    addr_list_each(bytes_str(setting->text), sort_address, &list);
+    if (list.valid == 0)
+        fputs("," NO_CLIENT, out);
+    if (list.valid != 0 && list.invalid == 0)
+        return 0;
+    return (strict ? security_settings_refuse : security_settings_warn)(
+        s, "%s: %s is no list of addresses and networks such as 10.0.0.7,192.168.0.0/16: other entries match no client",
+        setting->where, setting->name);
+}
+
+/* Checks -whiteList and guard.white_list, and puts their union into `take`, unless that is NULL. */
+static int check_white_list(struct security_settings *s, const struct config *c, struct config *take)
+{
+    const struct setting *guard = &s->options.white_list;
     char *text = NULL;
     size_t n = 0;
 
-    if (!is_server() || setting->text[0] == '\0')
+    if (!is_server())
         return 0;
-    list.valid = open_memstream(&text, &n);
-    if (list.valid == NULL)
+    const struct option_origin *given = config_origin(c, "whiteList", IN_DAEMONS);
+    const struct setting option = {.name = "-whiteList", .text = started.option_list,
+                                   .where = given->where != NULL ? given->where : "command line"};
+    bool from_ini = c->ini_path != NULL && strncmp(option.where, c->ini_path, strlen(c->ini_path)) == 0;
+    FILE *out = open_memstream(&text, &n);
+    if (out == NULL)
         return security_settings_refuse(s, "out of memory");
-    addr_list_each(bytes_str(setting->text), sort_address, &list);
-    bool none = ftell(list.valid) == 0;
-    if (none)
-        fputs("," NO_CLIENT, list.valid);
-    if (take != NULL && take->common.white_list[0] != '\0')
-        fprintf(list.valid, ",%s", take->common.white_list);
-    bool fine = fclose(list.valid) == 0;
+    int rc = add_addresses(s, &option, from_ini, out) != 0 ? -1 : add_addresses(s, guard, false, out);
+    bool fine = fclose(out) == 0;
     if (fine && take != NULL) {
-        started.white_list = config_keep(take, setting->text, strlen(setting->text));
-        take->common.white_list = take->master.white_list = take->volume.white_list = config_keep(take, text + 1, n - 1);
+        started.white_list = config_keep(take, guard->text, strlen(guard->text));
+        take->common.white_list = config_keep(take, text + (n != 0), n - (n != 0));
+        take->master.white_list = take->volume.white_list = take->common.white_list;
         fine = started.white_list != NULL && take->common.white_list != NULL;
     }
     free(text);
-    if (!fine)
-        return security_settings_refuse(s, "out of memory");
-    if (list.invalid == 0 && !none)
-        return 0;
-    return security_settings_warn(s, "%s: %s is no list of addresses and networks such as 10.0.0.7,192.168.0.0/16: other entries "
-                                  "match no client", setting->where, setting->name);
+    return fine ? rc : security_settings_refuse(s, "out of memory");
 }
 
 static int apply_tls(struct security_settings *s, const struct config *c)
@@ -238,9 +251,10 @@ int security_start(struct config *c, enum command_id cmd)
     if (!has_settings(cmd))
         return 0;
     started.cmd = cmd;
+    started.option_list = c->common.white_list;
     started.white_list = "";
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
-    fine = r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
+    fine = r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, c, c) == 0 && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
         complain(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
     if (fine && !is_server())
@@ -263,7 +277,7 @@ void security_reload(const struct config *c)
 {
     struct reading *r = sodium_malloc(sizeof *r);
 
-    if (r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, NULL) == 0 && apply(&r->settings, c, true) == 0) {
+    if (r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, c, NULL) == 0 && apply(&r->settings, c, true) == 0) {
         security_log();
         log_info("security settings read anew");
     } else {

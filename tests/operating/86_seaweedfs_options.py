@@ -126,8 +126,9 @@ def variables_and_files(c):
     c.equal('an -options file of several commands', effective(folder, 'volume', '-options=shared')[0].get('max'), '5')
     c.equal('a limit beyond ours', effective(folder, 'volume', '-fileSizeLimitMB=1000000')[0].get('fileSizeLimitMB'), '2047')
 
-    for given, used in (('app.example,127.0.0.2', '127.0.0.2'), ('app.example', '0.0.0.0'), (',', '0.0.0.0')):
-        c.equal('-whiteList=' + given, effective(folder, '-whiteList=' + given)[0].get('whiteList'), used)
+    for given in ('app.example,127.0.0.2', 'app.example', ','):
+        values, said = effective(folder, '-whiteList=' + given)
+        c.ok('-whiteList=' + given, values.get('whiteList') == given and 'match no client' in said, said)
 
     (folder / 'etc').mkdir()
     (folder / 'etc/master.yaml').write_text('master:\n  volume_growth:\n    copy_2: 5\n    copy_3: 5\n')

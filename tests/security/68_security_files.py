@@ -121,9 +121,16 @@ def warnings():
 
 def white_list_with_names():
     for entries, want in (('localhost', 401), ('localhost,127.0.0.1', 200)):
-        m = Master(o.dfs, site({'security.toml': f'guard.white_list = "{entries}"'}), wait=False)
-        c.ok(f'{entries}: {want}', wait_quiet(lambda m=m, want=want: ask(m.master, '/dir/status')[0] == want))
-        c.equal('it ends', m.end(), 0)
+        for files, options in (({'security.toml': f'guard.white_list = "{entries}"'}, []), ({}, ['-whiteList=' + entries])):
+            m = Master(o.dfs, site(files), options, wait=False)
+            c.ok(f'{files or options}: {want}', wait_quiet(lambda m=m, want=want: ask(m.master, '/dir/status')[0] == want))
+            c.ok('with a warning', 'match no client' in ''.join(m.warnings()), m.log_text())
+            c.equal('it ends', m.end(), 0)
+    for entries in (',', '10.0.0.x'):
+        folder = site({'etc/dfs.ini': f'[common]\nwhiteList = {entries}\n'})
+        results = [check(folder, *x) for x in (['-whiteList=' + entries], ['-whiteList=' + entries, '-strictSecurity'], ['-conf=etc/dfs.ini'])]
+        c.equal(f'{entries!r} is an error with -strictSecurity and in dfs.ini', [(r[0], 'no list of' in r[1]) for r in results],
+                [(0, True), (2, True), (2, True)])
 
 
 def notes_in_the_status():

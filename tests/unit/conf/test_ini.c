@@ -100,8 +100,6 @@ static void what_is_wrong_is_refused(void **state)
     static char text[10000];
     static const char *const wrong[] = {
         "[common]\nwhiteList = 10.0.0.1,\n  10.0.0.2\n", /* half of it would let the others in or out */
-        "[common]\nwhiteList = ,\n",
-        "[common]\nwhiteList = 10.0.0.x\n",
         "[common]\nnothing = 1\n",
         "[elsewhere]\nport = 1\n",
         "[master]\nport\n",
