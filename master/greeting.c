@@ -1,6 +1,7 @@
 /* Answers to heartbeats: see greeting.h. */
 #include "master/greeting.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "master/group/group.h"
@@ -20,7 +21,7 @@ int greeting_mandate(const void *arg, struct mandate *out)
     return mandate_make(bytes_str(sequencer_cluster_id(m->sequencer)), sequencer_term(m->sequencer), out);
 }
 
-void greeting_send(struct master_server *m, const struct data_node *n)
+void greeting_send(struct master_server *m, struct data_node *n)
 {
     const struct group_view *view = group_view(m->group);
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
@@ -34,7 +35,8 @@ void greeting_send(struct master_server *m, const struct data_node *n)
     resp.keeps_sets = n->keeps_sets;
     resp.preallocate = m->options.volume_preallocate;
     resp.leader = master_leads(m) ? m->self_grpc : pb_text(view->leader);
-    resp.cluster_key = pb_text(sequencer_cluster_key(m->sequencer));
+    snprintf(n->told_key, sizeof n->told_key, "%s", sequencer_cluster_key(m->sequencer));
+    resp.cluster_key = n->told_key;
     if (master_leads(m) && n->told_cluster) {
         resp.cluster_id = pb_text(sequencer_cluster_id(m->sequencer));
         resp.known_volume_id = sequencer_told_volume_id(m->sequencer);

@@ -12,7 +12,7 @@
 struct master_server;
 
 /* To a server that has a stream.  Once n->told_cluster is set, the leader adds what its folders are to keep (membership.h). */
-void greeting_send(struct master_server *m, const struct data_node *n);
+void greeting_send(struct master_server *m, struct data_node *n);
 /* To a server that talks only to the leader: names the leader, if that is another master.  Returns whether it did. */
 bool greeting_redirect(struct master_server *m, struct grpc_call *call);
 /* Changes when servers have to be greeted again. */

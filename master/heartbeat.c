@@ -107,23 +107,23 @@ static bool review(struct master_server *m, struct data_node *n, const MasterPb_
     return n->up;
 }
 
-static bool proves_in_legacy_form(const struct grpc_call *stream)
+static bool is_of_legacy_node(const struct grpc_call *stream)
 {
     struct proof_headers shown = grpc_call_proofs(stream);
 
-    return shown.current.n == 0 && shown.legacy.n != 0;
+    return grpc_call_is_legacy(stream) || (shown.current.n == 0 && shown.legacy.n != 0);
 }
 
 /* Older volume servers talk to the others as soon as they are greeted, so those hear of them first.  joining: a stream that no node
  * has yet, or NULL. */
 static void check_legacy_nodes(struct master_server *m, const struct grpc_call *joining)
 {
-    bool any = joining != NULL && proves_in_legacy_form(joining);
+    bool any = joining != NULL && is_of_legacy_node(joining);
 
     if (joining != NULL && !any)
         return;
     TOPOLOGY_FOREACH_NODE(n, &m->topology)
-        any = any || (n->stream != NULL && proves_in_legacy_form(n->stream));
+        any = any || (n->stream != NULL && is_of_legacy_node(n->stream));
     if (any)
         proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
     if (any == m->has_legacy_nodes)
@@ -355,7 +355,7 @@ static void decay_ids(const struct master_server *m, struct data_node *n)
 }
 
 /* A server ignores the masters that a follower names while it has a leader, so it may not know ours when it loses its own. */
-static void help_to_leader(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb)
+static void help_to_leader(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool has_lost_it = hb->ip[0] == '\0' && hb->allegiance != NULL && hb->allegiance->leader[0] == '\0';
 

@@ -17,6 +17,7 @@
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/cluster_key.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -271,8 +272,10 @@ static int start_http(struct master_server *m)
 static bool admits(struct grpc_call *call)
 {
     struct master_server *m = grpc_call_server_arg(call);
+    bool from_server = cluster_key_equals(group_agreed(m->group)->ids.cluster_key, grpc_call_told_key(call)) ||
+                       (grpc_call_is_legacy(call) && proof_legacy_in_use());
 
-    return gate_admits_call(&m->gate, call);
+    return gate_admits_call(&m->gate, call, from_server);
 }
 
 static int start_grpc(struct master_server *m)

@@ -16,6 +16,7 @@ enum need {
     NEED_BATCH,   /* to delete many files, which no token covers */
     NEED_REPLICA, /* type=replicate: a write past the rules for clients */
     NEED_ADMIN,   /* to manage volumes and the cluster */
+    NEED_LISTED,  /* the same over gRPC, and without a key file also a place on the white list */
     NEED_SERVER,  /* to be a server of this cluster */
 };
 

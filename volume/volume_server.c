@@ -421,8 +421,10 @@ int volume_server_start(struct volume_server *s)
         return rc;
     }
     rc = grpc_caller_new(TLS_GRPC_VOLUME_CLIENT, &s->caller);
-    if (rc == 0)
-        rc = start_loops(s);
+    if (rc != 0)
+        return rc;
+    grpc_caller_set_told_key(s->caller, &s->cluster_key);
+    rc = start_loops(s);
     if (rc == 0)
         rc = rpc_server_start(s->grpc);
     if (rc == 0)

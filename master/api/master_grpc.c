@@ -346,9 +346,9 @@ const struct grpc_method master_grpc_methods[] = {
     {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0, NEED_ADMIN},
     {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0, NEED_ADMIN},
     {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, NEED_ADMIN},
+    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, NEED_LISTED},
+    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, NEED_LISTED},
+    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, NEED_LISTED},
     {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0, NEED_SERVER},
 };
 const uint32_t master_grpc_method_count = ARRAY_LEN(master_grpc_methods);

@@ -151,9 +151,11 @@ int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channe
 
     if (rc == 0 && n->channel == NULL)
         rc = grpc_channel_new(loop, &n->reach, NULL, NULL, &n->channel);
-    if (rc == 0)
-        *out = n->channel;
-    return rc;
+    if (rc != 0)
+        return rc;
+    grpc_channel_set_told_key(n->channel, n->told_key);
+    *out = n->channel;
+    return 0;
 }
 
 int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out)

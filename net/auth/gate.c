@@ -260,6 +260,7 @@ static bool request_meets(struct visit *v, struct http_req *r, const struct gate
                                           "cluster.replicate_by_token");
         return may_write(v, r, q) && is_not_from_page(v, r);
     case NEED_ADMIN:
+    case NEED_LISTED:
         return may_administrate(v, r, q);
     case NEED_SERVER:
         return told_key_counts(v, q) || refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
@@ -327,13 +328,21 @@ bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
 
 /* ---- gRPC ---- */
 
-static bool call_meets(struct visit *v, struct grpc_call *call)
+static bool caller_is_listed(struct visit *v, struct grpc_call *call)
+{
+    struct addr peer;
+
+    return address_is_listed(v, bytes_str(addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0 ? peer.host : "the caller"));
+}
+
+static bool call_meets(struct visit *v, struct grpc_call *call, bool from_server)
 {
     const struct grpc_method *method = grpc_call_method(call);
-    struct addr peer;
 
     if (method->need == NEED_UNSAID)
         return refuse_unsaid(v);
+    if (!demands_key(v) && method->need == NEED_LISTED)
+        return from_server || caller_is_listed(v, call);
     if (!demands_key(v) || grpc_call_certified(call))
         return true;
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(method->path)};
@@ -341,9 +350,7 @@ static bool call_meets(struct visit *v, struct grpc_call *call)
         return true;
     /* Who needs a certificate to get tokens over HTTP does not get them here without one. */
     bool for_clients = method->need == NEED_CLIENT && !settings.master_http_certified;
-    if (!for_clients || addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
-        return refuse_for_key(v);
-    return address_is_listed(v, bytes_str(peer.host));
+    return for_clients ? caller_is_listed(v, call) : refuse_for_key(v);
 }
 
 static bool turn_call_away(struct visit *v, struct grpc_call *call)
@@ -353,14 +360,16 @@ static bool turn_call_away(struct visit *v, struct grpc_call *call)
     return false;
 }
 
-bool gate_admits_call(struct gate *g, struct grpc_call *call)
+bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server)
 {
     struct visit v = {.gate = g, .proof = PROOF_MISSING};
 
-    if (call_meets(&v, call))
+    if (call_meets(&v, call, from_server))
         return true;
     v.lenient = true;
-    return !keyring_enforced() && call_meets(&v, call) ? tolerate(&v, grpc_call_peer(call)) : turn_call_away(&v, call);
+    if (!keyring_enforced() && call_meets(&v, call, from_server))
+        return tolerate(&v, grpc_call_peer(call));
+    return turn_call_away(&v, call);
 }
 
 /* With a key file the caller has shown its own right to the call, and answers for its clients. */

@@ -71,8 +71,8 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question 
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);
 /* Whether the response to an admitted request to a master may carry a token: not if a web page could read it. */
 bool gate_gives_tokens(const struct http_head *head);
-/* The same as gate_admits() for a call, by the need of its method. */
-bool gate_admits_call(struct gate *g, struct grpc_call *call);
+/* The same as gate_admits() for a call, by the need of its method.  from_server: as has_told_key. */
+bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server);
 /* And for a message of that call which a master passes on for a client at that address; "" for any other. */
 bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *client);
 

@@ -113,6 +113,8 @@ void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes);
 void grpc_channel_set_tls(struct grpc_channel *ch, enum tls_use use);
 /* Calls started from now on show it; it is copied. */
 void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m);
+/* The same for the told key (net/http/cluster_key.h); "" for none. */
+void grpc_channel_set_told_key(struct grpc_channel *ch, const char *key);
 
 /* Starts a call.  deadline_ms 0 = none; sent as grpc-timeout and kept here.  Never calls back before it returns.
  * DFS_EBUSY: GRPC_CHANNEL_CALLS_MAX; DFS_EINVAL: path too long; DFS_ENOMEM; DFS_ECLOSED: the channel is being freed. */
@@ -154,6 +156,10 @@ size_t grpc_call_pending_bytes(const struct grpc_call *call);
 struct bytes grpc_call_mandate(const struct grpc_call *call);
 /* The same for proof_check(). */
 struct proof_headers grpc_call_proofs(const struct grpc_call *call);
+/* The same for the told key. */
+struct bytes grpc_call_told_key(const struct grpc_call *call);
+/* Server: the caller says that it is dfs up to release 184e384, which sends no told key and only legacy proofs. */
+bool grpc_call_is_legacy(const struct grpc_call *call);
 /* The connection's socket, to ask for its local address. */
 int grpc_call_fd(const struct grpc_call *call);
 

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc_parcel.h"
+#include "net/http/cluster_key.h"
 #include "net/sys/thread.h"
 
 #define SILENCE_MS_DEFAULT 60000u
@@ -26,6 +27,7 @@ struct line {
 
 struct grpc_caller {
     enum tls_use tls;
+    struct cluster_key *told_key; /* or NULL */
     TAILQ_HEAD(, line) lines; /* the loop's; the one that was used last comes first */
 
     pthread_mutex_t lock; /* of what follows, and of the shared part of every stream */
@@ -71,6 +73,7 @@ static int line_for(struct grpc_caller *c, const struct addr *to, struct line **
 {
     struct line *l, *idlest = NULL;
     uint32_t idle = 0;
+    char key[CLUSTER_KEY_BYTES + 1];
     TAILQ_FOREACH(l, &c->lines, entry) {
         if (l->to.grpc_port == to->grpc_port && addr_same_host(l->to.host, to->host) && strcmp(l->to.name, to->name) == 0)
             break;
@@ -89,6 +92,8 @@ static int line_for(struct grpc_caller *c, const struct addr *to, struct line **
         l->to = *to;
         grpc_channel_set_tls(l->channel, c->tls);
     }
+    if (c->told_key != NULL)
+        grpc_channel_set_told_key(l->channel, cluster_key_text(c->told_key, key));
     TAILQ_INSERT_HEAD(&c->lines, l, entry);
     if (idlest != NULL)
         line_free(c, idlest);
@@ -347,6 +352,11 @@ int grpc_caller_new(enum tls_use tls, struct grpc_caller **out)
     pthread_cond_init(&c->news, NULL);
     *out = c;
     return 0;
+}
+
+void grpc_caller_set_told_key(struct grpc_caller *c, struct cluster_key *key)
+{
+    c->told_key = key;
 }
 
 void grpc_caller_stop(struct grpc_caller *c)

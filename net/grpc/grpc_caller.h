@@ -9,6 +9,7 @@
 
 #define GRPC_WHY_MAX 256u
 
+struct cluster_key;
 struct grpc_caller;
 struct grpc_stream;
 
@@ -29,6 +30,8 @@ struct grpc_ask {
 
 /* tls: whose certificate it shows.  DFS_ENOMEM. */
 int grpc_caller_new(enum tls_use tls, struct grpc_caller **out);
+/* Each call shows the current value of the key, which is borrowed until grpc_caller_free().  Before the first call. */
+void grpc_caller_set_told_key(struct grpc_caller *c, struct cluster_key *key);
 /* Every call that waits, and every later one, fails with DFS_ECANCELLED.  NULL is allowed. */
 void grpc_caller_stop(struct grpc_caller *c);
 /* When no thread uses it any more.  NULL is allowed. */

@@ -26,6 +26,7 @@ struct grpc_channel {
     bool freed;
     char authority[ADDR_TEXT_MAX];
     char mandate[MANDATE_TEXT_MAX]; /* "" = none */
+    char told_key[CLUSTER_KEY_BYTES + 1];
 };
 
 /* ---- channels ---- */
@@ -82,6 +83,11 @@ bool grpc_channel_is_idle(const struct grpc_channel *ch)
         if (!TAILQ_EMPTY(&conn->calls))
             return false;
     return true;
+}
+
+void grpc_channel_set_told_key(struct grpc_channel *ch, const char *key)
+{
+    snprintf(ch->told_key, sizeof ch->told_key, "%s", key);
 }
 
 static void forget_conn(struct grpc_channel *ch, struct grpc_conn *conn)
@@ -180,20 +186,22 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct 
     static const nghttp2_data_provider provider = {.read_callback = call_fill};
     const char *scheme = tls_is_on(ch->tls) ? "https" : "http";
     char timeout[GRPC_TIMEOUT_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy[PROOF_LEGACY_TEXT_MAX];
-    nghttp2_nv nv[11] = {
+    nghttp2_nv nv[12] = {
         GRPC_NV(":method", "POST"),
         GRPC_NV_COPY(":scheme", scheme, strlen(scheme)),
         GRPC_NV_COPY(":path", call->path, strlen(call->path)),
         GRPC_NV_COPY(":authority", ch->authority, strlen(ch->authority)),
         GRPC_NV("te", "trailers"),
         GRPC_NV("content-type", "application/grpc"),
-        GRPC_NV("user-agent", "grpc-c-dfs/1"),
+        GRPC_NV("user-agent", GRPC_USER_AGENT),
     };
     size_t n = 7;
     if (deadline_ms != 0)
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("grpc-timeout", timeout, grpc_timeout_format(deadline_ms, timeout));
     if (ch->mandate[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->mandate, strlen(ch->mandate));
+    if (ch->told_key[0] != '\0')
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(GRPC_TOLD_KEY_HEADER, ch->told_key, strlen(ch->told_key));
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(call->path)};
     size_t proof_n = proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof), legacy_n = proof_make_legacy(&q, legacy);
     if (proof_n != 0)

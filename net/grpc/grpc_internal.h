@@ -12,7 +12,12 @@
 #include "net/grpc/grpc.h"
 #include "net/grpc/grpc_wire.h"
 #include "net/grpc/h2.h"
+#include "net/http/cluster_key.h"
 #include "net/http/http_parse.h"
+
+#define GRPC_TOLD_KEY_HEADER "x-dfs-cluster-key"
+#define GRPC_USER_AGENT "grpc-c-dfs/2"
+#define GRPC_LEGACY_USER_AGENT "grpc-c-dfs/1"
 
 /* on_writable is due when the send buffer was above the first and has come down to the second. */
 #define GRPC_SEND_HIGH_BYTES (1024u * 1024u)
@@ -88,9 +93,10 @@ struct grpc_call {
     char path[GRPC_PATH_MAX + 1];
     uint8_t request_id_n; /* server: what the client calls its request */
     char request_id[HTTP_REQUEST_ID_MAX];
-    uint8_t mandate_n, legacy_proof_n; /* server */
+    uint8_t mandate_n, legacy_proof_n, told_key_n; /* server */
+    bool legacy_agent;
     uint16_t proof_n;
-    char mandate[MANDATE_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX];
+    char mandate[MANDATE_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX], told_key[CLUSTER_KEY_BYTES];
 
     /* client, unary */
     grpc_unary_cb *unary_done;

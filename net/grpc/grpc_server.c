@@ -58,6 +58,10 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         if (bytes_eq(name, BYTES_LIT(":method")))
             call->bad_method = !bytes_eq(value, BYTES_LIT("POST"));
         return;
+    case 10:
+        if (bytes_eq(name, BYTES_LIT("user-agent")))
+            call->legacy_agent = bytes_eq(value, BYTES_LIT(GRPC_LEGACY_USER_AGENT));
+        return;
     case 11:
         if (bytes_eq(name, BYTES_LIT("dfs-mandate"))) { /* one that is cut is still too long to be parsed */
             call->mandate_n = (uint8_t)(value.n < sizeof call->mandate ? value.n : sizeof call->mandate);
@@ -83,6 +87,12 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
             call->request_id_n = (uint8_t)value.n;
         }
         return;
+    case 17:
+        if (bytes_eq(name, BYTES_LIT(GRPC_TOLD_KEY_HEADER)) && value.n == sizeof call->told_key) {
+            memcpy(call->told_key, value.p, value.n);
+            call->told_key_n = (uint8_t)value.n;
+        }
+        return;
     default:
         return;
     }
@@ -96,6 +106,16 @@ struct bytes grpc_call_mandate(const struct grpc_call *call)
 struct proof_headers grpc_call_proofs(const struct grpc_call *call)
 {
     return (struct proof_headers){bytes_of(call->proof, call->proof_n), bytes_of(call->legacy_proof, call->legacy_proof_n)};
+}
+
+struct bytes grpc_call_told_key(const struct grpc_call *call)
+{
+    return bytes_of(call->told_key, call->told_key_n);
+}
+
+bool grpc_call_is_legacy(const struct grpc_call *call)
+{
+    return call->legacy_agent;
 }
 
 static bool is_admitted(struct grpc_call *call)

@@ -42,35 +42,46 @@ void cluster_key_set(struct cluster_key *k, const char *text)
     pthread_mutex_unlock(&k->lock);
 }
 
-const char *cluster_key_line(struct cluster_key *k, char out[CLUSTER_KEY_LINE_MAX])
+const char *cluster_key_text(struct cluster_key *k, char out[CLUSTER_KEY_BYTES + 1])
 {
-    out[0] = '\0';
     pthread_mutex_lock(&k->lock);
-    if (k->now[0] != '\0')
-        snprintf(out, CLUSTER_KEY_LINE_MAX, CLUSTER_KEY_HEADER ": %s\r\n", k->now);
+    memcpy(out, k->now, sizeof k->now);
     pthread_mutex_unlock(&k->lock);
     return out;
 }
 
-/* Takes as long whatever the first wrong byte is. */
-static bool same(const char *key, struct bytes given)
+const char *cluster_key_line(struct cluster_key *k, char out[CLUSTER_KEY_LINE_MAX])
 {
-    return key[0] != '\0' && sodium_memcmp(key, given.p, CLUSTER_KEY_BYTES) == 0;
+    char key[CLUSTER_KEY_BYTES + 1];
+
+    out[0] = '\0';
+    if (cluster_key_text(k, key)[0] != '\0')
+        snprintf(out, CLUSTER_KEY_LINE_MAX, CLUSTER_KEY_HEADER ": %s\r\n", key);
+    return out;
+}
+
+/* Takes as long whatever the first wrong byte is. */
+bool cluster_key_equals(const char *key, struct bytes given)
+{
+    return given.n == CLUSTER_KEY_BYTES && key[0] != '\0' && sodium_memcmp(key, given.p, CLUSTER_KEY_BYTES) == 0;
+}
+
+bool cluster_key_accepts(struct cluster_key *k, struct bytes given)
+{
+    if (given.n != CLUSTER_KEY_BYTES)
+        return false;
+    pthread_mutex_lock(&k->lock);
+    bool is_now = cluster_key_equals(k->now, given), is_before = cluster_key_equals(k->before, given);
+    pthread_mutex_unlock(&k->lock);
+    return is_now || is_before;
 }
 
 bool cluster_key_is_in(const char *key, const struct http_head *head)
 {
-    struct bytes given = http_header_get(head, CLUSTER_KEY_HEADER);
-    return given.n == CLUSTER_KEY_BYTES && same(key, given);
+    return cluster_key_equals(key, http_header_get(head, CLUSTER_KEY_HEADER));
 }
 
 bool cluster_key_allows(struct cluster_key *k, const struct http_head *head)
 {
-    struct bytes given = http_header_get(head, CLUSTER_KEY_HEADER);
-    if (given.n != CLUSTER_KEY_BYTES)
-        return false;
-    pthread_mutex_lock(&k->lock);
-    bool is_now = same(k->now, given), is_before = same(k->before, given);
-    pthread_mutex_unlock(&k->lock);
-    return is_now || is_before;
+    return cluster_key_accepts(k, http_header_get(head, CLUSTER_KEY_HEADER));
 }

@@ -1,7 +1,7 @@
-/* The told key: how the servers of a cluster without a key file (net/keyring.h) pass each other's white lists over HTTP.
+/* The told key: how the servers of a cluster without a key file (net/keyring.h) pass each other's white lists.
  *
- * The master draws the key once, keeps it with its state and tells it in the answer to heartbeats, over gRPC, where whoever gets in
- * is obeyed anyway.  Requests of one server to another carry it in a header; an address would not do, because clients may run on
+ * The master draws the key once, keeps it with its state and tells it in the answer to heartbeats, to whoever may register
+ * as a volume server.  Requests of one server to another carry it in a header; an address would not do, because clients may run on
  * the machines of servers.  A server that learns a new key accepts the one before for as long as the process lives, because the
  * others learn of it one by one.  Any thread. */
 #ifndef DFS_NET_HTTP_CLUSTER_KEY_H
@@ -31,11 +31,16 @@ void cluster_key_make(char out[CLUSTER_KEY_BYTES + 1]);
 bool cluster_key_is_text(const char *text);
 /* The key from now on.  A text that has not the form of one is ignored. */
 void cluster_key_set(struct cluster_key *k, const char *text);
+/* The current key, or "" when none is known; returns out. */
+const char *cluster_key_text(struct cluster_key *k, char out[CLUSTER_KEY_BYTES + 1]);
 /* "X-Dfs-Cluster-Key: ...\r\n" for a request to another server of the cluster, or "" when none is known; returns out. */
 const char *cluster_key_line(struct cluster_key *k, char out[CLUSTER_KEY_LINE_MAX]);
 /* Whether the request carries this key; never for "". */
 bool cluster_key_is_in(const char *key, const struct http_head *head);
 /* Whether the request is one of a server of this cluster. */
 bool cluster_key_allows(struct cluster_key *k, const struct http_head *head);
+/* The same two for the value of the header, which may be any bytes. */
+bool cluster_key_equals(const char *key, struct bytes given);
+bool cluster_key_accepts(struct cluster_key *k, struct bytes given);
 
 #endif

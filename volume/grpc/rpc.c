@@ -379,10 +379,18 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     announce(j, &j->gone);
 }
 
+/* Older servers show no told key, and are believed only while a dfs master knows of one.  SeaweedFS's masters tell no key. */
+static bool is_from_server(struct volume_server *s, const struct grpc_call *call)
+{
+    char key[CLUSTER_KEY_BYTES + 1];
+    return cluster_key_accepts(&s->cluster_key, grpc_call_told_key(call)) ||
+           (grpc_call_is_legacy(call) && proof_legacy_in_use() && cluster_key_text(&s->cluster_key, key)[0] != '\0');
+}
+
 static bool admits(struct grpc_call *call)
 {
     struct rpc_server *g = grpc_call_server_arg(call);
-    return gate_admits_call(&g->s->gate, call);
+    return gate_admits_call(&g->s->gate, call, is_from_server(g->s, call));
 }
 
 /* ---- life ---- */
@@ -396,7 +404,8 @@ static uint32_t list_methods(struct rpc_server *g, const struct rpc_method *cons
         for (const struct rpc_method *m = *tables; m->path != NULL; m++) {
             CHECK(n < METHODS_MAX);
             g->methods[n] = m;
-            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, m->need};
+            bool changes = m->effect != RPC_LOOKS && m->need != NEED_UNSAID;
+            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, changes ? NEED_LISTED : m->need};
         }
     return n;
 }

@@ -42,7 +42,7 @@ enum rpc_place {
 /* A table ends with a row of zeros. */
 struct rpc_method {
     const char *path; /* "/package.Service/Method" */
-    enum need need;
+    enum need need;   /* NEED_LISTED applies instead, unless the effect is RPC_LOOKS */
     enum rpc_effect effect;
     enum rpc_place place;
     const ProtobufCMessageDescriptor *request;
