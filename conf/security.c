@@ -12,7 +12,9 @@
 #include "conf/security/gate_setup.h"
 #include "conf/security/security_files.h"
 #include "conf/security/security_settings.h"
+#include "needle/err.h"
 #include "net/addr.h"
+#include "net/auth/gate.h"
 #include "net/auth/tokens.h"
 #include "net/sys/log.h"
 #include "net/tls/setup.h"
@@ -22,11 +24,11 @@
 
 static struct {
     enum command_id cmd;
-    const char *option_list, *white_list; /* -whiteList and guard.white_list as they were then */
+    const char *option_list; /* -whiteList alone */
 } started;
 
+static char *white_list; /* in effect, from join_white_lists() */
 static struct security_files files; /* of the last reading */
-static uint32_t file_warnings;      /* how many the settings in effect had, before they were applied */
 
 /* All that holds a secret on its way, in memory that is not dumped and is wiped at the end. */
 struct reading {
@@ -110,32 +112,48 @@ static int add_addresses(struct security_settings *s, const struct setting *sett
         setting->where, setting->name);
 }
 
-/* Checks -whiteList and guard.white_list, and puts their union into `take`, unless that is NULL. */
-static int check_white_list(struct security_settings *s, const struct config *c, struct config *take)
+/* Checks -whiteList and guard.white_list.  *out is their union, with a comma before each entry; the caller frees it in any case. */
+static int join_white_lists(struct security_settings *s, const struct config *c, char **out)
 {
-    const struct setting *guard = &s->options.white_list;
-    char *text = NULL;
-    size_t n = 0;
+    const char *where = config_origin(c, "whiteList", IN_DAEMONS)->where;
+    const struct setting option = {"-whiteList", started.option_list, where != NULL ? where : "command line", 0};
+    bool from_ini = c->ini_path != NULL && strncmp(option.where, c->ini_path, strlen(c->ini_path)) == 0;
+    size_t n;
+    FILE *f = open_memstream(out, &n);
 
+    if (f == NULL)
+        return security_settings_refuse(s, "out of memory");
+    int rc = add_addresses(s, &option, from_ini, f) != 0 ? -1 : add_addresses(s, &s->options.white_list, false, f);
+    return fclose(f) == 0 ? rc : security_settings_refuse(s, "out of memory");
+}
+
+static int start_white_list(struct security_settings *s, struct config *c)
+{
     if (!is_server())
         return 0;
-    const struct option_origin *given = config_origin(c, "whiteList", IN_DAEMONS);
-    const struct setting option = {.name = "-whiteList", .text = started.option_list,
-                                   .where = given->where != NULL ? given->where : "command line"};
-    bool from_ini = c->ini_path != NULL && strncmp(option.where, c->ini_path, strlen(c->ini_path)) == 0;
-    FILE *out = open_memstream(&text, &n);
-    if (out == NULL)
-        return security_settings_refuse(s, "out of memory");
-    int rc = add_addresses(s, &option, from_ini, out) != 0 ? -1 : add_addresses(s, guard, false, out);
-    bool fine = fclose(out) == 0;
-    if (fine && take != NULL) {
-        started.white_list = config_keep(take, guard->text, strlen(guard->text));
-        take->common.white_list = config_keep(take, text + (n != 0), n - (n != 0));
-        take->master.white_list = take->volume.white_list = take->common.white_list;
-        fine = started.white_list != NULL && take->common.white_list != NULL;
+    started.option_list = c->common.white_list;
+    free(white_list);
+    white_list = NULL;
+    if (join_white_lists(s, c, &white_list) != 0)
+        return -1;
+    const char *entries = white_list + (white_list[0] == ',');
+    c->common.white_list = c->master.white_list = c->volume.white_list = config_keep(c, entries, strlen(entries));
+    return c->common.white_list != NULL ? 0 : security_settings_refuse(s, "out of memory");
+}
+
+/* Takes *next if it differs from the list in effect. */
+static void reload_white_list(char **next)
+{
+    if (strcmp(*next, white_list) == 0)
+        return;
+    int rc = (*next)[0] != '\0' ? gate_replace_white_list(*next) : DFS_EINVAL;
+    if (rc != 0) {
+        log_warning("guard.white_list is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "only a restart empties it");
+        return;
     }
-    free(text);
-    return fine ? rc : security_settings_refuse(s, "out of memory");
+    free(white_list);
+    white_list = *next;
+    *next = NULL;
 }
 
 static int apply_tls(struct security_settings *s, const struct config *c)
@@ -151,29 +169,15 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     return why == NULL ? 0 : security_settings_refuse(s, "%s", why);
 }
 
-static int refuse_warnings(struct security_settings *s)
-{
-    for (uint32_t i = 0; i < s->notes.count; i++)
-        log_warning("%s", s->notes.list[i]);
-    return security_settings_refuse(s, "they have more warnings than before, which only a restart accepts");
-}
-
 /* Not 0: s->error says why, or is empty when that has been said. */
 static int apply(struct security_settings *s, const struct config *c, bool again)
 {
     const struct security_options *o = &s->options;
-    uint32_t warnings = s->notes.count;
 
-    /* A new weakness in a running server is more likely a slip of the editor than an existing deployment. */
-    if (again && warnings > file_warnings)
-        return refuse_warnings(s);
     if ((again && gate_check_reload(s) != 0) || apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
-    if (again && strcmp(o->white_list.text, started.white_list) != 0)
-        log_warning("%s has changed: that takes a restart", o->white_list.name);
     if (tokens_configure(o) != 0)
         return security_settings_refuse(s, "out of memory");
-    file_warnings = warnings;
     security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
     return 0;
 }
@@ -251,10 +255,8 @@ int security_start(struct config *c, enum command_id cmd)
     if (!has_settings(cmd))
         return 0;
     started.cmd = cmd;
-    started.option_list = c->common.white_list;
-    started.white_list = "";
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
-    fine = r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, c, c) == 0 && apply(&r->settings, c, false) == 0;
+    fine = r != NULL && read_all(r, c) == 0 && start_white_list(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
         complain(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
     if (fine && !is_server())
@@ -276,12 +278,15 @@ void security_show(const struct config *c, setting_show_fn *show)
 void security_reload(const struct config *c)
 {
     struct reading *r = sodium_malloc(sizeof *r);
+    char *list = NULL;
 
-    if (r != NULL && read_all(r, c) == 0 && check_white_list(&r->settings, c, NULL) == 0 && apply(&r->settings, c, true) == 0) {
+    if (r != NULL && read_all(r, c) == 0 && join_white_lists(&r->settings, c, &list) == 0 && apply(&r->settings, c, true) == 0) {
+        reload_white_list(&list);
         security_log();
         log_info("security settings read anew");
     } else {
         log_error("security settings not taken: %s", r != NULL ? r->settings.error : "out of memory");
     }
+    free(list);
     sodium_free(r);
 }

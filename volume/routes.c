@@ -160,7 +160,7 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
-    if (route->need == NEED_WRITE && !keyring_enforced() && (s->gate.white_list.n != 0 || q.need == NEED_SERVER))
+    if (route->need == NEED_WRITE && !keyring_enforced() && (gate_white_list(&s->gate)->n != 0 || q.need == NEED_SERVER))
         q.has_told_key = cluster_key_allows(&s->cluster_key, &r->head);
     if (gate_admits(&s->gate, r, &q))
         return true;

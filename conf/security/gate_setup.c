@@ -48,7 +48,7 @@ static int check_without_key(struct security_settings *s, const struct master_op
     const struct setting *closing = is_set(&o->write.key) ? &o->write.key : &o->read.key;
 
     if (is_set(closing) && ((master != NULL && !tls_is_on(TLS_GRPC_MASTER)) || (volume && !tls_is_on(TLS_GRPC_VOLUME))))
-        return security_settings_warn(s, "%s: %s is set, but the gRPC port obeys everybody: " LINE_TO_ADD, closing->where,
+        return security_settings_warn(s, "%s: %s is set, but the gRPC port needs no token: " LINE_TO_ADD, closing->where,
                                       closing->name);
     if (master != NULL && tls_is_on(TLS_GRPC_MASTER) && master->key[0] == '\0' &&
         addr_list_each(bytes_str(master->peers), is_other_master, (void *)&master) != 0)

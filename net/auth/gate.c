@@ -2,7 +2,9 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "needle/err.h"
 #include "net/auth/browser.h"
 #include "net/auth/tokens.h"
 #include "net/grpc/grpc.h"
@@ -22,6 +24,20 @@ static const char *const refusal_words[GATE_REFUSALS] = {
 };
 
 static struct gate_settings settings;
+
+/* Other threads read a list without a lock, so none is freed.  An operator's edit adds one. */
+struct reloaded_list {
+    struct whitelist list;
+    struct reloaded_list *before;
+};
+static _Atomic(struct reloaded_list *) reloaded;
+
+const struct whitelist *gate_white_list(const struct gate *g)
+{
+    const struct reloaded_list *r = atomic_load(&reloaded);
+
+    return r != NULL ? &r->list : &g->white_list;
+}
 
 /* One request at the gate.  The functions that take it say whether it may go on, and note why not. */
 struct visit {
@@ -91,7 +107,7 @@ static bool address_is_listed(struct visit *v, struct bytes address)
     char text[INET6_ADDRSTRLEN];
 
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, sizeof text - 1));
-    return whitelist_allows_host(&v->gate->white_list, text) || refuse_address(v, text);
+    return whitelist_allows_host(gate_white_list(v->gate), text) || refuse_address(v, text);
 }
 
 static bool has_key_file(void)
@@ -161,7 +177,7 @@ static bool client_is_listed(struct visit *v, const struct gate_question *q)
 
 static bool is_listed(struct visit *v, struct http_req *r, const struct gate_question *q)
 {
-    const struct whitelist *list = &v->gate->white_list;
+    const struct whitelist *list = gate_white_list(v->gate);
 
     if (list->n == 0)
         return true;
@@ -221,7 +237,7 @@ static bool may_administrate(struct visit *v, struct http_req *r, const struct g
         return refuse(v, REFUSED_ADMIN, "this is served only at -master.port.admin");
     if (!demands_any_key(v))
         return true;
-    return v->gate->white_list.n != 0 || http_req_certified(r) ||
+    return gate_white_list(v->gate)->n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
            refuse(v, REFUSED_ADMIN, "this needs a place on a -whiteList, a client certificate, or -master.port.admin on loopback");
 }
@@ -395,7 +411,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
         out[n++] = "no key between the servers: whoever reaches the gRPC port can delete volumes; `dfs key new` makes one";
     else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
         out[n++] = "no key between the servers: whoever may write a file can do so as a replica; `dfs key new` makes one";
-    if (g->white_list.n != 0)
+    if (gate_white_list(g)->n != 0)
         return n;
     if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
         out[n++] = "whoever reaches this master gets tokens: name its clients in -whiteList";
@@ -414,7 +430,7 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_u64(w, "ClusterKeys", keyring_count());
     jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
     jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
-    jsonw_put_bool(w, "WhiteList", g->white_list.n != 0);
+    jsonw_put_bool(w, "WhiteList", gate_white_list(g)->n != 0);
     jsonw_put_array(w, "Warnings");
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
         jsonw_string(w, bytes_str(texts[i]));
@@ -452,6 +468,20 @@ void gate_metrics(const struct gate *g, struct metric_text *out)
 void gate_configure(const struct gate_settings *s)
 {
     settings = *s;
+}
+
+int gate_replace_white_list(const char *text)
+{
+    struct reloaded_list *r = calloc(1, sizeof *r);
+    int rc = r != NULL ? whitelist_add(&r->list, bytes_str(text), NULL) : DFS_ENOMEM;
+
+    if (rc != 0) {
+        free(r);
+        return rc;
+    }
+    r->before = atomic_load(&reloaded);
+    atomic_store(&reloaded, r);
+    return 0;
 }
 
 int gate_init(struct gate *g, const struct gate_options *o)

@@ -34,7 +34,7 @@ struct gate_options {
 /* One for each daemon. */
 struct gate {
     struct gate_options o;
-    struct whitelist white_list;
+    struct whitelist white_list; /* of the start: see gate_white_list() */
     _Atomic uint64_t refused[GATE_REFUSALS];
     _Atomic uint64_t tolerated; /* requests that got in only because a key is optional */
 };
@@ -50,6 +50,10 @@ struct gate_settings {
 };
 /* Main thread, before the first gate_init(). */
 void gate_configure(const struct gate_settings *s);
+/* Replaces the white list of all gates.  Fails as whitelist_add() does, and changes nothing then.  Main thread. */
+int gate_replace_white_list(const char *text);
+/* The list in effect; valid until gate_release(). */
+const struct whitelist *gate_white_list(const struct gate *g);
 
 /* Logs what stays open.  Fails as whitelist_add() does, after a line in the log. */
 int gate_init(struct gate *g, const struct gate_options *o);

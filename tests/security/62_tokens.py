@@ -46,7 +46,7 @@ def sources_and_exchange(c):
     os.mkdir(home + '/.seaweedfs')
     base = KEYS | cluster_key(folder)
     write_toml(home + '/.seaweedfs', base)
-    s = Server(o.dfs, folder, SMALL, {'HOME': home, 'WEED_JWT_SIGNING_READ_KEY': STRANGE_KEY})
+    s = Server(o.dfs, folder, [*SMALL, '-strictSecurity'], {'HOME': home, 'WEED_JWT_SIGNING_READ_KEY': STRANGE_KEY})
     fid = s.assign()['fid']
     old, new = WRITE_KEY, 'the key that comes next'
 

@@ -97,7 +97,7 @@ def warnings():
     for files, words in (
             ({'security.toml': '', 'home/.seaweedfs/security.toml': TOML}, "sets jwt.signing.key, but is hidden by './security.toml'"),
             ({'security.ini': TOML}, 'cannot read this format'),
-            ({'security.toml': TOML}, 'the gRPC port obeys everybody'),
+            ({'security.toml': TOML}, 'the gRPC port needs no token'),
             ({'security.toml': '[jwt.signing.read]\nkey = "short"'}, 'is too short'),
             ({'security.toml': '[[new.section]]\nratio = 0.5\nat = 2020-01-01 10:00:00Z\nlist = [[1], [{a = 0x1f}]]'}, 'unknown section'),
             ({'security.yaml': 'jwt:\n  signing:\n    kye: x'}, 'security.yaml:3: unknown setting; the nearest is jwt.signing.key'),
@@ -133,6 +133,26 @@ def white_list_with_names():
                 [(0, True), (2, True), (2, True)])
 
 
+def reloads():
+    folder = site({'security.toml': ''})
+    s = Server(o.dfs, folder)
+
+    def reload(text):
+        before = s.log_text().count('security settings ')
+        write_private(folder + '/security.toml', text, 0o644)
+        s.p.send_signal(signal.SIGHUP)
+        assert wait_quiet(lambda: s.log_text().count('security settings ') > before), s.log_text()
+
+    for entries, want in (('127.0.0.2', [401, 401]), ('', [401, 401]), ('name,127.0.0.1', [200, 404])):
+        reload(f'guard.white_list = "{entries}"')
+        c.equal(f'the white list is now {entries!r}', [ask(s.master, '/dir/status')[0], ask(s.volume, '/9,0100000000', 'DELETE')[0]], want)
+    for key in (KEY, 'short'):
+        reload(f'[jwt.signing]\nkey = "{key}"\nfuture = 1\n')
+        c.equal(f'a file with new warnings brings the key {key!r}', writes(s, key), [401, 201])
+    c.equal('and the former key is revoked', writes(s, KEY), [401, 401])
+    c.equal('it ends', s.end(), 0)
+
+
 def notes_in_the_status():
     folder = site({'security.toml': '[jwt.signing]\nkey = "short"\n'})
     os.chmod(folder + '/security.toml', 0o644)
@@ -144,7 +164,7 @@ def notes_in_the_status():
         ask(a['url'], '/' + a['fid'], 'PUT', b'x', h)[0] for h in ({}, bearer(token('short', a['fid'], 600)))], [401, 201])
     servers = {m.master, *(v.volume for v in volumes)}
     c.ok('each server has a note', wait_quiet(lambda: set(notes(m.master, '/cluster/health')) == servers))
-    words = ('open to all users', 'too short', 'obeys everybody')
+    words = ('open to all users', 'too short', 'needs no token')
     c.ok('which is fine, and has the warnings', all(
         f['Severity'] == 'fine' and all(w in f['What'] for w in words) for f in notes(m.master, '/cluster/health').values()),
          notes(m.master, '/cluster/health'))
@@ -157,6 +177,6 @@ def notes_in_the_status():
     c.equal('they end', [p.end() for p in (*volumes, m)], [0, 0, 0])
 
 
-for case in (formats, order, hidden_files, generated_settings, warnings, white_list_with_names, notes_in_the_status):
+for case in (formats, order, hidden_files, generated_settings, warnings, white_list_with_names, reloads, notes_in_the_status):
     run_case(c, case)
 c.done()
