@@ -9,7 +9,6 @@
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_client.h"
-#include "net/tls/tls.h"
 
 #define RETRY_MS 50u
 #define LEADERS_MAX 4u
@@ -186,7 +185,7 @@ static void follow_view(struct relay *r)
         return;
     snprintf(r->leader, sizeof r->leader, "%s", leader);
     r->leader_at = r->view->leader_at;
-    r->leader_at.plain = tls_masters_are_plain();
+    r->leader_at.role = ADDR_OF_MASTER;
     r->changes++;
     r->grpc = NULL;
     each(&r->sent, leave_with_former);

@@ -18,13 +18,16 @@
 /* gRPC listens on the HTTP port plus this when nothing else is said. */
 #define ADDR_GRPC_PORT_STEP 10000
 
+/* Who serves HTTP at an address.  Each role has TLS or not (net/tls/tls.h); the benchmark's agents never do. */
+enum addr_role { ADDR_OF_VOLUME_SERVER, ADDR_OF_MASTER, ADDR_OF_AGENT, ADDR_ROLES };
+
 struct addr {
     /* A name, or an address in numbers, without brackets; of a name that was looked up all of them, with commas between. */
     char host[ADDR_HOST_MAX + 1];
     uint16_t port;
     uint16_t grpc_port; /* as written behind the dot, else port + 10000, or 0 when that leaves 16 bits */
     char name[ADDR_HOST_MAX + 1]; /* what host was before it was looked up; else "" */
-    bool plain;                   /* it speaks HTTP without TLS even where the other servers have it */
+    enum addr_role role;
 };
 
 /* "host:port", "host:port.grpcPort", "[v6]:port".  Ports are 1 to 65535.  DFS_EINVAL. */

@@ -231,7 +231,7 @@ static int add_agent(struct bytes entry, void *arg)
         addr_format(&a->addr, a->name);
     if (rc == 0)
         rc = addr_look_up(&a->addr);
-    a->addr.plain = true;
+    a->addr.role = ADDR_OF_AGENT;
     for (uint32_t i = 0; rc == 0 && i < f->count; i++)
         if (f->agents[i].addr.port == a->addr.port && addr_same_host(f->agents[i].addr.host, a->addr.host))
             rc = DFS_EEXIST;

@@ -14,7 +14,6 @@
 #include "needle/bytes.h"
 #include "net/client/sync_client.h"
 #include "net/sys/clock.h"
-#include "net/tls/tls.h"
 
 #define ASK_TIMEOUT_MS 2000u
 #define PROC_TEXT_MAX (1u << 20)
@@ -256,7 +255,7 @@ static int ask_master(struct bytes entry, void *arg)
 
     if (search->found || addr_parse(entry, &addr) != 0)
         return 0;
-    addr.plain = tls_masters_are_plain();
+    addr.role = ADDR_OF_MASTER;
     root = ask_json(search->client, &addr, "/dir/status");
     json_array_foreach(json_object_get(json_object_get(root, "Topology"), "DataCenters"), i, center)
         json_array_foreach(json_object_get(center, "Racks"), j, rack)

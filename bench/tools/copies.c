@@ -57,7 +57,7 @@ static bool find_admin_port(struct sync_client *c, const struct surveyed *m, con
     if (addr_parse(bytes_str(survey_text(m->status, "AdminAddress")), out) != 0 || addr_look_up(out) != 0)
         return false;
     snprintf(out->name, sizeof out->name, "%s", addr_name(&m->at));
-    out->plain = m->at.plain;
+    out->role = m->at.role;
     if (sync_call(c, &(struct sync_request){.addr = out, .method = HTTP_GET, .target = "/cluster/status"}, &a) != 0)
         return false;
     status = json_loadb(a.body, a.body_n, 0, NULL);

@@ -9,7 +9,6 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/http/http_client.h"
-#include "net/tls/tls.h"
 
 /* The leader knows who is down, so the others are not waited for much longer. */
 #define AFTER_LEADER_MS 1000u
@@ -99,7 +98,7 @@ static int add_master(struct bytes entry, void *arg)
     if (addr_parse(entry, &m->at) != 0)
         return DFS_EINVAL;
     addr_format(&m->at, m->name);
-    m->at.plain = tls_masters_are_plain();
+    m->at.role = ADDR_OF_MASTER;
     if (addr_look_up(&m->at) != 0)
         m->error = "its name is not known";
     return 0;

@@ -121,7 +121,7 @@ static json_t *get_of_master(struct attics *a, const char *target)
     struct addr master = a->master;
     struct sync_answer answer;
 
-    master.plain = tls_masters_are_plain();
+    master.role = ADDR_OF_MASTER;
     if (addr_look_up(&master) != 0 ||
         sync_call(a->client, &(struct sync_request){.addr = &master, .method = HTTP_GET, .target = target}, &answer) != 0)
         return NULL;

@@ -14,7 +14,7 @@ struct security_notes {
     char list[SECURITY_NOTES_MAX][SECURITY_NOTE_BYTES];
 };
 
-enum security_notes_source { NOTES_OF_SETTINGS, NOTES_OF_TLS, NOTES_SOURCES };
+enum security_notes_source { NOTES_OF_SETTINGS, NOTES_OF_TLS, NOTES_OF_PEERS, NOTES_SOURCES };
 
 /* Copies one line that holds no secret, truncated to fit.  A duplicate is dropped; the last slot says that more were. */
 void security_notes_add(struct security_notes *notes, const char *text);

@@ -9,7 +9,6 @@
 #include "needle/err.h"
 #include "net/http/http_retry.h"
 #include "net/sys/rand.h"
-#include "net/tls/tls.h"
 
 #define PLACE_BUCKETS 1024u
 #define ADDRESS_BUCKETS 256u
@@ -63,7 +62,8 @@ static bool address_is(const struct address *a, struct bytes text)
     return a->text_n == text.n && memcmp(a->text, text.p, text.n) == 0;
 }
 
-static int address_add(struct master_client *m, struct bytes text, bool plain, struct address **bucket, const struct address **out)
+static int address_add(struct master_client *m, struct bytes text, enum addr_role role, struct address **bucket,
+                       const struct address **out)
 {
     if (m->address_count == MASTER_ADDRESSES_MAX)
         return DFS_EBUSY;
@@ -71,7 +71,7 @@ static int address_add(struct master_client *m, struct bytes text, bool plain, s
     if (a == NULL)
         return DFS_ENOMEM;
     int rc = addr_parse(text, &a->addr);
-    a->addr.plain = plain;
+    a->addr.role = role;
     if (rc == 0)
         rc = http_client_resolve(m->o.http, &a->addr);
     if (rc != 0) {
@@ -88,7 +88,7 @@ static int address_add(struct master_client *m, struct bytes text, bool plain, s
 }
 
 /* "host:port" -> an address that the HTTP client knows. */
-static int address_get(struct master_client *m, struct bytes text, bool plain, const struct addr **out)
+static int address_get(struct master_client *m, struct bytes text, enum addr_role role, const struct addr **out)
 {
     const struct address *a = m->last_address;
     if (a == NULL || !address_is(a, text)) {
@@ -96,7 +96,7 @@ static int address_get(struct master_client *m, struct bytes text, bool plain, c
         for (a = *bucket; a != NULL && !address_is(a, text); a = a->next)
             ;
         if (a == NULL) {
-            int rc = address_add(m, text, plain, bucket, &a);
+            int rc = address_add(m, text, role, bucket, &a);
             if (rc != 0)
                 return rc;
         }
@@ -280,7 +280,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
         rc = DFS_EPROTO;
     if (rc == 0) {
         const char *url = m->o.use_public_url ? a->reply.public_url : a->reply.url;
-        rc = address_get(m, bytes_str(url), false, &a->addr);
+        rc = address_get(m, bytes_str(url), ADDR_OF_VOLUME_SERVER, &a->addr);
         if (rc != 0)
             snprintf(a->reply.error, sizeof a->reply.error, "cannot use the server's address '%.100s': %s", url,
                      dfs_err_text(rc));
@@ -356,7 +356,8 @@ static int take_places(struct places *p, struct bytes body, char error[ASSIGN_ER
     p->count = 0;
     json_array_foreach(json_object_get(root, "locations"), i, place) {
         text = json_string_value(json_object_get(place, m->o.use_public_url ? "publicUrl" : "url"));
-        if (text != NULL && p->count < MASTER_PLACES_MAX && address_get(m, bytes_str(text), false, &p->addrs[p->count]) == 0)
+        if (text != NULL && p->count < MASTER_PLACES_MAX &&
+            address_get(m, bytes_str(text), ADDR_OF_VOLUME_SERVER, &p->addrs[p->count]) == 0)
             p->count++;
     }
     if (p->count == 0) {
@@ -465,8 +466,7 @@ static int add_master(struct bytes entry, void *arg)
 {
     struct master_parse *p = arg;
     struct master_client *m = p->client;
-    bool plain = tls_masters_are_plain();
-    int rc = m->master_count < MASTERS_MAX ? address_get(m, entry, plain, &m->masters[m->master_count]) : DFS_ETOOBIG;
+    int rc = m->master_count < MASTERS_MAX ? address_get(m, entry, ADDR_OF_MASTER, &m->masters[m->master_count]) : DFS_ETOOBIG;
     if (rc == 0)
         m->master_count++;
     else

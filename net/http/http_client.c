@@ -329,7 +329,7 @@ static uint32_t addr_hash(const struct addr *a)
 
 static bool addr_same(const struct addr *a, const struct addr *b)
 {
-    return a->port == b->port && addr_same_host(a->host, b->host) && a->plain == b->plain && strcmp(a->name, b->name) == 0;
+    return a->port == b->port && addr_same_host(a->host, b->host) && a->role == b->role && strcmp(a->name, b->name) == 0;
 }
 
 static int peer_get(struct http_client *c, const struct addr *addr, struct client_peer **out)

@@ -234,7 +234,7 @@ static int connect_to(struct client_conn *conn, const union addr_socket *to)
     if (fd == -1)
         return DFS_EUNAVAILABLE;
     sock_init(&conn->sock, loop_base(conn->client->o.loop), fd, on_recv, on_send, conn);
-    if (!tls_connect(&conn->sock, conn->peer->addr.plain ? TLS_NEVER : TLS_HTTP_CLIENT, addr_name(&conn->peer->addr)))
+    if (!tls_connect(&conn->sock, tls_use_towards(conn->peer->addr.role), addr_name(&conn->peer->addr)))
         return DFS_ENOMEM;
     return sock_wait_send(&conn->sock, true) ? 0 : DFS_ENOMEM;
 }

@@ -8,6 +8,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
 
+#define AUTHORITY_NAME "dfs authority"
 #define ALT_NAMES_BYTES 4096
 #define BACKDATED_DAYS 1 /* for clocks that are behind */
 
@@ -54,7 +55,7 @@ static bool sign(X509 *cert, const struct identity *ca)
 
 bool authority_make(struct identity *ca, uint32_t days)
 {
-    return begin(ca, BYTES_LIT("dfs authority"), days) &&
+    return begin(ca, BYTES_LIT(AUTHORITY_NAME), days) &&
            extend(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
            extend(ca->cert, ca->cert, NID_key_usage, "critical,keyCertSign") && sign(ca->cert, ca);
 }
@@ -94,6 +95,14 @@ bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days
            extend(node->cert, ca->cert, NID_key_usage, "critical,digitalSignature") &&
            extend(node->cert, ca->cert, NID_ext_key_usage, "serverAuth,clientAuth") &&
            extend(node->cert, ca->cert, NID_subject_alt_name, alt_names) && sign(node->cert, ca);
+}
+
+bool authority_has_issued(X509 *cert)
+{
+    char issuer[sizeof AUTHORITY_NAME + 1];
+
+    return ossl.X509_NAME_get_text_by_NID(ossl.X509_get_issuer_name(cert), NID_commonName, issuer, sizeof issuer) > 0 &&
+           strcmp(issuer, AUTHORITY_NAME) == 0 && ossl.X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
 }
 
 int identity_write(const struct identity *id, bool key, const char *path)

@@ -20,6 +20,8 @@ bool authority_make(struct identity *ca, uint32_t days);
 bool authority_read(struct identity *ca, const char *cert_path, const char *key_path);
 /* For a node, as server and as client.  hosts: comma list of its names and addresses; the first is also its common name. */
 bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node);
+/* Whether it has the names that authority_issue() gives.  Checks no signature.  Any thread. */
+bool authority_has_issued(X509 *cert);
 
 /* The key or the certificate, as PEM; replaces the file whole, with the mode that the umask leaves.  0 or DFS_E*. */
 int identity_write(const struct identity *id, bool key, const char *path);

@@ -14,6 +14,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/tls/authority.h"
 #include "net/tls/policy.h"
 
 #define WARNING_SHARE 5
@@ -81,17 +82,30 @@ static bool names_host(const struct tls_context *c, X509 *cert, const char *host
     return host[0] != '.' && ossl.X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
 }
 
-/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers. */
+static void note_misnamed_peer(const char *host)
+{
+    static atomic_flag noted = ATOMIC_FLAG_INIT;
+    static struct security_notes notes;
+    char text[SECURITY_NOTE_BYTES];
+
+    if (atomic_flag_test_and_set(&noted))
+        return;
+    snprintf(text, sizeof text, "the gRPC certificate of %s names another host, and was accepted because it passes grpc.ca; "
+             "-strictSecurity checks the names", host);
+    log_warning("%s", text);
+    security_notes_add(&notes, text);
+    security_notes_publish(NOTES_OF_PEERS, &notes);
+}
+
+/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers.  `dfs cert`
+ * names each node, so its certificates must fit, unless our own shows that this site shares one. */
 static bool accepts_host(const struct tls_context *c, X509 *cert, const char *host)
 {
-    static atomic_flag logged = ATOMIC_FLAG_INIT;
-
     if ((c->plan.grpc && host[0] == '\0') || names_host(c, cert, host))
         return true;
-    if (!c->plan.grpc || c->plan.strict)
+    if (!c->plan.grpc || c->plan.strict || (authority_has_issued(cert) && !c->plan.among_misnamed))
         return false;
-    if (!atomic_flag_test_and_set(&logged))
-        log_warning("the gRPC certificate of %s names another host; it is accepted, because it passes grpc.ca", host);
+    note_misnamed_peer(host);
     return true;
 }
 
@@ -290,7 +304,8 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
     if (!load_key(c, p))
         return false;
     X509 *cert = ossl.SSL_CTX_get0_certificate(c->ssl);
-    if (p->host != NULL && !names_host(c, cert, p->host) &&
+    c->misnamed = p->host != NULL && !names_host(c, cert, p->host);
+    if (c->misnamed &&
         !tls_warn(&c->notes, p->strict, p->cert, "names another host than '%s', by which the others call this server (-ip)",
                   p->host))
         return false;

@@ -12,6 +12,7 @@
 struct tls_plan {
     bool on, server, grpc;
     bool strict;                           /* warnings are errors, and gRPC checks host names */
+    bool among_misnamed;                   /* gRPC client: a certificate of this process does not name its own host */
     bool trusts_anybody;                   /* client */
     const struct setting *cert, *key, *ca; /* never NULL, but may be unset */
     const char *host;                      /* what cert must name; NULL: anything */
@@ -24,6 +25,7 @@ struct tls_context {
     struct tls_plan plan; /* a deep copy, for the renewal; names and domain are not NULL */
     uint64_t stamp;       /* tls_plan_stamp() before the files were read */
     bool verifies;
+    bool misnamed; /* its certificate does not name plan.host */
     bool invalid; /* peers reject its certificate, for its dates or its issuer */
     struct security_notes notes;
     const char *setting; /* the name of the certificate's; NULL: it has none */

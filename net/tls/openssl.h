@@ -30,7 +30,7 @@
     X(X509_check_ip_asc) X(X509_check_private_key) X(X509_free) X(X509_get0_notAfter) X(X509_get0_notBefore) \
     X(X509_get_ext_by_NID) X(X509_get_serialNumber) X(X509_get_subject_name) X(X509_getm_notAfter) X(X509_getm_notBefore) \
     X(X509_new) X(X509_set_issuer_name) X(X509_set_pubkey) X(X509_set_version) X(X509_sign) X(X509_time_adj_ex) \
-    X(X509_verify_cert) X(X509_verify_cert_error_string) \
+    X(X509_verify_cert) X(X509_verify_cert_error_string) X(X509_get_issuer_name) X(X509_NAME_get_text_by_NID) \
     X(SSL_CIPHER_get_kx_nid) X(SSL_CIPHER_get_name) X(SSL_CIPHER_standard_name) X(SSL_CTX_get_ciphers)
 
 struct openssl_calls {

@@ -14,7 +14,7 @@
 #define DAY_S 86400
 
 /* Not changed once threads run. */
-static bool settled, any_on, on[TLS_USES], masters_are_plain, kernel_has_it;
+static bool settled, any_on, on[TLS_USES], serves_https[ADDR_ROLES], kernel_has_it;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for current[], plan_notes and each context's users */
 static struct tls_context *current[TLS_USES];
@@ -26,9 +26,9 @@ bool tls_is_on(enum tls_use use)
     return on[use];
 }
 
-bool tls_masters_are_plain(void)
+enum tls_use tls_use_towards(enum addr_role role)
 {
-    return masters_are_plain;
+    return serves_https[role] ? TLS_HTTP_CLIENT : TLS_NEVER;
 }
 
 bool tls_kernel_has_it(void)
@@ -238,6 +238,38 @@ static bool plan_grpc_server(struct planning *g, const struct grpc_tls_settings 
     return needs(g, &o->grpc_ca, &s->cert) && needs(g, &s->common_names, &s->cert) && needs(g, &o->grpc_wildcard_domain, &s->cert);
 }
 
+static bool has_https(const struct https_settings *s)
+{
+    return is_set(&s->cert) && is_set(&s->key);
+}
+
+static bool is_readable(const struct setting *s)
+{
+    int fd = -1;
+    bool readable = is_set(s) && disk_open(s->text, O_RDONLY, &fd) == 0;
+
+    disk_close(&fd);
+    return readable;
+}
+
+/* Without https.client.enabled SeaweedFS calls in clear text, and still reaches its masters, over gRPC.  Ours are called over HTTP,
+ * so HTTPS is implied.  grpc.ca, which SeaweedFS checks a master by, stands in for a missing CA.  A file of the disabled section
+ * that cannot be read does not prevent the start. */
+static bool plan_implied_http_client(struct planning *g, struct tls_plan *p)
+{
+    static const struct setting unset = {.name = "https.client.cert", .text = "", .where = ""};
+    const struct security_options *o = g->o;
+
+    if (!is_readable(p->cert) || !is_readable(p->key))
+        p->cert = p->key = &unset;
+    if (!is_set(p->ca))
+        p->ca = &o->grpc_ca;
+    p->trusts_anybody |= !is_set(p->ca);
+    p->on = p->trusts_anybody || is_readable(p->ca);
+    return !p->trusts_anybody || tls_warn(&g->notes, g->strict, has_https(&o->https_master) ? &o->https_master.cert :
+                                          &o->https_volume.cert, "is not verified by callers: add ca = \"FILE\" to [https.client]");
+}
+
 static bool plan_http_client(struct planning *g)
 {
     const struct https_settings *s = &g->o->https_client;
@@ -247,12 +279,9 @@ static bool plan_http_client(struct planning *g)
         .on = g->o->https_client_enabled.number != 0, .cert = &s->cert, .key = &s->key, .ca = &s->ca,
         .trusts_anybody = g->o->https_client_skip_verify.number != 0,
     };
+    if (!p->on && !g->strict && (has_https(&g->o->https_master) || has_https(&g->o->https_volume)))
+        return plan_implied_http_client(g, p);
     return !p->on || (check_pair(g, &s->cert, &s->key, true) && check_pair(g, &s->key, &s->cert, true));
-}
-
-static bool has_https(const struct https_settings *s)
-{
-    return is_set(&s->cert) && is_set(&s->key);
 }
 
 static bool plan_http_server(struct planning *g, const struct https_settings *s, const char *host, enum tls_use use)
@@ -357,9 +386,11 @@ static void settle(const struct security_options *o, bool is_master, const struc
         any_on |= on[use];
     }
     if (on[TLS_HTTP_CLIENT]) {
-        addr_use_https();
-        masters_are_plain = !has_https(&o->https_master) && (is_master || is_set(&o->https_volume.cert));
+        serves_https[ADDR_OF_MASTER] = has_https(&o->https_master) || (!is_master && !is_set(&o->https_volume.cert));
+        serves_https[ADDR_OF_VOLUME_SERVER] = o->https_client_enabled.number != 0 || has_https(&o->https_volume);
     }
+    if (serves_https[ADDR_OF_VOLUME_SERVER])
+        addr_use_https();
     if (on[TLS_HTTP_VOLUME]) {
         kernel_has_it = ask_kernel();
         if (!kernel_has_it)
@@ -385,12 +416,14 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
 {
     struct planning g = {.o = o, .strict = strict};
     struct tls_context *contexts[TLS_USES] = {0};
-    bool ok = plan_all(&g, master_host, volume_host);
+    bool ok = plan_all(&g, master_host, volume_host), misnamed = false;
 
     for (enum tls_use use = 0; use < TLS_USES && ok; use++) {
         struct tls_context *before = on[use] ? tls_context_take(use) : NULL;
 
+        g.plans[use].among_misnamed = misnamed; /* the servers' uses come first */
         ok = make_context(&g.plans[use], before, &contexts[use]);
+        misnamed |= contexts[use] != NULL && contexts[use]->misnamed && g.plans[use].grpc;
         tls_context_give_back(before);
     }
     if (ok) {

@@ -5,6 +5,8 @@
 
 #include <stdbool.h>
 
+#include "net/addr.h"
+
 struct sock;
 
 enum tls_use {
@@ -21,8 +23,8 @@ enum tls_use {
 
 /* Any thread. */
 bool tls_is_on(enum tls_use use);
-/* For struct addr: many sites of SeaweedFS have HTTPS on their volume servers alone. */
-bool tls_masters_are_plain(void);
+/* TLS_HTTP_CLIENT or TLS_NEVER: many sites of SeaweedFS have HTTPS on their volume servers alone, some on their masters alone. */
+enum tls_use tls_use_towards(enum addr_role role);
 
 /* Both follow sock_init() at once, on its thread, and do nothing when the use is off.  False: no memory, and s must be closed.
  * Until the handshake is over every call on s says EAGAIN; after one that failed, or took too long, EPROTO or ETIMEDOUT. */

@@ -136,8 +136,8 @@ def host_names():
     c.ok('HTTP: a server under a name that is not its own', 'names another host' in run(status, cwd=site.folder)[1])
     text = run(status, cwd=site.folder, env={'WEED_HTTPS_CLIENT_INSECURE_SKIP_VERIFY': 'true'})[1]
     c.ok('insecure_skip_verify', 'names another host' not in text and m.master in text, text)
-    v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.folder, ['-strictSecurity'], wait=False)
-    c.ok('gRPC: the same, with -strictSecurity', v.says('names another host') and 'connected to master' not in v.log_text())
+    v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.folder, wait=False)
+    c.ok('gRPC: the same', v.says('names another host') and 'connected to master' not in v.log_text())
     site.cert('127.0.0.1,127.0.0.2')
     m.p.send_signal(signal.SIGHUP)
     c.ok('it joins once the certificate has the name', v.says('connected to master'))

@@ -10,12 +10,13 @@ import ssl
 import threading
 
 import beside  # noqa: F401
-from keys import write_private
-from kit import Master, ask, run, run_case, wait_quiet
+from keys import Keys, write_private
+from kit import ask, run, run_case, wait_quiet
 from rig import Checks, Server, arguments
 from tls_kit import Site, dial, speaks_grpc
 
 from cluster.nodes import Cluster
+from cluster.release import released_program
 
 o = arguments(__doc__)
 c = Checks()
@@ -125,6 +126,11 @@ def renewal():
     c.equal('it ends', s.end(), 0)
 
 
+def without_https(site):
+    with open(site.path('security.toml')) as f:
+        return re.sub(r'\[https\.[^[]*', '', f.read())
+
+
 def grpc_only_site():
     """As the Helm chart has it: one certificate that names no server, a key of mode 0644, no HTTPS and no cluster key."""
     site = Site(o.dfs)
@@ -132,8 +138,7 @@ def grpc_only_site():
                         'certs/ca.key', '-addext', 'subjectAltName=DNS:*.store.example', '-days', '365', '-keyout', 'tls/node.key',
                         '-out', 'tls/node.crt'], cwd=site.folder)
     assert status == 0, said
-    with open(site.path('security.toml')) as f:
-        write_private(site.path('security.toml'), re.sub(r'\[https\.[^[]*', '', f.read()).replace('"tls/', f'"{site.folder}/tls/'))
+    write_private(site.path('security.toml'), without_https(site))
     os.chmod(site.path('tls/node.key'), 0o644)
     return site
 
@@ -151,9 +156,50 @@ def host_names():
     status, said = run([*purge, '-strictSecurity'], cwd=site.folder)
     c.ok('a strict one does not', status != 0 and 'names another host' in said, said)
     c.equal('it ends', s.end(), 0)
-    m = Master(o.dfs, Site(o.dfs).folder, env={'WEED_HTTPS_CLIENT_ENABLED': 'false'}, wait=False)
-    c.ok('HTTPS without [https.client] starts, with a warning', m.says('master at') and 'add enabled = true' in m.log_text(), m.log_text())
-    c.equal('it ends', m.end(), 0)
+    site = Site(o.dfs)  # one certificate of `dfs cert` for all, which names none of them
+    write_private(site.path('security.toml'), without_https(site))
+    with Cluster(o.dfs, 0, 'server', ['-security=' + site.path('security.toml')]) as g:
+        n = g.add('127.0.0.2').start()
+        g.wait('an id', lambda: 'fid' in n.assign())
+        c.ok('the status notes an accepted name', wait_quiet(lambda: b'was accepted' in ask(n.master, '/cluster/health')[2]))
+
+
+def https_without_its_client_section():
+    site, other = Site(o.dfs), Site(o.dfs)
+    files = f'cert = "{site.path("tls/node.crt")}"\nkey = "{site.path("tls/node.key")}"\n'
+    write_private(site.path('file'), 'content')
+    for roles, ca in ((['master'], ''), (['volume'], site.path('tls/ca.crt')), (['master', 'volume'], site.path('tls/ca.crt'))):
+        write_private(site.path('security.toml'), ''.join(f'[https.{r}]\n{files}' for r in roles) +
+                      f'[https.client]\nenabled = false\ncert = "missing"\nkey = "missing"\nca = "{ca}"\n')
+        with Cluster(o.dfs, 2, 'server', ['-security=' + site.path('security.toml'), '-master.defaultReplication=001']) as g:
+            for n in g.nodes:
+                n.start()
+            for n in g.nodes:  # one of them forwards
+                upload = [o.dfs, 'upload', '-master=' + n.master, 'file']
+                c.ok(f'HTTPS on {roles}: a tool writes two replicas through {n}', wait_quiet(lambda u=upload: run(u, cwd=site.folder)[0] == 0))
+            c.ok('with warnings', 'add enabled = true' in n.log_text() and ('not verified' in n.log_text()) == (not ca), n.log_text())
+            for name in ('WEED_HTTPS_CLIENT_CA', 'WEED_GRPC_CA') if not ca else ():
+                c.ok(f'{name} is obeyed', run([o.dfs, 'cluster', 'status', '-master=' + n.master], cwd=site.folder,
+                                              env={name: other.path('tls/ca.crt')})[0] != 0)
+            c.equal('all end', g.end(), {})
+
+
+def rolling_upgrades():
+    """Release 184e384 starts several masters with certificates only if they have a secret, too."""
+    site, keys = Site(o.dfs), Keys(o.dfs)
+    write_private(site.path('security.toml'), without_https(site))
+    for options, env in ((['-master.key=' + keys.key], {}), ([], {'WEED_CLUSTER_KEY_FILE': keys.file})):
+        with Cluster(released_program('184e384'), 3, 'server', ['-security=' + site.path('security.toml'), '-volume.max=100', *options], env) as g:
+            g.start().settled()
+            for i, n in enumerate(g.nodes):
+                n.end()
+                n.dfs = o.dfs
+                n.start()
+                g.settled()
+                a = g.wait('an id', lambda i=i, n=n: 'fid' in (a := n.assign(f'replication=002&collection=c{i}')) and a)
+                c.ok(f'{list(env) or "-master.key"}, {i + 1} upgraded: three replicas are written',
+                     wait_quiet(lambda a=a: ask(a['url'], '/' + a['fid'], 'PUT', b'x')[0] in (201, 204)))
+            c.equal('all end', g.end(), {})
 
 
 def raft_without_a_key():
@@ -184,6 +230,6 @@ def raft_without_a_key():
         c.ok('and rejoins', json.loads(ask(node.master, '/cluster/status')[2])['Leader'])
 
 
-for case in (policies, renewal, host_names, raft_without_a_key):
+for case in (policies, renewal, host_names, https_without_its_client_section, rolling_upgrades, raft_without_a_key):
     run_case(c, case)
 c.done()

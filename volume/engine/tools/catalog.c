@@ -36,7 +36,7 @@ static json_t *get(struct catalog *k, struct bytes master, const char *target)
     struct addr at;
     int rc = addr_parse(master, &at);
 
-    at.plain = tls_masters_are_plain();
+    at.role = ADDR_OF_MASTER;
     if (rc == 0)
         rc = addr_look_up(&at);
     if (rc == 0)
