@@ -142,7 +142,7 @@ void expiry_look(struct volume *v, uint64_t now_s, uint64_t until_ms)
     if (l == NULL)
         return;
     *l = (struct look){.v = v, .gen = volume_gen_ref(v), .idx_fd = -1, .width = v->offset_width};
-    (void)snprintf(path, sizeof path, "%s.idx", v->base);
+    (void)volume_path(v, ".idx", path);
     if (l->gen != NULL && disk_open(path, O_RDONLY, &l->idx_fd) == 0 && belong_together(l))
         look_on(l, now_s, until_ms);
     disk_close(&l->idx_fd);

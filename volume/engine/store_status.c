@@ -74,7 +74,7 @@ bool store_volume_files(struct store *s, uint32_t volume_id, struct volume_files
     if (v == NULL)
         return false;
     *out = (struct volume_files){0};
-    (void)snprintf(path, sizeof path, "%s.idx", v->base);
+    (void)volume_path(v, ".idx", path);
     if (disk_stat(path, &st) == 0) {
         out->idx_bytes = (uint64_t)st.st_size;
         out->idx_modified_s = (uint64_t)st.st_mtim.tv_sec;

@@ -195,8 +195,21 @@ int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, 
     return 0;
 }
 
+const char *volume_base_name(const struct volume *v)
+{
+    return strrchr(v->base, '/') + 1;
+}
+
+const char *volume_path_in_dir_idx(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
+{
+    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s/%s%s", v->shared->options.dir_idx, volume_base_name(v), suffix);
+    return out;
+}
+
 const char *volume_path(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
 {
+    if (v->index_in_dir_idx && strcmp(suffix, ".idx") == 0)
+        return volume_path_in_dir_idx(v, suffix, out);
     (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s%s", v->base, suffix);
     return out;
 }

@@ -99,6 +99,7 @@ struct volume {
     struct ledger *ledger; /* copy/ledger.h */
     uint64_t allocated_ms; /* see struct volume_info */
     char base[VOLUME_PATH_MAX]; /* "<dir>/<collection>_<id>", the name as its bytes are: add ".dat" and so on */
+    bool index_in_dir_idx;      /* its .idx could not be moved beside it, so it is only read; set before it enters the table */
 
     /* set by the loader before publication, then by the writer only */
     struct superblock sb;  /* changed under the lock: loops are told of it */
@@ -160,6 +161,10 @@ struct volume {
 int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, struct volume **out);
 /* The base path with the suffix behind it, in out; returns out. */
 const char *volume_path(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX]);
+/* The same in the directory of -dir.idx, which must be set. */
+const char *volume_path_in_dir_idx(const struct volume *v, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX]);
+/* "<collection>_<id>"; points into v. */
+const char *volume_base_name(const struct volume *v);
 /* Whoever keeps a volume past a step of its thread holds a reference. */
 void volume_ref(struct volume *v);
 void volume_unref(struct volume *v); /* the last one frees; files are closed, never removed, by it */

@@ -11,11 +11,12 @@
 
 #define FILE_BYTES_MAX 256u
 
+/* Where SeaweedFS keeps it. */
 static const char *file_path(struct volume_server *s, char path[VS_PATH_MAX])
 {
     struct location_info folder;
     store_location_info(s->store, 0, &folder);
-    snprintf(path, VS_PATH_MAX, "%s/state.pb", folder.dir);
+    snprintf(path, VS_PATH_MAX, "%s/state.pb", s->o.dir_idx[0] != '\0' ? s->o.dir_idx : folder.dir);
     return path;
 }
 

@@ -1,16 +1,13 @@
 /* Moves indexes from the directory of -dir.idx to their volumes. */
 #include "volume/engine/location/location_import.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
-#include "volume/engine/location/location_names.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume.h"
 #include "volume/engine/volume_remove.h"
@@ -32,12 +29,12 @@ static struct path path_of(const char *dir, struct bytes base, const char *suffi
     return p;
 }
 
-/* A file that cannot be examined counts as present. */
-static bool may_exist(const char *dir, struct bytes base, const char *suffix)
+/* 0, DFS_ENOTFOUND, or an error that leaves it unknown whether the file exists. */
+static int look_for(const char *dir, struct bytes base, const char *suffix)
 {
     struct stat st;
 
-    return disk_stat(path_of(dir, base, suffix).text, &st) != DFS_ENOTFOUND;
+    return disk_stat(path_of(dir, base, suffix).text, &st);
 }
 
 /* Writes and syncs `to`. */
@@ -66,18 +63,16 @@ static int copy_file(const char *from, const char *to)
     return rc;
 }
 
-/* 0 once the data directory durably has the file.  One that is there already is the one that SeaweedFS used. */
+/* 0 once the data directory durably has the file, or when there is none to move. */
 static int move_file(const struct disk_location *loc, const char *from_dir, struct bytes base, const char *suffix)
 {
     struct path from = path_of(from_dir, base, suffix), temporary = path_of(loc->dir, base, IMPORT_SUFFIX);
-    bool superseded = may_exist(loc->dir, base, suffix);
-    int rc = 0;
+    int rc;
 
-    if (!may_exist(from_dir, base, suffix))
+    if (look_for(from_dir, base, suffix) == DFS_ENOTFOUND)
         return 0;
-    if (!superseded)
-        rc = copy_file(from.text, temporary.text);
-    if (!superseded && rc == 0)
+    rc = loc->read_only ? DFS_EREADONLY : copy_file(from.text, temporary.text);
+    if (rc == 0)
         rc = disk_rename(temporary.text, path_of(loc->dir, base, suffix).text);
     if (rc == 0)
         rc = disk_sync_folder(loc->dir);
@@ -86,44 +81,51 @@ static int move_file(const struct disk_location *loc, const char *from_dir, stru
         (void)disk_unlink(temporary.text);
         return rc;
     }
-    rc = superseded ? volume_set_aside(path_of(from_dir, base, "").text, suffix) : disk_unlink(from.text);
-    if (rc != 0 || disk_sync_folder(from_dir) != 0)
-        log_warning("cannot remove '%s', which is stale from now on: %s", from.text, strerror(errno));
+    (void)disk_unlink(from.text); /* remove_stale_files() reports a failure */
     return 0;
 }
 
-static bool import_volume(const struct disk_location *loc, struct bytes base)
+/* An index that is still there is only renamed: it may differ from the one beside the volume.  The caches must go, because
+ * SeaweedFS would rebuild them only from the position that they have reached. */
+static void remove_stale_files(const char *from_dir, struct bytes base)
 {
-    const char *from_dir = loc->shared->options.dir_idx;
+    int rc = volume_set_aside(path_of(from_dir, base, "").text, ".idx");
 
-    /* An index beside a .dat belongs to that one: -dir.idx may name a data directory. */
-    if (from_dir == NULL || !may_exist(loc->dir, base, ".dat") || may_exist(from_dir, base, ".dat"))
-        return true;
-    if (loc->read_only)
-        return may_exist(loc->dir, base, ".idx") || !may_exist(from_dir, base, ".idx");
-    /* SeaweedFS would rebuild these caches only from the position that they have reached. */
+    if (rc != 0)
+        log_warning("'%s' is stale and cannot be removed: %s", path_of(from_dir, base, ".idx").text, dfs_err_text(rc));
     (void)volume_remove_folder(path_of(from_dir, base, VOLUME_LDB_SUFFIX).text);
     (void)volume_remove_folder(path_of(from_dir, base, ".cpldb").text);
+    (void)disk_unlink(path_of(from_dir, base, VACUUM_IDX_SUFFIX).text);
     (void)disk_unlink(path_of(from_dir, base, ".sdx").text);
-    return move_file(loc, from_dir, base, VACUUM_IDX_SUFFIX) == 0 && move_file(loc, from_dir, base, ".idx") == 0;
 }
 
-static int on_name(const char *name, void *loc)
+static bool has_commit_marker(const struct disk_location *loc, struct bytes base)
 {
-    struct bytes base;
-
-    if (name_strip_suffix(bytes_str(name), ".dat", &base))
-        (void)import_volume(loc, base);
-    return 0;
+    return look_for(loc->dir, base, VACUUM_COMMIT_SUFFIX) != DFS_ENOTFOUND;
 }
 
-void location_import_indexes(struct disk_location *loc)
+bool location_import_index(const struct disk_location *loc, struct bytes base)
 {
-    if (loc->shared->options.dir_idx != NULL)
-        (void)disk_list(loc->dir, on_name, loc); /* the listing that follows reports a failure */
+    const char *from_dir = loc->shared->options.dir_idx;
+    int rc;
+
+    /* -dir.idx may name a data directory, and an index beside a .dat belongs to that one. */
+    if (from_dir == NULL || look_for(from_dir, base, ".dat") == 0)
+        return true;
+    rc = look_for(loc->dir, base, ".idx");
+    if (rc == DFS_ENOTFOUND) {
+        /* The .idx moves last: once it is here, nothing in -dir.idx is current. */
+        if ((has_commit_marker(loc, base) && move_file(loc, from_dir, base, VACUUM_IDX_SUFFIX) != 0) ||
+            move_file(loc, from_dir, base, ".idx") != 0)
+            return false;
+        rc = 0;
+    }
+    if (rc == 0 && !loc->read_only)
+        remove_stale_files(from_dir, base);
+    return true;
 }
 
-bool location_import_index(const struct volume *v)
+bool location_import_vacuum(const struct disk_location *loc, struct bytes base)
 {
-    return import_volume(v->location, bytes_str(strrchr(v->base, '/') + 1));
+    return !has_commit_marker(loc, base) || location_import_index(loc, base);
 }

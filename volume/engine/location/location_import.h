@@ -6,14 +6,15 @@
 
 #include <stdbool.h>
 
-struct disk_location;
-struct volume;
+#include "needle/bytes.h"
 
-/* Moves the indexes of this directory's volumes; call it before the directory is listed.  Failures are logged.  After a crash the
- * next call finishes the work. */
-void location_import_indexes(struct disk_location *loc);
-/* The same for one volume, whose files may have arrived later.  False: its index is still in -dir.idx, and the volume must not be
- * opened without it. */
-bool location_import_index(const struct volume *v);
+struct disk_location;
+
+/* Moves the index of the volume with that base name ("pictures_7") into its data directory, unless one is there: SeaweedFS would
+ * use that one too.  After a crash the next call finishes the work.  False, after a line in the log: the index is still in
+ * -dir.idx, and the volume must not be opened without it. */
+bool location_import_index(const struct disk_location *loc, struct bytes base);
+/* The same if a vacuum of that volume was interrupted in its commit.  False: the commit must not be recovered yet. */
+bool location_import_vacuum(const struct disk_location *loc, struct bytes base);
 
 #endif

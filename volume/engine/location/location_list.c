@@ -100,7 +100,7 @@ static int recover_vacuum(struct disk_location *loc, struct bytes base)
     bool swapped = false;
     int rc;
 
-    if (!base_path(loc, base, path) || !has_volume(path))
+    if (!base_path(loc, base, path) || !has_volume(path) || !location_import_vacuum(loc, base))
         return 0;
     rc = vacuum_recover(path, &swapped);
     if (rc != 0)
@@ -134,8 +134,7 @@ static void refuse_if_unfinished(struct volume *v)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
 
-    if (!location_import_index(v))
-        volume_set_no_write(v, VOLUME_BROKEN, "its index cannot be moved here from -dir.idx");
+    v->index_in_dir_idx = !location_import_index(v->location, bytes_str(volume_base_name(v)));
     for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
         (void)snprintf(path, sizeof path, "%s%s", v->base, suffixes[i]);
         if (disk_stat(path, &st) != DFS_ENOTFOUND)
@@ -376,7 +375,6 @@ int disk_location_list(struct disk_location *loc)
     int rc;
 
     loc->read_only |= sync_names(loc) != 0; /* what is there can be read all the same */
-    location_import_indexes(loc);
     rc = disk_list(loc->dir, on_side_file, &l);
     if (rc == 0)
         rc = disk_list(loc->dir, on_dat, &l);

@@ -32,8 +32,12 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     struct stat st;
     int rc;
 
-    (void)snprintf(path, sizeof path, "%s%s", l->v->base, suffix);
-    bool sealed = disk_stat(path, &st) == 0 && S_ISREG(st.st_mode) && !disk_mode_writable(&st);
+    (void)volume_path(l->v, suffix, path);
+    if (l->v->index_in_dir_idx && l->can_write) {
+        load_remark(l, true, "its index could not be moved here from -dir.idx: fix the cause in the log, and mount it again");
+        l->can_write = false;
+    }
+    bool sealed = l->v->index_in_dir_idx || (disk_stat(path, &st) == 0 && S_ISREG(st.st_mode) && !disk_mode_writable(&st));
     if (sealed)
         volume_set_no_write(l->v, VOLUME_PROTECTED, NULL);
     rc = sealed || l->v->location->read_only ? DFS_EREADONLY : disk_open(path, O_RDWR, fd);
@@ -103,6 +107,13 @@ static void read_vif(struct load *l)
     l->sb.placement = volume_vif_placement(&l->vif, l->sb.placement);
 }
 
+/* Whether a file of the volume's erasure-coded form is beside it or in -dir.idx.  path is where it was found. */
+static bool find_shard_file(const struct volume *v, const char *suffix, char *path, struct stat *st)
+{
+    return disk_stat(volume_path(v, suffix, path), st) == 0 ||
+           (v->shared->options.dir_idx != NULL && disk_stat(volume_path_in_dir_idx(v, suffix, path), st) == 0);
+}
+
 /* SeaweedFS has made shards of it, or moved it to a remote tier, and would serve those: what is written here would be lost there.
  * Files that were deleted from the shards would be back. */
 static int look_elsewhere(struct load *l)
@@ -110,12 +121,10 @@ static int look_elsewhere(struct load *l)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
 
-    (void)snprintf(path, sizeof path, "%s.ecj", l->v->base);
-    if (disk_stat(path, &st) == 0 && st.st_size > 0)
+    if (find_shard_file(l->v, ".ecj", path, &st) && st.st_size > 0)
         return load_broken(l, DFS_EUNSUPPORTED, "'%s' tells of files that were deleted from the volume's erasure-coded shards",
                            path);
-    (void)snprintf(path, sizeof path, "%s.ecx", l->v->base);
-    if (disk_stat(path, &st) == 0)
+    if (find_shard_file(l->v, ".ecx", path, &st))
         load_remark(l, true, "the volume has erasure-coded shards, too ('%s'): this form of it is only read", path);
     else if (l->vif.remote)
         load_remark(l, true, "the volume was moved to a remote tier, says its .vif: what is here of it is only read");
@@ -127,9 +136,10 @@ static int look_elsewhere(struct load *l)
 
 static int open_idx(struct load *l)
 {
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc = open_file(l, ".idx", &l->idx_fd);
 
-    if (rc == DFS_ENOTFOUND) {
+    if (rc == DFS_ENOTFOUND && !l->v->index_in_dir_idx) {
         if (l->dat_bytes > l->first_pos)
             load_remark(l, false, "'%s.idx' is missing: it is made from the .dat", l->v->base);
         return 0;
@@ -137,7 +147,7 @@ static int open_idx(struct load *l)
     if (rc == 0)
         rc = disk_size(l->idx_fd, &l->idx_bytes);
     if (rc != 0)
-        return load_broken(l, rc, "cannot open '%s.idx': %s", l->v->base, strerror(errno));
+        return load_broken(l, rc, "cannot open '%s': %s", volume_path(l->v, ".idx", path), strerror(errno));
     return 0;
 }
 
