@@ -120,6 +120,8 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
         return refuse_disk_type(a);
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
+    if (rc == 0 && a->disk.n != 0)
+        (*out)->type_requested = true;
     if (rc == DFS_ENOSPC)
         return refuse(a, rc, 503, "more than %u collections are asked for", TOPOLOGY_LAYOUTS_MAX);
     return rc == 0 ? 0 : refuse(a, rc, 500, "%s", dfs_err_text(rc));

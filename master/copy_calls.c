@@ -18,7 +18,7 @@ int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const 
     req.replication = replication;
     req.ttl = ttl;
     req.version = NEEDLE_V3;
-    req.disk_type = pb_text(disk_types_shown(&l->topology->disk_types, data_node_pick_disk_type(n, disk_type)));
+    req.disk_type = pb_text(disk_types_shown(&l->topology->disk_types, disk_type));
     return data_node_call(n, loop, "/volume_server_pb.VolumeServer/AllocateVolume", &req.base,
                           &volume_server_pb__allocate_volume_response__descriptor, COPY_CALL_TIMEOUT_MS, done, arg);
 }

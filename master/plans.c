@@ -187,10 +187,13 @@ static bool make_missing_copies(struct plan *p, struct topo_volume *v)
         if ((nodes[i] = server_of(&p->copies[i])) == NULL)
             return false;
     log_info("volume %u was left unfinished: its other copies are made", p->volume_id);
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
+        /* The log does not record disk types, and the volume may have been placed across several. */
+        uint8_t disk_type = data_node_pick_disk_type(nodes[i], v->layout->disk_type);
+
         if (topo_volume_replica(v, nodes[i]) == NULL && !nodes[i]->maintenance)
-            p->pending += copy_make(nodes[i], p->plans->loop, p->volume_id, v->layout, v->layout->disk_type, 0,
-                                    on_copy_made, p) == 0;
+            p->pending += copy_make(nodes[i], p->plans->loop, p->volume_id, v->layout, disk_type, 0, on_copy_made, p) == 0;
+    }
     return true;
 }
 

@@ -70,9 +70,9 @@ bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint
 void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
                            char *reason, size_t cap);
 
-/* Whether a growth of the layout would succeed, judged by the last ping and the last allocation of each server.  A dry run.
+/* Whether such a growth would succeed, judged by the last ping and the last allocation of each server.  A dry run.
  * DFS_EAGAIN: only with a server whose last allocation failed; DFS_ENOSPC: not even then. */
-int volume_growth_check(struct grower *g, const struct volume_layout *l);
+int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type);
 /* The reason for a failure of that check. */
 void volume_growth_explain_check(struct grower *g, const struct volume_layout *l, char *reason, size_t cap);
 /* After DFS_EAGAIN: whether the backoff of enough of those servers is over. */

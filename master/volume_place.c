@@ -343,18 +343,18 @@ int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t d
 
 static const struct place_filter anywhere;
 
-static bool could_place(struct grower *g, const struct volume_layout *l, enum dry_run dry_run)
+static bool could_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, enum dry_run dry_run)
 {
     struct data_node *chosen[GROWTH_COPIES_MAX];
-    struct placing p = {.grower = g, .filter = &anywhere, .disk_type = l->disk_type, .now_ms = loop_now_ms(g->loop),
+    struct placing p = {.grower = g, .filter = &anywhere, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop),
                         .dry_run = dry_run, .chosen = chosen};
 
-    return replica_placement_copies(l->placement) <= GROWTH_COPIES_MAX && choose_all(&p, l->placement);
+    return replica_placement_copies(rp) <= GROWTH_COPIES_MAX && choose_all(&p, rp);
 }
 
-int volume_growth_check(struct grower *g, const struct volume_layout *l)
+int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type)
 {
-    return could_place(g, l, WITHOUT_FAILED) ? 0 : could_place(g, l, WITH_FAILED) ? DFS_EAGAIN : DFS_ENOSPC;
+    return could_place(g, rp, disk_type, WITHOUT_FAILED) ? 0 : could_place(g, rp, disk_type, WITH_FAILED) ? DFS_EAGAIN : DFS_ENOSPC;
 }
 
 void volume_growth_explain_check(struct grower *g, const struct volume_layout *l, char *reason, size_t cap)
@@ -367,5 +367,5 @@ void volume_growth_explain_check(struct grower *g, const struct volume_layout *l
 
 bool volume_growth_may_retry(struct grower *g, const struct volume_layout *l)
 {
-    return could_place(g, l, WITHOUT_BACKED_OFF);
+    return could_place(g, l->placement, l->disk_type, WITHOUT_BACKED_OFF);
 }

@@ -12,7 +12,7 @@
 
 /* Placement is expensive and does not depend on collection or ttl. */
 struct growth_verdict {
-    const struct volume_layout *layout;
+    uint8_t placement, disk_type;
     int rc;
 };
 
@@ -24,17 +24,17 @@ struct dry_run {
     struct write_check *out;
 };
 
-static int check_growth(struct dry_run *d, const struct volume_layout *l)
+static int check_growth(struct dry_run *d, struct replica_placement rp, uint8_t disk_type)
 {
+    uint8_t placement = replica_placement_to_byte(rp);
     int rc;
 
     for (const struct growth_verdict *v = d->verdicts; v < d->verdicts + d->verdict_count; v++)
-        if (v->layout->disk_type == l->disk_type &&
-            replica_placement_to_byte(v->layout->placement) == replica_placement_to_byte(l->placement))
+        if (v->placement == placement && v->disk_type == disk_type)
             return v->rc;
-    rc = volume_growth_check(&d->master->grower, l);
+    rc = volume_growth_check(&d->master->grower, rp, disk_type);
     if (d->verdict_count < VERDICTS_KEPT)
-        d->verdicts[d->verdict_count++] = (struct growth_verdict){l, rc};
+        d->verdicts[d->verdict_count++] = (struct growth_verdict){placement, disk_type, rc};
     return rc;
 }
 
@@ -51,6 +51,24 @@ static bool is_about_to_grow(const struct master_server *m, const struct volume_
     return true;
 }
 
+/* Whether the clients of an hdd or mixed layout name no type, so that their assigns now succeed on another one.  Volumes of the
+ * other types are taken to be asked for, even before a client has said so to this leader. */
+static bool falls_back(struct dry_run *d, const struct volume_layout *l)
+{
+    unsigned last = l->topology->disk_types.last;
+
+    if (last == DISK_TYPE_HDD || l->type_requested || (l->disk_type != DISK_TYPE_HDD && l->disk_type != DISK_TYPE_ANY))
+        return false;
+    for (unsigned i = 0; i <= last + 1; i++) {
+        uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
+        const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, type);
+
+        if (other != NULL && other->writable_count > 0)
+            return true;
+    }
+    return check_growth(d, l->placement, DISK_TYPE_ANY) == 0;
+}
+
 static int check_layout(struct volume_layout *l, void *arg)
 {
     struct dry_run *d = arg;
@@ -64,8 +82,8 @@ static int check_layout(struct volume_layout *l, void *arg)
     out->pairs.other_data_centers |= l->placement.other_data_centers;
     if (l->writable_count > 0)
         return 0;
-    rc = check_growth(d, l);
-    if (rc == DFS_ENOSPC && is_about_to_grow(d->master, l))
+    rc = check_growth(d, l->placement, l->disk_type);
+    if (rc == DFS_ENOSPC && (is_about_to_grow(d->master, l) || falls_back(d, l)))
         rc = 0;
     if (rc == 0 && !lookup_starting(d->master))
         return 0;

@@ -59,9 +59,29 @@ static bool may_be_copied_over(const struct condition *v, const struct surveyed_
     return c->settled && condition_why_keep(v, c) == NULL; /* before, it may yet count as it is */
 }
 
-static bool has_room(const struct condition *v, const struct depot *d)
+uint8_t choice_disk_type(const struct condition *v, const struct depot *d)
 {
-    return depot_has_room(d, condition_disk_type(v), v->bytes);
+    return depot_has_room(d, condition_disk_type(v), v->bytes) ? condition_disk_type(v) : DISK_TYPE_ANY;
+}
+
+static uint8_t allowed_type(const struct choice *c)
+{
+    return c->any_disk_type ? DISK_TYPE_ANY : condition_disk_type(c->volume);
+}
+
+static bool has_room(const struct choice *c, const struct depot *d)
+{
+    return depot_has_room(d, allowed_type(c), c->volume->bytes);
+}
+
+/* The choice for a volume that would otherwise stay under-replicated: durability comes before a type that nobody has asked for. */
+static struct choice last_resort(const struct choice *c)
+{
+    const struct topo_volume *v = c->volume->survey.volume;
+    struct choice wider = *c;
+
+    wider.any_disk_type = v != NULL && v->layout->topology->disk_types.last != DISK_TYPE_HDD && !v->layout->type_requested;
+    return wider;
 }
 
 bool choice_allows(const struct choice *c, const struct depot *d)
@@ -74,12 +94,12 @@ bool choice_allows(const struct choice *c, const struct depot *d)
     if (there != NULL && there->report->disk_failed) /* a server has one replica of a volume, whichever disk it is on */
         return false;
     if (there != NULL && c->by_volume_copy)
-        return may_be_copied_over(c->volume, there) && has_room(c->volume, d);
+        return may_be_copied_over(c->volume, there) && has_room(c, d);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_FILLING))
         return false;
     if (there != NULL && copy_strays(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
         return (there->replica == NULL && there->missing && !copy_is_lost(there)) || condition_why_keep(c->volume, there) == NULL;
-    return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && has_room(c->volume, d);
+    return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && has_room(c, d);
 }
 
 /* A writer may have asked for the data center. */
@@ -91,7 +111,9 @@ static bool is_near(const struct condition *v, const struct data_node *n)
     return false;
 }
 
-enum rank { RANK_HAS_OLD_COPY, RANK_FREE, RANK_BUSY, RANK_FAR, RANK_FAR_AND_BUSY, RANK_DOUBTFUL, RANK_FAILED, RANKS };
+enum rank {
+    RANK_HAS_OLD_COPY, RANK_FREE, RANK_BUSY, RANK_FAR, RANK_FAR_AND_BUSY, RANK_OTHER_TYPE, RANK_DOUBTFUL, RANK_FAILED, RANKS
+};
 
 static enum rank rank_of(const struct repair *r, const struct choice *c, const struct depot *d)
 {
@@ -104,6 +126,8 @@ static enum rank rank_of(const struct repair *r, const struct choice *c, const s
         return RANK_DOUBTFUL;
     if (there != NULL) /* else its copy is broken, or an operator has taken it away */
         return there->replica != NULL && !copy_is_lost(there) ? RANK_HAS_OLD_COPY : RANK_DOUBTFUL;
+    if (c->any_disk_type && choice_disk_type(c->volume, d) != condition_disk_type(c->volume))
+        return RANK_OTHER_TYPE;
     if (!is_near(c->volume, d->node))
         return busy ? RANK_FAR_AND_BUSY : RANK_FAR;
     return busy ? RANK_BUSY : RANK_FREE;
@@ -129,7 +153,7 @@ static uint32_t list_targets(const struct repair *r, const struct choice *c, boo
     return begin[RANKS];
 }
 
-struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal)
+static struct data_node *best_target(struct repair *r, const struct choice *c, struct placement *goal)
 {
     struct data_node **nodes = r->depots.choice;
     struct placement now = choice_keep(c);
@@ -141,6 +165,14 @@ struct data_node *choice_target(struct repair *r, const struct choice *c, struct
         if (!placement_has(nodes, members, goal->nodes[i]))
             return goal->nodes[i];
     return NULL;
+}
+
+struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal)
+{
+    struct data_node *target = best_target(r, c, goal);
+    struct choice wider = last_resort(c);
+
+    return goal->count < c->volume->survey.wanted && wider.any_disk_type ? best_target(r, &wider, goal) : target;
 }
 
 static struct phrase phrase_more(unsigned count, const char *where)
@@ -156,7 +188,8 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
 {
     const struct condition *v = c->volume;
     uint32_t closed = 0, foreign = 0, full = 0, old = 0, elsewhere = 0, other_type = 0;
-    uint8_t disk_type = condition_disk_type(v);
+    struct choice wider = last_resort(c);
+    uint8_t disk_type = allowed_type(&wider);
     char rp[4], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
     for (uint32_t i = 0; i < r->depots.count; i++) {
@@ -170,9 +203,9 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             foreign++;
         else if (data_node_disks(d->node, disk_type).max_volumes == 0 && d->node->max_volumes > 0)
             other_type++;
-        else if (!has_room(v, d))
+        else if (!has_room(&wider, d))
             full++;
-        else if (c->by_volume_copy && condition_copy_at(v, d->node) != NULL && !choice_allows(c, d))
+        else if (c->by_volume_copy && condition_copy_at(v, d->node) != NULL && !choice_allows(&wider, d))
             old++;
         else
             elsewhere++;

@@ -19,7 +19,7 @@ struct condition {
 
 /* Fills in the rest from v->survey. */
 void condition_judge(struct condition *v);
-/* The disk type that a new replica must be on; DISK_TYPE_ANY for a volume that spans several. */
+/* The disk type that a new replica should be on; DISK_TYPE_ANY for a volume that spans several. */
 uint8_t condition_disk_type(const struct condition *v);
 /* The copy on that server, a member before others unless it is awaited in the wrong folder; or NULL. */
 const struct surveyed_copy *condition_copy_at(const struct condition *v, const struct data_node *n);

@@ -89,9 +89,12 @@ static bool finds_a_place(struct repair *r, const struct data_node *n, const str
         choice_say_missing(r, &choice, &goal, s);
         return false;
     }
-    for (uint32_t i = 0; i < goal.count; i++)
-        if (condition_copy_at(v, goal.nodes[i]) == NULL)
-            promises_add(&goal.nodes[i]->depot->trial, condition_disk_type(v), (int64_t)v->bytes, 1);
+    for (uint32_t i = 0; i < goal.count; i++) {
+        struct depot *d = goal.nodes[i]->depot;
+
+        if (condition_copy_at(v, d->node) == NULL)
+            promises_add(&d->trial, choice_disk_type(v, d), (int64_t)v->bytes, 1);
+    }
     return true;
 }
 

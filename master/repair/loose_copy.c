@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/repair/choice.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
@@ -93,7 +94,7 @@ static int send_request(struct grpc_channel *ch, struct loose_copy *f, const str
     req.collection = v->survey.volume->layout->collection;
     req.source_data_node = address;
     req.disk_type = pb_text(disk_types_shown(&v->survey.volume->layout->topology->disk_types,
-                                             data_node_pick_disk_type(target, condition_disk_type(v))));
+                                             data_node_pick_disk_type(target, choice_disk_type(v, target->depot))));
     req.io_byte_per_second = (int64_t)keeper_background_bytes_per_s(source);
     return grpc_call_request(ch, "/volume_server_pb.VolumeServer/VolumeCopy", (struct grpc_request){.message = &req.base}, &ops, f,
                              deadline_ms, &f->call);

@@ -239,7 +239,7 @@ static uint8_t target_disk_type(const struct step *s, const struct data_node *ta
 {
     const struct surveyed_copy *moved = target == s->concern->to ? condition_copy_at(s->volume, s->concern->from) : NULL;
 
-    return moved != NULL && moved->replica != NULL ? moved->replica->disk_type : condition_disk_type(s->volume);
+    return moved != NULL && moved->replica != NULL ? moved->replica->disk_type : choice_disk_type(s->volume, target->depot);
 }
 
 static unsigned begin_copy(const struct step *s, struct data_node *target)

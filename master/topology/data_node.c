@@ -98,11 +98,11 @@ uint64_t data_node_free_slots(const struct data_node *n)
 
 uint8_t data_node_pick_disk_type(const struct data_node *n, uint8_t wanted)
 {
-    uint8_t best = DISK_TYPE_HDD;
+    uint8_t best = wanted != DISK_TYPE_ANY ? wanted : DISK_TYPE_HDD;
 
-    if (wanted != DISK_TYPE_ANY)
+    if (wanted != DISK_TYPE_ANY && data_node_free_slots_on(n, wanted) > 0)
         return wanted;
-    for (uint8_t type = 1; type <= n->last_type; type++)
+    for (uint8_t type = 0; type <= n->last_type; type++)
         if (data_node_free_slots_on(n, type) > data_node_free_slots_on(n, best))
             best = type;
     return best;

@@ -171,10 +171,10 @@ struct node_disks *data_node_share(struct data_node *n, uint8_t disk_type);
 /* Slots for new volumes, on all disks or on those of one type; 0 when it takes no data. */
 uint64_t data_node_free_slots(const struct data_node *n);
 uint64_t data_node_free_slots_on(const struct data_node *n, uint8_t disk_type);
-/* The type for a new replica: `wanted`, or for DISK_TYPE_ANY the one with the most free slots. */
-uint8_t data_node_pick_disk_type(const struct data_node *n, uint8_t wanted);
 /* Those of them that are kept for collections without a volume to write to. */
 uint64_t data_node_kept_slots(const struct data_node *n, uint8_t disk_type);
+/* The type for a new replica, never DISK_TYPE_ANY: `wanted` if that has a free slot, else the one with the most. */
+uint8_t data_node_pick_disk_type(const struct data_node *n, uint8_t wanted);
 
 /* The server is opening volumes of these collections and has not named them yet; count 0: it may have any.  Names are copied. */
 void data_node_set_unnamed(struct data_node *n, char *const *collections, size_t count);

@@ -9,7 +9,7 @@ import subprocess
 
 import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, form, metric, run, volumes_of
-from peer_grpc import Code, MASTER, Peer, message
+from peer_grpc import Code, MASTER, VOLUME, Peer, message
 from rig import PATIENCE_S, Checks, arguments, get_json, temp_folder, wait_for, weed_binary
 
 from cluster.nodes import side_by_side
@@ -109,6 +109,34 @@ def repair_keeps_the_type(c):
     c.equal('drain', holders(volume, plain, last), {last.dirs[0]})
 
 
+def repair_leaves_a_type_that_nobody_asked_for(c, disk, other):
+    m = master('-repairDelay=1s', '-defaultReplication=001')
+    a, b = server(m, disk), server(m, disk)
+    volume = put(m)
+    spare, same = server(m, other), server(m, disk)
+    b.kill()
+    until('the first repair', lambda: locations(m, volume) == {a.volume, same.volume})
+    c.equal('its own type comes first', holders(volume, spare), set())
+    same.kill()
+    until('the repair on another type', lambda: locations(m, volume) == {a.volume, spare.volume})
+    until('writes to the repaired volume', lambda: put(m) == volume)
+    last = server(m, other)
+    until('the drain', lambda: dfs(m, 'volume drain', a.volume)[0] == 0)
+    until('the move', lambda: locations(m, volume) == {spare.volume, last.volume})
+
+
+def the_status_follows_the_fallback(c):
+    m = master()
+    v = server(m, 'hdd,ssd', '-max=1,8')
+    volume = put(m)
+    with Peer(f'127.0.0.1:{v.grpc}') as peer:
+        peer.unary(VOLUME + 'VolumeMarkReadonly', message({1: volume}))
+    until('a write to the other type', lambda: holders(put(m), v) == {v.dirs[1]})
+    until('a green status', lambda: dfs(m, 'status')[0] == 0)
+    c.ok('disk=hdd is refused', 'fid' not in m.assign('disk=hdd'))
+    until('the status to name the type', lambda: "on disk type 'hdd' are refused" in dfs(m, 'status')[1])
+
+
 def balance_keeps_the_type(c):
     m = master()
     server(m, 'hdd,ssd')
@@ -200,6 +228,8 @@ def rack_names_stay_distinct(c, program):
 
 checks = Checks()
 side_by_side(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type, the_status_with_only_ssd,
+                      (repair_leaves_a_type_that_nobody_asked_for, 'ssd', 'hdd'),
+                      (repair_leaves_a_type_that_nobody_asked_for, 'hdd', 'ssd'), the_status_follows_the_fallback,
                       (plain_assigns_survive_the_upgrade, 'ssd ssd'), (plain_assigns_survive_the_upgrade, 'ssd hdd'),
                       (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'), the_shell_moves_a_volume_to_another_type,
                       (rack_names_stay_distinct, 'dfs'), (rack_names_stay_distinct, 'weed')])

@@ -753,6 +753,21 @@ static void demand_is_spread_over_disks(void **state)
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
+/* A new leader finishes a volume without knowing on which types it was placed. */
+static void a_replica_takes_another_disk_type_when_its_own_has_no_slot(void **state)
+{
+    struct data_node *n = add_node("h1", 1, "d", "r", 3);
+    uint8_t ssd = disk_types_add(&topology.disk_types, "ssd"), nvme = disk_types_add(&topology.disk_types, "nvme");
+
+    (void)state;
+    data_node_share(n, ssd)->max_volumes = 2;
+    assert_int_equal(data_node_pick_disk_type(n, DISK_TYPE_HDD), DISK_TYPE_HDD);
+    assert_int_equal(data_node_pick_disk_type(n, DISK_TYPE_ANY), ssd);
+    assert_int_equal(data_node_pick_disk_type(n, nvme), ssd);
+    data_node_share(n, ssd)->pending_volumes = n->pending_volumes = 2;
+    assert_int_equal(data_node_pick_disk_type(n, ssd), DISK_TYPE_HDD);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -761,6 +776,7 @@ int main(void)
         TEST(a_loading_server_may_name_what_it_says),
         TEST(some_slots_are_kept_for_others),
         TEST(demand_is_spread_over_disks), TEST(a_volume_just_made_outlives_a_beat_from_before),
+        TEST(a_replica_takes_another_disk_type_when_its_own_has_no_slot),
         TEST(names_only_asked_for_are_forgotten),
         TEST(who_came_first_keeps_the_number), TEST(a_member_is_believed_before_a_stranger),
         TEST(one_copy_too_many_is_not_named),
