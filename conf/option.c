@@ -477,6 +477,8 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
     bool twice;
     const struct option *o = find_with_groups(cmd, name, &twice);
 
+    if (o != NULL && seaweedfs_variable_wins(c, o))
+        return 0;
     if (o != NULL)
         return set_row(c, cmd, o, name, value, where, false);
     if (!is_daemon_option(name))

@@ -4,7 +4,7 @@
  * Names.  An option of a daemon is `-x` in `dfs volume` and `-volume.x` in `dfs server`; shared ones have no prefix.  In
  * `dfs server` an unprefixed name is taken when only one daemon has it.  `-x v`, `-x=v`, `--x=v`; a boolean is `-x` or
  * `-x=false`.  The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, environment,
- * master.toml, default.
+ * master.toml, default; but see seaweedfs_variable_wins().
  *
  * Main thread, at the start and at SIGHUP.  Strings live until config_release(). */
 #ifndef DFS_CONF_OPTION_H
@@ -155,7 +155,8 @@ int option_defaults(struct config *c);
  * 0; 1 = help was asked for (print it, exit 0); -1 = a line for each mistake was printed: exit 2.  argv is kept. */
 int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, int *rest);
 
-/* One `name=value` from a file: the same rules as on the command line.  where is "file:line" for the message. */
+/* One `name=value` from a file: the same rules as on the command line.  where is "file:line" for the message.  Does
+ * nothing to an option that a WEED_* variable has set. */
 int option_set(struct config *c, enum command_id cmd, const char *name, const char *value, const char *where);
 
 /* The same for a section of dfs.ini: the name is looked up as `section` spells it, checked, and set only when `cmd` has it. */

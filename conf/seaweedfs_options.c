@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "conf/complaint.h"
 #include "conf/config.h"
@@ -93,7 +94,8 @@ int global_options_parse(int argc, char **argv, struct global_options *out)
 
 /* ---- options as variables ---- */
 
-/* SeaweedFS's options that have an effect in dfs.  Those of a daemon have its prefix in `dfs server`. */
+/* SeaweedFS's options that have an effect in dfs.  Those of a daemon have its prefix in `dfs server`.  Of two names for one
+ * option the first wins. */
 static const struct {
     unsigned commands;
     const char *prefix;
@@ -103,13 +105,13 @@ static const struct {
     {1u << CMD_MASTER | 1u << CMD_SERVER, "", "disableHttp"},
     {1u << CMD_VOLUME | 1u << CMD_SERVER, "", "dir dataCenter rack idleTimeout"},
     {1u << CMD_MASTER, "", "mdir fileSizeLimitMB"},
-    {1u << CMD_VOLUME, "", "master mserver"},
+    {1u << CMD_VOLUME, "", "mserver master"},
     {1u << CMD_SERVER, "", "master volume master.dir"},
     {1u << CMD_MASTER | 1u << CMD_SERVER, "master.",
      "port port.grpc peers defaultReplication volumeSizeLimitMB volumePreallocate garbageThreshold vacuumIntervalSeconds "
      "electionTimeout"},
     {1u << CMD_VOLUME | 1u << CMD_SERVER, "volume.",
-     "port port.grpc port.public publicUrl id max disk dir.idx index readMode minFreeSpacePercent minFreeSpace fileSizeLimitMB "
+     "port port.grpc port.public publicUrl id max disk dir.idx index readMode minFreeSpace minFreeSpacePercent fileSizeLimitMB "
      "compactionMBps preStopSeconds concurrentUploadLimitMB concurrentDownloadLimitMB inflightUploadDataTimeout "
      "inflightDownloadDataTimeout"},
 };
@@ -123,6 +125,12 @@ static int read_variable(struct config *c, enum command_id cmd, const char *name
 
     if (value == NULL || (value[0] == '\0' && !is_switch))
         return 0;
+    /* A unit may use this name for words that it passes on the command line. */
+    if (strcmp(name, "options") == 0 && access(value, F_OK) != 0) {
+        if (!c->again)
+            complain(NULL, variable, "is ignored: it names no file");
+        return 0;
+    }
     return option_set(c, cmd, name, value[0] != '\0' ? value : "true", variable) != 0 && restricts ? -1 : 0;
 }
 
@@ -143,6 +151,15 @@ static int read_variables(struct config *c, enum command_id cmd)
         }
     }
     return rc;
+}
+
+bool seaweedfs_variable_wins(const struct config *c, const struct option *o)
+{
+    const char *where = c->given[o - option_table].where;
+
+    /* The growth steps are settings of master.toml, which rank below every option. */
+    return where != NULL && strncmp(where, "WEED_", strlen("WEED_")) == 0 && strchr(where, ':') == NULL &&
+           strncmp(o->name, "growth.", strlen("growth.")) != 0;
 }
 
 /* ---- master.toml ---- */

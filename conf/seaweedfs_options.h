@@ -19,6 +19,9 @@ int global_options_parse(int argc, char **argv, struct global_options *out);
  * values are reported and skipped; -1 only for one that was meant to restrict access. */
 int seaweedfs_settings_read(struct config *c, enum command_id cmd);
 
+/* Whether the option has its value from a variable, which an -options file then does not override, as in SeaweedFS. */
+bool seaweedfs_variable_wins(const struct config *c, const struct option *o);
+
 /* Adds the settings of security.toml that a master finds in master.toml.  0, or -1 with s->error. */
 struct security_settings;
 int master_file_read_security(const struct config *c, struct security_settings *s);

@@ -154,6 +154,7 @@ DOORS = {
     'conf/key_file.c': (FILE_CALLS, 'the key file, whose mode and owner matter'),
     'conf/dfs.c': (['open', 'access'], '/dev/null in place of standard files that are closed; whether dfs.ini may be read'),
     'conf/option.c': (['access'], 'whether a word that looks like an option names a file'),
+    'conf/seaweedfs_options.c': (['access'], 'whether WEED_OPTIONS names a file'),
     'conf/ini.c': (['fopen', 'access', 'fstat', 'stat'], 'dfs.ini and -options files'),
     'conf/service/config_check.c': (['stat'], 'whether the folders are there'),
     'conf/service/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),

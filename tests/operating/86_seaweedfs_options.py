@@ -10,10 +10,10 @@ import shutil
 
 import beside  # noqa: F401
 from kit import Master, VolumeServer, ask, form, run, small_disk, volumes_of
-from peer_grpc import MASTER, Peer, message
-from rig import Checks, arguments, free_port, get_json, temp_folder, wait_for, weed_binary
+from peer_grpc import MASTER, VOLUME, Peer, message
+from rig import Checks, arguments, free_port, get, get_json, temp_folder, wait_for, weed_binary
 
-from cluster.nodes import side_by_side
+from cluster.nodes import Cluster, side_by_side
 from cluster.release import released_program
 
 o = arguments(__doc__)
@@ -124,6 +124,11 @@ def variables_and_files(c):
     c.ok('an invalid one is named', 'WEED_MASTER_PORT' in said, said)
     (folder / 'shared').write_text('volumeSizeLimitMB=64\nfiler.port=8888\nmax=5\n')
     c.equal('an -options file of several commands', effective(folder, 'volume', '-options=shared')[0].get('max'), '5')
+    c.equal('a variable overrides it', effective(folder, 'volume', '-options=shared', env={'WEED_MAX': '6'})[0].get('max'), '6')
+    c.equal('WEED_OPTIONS', effective(folder, 'volume', env={'WEED_OPTIONS': 'shared'})[0].get('max'), '5')
+    c.equal('WEED_OPTIONS of a unit', effective(folder, 'volume', '-max=4', env={'WEED_OPTIONS': '-max=4'})[0].get('max'), '4')
+    (folder / 'own.ini').write_text('[volume]\nmax = 7\n')
+    c.equal('dfs.ini overrides a variable', effective(folder, 'volume', '-conf=own.ini', env={'WEED_MAX': '6'})[0].get('max'), '7')
     c.equal('a limit beyond ours', effective(folder, 'volume', '-fileSizeLimitMB=1000000')[0].get('fileSizeLimitMB'), '2047')
 
     for given in ('app.example,127.0.0.2', 'app.example', ','):
@@ -174,6 +179,24 @@ def disable_http(c):
     c.equal('the admin port', ask(f'127.0.0.1:{admin}', '/vol/grow?count=1')[0], 200)
 
 
+def replicas_without_http(c):
+    """`dfs server -disableHttp` closes routes of the master alone, and the servers need none of them."""
+    with Cluster(o.dfs, kind='server', options=['-disableHttp']) as g:
+        s = g.start().followers()[0]
+        for addr, path in ((s.master, '/healthz'), (s.master, '/readyz'), (s.master, '/cluster/healthz'), (s.master, '/'),
+                           (s.volume, '/healthz'), (s.volume, '/status')):
+            g.wait(path, lambda: get(f'http://{addr}{path}')[0] == 200)
+        c.equal('HEAD', ask(s.master, '/cluster/healthz', 'HEAD')[0], 200)
+        c.equal('/dir/assign', ask(s.master, '/dir/assign')[0], 404)
+        with Peer(f'{s.host}:{s.grpc}') as peer:
+            request = message({1: 1, 2: '002'})
+            g.wait('an id over gRPC', lambda: peer.code(MASTER + 'Assign', request).name == 'OK')
+            path = '/' + peer.unary(MASTER + 'Assign', request)[1][0].decode()
+        g.wait('a write', lambda: ask(s.volume, path, 'POST', *form(b'hello'))[0] == 201)
+        c.equal('all replicas', [ask(n.volume, path)[2] for n in g.nodes], 3 * [b'hello'])
+        g.wait('a green status', lambda: run([o.dfs, 'status', '-master=' + s.master])[0] == 0)
+
+
 def store(m, data):
     wait_for('an id', lambda: 'fid' in m.assign())
     a = m.assign()
@@ -200,9 +223,7 @@ def indexes_in_their_own_directory(c):
     ask(v.volume, files[1], 'DELETE')
     v.end()
     c.ok('SeaweedFS uses the directory', '1.idx' in os.listdir(idx), os.listdir(idx))
-    # This delete is in the index alone, as after a power cut: key, offset 0, size -1.
-    with open(os.path.join(idx, '1.idx'), 'ab') as f:
-        f.write(int(files[2].split(',')[1][:-8], 16).to_bytes(8, 'big') + bytes(5) + b'\xff' * 4)
+    delete_in_index(os.path.join(idx, '1.idx'), files[2])
     pathlib.Path(idx, '77.idx').write_bytes(b'of another server')
 
     v = start(o.dfs)
@@ -225,28 +246,95 @@ def indexes_in_their_own_directory(c):
     c.ok('and the stale one loses its name', '1.idx' not in os.listdir(idx), os.listdir(idx))
 
 
+def delete_in_index(path, fid):
+    """A delete that is in the index alone, as after a power cut: key, offset 0, size -1."""
+    with open(path, 'ab') as f:
+        f.write(int(fid.split(',')[1][:-8], 16).to_bytes(8, 'big') + bytes(5) + b'\xff' * 4)
+
+
+class SplitVolume:
+    """A stopped volume as SeaweedFS leaves it, with two files of which the second is deleted in the index in -dir.idx alone."""
+
+    def __init__(self, data=None):
+        self.m, self.idx = Master(o.dfs, options=['-growth=1']), pathlib.Path(temp_folder())
+        self.v = VolumeServer(o.dfs, self.m.full, data=data, options=['-preStopSeconds=0'])
+        self.data = pathlib.Path(self.v.data)
+        self.files = [store(self.m, b'kept'), store(self.m, b'deleted')]
+        self.v.end()
+        shutil.move(self.data / '1.idx', self.idx)
+        (self.data / '1.ckp').unlink()
+        delete_in_index(self.idx / '1.idx', self.files[1])
+
+    def read(self, idx=None):
+        """Starts the server; (statuses of the two files, the volume in /status)."""
+        self.v = VolumeServer(o.dfs, self.m.full, data=str(self.data), ports=self.v.ports,
+                              options=[f'-dir.idx={idx or self.idx}', '-preStopSeconds=0'])
+        wait_for('the volume', lambda: ask(self.v.volume, self.files[0])[0] == 200 or
+                 re.search('cannot open|shards|unfinished', volumes_of(self.v.volume).get(1, {}).get('Reason', '')))
+        result = [ask(self.v.volume, f)[0] for f in self.files], volumes_of(self.v.volume)[1]
+        self.v.end()
+        return result
+
+
 def an_index_that_cannot_be_moved(c):
-    m, idx = Master(o.dfs, options=['-growth=1']), temp_folder()
     with small_disk() as data:
-        v = VolumeServer(o.dfs, m.full, data=data)
-        path = store(m, b'hello')
-        v.end()
-        shutil.move(data + '/1.idx', idx)
-        size = os.path.getsize(idx + '/1.idx')
-        os.truncate(idx + '/1.idx', 200 << 20)
-        v = VolumeServer(o.dfs, m.full, data=data, options=['-dir.idx=' + idx], ports=v.ports)
-        c.ok('the volume is not served without it', '-dir.idx' in volumes_of(v.volume)[1].get('Reason', '') and
-             ask(v.volume, path)[0] != 200 and os.listdir(idx) == ['1.idx'] and not glob.glob(data + '/1.i*'), os.listdir(data))
-        v.end()
-        os.truncate(idx + '/1.idx', size)
+        s = SplitVolume(data)
+
+        def only_read(what):
+            statuses, volume = s.read()
+            c.equal(what, (statuses, volume['ReadOnly'], '-dir.idx' in volume.get('Reason', ''), os.listdir(s.idx),
+                           (s.data / '1.idx').exists()), ([200, 404], True, True, ['1.idx'], False))
         run(['mount', '-o', 'remount,ro', data])
-        v = VolumeServer(o.dfs, m.full, data=data, options=['-dir.idx=' + idx], ports=v.ports)
-        c.ok('nor on a read-only disk', '-dir.idx' in volumes_of(v.volume)[1].get('Reason', '') and ask(v.volume, path)[0] != 200)
-        v.end()
+        only_read('a read-only disk')
         run(['mount', '-o', 'remount,rw', data])
-        v = VolumeServer(o.dfs, m.full, data=data, options=['-dir.idx=' + idx], ports=v.ports)
-        wait_for('the file', lambda: ask(v.volume, path)[2] == b'hello')
-        v.end()
+        (s.data / '1.import').mkdir()
+        only_read('a file that cannot be created')
+        (s.data / '1.import').rmdir()
+        statuses, volume = s.read()
+        c.equal('the next start', (statuses, volume['ReadOnly'], os.listdir(s.idx)), ([200, 404], False, []))
+
+
+def an_index_directory_with_faults(c):
+    s = SplitVolume()
+    loop = pathlib.Path(temp_folder(), 'loop')
+    loop.symlink_to('loop')  # fails like a directory without permission, also for root
+    c.ok('unreadable: the index is not rebuilt', 200 not in s.read(loop)[0] and not (s.data / '1.idx').exists())
+    (s.idx / '1.ecj').write_bytes(bytes(8))
+    c.ok('deletes from erasure-coded shards keep the volume closed', 200 not in s.read()[0])
+    (s.idx / '1.ecj').unlink()
+    with small_disk() as idx:
+        shutil.move(s.data / '1.idx', idx)
+        run(['mount', '-o', 'remount,ro', idx])
+        for start in ('first', 'second'):
+            statuses, volume = s.read(idx)
+            c.equal(f'read-only, {start} start', (statuses, volume['ReadOnly']), ([200, 404], False))
+
+
+def an_interrupted_move(c, state):
+    s = SplitVolume()
+    index = (s.idx / '1.idx').read_bytes()
+    if state == 'copying':
+        (s.data / '1.import').write_bytes(index[:20])
+    elif state == 'renamed':
+        (s.data / '1.idx').write_bytes(index)
+    else:  # SeaweedFS had committed a vacuum and renamed the .dat
+        (s.data / '1.cpc').touch()
+        (s.idx / '1.cpx').write_bytes(index)
+        (s.idx / '1.idx').write_bytes(index[:17])
+        if state == 'vacuum and a failed move':
+            (s.data / '1.import').mkdir()
+            c.ok('not served meanwhile', 200 not in s.read()[0])
+            (s.data / '1.import').rmdir()
+    c.equal('files', s.read()[0], [200, 404])
+    c.equal('left behind', [x.name for x in [*s.data.glob('1.cp*'), *s.data.glob('*.import'), *s.idx.glob('1.???')]], [])
+
+
+def maintenance_is_kept_with_the_indexes(c):
+    m, idx = Master(o.dfs), temp_folder()
+    pathlib.Path(idx, 'state.pb').write_bytes(message({1: 1}))
+    v = VolumeServer(o.dfs, m.full, options=['-dir.idx=' + idx])
+    with Peer(f'127.0.0.1:{v.grpc}') as peer:
+        c.equal('GetState', peer.unary(VOLUME + 'GetState', b'')[1][0], message({1: 1}))
 
 
 def public_urls(c):
@@ -262,6 +350,8 @@ def public_urls(c):
 checks = Checks()
 TOOLS = ['benchmark', 'benchmark objects', 'benchmark mix', 'benchmark records', 'upload', 'download']
 side_by_side(checks, [indexes_in_their_own_directory, an_index_that_cannot_be_moved, disable_http, master_toml, public_urls,
+                      an_index_directory_with_faults, maintenance_is_kept_with_the_indexes, replicas_without_http,
+                      *((an_interrupted_move, state) for state in ('copying', 'renamed', 'vacuum', 'vacuum and a failed move')),
                       variables_and_files, every_global_option, command_lines_of_deployments,
                       *((every_option_of_seaweedfs, command) for command in DIRECTORY),
                       *((every_option_of_a_release, 'b64e86f', command) for command in [*DIRECTORY, *TOOLS]),
