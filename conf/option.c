@@ -405,7 +405,7 @@ static int note_origin(struct config *c, const struct option *o, const char *val
     return g->value != NULL && (where == NULL || g->where != NULL) ? 0 : complain(NULL, NULL, "out of memory");
 }
 
-/* Sets a value that SeaweedFS or an earlier release accepted, and dfs would refuse.  False: it remains a mistake. */
+/* Sets a value that SeaweedFS or an earlier release accepted, and dfs would reject.  False: it remains a mistake. */
 static bool set_tolerated(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                           const char *why, const char *where)
 {

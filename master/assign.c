@@ -60,7 +60,7 @@ static int refuse_disk_type(struct assign *a)
     return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
 }
 
-/* The first type that a running server has slots of: a refusal then says what these disks lack. */
+/* The first type that a running server has slots of: an error then says what these disks lack. */
 static uint8_t first_disk_type(const struct topology *t)
 {
     for (uint8_t type = 0; type <= t->disk_types.last; type++) {

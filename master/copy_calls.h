@@ -10,7 +10,7 @@
 
 #define COPY_CALL_TIMEOUT_MS 30000u
 
-/* disk_type is not DISK_TYPE_ANY.  preallocate_bytes 0: as the server was told in answer to its heartbeats. */
+/* disk_type is not DISK_TYPE_ANY.  preallocate_bytes 0: as the server was told in response to its heartbeats. */
 int copy_make(struct data_node *n, struct loop *loop, uint32_t volume_id, const struct volume_layout *l, uint8_t disk_type,
               uint64_t preallocate_bytes, grpc_unary_cb *done, void *arg);
 /* The server refuses when the copy holds a file. */

@@ -498,7 +498,7 @@ static bool refused_at_once(struct http_req *r, const struct master_route *route
     return true;
 }
 
-/* -disableHttp leaves what SeaweedFS leaves, the page and the probes, and the status that the page shows.  The admin port is
+/* -disableHttp leaves what SeaweedFS leaves, the web UI and the probes, and the status that the UI shows.  The admin port is
  * opened on purpose by an option of its own. */
 static bool is_disabled(const struct http_req *r, const struct master_route *route)
 {

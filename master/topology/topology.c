@@ -489,7 +489,7 @@ static void tell(struct topology *t, const struct topo_volume *v, struct replica
     r->told = added;
 }
 
-/* A volume may come back under another placement or ttl (configured anew): it moves to that layout. */
+/* A volume may come back under another placement or ttl (reconfigured): it moves to that layout. */
 static void move_layout(struct topology *t, struct topo_volume *v, struct volume_layout *l)
 {
     volume_layout_remove(v->layout, v);
@@ -820,7 +820,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         return rc;
     refused_copies_remove(&n->refused, r->id);
     v = topology_find(t, r->id);
-    if (v == NULL) /* judge_copy() may have refused the volume whose disk type l has */
+    if (v == NULL) /* judge_copy() may have rejected the volume whose disk type l has */
         rc = volume_layout_get(t, r->collection, r->placement, r->ttl, r->disk_type, &l);
     if (v == NULL && rc == 0)
         rc = add_volume(t, r, l, &v);
