@@ -2,6 +2,7 @@
 #include "conf/parsers/settings_formats.h"
 
 #include <jansson.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <yaml.h>
@@ -159,6 +160,22 @@ static const yaml_node_t *item_of(yaml_document_t *doc, const yaml_node_t *node,
     return item < node->data.sequence.items.top ? yaml_document_get_node(doc, *item) : NULL;
 }
 
+/* Generators write a key that they hold as bytes with the tag !!binary, which SeaweedFS decodes. */
+static void add_yaml_scalar(struct walk *w, const yaml_node_t *node)
+{
+    struct bytes text = scalar_of(node);
+    unsigned char decoded[TOML_VALUE_MAX];
+    size_t n = 0;
+
+    if (strcmp((const char *)node->tag, "tag:yaml.org,2002:binary") != 0)
+        add_value(w, text);
+    else if (sodium_base642bin(decoded, sizeof decoded, text.p, text.n, " \r\n", &n, NULL, sodium_base64_VARIANT_ORIGINAL) == 0)
+        add_value(w, bytes_of(decoded, n));
+    else
+        fail(w, "this !!binary value is too long or not base64");
+    explicit_bzero(decoded, n);
+}
+
 static void walk_yaml(struct walk *w, yaml_document_t *doc, const yaml_node_t *map, json_t *seen, unsigned depth);
 
 static void walk_yaml_value(struct walk *w, yaml_document_t *doc, const yaml_node_t *node, unsigned depth)
@@ -173,7 +190,7 @@ static void walk_yaml_value(struct walk *w, yaml_document_t *doc, const yaml_nod
     }
     for (size_t i = 0; (item = item_of(doc, node, i)) != NULL && visit(w); i++)
         if (!is_null(item))
-            add_value(w, scalar_of(item));
+            add_yaml_scalar(w, item);
     report(w);
 }
 

@@ -97,8 +97,8 @@ static void note_misnamed_peer(const char *host)
     security_notes_publish(NOTES_OF_PEERS, &notes);
 }
 
-/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers.  `dfs cert`
- * names each node, so its certificates must fit, unless our own shows that this site shares one. */
+/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers.
+ * `dfs cert` names each node, so its certificates must fit, unless our own shows that this site shares one. */
 static bool accepts_host(const struct tls_context *c, X509 *cert, const char *host)
 {
     if ((c->plan.grpc && host[0] == '\0') || names_host(c, cert, host))

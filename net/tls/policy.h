@@ -4,7 +4,7 @@
 
 #include "net/tls/context.h"
 
-/* Narrows c->ssl, which must be new, so that it still has the system's policy.  A setting of [tls] that cannot be obeyed is a
+/* Narrows c->ssl, which must be new, so that it still has the system's policy.  A setting of [tls] that cannot be applied is a
  * warning in c->notes.  False: see tls_refusal().  Any thread. */
 bool tls_policy_apply(struct tls_context *c);
 

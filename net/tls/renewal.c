@@ -1,4 +1,4 @@
-/* Polls the files of each TLS context.  stat() follows links, so this also sees Kubernetes exchange a secret's directory, and it
+/* Polls the files of each TLS context.  stat() follows links, so this also sees Kubernetes replace a secret's directory, and it
  * works on network file systems, where inotify does not.
  *
  * A certificate, its key and the CA are written one after the other.  They are loaded when they have not changed for one period,

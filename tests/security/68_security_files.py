@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """SeaweedFS's security file in each format and directory, and the settings that are warnings unless -strictSecurity is given.
 scale: every"""
+import base64
 import json
 import os
 import signal
@@ -19,7 +20,7 @@ FORMATS = {  # in the order of the search
     'json': json.dumps({'JWT': {'signing': {'key': KEY, 'expires_after_seconds': 600}}, 'grpc': None}, indent='\t'),
     'toml': TOML,
     'yaml': f'jwt:\n  filer_signing: &base {{key: other, expires_after_seconds: 600}}\n  signing:\n    <<: *base\n    key: {KEY}\n',
-    'yml': f'---\njwt.signing.key: "{KEY}"\ngrpc:\n',
+    'yml': f'---\njwt.signing.key: !!binary |\n  {base64.b64encode(KEY.encode()).decode()}\ngrpc:\n',
     'env': f"# comment\r\nexport jwt.signing.key = '{KEY}'\r\n",
 }
 
@@ -51,10 +52,11 @@ def notes(address, path):
 def formats():
     for suffix, text in FORMATS.items():
         s = Server(o.dfs, site({'security.' + suffix: text}))
-        c.equal(f'security.{suffix} is obeyed', writes(s, KEY), [401, 201])
+        c.equal(f'security.{suffix} is enforced', writes(s, KEY), [401, 201])
         c.ok('the log names it, and knows all', f'/security.{suffix}\'' in s.log_text() and 'unknown' not in s.log_text(), s.log_text())
         c.equal('it ends', s.end(), 0)
-    for suffix, text in (('json', '{"jwt": SECRET'), ('yaml', 'jwt: [SECRET}'), ('yaml', 'SECRET'), ('env', 'jwt.signing.key=$SECRET')):
+    for suffix, text in (('json', '{"jwt": SECRET'), ('yaml', 'jwt: [SECRET}'), ('yaml', 'SECRET'), ('yaml', 'a: !!binary SECRET?'),
+                         ('env', 'jwt.signing.key=$SECRET')):
         status, said = check(site({'security.' + suffix: text}))
         c.ok(f'a broken security.{suffix} is an error', status == 2 and f'security.{suffix}:1: ' in said and 'SECRET' not in said, said)
 

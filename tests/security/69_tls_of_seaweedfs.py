@@ -105,7 +105,7 @@ def renewal():
             shutil.copytree(site.path('certs/spare'), site.path('version1'))
             os.symlink('version1', site.path('next'))
             os.rename(site.path('next'), site.path('tls'))
-            second = renewed('a link is exchanged', first)
+            second = renewed('a link is replaced', first)
             site.cert('spare,127.0.0.1')
             os.truncate(site.path('tls/node.crt'), 200)
             rejected('half a certificate', 'in PEM form', second)
@@ -176,10 +176,11 @@ def https_without_its_client_section():
                 n.start()
             for n in g.nodes:  # one of them forwards
                 upload = [o.dfs, 'upload', '-master=' + n.master, 'file']
-                c.ok(f'HTTPS on {roles}: a tool writes two replicas through {n}', wait_quiet(lambda u=upload: run(u, cwd=site.folder)[0] == 0))
+                c.ok(f'HTTPS on {roles}: a tool writes two replicas through {n}',
+                     wait_quiet(lambda u=upload: run(u, cwd=site.folder)[0] == 0))
             c.ok('with warnings', 'add enabled = true' in n.log_text() and ('not verified' in n.log_text()) == (not ca), n.log_text())
             for name in ('WEED_HTTPS_CLIENT_CA', 'WEED_GRPC_CA') if not ca else ():
-                c.ok(f'{name} is obeyed', run([o.dfs, 'cluster', 'status', '-master=' + n.master], cwd=site.folder,
+                c.ok(f'{name} is enforced', run([o.dfs, 'cluster', 'status', '-master=' + n.master], cwd=site.folder,
                                               env={name: other.path('tls/ca.crt')})[0] != 0)
             c.equal('all end', g.end(), {})
 

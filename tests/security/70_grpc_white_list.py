@@ -98,7 +98,8 @@ def forwarded_by_a_follower():
             g[0].restart('-whiteList=127.0.0.1')
             g.leader(g.others(g[0]))
         with Peer(f'127.0.0.1:{g[0].grpc}') as peer:
-            c.ok("the leader trusts the follower's list", wait_quiet(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
+            c.ok("the leader trusts the follower's list",
+                 wait_quiet(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
 
 
 for case in (strangers, rolling_upgrade, forwarded_by_a_follower):
