@@ -147,6 +147,7 @@ static struct group_options group_options_of(const struct master_options *o)
                                                                         : ELECTION_MS_MIN,
         .found = o->found,
         .recover = o->recover,
+        .probe_disk = true,
     };
 
     snprintf(g.self.host, sizeof g.self.host, "%s", o->ip);

@@ -36,6 +36,7 @@ struct group_options {
     uint32_t election_timeout_ms;
     uint32_t found; /* so many masters may found a group; 0 = all of the list */
     bool recover;
+    bool probe_disk; /* otherwise only the group's own writes show a bad disk */
 };
 
 enum group_role {

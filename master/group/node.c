@@ -366,7 +366,7 @@ int node_init(struct node *n, const struct group_options *o, struct loop *loop,
         log_error("%s", why);
     if (rc == 0)
         rc = disk_monitor_new(&(struct disk_monitor_options){.dir = n->options.dir}, &n->monitor);
-    if (rc == 0)
+    if (rc == 0 && o->probe_disk)
         rc = disk_monitor_start(n->monitor);
     return rc != 0 ? rc : work_pool_new("dfs-m-state", 1, &n->writer);
 }

@@ -62,7 +62,7 @@ log = os.path.realpath(s.log_path)
 for tid, _, call, rest, _ in calls:
     name = names.get(tid, '?')
     if not (LOOPS.match(name) or tid == s.pid):
-        if call in ('preadv2', 'pread64', 'pwritev', 'pwrite64', 'fdatasync'):
+        if call in ('preadv2', 'pread64', 'pwritev', 'pwrite64', 'fdatasync') and '.dat>' in rest:  # the disk probe makes them too
             seen['elsewhere ' + call] += 1
         continue
     fds = re.findall(r'\b\d+<(/[^>]*)>', rest)

@@ -1,6 +1,6 @@
 /* Preloaded into a node of the cluster tests.
  *
- *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below NODE_FOLDER.
+ *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below NODE_FOLDER that has a name, so not of a disk probe.
  *   FAULTS=FOLDER    what namespaces and mounts do for root.  Connections begin at the address NODE_HOST.  While the folder has a
  *                    file FROM-TO-PORT, what FROM sends to TO is lost if one end has that port (0 = any); while it has FROM-full,
  *                    nothing is written below NODE_FOLDER; with FROM-slow or FROM-failing, that is what flushes there are.
@@ -18,6 +18,7 @@
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -52,8 +53,9 @@ static void count_flush(int fd)
 {
     static atomic_long flushes;
     const char *last = getenv("DIE_AT_FLUSH");
+    struct stat st;
 
-    if (last != NULL && in_folder(fd) && ++flushes == strtol(last, NULL, 10))
+    if (last != NULL && in_folder(fd) && fstat(fd, &st) == 0 && st.st_nlink > 0 && ++flushes == strtol(last, NULL, 10))
         raise(SIGKILL);
 }
 
