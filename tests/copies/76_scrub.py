@@ -2,6 +2,7 @@
 """Scrub: damage of each kind is found and mended in its place, what no copy has sound is named and kept, and progress lasts.
 scale: every
 it waits"""
+import os
 import random
 import shutil
 
@@ -176,8 +177,22 @@ def what_was_appended_from_outside_is_removed(c, suffix):
             f.write(before[:-4] + b'\xff' * 4 if suffix == '.idx' else before[8:])
         s.wait('a pass that nobody asked for', lambda: a.said().get('Mended') == 1)
         c.equal('the file is as it was', (path.read_bytes(), a.said()['Corrupt']), (before, 0))
+        c.equal('what was cut from the .dat is saved', [x.read_bytes() for x in a.path.parent.glob('*.cut-*')],
+                [before[8:]] if suffix == '.dat' else [])
         server.kill().start()
         s.wait('the stored file', lambda: server.read(fid) == b'stays')
+
+
+def more_than_can_be_saved_stays(c):
+    with Store(o.dfs, servers=1).up(0) as s:
+        server, = s.volume_nodes
+        a = Copy(server, volume_of(s.put(b'stays', '000')))
+        with open(a.path, 'r+b') as f:
+            f.seek(64 << 20, os.SEEK_END)
+            f.write(b'appended')
+            size = f.tell()
+        s.wait('a pass that reports it', lambda: a.said().get('Corrupt') == 1)
+        c.equal('nothing is truncated', a.path.stat().st_size, size)
 
 
 INDEX_CHANGES = {
@@ -198,7 +213,7 @@ def a_replica_with_a_changed_index_is_rebuilt(c, how):
         c.equal('the new one serves', {fid: a.server.read(fid) for fid in files}, files)
 
 
-side_by_side(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')),
+side_by_side(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')), more_than_can_be_saved_stays,
                       *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
                       flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
                       what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,

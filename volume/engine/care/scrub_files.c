@@ -8,6 +8,7 @@
 #include "volume/engine/care/scrub_run.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/open/volume_cut.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/read/gen_read.h"
 
@@ -55,6 +56,23 @@ int scrub_find_changes(struct volume *v, struct file_changes *out)
     return volume_try_on_writer(v, find_changes, out);
 }
 
+/* The bytes may be records that a second writer has acknowledged, so they are truncated only when all of them have been saved. */
+static int truncate_dat(struct volume *v, struct volume_gen *g)
+{
+    uint64_t size = 0, size_after = 0;
+    int rc = disk_size(g->fd, &size);
+
+    if (rc == 0 && (size <= v->append_pos || size - v->append_pos > volume_cut_room(v, atomic_load(&v->cut_bytes))))
+        return size <= v->append_pos ? DFS_ESTALE : DFS_ENOSPC;
+    if (rc == 0)
+        rc = volume_cut_save(v, g->fd, v->append_pos, size);
+    if (rc == 0)
+        rc = disk_size(g->fd, &size_after);
+    if (rc == 0)
+        rc = size_after == size ? volume_cut(v, g->fd, v->append_pos) : DFS_EBUSY;
+    return rc != 0 ? rc : volume_gen_sync_or_mark(g);
+}
+
 static int remove_appended(struct volume *v, void *arg)
 {
     const struct volume_gen *g = volume_gen_peek(v);
@@ -67,15 +85,12 @@ static int remove_appended(struct volume *v, void *arg)
     (void)volume_file_check_open(v, g, v->append_pos, false);
     if ((atomic_load(&v->no_write) & (VOLUME_PROTECTED | VOLUME_OFFLINE)) != 0)
         return DFS_EREADONLY;
-    if (changes.idx_appended > 0) {
+    if (changes.dat_appended > 0)
+        rc = truncate_dat(v, arg);
+    if (rc == 0 && changes.idx_appended > 0) {
         rc = disk_truncate(v->idx_fd, v->idx_bytes);
         if (rc == 0 && (rc = disk_datasync(v->idx_fd)) != 0)
             volume_flush_failed(v, "cannot sync '%s.idx': %s", v->base, dfs_err_text(rc));
-    }
-    if (rc == 0 && changes.dat_appended > 0) {
-        rc = volume_cut(v, g->fd, v->append_pos);
-        if (rc == 0)
-            rc = volume_gen_sync_or_mark(arg);
     }
     return rc;
 }

@@ -250,8 +250,8 @@ static void remove_appended(struct scrub_run *r, const struct file_changes *c)
 
     if (rc == DFS_ESTALE)
         return;
-    tell(r, 0, rc == 0, "another process has appended %" PRIu64 " bytes to the .idx and %" PRIu64 " to the .dat; %s",
-         c->idx_appended, c->dat_appended, rc == 0 ? "removed" : "kept: the files cannot be written");
+    tell(r, 0, rc == 0, "another process has appended %" PRIu64 " bytes to the .idx and %" PRIu64 " to the .dat; %s%s",
+         c->idx_appended, c->dat_appended, rc == 0 ? "removed" : "not removed: ", rc == 0 ? "" : dfs_err_text(rc));
     r->pass->needs_all |= rc != 0;
 }
 

@@ -123,7 +123,8 @@ struct file_changes {
 };
 /* Of a volume that is not loading.  The errors of volume_try_on_writer(). */
 int scrub_find_changes(struct volume *v, struct file_changes *out);
-/* Truncates both files to what the writer has written, durably.  DFS_EREADONLY, DFS_ESTALE, DFS_EIO. */
+/* Truncates both files to what the writer has written, durably; the end of the .dat is saved first (volume_cut.h).  DFS_ENOSPC: it
+ * does not fit.  DFS_EBUSY: the .dat still grows.  DFS_EREADONLY, DFS_ESTALE, DFS_EIO. */
 int scrub_remove_appended(struct scrub_run *r);
 
 /* ---- scrub_look.c ---- */

@@ -1,4 +1,6 @@
 /* Bytes that go: kept aside, cut off, or covered. */
+#include "volume/engine/open/volume_cut.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -15,30 +17,32 @@
 #define COPY_BYTES (1u << 20)
 #define NAMES_MAX 100
 
-uint64_t load_keep_left(const struct load *l)
+uint64_t volume_cut_room(const struct volume *v, uint64_t kept)
 {
-    uint64_t bound = l->v->shared->options.cut_keep_bytes;
-    uint64_t kept = l->keeps_anew ? 0 : atomic_load(&l->v->cut_bytes);
+    uint64_t bound = min_u64(v->shared->options.cut_keep_bytes, VOLUME_CUT_KEEP_MAX);
 
-    if (bound > VOLUME_CUT_KEEP_MAX)
-        bound = VOLUME_CUT_KEEP_MAX;
     return kept < bound ? bound - kept : 0;
 }
 
+uint64_t load_keep_left(const struct load *l)
+{
+    return volume_cut_room(l->v, l->keeps_anew ? 0 : atomic_load(&l->v->cut_bytes));
+}
+
 /* A name that is not taken: a crash may have come between keeping and cutting. */
-static int create_cut_file(const struct load *l, uint64_t pos, int *fd, char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
+static int create_cut_file(const struct volume *v, uint64_t pos, int *fd, char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
 {
     int rc = DFS_EEXIST;
 
     for (int i = 0; i < NAMES_MAX && rc == DFS_EEXIST; i++) {
         (void)snprintf(path, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, i == 0 ? "%s" VOLUME_CUT_INFIX "%" PRIu64 : "%s" VOLUME_CUT_INFIX
-                       "%" PRIu64 ".%d", l->v->base, pos, i);
+                       "%" PRIu64 ".%d", v->base, pos, i);
         rc = disk_open(path, O_WRONLY | O_CREAT | O_EXCL, fd);
     }
     return rc;
 }
 
-static int copy_out(const struct load *l, uint64_t from, uint64_t to, int fd)
+static int copy_out(int dat_fd, uint64_t from, uint64_t to, int fd)
 {
     uint8_t *buf = malloc(COPY_BYTES);
     int rc = buf == NULL ? DFS_ENOMEM : 0;
@@ -46,7 +50,7 @@ static int copy_out(const struct load *l, uint64_t from, uint64_t to, int fd)
     for (uint64_t pos = from; pos < to && rc == 0;) {
         size_t n = to - pos < COPY_BYTES ? (size_t)(to - pos) : COPY_BYTES;
 
-        rc = disk_read(l->fd, buf, n, pos, NULL);
+        rc = disk_read(dat_fd, buf, n, pos, NULL);
         if (rc == 0)
             rc = disk_write(fd, buf, n, pos - from);
         pos += n;
@@ -55,11 +59,33 @@ static int copy_out(const struct load *l, uint64_t from, uint64_t to, int fd)
     return rc;
 }
 
-int load_save_aside(struct load *l, uint64_t from, uint64_t to, bool *kept)
+int volume_cut_save(struct volume *v, int dat_fd, uint64_t from, uint64_t to)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    int fd = -1, rc = create_cut_file(v, from, &fd, path);
+
+    if (rc == 0)
+        rc = copy_out(dat_fd, from, to, fd);
+    if (rc == 0)
+        rc = disk_sync(fd);
+    if (rc == 0)
+        rc = disk_sync_folder(v->location->dir);
+    disk_close(&fd);
+    if (rc != 0) {
+        log_error("cannot keep bytes of '%s.dat' aside in '%s': %s", v->base, path, strerror(errno));
+        (void)disk_unlink(path);
+        return rc;
+    }
+    atomic_fetch_add(&v->cut_bytes, to - from);
+    log_warning("volume %" PRIu32 ": %" PRIu64 " bytes of '%s.dat' at %" PRIu64 " are kept in '%s'", v->id, to - from, v->base,
+                from, path);
+    return 0;
+}
+
+int load_save_aside(struct load *l, uint64_t from, uint64_t to, bool *kept)
+{
     uint64_t left = load_keep_left(l), zeros_end;
-    int fd = -1, rc;
+    int rc;
 
     *kept = true;
     rc = dat_scan_zeros(&l->scan, align8_up(from), to, &zeros_end);
@@ -70,25 +96,7 @@ int load_save_aside(struct load *l, uint64_t from, uint64_t to, bool *kept)
     *kept = to - from <= left;
     if (!*kept)
         to = from + left;
-    if (from == to)
-        return 0;
-    rc = create_cut_file(l, from, &fd, path);
-    if (rc == 0)
-        rc = copy_out(l, from, to, fd);
-    if (rc == 0)
-        rc = disk_sync(fd);
-    if (rc == 0)
-        rc = disk_sync_folder(l->v->location->dir);
-    disk_close(&fd);
-    if (rc != 0) {
-        log_error("cannot keep bytes of '%s.dat' aside in '%s': %s", l->v->base, path, strerror(errno));
-        (void)disk_unlink(path);
-        return rc;
-    }
-    atomic_fetch_add(&l->v->cut_bytes, to - from);
-    log_warning("volume %" PRIu32 ": %" PRIu64 " bytes of '%s.dat' at %" PRIu64 " are kept in '%s'", l->v->id, to - from,
-                l->v->base, from, path);
-    return 0;
+    return from == to ? 0 : volume_cut_save(l->v, l->fd, from, to);
 }
 
 void load_sync_dat(struct load *l)

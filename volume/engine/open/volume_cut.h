@@ -1,0 +1,15 @@
+/* Saves the bytes that are truncated from a .dat in files named B.cut-OFFSET.  Internal to the engine. */
+#ifndef DFS_VOLUME_ENGINE_OPEN_VOLUME_CUT_H
+#define DFS_VOLUME_ENGINE_OPEN_VOLUME_CUT_H
+
+#include <stdint.h>
+
+struct volume;
+
+/* How many more bytes the volume may save when `kept` bytes already count against its limit.  Any thread. */
+uint64_t volume_cut_room(const struct volume *v, uint64_t kept);
+/* Copies [from, to) of dat_fd (borrowed) to a new file, durably, and adds it to v->cut_bytes.  The caller checks the limit.  On an
+ * error of the disk, or DFS_ENOMEM, no file is left.  Blocks. */
+int volume_cut_save(struct volume *v, int dat_fd, uint64_t from, uint64_t to);
+
+#endif
