@@ -63,7 +63,8 @@ static bool is_awaited(const struct step *s, const struct surveyed_copy *c)
         return true;
     if (s->volume->loose && c->role == ROLE_FULL && !c->heard && !c->forfeit && !copy_is_lost(c)) /* its lease may still hold */
         return true;
-    if (copy_is_lost(c) || has_vanished(s->volume, c) || c->draining || c->place == s->concern->unfilled_place)
+    if ((copy_is_lost(c) && !c->report->stalled) || has_vanished(s->volume, c) || c->draining ||
+        c->place == s->concern->unfilled_place)
         return false;
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->braked_ms, BRAKE_MS))
         return true;

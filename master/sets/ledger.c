@@ -201,6 +201,7 @@ bool ledger_report(struct attendant *a, const DfsPb__CopyReport *r)
         .state = r->state,
         .needs_out = r->needs_out != 0,
         .disk_failed = r->disk_failed,
+        .stalled = r->stalled,
         .corrupt = r->corrupt,
         .mended = r->mended,
         .done_bytes = r->done_bytes,

@@ -451,7 +451,7 @@ static void take_out(const struct survey *s, struct verdict *v, const struct sur
 
     if (is_deleted(c))
         put(s, v, c, ROLE_OUTSIDE, CAUSE_DELETED);
-    else if (says(s, c, STATE(BROKEN)))
+    else if (says(s, c, STATE(BROKEN)) && !c->report->stalled)
         put(s, v, c, ROLE_OUTSIDE, CAUSE_RESIGNED);
     else if (has_resigned(s, c))
         put(s, v, c, ROLE_AWAITED, c->retiring ? CAUSE_RETIRED : CAUSE_RESIGNED);
@@ -511,7 +511,7 @@ static void judge_members(const struct survey *s, struct verdict *v, uint32_t st
             put(s, v, c, ROLE_FILLING, CAUSE_BROUGHT);
         else if (c->role == ROLE_AWAITED && (staying < s->wanted || may_know_more(s, c)) && can_be_filled(s, c))
             put(s, v, c, ROLE_FILLING, CAUSE_BACK);
-        else if (c->role == ROLE_AWAITED && (is_deleted(c) || is_broken(c)))
+        else if (c->role == ROLE_AWAITED && (is_deleted(c) || (is_broken(c) && !c->report->stalled)))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
     }
     SURVEY_EACH(c, s) /* a backup that was taken during its stop is then known by the older generation */
@@ -551,7 +551,8 @@ static void take_out_after_the_end(const struct survey *s, struct verdict *v)
             put(s, v, c, ROLE_AWAITED, CAUSE_LOST);
 }
 
-/* Nobody goes OUT.  A new generation ends resignations, but not for a copy that may be older than a sister that is away. */
+/* Nobody goes OUT.  A new generation ends resignations, but not for a copy that may be older than a sister that is away.
+ * A member that has resigned only because its disk hung has missed no write, and need not wait for the others. */
 static void judge_deserted(const struct survey *s, struct verdict *v)
 {
     uint32_t full = agreed_set_count(&s->set, ROLE_FULL), deleted = 0, resigned = 0;
@@ -563,7 +564,7 @@ static void judge_deserted(const struct survey *s, struct verdict *v)
             v->orders[c - s->copies] = ORDER(RESIGN);
         deleted += c->role == ROLE_FULL && is_deleted(c);
         resigned += waits;
-        v->changes |= waits && c->retiring;
+        v->changes |= waits && (c->retiring || c->report->stalled);
     }
     if (deleted == full)
         bury_or_hand_on(s, v);

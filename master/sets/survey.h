@@ -17,7 +17,7 @@ struct copy_report {
     uint32_t generation;
     DfsPb__CopyState state;
     bool needs_out;
-    bool disk_failed;
+    bool disk_failed, stalled;
     uint32_t corrupt, mended;
     uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
     char *why;              /* or NULL */

@@ -90,7 +90,8 @@ struct probe {
     int fd;
     uint64_t calls;
     enum disk_io io, failed;
-    int error; /* errno of the last failure of this probe, or 0 */
+    int error;         /* errno of the last failure of this probe, or 0 */
+    bool inconclusive; /* the process lacked descriptors or memory for it */
 };
 
 static void probe_next_call(struct probe *p, enum disk_io io)
@@ -112,6 +113,7 @@ static bool probe_check(struct probe *p, int rc)
         p->error = errno;
         p->failed = p->io;
     }
+    p->inconclusive |= rc == DFS_ENOFILES || rc == DFS_ENOMEM;
     return rc == 0;
 }
 
@@ -156,6 +158,7 @@ static void probe_once(struct probe *p)
     struct disk_monitor *m = p->monitor;
 
     p->error = 0;
+    p->inconclusive = false;
     bool found = probe_directory(p);
 
     if (found && !m->o.read_only)
@@ -168,7 +171,7 @@ static void probe_once(struct probe *p)
         m->sample.probe.errors++;
         m->sample.probe.error = p->error;
         m->sample.probe.failed = p->failed;
-    } else if (found) {
+    } else if (found && !p->inconclusive) {
         m->sample.probe.errors = 0;
         m->sample.probe.passed++;
     }
@@ -223,12 +226,45 @@ static void set_hangs(struct disk_monitor *m, bool hangs)
         atomic_fetch_add(&hanging_disks, hangs ? 1u : -1u);
 }
 
-/* The log is written last and without the lock: it may be on the disk that hangs. */
+struct state_change {
+    struct disk_status status;
+    char dir[];
+};
+
+static void *log_change(void *arg)
+{
+    struct state_change *c = arg;
+    char text[DISK_STATUS_TEXT_MAX];
+
+    if (c->status.state == DISK_HEALTHY)
+        log_info("the disk of '%s' is in use again", c->dir);
+    else
+        log_error("the disk of '%s' has %s: %s", c->dir, disk_state_name(c->status.state), disk_status_text(&c->status, text));
+    free(c);
+    return NULL;
+}
+
+/* The log may be on the disk that hangs, and the monitor must go on ticking. */
+static void log_change_on_a_thread(const char *dir, struct disk_status status)
+{
+    size_t dir_bytes = strlen(dir) + 1;
+    struct state_change *c = malloc(sizeof *c + dir_bytes);
+    pthread_t thread;
+
+    if (c == NULL)
+        return;
+    c->status = status;
+    memcpy(c->dir, dir, dir_bytes);
+    if (thread_start(&thread, log_change, c) == 0)
+        pthread_detach(thread);
+    else
+        log_change(c);
+}
+
 static void publish_and_unlock(struct disk_monitor *m)
 {
     struct disk_status s = m->health.status;
     bool changed = atomic_exchange(&m->state, s.state) != s.state;
-    char text[DISK_STATUS_TEXT_MAX];
 
     set_hangs(m, s.hangs);
     pthread_mutex_unlock(&m->lock);
@@ -236,10 +272,7 @@ static void publish_and_unlock(struct disk_monitor *m)
         return;
     if (m->o.on_change != NULL)
         m->o.on_change(m->o.arg);
-    if (s.state == DISK_HEALTHY)
-        log_info("the disk of '%s' is in use again", m->o.dir);
-    else
-        log_error("the disk of '%s' has %s: %s", m->o.dir, disk_state_name(s.state), disk_status_text(&s, text));
+    log_change_on_a_thread(m->o.dir, s);
 }
 
 static void *judge_main(void *arg)

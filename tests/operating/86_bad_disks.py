@@ -22,7 +22,7 @@ from operating.story import AT_RISK, FINE, Story
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
-LONG_DELAY = ['-repairDelay=1h']  # a failed disk is not waited for
+LONG_DELAY = ['-repairDelay=1h']  # only a disk that hangs is waited for
 
 
 class Disk:
@@ -33,7 +33,9 @@ class Disk:
         node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': os.path.realpath(directory)}
 
     def set(self, fault):
-        self.control.write_text(fault)
+        new = self.control.with_suffix('.new')  # the disk must not work for a moment between two faults
+        new.write_text(fault)
+        new.rename(self.control)
 
     def fix(self):
         self.control.unlink()
@@ -62,7 +64,7 @@ def first_try_succeeds(s):
 
 def a_bad_disk_is_repaired_around(c, fault):
     """A fault of the .dat files alone is seen only in real I/O; the others are found on an idle server."""
-    with Store(o.dfs, master_options=LONG_DELAY) as s:
+    with Store(o.dfs, master_options=['-repairDelay=1s'] if 'hang' in fault else LONG_DELAY) as s:
         bad, good = s.volume_nodes
         disk, story = Disk(bad, bad.data), Story(c, s)
         files, volume = two_and_a_spare(s)
@@ -104,6 +106,62 @@ def a_dead_disk_is_no_target(c, remedy):
             s.wait('a replica on the spare', lambda spare=spare: spare in s.full(volume))
         s.wait('both replicas', lambda: len(s.full(volume)) == 2)
         c.equal('they are equal', s.differences(volume), {})
+
+
+def the_log_is_on_the_disk_that_hangs(c):
+    with Store(o.dfs, master_options=['-repairDelay=1s']) as s:
+        bad, good = s.volume_nodes
+        disk = Disk(bad, bad.data)
+        _, volume = two_and_a_spare(s)
+        disk.set('freeze write')
+        s.wait('the new replica', lambda: set(s.full(volume)) == {good, s.volume_nodes[2]})
+        disk.fix()
+        Story(c, s).fine()
+
+
+def a_stall_moves_no_replica(c):
+    with Store(o.dfs, master_options=LONG_DELAY) as s:
+        bad, good = s.volume_nodes
+        disk = Disk(bad, bad.data)
+        files, volume = two_and_a_spare(s)
+        fid = next(iter(files))
+        disk.set('hang flush')
+        s.wait('the replica to leave its set', lambda: s.full(volume) == [good])
+        s.wait('a delete', lambda: good.delete(fid) == 202)
+        c.ok('the spare gets no replica', s.holds(lambda: not s.volume_nodes[2].dats(), 4))
+        disk.fix()
+        Story(c, s).fine()
+        c.equal('the old replica has caught up', (set(s.full(volume)), bad.read(fid), s.differences(volume)), ({bad, good}, 404, {}))
+
+
+def the_last_replica_returns_by_itself(c, replication):
+    """With two replicas, the other one is in sync but its server has stopped."""
+    with Store(o.dfs, master_options=LONG_DELAY) as s:
+        disks = {v: Disk(v, v.data) for v in s.volume_nodes}
+        fid = s.up().put(b'x', replication)
+        server, *others = s.calm().full(volume_of(fid))
+        for other in others:
+            other.end()
+        disks[server].set('hang flush')
+        s.wait('the disk to fail', lambda: disks[server].health() == 'failed')
+        if not others:
+            c.equal('it serves reads meanwhile', server.read(fid), b'x')
+        disks[server].fix()
+        s.wait('the file', lambda: server.read(fid) == b'x')
+        s.wait('a delete', lambda: server.delete(fid) == 202)
+
+
+def a_probe_without_descriptors_does_not_pass(c):
+    with Store(o.dfs, servers=1) as s:
+        server, = s.volume_nodes
+        disk = Disk(server, server.data)
+        s.up(0)
+        disk.set('EIO write')
+        s.wait('the disk to fail', lambda: disk.health() == 'failed')
+        disk.set('EMFILE open')
+        c.ok('it stays failed', s.holds(lambda: disk.health() in ('failed', None), 6))
+        disk.fix()
+        s.wait('its return', lambda: disk.health() == 'healthy')
 
 
 def all_replicas_hang_and_return(c):
@@ -247,6 +305,8 @@ FAULTS = ['hang write', 'hang flush', 'hang read', 'hang all', 'hang write .dat'
 CASES = [the_other_disk_goes_on, an_operator_clears_it, the_only_disk_of_a_leading_server,
          *((a_bad_disk_is_repaired_around, x) for x in FAULTS),
          *((a_dead_disk_is_no_target, x) for x in ('fixed', 'spares')), all_replicas_hang_and_return, a_stop_does_not_wait_forever,
+         a_stall_moves_no_replica, *((the_last_replica_returns_by_itself, x) for x in ('000', '001')),
+         a_probe_without_descriptors_does_not_pass, the_log_is_on_the_disk_that_hangs,
          *((it_is_not_condemned, x) for x in ('slow flush', 'ENOSPC write', 'paused')),
          (the_disk_of_a_master, 1, 'hang flush'), (the_disk_of_a_master, 3, 'hang all'), (the_disk_of_a_master, 3, 'EIO write')]
 side_by_side(checks, CASES, at_once=len(CASES))

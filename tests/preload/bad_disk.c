@@ -1,8 +1,9 @@
 /* Preloaded into a server: the disk under the directory BAD_DISK_DIR does what the file BAD_DISK says, and works without that file.
  *
  *   FAULT CALLS [SUFFIX]
- *   FAULT    hang (until the file is changed or removed), slow (2.5 s a call), EIO, EROFS or ENOSPC
- *   CALLS    write, flush, read or all, which includes open, stat and statvfs
+ *   FAULT    hang (until the file is changed or removed), freeze (the same, and the log hangs with the writes), slow (2.5 s a call),
+ *            EIO, EROFS, ENOSPC or EMFILE
+ *   CALLS    write, flush, read, open, stat (also statvfs) or all
  *   SUFFIX   only files whose names end so */
 #include <dirent.h>
 #include <dlfcn.h>
@@ -45,13 +46,13 @@ static bool fails(const char *path, const char *call)
     char fault[16];
     bool faulty;
 
-    while ((faulty = has_fault(path, call, fault)) && strcmp(fault, "hang") == 0)
+    while ((faulty = has_fault(path, call, fault)) && (strcmp(fault, "hang") == 0 || strcmp(fault, "freeze") == 0))
         usleep(100000);
     if (faulty && strcmp(fault, "slow") == 0)
         usleep(SLOW_US);
     if (!faulty || fault[0] != 'E')
         return false;
-    errno = strcmp(fault, "EROFS") == 0 ? EROFS : strcmp(fault, "ENOSPC") == 0 ? ENOSPC : EIO;
+    errno = strcmp(fault, "EROFS") == 0 ? EROFS : strcmp(fault, "ENOSPC") == 0 ? ENOSPC : strcmp(fault, "EMFILE") == 0 ? EMFILE : EIO;
     return true;
 }
 
@@ -71,6 +72,16 @@ static bool fd_fails(int fd, const char *call)
     char path[PATH_MAX];
 
     return fails(path_of(fd, path), call);
+}
+
+ssize_t write(int fd, const void *p, size_t n)
+{
+    const char *dir = getenv("BAD_DISK_DIR");
+    char fault[16];
+
+    while (fd == STDERR_FILENO && dir != NULL && has_fault(dir, "write", fault) && strcmp(fault, "freeze") == 0)
+        usleep(100000);
+    return NEXT(write)(fd, p, n);
 }
 
 ssize_t pwrite(int fd, const void *p, size_t n, off_t at)

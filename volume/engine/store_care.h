@@ -18,6 +18,8 @@ uint64_t store_disk_hold_ups(struct store *s, uint32_t disk);
 /* Starts a monitor for each directory (net/sys/disk_monitor.h); without one a disk counts as healthy.  store_free() ends them.
  * DFS_ENOTHREAD. */
 int store_monitor_disks(struct store *s);
+/* The errno with which the disk has failed; 0 for one that is healthy, or whose calls do not return.  Any thread. */
+int store_disk_error(struct store *s, uint32_t index);
 /* Returns a failed disk to service without waiting for its probes.  Any thread. */
 void store_clear_disk(struct store *s, uint32_t index);
 

@@ -53,12 +53,12 @@ static void tell_disk(const struct visit *v, uint32_t index)
     if (h->sole_volumes > 0)
         finding_say(f.what, "%s no other current replica.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
     if (d->state == DISK_STALLED)
-        finding_say(f.doing, "It gets no new files. If it does not respond within seconds, its replicas are rebuilt elsewhere.");
+        finding_say(f.doing, "It gets no new files. If it does not respond within seconds, it is taken out of service.");
     else if (d->recover_ms > 0)
         finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
     else
-        finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere, "
-                             "where another replica exists and a server fits.");
+        finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
+                             "where another replica exists and a server fits.", d->error == 0 ? " after -repairDelay" : "");
     finding_say(f.advice, "Check the disk (dmesg, smartctl). If it is lost, replace it or remove it from -dir, "
                           "and restart the server.");
     if (d->state == DISK_FAILED && !d->hangs)

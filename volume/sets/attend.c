@@ -40,6 +40,7 @@ static void add_report(struct beat *b, struct copy *c)
     r->needs_out = c->needs_out_until_ms != 0;
     r->why = c->why;
     r->disk_failed = c->disk_failed;
+    r->stalled = c->stalled;
     r->done_bytes = c->done_bytes;
     r->total_bytes = c->total_bytes;
     r->agreed_ns = c->agreed_ns;

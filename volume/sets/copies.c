@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/store_care.h"
 #include "volume/engine/store_copy.h"
 
 #define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
@@ -258,7 +259,7 @@ void copy_say(struct copies *t, struct copy *c, DfsPb__CopyState state, const ch
 
 static void went(struct copy *c)
 {
-    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = c->disk_failed = false;
+    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = c->disk_failed = c->stalled = false;
     c->since_ms = clock_mono_ms();
 }
 
@@ -312,6 +313,18 @@ static void opened(struct copy *c, const struct volume_info *v, const struct cop
         c->said = STATE(FILLING);
 }
 
+/* `faults`: the bits of enum volume_no_write that make it unusable, and VOLUME_DISK_STALLED. */
+static void note_disk(const struct copies *t, struct copy *c, unsigned faults)
+{
+    const unsigned of_disk = VOLUME_DISK_STALLED | VOLUME_DISK_FAILED;
+    bool failed = (faults & VOLUME_DISK_FAILED) != 0;
+    bool intact = (faults & ~of_disk) == 0 && !c->condemned && c->said != STATE(RESIGNED);
+    bool stalled = intact && (faults != 0 ? store_disk_error(t->store, c->folder) == 0 : c->stalled && (c->resigned || c->unsaved));
+    c->untold |= c->disk_failed != failed || c->stalled != stalled;
+    c->disk_failed = failed;
+    c->stalled = stalled;
+}
+
 static void look(struct copies *t, struct copy *c)
 {
     struct volume_info v;
@@ -326,10 +339,10 @@ static void look(struct copies *t, struct copy *c)
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
         c->replicated = replica_placement_copies(v.placement) > 1;
-        c->untold |= c->disk_failed != ((v.no_write & VOLUME_DISK_FAILED) != 0);
-        c->disk_failed = (v.no_write & VOLUME_DISK_FAILED) != 0;
         /* One that an operator has sealed by chmod must not be replaced by one that takes writes. */
-        c->broken = (v.no_write & OF_NO_USE & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0)) != 0;
+        unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
+        note_disk(t, c, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
+        c->broken = (no_write & OF_NO_USE) != 0;
         if (c->broken)
             snprintf(c->why, sizeof c->why, "%s", v.reason);
         c->broken |= c->condemned;

@@ -48,6 +48,7 @@ struct copy {
     /* the volume, as the store has it */
     bool present, open, broken, replicated, deleted, arriving, brought;
     bool disk_failed;
+    bool stalled;   /* a disk that hangs or hung is its only fault; lasts until it may serve again */
     bool condemned; /* it was reported broken: that lasts as long as these files */
     uint32_t folder;
     uint64_t opening, agreed_ns;

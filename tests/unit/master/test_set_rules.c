@@ -21,8 +21,9 @@
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
+ *   h  its disk hangs or hung
  *   R  it is back from a stop        u  unchecked   f  filled   s  resigned   b  broken   a  absent   d  deleted   c  COPY_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhw-+r#<>0ufsbadc";
 static struct survey s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -59,6 +60,7 @@ static void add_copy(const char *word)
     c->out_deferred = strchr(word, 'e');
     c->returned = strchr(word, 'R');
     reports[i].needs_out = strchr(word, 'D');
+    reports[i].stalled = strchr(word, 'h');
     c->retiring = strchr(word, 'r');
     reports[i].state = state != NULL ? (unsigned)(strchr(states, *state) - states) : 0;
     if ((s.set.flags & SET_IS_TOLD) && strchr(word, '0') == NULL)
@@ -101,6 +103,9 @@ static void by_the_table(void **state)
         {3, STRICT | SET_IS_UNSURE, "F Fg Fg", "FFF strict"}, {3, STRICT | SET_IS_UNSURE, "F Fg Fz", "=..."},
         {2, STRICT | SET_IS_UNSURE, "Fg Fg", "=.."}, {2, STRICT, "F FR", "FF strict"}, {2, STRICT, "F FRu", "=.."},
         {2, STRICT, "F FR<", "=.."},
+        {2, STRICT, "F Fbh", "FA strict"}, {2, STRICT, "F Abh", "=.."}, {2, STRICT, "F Ab", "FO strict"},
+        {2, STRICT, "F F Abh", "FFO strict"}, {2, STRICT, "Fbh Fbh", "=.."}, {2, STRICT, "Fsh Fbh", "FF strict"},
+        {2, STRICT, "Fsh Fz", "FF strict"}, {2, STRICT, "Fs Fbh", "=.."},
         {2, STRICT, "F F Fr", "=..R"}, {2, STRICT, "F F? Fr", "=..."}, {2, STRICT, "F Fr Fr", "=..."},
         {2, STRICT, "F F Or", "=..S"}, {2, STRICT, "F! F! Or", "=..."}, {1, STRICT, "Frs F", "OF loose"},
         {2, STRICT, "F Fd-", "FO strict"}, {2, STRICT, "Fd- Fd-", "OO deleted"}, {2, STRICT, "Fd- F!", "=.."},

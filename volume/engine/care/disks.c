@@ -42,6 +42,11 @@ int store_monitor_disks(struct store *s)
     return 0;
 }
 
+int store_disk_error(struct store *s, uint32_t index)
+{
+    return disk_monitor_status(s->locations[index]->monitor).error;
+}
+
 void store_clear_disk(struct store *s, uint32_t index)
 {
     disk_monitor_clear(s->locations[index]->monitor);
