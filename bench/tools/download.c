@@ -28,7 +28,7 @@ struct download {
     const char *dir;
     int dir_fd;
     bool overwrite, allow_stale;
-    uint64_t listed_s; /* modification time that the list gives for the current file; 0: none */
+    const json_t *entry; /* of the list, for the current file; NULL: it was named by its id */
     char **done; /* names that this run wrote */
     size_t done_n;
 };
@@ -141,12 +141,16 @@ static int keep_old(const struct fetch *f, const char *name)
     return -1;
 }
 
-/* Some file systems do not let the time be set; the content is worth having there too. */
-static void restore_time(const struct fetch *f, const char *path)
+/* The list has the times that a server cannot return; they do not apply to a file that has been replaced by one of another size.
+ * Some file systems do not let the time be set, which does not fail the download. */
+static void restore_time(const struct download *d, const struct fetch *f, const char *path)
 {
-    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = (time_t)f->modified_s}};
+    const json_t *listed = json_object_get(d->entry, "mtime"), *size = json_object_get(d->entry, "size");
+    bool is_listed = json_is_integer(listed) && (uint64_t)json_integer_value(size) == f->op.got_bytes;
+    time_t modified_s = is_listed ? (time_t)json_integer_value(listed) : (time_t)f->modified_s;
+    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = modified_s}};
 
-    if (f->modified_s != 0 && futimens(f->fd, times) != 0)
+    if ((is_listed || modified_s != 0) && futimens(f->fd, times) != 0)
         tool_complain("download", "cannot set the modification time of '%s': %s", path, strerror(errno));
 }
 
@@ -158,10 +162,8 @@ static int finish(struct download *d, struct fetch *f, const char *part)
     choose_name(d, f, chosen);
     const char *path = f->path != NULL ? f->path : chosen, *name = basename(path);
     int failed = ftruncate(f->fd, (off_t)f->op.got_bytes); /* an earlier try may have brought more */
-    if (f->modified_s == 0)
-        f->modified_s = d->listed_s;
     if (failed == 0)
-        restore_time(f, path);
+        restore_time(d, f, path);
     if (failed == 0 && !d->overwrite)
         failed = keep_old(f, name);
     failed |= close(f->fd);
@@ -236,10 +238,9 @@ static int download_entry(struct download *d, json_t *entry)
         exact[n] = '\0';
         path = exact;
     }
-    json_int_t listed_s = json_integer_value(json_object_get(entry, "mtime"));
-    d->listed_s = listed_s > 0 ? (uint64_t)listed_s : 0;
+    d->entry = entry;
     int status = download_below(d, fid, d->dir_fd, path, path);
-    d->listed_s = 0;
+    d->entry = NULL;
     return status;
 }
 

@@ -17,6 +17,7 @@
 #include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/jsonw.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
 #define TOOL "upload"
@@ -92,17 +93,27 @@ static void quote_name(const char *name, char *out, size_t cap)
 
 enum needle_role { WHOLE_FILE, CHUNK, MANIFEST };
 
+static bool has_ttl(const struct upload *u)
+{
+    return u->o->ttl != NULL && u->o->ttl[0] != '\0';
+}
+
+/* An empty needle has no metadata, a needle's time is unsigned, and Last-Modified is never later than the response. */
+static bool server_returns_time(const struct upload *u, uint64_t size)
+{
+    return size > 0 && u->modified_s > 0 && (uint64_t)u->modified_s <= clock_wall_s() && !has_ttl(u);
+}
+
 /* SeaweedFS's vacuum, and any volume of version 2, count a TTL from `ts`, so an old file would expire at once.  `mtime` is honored
  * only where that cannot happen. */
 static void add_file_time(const struct upload *u, char *query, size_t cap)
 {
-    bool has_ttl = u->o->ttl != NULL && u->o->ttl[0] != '\0';
     char text[24];
 
     if (u->modified_s <= 0 || u->modified_s > MODIFIED_S_MAX)
         return;
     snprintf(text, sizeof text, "%lld", (long long)u->modified_s);
-    object_query_add(query, cap, has_ttl ? "mtime" : "ts", text);
+    object_query_add(query, cap, has_ttl(u) ? "mtime" : "ts", text);
 }
 
 static int store(struct upload *u, const char *name, struct bytes mime, struct bytes content, enum needle_role role,
@@ -299,8 +310,8 @@ static void put_result(const struct upload *u, struct jsonw *w, const char *path
         jsonw_put_str(w, "fid", fid);
         jsonw_put_u64(w, "size", size);
         jsonw_put_str(w, "fileUrl", url); /* what release 0.76 of SeaweedFS called it */
-        if (size == 0 && u->modified_s > 0) /* an empty needle has no metadata */
-            jsonw_put_u64(w, "mtime", (uint64_t)u->modified_s);
+        if (!server_returns_time(u, size))
+            jsonw_put_i64(w, "mtime", u->modified_s);
     } else {
         jsonw_put_str(w, "error", tool_last_complaint());
     }

@@ -21,8 +21,8 @@ c = Checks()
 rng = random.Random(seed_of('tools'))
 work = pathlib.Path(temp_folder())
 TREE = {'a.txt': b'text ' * 999, 'sub/a.txt': b'other', 'sub/deep/' + 'n' * 200: rng.randbytes(3 << 20), 'ü "q".bin': rng.randbytes(99),
-        'nil': b''}
-TIMES = {name: 1577836800 + 1000 * i for i, name in enumerate(TREE)}
+        'nil': b'', 'epoch': b'1970', 'before': b'1969', 'future': b'2037'}
+TIMES = {**{name: 1577836800 + 1000 * i for i, name in enumerate(TREE)}, 'epoch': 0, 'before': -86400, 'future': 2140000000}
 
 
 def dfs(what, status, words, *argv):
@@ -77,6 +77,11 @@ for name, options in (('chunks', []), ('ttl', ['-ttl=5m'])):
     (work / 'list2').write_text(dfs(f'{name}: up', 0, '', 'upload', there, '-dir=up', '-maxMB=1', *options))
     dfs(f'{name}: down', 0, '', 'download', there, '-list=list2', f'-dir={name}')
     c.ok(f'{name}: old files come back with their times', (tree(work / name), times(work / name)) == (TREE, TIMES))
+    fid = next(x['fid'] for line in (work / 'list2').read_text().splitlines() for x in json.loads(line) if x['path'] == 'a.txt')
+    c.equal(f'{name}: the server has the time', ask(other.volume, '/' + fid)[1]['last-modified'], 'Wed, 01 Jan 2020 00:00:00 GMT')
+ask(other.volume, f'/{fid}?ts=1600000000', 'PUT', b'replaced')
+dfs('a replaced file', 0, '', 'download', there, '-list=list2', '-dir=replaced')
+c.equal('has its new time', times(work / 'replaced'), {**TIMES, 'a.txt': 1600000000})
 c.equal('that server ends', other.end(), 0)
 old = temp_folder()
 shutil.copytree(os.path.join(FIXTURES, 'volumes/v2-ttl'), old + '/data', copy_function=shutil.copyfile)
@@ -121,7 +126,7 @@ s.end()
 WANT = {fid + ('/' + os.path.basename(path) if TREE[path] else ''): TREE[path] for path, fid in fids.items()}
 fid = fids['a.txt']
 NAME = f'{dat.volume_of(fid)}.dat'
-dfs('check', 0, '4 files are sound', 'check', s.data)
+dfs('check', 0, '7 files are sound', 'check', s.data)
 dfs('show a volume', 0, '000: 1 copy', 'show', f'{s.data}/{NAME}')
 dfs('show a record', 0, 'a.txt', 'show', s.data, fid)
 dfs('show rows', 0, f'deletes {gone}', 'show', '-rows', s.data, gone)
@@ -148,7 +153,7 @@ for what, spoil in DAMAGE.items():
     c.ok(f'{what}: export has the rest', export(folder) == (1, {k: v for k, v in WANT.items() if not (rot and fid in k)}))
     c.ok(f'{what}: they change nothing', tree(folder) == before)
     for tool in ('fix', 'check'):
-        dfs(f'{what}: then {tool}', int(rot), f'{4 - rot} files are sound', tool, folder)
+        dfs(f'{what}: then {tool}', int(rot), f'{7 - rot} files are sound', tool, folder)
 (folder / NAME).write_bytes(b'no volume')
 dfs('no superblock', 1, 'cannot be opened', 'check', folder)
 
