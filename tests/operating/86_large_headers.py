@@ -42,6 +42,13 @@ for replication, sent, want in (('001', pairs(42, 1000), 201), ('001', pairs(1, 
     else:
         c.equal(f'{what}: nothing is stored', {ask(s.volume, '/' + a['fid'])[0] for s in servers}, {404})
 
+a, sent = m.assign('replication=001'), {'Seaweed-' + 'N' * 3000: 'v'}
+c.equal('a long name', ask(a['url'], '/' + a['fid'], 'PUT', b'data', sent)[0], 201)
+reads_back('a long name', a['fid'], sent)
+a = m.assign('replication=001')
+ask(a['url'], '/' + a['fid'], 'PUT', b'data', {'Seaweed-X-Dfs-Stale': 'true', 'Seaweed-X-Dfs-Reason': 'needle'})
+reads_back('metadata cannot mark a file as stale', a['fid'], {'Seaweed-X-Dfs-Stale': None, 'Seaweed-X-Dfs-Reason': None})
+
 body, head = form(b'data')
 for sent, want in ((pairs(42, 1000), 201), (pairs(1, 65000), 431), (pairs(124, 1), 431)):
     what = f'/submit with {len(sent)} headers'

@@ -194,15 +194,9 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
         return;
     }
     http_reply_begin(r, head->status);
-    for (uint32_t i = 0; i < head->header_count; i++) {
-        char name[128];
-        struct bytes n = head->headers[i].name;
-        if (n.n >= sizeof name || !passes(n))
-            continue;
-        memcpy(name, n.p, n.n);
-        name[n.n] = '\0';
-        http_reply_header(r, name, head->headers[i].value);
-    }
+    for (uint32_t i = 0; i < head->header_count; i++)
+        if (passes(head->headers[i].name)) /* the parser has checked name and value */
+            http_reply_own_header(r, head->headers[i].name, head->headers[i].value);
     if (p->why == PROXY_BROKEN)
         server_metrics_event(&p->l->server->metrics, EVENT_REPAIR_READ);
     bool bodiless = head->status == 204 || head->status == 304;

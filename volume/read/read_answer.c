@@ -59,7 +59,8 @@ static bool is_answers_own(struct bytes name)
     static const struct bytes own[] = {
         BYTES_LIT("accept-ranges"), BYTES_LIT("access-control-allow-credentials"), BYTES_LIT("access-control-allow-origin"),
         BYTES_LIT("access-control-expose-headers"), BYTES_LIT("content-range"), BYTES_LIT("etag"), BYTES_LIT("last-modified"),
-        BYTES_LIT("vary"), BYTES_LIT("x-amz-request-id"), BYTES_LIT("x-file-store"),
+        BYTES_LIT("vary"), BYTES_LIT("x-amz-request-id"), BYTES_LIT("x-dfs-reason"), BYTES_LIT(STALE_HEADER),
+        BYTES_LIT("x-file-store"),
     };
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
         if (bytes_ieq(name, own[i]))
