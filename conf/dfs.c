@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -251,5 +252,6 @@ static int run(int argc, char **argv)
 int main(int argc, char **argv)
 {
     reserve_standard_files();
+    signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */
     return after_output(run(argc, argv));
 }

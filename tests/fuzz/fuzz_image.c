@@ -16,8 +16,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct image_marks m = image_marks_of(picture);
     CHECK(m.orientation >= 1 && m.orientation <= 8);
     CHECK(m.colours.n == 0 || (m.colours.p >= picture.p && m.colours.p + m.colours.n <= picture.p + picture.n));
-    uint64_t memory_bytes = image_memory_estimate(picture, (enum image_format)(IMAGE_JPEG + data[15] % 4), &w);
-    CHECK(memory_bytes == 0 || memory_bytes > IMAGE_PROCESS_BYTES);
+    uint64_t memory_bytes = image_memory_estimate(picture, (enum image_format)(IMAGE_JPEG + data[15] % 4), &w, 1u << 28);
+    CHECK(memory_bytes == 0 || memory_bytes == UINT64_MAX || (memory_bytes > IMAGE_PROCESS_BYTES && memory_bytes <= 1u << 28));
     if (image_probe(picture, &width, &height) == IMAGE_NONE)
         return 0;
     if (image_plan_make(&w, width, height, &p))

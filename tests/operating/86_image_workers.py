@@ -95,6 +95,8 @@ jpeg = made_by_gd(gd.gdImageJpegPtr, 2500, 95)
 scan = jpeg.index(b'\xff\xda\0\x0c')
 jpeg = jpeg[:scan] + b'\xff\xda\0\x08\1\1\0\0\x3f\0' + jpeg[scan + 14:]
 c.equal('an image that needs more than its estimate', thumbnail(s, store(s, 'b.jpg', jpeg)), SCALED)
+status, head, body = ask(s.volume, f"/{fids['a.png']}.png?width=3300", timeout=300)
+c.equal('a large result, which would not fit if it were noise', (status, head.get('x-dfs-reason'), body[:24]), (200, None, png(3300, 3300)[:24]))
 for name, data in (('large', png(5200, 5200)), ('narrow and tall', png(60, 1000000))):
     c.equal(f'{name}: more than can be granted', thumbnail(s, store(s, 'b.png', data)), (200, 'pixels', data[:24]))
 
@@ -116,7 +118,8 @@ CALLS = {'pidfd_open': (434, 434), 'close_range': (436, 436), 'memfd_create': (3
          'sync_file_range': (277, 84), 'getrandom': (318, 278), 'sched_setattr': (314, 274), 'mincore': (27, 232), 'fallocate': (285, 47),
          'faccessat2': (439, 439), 'epoll_pwait2': (441, 441), 'renameat2': (316, 276), 'prctl': (157, 167)}
 WRAPPER = '''#!{python}
-import ctypes, os, struct, sys
+import ctypes, os, signal, struct, sys
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
 code, libc, n = {code!r}, ctypes.CDLL(None), ctypes.c_ulong
 held = ctypes.create_string_buffer(code)
 assert libc.prctl(38, n(1), n(0), n(0), n(0)) == 0
@@ -126,7 +129,7 @@ os.execv({dfs!r}, [{dfs!r}, *sys.argv[1:]])
 
 
 def refusing(names, error):
-    """A program that runs dfs under a seccomp filter which fails those calls."""
+    """A program that runs dfs under a seccomp filter which fails those calls, and with SIGCHLD ignored as some supervisors leave it."""
     column = ('x86_64', 'aarch64').index(platform.machine())
     rules = [x for name in names for x in ((0x15, 0, 1, CALLS[name][column]), (6, 0, 0, 0x50000 | error))]
     code = b''.join(struct.pack('HBBI', *x) for x in ((0x20, 0, 0, 0), *rules, (6, 0, 0, 0x7fff0000)))

@@ -11,7 +11,7 @@
 #include "volume/read/image_scale.h"
 #include "volume/read/relay.h"
 
-#define GRANT_MAX (1u << 30) /* enough for IMAGE_PIXELS_MAX in any format */
+#define GRANT_MAX (1u << 30) /* enough to decode IMAGE_PIXELS_MAX in any format */
 
 struct image_read {
     struct read_op *op;
@@ -285,7 +285,7 @@ static void estimated(struct read_op *op, int rc)
     g->busy = false;
     if (rc != 0) {
         refuse_unread(op, DFS_EBUSY);
-    } else if (g->grant_bytes == 0 || g->grant_bytes > grant_max(g)) {
+    } else if (g->grant_bytes == 0 || g->grant_bytes == UINT64_MAX) {
         g->verdict = g->grant_bytes == 0 ? IMAGE_KEEP : IMAGE_TOO_LARGE;
         answer_verdict(op);
     } else {
@@ -297,7 +297,7 @@ static void estimated(struct read_op *op, int rc)
 static void run_estimate(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
-    g->refused = image_file_estimate(g->fd, g->got, g->as, &g->wish, &g->grant_bytes);
+    g->refused = image_file_estimate(g->fd, g->got, g->as, &g->wish, grant_max(g), &g->grant_bytes);
 }
 
 static void done_estimate(struct work *w)

@@ -44,7 +44,8 @@ void image_file_close(int fd)
     close(fd);
 }
 
-int image_file_estimate(int fd, size_t n, enum image_format as, const struct image_wish *wish, uint64_t *memory_bytes)
+int image_file_estimate(int fd, size_t n, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes,
+                        uint64_t *memory_bytes)
 {
     *memory_bytes = 0;
     if (n == 0)
@@ -52,7 +53,7 @@ int image_file_estimate(int fd, size_t n, enum image_format as, const struct ima
     void *p = mmap(NULL, n, PROT_READ, MAP_PRIVATE, fd, 0);
     if (p == MAP_FAILED)
         return DFS_ENOMEM;
-    *memory_bytes = image_memory_estimate(bytes_of(p, n), as, wish);
+    *memory_bytes = image_memory_estimate(bytes_of(p, n), as, wish, limit_bytes);
     munmap(p, n);
     return 0;
 }
@@ -87,11 +88,12 @@ static int start(int in, int out, int alive, char *const argv[], pid_t *pid)
 static enum image_verdict verdict_of(int status)
 {
     static atomic_bool warned;
-    if (!WIFEXITED(status))
+    int verdict = WEXITSTATUS(status) & ~IMAGE_UNCONFINED;
+    if (!WIFEXITED(status) || verdict > IMAGE_NO_MEMORY) /* such as the loader's 127 */
         return IMAGE_FAILED;
     if ((WEXITSTATUS(status) & IMAGE_UNCONFINED) != 0 && !atomic_exchange(&warned, true))
         log_warning("images are decoded without a sandbox: no seccomp filter can be installed on this system");
-    return (enum image_verdict)(WEXITSTATUS(status) & ~IMAGE_UNCONFINED);
+    return (enum image_verdict)verdict;
 }
 
 /* Waits on a pipe, because pidfd_open() needs Linux 5.3 and some containers refuse it.  The process is gone afterwards, whatever it

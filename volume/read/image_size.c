@@ -282,7 +282,7 @@ uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *p
     return min_u64(pixels * result_costs[as].file + METADATA_BYTES, IMAGE_BYTES_MAX);
 }
 
-uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish)
+uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes)
 {
     uint32_t width, height;
     struct image_plan plan;
@@ -292,8 +292,10 @@ uint64_t image_memory_estimate(struct bytes data, enum image_format as, const st
     uint64_t pixels = (uint64_t)width * height, result_pixels = (uint64_t)plan.width * plan.height;
     if (pixels > IMAGE_PIXELS_MAX || result_pixels > IMAGE_PIXELS_MAX)
         return UINT64_MAX;
-    /* The decoder has freed its buffers when the result is made. */
-    uint64_t encoding = bitmap_bytes(plan.width, plan.height) + result_pixels * result_costs[as].encoder;
-    return IMAGE_PROCESS_BYTES + CODEC_BYTES + bitmap_bytes(width, height) + max_u64(decoder_bytes(is, data, pixels), encoding) +
-           image_result_bytes_max(as, &plan);
+    uint64_t fixed = IMAGE_PROCESS_BYTES + CODEC_BYTES + image_result_bytes_max(as, &plan);
+    uint64_t source = bitmap_bytes(width, height), result = bitmap_bytes(plan.width, plan.height);
+    uint64_t certain = fixed + source + max_u64(decoder_bytes(is, data, pixels), result);
+    /* The encoder's cost is that of noise, so an image is worth a try even if that is over the limit. */
+    uint64_t encoding = fixed + result + result_pixels * result_costs[as].encoder;
+    return certain > limit_bytes ? UINT64_MAX : min_u64(max_u64(certain, encoding), limit_bytes);
 }

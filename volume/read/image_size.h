@@ -55,8 +55,9 @@ bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height
 /* The largest file that a worker may write for that plan, in bytes. */
 uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan);
 
-/* How much memory a worker is expected to need for that wish, in bytes, with its result.  0: there is nothing to scale.
- * UINT64_MAX: over IMAGE_PIXELS_MAX.  Unusual encodings need more; the worker's limit is what enforces the bound. */
-uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish);
+/* How much memory to grant a worker for that wish, in bytes, with its result; at most limit_bytes.  0: there is nothing to scale.
+ * UINT64_MAX: over IMAGE_PIXELS_MAX, or certain to need more.  Unusual encodings need more than the estimate; the worker's resource
+ * limit is what enforces the bound. */
+uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes);
 
 #endif

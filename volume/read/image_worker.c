@@ -20,7 +20,7 @@
     X(gdImageCreateFromJpegPtr) X(gdImageCreateFromPngPtr) X(gdImageCreateFromGifPtr) X(gdImageCreateFromWebpPtr) \
     X(gdImagePaletteToTrueColor) X(gdImageCreateTrueColor) X(gdImageCopyResampled) X(gdImageCrop) X(gdImageSaveAlpha) \
     X(gdImageAlphaBlending) X(gdImageCreatePaletteFromTrueColor) X(gdImageColorAllocate) X(gdImageColorTransparent) \
-    X(gdImageJpegPtr) X(gdImagePngPtr) X(gdImageGifPtr) X(gdImageWebpPtrEx) X(gdSetErrorMethod)
+    X(gdImageJpegPtr) X(gdImagePngPtr) X(gdImageGifPtr) X(gdImageWebpPtrEx) X(gdImageDestroy) X(gdSetErrorMethod)
 
 static struct {
 #define GD_MEMBER(name) __typeof__(&(name)) (name);
@@ -104,6 +104,7 @@ static bool has_alpha(gdImagePtr im)
 static void *encode_gif(gdImagePtr im, int *n)
 {
     bool alpha = has_alpha(im);
+    im->paletteQuantizationMethod = GD_QUANT_JQUANT; /* the default may be libimagequant, whose threads the sandbox forbids */
     gdImagePtr few = gd.gdImageCreatePaletteFromTrueColor(im, 1, gdMaxColors - alpha);
     if (few == NULL)
         return NULL;
@@ -168,11 +169,13 @@ static enum image_verdict failure(enum image_verdict otherwise)
 static enum image_verdict convert(enum image_format is, enum image_format as, const struct image_plan *plan, struct bytes in)
 {
     errno = 0;
-    gdImagePtr im = decode(is, in);
-    if (im == NULL)
+    gdImagePtr source = decode(is, in);
+    if (source == NULL)
         return failure(IMAGE_BROKEN);
     int n = 0;
-    im = transform(im, plan);
+    gdImagePtr im = transform(source, plan);
+    if (im != NULL)
+        gd.gdImageDestroy(source); /* the estimate counts on the encoder reusing its memory */
     char *out = im != NULL ? encode(as, im, &n) : NULL;
     if (out == NULL || n <= 0)
         return failure(IMAGE_FAILED);
