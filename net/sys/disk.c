@@ -36,10 +36,24 @@ void disk_set_ops(const struct disk_ops *table)
     replaced = table;
 }
 
+static _Atomic uint64_t io_errors;
+
+uint64_t disk_io_errors(void)
+{
+    return io_errors;
+}
+
+void disk_count_io_error(void)
+{
+    io_errors++;
+}
+
 static int failed(void)
 {
     int rc = dfs_err_from_errno(errno);
     CHECK(rc != 0);
+    if (errno == EIO)
+        disk_count_io_error();
     return rc;
 }
 

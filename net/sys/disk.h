@@ -138,6 +138,11 @@ void *disk_map(int fd, uint64_t pos, size_t n);
 void disk_unmap(void *p, size_t n);
 int disk_mincore(void *p, size_t n, unsigned char *vec);
 
+/* How many calls of this process have failed with EIO.  Any thread. */
+uint64_t disk_io_errors(void);
+/* Adds one that was made outside this module, such as sendfile().  Any thread. */
+void disk_count_io_error(void);
+
 /* Pages of a file that are in memory, without touching them: a mapping that is never dereferenced.  fd is borrowed until
  * disk_residency_free(). */
 struct disk_residency;

@@ -7,11 +7,12 @@ import random
 import subprocess
 import time
 
-from kit import Master, VolumeServer, ask, preload, seed_of, split_fid, volumes_of, wait_quiet
+from kit import Master, VolumeServer, ask, metric, preload, seed_of, split_fid, volumes_of, wait_quiet
 from rig import Checks, arguments, temp_folder
 
 o = arguments(__doc__)
 c = Checks()
+IO_ERRORS = 'SeaweedFS_volumeServer_storage_io_error_total'
 rng = random.Random(seed_of('42_bad_disk'))
 folder = temp_folder()
 failing = os.path.join(folder, 'failing')
@@ -58,10 +59,12 @@ for call in ('preadv2', 'sendfile'):
             ask(a.volume, path, headers={'Range': 'bytes=300000-900000'} if i % 2 else {})
         os.unlink(failing)
 
+    errors = metric(a.volume, IO_ERRORS)
     for _ in range(3):
         fail(4)
         c.equal(f'{call}: four errors and a good read', ask(a.volume, path)[::2], (200, data))
     c.ok(f'{call}: do no harm', not volume_of(a, path)['ReadOnly'], volume_of(a, path))
+    c.ok(f'{call}: but are counted', metric(a.volume, IO_ERRORS) >= errors + 12)
     fail(5)
     entry = volume_of(a, path)
     c.ok(f'{call}: five are too many', entry['ReadOnly'] and 'read errors in a row' in entry['Reason'], entry)

@@ -301,6 +301,7 @@ static void vacuum_metrics(struct store *s, struct metric_text *out)
 static void disk_error_metrics(struct store *s, struct metric_text *out)
 {
     static const char name[] = "SeaweedFS_volumeServer_disk_error_status";
+    static const char errors[] = "SeaweedFS_volumeServer_storage_io_error_total";
     char dir[2 * VOLUME_PATH_MAX];
     struct location_info l;
 
@@ -310,6 +311,8 @@ static void disk_error_metrics(struct store *s, struct metric_text *out)
         sample(out, name, "name", metric_label_escape(bytes_str(l.dir_as_given), dir, sizeof dir), "error",
                l.offline || disk_monitor_state(s->locations[i]->monitor) != DISK_HEALTHY);
     }
+    metric_text_head(out, errors, "counter", "Disk operations that failed with EIO.");
+    metric_text_u64(out, errors, "", disk_io_errors());
 }
 
 /* The speed of each folder's disk, and how writes are held to it. */

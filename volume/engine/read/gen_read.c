@@ -40,6 +40,7 @@ static int judged(const struct volume_gen *g, int rc, bool cached)
 
 void volume_gen_read_error(const struct volume_gen *g, int err)
 {
+    disk_count_io_error();
     count_error(g->volume, err, true);
 }
 
