@@ -117,6 +117,7 @@ static bool preload(struct mix *m)
     printf("preloaded %" PRIu64 " objects, %" PRIu64 " bytes, in %.6g s\n", r.kinds[LOAD_WRITE].finished, r.kinds[LOAD_WRITE].bytes,
            r.seconds);
     fflush(stdout);
+    m->run.result.setup_retries = r.kinds[LOAD_WRITE].retries;
     good = load_result_failed(&r) == 0 && m->source.rc == 0;
     if (!good)
         mode_complain("mix", "cannot preload: %s", r.first_error[0] != '\0' ? r.first_error : dfs_err_text(m->source.rc));

@@ -275,11 +275,15 @@ static void print_rest(FILE *out, struct mode_run *r)
 
 void mode_print_retries(FILE *out, const struct run_result *r)
 {
-    uint64_t all = 0, named = 0;
+    uint64_t all = r->setup_retries, named = 0;
 
     for (uint32_t i = 0; i < r->phase_count; i++)
         all += r->phases[i]->retries;
     fprintf(out, "Retries:                %" PRIu64, all);
+    if (r->setup_retries > 0) {
+        fprintf(out, " (setup: %" PRIu64, r->setup_retries);
+        named++;
+    }
     for (uint32_t i = 0; i < r->phase_count; i++)
         if (r->phases[i]->retries > 0)
             fprintf(out, "%s%s: %" PRIu64, named++ == 0 ? " (" : ", ", r->phases[i]->name, r->phases[i]->retries);

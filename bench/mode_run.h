@@ -70,7 +70,7 @@ void mode_run_end(struct mode_run *r, const struct load_result *load);
 void mode_print_percentiles(FILE *out, const struct latency *l);
 /* Errors, with the first of their texts. */
 void mode_print_errors(FILE *out, const struct load_result *load);
-/* One line with the retries of all phases, and of each that had some. */
+/* One line with the retries of the setup and all phases, and of each that had some. */
 void mode_print_retries(FILE *out, const struct run_result *r);
 /* Worst second, seconds at zero, last third against first.  mib: what this mode calls 2^20 bytes: "MB" where it prints what `rados
  * bench` does, else "MiB". */

@@ -187,7 +187,8 @@ int record_run_phase(struct record_run *r, const struct record_phase *phase, str
 }
 
 /* Once over all jobs: until so many needles are there. */
-static int sweep(struct record_run *r, enum record_step step, uint64_t wanted, double *seconds, char error[RECORD_ERROR_MAX])
+static int sweep(struct record_run *r, enum record_step step, uint64_t wanted, double *seconds, uint64_t *retries,
+                 char error[RECORD_ERROR_MAX])
 {
     struct record_phase phase = {
         .step = step,
@@ -206,6 +207,8 @@ static int sweep(struct record_run *r, enum record_step step, uint64_t wanted, d
     if (rc != 0)
         return rc;
     *seconds = out.seconds;
+    if (retries != NULL)
+        *retries += out.sides[RECORD_WRITES].retries;
     if (record_set_present(r->set) != wanted) {
         bool stopped = record_outcome_error(&out)[0] == '\0';
         rc = stopped ? DFS_ECANCELLED : DFS_EIO;
@@ -215,9 +218,9 @@ static int sweep(struct record_run *r, enum record_step step, uint64_t wanted, d
     return rc;
 }
 
-int record_run_fill(struct record_run *r, double *seconds, char error[RECORD_ERROR_MAX])
+int record_run_fill(struct record_run *r, double *seconds, uint64_t *retries, char error[RECORD_ERROR_MAX])
 {
-    return sweep(r, RECORD_FILL, record_plan_needles(&r->o.plan) * r->o.plan.jobs, seconds, error);
+    return sweep(r, RECORD_FILL, record_plan_needles(&r->o.plan) * r->o.plan.jobs, seconds, retries, error);
 }
 
 /* What writes without an answer may have left. */
@@ -252,7 +255,7 @@ int record_run_delete(struct record_run *r, double *seconds, char error[RECORD_E
 
     /* A stop is for the load, not for tidying up after it. */
     record_set_resume(r->set);
-    rc = sweep(r, RECORD_DELETE, 0, seconds, error);
+    rc = sweep(r, RECORD_DELETE, 0, seconds, NULL, error);
     if (rc == 0)
         rc = delete_maybe(r, error);
     if (__atomic_load_n(&r->stopped, __ATOMIC_RELAXED))

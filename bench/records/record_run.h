@@ -49,8 +49,8 @@ int record_run_phase(struct record_run *r, const struct record_phase *phase, str
                      char error[RECORD_ERROR_MAX]);
 
 /* Writes what is not there, of all jobs.  DFS_EIO with one line in error: not everything could be written; DFS_ECANCELLED: it was
- * stopped.  *seconds: how long it took. */
-int record_run_fill(struct record_run *r, double *seconds, char error[RECORD_ERROR_MAX]);
+ * stopped.  *seconds: how long it took.  Its retries are added to *retries. */
+int record_run_fill(struct record_run *r, double *seconds, uint64_t *retries, char error[RECORD_ERROR_MAX]);
 /* Deletes what is there, and what writes without an answer may have left.  As above. */
 int record_run_delete(struct record_run *r, double *seconds, char error[RECORD_ERROR_MAX]);
 

@@ -127,7 +127,7 @@ static int lay_out(struct record_run *run, struct records *r)
     int rc;
 
     live_begin(&r->live, "lay out", 0, record_plan_need(&r->plan).needles);
-    rc = record_run_fill(run, &seconds, error);
+    rc = record_run_fill(run, &seconds, &r->run.result.setup_retries, error);
     live_clear(&r->live);
     if (rc != 0)
         return records_complain("cannot lay out the records: %s", error);

@@ -68,6 +68,7 @@ static int sweep(struct grid *g, enum record_step step, const char *what)
     if (rc != 0)
         return records_complain("%s", error);
     failed = record_outcome_failed(&out);
+    g->r->run.result.setup_retries += out.sides[RECORD_WRITES].retries;
     if (failed > 0 || record_outcome_error(&out)[0] != '\0')
         records_complain("cannot %s: %s", what, record_outcome_error(&out));
     else if (step == RECORD_FILL)

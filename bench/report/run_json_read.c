@@ -376,6 +376,7 @@ static void read_root(struct reader *rd, const json_t *root, struct run_result *
         return;
     read_meta(rd, root, &r->meta);
     read_resources(rd, root, &r->resources);
+    r->setup_retries = get_count(rd, root, "setup_retries", RUN_NUMBER_MAX, OPTIONAL);
     read_each(rd, root, "phases", RUN_PHASES_MAX, REQUIRED, read_phase, r);
     read_each(rd, root, "grids", RUN_GRIDS_MAX, OPTIONAL, read_grid, r);
 }

@@ -248,6 +248,7 @@ static int put_run(struct jsonw *w, const struct run_result *r)
     jsonw_object(w);
     put_meta(w, &r->meta);
     run_json_put_resources(w, &r->resources);
+    put_count(w, "setup_retries", r->setup_retries);
     jsonw_put_array(w, "phases");
     for (uint32_t i = 0; i < r->phase_count && rc == 0; i++)
         rc = put_phase(w, r->phases[i]);

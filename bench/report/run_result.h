@@ -105,6 +105,7 @@ struct run_grid {
 struct run_result {
     struct run_meta meta;
     struct run_resources resources;
+    uint64_t setup_retries; /* of the writes that come before the first phase */
     struct run_phase *phases[RUN_PHASES_MAX];
     uint32_t phase_count;
     struct run_grid *grids[RUN_GRIDS_MAX];

@@ -10,7 +10,7 @@ import time
 
 import beside  # noqa: F401
 from kit import ask, nodes_of, run, small_disk
-from rig import Checks, arguments, free_port, weed_binary
+from rig import Checks, arguments, free_port, temp_folder, weed_binary
 
 from cluster.nodes import side_by_side
 from copies.dat import volume_of
@@ -108,6 +108,27 @@ def a_copy_that_went_out_relays(c):
         c.equal('all end well', s.end(), {})
 
 
+def no_tool_takes_a_stale_replica_as_current(c):
+    gif = bytes.fromhex('474946383961 0200 0200 800000 000000ffffff 2c 00000000 0200 0200 00 02 02 8451 00 3b')  # 2 x 2 pixels
+    with Store(o.dfs, master_options=NO_REPAIR).up() as s:
+        fid, folder = s.put(gif), pathlib.Path(temp_folder())
+        away, stays = s.calm().servers()
+        away.kill()
+        s.wait('the delete', lambda: stays.delete(fid) in (202, 404))
+        stays.kill()
+        away.start()
+        s.wait('a stale response', lambda: answer(away.volume, fid) == ('stale', gif))
+        mark, scaled = answer(away.volume, fid + '.gif?width=1')
+        c.equal('a scaled image keeps the mark', (mark, scaled[6:10]), ('stale', b'\1\0\1\0'))
+        for words in ('download', f'-dir={folder}', fid), ('backup', f'{folder}/backup'), ('undo', fid):
+            got = run([o.dfs, words[0], '-master=' + s[0].full, *words[1:]])
+            c.ok(f'dfs {words[0]} fails', got[0] == 1, got)
+        c.equal('nothing has saved the deleted file', [x for x in folder.rglob('*') if x.is_file() and gif in x.read_bytes()], [])
+        stays.start()
+        c.equal('it stays deleted', [sure_answer(s, v, fid) for v in s.calm().servers()], [404, 404])
+        c.equal('all end well', s.end(), {})
+
+
 def a_copy_beside_seaweedfs_needs_a_lease(c):
     """SeaweedFS cannot be asked whether the set has changed."""
     with Store(o.dfs, master_options=['-repairDelay=1s', '-pulseSeconds=5']) as s:
@@ -194,5 +215,5 @@ def half_a_copy_is_hidden_from_seaweedfs(c):
 
 side_by_side(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
                       a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs,
-                      a_copy_beside_seaweedfs_needs_a_lease], 7)
+                      a_copy_beside_seaweedfs_needs_a_lease, no_tool_takes_a_stale_replica_as_current], 8)
 checks.done()

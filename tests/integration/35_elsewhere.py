@@ -11,7 +11,7 @@ import subprocess
 import threading
 import time
 
-from kit import Master, ask, form, run
+from kit import Master, VolumeServer, ask, form, run
 from peer_grpc import MASTER, Peer, message
 from rig import Checks, arguments, free_port, get_json, temp_folder, wait_for
 
@@ -179,8 +179,9 @@ c.equal('an empty stale file is stale too', download()[::2], (1, []))
 def retries(*words):
     """(exit status, retries in the text, retries in the JSON)"""
     status, text = run([o.dfs, 'benchmark', *words, f'-master={m.full}', '-collection=', '-json=run.json'], cwd=folder)
-    phases = json.loads(pathlib.Path(folder, 'run.json').read_text())['phases']
-    return status, int(re.search(r'^Retries: +(\d+)', text, re.M).group(1)), sum(p['retries'] for p in phases)
+    report = json.loads(pathlib.Path(folder, 'run.json').read_text())
+    in_json = report.get('setup_retries', 0) + sum(p['retries'] for p in report['phases'])
+    return status, int(re.search(r'^Retries: +(\d+)', text, re.M).group(1)), in_json
 
 
 pathlib.Path(folder, 'ids').write_text('2,0100000001\n')
@@ -195,11 +196,23 @@ v.refuse = lambda n: (503, b'{"error":"later"}', {'Retry-After': '1'}) if n == 1
 pathlib.Path(folder, 'ids').write_text('1,0100000001\n')
 c.equal('benchmark: a read that waits for Retry-After', retries(*reads), (0, 1, 1))
 for words in (five[1:], ('objects', '1', 'write', '-t=1', '-b=1k', '-listDir=' + folder),
-              ('records', '-rw=write', '-size=16k', '-bs=4k', '-listDir=' + folder),
-              ('records', '-rw=write', '-size=16k', '-bs=4k', '-procs=1', '-listDir=' + folder)):
+              *(('mix', preload, '-mix=0:100:0', '-runtime=1s', '-t=1', '-listDir=' + folder) for preload in ('-n=0', '-n=3')),
+              *(('records', rw, '-size=16k', '-bs=4k', *grid, '-listDir=' + folder)
+                for rw in ('-rw=write', '-rw=randwrite') for grid in ([], ['-procs=1']))):
     v.reset()
     v.refuse = lambda n: full if n in (1, 3) else None
     c.equal(f'benchmark {words[:5]}: two refused writes', retries(*words), (0, 2, 2))
+
+# A volume server that assembles a file asks each replica of a chunk in turn.
+real = VolumeServer(o.dfs, m.full)
+wait_for('a volume there', lambda: m.assign(f'collection=c&dataNode={real.volume}').get('url') == real.volume)
+path = '/' + m.assign(f'collection=c&dataNode={real.volume}')['fid']
+manifest = json.dumps({'size': 3, 'chunks': [{'fid': '2,0100000001', 'offset': 0, 'size': 3}]}).encode()
+c.equal('a manifest is stored', ask(real.volume, path + '?cm=true', 'PUT', manifest)[0], 201)
+for bad in (stale, (500, b'{"error":"a bad disk"}', {})):
+    respond(bad, current)
+    c.equal(f'a chunk, beside a replica that responds {bad}', {ask(real.volume, path)[::2] for _ in range(60)}, {(200, b'new')})
+c.equal('the volume server ends', real.end(), 0)
 for x in pair:
     x.end()
 v.end()
