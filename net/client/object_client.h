@@ -30,8 +30,8 @@
  *   of them did it, the masters are asked where the volume is, unless they were just now, and all is tried again.
  * - A response that is marked as stale is not the object.  The other replicas are asked, whatever `retries` says; if none has a
  *   current one, the read fails, unless the request has `allow_stale`.
- * - With several masters, what looks like the loss of a server (no answer, a missing or stale replica) is tried at the other
- *   places and then again for up to MASTER_OUTAGE_MS, whatever `retries` says.
+ * - With several masters, what looks like the loss of a server (no response, a missing or stale replica) is tried at the other
+ *   replicas and then again for up to MASTER_OUTAGE_MS, whatever `retries` says.
  * - What is wrong with the request itself is final: other 4xx, and a checksum that did not match what was sent. */
 #ifndef DFS_NET_CLIENT_OBJECT_CLIENT_H
 #define DFS_NET_CLIENT_OBJECT_CLIENT_H

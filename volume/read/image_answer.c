@@ -211,7 +211,7 @@ static void submit(struct image_read *g, void (*run)(struct work *w), void (*don
     work_submit(op->l->server->images, &g->work);
 }
 
-/* An eighth of the memory for answers is left to others. */
+/* An eighth of the memory for responses is left to others. */
 static uint64_t grant_max(const struct image_read *g)
 {
     uint64_t pool_bytes = g->op->l->server->o.pool_bytes, kept = pool_bytes / 8 + g->share.bytes;

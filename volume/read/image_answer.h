@@ -5,7 +5,7 @@
  * waiting is done by a pool (volume_server.images), whose threads bound how many pictures are worked on at once.
  *
  * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted.  One that
- * needs more than all of that runs alone, and takes the rest from the memory for answers. */
+ * needs more than all of that runs alone, and takes the rest from the memory for responses. */
 #ifndef DFS_VOLUME_READ_IMAGE_ANSWER_H
 #define DFS_VOLUME_READ_IMAGE_ANSWER_H
 

@@ -17,7 +17,7 @@ void image_file_close(int fd);
 int image_file_estimate(int fd, size_t n, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes,
                         uint64_t *memory_bytes);
 
-/* fd: the whole picture.  as: the format of the result.  memory_bytes: all that the process may use.  IMAGE_DONE: *out (free()) has
+/* fd: the whole image.  as: the format of the result.  memory_bytes: all that the process may use.  IMAGE_DONE: *out (free()) has
  * *n bytes.  IMAGE_FAILED also when the process took longer than IMAGE_WAIT_MS, or crashed. */
 #define IMAGE_WAIT_MS 30000
 enum image_verdict image_scale(int fd, enum image_format as, const struct image_wish *wish, uint32_t memory_bytes, char **out,

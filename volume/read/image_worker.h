@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-/* dfs image-worker FORMAT WIDTH HEIGHT MODE X1 Y1 X2 Y2 MEMORY: the picture is standard input, which must be a file; the new one
+/* dfs image-worker FORMAT WIDTH HEIGHT MODE X1 Y1 X2 Y2 MEMORY: the image is standard input, which must be a file; the new one
  * goes to standard output.  MEMORY, in bytes, covers the process and its result.  The server's own call: no command for people. */
 #define IMAGE_WORKER_COMMAND "image-worker"
 #define IMAGE_WORKER_ARGS 9
