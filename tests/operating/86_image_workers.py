@@ -96,7 +96,7 @@ scan = jpeg.index(b'\xff\xda\0\x0c')
 jpeg = jpeg[:scan] + b'\xff\xda\0\x08\1\1\0\0\x3f\0' + jpeg[scan + 14:]
 c.equal('an image that needs more than its estimate', thumbnail(s, store(s, 'b.jpg', jpeg)), SCALED)
 status, head, body = ask(s.volume, f"/{fids['a.png']}.png?width=3300", timeout=300)
-c.equal('a large result, which would not fit if it were noise', (status, head.get('x-dfs-reason'), body[:24]), (200, None, png(3300, 3300)[:24]))
+c.equal('a large result that would not fit as noise', (status, head.get('x-dfs-reason'), body[:24]), (200, None, png(3300, 3300)[:24]))
 for name, data in (('large', png(5200, 5200)), ('narrow and tall', png(60, 1000000))):
     c.equal(f'{name}: more than can be granted', thumbnail(s, store(s, 'b.png', data)), (200, 'pixels', data[:24]))
 
