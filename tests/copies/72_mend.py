@@ -72,7 +72,8 @@ class Scene(Store):
 
     def leave(self, server):
         self.c.equal('it ends well', server.end(), 0)
-        self.delete(self.fid())  # a stopped member stays one until it misses something
+        absent = self.fid()  # a stopped member stays one until it misses something
+        self.wait('a delete', lambda: self.servers()[0].delete(absent) == 404)
         self.wait('its OUT', lambda: server not in self.full(self.id))
 
     def backup(self, server):
