@@ -134,6 +134,38 @@ static bool log_names(const struct master_server *m, const char *uuid, const str
     return false;
 }
 
+/* Positive if the newcomer has more of the unreplicated volumes, which no other server could give back; negative if the owner has.
+ * Sizes compare only within one compaction revision. */
+static int compare_unreplicated(struct master_server *m, struct data_node *owner, const MasterPb__Heartbeat *hb)
+{
+    int lead = 0;
+
+    for (size_t i = 0; i < hb->n_volumes; i++) {
+        const MasterPb__VolumeInformationMessage *told = hb->volumes[i];
+        struct topo_volume *v = told->replica_placement == 0 ? topology_find(&m->topology, told->id) : NULL;
+        const struct replica *r = v != NULL ? topo_volume_replica(v, owner) : NULL;
+        struct agreed_set set;
+
+        if (r != NULL && r->compact_revision == told->compact_revision)
+            lead += (told->size > r->size_bytes) - (told->size < r->size_bytes);
+        else if (v == NULL && told->replica_placement == 0 && agreed_sets_find(&group_agreed(m->group)->sets, told->id, &set))
+            lead += !(set.flags & SET_IS_DELETED);
+    }
+    return lead;
+}
+
+/* The newest writes can be equal although one directory is further on: a clone has caught up with its replicated volumes, or a
+ * clock was set back. */
+static bool newcomer_wins(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb, const struct overlap *o)
+{
+    int lead;
+
+    if (o->newcomer_ns != o->owner_ns)
+        return o->newcomer_ns > o->owner_ns;
+    lead = compare_unreplicated(m, o->owner, hb);
+    return lead != 0 ? lead > 0 : log_names(m, o->uuids[0], n);
+}
+
 bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb,
                       struct data_node **loser)
 {
@@ -149,7 +181,7 @@ bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct da
         return false;
     }
     compared = winner == NULL && !o.several_owners && o.newcomer_ns != 0 && o.owner_ns != 0 && owner_has_responded(m, n, o.owner);
-    if (compared && (o.newcomer_ns > o.owner_ns || (o.newcomer_ns == o.owner_ns && log_names(m, o.uuids[0], n)))) {
+    if (compared && newcomer_wins(m, n, hb, &o)) {
         *loser = o.owner;
         return true;
     }

@@ -3,7 +3,8 @@
  *
  *   1. The newcomer is refused, and the registered server is asked for a full heartbeat.
  *   2. When that has come, both are known to run at the same time, so the directory has not merely moved.  At the newcomer's next
- *      attempt the newer write wins.  Of equal ones the address in the masters' log wins, else the registered server.
+ *      attempt the newer write wins.  If those are equal, the one with more in its unreplicated volumes wins, then the address in
+ *      the masters' log, then the registered server.
  *   3. The leader tells the loser whom it has lost to.  The loser repeats that in its heartbeats until it is restarted, so no
  *      master takes it while the winner is away.
  *

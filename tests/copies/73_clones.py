@@ -1,18 +1,22 @@
 #!/usr/bin/env python3
 """Two volume servers with the same data directory, one of them on a clone: the one with the newer writes is registered.
 it waits"""
+import pathlib
 import shutil
+import struct
 
 import beside  # noqa: F401
-from kit import ask, nodes_of
+from kit import ask, nodes_of, preload
 from rig import Checks, arguments
 
 from cluster.nodes import side_by_side
+from cluster.world import preloaded
 from copies.dat import volume_of
-from copies.store import Store
+from copies.store import Store, current
 
 o = arguments(__doc__)
 checks = Checks()
+SHIFT_CLOCK = preload('shift_clock')
 
 
 def clone_of(s, original):
@@ -20,12 +24,6 @@ def clone_of(s, original):
     clone = s.add_server()
     shutil.copytree(original.data, clone.data, dirs_exist_ok=True)
     return clone
-
-
-def current(server, fid):
-    """The bytes or 404; None for a stale response or an error."""
-    status, headers, body = ask(server.volume, '/' + fid)
-    return None if 'x-dfs-stale' in map(str.lower, headers) else {200: body, 404: 404}.get(status)
 
 
 def is_registered(s, server):
@@ -45,7 +43,7 @@ def a_refused_clone_never_takes_over(c, masters, how):
         clone = clone_of(s, original).start()
         has_lost(s, clone, old)
         new = s.put(b'new', '000')
-        c.ok('the clone does not deny the newer file', current(clone, new) != 404)
+        c.ok('the clone does not deny the newer file', current(clone.volume, new) != 404)
         c.ok('and takes no write', clone.write(old, b'lost') >= 500)
         getattr(original, how)()
         s.leader().restart()
@@ -53,7 +51,7 @@ def a_refused_clone_never_takes_over(c, masters, how):
         c.ok('it stays out while the original is away', s.holds(lambda: not any(is_registered(s, clone)), 5))
         original.start()
         s.wait('the original', lambda: all(is_registered(s, original)) and s.listed(volume_of(new)) == [original])
-        c.equal('which has both files', [s.wait('a read', lambda f=f: current(original, f)) for f in (old, new)], [b'old', b'new'])
+        c.equal('which has both files', [s.wait('a read', lambda f=f: current(original.volume, f)) for f in (old, new)], [b'old', b'new'])
 
 
 def the_newer_one_wins_although_it_registers_later(c, masters, replication, change):
@@ -72,8 +70,48 @@ def the_newer_one_wins_although_it_registers_later(c, masters, replication, chan
         s.wait('the original', lambda: all(is_registered(s, original)))
         has_lost(s, clone, old)
         s.start()
-        c.equal('the change holds', s.wait('a read', lambda: current(original, fid)), 404 if change == 'delete' else b'second')
+        c.equal('the change holds', s.wait('a read', lambda: current(original.volume, fid)), 404 if change == 'delete' else b'second')
         s.wait('the lookup', lambda: set(s.listed(volume_of(fid))) == set(s.volume_nodes) - {clone})
+
+
+def a_clone_that_has_caught_up_does_not_win(c, volume):
+    """The newest write is in a replicated volume, so the clone gets it from the peer.  It cannot get the unreplicated file."""
+    with Store(o.dfs, 1, 2, ['-repairDelay=1h']).up() as s:
+        original = s.volume_nodes[0]
+        here = f'dataNode={original.volume}'
+        old, shared = s.put(b'old', '000', here), s.put(b'first', '001')
+        clone = clone_of(s.calm(), original)
+        new = s.put(b'new', '000', here + ('&collection=later' if volume == 'a new volume' else ''))
+        s.wait('an overwrite', lambda: original.write(shared, b'second') in (201, 204))
+        s.calm()
+        original.end()
+        clone.start()
+        s.wait('that the clone has caught up', lambda: clone in s.listed(volume_of(shared)) and b'second' in
+               [r.data for r in clone.content(volume_of(shared)).values()])
+        original.start()
+        has_lost(s, clone, old)
+        c.equal('the original serves the newer file', s.wait('a read', lambda: current(original.volume, new)), b'new')
+
+
+def a_clock_that_was_set_back_does_not_decide(c):
+    with Store(o.dfs, 1, 1) as s:
+        original, = s.volume_nodes
+        ahead_s = pathlib.Path(original.folder, 'clock')
+        ahead_s.write_bytes(struct.pack('q', 0))
+        original.env = preloaded(original, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
+        old = s.up(0).put(b'old', '000')
+        ahead_s.write_bytes(struct.pack('q', 3600))
+        s.put(b'from the future', '000', 'collection=ahead')
+        original.end()
+        clone, original.env = clone_of(s, original), None
+        original.start()
+        s.wait('an overwrite', lambda: original.write(old, b'new') in (201, 204))
+        original.end()
+        clone.start()
+        s.wait('the clone', lambda: s.listed(volume_of(old)) == [clone])
+        original.start()
+        has_lost(s, clone, old)
+        c.equal('the overwrite holds', s.wait('a read', lambda: current(original.volume, old)), b'new')
 
 
 def the_operator_keeps_the_clone(c, way):
@@ -85,7 +123,7 @@ def the_operator_keeps_the_clone(c, way):
         original.wipe()
         (original if way == 'the original returns empty' else clone.kill()).start()
         s.wait('the clone', lambda: s.listed(volume_of(fid)) == [clone])
-        c.equal('it serves', s.wait('a read', lambda: current(clone, fid)), b'x')
+        c.equal('it serves', s.wait('a read', lambda: current(clone.volume, fid)), b'x')
         s.wait('a write', lambda: clone.write(fid, b'y') in (201, 204))
 
 
@@ -96,7 +134,7 @@ def a_directory_that_moves_is_no_clone(c):
         fid = s.put(b'x', '000')
         moved = clone_of(s, old.freeze()).start()
         s.wait('the new address', lambda: s.listed(volume_of(fid)) == [moved])
-        c.equal('it serves', s.wait('a read', lambda: current(moved, fid)), b'x')
+        c.equal('it serves', s.wait('a read', lambda: current(moved.volume, fid)), b'x')
 
 
 side_by_side(checks, [
@@ -104,6 +142,8 @@ side_by_side(checks, [
     (the_newer_one_wins_although_it_registers_later, 1, '000', 'overwrite'),
     (the_newer_one_wins_although_it_registers_later, 3, '000', 'delete'),
     (the_newer_one_wins_although_it_registers_later, 1, '001', 'delete'),
+    *((a_clone_that_has_caught_up_does_not_win, volume) for volume in ('an old volume', 'a new volume')),
+    a_clock_that_was_set_back_does_not_decide,
     *((the_operator_keeps_the_clone, way) for way in ('the original returns empty', 'it is restarted')),
     a_directory_that_moves_is_no_clone], 8)
 checks.done()

@@ -25,6 +25,12 @@ SERVER_OPTIONS = ['-max=50', '-zeroAheadMB=0', '-minFreeSpace=0', '-pulseSeconds
 BINARY = {'Content-Type': 'application/octet-stream'}
 
 
+def current(address, fid):
+    """The bytes or 404; None for a stale response or an error."""
+    status, headers, body = ask(address, '/' + fid)
+    return None if 'x-dfs-stale' in map(str.lower, headers) else {200: body, 404: 404}.get(status)
+
+
 class VolumeNode(Node):
     """`dfs volume`, to start, kill, end and freeze as any Node.  `volume` is its address and `data` its folder; `peers` are its masters."""
 
