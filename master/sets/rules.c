@@ -459,8 +459,8 @@ static void take_out(const struct survey *s, struct verdict *v, const struct sur
         put(s, v, c, is_stand_in ? ROLE_OUTSIDE : ROLE_AWAITED, CAUSE_LOST);
 }
 
-/* Whether the copy, whose server is heard, cannot go on while a full member is away.  A check, a repair and a fill involve all full
- * members; so does the removal of a copy outside.  A server of an older version does not say when a delete waits. */
+/* Whether the replica, whose server is heard, cannot go on while a full member is away.  A check, a repair and a fill involve all
+ * full members; so does the removal of a replica outside.  A server of an older version does not report that a delete waits. */
 static bool needs_all_members(const struct survey *s, const struct surveyed_copy *c)
 {
     if (c->role != ROLE_FULL)

@@ -44,7 +44,7 @@ struct surveyed_copy {
     bool settled;                     /* its server has been up for more than a pulse */
     bool forfeit;                     /* its server is lost or stops, and no lease covers it any more */
     bool stopped;                     /* forfeit because its server is down or stops, not because it hangs */
-    bool reports_needs_out;        /* its server says when a delete needs the OUT of another member */
+    bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
     bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                    /* a full member that was stopped, and has had no new generation since */
     bool restored;                    /* a full member that is older than it was, while all who may have the rest are away */

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """Servers that stop one after the other, return without their directories, or are suspended: which replicas still count.
 it waits"""
+import concurrent.futures
 import pathlib
+import select
+import socket
 import struct
 import time
 
@@ -13,20 +16,14 @@ from rig import Checks, arguments
 from cluster.nodes import Cluster, empty_folder, json_of, side_by_side
 from cluster.release import released_program
 from cluster.world import preloaded
-from copies.dat import volume_of
-from copies.store import BINARY, Store
+from copies.dat import records, volume_of
+from copies.store import BINARY, Store, current
 
 o = arguments(__doc__)
 checks = Checks()
 RELEASE = released_program('184e384')
 SHIFT_CLOCK = preload('shift_clock')
 NO_REPAIR = ['-repairDelay=1h']
-
-
-def current(address, fid):
-    """The bytes or 404; None for a stale response or an error."""
-    status, headers, body = ask(address, '/' + fid)
-    return None if 'x-dfs-stale' in map(str.lower, headers) else {200: body, 404: 404}.get(status)
 
 
 def read(s, server, fid):
@@ -93,6 +90,66 @@ def a_deleted_volume_does_not_return_with_a_stopped_replica(c):
         s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
         first.start()
         c.ok('its replica is set aside', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
+
+
+def a_replica_that_missed_an_admin_request_does_not_count(c, method, how):
+    """After a kill the request comes before the leader has noticed."""
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x')
+        first, last = s.calm().volume_nodes
+        path = last.dats()[volume_of(fid)]
+        record, = records(path)
+        blob = path.read_bytes()[record.offset:]
+        fields = {'WriteNeedleBlob': {2: record.key + 1, 3: len(record.body), 4: blob}, 'VolumeConfigure': {2: '010'},
+                  'VolumeMarkReadonly': {2: 1}}[method]
+        with Peer(f'{last.host}:{last.grpc}') as peer:
+            getattr(first, how)()
+            peer.unary(VOLUME + method, message({1: volume_of(fid), **fields}))
+        c.ok('it is no longer in sync', s.wait('its OUT', lambda: in_sync(s, fid) == {last}))
+
+
+def deletes_do_not_call_a_stopped_server(c):
+    """Its host may be switched off, and each call would time out.  Here a socket at its address accepts nothing."""
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(12)]
+        first, last = s.calm().volume_nodes
+        stop(s, first, fids[0], 'end')
+        s.wait('that the peer knows', lambda: b'is less than' in ask(last.volume, '/' + fids[0], 'PUT', b'y', BINARY)[2])
+        with socket.create_server((first.host, first.port)) as silent, concurrent.futures.ThreadPoolExecutor(len(fids)) as pool:
+            c.equal('all succeed at once', list(pool.map(last.delete, fids)), [202] * len(fids))
+            c.equal('connections to the stopped server', select.select([silent], [], [], 0)[0], [])
+        first.start()
+        c.equal('it catches up', [read(s, first, fid) for fid in fids], [404] * len(fids))
+
+
+def a_volume_expires_while_a_replica_is_stopped(c, replicas):
+    with Store(o.dfs, 1, replicas, NO_REPAIR) as s:
+        ahead_s = pathlib.Path(s[0].folder, 'clock')
+        ahead_s.write_bytes(bytes(8))
+        for node in s.everybody():
+            node.env = preloaded(node, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
+        fid = s.up().put(b'x', f'00{replicas - 1}', 'ttl=1m')
+        first = s.calm().volume_nodes[0]
+        stop(s, first, fid, 'end')
+        with ahead_s.open('r+b') as f:
+            f.write(struct.pack('q', 3600))
+        s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
+        first.start()
+        c.ok('its replica goes too', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
+        s.calm()
+
+
+def a_dropped_collection_does_not_return_with_a_stopped_replica(c):
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x', '001', 'collection=dropped')
+        first, last = s.calm().volume_nodes
+        stop(s, first, fid, 'end')
+        c.equal('it is dropped', ask(s[0].master, '/col/delete?collection=dropped')[0], 204)
+        last.end()
+        s[0].restart()
+        first.start()
+        s.wait('its removal', lambda: current(first.volume, fid) == b'x' or volume_of(fid) not in first.dats())
+        c.ok('the file is not served', current(first.volume, fid) != b'x')
 
 
 def no_delete_passes_a_stopped_replica_without_the_masters(c):
@@ -182,6 +239,10 @@ side_by_side(checks, [
     (a_replica_that_missed_a_delete_does_not_count, 'kill', ''),
     *((a_replica_that_missed_a_delete_does_not_count, 'end', old) for old in ('', 'master', 'first', 'last')),
     no_delete_passes_a_stopped_replica_without_the_masters, a_deleted_volume_does_not_return_with_a_stopped_replica,
+    *((a_replica_that_missed_an_admin_request_does_not_count, method, how)
+      for method, how in (('WriteNeedleBlob', 'end'), ('VolumeConfigure', 'end'), ('VolumeMarkReadonly', 'kill'))),
+    deletes_do_not_call_a_stopped_server, a_dropped_collection_does_not_return_with_a_stopped_replica,
+    *((a_volume_expires_while_a_replica_is_stopped, replicas) for replicas in (2, 3)),
     (nodes_stop_in_turn, '002', 2), (nodes_stop_in_turn, '001', 2), (nodes_stop_in_turn, '001', 1),
     (a_wiped_server_is_not_waited_for, 2, True), (a_wiped_server_is_not_waited_for, 1, False),
     (a_wiped_disk_is_not_waited_for, True), (a_wiped_disk_is_not_waited_for, False),

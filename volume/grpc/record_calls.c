@@ -10,6 +10,7 @@
 #include "volume/grpc/calls.h"
 #include "volume/grpc/json_query.h"
 #include "volume/handlers.h"
+#include "volume/sets/sets.h"
 
 static int read_record(struct rpc *c, struct raw_volume *r, uint64_t pos, uint32_t size, struct bytes *record)
 {
@@ -169,6 +170,8 @@ static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
     if (timed && (!keeps_time || n.append_at_ns == 0 || n.append_at_ns > now_ns))
         be64_put(q->needle_blob.data + NEEDLE_HEADER_BYTES + size + NEEDLE_CHECKSUM_BYTES, now_ns);
     int rc = access_write(c, q->volume_id, &v, !timed);
+    if (rc == 0)
+        sets_report_local_change(c->s->sets, q->volume_id);
     return rc == DFS_EEXIST ? rpc_fail(c, rc, "needle %" PRIu64 " was written or deleted later than this blob", v.key) : rc;
 }
 

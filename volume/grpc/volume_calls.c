@@ -91,11 +91,9 @@ static int mark_readonly(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkReadonlyRequest *q = c->request;
     enum volume_mark mark = q->can_delete ? VOLUME_MARK_DELETES_ONLY : VOLUME_MARK_READONLY;
-    struct set_view set;
     int rc = store_mark(c->s->store, q->volume_id, mark, q->persist);
-    sets_view(c->s->sets, q->volume_id, &set);
-    if (rc == 0 && q->persist && set.stopped != 0) /* that member gets the mark with its fill */
-        sets_report_needs_out(c->s->sets, q->volume_id, set.generation);
+    if (rc == 0 && q->persist)
+        sets_report_local_change(c->s->sets, q->volume_id);
     return answer(c, q->volume_id, rc);
 }
 
@@ -112,7 +110,9 @@ static int configure(struct rpc *c)
     int rc = replica_placement_parse(bytes_str(q->replication), &rp);
     if (rc == 0)
         rc = store_configure(c->s->store, q->volume_id, rp);
-    if (rc != 0) /* told in the answer, as SeaweedFS does */
+    if (rc == 0)
+        sets_report_local_change(c->s->sets, q->volume_id);
+    else /* told in the answer, as SeaweedFS does */
         rpc_fail(c, rc, "cannot set replication '%.32s' of volume %u: %s", q->replication, q->volume_id, text_of(rc));
     VolumeServerPb__VolumeConfigureResponse m = VOLUME_SERVER_PB__VOLUME_CONFIGURE_RESPONSE__INIT;
     m.error = c->error;

@@ -499,10 +499,14 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
         fail_too_few(w, up);
         return;
     }
-    if (!new_replicas(w, count))
-        return;
     w->generation = set->generation;
     w->relaying = false;
+    if (w->is_delete && set->stopped != 0 && w->rounds == 0) { /* a call to a host that is switched off would only time out */
+        replica_is_away(w);
+        return;
+    }
+    if (!new_replicas(w, count))
+        return;
     w->unchecked |= !set->checked;
     for (uint32_t i = 0; i < count; i++)
         add_replica(w, &set->sisters[i]->at, set->sisters[i]);

@@ -221,7 +221,9 @@ static void begin_generation(struct copy *c, const struct members *m)
     c->deleted &= !is_filling(m);
     c->resigned = false;
     c->said = STATE(SOUND);
-    c->done_bytes = c->total_bytes = c->needs_out_until_ms = 0;
+    c->done_bytes = c->total_bytes = 0;
+    if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
+        c->needs_out_until_ms = 0;
     if (!c->deleted)
         c->since_ms = clock_mono_ms();
     if (is_full(c->set))

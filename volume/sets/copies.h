@@ -59,12 +59,12 @@ struct copy {
     DfsPb__CopyState said;
     char why[COPY_WHY_MAX];
     uint64_t done_bytes, total_bytes;
-    uint64_t needs_out_until_ms; /* 0: no delete waits for an OUT */
     struct scrub_report scrub;
 
     /* towards the leader */
     DfsPb__CopyState state;
     bool untold, tell_set;
+    uint64_t needs_out_until_ms;    /* 0: no change needs the OUT of a stopped member */
     uint64_t first_beat, last_beat; /* that reported it; first_beat is 0 until one has since it appeared */
     bool vouched;                   /* first_beat was answered */
 };

@@ -16,6 +16,10 @@
 #include "volume/sets/sets_read.h"
 
 #define HOUR_S 3600
+/* How long the leader is asked to take stopped members OUT.  A delete that waits renews its request; a local change makes only
+ * one, which must outlast the time that the leader needs to notice a server that has just been killed. */
+#define NEEDS_OUT_DELETE_MS 2500u
+#define NEEDS_OUT_CHANGE_MS 5000u
 
 struct sets {
     struct copies table;
@@ -248,15 +252,27 @@ void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_re
     unlock(s);
 }
 
+static void need_out_locked(struct sets *s, struct copy *c, uint32_t for_ms)
+{
+    c->untold |= c->needs_out_until_ms == 0;
+    c->needs_out_until_ms = max_u64(c->needs_out_until_ms, clock_mono_ms() + for_ms);
+    on_table_change(&s->table);
+}
+
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
 {
     struct copy *c = lock_copy(s, volume_id);
-    if (c != NULL && copy_generation(c) == generation) {
-        c->untold |= c->needs_out_until_ms == 0;
-        c->needs_out_until_ms = clock_mono_ms() + SETS_NEEDS_OUT_MS;
-    }
+    if (c != NULL && copy_generation(c) == generation)
+        need_out_locked(s, c, NEEDS_OUT_DELETE_MS);
     unlock(s);
-    on_table_change(&s->table);
+}
+
+void sets_report_local_change(struct sets *s, uint32_t volume_id)
+{
+    struct copy *c = lock_copy(s, volume_id);
+    if (c != NULL && c->set != NULL)
+        need_out_locked(s, c, NEEDS_OUT_CHANGE_MS);
+    unlock(s);
 }
 
 void sets_report_silent(struct sets *s, const char *url)

@@ -88,10 +88,10 @@ struct scrub_report {
     uint64_t corrupt_keys[SCRUB_KEYS_TOLD];
 };
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
-/* A delete or a read-only mark cannot reach a member of that generation.  The leader takes a stopped member OUT when it is told so;
- * the report lasts SETS_NEEDS_OUT_MS. */
-#define SETS_NEEDS_OUT_MS 2500u
+/* A delete cannot reach a member of that generation.  For a few seconds the leader then takes stopped members OUT. */
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
+/* The same after an admin request has changed this replica alone: a stopped member has missed that change. */
+void sets_report_local_change(struct sets *s, uint32_t volume_id);
 /* The server at "host:port" answered neither a write nor a Ping. */
 void sets_report_silent(struct sets *s, const char *url);
 
