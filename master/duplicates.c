@@ -156,7 +156,8 @@ static int compare_unreplicated(struct master_server *m, struct data_node *owner
 
 /* The newest writes can be equal although one directory is further on: a clone has caught up with its replicated volumes, or a
  * clock was set back. */
-static bool newcomer_wins(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb, const struct overlap *o)
+static bool newcomer_wins(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb,
+                          const struct overlap *o)
 {
     int lead;
 
