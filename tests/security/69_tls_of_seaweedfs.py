@@ -190,7 +190,8 @@ def rolling_upgrades():
     site, keys = Site(o.dfs), Keys(o.dfs)
     write_private(site.path('security.toml'), without_https(site))
     for options, env in ((['-master.key=' + keys.key], {}), ([], {'WEED_CLUSTER_KEY_FILE': keys.file})):
-        with Cluster(released_program('184e384'), 3, 'server', ['-security=' + site.path('security.toml'), '-volume.max=100', *options], env) as g:
+        common = ['-security=' + site.path('security.toml'), '-volume.max=100']
+        with Cluster(released_program('184e384'), 3, 'server', common + options, env) as g:
             g.start().settled()
             for i, n in enumerate(g.nodes):
                 n.end()
