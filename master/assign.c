@@ -417,6 +417,8 @@ int assign_start(struct assign *a)
     CHECK(loop_is_current(m->loop) || m->draining); /* the loop has ended when the last are refused */
     rc = assign_layout(a, &a->layout);
     m->counts[COUNT_ASSIGN]++;
+    if (rc == 0)
+        a->layout->used_s = loop_wall_s(m->loop);
     a->keyed = false;
     a->rounds = a->held_rounds = 0;
     a->begin_ms = loop_now_ms(m->loop) + a->rest_ms;

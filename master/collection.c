@@ -47,14 +47,16 @@ static uint64_t hash_of(struct volume_layout *l)
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l)
 {
     const struct agreed *a = group_agreed(m->group);
+    struct agreed_set set;
 
     if (l->volume_count > 0)
         return true;
-    if (!l->went_offline || m->topology.nodes_away == 0)
+    if (l->offline_volume_id == 0 || m->topology.nodes_away == 0)
         return false;
-    if (a->level >= LEVEL_SETS) /* it may have been deleted or written off meanwhile */
-        l->went_offline = agreed_sets_in_collection(&a->sets, hash_of(l));
-    return l->went_offline;
+    /* All sets are searched only when that volume has been deleted or written off. */
+    if (a->level >= LEVEL_SETS && (!agreed_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0))
+        l->offline_volume_id = agreed_sets_in_collection(&a->sets, hash_of(l));
+    return l->offline_volume_id != 0;
 }
 
 static int match_hash(struct volume_layout *l, void *arg)
@@ -79,7 +81,7 @@ static int match_name(struct volume_layout *l, void *arg)
 
     if (strcmp(l->collection, s->name) == 0) {
         s->online |= l->volume_count > 0;
-        s->offline |= l->went_offline;
+        s->offline |= l->offline_volume_id != 0;
     }
     return s->online;
 }
@@ -94,7 +96,7 @@ static bool is_offline(const struct master_server *m, const struct search *s)
         return s->offline && m->topology.nodes_away > 0;
     if (m->topology.nodes_away == 0 && planner_ready(m->repair) && m->repair->census.with[TRAIT_UNAVAILABLE] == 0)
         return false;
-    return agreed_sets_in_collection(&a->sets, agreed_collection(s->name));
+    return agreed_sets_in_collection(&a->sets, agreed_collection(s->name)) != 0;
 }
 
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1])

@@ -26,6 +26,7 @@ struct volume_growth {
     uint32_t last_made; /* in the last one that has ended */
     struct allocation *awaited;
     bool filtered; /* only some places were asked for */
+    bool id_taken; /* the last failed allocation met a file with its volume id */
     uint64_t started_ms, ended_ms;
     uint64_t hopeless_ms[2]; /* until when no other one is tried: [0] anywhere, [1] in some places only */
     char trouble[512];
@@ -150,6 +151,7 @@ static void finish_allocation(struct allocation *a)
     } else {
         g->grower->created++;
         g->made += awaited;
+        g->id_taken = false;
         plan_made(a->plan);
         register_volume(a);
     }
@@ -192,6 +194,7 @@ static void on_allocated(void *arg, enum grpc_status status, struct bytes messag
         a->failed = true;
         a->copies[c->index] = copy_call_is_lost(status) ? LOST : REFUSED;
         snprintf(why, sizeof why, "%s: %.*s", n->url, BYTES_SHOWN(message, 120));
+        a->growth->id_taken = status == GRPC_ALREADY_EXISTS;
         if (status != GRPC_ALREADY_EXISTS) /* a file in its folders has that id: the next id may do */
             data_node_allocation_failed(n, loop_now_ms(a->growth->grower->loop), why);
         snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot make volume %u at %s", a->volume_id, why);
@@ -558,6 +561,15 @@ bool volume_growth_hopeful(const struct volume_layout *l, const struct place_fil
     if (volume_growth_active(l))
         return now_ms < g->started_ms + GROWTH_SLOW_MS;
     return now_ms >= g->hopeless_ms[0] && (place_filter_empty(f) || now_ms >= g->hopeless_ms[1]);
+}
+
+bool volume_growth_is_stuck(const struct volume_layout *l, uint64_t now_ms)
+{
+    const struct volume_growth *g = l->growth;
+
+    if (g == NULL || g->filtered || g->made > 0)
+        return false;
+    return g->id_taken || (volume_growth_active(l) && now_ms >= g->started_ms + GROWTH_COUNTED_MS);
 }
 
 uint32_t volume_growth_made(const struct volume_layout *l)

@@ -94,6 +94,9 @@ void volume_growth_abandon(struct grower *g);
 bool volume_growth_active(const struct volume_layout *l);
 /* Whether a growth is likely to bring a volume that matches, judged by how the last ones went.  Cheap. */
 bool volume_growth_hopeful(const struct volume_layout *l, const struct place_filter *f, uint64_t now_ms);
+/* Whether the layout's growth fails in a way that volume_growth_check() cannot see: it runs into volume ids that stray files have
+ * taken, or has waited GROWTH_COUNTED_MS for its first volume. */
+bool volume_growth_is_stuck(const struct volume_layout *l, uint64_t now_ms);
 /* How many volumes the layout's last growth made that has ended, and why it made no more ("" when it made all). */
 uint32_t volume_growth_made(const struct volume_layout *l);
 const char *volume_growth_trouble(const struct volume_layout *l);

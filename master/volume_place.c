@@ -133,7 +133,7 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
         if (!choose(p, rp))
             break;
         if (choose_others(p, rp) && placement_hosts(p->chosen, p->count) > best.hosts) {
-            if (uses_all_hosts(p))
+            if (p->dry_run != NO_DRY_RUN || uses_all_hosts(p))
                 return true;
             best.count = p->count;
             best.hosts = placement_hosts(p->chosen, p->count);

@@ -258,12 +258,12 @@ void agreed_sets_doubt(struct agreed_sets *s)
             mark(s, row, SET_IS_UNSURE, row->generation);
 }
 
-bool agreed_sets_in_collection(const struct agreed_sets *s, uint64_t collection)
+uint32_t agreed_sets_in_collection(const struct agreed_sets *s, uint64_t collection)
 {
     ROWS_EACH(row, s)
         if (row->collection == collection && !(row->flags & SET_IS_DELETED))
-            return true;
-    return false;
+            return row->volume_id;
+    return 0;
 }
 
 void agreed_sets_release(struct agreed_sets *s)

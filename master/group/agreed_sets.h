@@ -95,8 +95,8 @@ int agreed_sets_change(struct agreed_sets *s, struct bytes changes, uint32_t pla
 void agreed_sets_drop(struct agreed_sets *s, uint64_t collection);
 /* Marks all strict sets as unsure: the end of the log may have been lost. */
 void agreed_sets_doubt(struct agreed_sets *s);
-/* Whether a volume of it is not deleted. */
-bool agreed_sets_in_collection(const struct agreed_sets *s, uint64_t collection);
+/* The id of one of its volumes that is not deleted, or 0. */
+uint32_t agreed_sets_in_collection(const struct agreed_sets *s, uint64_t collection);
 /* It is zeroed again. */
 void agreed_sets_release(struct agreed_sets *s);
 

@@ -98,10 +98,13 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
 
 static void fill_notices(struct node *n, const struct peer_status *self, struct group_view *v)
 {
-    int disk_rc = node_disk_rc(n);
+    int disk_rc = node_disk_rc(n), create_error = disk_monitor_status(n->monitor).create_error;
 
     if (disk_rc != 0)
         say(v->notices[v->notice_count++], NODE_DISK_TEXT, n->options.dir, dfs_err_text(disk_rc));
+    else if (create_error != 0)
+        say(v->notices[v->notice_count++], "cannot create files in '%s' (%s): the next change of the master's state may fail",
+            n->options.dir, strerror(create_error));
     if (n->peers.misnamed[0] != '\0')
         say(v->notices[v->notice_count++], "%s", n->peers.misnamed);
     PEERS_EACH(p, &n->peers) {

@@ -18,7 +18,7 @@ struct exam {
 struct write_check {
     uint32_t blocked;                    /* layouts in use for which an assign would fail or wait */
     const struct volume_layout *example; /* one of them, the default if it is among them */
-    int example_rc;                      /* of volume_growth_check() for it */
+    int example_rc;                      /* of volume_growth_check() for it, or DFS_EBUSY: its growth is stuck */
     struct volume_layout *retry;         /* one that only failed allocations keep from growing; or NULL */
     struct replica_placement pairs;      /* as in struct probes */
 };

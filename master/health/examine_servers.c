@@ -3,6 +3,7 @@
 
 #include "master/health/node_health.h"
 #include "master/leadership.h"
+#include "needle/err.h"
 #include "net/health/advice.h"
 
 /* A heartbeat that is so late is missed. */
@@ -130,6 +131,16 @@ static void tell_unreachable(const struct exam *e, const struct data_node *n)
     findings_add(e->out, &f);
 }
 
+static void tell_http_unreachable(const struct exam *e, const struct data_node *n)
+{
+    struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
+
+    finding_say(f.what, "The master %s cannot reach the volume server %s at its HTTP port (%s): uploads to it may fail.",
+                e->master->self, n->url, dfs_err_text(n->health->probe.http.rc));
+    finding_say(f.advice, "Open or publish that port, and check the server's -ip, -ip.bind and HTTPS settings.");
+    findings_add(e->out, &f);
+}
+
 static void tell_token_refused(const struct exam *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
@@ -138,6 +149,16 @@ static void tell_token_refused(const struct exam *e, const struct data_node *n)
                 n->health->probe.token_error);
     finding_say(f.advice, "Give both the same jwt.signing.key and send SIGHUP, and check their clocks.");
     findings_add(e->out, &f);
+}
+
+static void examine_probes(const struct exam *e, const struct data_node *n)
+{
+    if (n->ping_fails)
+        tell_unreachable(e, n);
+    else if (n->health->probe.http.rc != 0)
+        tell_http_unreachable(e, n);
+    else if (n->health->probe.token_error[0] != '\0')
+        tell_token_refused(e, n);
 }
 
 static void tell_folder_lost(const struct exam *e, const char *url, enum severity severity)
@@ -214,10 +235,8 @@ static void examine_server(const struct exam *e, const struct data_node *n)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
         take_checkup(e, n);
-        if (n->ping_fails && master_leads(e->master))
-            tell_unreachable(e, n);
-        else if (n->health->probe.token_error[0] != '\0' && master_leads(e->master))
-            tell_token_refused(e, n);
+        if (master_leads(e->master))
+            examine_probes(e, n);
         if (e->census != NULL && n->depot != NULL && n->depot->last.lost > 0)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;

@@ -1,5 +1,5 @@
-/* Whether an assign would succeed now: a dry run for the default replication and for every layout that has volumes.  Layouts that
- * clients have only asked for do not count, so a mistyped request changes nothing. */
+/* Whether an assign would succeed now: a dry run for the default replication and for every layout that has volumes and is in use.
+ * Layouts that clients have only asked for do not count, so a mistyped request changes nothing. */
 #include "master/health/examine.h"
 
 #include <stdio.h>
@@ -7,66 +7,50 @@
 #include "master/lookup.h"
 #include "needle/err.h"
 
-#define VERDICTS_KEPT 16u
 #define REASON_MAX 480u
-
-/* Placement is expensive and does not depend on collection or ttl. */
-struct growth_verdict {
-    uint8_t placement, disk_type;
-    int rc;
-};
+/* A layout other than the default is an archive once it has had no write and no assign for so long. */
+#define IDLE_S (7u * 86400u)
 
 struct dry_run {
     struct master_server *master;
     struct volume_layout *default_layout;
-    struct growth_verdict verdicts[VERDICTS_KEPT];
-    uint32_t verdict_count;
+    bool allocations_doubtful; /* a server that has failed is asked for a volume now */
+    /* Placement is expensive and does not depend on collection or ttl.  The last disk type stands for DISK_TYPE_ANY. */
+    struct {
+        bool known;
+        int16_t rc;
+    } verdicts[UINT8_MAX + 1][DISK_TYPES_MAX + 1];
     struct write_check *out;
 };
 
-static int check_growth(struct dry_run *d, struct replica_placement rp, uint8_t disk_type)
+static int check_placement(struct dry_run *d, const struct volume_layout *l)
 {
-    uint8_t placement = replica_placement_to_byte(rp);
-    int rc;
+    __auto_type v = &d->verdicts[replica_placement_to_byte(l->placement)][min_u64(l->disk_type, DISK_TYPES_MAX)];
 
-    for (const struct growth_verdict *v = d->verdicts; v < d->verdicts + d->verdict_count; v++)
-        if (v->placement == placement && v->disk_type == disk_type)
-            return v->rc;
-    rc = volume_growth_check(&d->master->grower, rp, disk_type);
-    if (d->verdict_count < VERDICTS_KEPT)
-        d->verdicts[d->verdict_count++] = (struct growth_verdict){placement, disk_type, rc};
+    if (!v->known)
+        v->rc = (int16_t)volume_growth_check(&d->master->grower, l->placement, l->disk_type);
+    v->known = true;
+    return v->rc;
+}
+
+/* As example_rc in struct write_check. */
+static int check_growth(struct dry_run *d, const struct volume_layout *l)
+{
+    static const struct place_filter anywhere;
+    uint64_t now_ms = loop_now_ms(d->master->loop);
+    int rc = check_placement(d, l);
+
+    if (volume_growth_is_stuck(l, now_ms))
+        return rc == 0 || volume_growth_active(l) ? DFS_EBUSY : rc;
+    /* A growth in progress may hold the last free slots. */
+    if (rc == DFS_ENOSPC && volume_growth_active(l) && volume_growth_hopeful(l, &anywhere, now_ms) && !d->allocations_doubtful)
+        return 0;
     return rc;
 }
 
-/* A growth in progress may hold the last free slots. */
-static bool is_about_to_grow(const struct master_server *m, const struct volume_layout *l)
+static bool is_idle(const struct dry_run *d, const struct volume_layout *l)
 {
-    static const struct place_filter anywhere;
-
-    if (!volume_growth_active(l) || !volume_growth_hopeful(l, &anywhere, loop_now_ms(m->loop)))
-        return false;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
-        if (n->pending_volumes > 0 && (n->backoff_ms != 0 || n->ping_fails))
-            return false;
-    return true;
-}
-
-/* Whether the clients of an hdd or mixed layout name no type, so that their assigns now succeed on another one.  Volumes of the
- * other types are taken to be asked for, even before a client has said so to this leader. */
-static bool falls_back(struct dry_run *d, const struct volume_layout *l)
-{
-    unsigned last = l->topology->disk_types.last;
-
-    if (last == DISK_TYPE_HDD || l->type_requested || (l->disk_type != DISK_TYPE_HDD && l->disk_type != DISK_TYPE_ANY))
-        return false;
-    for (unsigned i = 0; i <= last + 1; i++) {
-        uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
-        const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, type);
-
-        if (other != NULL && other->writable_count > 0)
-            return true;
-    }
-    return check_growth(d, l->placement, DISK_TYPE_ANY) == 0;
+    return l != d->default_layout && l->used_s != 0 && l->used_s + IDLE_S < loop_wall_s(d->master->loop);
 }
 
 static int check_layout(struct volume_layout *l, void *arg)
@@ -80,18 +64,16 @@ static int check_layout(struct volume_layout *l, void *arg)
     out->pairs.same_rack |= l->placement.same_rack;
     out->pairs.other_racks |= l->placement.other_racks;
     out->pairs.other_data_centers |= l->placement.other_data_centers;
-    if (l->writable_count > 0)
+    if (l->writable_count > 0 || is_idle(d, l))
         return 0;
-    rc = check_growth(d, l->placement, l->disk_type);
-    if (rc == DFS_ENOSPC && (is_about_to_grow(d->master, l) || falls_back(d, l)))
-        rc = 0;
+    rc = check_growth(d, l);
     if (rc == 0 && !lookup_starting(d->master))
         return 0;
     if (out->blocked++ == 0 || l == d->default_layout) {
         out->example = l;
         out->example_rc = rc;
     }
-    if (rc == DFS_EAGAIN)
+    if (rc == DFS_EAGAIN || rc == DFS_EBUSY)
         out->retry = l;
     return 0;
 }
@@ -104,6 +86,8 @@ void writes_check(struct master_server *m, struct write_check *out)
     *out = (struct write_check){0};
     if (assign_layout(&plain, &d.default_layout) != 0)
         d.default_layout = NULL;
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        d.allocations_doubtful |= n->pending_volumes > 0 && (n->backoff_ms != 0 || n->ping_fails);
     volume_layout_each(&m->topology, check_layout, &d);
 }
 
@@ -137,6 +121,9 @@ void examine_writes(const struct exam *e, const struct write_check *check)
                     phrase_count(check->blocked - 1, "more combination", "more combinations").text);
     if (check->example_rc == 0) {
         finding_say(f.doing, "The master has just started. It waits up to %u s for its volume servers.", MASTER_WARM_UP_MS / 1000);
+    } else if (check->example_rc == DFS_EBUSY) {
+        finding_say(f.advice, "Remove the cause (%s).",
+                    volume_growth_trouble(l)[0] != '\0' ? volume_growth_trouble(l) : "the creation of a volume has not finished");
     } else {
         volume_growth_explain_check(&e->master->grower, l, reason, sizeof reason);
         finding_say(f.advice, "Remove the cause (%s).", reason);

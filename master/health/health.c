@@ -25,7 +25,7 @@
 /* For SETTLING_MS after a change the sources are polled this often, until all have reported. */
 #define SETTLING_EVERY_MS 50u
 #define SETTLING_MS 5000u
-/* Readers reuse a list for this many times as long as it took to build. */
+/* A list is reused for this many times as long as it took to build. */
 #define REUSE_FACTOR 10u
 
 /* A request on a follower, held until the leader's list is here. */
@@ -44,6 +44,7 @@ struct health {
     struct file_count files, counting;
     struct findings shown, next;
     uint64_t reuse_until_ms; /* of `shown` */
+    uint64_t rest_until_ms;  /* the same limit for the timer, which also retries growths */
 
     /* on the leader */
     struct probes probes;
@@ -347,10 +348,13 @@ static void on_timer(void *arg)
         h->counting = (struct file_count){0};
     }
     if (counted || now_ms >= h->due_ms) {
-        struct write_check writes = make_list(h);
-
         h->due_ms = now_ms + 2 * EVERY_MS;
-        writes_retry_growth(m, &writes);
+        if (now_ms >= h->rest_until_ms) {
+            struct write_check writes = make_list(h);
+
+            h->rest_until_ms = h->reuse_until_ms;
+            writes_retry_growth(m, &writes);
+        }
         if (master_leads(m) && !m->draining)
             probes_run(m, &h->probes);
     }

@@ -1,4 +1,4 @@
-/* Pings volume servers, and chooses the peers that each of them probes. */
+/* Probes the gRPC and HTTP ports of volume servers, and chooses the peers that each of them probes. */
 #include "master/health/probes.h"
 
 #include <stdio.h>
@@ -7,8 +7,10 @@
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/topology/placement.h"
+#include "needle/err.h"
 #include "net/auth/tokens.h"
 #include "net/health/peer_probe.h"
+#include "net/http/http_client.h"
 #include "net/pb/master.pb-c.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
@@ -20,6 +22,9 @@
 /* No assign gives out this key (SEQUENCER_KEY_END), so the sample token opens no file. */
 #define SAMPLE_FILE "4294967295,fffffffffffffff000000001"
 #define NODES_PER_RUN 256u
+/* Each HTTP probe opens a connection, so a larger cluster relies on the probes between its servers. */
+#define HTTP_PROBE_NODES_MAX 256u
+#define HTTP_PROBE_EVERY_MS 3500u
 /* In a larger cluster a server's peers are chosen among this many that follow it in the topology. */
 #define PEER_CANDIDATES 128u
 
@@ -42,6 +47,7 @@ static void on_ping(void *arg, enum grpc_status status, struct bytes message, co
         n->ping_fails = false;
         snprintf(p->token_error, sizeof p->token_error, "%s", r != NULL ? r->token_error : "");
         p->answered = true;
+        p->implements_ping = status == GRPC_OK;
         p->failures = 0;
         return;
     }
@@ -75,6 +81,46 @@ static void ping(struct master_server *m, struct data_node *n)
     p->running = rc == 0;
     if (rc != 0)
         on_ping(n, GRPC_UNAVAILABLE, bytes_str(n->reachable ? "the call cannot be started" : "its name does not resolve"), NULL);
+}
+
+/* Any response counts as success: a server reports its own faults. */
+static void on_http_response(void *arg, struct http_call *call, int rc, int status)
+{
+    struct data_node *n = arg;
+    struct node_probe *p = &n->health->probe;
+
+    (void)call;
+    (void)status;
+    p->http.running = false;
+    if (p->http.discard || rc == DFS_ECANCELLED)
+        return;
+    p->http.failures = rc != 0 ? p->http.failures + 1 : 0;
+    if (rc != 0 && p->http.failures < PING_FAILURES) {
+        p->http.due_ms = 0;
+        return;
+    }
+    p->http.rc = rc;
+    p->http.done = true;
+}
+
+/* The connection is not kept: it would count against the server's limits, and would outlast a new firewall rule. */
+static void probe_http(struct master_server *m, struct data_node *n)
+{
+    static const struct http_call_ops ops = {.on_done = on_http_response};
+    struct http_call_request request = {.addr = &n->reach, .method = HTTP_GET, .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
+                                        .headers = BYTES_LIT("Connection: close\r\n"), .deadline_ms = PING_DEADLINE_MS,
+                                        .ops = &ops, .arg = n};
+    struct node_probe *p = &n->health->probe;
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    if (m->topology.nodes_up > HTTP_PROBE_NODES_MAX) {
+        p->http.rc = 0;
+        p->http.done = true;
+    } else if (n->reachable && !p->http.running && now_ms >= p->http.due_ms) {
+        p->http.due_ms = now_ms + HTTP_PROBE_EVERY_MS;
+        p->http.discard = false;
+        p->http.running = http_call_start(m->client, &request, NULL) == 0;
+    }
 }
 
 /* ---- between servers ---- */
@@ -118,11 +164,14 @@ static void probe_node(struct master_server *m, const struct probes *all, struct
     uint64_t now_ms = loop_now_ms(m->loop);
 
     if (p->reign != m->reign || p->up_ms != n->up_ms) {
-        *p = (struct node_probe){.reign = m->reign, .up_ms = n->up_ms, .running = p->running, .discard = true};
+        *p = (struct node_probe){.reign = m->reign, .up_ms = n->up_ms, .running = p->running, .discard = true,
+                                 .http = {.running = p->http.running, .discard = true}};
         n->ping_fails = false;
     }
     if (now_ms >= p->due_ms || !probes_are_current(all, n))
         send_peers(m, all, n);
+    if (p->implements_ping)
+        probe_http(m, n);
     if (now_ms < p->due_ms || p->running || (!n->reachable && n->looking_up))
         return;
     p->due_ms = now_ms + PING_EVERY_MS;
@@ -147,5 +196,5 @@ bool probes_are_current(const struct probes *p, const struct data_node *n)
     bool probes_peers = node_health_is_current(n) && h->peer_list != 0;
 
     return h->probe.epoch == p->epoch && (h->probe.answered || n->ping_fails) &&
-           (!probes_peers || h->peer_list == h->probe.peer_list);
+           (!h->probe.implements_ping || h->probe.http.done) && (!probes_peers || h->peer_list == h->probe.peer_list);
 }

@@ -1,6 +1,6 @@
 /* The leader's probes of the paths that a write needs and that heartbeats do not exercise.  It pings each volume server at its gRPC
- * port, with a sample write token, and tells each server which peers to probe in turn (volume/health/peers.h).  Belongs to
- * the master's loop. */
+ * port, with a sample write token, requests /healthz at its HTTP port, and tells each server which peers to probe in turn
+ * (volume/health/peers.h).  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_PROBES_H
 #define DFS_MASTER_HEALTH_PROBES_H
 
@@ -19,8 +19,16 @@ struct node_probe {
     bool running;          /* a ping is in flight */
     bool discard;          /* it was sent before the last reset */
     bool answered;         /* a ping has succeeded */
+    bool implements_ping;  /* the last response was no UNIMPLEMENTED; only then is the HTTP port probed */
     char error[160];       /* of the last failed ping */
     char token_error[160]; /* why the server refused the last sample token; or "" */
+    struct {
+        uint64_t due_ms;
+        uint32_t failures;
+        bool running, discard; /* as above */
+        bool done;             /* `rc` is valid */
+        int rc;                /* nonzero after repeated failures */
+    } http;
 };
 
 /* Zeroed, it is ready for use. */
@@ -32,7 +40,7 @@ struct probes {
 
 /* Starts the probes that are due, a bounded number per call.  Only on the leader. */
 void probes_run(struct master_server *m, struct probes *p);
-/* Whether both kinds of probes of the server, which is up and has a node_health, have a result for the current epoch. */
+/* Whether all probes of the server, which is up and has a node_health, have a result for the current epoch. */
 bool probes_are_current(const struct probes *p, const struct data_node *n);
 
 #endif

@@ -205,8 +205,10 @@ bool rows_of_volumes(struct master_server *m, const struct view *view, struct vo
         if (!keeper_rules(m->keeper) || !agreed_sets_next(&group_agreed(m->group)->sets, w->set_id, &set))
             return true;
         w->set_id = set.volume_id;
-        if (topology_find(t, set.volume_id) == NULL)
-            offer_missed(m, set.volume_id, &w->table);
+        if (topology_find(t, set.volume_id) != NULL)
+            continue;
+        offer_missed(m, set.volume_id, &w->table);
+        i += t->layout_count / 64; /* the search for its collection's name walks the layouts */
     }
     return false;
 }

@@ -239,7 +239,7 @@ void topology_node_down(struct topology *t, struct data_node *n)
     n->away |= n->up;
     n->up = false;
     while (n->volume_count > 0) {
-        n->volumes[n->volume_count - 1]->layout->went_offline = true;
+        n->volumes[n->volume_count - 1]->layout->offline_volume_id = n->volumes[n->volume_count - 1]->id;
         note_behind(n->volumes[n->volume_count - 1], n);
         drop_replica(t, n, n->volumes[n->volume_count - 1]);
     }
@@ -848,6 +848,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         if (v->layout != l && all_agree(v, r->placement))
             move_layout(t, v, l);
         v->version = r->version;
+        v->layout->used_s = max_u64(v->layout->used_s, rep->modified_s);
         count_arrivals(v, size, files);
     }
     ask_again(v);
@@ -864,7 +865,8 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
         return;
     if (v->behind == n->number)
         v->behind = 0;
-    v->layout->went_offline &= t->nodes_away > 0;
+    if (t->nodes_away == 0)
+        v->layout->offline_volume_id = 0;
     drop_replica(t, n, v);
     /* It was removed and is not just away: servers that were refused because of it may have its number now. */
     for (struct data_node *o = t->refused; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_refused)

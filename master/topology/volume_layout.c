@@ -66,7 +66,7 @@ void volume_layout_drop_idle(struct topology *t)
         for (struct volume_layout **at = &t->layouts[i]; *at != NULL;) {
             struct volume_layout *l = *at;
 
-            if (l->volume_count > 0 || l->users > 0 || (l->went_offline && t->nodes_away > 0)) {
+            if (l->volume_count > 0 || l->users > 0 || (l->offline_volume_id != 0 && t->nodes_away > 0)) {
                 at = &l->next;
                 continue;
             }

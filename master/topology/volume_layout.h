@@ -51,7 +51,8 @@ struct volume_layout {
     struct topology *topology;
     uint32_t volume_count; /* all of this layout */
     uint32_t writable_count;
-    bool went_offline;            /* a server went down with volumes of it; see collection_layout_exists() */
+    uint64_t used_s;              /* wall clock: its last assign, or the last write that a server has reported; 0 = unknown */
+    uint32_t offline_volume_id;   /* one of its volumes whose server went down, or 0; see collection_layout_exists() */
     uint64_t collection_hash;     /* agreed_collection(), once collection.c has needed it; else 0 */
     uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
     struct lanes open, brimming;  /* writable ones that report less than 15/16 of it, and the others, which pile up in time */

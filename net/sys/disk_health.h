@@ -49,6 +49,7 @@ struct disk_status {
     enum disk_io io;     /* what hangs or has failed */
     int error;           /* errno with which it has failed; 0 = by not returning */
     bool hangs;          /* now: whoever touches the disk is likely to be blocked */
+    int create_error;    /* errno if the last probe lacked permission, space or a descriptor for a new file; else 0 */
     uint32_t recover_ms; /* while a failed disk passes its probes: what is left of the hold-down time; else 0 */
 };
 

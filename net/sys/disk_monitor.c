@@ -40,6 +40,7 @@ struct disk_monitor {
     /* Every request reads these two without the lock, so they are kept away from the cache lines of the counters. */
     _Atomic enum disk_state state;
     atomic_bool hangs;
+    atomic_int create_error;
 };
 
 static atomic_uint hanging_disks;
@@ -153,6 +154,23 @@ static void probe_file(struct probe *p)
     (void)probe_check(p, disk_read(p->fd, block, sizeof block, 0, NULL));
 }
 
+/* Returns the errno that keeps a new file from taking its first block, unless the disk is at fault.  Nothing is flushed. */
+static int probe_creation(struct probe *p)
+{
+    static const char block[PROBE_BYTES];
+    int fd = -1, rc, error;
+
+    probe_next_call(p, DISK_IO_METADATA);
+    rc = disk_open_unnamed(p->monitor->o.dir, &fd);
+    if (rc == 0) {
+        probe_next_call(p, DISK_IO_WRITE);
+        rc = disk_write(fd, block, sizeof block, 0);
+    }
+    error = rc != 0 ? errno : 0;
+    disk_close(&fd);
+    return error == EACCES || error == EPERM || error == ENOSPC || error == EDQUOT || error == EMFILE || error == ENFILE ? error : 0;
+}
+
 static void probe_once(struct probe *p)
 {
     struct disk_monitor *m = p->monitor;
@@ -163,6 +181,7 @@ static void probe_once(struct probe *p)
 
     if (found && !m->o.read_only)
         probe_file(p);
+    m->create_error = found && !m->o.read_only && p->error == 0 ? probe_creation(p) : 0;
     if (!found || p->error != 0) /* the next probe takes another block, so that one bad sector does not condemn the disk */
         disk_close(&p->fd);
     pthread_mutex_lock(&m->lock);
@@ -297,6 +316,7 @@ struct disk_status disk_monitor_status(struct disk_monitor *m)
     struct disk_status s = m->health.status;
 
     pthread_mutex_unlock(&m->lock);
+    s.create_error = m->create_error;
     return s;
 }
 

@@ -88,7 +88,17 @@ def a_collection_keeps_its_name(c, servers):
         c.equal('and is gone then', ask(master, '/collection/info?collection=invoices')[0], 400)
 
 
+def a_new_leader_knows_the_name(c):
+    with Store(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
+        _, owner = s.assign('000', 'collection=invoices')
+        s.wait('its set', s.sets)
+        s.wait('every master', lambda: all('invoices' in str(n.get('/dir/status?local=true')) for n in s.nodes))
+        owner.kill()
+        s.leader().kill()
+        c.ok('its page', s.wait('the name', lambda: re.search(rb'no copy is up(?:(?!</tr>).)*invoices', ask(s.leader().master, '/')[2])))
+
+
 checks = Checks()
-side_by_side(checks, [*((a_collection_keeps_its_name, n) for n in (2, 1)),
+side_by_side(checks, [a_new_leader_knows_the_name, *((a_collection_keeps_its_name, n) for n in (2, 1)),
                       *((commands_work, x) for x in ('plain', 'ipv6', '-security', '-config_dir'))])
 checks.done()

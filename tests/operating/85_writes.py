@@ -2,14 +2,16 @@
 """`dfs status` exits with 0 only while new files are accepted, without any client traffic, and recovers by itself.  After a restart
 no master shows findings from before it.
 scale: every"""
+import contextlib
 import os
 import pathlib
 import re
 import resource
+import struct
 import time
 
 import beside  # noqa: F401
-from kit import ask
+from kit import ask, preload, small_disk
 from rig import Checks, arguments
 
 from cluster.link import Link
@@ -20,6 +22,7 @@ from operating.story import AT_RISK, Story
 
 o = arguments(__doc__)
 ELSEWHERE = '127.0.0.9'
+SHIFT_CLOCK = preload('shift_clock')
 
 
 def writes_at_once(c, s, query=''):
@@ -87,6 +90,64 @@ def a_port_is_closed(c, port):
         c.ok('probes stay out of the access log', '/healthz' not in pathlib.Path(first.folder, 'access').read_text())
 
 
+def the_only_http_port_is_closed(c):
+    with Store(o.dfs, 1, 1, [], [f'-ip.bind={ELSEWHERE}', '-ip.bind.cluster=127.0.0.1']).start() as s:
+        story, server, verdicts = Story(c, s), s.volume_nodes[0], set()
+        story.expect(AT_RISK, 'unreachable', f'{server.volume} at its HTTP port',
+                     meanwhile=lambda: verdicts.add(s[0].get('/cluster/health').get('Verdict')))
+        c.ok('it was never fine before', 'fine' not in verdicts)
+        Link(('127.0.0.1', server.port), (ELSEWHERE, server.port))
+        story.fine()
+        writes_at_once(c, s)
+
+
+def stray_files_have_the_next_ids(c):
+    with Store(o.dfs, 1, 1).up(0) as s:
+        story, strays = Story(c, s), [pathlib.Path(s.volume_nodes[0].data, f'{n}.dat') for n in range(1, 3000)]
+        story.fine()
+        for path in strays:
+            path.mkdir()
+        c.ok('an assign fails', 'fid' not in s[0].assign())
+        c.equal('the status agrees at once', story.status()[0], AT_RISK)
+        s.wait('the cause', lambda: 'is taken by' in story.status()[1])
+        for path in strays:
+            path.rmdir()
+        story.fine()
+        c.equal('the retries have created one volume', len(s.volume_nodes[0].dats()), 1)
+        writes_at_once(c, s)
+
+
+def the_masters_disk_is_full(c):
+    with small_disk('32m') as disk, Store(o.dfs, 1, 1) as s:
+        story, s[0].mdir, other = Story(c, s), disk, pathlib.Path(disk, 'other')
+        s.up(0)
+        story.fine()
+        with contextlib.suppress(OSError):
+            other.write_bytes(bytes(32 << 20))
+        story.expect(AT_RISK, 'masters', disk)
+        other.unlink()
+        story.fine()
+        writes_at_once(c, s)
+
+
+def an_archive_cannot_grow(c):
+    """A collection counts while it is in use."""
+    with Store(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']) as s:
+        story, ahead = Story(c, s), pathlib.Path(s[0].folder, 'ahead')
+        ahead.write_bytes(bytes(8))
+        for n in s.everybody():
+            n.env = {'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}
+        s.up(0).put(b'x', '000')
+        s.put(os.urandom(1500000), '000', 'collection=archive')
+        story.expect(AT_RISK, 'no_writes', "in collection 'archive'")
+        s.end()
+        ahead.write_bytes(struct.pack('q', 8 * 86400))
+        s.start()
+        story.fine()
+        c.ok('an assign fails', 'fid' not in s[0].assign('collection=archive'))
+        story.expect(AT_RISK, 'no_writes', "in collection 'archive'")
+
+
 def allocations_fail(c):
     """The server answers every probe, but cannot open another file."""
     with Store(o.dfs, 1, 1).up(0) as s:
@@ -94,6 +155,7 @@ def allocations_fail(c):
         story.fine()
         limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        s.wait('a finding before any assign', lambda: 'Too many open files' in story.status()[1])
         c.ok('an assign fails', 'fid' not in s[0].assign())
         tries, kinds = s[0].status()['MaxVolumeId'], []
 
@@ -144,6 +206,7 @@ def a_quick_restart(c):
 
 checks = Checks()
 side_by_side(checks, [a_quick_restart, replication_cannot_be_met, a_mistyped_assign_changes_nothing, a_collection_cannot_grow,
-                      (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail,
+                      (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail, the_only_http_port_is_closed,
+                      stray_files_have_the_next_ids, the_masters_disk_is_full, an_archive_cannot_grow,
                       (signing_keys_differ, 'm'), (signing_keys_differ, 'none')])
 checks.done()

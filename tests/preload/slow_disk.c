@@ -1,5 +1,5 @@
 /* Preloaded into a server: while the file SLOW_DISK is there, flushes take 250 ms, and so do reads, none of which the page cache
- * answers.  While that file is not empty they do not end.  While the file SLOW_OPEN is there, opening an .idx takes 2 s.
+ * answers.  While that file is not empty, flushes do not end.  While the file SLOW_OPEN is there, opening an .idx takes 2 s.
  * For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
@@ -71,11 +71,12 @@ ssize_t preadv2(int fd, const struct iovec *iov, int count, off_t pos, int flags
 {
     struct stat st;
 
-    if ((flags & RWF_NOWAIT) == 0) {
-        delay();
-    } else if (is_slow(&st)) {
-        errno = EAGAIN;
-        return -1;
+    if (is_slow(&st)) {
+        if ((flags & RWF_NOWAIT) != 0) {
+            errno = EAGAIN;
+            return -1;
+        }
+        usleep(250000);
     }
     return NEXT(preadv2)(fd, iov, count, pos, flags);
 }

@@ -1,6 +1,8 @@
 #include "volume/health/folders.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 
 #include "net/health/advice.h"
 #include "net/sys/disk_monitor.h"
@@ -75,6 +77,21 @@ static void tell_read_only(const struct visit *v)
     finding_say(f.what, "The folder '%s' of %s cannot be written, and takes no new files.", v->folder.dir_as_given, v->server);
     finding_say(f.advice, "Mount its disk writable, or give the folder to the server's user (chown -R). Then restart the server.");
     findings_add(v->out, &f);
+}
+
+static void tell_cannot_create(const struct visit *v, int error)
+{
+    struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "%s cannot create files in '%s' (%s), so no volume can be created there.", v->server,
+                v->folder.dir_as_given, strerror(error));
+    if (error == EMFILE || error == ENFILE)
+        finding_say(f.advice, "Raise the server's limit on open files (LimitNOFILE, ulimit -n).");
+    else if (error == ENOSPC || error == EDQUOT)
+        finding_say(f.advice, "Check the free space, inodes and quota of its file system (df -h, df -i, quota).");
+    else
+        finding_say(f.advice, "Give the server's user write permission for that directory (chown, chmod).");
+    add(v, &f);
 }
 
 static void advise_more_room(const struct visit *v, struct finding *f)
@@ -160,6 +177,8 @@ void folder_examine(struct volume_server *s, uint32_t index, struct folder_healt
         tell_read_only(&v);
     if (v.folder.low_space)
         tell_full(&v);
+    else if (h->disk.create_error != 0)
+        tell_cannot_create(&v, h->disk.create_error);
     if (store_disk_of(s->store, index) == index && v.folder.total_bytes > 0)
         examine_space(&v, s->o.min_free[index]);
     if (v.folder.flush_seconds != NULL)

@@ -5,9 +5,6 @@
 
 #include "net/health/findings.h"
 
-/* The query of a probe.  Such requests are left out of the request metrics and the access log. */
-#define PEER_PROBE_QUERY "probe=peer"
-
 struct peer_probes;
 struct volume_server;
 
