@@ -312,7 +312,7 @@ static void tell_sets(struct heartbeat *h)
     sets_follow(h->s->sets, m != NULL ? m->link.channel : NULL, m != NULL && m->stream.keeps_sets);
 }
 
-/* After anything that may have changed who leads, or what we know. */
+/* While no master is connected, the last decision stands. */
 static void check_legacy_proofs(struct heartbeat *h)
 {
     bool greeted = false, needed = false;
@@ -328,6 +328,7 @@ static void check_legacy_proofs(struct heartbeat *h)
         proof_legacy_decided();
 }
 
+/* After anything that may have changed who leads, or what we know. */
 static void take_stock(struct heartbeat *h)
 {
     check_legacy_proofs(h);

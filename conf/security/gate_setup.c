@@ -91,14 +91,8 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
             .replicate_by_token = o->replicate_by_token.number != 0,
             .master_http_certified = is_set(&o->https_master.ca) && is_set(&o->https_master.cert) && is_set(&o->https_master.key),
         };
-        if (strlen(o->cluster_aliases.text) >= sizeof at_start.aliases)
-            return security_settings_refuse(s, "%s: %s is longer than %zu bytes", o->cluster_aliases.where, o->cluster_aliases.name,
-                                            sizeof at_start.aliases - 1);
-        memcpy(at_start.aliases, o->cluster_aliases.text, strlen(o->cluster_aliases.text));
         gate_configure(&at_start);
     }
-    if (strcmp(o->cluster_aliases.text, at_start.aliases) != 0)
-        log_warning("%s has changed: that takes a restart", o->cluster_aliases.name);
     keyring_set_optional(o->cluster_optional.number != 0);
     proof_legacy_force(o->legacy_proofs.number != 0);
     warn_of_change(&o->access_ui, at_start.ui);

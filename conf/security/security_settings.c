@@ -37,7 +37,6 @@ static const struct row {
     {"cluster.key_file", AT(cluster_key_file), PATH, 0},
     {"cluster.replicate_by_token", AT(replicate_by_token), SWITCH, 0},
     {"cluster.optional", AT(cluster_optional), SWITCH, 0},
-    {"cluster.aliases", AT(cluster_aliases), TEXT, 0},
     {"cluster.legacy_proofs", AT(legacy_proofs), SWITCH, 0},
     {"grpc.ca", AT(grpc_ca), PATH, 0},
     {"grpc.allowed_wildcard_domain", AT(grpc_wildcard_domain), TEXT, 0},

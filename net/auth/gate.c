@@ -13,10 +13,12 @@
 #include "net/keyring.h"
 #include "net/metrics.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "net/tls/tls.h"
 
 #define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
+#define CHALLENGE_TEXT "the proof of the cluster key was made for another address, and has to name this node"
 
 static const char *const refusal_words[GATE_REFUSALS] = {
     [REFUSED_WHITELIST] = "whitelist", [REFUSED_TOKEN] = "token", [REFUSED_KEY] = "key", [REFUSED_ADMIN] = "admin",
@@ -44,8 +46,7 @@ struct visit {
     struct gate *gate;
     bool lenient; /* keys that are optional are left out of account */
     enum proof_verdict proof;
-    struct proof_destination destination;
-    bool misdirected; /* the proof is good, but for another server */
+    bool misdirected; /* the proof is good, but does not name this node */
     enum gate_refusal refusal;
     char why[256];
 };
@@ -64,12 +65,8 @@ static bool refuse(struct visit *v, enum gate_refusal refusal, const char *fmt, 
 
 static bool refuse_for_key(struct visit *v)
 {
-    if (v->misdirected)
-        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is for port %u of %.*s; if that is this server, behind NAT "
-                      "or a proxy, add the host to its cluster.aliases", v->destination.port,
-                      BYTES_SHOWN(v->destination.hosts, 100));
     if (v->proof == PROOF_OBSOLETE)
-        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is in the legacy form, which no node needs any more: upgrade "
+        return refuse(v, REFUSED_KEY, "the proof of the cluster key is in the legacy form, which no node needs any more: upgrade "
                       "the caller, or set cluster.legacy_proofs");
     if (v->proof == PROOF_STALE)
         return refuse(v, REFUSED_KEY, "the proof of the cluster's key is old, or the clocks are over %d s apart", PROOF_GOOD_S);
@@ -95,7 +92,7 @@ static void count_refusal(struct visit *v, const char *peer)
     static struct log_gate rate;
     uint64_t before;
 
-    if (v->misdirected || v->proof == PROOF_WRONG || v->proof == PROOF_STALE || v->proof == PROOF_OBSOLETE)
+    if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE || v->proof == PROOF_OBSOLETE)
         refuse_for_key(v);
     atomic_fetch_add_explicit(&v->gate->refused[v->refusal], 1, memory_order_relaxed);
     if (v->refusal == REFUSED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
@@ -157,8 +154,10 @@ static bool tolerate(struct visit *v, const char *peer)
 /* fd: the request's socket. */
 static bool proves_key(struct visit *v, struct proof_headers shown, const struct proof_request *q, int fd)
 {
-    v->proof = proof_check(shown, q, &v->destination);
-    v->misdirected = v->proof == PROOF_GOOD && !own_address_is(&v->gate->o.address, settings.aliases, fd, &v->destination);
+    struct proof_destination to;
+
+    v->proof = proof_check(shown, q, &to);
+    v->misdirected = v->proof == PROOF_GOOD && !node_identity_matches(&v->gate->o.identity, fd, &to);
     return v->proof == PROOF_GOOD_LEGACY || (v->proof == PROOF_GOOD && !v->misdirected);
 }
 
@@ -315,6 +314,16 @@ static bool turn_request_away(struct visit *v, struct http_req *r)
     return false;
 }
 
+/* Routine behind NAT, so neither counted nor logged. */
+static bool challenge_request(const struct gate *g, struct http_req *r)
+{
+    http_reply_begin(r, 401);
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[REFUSED_KEY]));
+    http_reply_headerf(r, PROOF_NODE_HEADER, "%u", g->o.identity.node_id);
+    http_reply_error_body(r, 401, BYTES_LIT(CHALLENGE_TEXT));
+    return false;
+}
+
 /* The proof is looked for last, so that it costs clients nothing. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q)
 {
@@ -327,6 +336,8 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question 
         return true;
     if (q->need != NEED_UNSAID && request_proves_key(&v, r) && client_is_listed(&v, q))
         return true;
+    if (v.misdirected)
+        return challenge_request(g, r);
     v.lenient = true;
     if (has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
@@ -338,7 +349,7 @@ bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
     if (proof_fits_body(http_header_get(&r->head, PROOF_HEADER), form))
         return true;
     struct visit v = {.gate = g, .proof = PROOF_MISSING};
-    refuse(&v, REFUSED_KEY, "the proof of the cluster's key was made for another request");
+    refuse(&v, REFUSED_KEY, "the proof of the cluster key was made for another request");
     return turn_request_away(&v, r);
 }
 
@@ -382,6 +393,10 @@ bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server)
 
     if (call_meets(&v, call, from_server))
         return true;
+    if (v.misdirected) {
+        grpc_call_challenge(call, g->o.identity.node_id, CHALLENGE_TEXT);
+        return false;
+    }
     v.lenient = true;
     if (!keyring_enforced() && call_meets(&v, call, from_server))
         return tolerate(&v, grpc_call_peer(call));
@@ -490,6 +505,7 @@ int gate_init(struct gate *g, const struct gate_options *o)
     struct bytes bad = BYTES_LIT("");
 
     *g = (struct gate){.o = *o};
+    g->o.identity.node_id = rand_u32() | 1;
     whitelist_init(&g->white_list);
     int rc = whitelist_add(&g->white_list, bytes_str(o->white_list), &bad);
     if (rc != 0) {

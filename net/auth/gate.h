@@ -10,7 +10,7 @@
 #include <stdbool.h>
 
 #include "needle/bytes.h"
-#include "net/auth/own_address.h"
+#include "net/auth/node_identity.h"
 #include "net/need.h"
 #include "net/whitelist.h"
 
@@ -28,7 +28,7 @@ struct gate_options {
     const char *white_list;
     bool http_exposed, grpc_exposed; /* other machines can reach that port */
     bool has_admin_port;
-    struct own_address address; /* borrowed */
+    struct node_identity identity; /* the host is borrowed; gate_init() chooses the node id */
 };
 
 /* One for each daemon. */
@@ -39,14 +39,11 @@ struct gate {
     _Atomic uint64_t tolerated; /* requests that got in only because a key is optional */
 };
 
-#define GATE_ALIASES_MAX 1024u /* with a closing zero */
-
 /* What the settings of security say, for all gates of the process. */
 struct gate_settings {
     bool ui;                    /* access.ui */
     bool replicate_by_token;    /* SeaweedFS's programs have no more to show for that */
     bool master_http_certified; /* the port takes nobody without a certificate */
-    char aliases[GATE_ALIASES_MAX]; /* cluster.aliases */
 };
 /* Main thread, before the first gate_init(). */
 void gate_configure(const struct gate_settings *s);

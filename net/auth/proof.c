@@ -1,11 +1,13 @@
 /* Makes and checks proofs of the cluster key, and knows whether the legacy form is still in use. */
 #include "net/auth/proof.h"
 
+#include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "net/ascii.h"
 #include "net/keyring.h"
 #include "net/number_text.h"
@@ -16,7 +18,7 @@
 #define FIXED_BYTES (TIME_BYTES + DIGEST_BYTES)
 #define TAGS_BYTES_MAX (KEYRING_KEYS_MAX * KEYRING_TAG_BYTES)
 #define HEX_MAX (2 * (FIXED_BYTES + TAGS_BYTES_MAX))
-_Static_assert(PROOF_TEXT_MAX >= HEX_MAX + sizeof " 65535 ," + 2 * ADDR_HOST_MAX, "a proof fits");
+_Static_assert(PROOF_TEXT_MAX >= HEX_MAX + sizeof " 65535 ," + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX, "a proof fits");
 _Static_assert(PROOF_LEGACY_TEXT_MAX == 2 * (TIME_BYTES + TAGS_BYTES_MAX) + 1, "a legacy proof fits");
 
 /* ---- when the legacy form is in use ---- */
@@ -59,6 +61,60 @@ bool proof_legacy_in_use(void)
 static bool is_heartbeat(const struct proof_request *q)
 {
     return bytes_eq(q->method, PROOF_GRPC) && bytes_eq(q->path, BYTES_LIT("/master_pb.Seaweed/SendHeartbeat"));
+}
+
+/* ---- node ids that challenges have named ---- */
+
+#define LEARNED_MAX 256u /* a forgotten id costs one more challenge */
+
+static pthread_mutex_t learned_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct learned_node {
+    uint32_t address, id;
+} learned[LEARNED_MAX]; /* the newest first */
+static atomic_uint learned_count;
+
+static uint32_t address_digest(const struct addr *to, uint16_t port)
+{
+    const char *name = addr_name(to);
+
+    return crc32c(crc32c(0, &port, sizeof port), name, strlen(name));
+}
+
+bool proof_learn_node(const struct addr *to, uint16_t port, struct bytes node)
+{
+    uint32_t at = 0;
+    uint64_t id;
+
+    if (keyring_count() == 0 || !bytes_u64(node, &id) || id > UINT32_MAX)
+        return false;
+    struct learned_node entry = {address_digest(to, port), (uint32_t)id};
+    pthread_mutex_lock(&learned_lock);
+    while (at < learned_count && at < LEARNED_MAX - 1 && memcmp(&learned[at], &entry, sizeof entry) != 0)
+        at++;
+    memmove(learned + 1, learned, at * sizeof entry);
+    learned[0] = entry;
+    learned_count += at == learned_count;
+    pthread_mutex_unlock(&learned_lock);
+    return true;
+}
+
+/* Appends them to a list of hosts and returns its new end.  Behind a load balancer there are several. */
+static char *put_learned_nodes(char *end, const struct addr *to, uint16_t port)
+{
+    if (learned_count == 0)
+        return end;
+    uint32_t address = address_digest(to, port);
+    pthread_mutex_lock(&learned_lock);
+    for (uint32_t i = 0, named = 0; i < learned_count && named < PROOF_NODES_MAX; i++) {
+        if (learned[i].address != address)
+            continue;
+        end = stpcpy(end, ",#");
+        end += number_text_u64(learned[i].id, end);
+        named++;
+    }
+    pthread_mutex_unlock(&learned_lock);
+    *end = '\0';
+    return end;
 }
 
 /* ---- tags ---- */
@@ -115,7 +171,7 @@ size_t proof_make(const struct proof_request *q, const struct addr *to, uint16_t
     char *end = stpcpy(destination + number_text_u64(port, destination), " ");
     if (to->name[0] != '\0' && strcmp(to->name, to->host) != 0)
         end = stpcpy(stpcpy(end, to->name), ",");
-    end = stpcpy(end, to->host);
+    end = put_learned_nodes(stpcpy(end, to->host), to, port);
     be64_put(proof, clock_wall_s());
     if (body != NULL)
         digest_body(*body, proof + TIME_BYTES);

@@ -3,11 +3,15 @@
  *     x-dfs-proof2: HEX PORT HOSTS
  *
  *     HEX     Unix time (8 bytes), digest of the body or zeros (16), then a tag for each of the sender's keys (16)
- *     HOSTS   the name by which the sender calls the receiver, and the addresses of that name, with commas between
+ *     HOSTS   the name by which the sender calls the receiver, its addresses, and node ids as #N, with commas between
  *
  * A tag covers the time, the digest, "PORT HOSTS", the method, the target and the body's length.  So no key travels, and a proof is
  * useless at another server, for another request, or later.  Bodies that hold parameters have a digest.  File content and the
  * messages of client streams do not: against those who can listen in there is TLS.
+ *
+ * A node behind NAT or a load balancer does not know the address at which it was called.  It responds to such a proof with a
+ * challenge: 401 or UNAUTHENTICATED, and its random node id in x-dfs-node.  The HTTP and gRPC clients then repeat the request, and
+ * from then on name that id in their proofs for the address.
  *
  * The legacy form, x-dfs-proof, is the time and tags over the time, the method and the target.  Releases up to 184e384 know only
  * that one.  It is sent and accepted while the cluster has such a node.  Any thread. */
@@ -22,7 +26,10 @@
 
 #define PROOF_HEADER "x-dfs-proof2"
 #define PROOF_LEGACY_HEADER "x-dfs-proof"
-#define PROOF_TEXT_MAX (124u + 2 * ADDR_HOST_MAX) /* with a closing zero */
+#define PROOF_NODE_HEADER "x-dfs-node"
+#define PROOF_NODES_MAX 8u /* node ids in one proof, and challenges to one request */
+#define PROOF_NODES_TEXT_MAX (PROOF_NODES_MAX * sizeof ",#4294967295")
+#define PROOF_TEXT_MAX (124u + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX) /* with a closing zero */
 #define PROOF_LEGACY_TEXT_MAX 81u
 #define PROOF_GOOD_S 300             /* to either side of the receiver's clock */
 #define PROOF_GRPC BYTES_LIT("gRPC") /* stands for the method; the path is the call's */
@@ -37,6 +44,10 @@ size_t proof_make(const struct proof_request *q, const struct addr *to, uint16_t
                   char out[PROOF_TEXT_MAX]);
 /* The same for the legacy header; also 0 when no receiver needs it. */
 size_t proof_make_legacy(const struct proof_request *q, char out[PROOF_LEGACY_TEXT_MAX]);
+
+/* Remembers, for the whole process, that the node with this id has responded at the address.  node: the value of PROOF_NODE_HEADER,
+ * any bytes.  False if it is no id. */
+bool proof_learn_node(const struct addr *to, uint16_t port, struct bytes node);
 
 /* The values of both headers of a request; empty where it has none. */
 struct proof_headers {

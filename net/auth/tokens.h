@@ -20,7 +20,7 @@ int tokens_configure(const struct security_options *o);
 
 /* Whether there is a key for that use.  One load. */
 bool tokens_needed(enum token_use use);
-/* The same, unless the settings make these tokens optional: they are then issued, but no request is refused for them. */
+/* The same, unless the settings make these tokens optional: they are then issued, but no request is rejected for them. */
 bool tokens_enforced(enum token_use use);
 
 struct token_grant {

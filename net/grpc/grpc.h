@@ -160,6 +160,9 @@ struct proof_headers grpc_call_proofs(const struct grpc_call *call);
 struct bytes grpc_call_told_key(const struct grpc_call *call);
 /* Server: the caller says that it is dfs up to release 184e384, which sends no told key and only legacy proofs. */
 bool grpc_call_is_legacy(const struct grpc_call *call);
+/* Server: finishes the call as UNAUTHENTICATED with the challenge of net/auth/proof.h; node_id is not 0.  A client repeats a call
+ * that has one request by itself.  A stream ends as UNAVAILABLE, and the next one has the right proof. */
+void grpc_call_challenge(struct grpc_call *call, uint32_t node_id, const char *why);
 /* The connection's socket, to ask for its local address. */
 int grpc_call_fd(const struct grpc_call *call);
 

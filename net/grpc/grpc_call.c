@@ -323,7 +323,7 @@ static void give_message(struct grpc_call *call, struct bytes message)
     if (call->unary_done != NULL)
         client_unary_message(call, message);
     else if (call->server && !proof_fits_body(grpc_call_proofs(call).current, message))
-        grpc_call_finish(call, GRPC_UNAUTHENTICATED, "the proof of the cluster's key was made for another request");
+        grpc_call_finish(call, GRPC_UNAUTHENTICATED, "the proof of the cluster key was made for another request");
     else
         call->ops->on_message(call, message);
 }
@@ -513,9 +513,22 @@ void call_set_message(struct grpc_call *call, struct bytes message)
     call->message_n = message.n;
 }
 
+void call_rewind(struct grpc_call *call)
+{
+    out_clear(call);
+    add_out_bytes(call, -(ptrdiff_t)call->out_bytes);
+    call_set_message(call, BYTES_NONE);
+    call->headers_seen = call->status_seen = call->content_type_seen = call->challenged = false;
+    call->out_ended = call->deferred = call->stream_ended = false;
+    call->input = INPUT_OPEN;
+    call->http_status = 0;
+}
+
 void call_release(struct grpc_call *call)
 {
     out_clear(call);
+    free(call->request);
+    call->request = NULL;
     grpc_reader_release(&call->reader);
     held_drop(call);
     free(call->message);

@@ -269,24 +269,32 @@ int grpc_call_start(struct grpc_channel *ch, const char *path, const struct grpc
     return 0;
 }
 
-/* The headers go first and their proof covers the message, so with a key it is packed before them. */
+/* With a key the message is packed first and kept: the proof in the headers covers it, and a challenge asks for it again. */
 static int start_request(struct grpc_channel *ch, const char *path, struct grpc_request request, uint32_t deadline_ms,
                          struct grpc_call **out)
 {
-    uint8_t *packed = NULL;
-    if (request.message != NULL && keyring_count() != 0) {
-        packed = malloc(protobuf_c_message_get_packed_size(request.message) + 1);
-        if (packed == NULL)
+    uint8_t *kept = NULL;
+    if (keyring_count() != 0) {
+        size_t n = request.message != NULL ? protobuf_c_message_get_packed_size(request.message) : request.raw.n;
+        kept = malloc(n + 1);
+        if (kept == NULL)
             return DFS_ENOMEM;
-        request = (struct grpc_request){.raw = bytes_of(packed, protobuf_c_message_pack(request.message, packed))};
+        if (request.message != NULL)
+            protobuf_c_message_pack(request.message, kept);
+        else if (n != 0)
+            memcpy(kept, request.raw.p, n);
+        request = (struct grpc_request){.raw = bytes_of(kept, n)};
     }
-    int rc = start(ch, path, request.message == NULL ? &request.raw : NULL, deadline_ms, out);
-    if (rc == 0) {
-        rc = request.message != NULL ? grpc_call_send(*out, request.message) : grpc_call_send_raw(*out, request.raw);
-        if (rc != 0)
-            abandon(*out);
+    int rc = start(ch, path, kept != NULL ? &request.raw : NULL, deadline_ms, out);
+    if (rc != 0) {
+        free(kept);
+        return rc;
     }
-    free(packed);
+    (*out)->request = kept;
+    (*out)->request_n = request.raw.n;
+    rc = request.message != NULL ? grpc_call_send(*out, request.message) : grpc_call_send_raw(*out, request.raw);
+    if (rc != 0)
+        abandon(*out);
     return rc;
 }
 
@@ -323,10 +331,15 @@ static void take_message(struct grpc_call *call, struct bytes value)
 
 void client_header(struct grpc_call *call, struct bytes name, struct bytes value)
 {
+    const struct grpc_channel *ch = call->conn->channel;
     switch (name.n) {
     case 7:
         if (bytes_eq(name, BYTES_LIT(":status")))
             take_http_status(call, value);
+        return;
+    case 10:
+        if (ch != NULL && !call->headers_seen && bytes_eq(name, BYTES_LIT(PROOF_NODE_HEADER)))
+            call->challenged = proof_learn_node(&ch->resolved, ch->addr.grpc_port, value);
         return;
     case 11:
         if (bytes_eq(name, BYTES_LIT("grpc-status"))) {
@@ -367,8 +380,30 @@ void client_headers(struct grpc_call *call)
     }
 }
 
+/* On the same connection, which leads to the same node.  The call keeps its deadline. */
+static void repeat_challenged(struct grpc_call *call)
+{
+    struct grpc_channel *ch = call->conn->channel;
+    struct bytes request = bytes_of(call->request, call->request_n);
+    if (call->request == NULL || ch == NULL || ch->freed || call->repeats++ == PROOF_NODES_MAX) {
+        conn_close_call(call, GRPC_UNAVAILABLE, bytes_of(call->message, call->message_n));
+        return;
+    }
+    uint64_t now_ms = loop_now_ms(ch->loop);
+    uint64_t left_ms = call->deadline_ms > now_ms ? call->deadline_ms - now_ms : call->deadline_ms != 0;
+    call_rewind(call);
+    if (submit(ch, call, &request, (uint32_t)left_ms) == 0 && grpc_call_send_raw(call, request) == 0)
+        grpc_call_half_close(call);
+    else
+        end_by_us(call, GRPC_UNAVAILABLE, "the call could not be repeated after a challenge");
+}
+
 void client_stream_closed(struct grpc_call *call, uint32_t code)
 {
+    if (call->challenged && call->status == GRPC_UNAUTHENTICATED && !call->any_message && !grpc_reader_partial(&call->reader)) {
+        repeat_challenged(call);
+        return;
+    }
     if (call->status_seen && (code == NGHTTP2_NO_ERROR || call->input != INPUT_OPEN)) {
         if (call->status == GRPC_OK && grpc_reader_partial(&call->reader))
             conn_close_call(call, GRPC_INTERNAL, BYTES_LIT("the last message was cut short"));

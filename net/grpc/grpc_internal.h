@@ -97,6 +97,13 @@ struct grpc_call {
     bool legacy_agent;
     uint16_t proof_n;
     char mandate[MANDATE_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX], told_key[CLUSTER_KEY_BYTES];
+    uint32_t node_id; /* server: of its challenge; 0 = none */
+
+    /* client, with a cluster key */
+    uint8_t *request; /* malloc: the only message, kept to repeat the call; NULL for a stream */
+    size_t request_n;
+    bool challenged;
+    uint8_t repeats;
 
     /* client, unary */
     grpc_unary_cb *unary_done;
@@ -164,6 +171,8 @@ void conn_call_ready(struct grpc_call *call);
 void call_uncount(struct grpc_call *call);
 /* Give back what the call holds, but not the call. */
 void call_release(struct grpc_call *call);
+/* Client: forgets a stream that has closed without a message, so that the call can be submitted again. */
+void call_rewind(struct grpc_call *call);
 /* nghttp2's answer to what was submitted for the call: out of memory, and nobody can tell what the peer will see. */
 void call_submitted(struct grpc_call *call, int rv);
 /* A reset of the stream, if there is one still. */

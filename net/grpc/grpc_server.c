@@ -209,9 +209,11 @@ int server_submit_trailers(struct grpc_call *call)
 /* No message went out, none waits: headers and trailers are one block. */
 static void submit_trailers_only(struct grpc_call *call)
 {
-    char status[NUMBER_TEXT_MAX], message[3 * GRPC_STATUS_MESSAGE_MAX];
-    nghttp2_nv nv[5] = {GRPC_NV(":status", "200"), GRPC_NV("content-type", "application/grpc")};
+    char status[NUMBER_TEXT_MAX], node[NUMBER_TEXT_MAX], message[3 * GRPC_STATUS_MESSAGE_MAX];
+    nghttp2_nv nv[6] = {GRPC_NV(":status", "200"), GRPC_NV("content-type", "application/grpc")};
     size_t n = 2 + status_fields(call, nv + 2, status, message);
+    if (call->node_id != 0)
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_NODE_HEADER, node, number_text_u64(call->node_id, node));
     call->responded = true;
     call_submitted(call, nghttp2_submit_response(h2_session(call->conn->h2), call->stream_id, nv, n, NULL));
 }
@@ -254,6 +256,12 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const cha
     if (len >= sizeof text)
         len = cut_utf8(text, sizeof text - 1);
     finish(call, status, bytes_of(text, len));
+}
+
+void grpc_call_challenge(struct grpc_call *call, uint32_t node_id, const char *why)
+{
+    call->node_id = node_id;
+    grpc_call_finish(call, GRPC_UNAUTHENTICATED, "%s", why);
 }
 
 void grpc_call_reply(struct grpc_call *call, const ProtobufCMessage *message)

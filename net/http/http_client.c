@@ -292,8 +292,13 @@ void client_call_wait(struct http_call *call)
 
     CHECK(call->conn == NULL);
     call->state = CALL_WAITING;
-    call->waits++;
-    c->stats.waits++;
+    if (call->challenged) {
+        call->challenges++;
+        client_request_prove_again(call);
+    } else {
+        call->waits++;
+        c->stats.waits++;
+    }
     list_push(&c->waiting_first, &c->waiting_last, call);
     wheel_set(&c->wheel, &call->again, call->wait_ms);
 }
@@ -399,7 +404,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->timed = req->deadline_ms != 0;
     call->retried = false;
     call->patient = req->patient;
-    call->waits = 0;
+    call->waits = call->challenges = 0;
     call->wait_ms = 0;
     call->status = 0;
     call->sent_bytes = 0;

@@ -79,7 +79,7 @@ struct http_call_request {
  *
  * A call without a body, or any GET/HEAD, is tried once more on a fresh connection when a kept one turns out to be closed
  * before any answer byte; so is a call whose request could not have been processed, because not all of it had been sent.
- * Others fail with DFS_ECLOSED.
+ * Others fail with DFS_ECLOSED.  Any call is repeated after a challenge to its proof of the cluster key (net/auth/proof.h).
  *
  * 0: on_done will be called later, never inside http_call_start.  Negative: not started, nothing will be called. */
 int http_call_start(struct http_client *c, const struct http_call_request *req, struct http_call **out);

@@ -98,7 +98,8 @@ static int take_head(struct client_conn *conn, struct bytes *in)
         return head.status == 101 || ++conn->interims > CLIENT_INTERIM_MAX ? DFS_EPROTO : 0;
     call->status = head.status;
     frame_body(conn, &head);
-    call->wait_ms = client_call_patience(call, &head);
+    call->challenged = client_request_challenged(call, &head);
+    call->wait_ms = call->challenged ? 1 : client_call_patience(call, &head);
     if (call->wait_ms == 0 && call->ops->on_head != NULL)
         call->ops->on_head(call->arg, call, &head);
     return 0;

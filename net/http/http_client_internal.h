@@ -43,15 +43,18 @@ struct http_call {
     struct wheel_node again;       /* CALL_WAITING */
     uint64_t wait_ms;              /* this answer asks for it: nothing of it is told */
     uint32_t waits;
+    bool challenged;               /* this response is a challenge (net/auth/proof.h) */
+    uint8_t challenges;
 
     enum http_method method;
     bool fresh, retried, patient;
     bool timed; /* has a deadline; else its connection watches for progress */
-    bool has_body;
+    bool has_body, body_is_form;
     int status;
 
     char *text; /* request head */
     size_t text_n, text_cap;
+    size_t target_n, proofs_at; /* the proofs are its last lines; 0: it has none */
     struct bytes *pieces; /* the body; few of them inline */
     struct bytes inline_pieces[CLIENT_INLINE_PIECES];
     uint32_t piece_count;
@@ -127,6 +130,10 @@ struct http_client {
 bool client_request_ok(const struct http_call_request *req);
 /* Fills text, pieces and send_bytes of the call.  DFS_ENOMEM. */
 int client_request_build(struct http_call *call, const struct http_call_request *req);
+/* Whether the response is a challenge that the call will meet. */
+bool client_request_challenged(struct http_call *call, const struct http_head *head);
+/* Replaces the proofs in the text, which must not be on a connection. */
+void client_request_prove_again(struct http_call *call);
 
 /* ---- http_client_conn.c ---- */
 

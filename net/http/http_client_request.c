@@ -70,17 +70,38 @@ static char *put_token(char *w, const struct http_call_request *req)
 
 #define PROOF_LINES_MAX (2 * sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX + PROOF_LEGACY_TEXT_MAX)
 
-static char *put_proofs(char *w, const struct http_call_request *req, const struct addr *to, uint64_t body_bytes)
+/* Writes the proofs at w, if the call has any, and the empty line. */
+static void end_text(struct http_call *call, char *w, uint64_t body_bytes)
 {
-    struct proof_request q = {.method = bytes_str(method_texts[req->method]), .query = req->target, .body_bytes = body_bytes};
-    char legacy[PROOF_LEGACY_TEXT_MAX];
+    if (call->proofs_at != 0) {
+        struct bytes method = bytes_str(method_texts[call->method]), form = call->has_body ? call->pieces[0] : BYTES_NONE;
+        struct proof_request q = {method, .query = bytes_of(call->text + method.n + 1, call->target_n), .body_bytes = body_bytes};
+        const struct addr *to = &call->peer->addr;
+        char legacy[PROOF_LEGACY_TEXT_MAX];
 
-    bytes_split(&q.query, '?', &q.path);
-    w = stpcpy(w, PROOF_HEADER ": ");
-    w += proof_make(&q, to, to->port, req->body_is_form ? req->body : NULL, w);
-    if (proof_make_legacy(&q, legacy) != 0)
-        w = stpcpy(stpcpy(w, "\r\n" PROOF_LEGACY_HEADER ": "), legacy);
-    return put(w, "\r\n", 2);
+        bytes_split(&q.query, '?', &q.path);
+        w = stpcpy(w, PROOF_HEADER ": ");
+        w += proof_make(&q, to, to->port, call->body_is_form ? &form : NULL, w);
+        if (proof_make_legacy(&q, legacy) != 0)
+            w = stpcpy(stpcpy(w, "\r\n" PROOF_LEGACY_HEADER ": "), legacy);
+        w = put(w, "\r\n", 2);
+    }
+    w = put(w, "\r\n", 2);
+    call->text_n = (size_t)(w - call->text);
+    call->send_bytes = call->text_n + body_bytes;
+}
+
+bool client_request_challenged(struct http_call *call, const struct http_head *head)
+{
+    const struct addr *to = &call->peer->addr;
+
+    return head->status == 401 && call->proofs_at != 0 && call->challenges < PROOF_NODES_MAX &&
+           proof_learn_node(to, to->port, http_header_get(head, PROOF_NODE_HEADER));
+}
+
+void client_request_prove_again(struct http_call *call)
+{
+    end_text(call, call->text + call->proofs_at, call->send_bytes - call->text_n);
 }
 
 static int build_text(struct http_call *call, const struct http_call_request *req, uint64_t body_bytes)
@@ -112,13 +133,12 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = put(w, number, number_text_u64(body_bytes, number));
         w = put(w, "\r\n", 2);
     }
-    if (with_proofs)
-        w = put_proofs(w, req, &peer->addr, body_bytes);
     w = put(w, req->headers.p, req->headers.n);
     w = put_token(w, req);
-    w = put(w, "\r\n", 2);
-    call->text_n = (size_t)(w - call->text);
-    call->send_bytes = call->text_n + body_bytes;
+    call->target_n = req->target.n;
+    call->body_is_form = req->body_is_form;
+    call->proofs_at = with_proofs ? (size_t)(w - call->text) : 0;
+    end_text(call, w, body_bytes);
     return 0;
 }
 

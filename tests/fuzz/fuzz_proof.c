@@ -1,6 +1,6 @@
 /* Any bytes as a proof of the cluster key, in both forms, and as the destination that a proof names. */
 #include "needle/check.h"
-#include "net/auth/own_address.h"
+#include "net/auth/node_identity.h"
 #include "net/keyring.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -8,7 +8,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct proof_request q = {.method = BYTES_LIT("GET"), .path = BYTES_LIT("/status")};
-    static const struct own_address own = {"node1", 8080, 18080};
+    static const struct node_identity own = {"node1", 8080, 18080, 7};
     struct bytes input = bytes_of(data, size);
     struct proof_destination to;
 
@@ -16,6 +16,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(proof_check((struct proof_headers){.current = input}, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
     CHECK(proof_check((struct proof_headers){.legacy = input}, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
     (void)proof_fits_body(input, input);
-    CHECK(!own_address_is(&own, "", -1, &(struct proof_destination){input, 8081}));
+    CHECK(!node_identity_matches(&own, -1, &(struct proof_destination){input, 8081}));
     return 0;
 }

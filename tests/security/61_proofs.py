@@ -40,10 +40,12 @@ class Recorder(http.server.BaseHTTPRequestHandler):
 
 
 def one_host():
-    s = Server(o.dfs, options=[k.option], env=k.env | {'WEED_CLUSTER_ALIASES': 'store.test, 192.0.2.1'})
+    s = Server(o.dfs, options=[k.option], env=k.env)
     port = s.volume.split(':')[1]
-    for named, want in ((s.volume, 200), (f'name.test,127.0.0.1:{port}', 200), (f'0.0.0.0:{port}', 200), ('store.test:1', 200),
-                        ('other.test,192.0.2.1:1', 200), (s.master, 401), (f'127.0.0.2:{port}', 401), (f'other.test:{port}', 401)):
+    node, master = (ask(getattr(s, kind), path, headers=proof(k.key, 'store.test:1', 'GET', path))[1]['x-dfs-node']
+                    for kind, path in reversed(GUARDED.items()))
+    for named, want in ((s.volume, 200), (f'name.test,127.0.0.1:{port}', 200), (f'0.0.0.0:{port}', 200), (f'store.test,#{node}:1', 200),
+                        (f'store.test,#{master}:1', 401), (s.master, 401), (f'127.0.0.2:{port}', 401), (f'other.test:{port}', 401)):
         shown = proof(k.key, named, 'GET', '/ui/index.html') | {'Host': named.split(',')[-1]}
         c.equal(f'a proof for {named}', ask(s.volume, '/ui/index.html', headers=shown)[0], want)
     with http.server.HTTPServer(('127.0.0.1', 0), Recorder) as other:
@@ -54,7 +56,7 @@ def one_host():
     c.ok('a tool sends both forms', {'x-dfs-proof', 'x-dfs-proof2'} <= set(headers), headers)
     c.equal('the server ends', s.end(), 0)
     s = Server(o.dfs, options=[k.option, '-whiteList=127.0.0.1'], env=k.env)
-    for what, shown, said in (('as it was', headers, b'cluster.aliases'),
+    for what, shown, said in (('as it was', headers, b'another address'),
                               ('in the legacy form', {'x-dfs-proof': headers['x-dfs-proof']}, b'legacy')):
         status, _, body = ask(s.master, target, method, headers=shown | {'X-Dfs-Passed-For': '127.0.0.9'})
         c.ok(f'its request to another host, replayed {what}', status == 401 and said in body, body)

@@ -2,6 +2,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -142,12 +143,34 @@ static void test_legacy_form(void **state)
     assert_int_equal(proof_check(shown, &request, &named), PROOF_GOOD_LEGACY);
 }
 
+static void test_node_ids(void **state)
+{
+    static const struct addr balancer = {.host = "10.0.0.9"};
+    char id[16];
+
+    (void)state;
+    hold("a");
+    assert_false(proof_learn_node(&balancer, 1, BYTES_NONE));
+    assert_false(proof_learn_node(&balancer, 1, BYTES_LIT("1,#2")));
+    assert_false(proof_learn_node(&balancer, 1, BYTES_LIT("4294967296")));
+    for (unsigned i = 0; i < 1000; i++) {
+        assert_true(proof_learn_node(&balancer, 1, bytes_of(id, (size_t)snprintf(id, sizeof id, "%u", i))));
+        assert_true(proof_learn_node(&balancer, 1, BYTES_LIT("7")));
+    }
+    proof_make(&request, &balancer, 1, NULL, proof);
+    assert_int_equal(check("PUT", "/a", "b"), PROOF_GOOD);
+    assert_string_equal(named.hosts.p, "10.0.0.9,#7,#999,#998,#997,#996,#995,#994,#993");
+    proof_make(&request, &balancer, 2, NULL, proof);
+    assert_null(strchr(proof, '#'));
+}
+
 int main(void)
 {
     static const struct clock_ops ops = {.wall_ns = wall_ns, .mono_ns = wall_ns};
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_shared_key), cmocka_unit_test(test_other_request),
                                        cmocka_unit_test(test_changed_or_cut), cmocka_unit_test(test_age),
-                                       cmocka_unit_test(test_destination_and_body), cmocka_unit_test(test_legacy_form)};
+                                       cmocka_unit_test(test_destination_and_body), cmocka_unit_test(test_legacy_form),
+                                       cmocka_unit_test(test_node_ids)};
 
     clock_set_ops(&ops);
     return cmocka_run_group_tests(tests, NULL, NULL);

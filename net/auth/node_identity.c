@@ -1,5 +1,5 @@
 /* Compares the destination in a proof with the names and addresses of this server. */
-#include "net/auth/own_address.h"
+#include "net/auth/node_identity.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -46,7 +46,14 @@ static bool is_socket_address(struct bytes host, uint16_t port, const struct soc
     return a.sin6_port == b.sin6_port && IN6_ARE_ADDR_EQUAL(&a.sin6_addr, &b.sin6_addr);
 }
 
-bool own_address_is(const struct own_address *own, const char *aliases, int fd, const struct proof_destination *to)
+static bool is_node_id(struct bytes host, uint32_t id)
+{
+    uint64_t number;
+
+    return host.p[0] == '#' && bytes_u64(bytes_of(host.p + 1, host.n - 1), &number) && number == id;
+}
+
+bool node_identity_matches(const struct node_identity *own, int fd, const struct proof_destination *to)
 {
     struct sockaddr_storage local;
 
@@ -54,7 +61,7 @@ bool own_address_is(const struct own_address *own, const char *aliases, int fd, 
         return true;
     bool has_local = sock_name(fd, &local) == 0;
     for (struct bytes rest = to->hosts, host; bytes_split(&rest, ',', &host);)
-        if (host.n != 0 && (is_in_list(host, bytes_str(aliases)) || (has_local && is_socket_address(host, to->port, &local))))
+        if (host.n != 0 && (is_node_id(host, own->node_id) || (has_local && is_socket_address(host, to->port, &local))))
             return true;
     return false;
 }
