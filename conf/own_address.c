@@ -1,7 +1,8 @@
 /* Chooses the address that a daemon announces, and waits at startup until its own names resolve.
  *
  * A daemon that listens on all addresses and has no usable -ip announces the first of these:
- *   1. for a master, its own entry in -peers, because the other masters know it by that name;
+ *   1. for a master, its own entry in -peers, because the other masters know it by that name; or the loopback address if -peers
+ *      names the others by loopback addresses, because they do the same;
  *   2. the source address of the route to a master on another machine;
  *   3. an address of a network interface, IPv4 before IPv6;
  *   4. the loopback address, if the machine has no other and no master is remote. */
@@ -47,7 +48,7 @@ static const char *configured_address(const struct config *c)
 
     if (has_ip(c) && !addr_text_is_any(o->ip))
         return o->ip;
-    if (addr_text_is_any(bind) && o->ip_bind_cluster[0] != '\0')
+    if (bind[0] != '\0' && o->ip_bind_cluster[0] != '\0' && !addr_text_is_any(o->ip_bind_cluster)) /* gRPC is dialled at -ip */
         bind = o->ip_bind_cluster;
     if (addr_text_is_any(bind))
         return NULL;
@@ -60,6 +61,7 @@ struct detection {
     struct ifaddrs *interfaces;
     uint32_t master_port; /* of the master in this process; 0: none */
     bool has_remote;      /* a listed master is, or may be, on another machine */
+    bool has_loopback;    /* one is listed by a loopback address */
     bool maybe_listed;    /* an entry with our port does not resolve yet */
     char listed[ADDR_HOST_MAX + 1], routed[ADDR_HOST_MAX + 1]; /* by rules 1 and 2; "": none */
 };
@@ -106,6 +108,7 @@ static int examine_master(struct bytes entry, void *arg)
         d->maybe_listed |= a.port == d->master_port;
         return 0;
     }
+    d->has_loopback |= addr_text_is_loopback(addr_name(&a));
     for (const union addr_socket *s = sockets.v; s < sockets.v + sockets.count; s++) {
         if (!is_local(d, s)) {
             d->has_remote = true;
@@ -142,6 +145,8 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     bool has_interfaces = getifaddrs(&d.interfaces) == 0, found;
 
     addr_list_each(bytes_str(by_peers ? c->master.peers : c->volume.masters), examine_master, &d);
+    if (runs_master(c, cmd) && d.listed[0] == '\0' && d.has_loopback && !d.has_remote)
+        snprintf(d.listed, sizeof d.listed, LOOPBACK);
     memcpy(out, d.listed[0] != '\0' ? d.listed : d.routed, ADDR_HOST_MAX + 1);
     found = out[0] != '\0' || pick_interface(d.interfaces, out);
     if (has_interfaces)

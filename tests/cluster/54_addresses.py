@@ -17,6 +17,7 @@ from kit import ask, form, nodes_of, preload, run
 from rig import Checks, Process, arguments, free_port, temp_folder, wait_for
 
 from cluster.nodes import Cluster, json_of, side_by_side
+from cluster.release import released_program
 from cluster.world import Namespaces, sh
 
 o = arguments(__doc__)
@@ -25,6 +26,7 @@ if not Namespaces.possible():
     checks.skip_all('network namespaces cannot be created')
 world, lock, records = Namespaces(), threading.Lock(), {}
 etc = pathlib.Path(temp_folder())
+OLD = released_program('184e384')
 HUB, HUB_V6 = world.NET + '1', '2001:db8::1'
 
 
@@ -60,8 +62,8 @@ def machine(ipv4=True):
 
 
 @contextlib.contextmanager
-def daemon(m, *words, env=None):
-    p = Process([*m.wrap, o.dfs, *words], temp_folder(), words[0], env)
+def daemon(m, *words, env=None, dfs=o.dfs, directory=None):
+    p = Process([*m.wrap, dfs, *words], directory or temp_folder(), words[0], env)
     try:
         yield p
     finally:
@@ -120,6 +122,35 @@ def without_options_it_stays_on_loopback(c):
     with daemon(m, 'server'):
         wait_for('the server', lambda: run([*m.wrap, o.dfs, 'cluster', 'status'])[1].startswith('127.0.0.1:9333 leads'))
         c.ok('no other machine reaches it', not any(accepts(host, port) for host in (m.host, m.v6) for port in (9333, 8080)))
+
+
+def an_upgrade_without_ip(c, layout):
+    """Release 184e384 announced 127.0.0.1 in all these cases.  The same command lines keep the cluster and its replicas."""
+    m, ports = machine(), (9333, 9334, 9335)
+    bind = ['-ip.bind=0.0.0.0'] if layout != 'gRPC on loopback' else [f'-ip.bind={m.host}', '-ip.bind.cluster=127.0.0.1']
+    lines = [['server', *bind]]
+    if layout == 'two volume servers':
+        lines.append(['volume', *bind, '-port=8081'])
+    elif layout.startswith('peers'):
+        lines = [['server', *bind, f'-master.port={port}', f'-volume.port={port - 1253}', '-master.peers=' + ','.join(
+            f'127.0.0.1:{x}' for x in ports if x != port or layout == 'peers list all')] for port in ports]
+    elif layout == 'gRPC on loopback':
+        lines = [['master', *bind], ['volume', '-master=127.0.0.1:9333']]
+    master, directories, seen = f'{m.host}:9333', [temp_folder() for _ in lines], []
+    servers = [f'{m.host}:{8080 + i}' for i in range(len(lines))] * (layout != 'gRPC on loopback')
+    replication = f'00{max(len(servers) - 1, 0)}'
+    for dfs in (OLD, o.dfs):
+        with contextlib.ExitStack() as stack:
+            for line, directory in zip(lines, directories, strict=True):
+                stack.enter_context(daemon(m, *line, dfs=dfs, directory=directory))
+            fid = upload(master, 'replication=' + replication)
+            seen.append((fid, json_of(ask(master, '/cluster/status')[2])['TopologyId']))
+            lookup = '/dir/lookup?volumeId=' + seen[0][0].split(',')[0]
+            wait_for('all replicas', lambda lookup=lookup: len(json_of(ask(master, lookup)[2]).get('locations', [])) == int(replication) + 1)
+            wait_for('the first file', lambda: all(ask(x, '/' + seen[0][0])[2] == b'data' for x in servers))
+            if layout == 'gRPC on loopback':
+                c.ok('the master is announced where its gRPC port is', ask(master, '/cluster/status')[2].count(b'"Leader":"127.0.0.1:'))
+    c.equal('it is the same cluster', seen[1][1], seen[0][1])
 
 
 def a_volume_server_announces_the_address_that_faces_its_master(c):
@@ -309,6 +340,7 @@ with world:
         *((case, x) for case in (a_wildcard_covers_both_families, a_kernel_without_ipv6) for x in ('0.0.0.0', '::')),
         *((a_server_announces_its_address, x) for x in ('-ip.bind=0.0.0.0', '-ip=0.0.0.0', '-ip=[::]', '-ip.bind=OWN')),
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
+        *((an_upgrade_without_ip, x) for x in ('two volume servers', 'peers list all', 'peers list the others', 'gRPC on loopback')),
         without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
         a_stale_name_leads_a_replica_write_to_its_sender, a_stale_name_leads_a_heartbeat_stream_to_another_master,
