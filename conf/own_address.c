@@ -1,11 +1,10 @@
 /* Chooses the address that a daemon announces, and waits at startup until its own names resolve.
  *
  * A daemon that listens on all addresses and has no usable -ip announces the first of these:
- *   1. for a master, its own entry in -peers, because the other masters know it by that name; or the loopback address if -peers
- *      names the others by loopback addresses, because they do the same;
+ *   1. for a master, its own entry in -peers, because the other masters know it by that name;
  *   2. the source address of the route to a master on another machine;
  *   3. an address of a network interface, IPv4 before IPv6;
- *   4. the loopback address, if the machine has no other and no master is remote. */
+ *   4. the loopback address, if no master is remote, and the machine has no other or the options depend on loopback. */
 #include "conf/own_address.h"
 
 #include <ifaddrs.h>
@@ -19,6 +18,7 @@
 #include "conf/option.h"
 #include "needle/check.h"
 #include "net/addr.h"
+#include "net/ascii.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -136,6 +136,27 @@ static bool pick_interface(const struct ifaddrs *interfaces, char out[ADDR_HOST_
     return best != 0;
 }
 
+static int is_not_loopback(struct bytes entry, void *arg)
+{
+    char host[ADDR_HOST_MAX + 1];
+    struct bytes address;
+
+    (void)arg;
+    bytes_split(&entry, '/', &address);
+    snprintf(host, sizeof host, "%.*s", BYTES_SHOWN(address, ADDR_HOST_MAX));
+    return !addr_text_is_loopback(host);
+}
+
+/* Masters that this one lists by loopback addresses list it in the same way.  And if only loopback clients may write, they would
+ * lose that right by connecting to any other address. */
+static bool depends_on_loopback(const struct config *c, enum command_id cmd, const struct detection *d)
+{
+    struct bytes allowed = bytes_str(c->common.white_list);
+
+    return !d->has_remote && ((runs_master(c, cmd) && d->has_loopback) ||
+                              (cmd != CMD_MASTER && allowed.n != 0 && addr_list_each(allowed, is_not_loopback, NULL) == 0));
+}
+
 enum detected { DETECTED, DETECTED_FOR_NOW /* a name in -peers may still turn out to be ours */, NOT_DETECTED };
 
 static enum detected detect(const struct config *c, enum command_id cmd, char out[ADDR_HOST_MAX + 1])
@@ -145,10 +166,8 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     bool has_interfaces = getifaddrs(&d.interfaces) == 0, found;
 
     addr_list_each(bytes_str(by_peers ? c->master.peers : c->volume.masters), examine_master, &d);
-    if (runs_master(c, cmd) && d.listed[0] == '\0' && d.has_loopback && !d.has_remote)
-        snprintf(d.listed, sizeof d.listed, LOOPBACK);
     memcpy(out, d.listed[0] != '\0' ? d.listed : d.routed, ADDR_HOST_MAX + 1);
-    found = out[0] != '\0' || pick_interface(d.interfaces, out);
+    found = out[0] != '\0' || (!depends_on_loopback(c, cmd, &d) && pick_interface(d.interfaces, out));
     if (has_interfaces)
         freeifaddrs(d.interfaces);
     if (!found && d.has_remote)

@@ -148,9 +148,17 @@ def an_upgrade_without_ip(c, layout):
             lookup = '/dir/lookup?volumeId=' + seen[0][0].split(',')[0]
             wait_for('all replicas', lambda lookup=lookup: len(json_of(ask(master, lookup)[2]).get('locations', [])) == int(replication) + 1)
             wait_for('the first file', lambda: all(ask(x, '/' + seen[0][0])[2] == b'data' for x in servers))
+            wait_for('a healthy status', lambda: run([o.dfs, 'status', '-master=' + master])[0] == 0)
             if layout == 'gRPC on loopback':
                 c.ok('the master is announced where its gRPC port is', ask(master, '/cluster/status')[2].count(b'"Leader":"127.0.0.1:'))
     c.equal('it is the same cluster', seen[1][1], seen[0][1])
+
+
+def only_loopback_clients_may_write(c):
+    m, path = machine(), pathlib.Path(temp_folder(), 'file')
+    path.write_text('data')
+    with daemon(m, 'server', '-ip.bind=0.0.0.0', '-whiteList=127.0.0.0/8,::1'):
+        c.ok('they can', wait_for('an upload', lambda: run([*m.wrap, o.dfs, 'upload', str(path)])[0] == 0))
 
 
 def a_volume_server_announces_the_address_that_faces_its_master(c):
@@ -341,7 +349,7 @@ with world:
         *((a_server_announces_its_address, x) for x in ('-ip.bind=0.0.0.0', '-ip=0.0.0.0', '-ip=[::]', '-ip.bind=OWN')),
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
         *((an_upgrade_without_ip, x) for x in ('two volume servers', 'peers list all', 'peers list the others', 'gRPC on loopback')),
-        without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
+        only_loopback_clients_may_write, without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
         a_stale_name_leads_a_replica_write_to_its_sender, a_stale_name_leads_a_heartbeat_stream_to_another_master,
         volume_servers_exchange_their_ip_options,
