@@ -82,7 +82,7 @@ const struct option option_table[] = {
     {"dir", NULL, SHARED | IN_VOLUME, OPTION_TEXT, COMMON(dir), 0, 0, 0, NULL, "./data", "folder[,folder]",
      "data folders, made when missing", NULL},
     {"ip", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip), 0, 0, 0, NULL, "127.0.0.1", "address",
-     "the address that this node announces to clients and other nodes; detected if it is 0.0.0.0, or if only -ip.bind is given", NULL},
+     "the address that this node announces to others; detected if it is 0.0.0.0, or if only -ip.bind is given", NULL},
     {"ip.bind", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind), 0, 0, 0, NULL, "", "address",
      "the address to listen on; 0.0.0.0 and :: mean all, IPv4 and IPv6; empty: that of -ip", NULL},
     {"ip.bind.cluster", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",

@@ -139,7 +139,7 @@ static bool pick_interface(const struct ifaddrs *interfaces, char out[ADDR_HOST_
 static int is_not_loopback(struct bytes entry, void *arg)
 {
     char host[ADDR_HOST_MAX + 1];
-    struct bytes address;
+    struct bytes address = entry;
 
     (void)arg;
     bytes_split(&entry, '/', &address);

@@ -200,7 +200,7 @@ static int parse_options(struct master_server *m)
         .http_exposed = !addr_text_is_loopback(o->ip_bind),
         .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
         .has_admin_port = o->port_admin != 0,
-        .identity = {o->ip, o->port, o->port_grpc},
+        .identity = {.host = o->ip, .port = o->port, .grpc_port = o->port_grpc},
     };
     proof_legacy_decided(); /* a master finds out by itself, from heartbeats and Raft links */
     return gate_init(&m->gate, &gate);

@@ -126,7 +126,7 @@ static int check_options(struct volume_server *s)
         .white_list = o->white_list,
         .http_exposed = !addr_text_is_loopback(o->ip_bind),
         .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
-        .identity = {o->ip, o->port, o->port_grpc},
+        .identity = {.host = o->ip, .port = o->port, .grpc_port = o->port_grpc},
     };
     return gate_init(&s->gate, &gate);
 }
