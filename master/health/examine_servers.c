@@ -145,7 +145,7 @@ static void tell_token_refused(const struct exam *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
 
-    finding_say(f.what, "The volume server %s refuses the write tokens of the master %s: %s.", n->url, e->master->self,
+    finding_say(f.what, "The volume server %s rejects the write tokens of the master %s: %s.", n->url, e->master->self,
                 n->health->probe.token_error);
     finding_say(f.advice, "Give both the same jwt.signing.key and send SIGHUP, and check their clocks.");
     findings_add(e->out, &f);

@@ -90,6 +90,23 @@ static bool has_reported(const struct health *h, const struct data_node *n)
     return n->health != NULL && n->named_all && attends && probes_are_current(&h->probes, n);
 }
 
+/* The loss of a directory is noticed only if the log has it. */
+static bool directories_are_logged(struct master_server *m)
+{
+    struct places *places = &m->grower.plans.places;
+
+    places_sweep(places);
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        for (uint32_t i = 0; n->up && i < n->uuid_count; i++) {
+            uint32_t number = places_find(places, n->uuids[i].text, n->url);
+
+            if (number == 0 || group_agreed(m->group)->places[number - 1].use == PLACE_REPLACED)
+                return false;
+        }
+    }
+    return true;
+}
+
 /* Returns what the leader is still waiting for, or NULL.  A replica that has not been verified since its server restarted does not
  * serve reads by itself, so the next server of a rolling restart must not be stopped before that. */
 static const char *settle(struct health *h, const struct census *c)
@@ -105,6 +122,9 @@ static const char *settle(struct health *h, const struct census *c)
                 return "not all volume servers have reported and been probed";
         if (m->reception.bytes > 0 || (has_sets && !keeper_at_rest(m->keeper)))
             return "their reports are being processed";
+        /* The log may have no room for them, so this wait is bounded. */
+        if (loop_now_ms(m->loop) < h->changed_ms + SETTLING_MS && !directories_are_logged(m))
+            return "their directories are being recorded";
         h->reported_ms = loop_now_ms(m->loop);
         if (has_sets)
             planner_stir(m->repair);

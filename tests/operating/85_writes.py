@@ -175,7 +175,7 @@ def signing_keys_differ(c, masters_key):
         s[0].env = {'WEED_JWT_SIGNING_KEY': masters_key * 32} if masters_key != 'none' else None
         server.env = {'WEED_JWT_SIGNING_KEY': 'v' * 32}
         s.start()
-        story.expect(AT_RISK, 'no_writes', f'{server.volume} refuses the write tokens')
+        story.expect(AT_RISK, 'no_writes', f'{server.volume} rejects the write tokens')
         s[0].env = server.env
         s[0].restart()
         story.fine()
