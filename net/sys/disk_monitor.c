@@ -168,7 +168,9 @@ static int probe_creation(struct probe *p)
     }
     error = rc != 0 ? errno : 0;
     disk_close(&fd);
-    return error == EACCES || error == EPERM || error == ENOSPC || error == EDQUOT || error == EMFILE || error == ENFILE ? error : 0;
+    if (error == EACCES || error == EPERM || error == ENOSPC || error == EDQUOT || error == EMFILE || error == ENFILE)
+        return error;
+    return 0;
 }
 
 static void probe_once(struct probe *p)

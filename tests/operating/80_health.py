@@ -314,7 +314,9 @@ def a_volume_is_being_made(c):
     with store(1, 1) as s:
         server, = s.volume_nodes
         switch = with_slow_disk(server)
-        fill(s.up(0), 1, '000')  # with that the term is on its disk, which a new volume waits for
+        fill(s.up(0), 1, '000')
+        s.wait('its cluster', lambda: server.status().get('ClusterId'))
+        s.assign('000', 'collection=other')  # with that the term is on its disk, which a new volume waits for
         switch.write_text('for good')
         began = time.monotonic()
         with contextlib.closing(http.client.HTTPConnection(s[0].master)) as client:
