@@ -315,7 +315,7 @@ def a_volume_is_being_made(c):
         server, = s.volume_nodes
         switch = with_slow_disk(server)
         fill(s.up(0), 1, '000')
-        s.wait('its cluster', lambda: server.status().get('ClusterId'))
+        s.wait('its first checkup', lambda: server.status().get('ClusterId') and server.get('/health').get('Verdict') == 'fine')
         s.assign('000', 'collection=other')  # with that the term is on its disk, which a new volume waits for
         switch.write_text('for good')
         began = time.monotonic()
