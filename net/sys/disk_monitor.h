@@ -2,8 +2,8 @@
  * the rules.
  *
  * The probe writes one block of a file without a name, flushes it, drops it from the page cache and reads it back.  Nothing
- * appears or changes in the directory.  A lack of space, memory, descriptors or permission is no failure of the disk.  The probe also
- * creates a second such file, and reports in `create_error` if that is not possible.
+ * appears or changes in the directory.  A lack of space, memory, descriptors or permission is no failure of the disk.  The probe
+ * also creates a second such file, and reports in `create_error` if that is not possible.
  *
  * A monitor has two threads: one probes and may hang with the disk, the other judges and makes no file call. */
 #ifndef DFS_NET_SYS_DISK_MONITOR_H
