@@ -349,7 +349,9 @@ format: ## clang-format on every C file
 PROGRAM := dfs
 MAN := $(wildcard $(MODULES:%=%/dfs*.[1578]))
 UNITS := $(wildcard conf/*.service conf/package/*.service)
-DOCS := conf/dfs.ini $(filter-out %/DESIGN.md,$(wildcard conf/*.md conf/*.yml conf/*.json conf/*/*.yml conf/*/*.json))
+EXAMPLES := conf/dfs.ini $(wildcard conf/*.yml conf/*.json)
+# The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
+DOCS := README.md LICENSE $(wildcard docs/* $(MODULES:%=%/*.md) master/*/*.md tests/README.md bench/*.svg conf/*.yml conf/*.json)
 zshdir = share/zsh/site-functions
 for_zsh = $(DESTDIR)$(prefix)/$(zshdir)/_dfs
 for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs
@@ -359,13 +361,19 @@ docdir = $(DESTDIR)$(prefix)/share/doc/dfs
 man: $(B)/dfs ## write the options' part of the man pages, and conf/dfs.ini, anew
 	@python3 tests/lint/options.py --dfs $(B)/dfs --write
 
+screenshot: dfs ## take the README's picture of the status page again
+	@python3 tests/operating/screenshot.py --dfs ./dfs
+
 deb: dfs ## a Debian package, left in build/
 	@conf/package/build-deb.sh dfs build
 
-install: $(PROGRAM) ## program, manuals, completion, dfs.ini and systemd units, into $(DESTDIR)$(prefix)
+install-docs:
+	install -D -m 0644 -t $(docdir) $(EXAMPLES)
+	for d in $(DOCS); do install -D -m 0644 $$d $(docdir)/$$d || exit 1; done
+
+install: $(PROGRAM) install-docs ## program, manuals, completion, dfs.ini and systemd units, into $(DESTDIR)$(prefix)
 	install -D -m 0755 $(PROGRAM) $(DESTDIR)$(prefix)/bin/dfs
 	for m in $(MAN); do install -D -m 0644 -t $(mandir)/man$${m##*.} $$m || exit 1; done
-	install -D -m 0644 -t $(docdir) $(DOCS)
 	install -D -m 0644 conf/package/completion.bash $(for_bash)
 	install -D -m 0644 conf/package/completion.zsh $(for_zsh)
 	for u in $(UNITS); do sed 's#/usr/local/bin/dfs#$(prefix)/bin/dfs#' $$u >$(docdir)/$${u##*/} || exit 1; done
@@ -381,6 +389,6 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
+.PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -20,7 +20,7 @@ for daemon in master volume server; do
     unit=dfs-$daemon.service
     if [ -f "/etc/systemd/system/$unit" ]; then
         echo "dfs: /etc/systemd/system/$unit hides the unit of this package, and is not restarted:" \
-            "see /usr/share/doc/dfs/OPERATING.md" >&2
+            "see /usr/share/doc/dfs/docs/upgrading.md" >&2
     elif ! systemctl --quiet is-active "$unit"; then
         continue
     elif runuser -u dfs -- /usr/bin/dfs config check "$daemon" -conf /etc/dfs/dfs.ini >/dev/null; then

@@ -1,7 +1,7 @@
 /* The one place that decides whether a request gets in: HTTP and gRPC, master and volume server, every port.
  *
  * A route says what it needs (net/need.h).  The caller's address, token, certificate and proof of the cluster's key are answers to
- * that; conf/SECURITY.md has them as a table.  The gate is asked once, when the head of a request is here, and answers refusals
+ * that; docs/security.md has them as a table.  The gate is asked once, when the head of a request is here, and answers refusals
  * itself.  Any thread, unless said otherwise. */
 #ifndef DFS_NET_AUTH_GATE_H
 #define DFS_NET_AUTH_GATE_H

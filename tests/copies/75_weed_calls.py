@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Every call of SeaweedFS's VolumeServer service, put to dfs and to the real `weed volume`, which hold the same volumes.
 
-Answers are compared field by field, refusals by words that both must have.  What differs has its reason in conf/SEAWEEDFS.md.
+Answers are compared field by field, refusals by words that both must have.  What differs has its reason in docs/seaweedfs.md.
 scale: asan
 it waits"""
 import json
@@ -302,7 +302,7 @@ def brief(x):
 
 with Mixed(o.dfs, 'dfs', ['dfs']).up() as first, ThreadPoolExecutor(2) as both:
     ours, theirs = both.map(try_all, (['dfs', 'weed'], ['weed', 'dfs']), [make_volumes(first)] * 2)
-manual = pathlib.Path(ROOT, 'conf', 'SEAWEEDFS.md').read_text()
+manual = pathlib.Path(ROOT, 'docs', 'seaweedfs.md').read_text()
 for case, got in ours.items():
     want, words = DIFFERENCES.get(case, (theirs[case], ''))
     good = got == want and words in manual and (got != theirs[case]) == (case in DIFFERENCES)

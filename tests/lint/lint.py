@@ -17,8 +17,10 @@ import shutil
 import statistics
 import subprocess
 import sys
+import tempfile
 
 import csource
+import links
 import options
 
 ROOT = options.ROOT
@@ -171,6 +173,7 @@ LEFTOVERS = [
                 r'rubygems\.org|docker\.io|ghcr\.io|quay\.io)\b'), 'a host of a package registry'),
     (re.compile(r'\b(?:AI|LLM|GPT|chatbot|language model|coding agent|subagent|workplace)\b'), 'a word that says nothing of the program'),
     (re.compile(r'\b(?:FIELD|FIELD-MORE|DROPIN|GRPC|IO|RAFT|ROWS)\.md\b'), 'a document that is not in the tree'),
+    (re.compile(r'\b(?:CLUSTER|COPIES|DEPLOY|HEALTH|OPERATING|S3|SEAWEEDFS|SECURITY|UNDO)\.md\b'), 'a page that has moved to docs/'),
 ]
 TEMP_PATH = re.compile(r'(?<![\w.])/tmp/')
 
@@ -418,6 +421,14 @@ def check_hygiene(t):
         if not path.startswith('tests/') and path.split('.')[-1] in ('c', 'h'):
             for m in TEMP_PATH.finditer(csource.strip(text, strings=False)):
                 yield f'{path}:{text.count(chr(10), 0, m.start()) + 1}: a fixed path below {m.group(0)}'
+
+
+def check_links(t):
+    """no relative link in a document leads to a missing file or heading, in the tree or after `make install`"""
+    yield from links.dead(ROOT, [path for path in tracked_texts() if path.endswith('.md')])
+    with tempfile.TemporaryDirectory() as top:
+        subprocess.run(['make', '-s', 'install-docs', f'docdir={top}'], cwd=ROOT, env={**os.environ, 'MAKEFLAGS': ''}, check=True)
+        yield from (f'installed {line}' for line in links.dead(top, glob.glob('**/*.md', root_dir=top, recursive=True)))
 
 
 def check_python(t):

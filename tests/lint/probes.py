@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 
+import links
 import lint
 
 ROOT = pathlib.Path(lint.ROOT)
@@ -82,6 +83,15 @@ def make_judges_raft(folder, version, fits):
     return good
 
 
+def finds_dead_links(folder):
+    pathlib.Path(folder, 'a.md').write_text('# A `title`, here\n[1](#a-title-here) [2](a.md) [3](b.md) [4](a.md#code) `[5](c.md)`\n'
+                                            '```\n# code\n```\n')
+    found = list(links.dead(folder, ['a.md']))
+    good = found == ['a.md:2: b.md: no such file', 'a.md:2: a.md#code: no such heading']
+    print('ok   dead links' if good else f'FAIL dead links: {found}')
+    return good
+
+
 def main():
     results = []
     with tempfile.TemporaryDirectory() as tmp:
@@ -94,6 +104,7 @@ def main():
                                capture_output=True, text=True)
             results.append(p.returncode == (1 if files else 0) and message in p.stdout and not p.stderr)
             print(f'ok   {what}' if results[-1] else f'FAIL {what}: exit {p.returncode}, wanted {message!r}\n{p.stdout}{p.stderr}')
+        results.append(finds_dead_links(tmp))
         results += [make_judges_raft(tmp, version, version == '0.22.1') for version in ('0.15.0', '0.22.0', '0.22.1', '0.23.0')]
     print(f'{results.count(True)} passed, {results.count(False)} failed')
     return 0 if all(results) else 1

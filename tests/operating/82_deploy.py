@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""conf/DEPLOY.md, typed into three containers with systemd: the package is installed, reloaded, upgraded under load and purged.
-With DFS_TEST_WHOLE=1 also conf/S3.md, the watchdog, and the way from the units of the last release.
+"""docs/deployment.md, typed into three containers with systemd: the package is installed, reloaded, upgraded under load and purged.
+With DFS_TEST_WHOLE=1 also docs/s3.md, the watchdog, and the way from the units of the last release.
 scale: full
 it waits"""
 import concurrent.futures
@@ -27,8 +27,9 @@ seed = seed_of('deploy')
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
 WEED, RELEASE = (weed_binary(), released_program(BEFORE_SETS)) if WHOLE else (None, None)
 INI = '/etc/dfs/dfs.ini'
-steps = commands_of('conf/DEPLOY.md')
-INSTALL = steps.pop('4. The package')
+steps = commands_of('docs/deployment.md')
+upgrading = commands_of('docs/upgrading.md')
+INSTALL = steps.pop('4. Install the package')
 
 
 class Network(Namespaces):
@@ -87,8 +88,8 @@ class Load:
 
 
 def three_nodes():
-    file_system, options = steps.pop('3. The file system'), steps.pop('6. Options and start')
-    key = first.type(steps.pop('5. The key'))
+    file_system, options = steps.pop('3. Create the file system'), steps.pop('6. Configure and start')
+    key = first.type(steps.pop("5. Generate the masters' key"))
 
     def set_up(node):
         node.add_disk('/dev/md0', '200G')
@@ -98,11 +99,11 @@ def three_nodes():
         node.type(options.replace('IP=10.0.0.11 KEY=...', f'IP={node.host} KEY={key}'))
         c.equal('started means listening', [ask(f'{node.host}:{port}', '/healthz')[0] for port in (8080, 9333)], [200, 200])
     list(pool.map(set_up, nodes))
-    first.type(steps.pop('7. Try it'))
+    first.type(steps.pop('7. Test the cluster'))
     c.equal('the key is not for everybody', first.type(f'stat -c "%a %U %G" {INI}'), '640 root dfs')
     status = first.path(f'/proc/{first.show("MainPID")}/status').read_text()
     c.ok('the daemon is confined', all(x in status for x in ('Seccomp:\t2', 'CapBnd:\t' + '0' * 16)) and 'Uid:\t0' not in status, status)
-    for path in ('man/man5/dfs.ini.5.gz', 'bash-completion/completions/dfs', 'zsh/vendor-completions/_dfs'):
+    for path in ('man/man5/dfs.ini.5.gz', 'bash-completion/completions/dfs', 'zsh/vendor-completions/_dfs', 'doc/dfs/docs/upgrading.md'):
         c.ok(path, first.path('/usr/share/' + path).exists())
 
 
@@ -119,7 +120,7 @@ def reload():
 
 
 def upgrade():
-    script, load = steps.pop('Upgrading'), Load()
+    script, load = upgrading['Upgrade a cluster'], Load()
     try:
         for node in nodes if WHOLE else [first]:
             pid, options = node.show('MainPID'), node.path(INI).read_text()
@@ -140,14 +141,14 @@ def upgrade():
 
 
 def s3():
-    recipe = commands_of('conf/S3.md')
+    recipe = commands_of('docs/s3.md')
     rclone = 'export $(grep ^AWS /etc/dfs/s3.keys); rclone --retries 1 --low-level-retries 1 '
 
     def has_objects():
         return first.attempt(rclone + 'cat dfs:first/by-s3cmd | cmp - sample')[0] == 0
     shutil.copy(WEED, first.path('/usr/local/bin/weed'))
-    first.type(recipe.pop('Setting up'))
-    first.type(recipe.pop('Clients'))
+    first.type(recipe.pop('Set up the gateway'))
+    first.type(recipe.pop('Use S3 clients'))
     c.equal('the list', first.type(rclone + 'lsf dfs:first').split(), ['by-rclone', 'by-s3cmd'])
     c.equal('nothing without a key', ask(f'{first.host}:8333', '/first/by-s3cmd')[0], 403)
     c.equal('the filer is not reached from outside', ask(f'{first.host}:8888', '/', timeout=2)[0], 0)
@@ -155,12 +156,12 @@ def s3():
     c.equal('the bucket has two copies', {copies.count(name) for name in copies}, {2})
     first.type('systemctl kill -s KILL dfs-filer; systemctl restart dfs-filer dfs-s3')
     wait_for('the names after a kill', has_objects, 180)
-    first.type(recipe.pop('Saving the names'))
+    first.type(recipe.pop('Back up the names'))
     first.type('systemctl stop dfs-s3 dfs-filer; rm -r /var/lib/dfs-filer; systemctl start dfs-s3')
     wait_for('an empty gateway', lambda: first.attempt(rclone + 'lsf dfs:') == (0, ''), 180)
-    first.type(recipe.pop('Bringing them back'))
+    first.type(recipe.pop('Restore the names'))
     wait_for('the names from their backup', has_objects, 180)
-    c.equal('all of S3.md was typed', recipe, {})
+    c.equal('all of s3.md was typed', recipe, {})
 
 
 def watchdog():
@@ -173,7 +174,7 @@ def watchdog():
 
 
 def purge():
-    first.type(steps.pop('Removing'))
+    first.type(steps.pop('Uninstall'))
     c.equal('nothing listens', first.type('ss -Hltn'), '')
     c.equal('nothing is left', first.type(f'find /etc/systemd /lib/systemd /usr/bin -name "dfs*"; test ! -e {INI}'), '')
     c.ok('but the store', first.path('/data/dfs/dfs.cluster').exists() and first.path('/var/lib/dfs/state').exists())
@@ -203,7 +204,7 @@ def from_released_units(units, ignored):
     node.type(f'cp --remove-destination /usr/bin/dfs /usr/local/bin; systemctl restart {units}')
     wait_for('the file under the old units', lambda: read(node, fid, b'old'))
     c.equal('old units, new program: the same folders and ports', places(), before)
-    switch = commands_of('conf/OPERATING.md')['From units that were installed by hand'].replace('dfs-server', units)
+    switch = upgrading['From units that were installed by hand'].replace('dfs-server', units)
     c.ok('a line that had no effect is refused', 'is in use' in node.attempt(switch.replace(units, units.split()[0]))[1])
     node.path(INI).write_text(options)
     node.type(switch)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Steps 1 to 3 of conf/DEPLOY.md, typed into an emulated machine with Debian's kernel, five empty disks and no network.  It sees this
+"""Steps 1 to 3 of docs/deployment.md, typed into an emulated machine with Debian's kernel, five empty disks and no network.  It sees this
 machine's /usr, read-only.  The kernel, mdadm and udev are only unpacked: installing them would change how this machine boots."""
 import pathlib
 import re
@@ -42,7 +42,7 @@ folder = pathlib.Path(temp_folder())
 kernel = re.search(r'Depends: (\S+)', output('apt-cache', 'depends', 'linux-image-amd64'))[1]
 output('apt-get', 'download', '-qq', kernel, 'busybox-static', 'kmod', 'mdadm', 'udev', cwd=folder)
 (folder / 'init').write_text(INIT)
-(folder / 'steps').write_text(''.join(list(commands_of('conf/DEPLOY.md').values())[:3]))
+(folder / 'steps').write_text(''.join(list(commands_of('docs/deployment.md').values())[:3]))
 output('sh', '-ec', UNPACK, cwd=folder)
 disks = []
 for name in 'abcde':

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""What undo costs: one volume with half of its files deleted is vacuumed without it and with it.  Prints the table of conf/UNDO.md."""
+"""What undo costs: one volume with half of its files deleted is vacuumed without it and with it.  Prints the table of
+docs/benchmarks.md."""
 import os
 import pathlib
 import re

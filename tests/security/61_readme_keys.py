@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The README's way to keys, tokens and TLS, word for word in a network of its own; then its three nodes with all of that on.
+"""The commands of docs/getting-started.md, word for word in a network of its own; then the README's three nodes with keys and TLS.
 scale: full"""
 import os
 import re
@@ -15,8 +15,8 @@ folder = temp_folder()
 os.symlink(o.dfs, folder + '/dfs')
 
 
-def blocks(heading):
-    with open(os.path.join(ROOT, 'README.md')) as f:
+def blocks(heading, page='docs/getting-started.md'):
+    with open(os.path.join(ROOT, page)) as f:
         return re.findall(r'```\n(.*?)```', re.search(rf'^## {heading}.*?^## ', f.read(), re.S | re.M)[0], re.S)
 
 
@@ -29,8 +29,10 @@ def ready(scheme):
     return f'until curl -ksf {scheme}://127.0.0.1:8080/readyz; do sleep 0.1; done\n'
 
 
-text = shell('./dfs server -dir ./data &\n' + ready('http') + 'echo from the open store > old.txt; ./dfs upload old.txt')
-old = re.search(r'"fid": ?"(.*?)"', text)[1]
+starting, first_file = blocks('Store and fetch a file')
+text = shell(starting + ready('http') + first_file + 'echo from the open store > old.txt; ./dfs upload old.txt')
+c.equal('the file is read before its delete and after its undelete', text.count('hello\n'), 2)
+old = re.findall(r'"fid": ?"(.*?)"', text)[-1]
 
 closing, using = blocks('Keys, tokens and TLS')
 c.equal('three commands', len(closing.splitlines()), 3)
@@ -52,7 +54,7 @@ c.ok('another node makes no second authority', 'status 1' in text and not os.pat
 text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*')
 c.ok('renewed files keep their owner', text.count('owner 1:2') == 3, text)
 
-text = shell(blocks('Three nodes')[0] + 'cat h.txt')
+text = shell(blocks('Three nodes', 'README.md')[0] + 'cat h.txt')
 c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
 
 with open(folder + '/security.toml') as f:

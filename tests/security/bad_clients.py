@@ -23,7 +23,7 @@ H2_LONG_HEAD = bytes([0, 0x40, 0, 1, 4, 0, 0, 0, 1]) + b'\x00\x01a\x7f\x80\x10' 
 
 
 def bound_mb(size):
-    """As the README has it."""
+    """As docs/limits.md has it."""
     connections = size.drips + size.readers + size.floods + size.uploads + 2 * BOMBS
     return 200 + 2 * size.pool_mb + connections * 80 / 1024
 
