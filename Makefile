@@ -186,12 +186,17 @@ demo: deps-build ## a store on this machine, a file put and fetched, the benchma
 unit: $(UNIT_BIN) ## the unit tests (a minute or two)
 	@python3 tests/run.py --build $(B) --only unit/
 
-test: deps build/prometheus/usr/bin/prometheus ## the whole suite; ends with `N passed, N failed, N skipped`
-	@$(MAKE) --no-print-directory test-here DEVELOPER=1
+test: TIER = quick
+test: ## lint, the C tests and a script for each feature, in ten minutes; ends with `N passed, N failed, N skipped`
+test-slow: TIER = slow
+test-slow: ## the rest: the other scripts, sanitizers, clang, SeaweedFS, upgrades and the nemeses
+test-full: ## both of these in one run
+test test-slow test-full: deps build/prometheus/usr/bin/prometheus
+	@$(MAKE) --no-print-directory test-here DEVELOPER=1 TIER=$(TIER)
 
 test-here:
 	@$(SUBMAKE) tests-build dfs
-	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan --make
+	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan --make $(TIER:%=--tier %)
 
 asan-programs:
 	@$(ASAN_MAKE) asan-build
@@ -230,7 +235,7 @@ tsan: tsan-programs ## the same under ThreadSanitizer
 	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
 
 SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
-soak-damage: ## every damaged volume under AddressSanitizer, where `make test` takes one in four
+soak-damage: ## every damaged volume under AddressSanitizer, where `make test-full` takes one in four
 	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
@@ -388,7 +393,7 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-slow test-full test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the test suite and closes with one line: N passed, N failed, N skipped.
 
-usage: run.py [--build DIR] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR] [--make]
+usage: run.py [--build DIR] [--tier quick|slow] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR] [--make]
 
 Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log; of a failed step the end is shown, and what
 failed is said once more when all is done.  A step counts what it says itself ("N passed, N failed", cmocka's closing line), or as one.
@@ -227,10 +227,11 @@ def main():
     a.add_argument('--asan', default='')
     a.add_argument('--tsan', default='')
     a.add_argument('--make', action='store_true')
+    a.add_argument('--tier', choices=['quick', 'slow'], help='only the steps of that tier')
     a.add_argument('--only', default='')
     a.add_argument('--list', action='store_true')
     o = a.parse_args()
-    todo = steps.all_steps(ROOT, o.build, o.asan, o.tsan, o.make)
+    todo = [s for s in steps.all_steps(ROOT, o.build, o.asan, o.tsan, o.make) if o.tier in (None, s.tier)]
     words = [w for w in o.only.split(',') if w]
     if words:
         todo = [s for s in todo if any(w in s.name for w in words)]

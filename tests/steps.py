@@ -5,17 +5,17 @@ import re
 
 
 class Step:
-    """A command."""
+    """A command.  Its tier is 'quick' if `make test` runs it, and 'slow' if only `make test-full` does."""
 
-    def __init__(self, name, argv, env=None):
-        self.name, self.argv, self.env = name, argv, env or {}
+    def __init__(self, name, argv, env=None, tier='quick'):
+        self.name, self.argv, self.env, self.tier = name, argv, env or {}, tier
 
 
 class Make(Step):
     """Targets of the Makefile.  Their work may be begun early and broken off, and the steps behind them wait for its end."""
 
     def __init__(self, name, *targets):
-        super().__init__(name, ['make', '--no-print-directory', *targets], {'MAKEFLAGS': ''})
+        super().__init__(name, ['make', '--no-print-directory', *targets], {'MAKEFLAGS': ''}, 'slow')
 
 
 # cmocka has handlers of its own for these signals, and ends the process without a word when another thread than the test's
@@ -60,7 +60,7 @@ def fuzz_steps(root, build, prefix, env):
 
 def integration_steps(root, dfs, prefix, env, scale):
     """Scripts that start real processes; each ends with `N passed, N failed`.  Its head may say `it waits` when it takes long and leaves
-    the processor idle: those come first, so that none is left over at the end."""
+    the processor idle: those come first, so that none is left over at the end.  It says `tier: quick` if it belongs in `make test`."""
     out, waiting = [], []
     for path in sorted(glob.glob(os.path.join(root, 'tests/*/[0-9][0-9]_*.py')), key=os.path.basename):
         name = os.path.relpath(path, os.path.join(root, 'tests'))[:-3]
@@ -68,7 +68,8 @@ def integration_steps(root, dfs, prefix, env, scale):
             head = f.read(2000)
         if scale != 'full' and f'scale: {scale}' not in head and 'scale: every' not in head:
             continue
-        step = Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env)
+        step = Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env,
+                    'quick' if re.search(r'^tier: quick\b', head, re.M) else 'slow')
         (waiting if re.search(r'^it waits\b', head, re.M) else out).append(step)
     return waiting + out
 
@@ -82,6 +83,7 @@ def all_steps(root, build, asan, tsan, make):
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
     s += integration_steps(root, os.path.join(root, build, 'dfs'), '', {}, 'full')
+    unsanitized = len(s)
     if asan:
         s += [Make('asan/build', 'asan-programs')]
         s += binary_steps(root, asan, 'asan/', ASAN_ENV, 'unit')
@@ -94,5 +96,7 @@ def all_steps(root, build, asan, tsan, make):
         in_c += binary_steps(root, tsan, 'tsan/', {**TSAN_ENV, **FEWER_CRASHES}, 'fault')
         s += [x for x in in_c if not any(name in x.name for name in ONE_THREAD)]
         s += integration_steps(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan')
+    for step in s[unsanitized:]:
+        step.tier = 'slow'
     s += [Make('lint/clang', 'clang-check', 'tidy-quick')]
     return [x for x in s if make or not isinstance(x, Make)]

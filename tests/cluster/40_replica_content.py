@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What travels to a replica arrives whole, whatever the bytes are, and is acknowledged only when the other server's size and checksum
 equal ours; a delete is done only where the volume is.
-scale: full"""
+scale: full
+tier: quick"""
 import gzip
 
 import json

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The network between two volume servers breaks in the middle of requests: a write that was answered well is on both, any other leaves
 both as they were, a file that cannot be fetched is not said to be gone, and all goes on when the network does.
-scale: full"""
+scale: full
+tier: quick"""
 import random
 
 import beside  # noqa: F401

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What a group of masters makes of bad lists, keys, folders, disks and bytes: a line with the cause, and nothing half started.
 scale: asan
-it waits"""
+it waits
+tier: quick"""
 import contextlib
 import json
 import os

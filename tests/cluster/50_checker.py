@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The checker of the cluster tests passes a good history, and finds each kind of violation that is put into it.
-scale: full"""
+scale: full
+tier: quick"""
 import beside  # noqa: F401
 from rig import Checks, arguments
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Any master takes any request, by HTTP and gRPC: with a leader, while it changes, and without one.  `dfs cluster`.
-scale: every"""
+scale: every
+tier: quick"""
 import http.client
 import json
 import os

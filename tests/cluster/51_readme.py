@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The README's three nodes, command by command, at an address of the loopback network that nobody else uses.
-scale: full"""
+scale: full
+tier: quick"""
 import contextlib
 import os
 import re

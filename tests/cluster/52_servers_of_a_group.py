@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Volume servers under a group of masters: a stream to each, takeover with the volumes in hand, calls of old leaders, volumes that
 a leader left unfinished, logs that were lost or recovered, clients that lose a node.
-scale: every"""
+scale: every
+tier: quick"""
 import concurrent.futures
 import os
 import re

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Which copy answers a read: without masters, without sisters, after it has left its set, and after its volume has moved.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import contextlib
 import json
 import pathlib

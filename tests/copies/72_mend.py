@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Sisters compare, mend and fill their copies: under writes, from backups, with rot, garbage, and either end killed at each step.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import contextlib
 import pathlib
 import random

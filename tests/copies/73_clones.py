@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Two volume servers with the same data directory, one of them on a clone: the one with the newer writes is registered.
-it waits"""
+it waits
+tier: quick"""
 import pathlib
 import shutil
 import struct

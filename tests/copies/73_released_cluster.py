@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The cluster directories, key file and backup that release 184e384 wrote (fixtures/released/make_cluster.py) open, whole.
-scale: full"""
+scale: full
+tier: quick"""
 import json
 import pathlib
 import shutil

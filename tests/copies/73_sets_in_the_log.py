@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The masters' side of replica sets: who goes out and comes in, leases, look-ups, deleted volumes, and logs that were lost.
-it waits"""
+it waits
+tier: quick"""
 import concurrent.futures
 import json
 import os

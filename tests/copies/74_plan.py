@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Copies that are made again, moved and set aside without an operator; drain, balance and accept; what the status tells of it.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import json
 import os
 import pathlib

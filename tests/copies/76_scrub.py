@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Scrub: damage of each kind is found and mended in its place, what no copy has sound is named and kept, and progress lasts.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import os
 import random
 import shutil

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Vacuum and ttl by each server itself, and vacuums that are asked for beside them.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import concurrent.futures
 import pathlib
 import random

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Writes and deletes in a replica set: with a member away, before the set, late, in batches, and through a copy that fills.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import itertools
 import json
 import os

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What operators do to folders and clocks: nothing is lost, nobody waits in vain, and one line says what is wrong.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import json
 import os
 import pathlib

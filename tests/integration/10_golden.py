@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The HTTP API case by case, hostile requests, and a clean stop and start after them.
-scale: every"""
+scale: every
+tier: quick"""
 import json
 import os
 import sys

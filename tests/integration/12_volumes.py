@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Volumes that SeaweedFS 0.76 and 4.48 wrote, whole and damaged, each asked for every file in it.
-scale: every"""
+scale: every
+tier: quick"""
 import glob
 import json
 import os

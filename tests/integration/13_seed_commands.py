@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Command lines as people type them, keep them in units and compose files, or have them from SeaweedFS's documentation.
-scale: full"""
+scale: full
+tier: quick"""
 import json
 import os
 import re

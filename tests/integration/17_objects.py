@@ -2,7 +2,8 @@
 """`dfs benchmark objects`, `cleanup` and `mix` against a real store: what they print against what the server counted, runs of
 two names side by side, and that nothing wrong passes for right.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import glob
 import json
 import os

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """`dfs benchmark records` and its agents against a real store: what is printed against what the server counted and what lies in its
 files, rows and grids, an agent killed in mid-run, a client killed in mid-run, and what an agent refuses.
-scale: asan"""
+scale: asan
+tier: quick"""
 import glob
 import json
 import os

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What every mode of `dfs benchmark` reports, as text, JSON, CSV and picture, and `dfs benchmark plot` of all of them; the progress
 bar on a terminal, and nothing of it elsewhere.
-scale: full"""
+scale: full
+tier: quick"""
 import csv
 import json
 import os

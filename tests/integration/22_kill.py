@@ -2,7 +2,8 @@
 """kill -9 under writes, round after round on the same folder: every line of the benchmark's list, which it writes before its
 worker asks for anything else, reads back with the right content after each restart (long runs of faults are a
 part of the suite).  A machine that is too slow for all rounds within a minute and a half does fewer, and says so.
-scale: full"""
+scale: full
+tier: quick"""
 import os
 import random
 import subprocess

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Vacuum after vacuum under readers, writers and deleters; then with kill -9 at random moments of it.
-scale: every"""
+scale: every
+tier: quick"""
 import os
 import random
 import threading

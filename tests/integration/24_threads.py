@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """No loop waits for a disk: every call that the loop threads make on a file, as strace sees it, under the API cases, the
 benchmark, vacuums and reads of files that have left the page cache.  And what the program is not linked with.
-scale: full"""
+scale: full
+tier: quick"""
 import collections
 import glob
 import os

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What an answer promises, in the order of system calls: the record is written, its file is flushed, then the client is told.
-scale: full"""
+scale: full
+tier: quick"""
 import os
 import random
 import re

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Two and three volume servers: both copies of a file are the same bytes with the same headers, the flush flag travels, and a
 replica that is dead or stopped costs an error and not the answer's truth.
-scale: full"""
+scale: full
+tier: quick"""
 import glob
 import gzip as gz
 import os

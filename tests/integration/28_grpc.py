@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The gRPC ports of a master and of a volume server, asked by an implementation that is not ours: what they answer, how they
 refuse, many calls at once, streams that are given up, clients that go away in the middle.
-scale: every"""
+scale: every
+tier: quick"""
 import random
 import threading
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Content-MD5 of bodies of every size and kind: as sent, of the text inside gzip, in memory and through a file; and a small body that
 inflates to a lot costs neither memory nor other people's time.
-scale: asan"""
+scale: asan
+tier: quick"""
 import base64
 import gzip
 import hashlib

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Requests as real clients write them, at the edges of what servers agree on: broken escapes, forms of every kind, batches,
 encodings, pieces and conditions, types and names that are none.  Nothing that a client said may be dropped in silence.
-scale: every"""
+scale: every
+tier: quick"""
 import concurrent.futures
 import functools
 import gzip

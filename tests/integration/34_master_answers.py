@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The master as clients of SeaweedFS read it: methods, spellings of ids, the public address, sizes, Ping, and statuses and words by
 which they decide whether to come again; and what it says before its servers are back.
-scale: every"""
+scale: every
+tier: quick"""
 import json
 import threading
 import time

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Pictures in the size that is asked for: all formats, however they are stored; what is no picture, too large or damaged; clients that
 go away; many at once.
-scale: asan"""
+scale: asan
+tier: quick"""
 import contextlib
 import glob
 import gzip

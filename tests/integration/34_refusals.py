@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """How writes and deletes are refused: SeaweedFS's filer, gateways and mount decide by the number and by words whether they ask for
 another volume, keep a delete for later, or give up and tell their user.
-scale: every"""
+scale: every
+tier: quick"""
 import json
 import re
 

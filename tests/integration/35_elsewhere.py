@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """A volume server that refuses: what our clients do then.  It is played by this script, for a real master.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import contextlib
 import http.server
 import json

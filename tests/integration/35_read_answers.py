@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Answers to GET and HEAD as caches, browsers, download managers and proxies read them (RFC 9110 and 9112): the forms of a file and
 their tags, conditions, ranges, headers that are said once, methods, and ids in every spelling.
-scale: every"""
+scale: every
+tier: quick"""
 import contextlib
 import email.utils
 import gzip

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Every answer says what its request is called: as the client named it, else by a name that no other request has.  So a line in a
 client's log leads to one in another's.
-scale: every"""
+scale: every
+tier: quick"""
 import re
 
 from kit import ask, form, raw

@@ -2,7 +2,8 @@
 """Folders taken over from SeaweedFS: collections of any name are read, written, vacuumed and deleted by it, and what cannot be served
 keeps its id.  Names for new collections stay plain.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import json
 import os
 import re

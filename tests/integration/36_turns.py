@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Requests beyond -concurrentUploadLimitMB and -concurrentDownloadLimitMB wait for their turn: first come, first served, for as long as
 -inflightUploadDataTimeout and -inflightDownloadDataTimeout say; who goes away leaves the line.
-scale: every"""
+scale: every
+tier: quick"""
 import os
 import signal
 import socket

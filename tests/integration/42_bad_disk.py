@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """A disk that loses bits, and one that cannot read: damaged files come from their replica however often they are asked for, and after
 five read errors in a row nothing more is written to the volume, by whichever call they came.
-scale: full"""
+scale: full
+tier: quick"""
 import os
 import random
 import subprocess

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What a released program has stored opens for ever: each folder in fixtures/released is copied, opened, and every file compared,
 with the index it had and with the other one, after vacuums and after another start.  How such a folder is made: make.py beside them.
-scale: every"""
+scale: every
+tier: quick"""
 import collections
 import glob
 import hashlib

@@ -2,7 +2,8 @@
 """Things go wrong and are mended: `dfs status`, the pages, the metrics and /readyz tell the same story, and end it.  The times of disks
 and of slow requests; the access log; the dashboard and the alert rules in Prometheus.  SHOW=1 prints what `dfs status` says.
 scale: full
-it waits"""
+it waits
+tier: quick"""
 import contextlib
 import http.client
 import json

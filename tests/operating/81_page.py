@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The pages of master and volume server in Chromium: healthy, a server down, a disk full, a thousand volumes; by keyboard, without
 scripts, on a phone, dark and light.  Their history.  PICTURES=folder keeps a picture of each state.
-scale: full"""
+scale: full
+tier: quick"""
 import concurrent.futures
 import contextlib
 import os

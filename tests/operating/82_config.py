@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`dfs config check` on files as people save them, reloading, what systemd is told, and the shells' completion.
-scale: every"""
+scale: every
+tier: quick"""
 import ctypes
 import os
 import pathlib

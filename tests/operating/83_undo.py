@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """dfs undo and dfs purge: through vacuum, restart, repair and a move; dropped collections; a disk that runs low.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import fcntl
 import gzip
 import json

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """dfs backup and dfs restore: what is fetched, what survives a kill, and a store that is lost whole.
 scale: every
-it waits"""
+it waits
+tier: quick"""
 import json
 import os
 import pathlib

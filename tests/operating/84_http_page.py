@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """dfs-http(7): it has every route, parameter and word of refusal, and its examples print what their comments say.
-scale: full"""
+scale: full
+tier: quick"""
 import pathlib
 import re
 import sys

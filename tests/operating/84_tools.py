@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """dfs check, fix, export and show; trees through upload and download; benchmark cleanup -all.
-scale: every"""
+scale: every
+tier: quick"""
 import io
 import json
 import os

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What `dfs status` suggests works when it is pasted into a shell, and a collection keeps its name while its server is down.
-scale: every"""
+scale: every
+tier: quick"""
 import os
 import re
 import shutil

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The series that SeaweedFS's Grafana dashboards read exist, once each, and have true values.
-scale: every"""
+scale: every
+tier: quick"""
 import collections
 import os
 import re

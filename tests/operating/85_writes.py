@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """`dfs status` exits with 0 only while new files are accepted, without any client traffic, and recovers by itself.  After a restart
 no master shows findings from before it.
-scale: every"""
+scale: every
+tier: quick"""
 import contextlib
 import os
 import pathlib

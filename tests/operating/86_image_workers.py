@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The processes that scale images: their memory together, their sandbox and OOM score; and a server in a container whose seccomp
 profile refuses newer system calls.
-scale: full"""
+scale: full
+tier: quick"""
 import concurrent.futures
 import contextlib
 import ctypes

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Requests near the limits of a request head, on their way through replicas, a proxying volume server and the master's /submit.
 They succeed whole or fail with 4xx, never with 5xx.
-scale: every"""
+scale: every
+tier: quick"""
 import http.client
 import json
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every route says what it needs, and gets it; ports; warnings; bad keys and half-open settings; no secret shows anywhere.
-scale: every"""
+scale: every
+tier: quick"""
 import contextlib
 import hashlib
 import http.client

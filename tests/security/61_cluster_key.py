@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Three nodes with a key file and tokens: all works through any of them, also at each step of an exchange; the old key stays out.
-scale: every"""
+scale: every
+tier: quick"""
 import shutil
 import signal
 

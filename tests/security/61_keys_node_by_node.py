@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The cluster key and tokens are switched on node by node under load, by SIGHUP and by restarts, and no request is refused.
-scale: every"""
+scale: every
+tier: quick"""
 import signal
 
 import beside  # noqa: F401

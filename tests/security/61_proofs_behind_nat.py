@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Tools and volume servers with the cluster key work through forwarded ports and load balancers, with no setting for it.  The
 proofs that they send there are useless at another node.
-scale: every"""
+scale: every
+tier: quick"""
 import contextlib
 import itertools
 import re

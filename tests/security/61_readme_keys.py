@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The commands of docs/getting-started.md, word for word in a network of its own; then the README's three nodes with keys and TLS.
-scale: full"""
+scale: full
+tier: quick"""
 import os
 import re
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Which tokens reach other files through a chunk manifest or an _N, at every node of a replicated cluster.
-scale: every"""
+scale: every
+tier: quick"""
 import json
 import os
 

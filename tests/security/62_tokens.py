@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tokens: where keys come from, what is refused at the start, an exchange of keys, and every way to a file in a store of three nodes.
-scale: every"""
+scale: every
+tier: quick"""
 import concurrent.futures
 import json
 import os

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """TLS: bytes arrive whole, strangers are refused on both sides, certificates are replaced under load, bad ones start nothing.
 scale: every
-"""
+tier: quick"""
 import concurrent.futures
 import http.client
 import json

@@ -2,7 +2,7 @@
 """Bad clients of all kinds together, in small numbers: an honest one is served, memory is bounded, and all is given back.
 `make bench-security` has the full numbers, and the times.
 scale: asan
-"""
+tier: quick"""
 import contextlib
 import os
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """An address with more connections than its ration is served by threads that give way, and cannot shut other addresses out.
 scale: every
-"""
+tier: quick"""
 import http.client
 import os
 import pathlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """With the cluster's key, tokens and client certificates on every port, a lost copy is made again and a damaged file is mended.
-it waits"""
+it waits
+tier: quick"""
 import contextlib
 import json
 import os

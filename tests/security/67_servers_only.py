@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What servers ask of each other over HTTP is not done for a client, and the tools that call them show the cluster's key.
-scale: every"""
+scale: every
+tier: quick"""
 import json
 
 import beside  # noqa: F401
