@@ -95,8 +95,10 @@ def forwarded_by_a_follower():
         for n in g.nodes:
             n.start('-whiteList=' + ('127.0.0.1' if n is g[0] else CLIENT))
         if g.settled() is g[0]:
-            g[0].restart('-whiteList=127.0.0.1')
-            g.leader(g.others(g[0]))
+            g[0].kill()
+            g.leader()
+            g[0].start('-whiteList=127.0.0.1')
+            g.settled()
         with Peer(f'127.0.0.1:{g[0].grpc}') as peer:
             c.ok("the leader trusts the follower's list",
                  wait_quiet(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
