@@ -148,8 +148,8 @@ def foreign_certificates():
     """RSA, and a common name alone: servers must call one another by the name, not by what it was looked up to."""
     site = Site(o.dfs)
     status, text = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost', '-CA', 'certs/ca.crt',
-                        '-CAkey', 'certs/ca.key', '-keyout', 'tls/node.key', '-out', 'tls/node.crt'], cwd=site.folder)
-    site.trust.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the default of Python 3.13 rejects such a certificate
+                        '-CAkey', 'certs/ca.key', '-addext', 'basicConstraints=CA:false', '-keyout', 'tls/node.key',
+                        '-out', 'tls/node.crt'], cwd=site.folder)
     c.ok('openssl issues with our authority', status == 0, text)
     s = site.server('-ip=localhost')
     v = VolumeServer(o.dfs, s.master_full, site.folder, ['-ip=localhost'], wait=False)

@@ -136,7 +136,7 @@ def grpc_only_site():
     site = Site(o.dfs)
     status, said = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=store', '-CA', 'certs/ca.crt', '-CAkey',
                         'certs/ca.key', '-addext', 'subjectAltName=DNS:*.store.example', '-days', '365', '-keyout', 'tls/node.key',
-                        '-out', 'tls/node.crt'], cwd=site.folder)
+                        '-addext', 'basicConstraints=CA:false', '-out', 'tls/node.crt'], cwd=site.folder)
     assert status == 0, said
     write_private(site.path('security.toml'), without_https(site))
     os.chmod(site.path('tls/node.key'), 0o644)
