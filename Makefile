@@ -24,13 +24,13 @@ LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The tests are five hundred programs, and gold links one in half the time.
 LDFLAGS_TEST := $(if $(shell command -v ld.gold),-fuse-ld=gold) $(LDFLAGS_ALL)
 
-MODULES := needle net volume master bench conf
+MODULES := needle net volume master bench conf cli
 SRC := $(foreach m,$(MODULES),$(wildcard $(m)/*.c $(m)/*/*.c $(m)/*/*/*.c))
 PROTO := $(wildcard net/pb/*.proto)
 PBC := $(PROTO:%.proto=$(B)/gen/%.pb-c.c)
 OBJ := $(SRC:%.c=$(B)/%.o) $(PBC:.c=.o)
 LIBDFS := $(B)/libdfs.a
-LIBOBJ := $(filter-out $(B)/conf/dfs.o,$(OBJ))
+LIBOBJ := $(filter-out $(B)/cli/dfs.o,$(OBJ))
 
 UNIT_SRC := $(wildcard tests/unit/*/test_*.c)
 UNIT_BIN := $(UNIT_SRC:%.c=$(B)/%)
@@ -84,7 +84,7 @@ all: dfs ## build the program; it is left at ./dfs
 dfs: $(B)/dfs
 	$(Q)cp -f $< $@.tmp && mv -f $@.tmp $@
 
-$(B)/dfs: $(B)/conf/dfs.o $(LIBDFS)
+$(B)/dfs: $(B)/cli/dfs.o $(LIBDFS)
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
@@ -140,7 +140,7 @@ $(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
 $(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
 
 MISTAKEN := $(B)/tests/copies/mistaken
-$(MISTAKEN): $(MISTAKEN).o $(B)/conf/dfs.o $(LIBDFS)
+$(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(LIBDFS)
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
@@ -283,7 +283,7 @@ soak-copies-asan soak-copies-tsan: soak-copies-%:
 soak-assertions: $(B)/dfs-assertions
 	@python3 tests/cluster/soak_group.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
 
-$(B)/dfs-assertions: $(B)/conf/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
+$(B)/dfs-assertions: $(B)/cli/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
 

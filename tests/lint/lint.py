@@ -9,6 +9,7 @@ objects are (for `dfs help`, generated headers and nm).
 import argparse
 import collections
 import concurrent.futures
+import fnmatch
 import functools
 import glob
 import os
@@ -28,7 +29,7 @@ sys.path.append(os.path.join(ROOT, 'tests', 'integration'))
 from rig import venv_with  # noqa: E402
 
 RUFF_VERSION = '0.14.14'
-MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'conf')
+MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'conf', 'cli')
 # Which folders a folder may include from.  master, volume and bench meet on the wire, never in an include.
 MAY_INCLUDE = {
     'needle': {'needle'},
@@ -36,7 +37,8 @@ MAY_INCLUDE = {
     'volume': {'volume', 'net', 'needle'},
     'master': {'master', 'net', 'needle'},
     'bench': {'bench', 'net', 'needle'},
-    'conf': set(MODULES),
+    'conf': set(MODULES) - {'cli'},
+    'cli': set(MODULES),
 }
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'health', 'mend', 'read', 'recover', 'replica', 'sets'))}
@@ -60,8 +62,7 @@ FOLDER_MAY_INCLUDE = {
     'needle': set(),
     'conf/parsers': set(),
     'conf/security': {'conf', 'conf/parsers'},
-    'conf': {'conf/parsers', 'conf/security', 'conf/service'},
-    'conf/service': {'conf'},
+    'conf': {'conf/parsers', 'conf/security'},
     'net': {'net/sys', 'net/pb'},
     'net/sys': {'net/ascii.h'},
     'net/tls': {'net', 'net/sys', 'net/auth/security_notes.h', 'net/auth/security_options.h'},
@@ -89,8 +90,9 @@ FOLDER_MAY_INCLUDE = {
     'bench': {'bench/load', 'bench/report', 'bench/objects'},
     'bench/load': {'bench/benchmark.h', 'bench/list_file.h', 'bench/report.h'},
     'bench/report': {'bench/load'},
-    'bench/tools': set(),
-    'bench/undo': {'bench/tools'},
+    'cli': {'cli/admin', 'cli/undo'},
+    'cli/admin': set(),
+    'cli/undo': {'cli/admin'},
     'bench/objects': {'bench', 'bench/load', 'bench/report'},
     'bench/records': {'bench', 'bench/load', 'bench/report', 'bench/objects'},
 }
@@ -150,19 +152,20 @@ DOORS = {
     'volume/read/image_sandbox.c': (['fopen'], '/proc/self/oom_score_adj'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
-    'conf/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
+    'cli/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given, and has been used'),
-    'conf/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
+    'cli/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
     'conf/key_file.c': (FILE_CALLS, 'the key file, whose mode and owner matter'),
-    'conf/dfs.c': (['open', 'access'], '/dev/null in place of standard files that are closed; whether dfs.ini may be read'),
+    'cli/dfs.c': (['open', 'access'], '/dev/null in place of standard files that are closed; whether dfs.ini may be read'),
     'conf/option.c': (['access'], 'whether a word that looks like an option names a file'),
     'conf/seaweedfs_options.c': (['access'], 'whether WEED_OPTIONS names a file'),
     'conf/ini.c': (['fopen', 'access', 'fstat', 'stat'], 'dfs.ini and -options files'),
-    'conf/service/config_check.c': (['stat'], 'whether the folders are there'),
-    'conf/service/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
+    'cli/config_check.c': (['stat'], 'whether the folders are there'),
+    'cli/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
     'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml and master.toml'),
-    'bench/*': (FILE_CALLS, 'files that a client reads, writes and lists'),
+    'bench/*': (FILE_CALLS, 'files that the benchmark reads, writes and lists'),
+    'cli/admin/*': (FILE_CALLS, 'files that are uploaded and downloaded'),
 }
 
 # Text that only makes sense on the machine or in the hour it was written.
@@ -220,7 +223,7 @@ def includes(text):
 
 
 def door_of(path):
-    return DOORS.get(path, DOORS.get(path.split('/')[0] + '/*', ([], '')))[0]
+    return next((calls for pattern, (calls, _) in DOORS.items() if fnmatch.fnmatchcase(path, pattern)), [])
 
 
 # ---- the checks ----
@@ -232,7 +235,7 @@ def may_include_folder(folder, name):
 
 
 def check_include_direction(t):
-    """conf > master, volume, bench > net > needle; from the root; own header first, system's, then ours in order"""
+    """cli > conf > master, volume, bench > net > needle; from the root; own header first, system's, then ours in order"""
     for path in t.c_files():
         folder = path.split('/')[0]
         if folder != 'tests' and os.path.dirname(path) not in FOLDER_MAY_INCLUDE:

@@ -1,0 +1,236 @@
+/* dfs balance, dfs volume drain, dfs volume accept, dfs cluster repair: one request to the leader each, which finds the words.
+ * dfs cluster scrub and clear-disk: one request to a volume server. */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/admin/survey.h"
+#include "cli/admin/tool_run.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define TARGET_MAX (ADDR_TEXT_MAX + 100u)
+#define LOOK_EVERY_MS 500u
+#define LOOKS_A_LINE 20u
+#define FAILED_LOOKS_MAX 20u /* in a row: an election is over long before */
+
+static json_t *read_answer(const char *tool, const char *server, const struct sync_answer *a)
+{
+    json_t *answer = json_loadb(a->body, a->body_n, 0, NULL);
+
+    if (a->status / 100 == 2 && json_is_object(answer))
+        return answer;
+    if (survey_text(answer, "error")[0] != '\0')
+        tool_complain(tool, "%s", survey_text(answer, "error"));
+    else
+        tool_complain(tool, "%s answers %d%s", server, a->status, a->status == 404 ? ": it is an older dfs" : "");
+    json_decref(answer);
+    return NULL;
+}
+
+static int post(struct sync_client *c, const struct addr *to, const char *target, struct sync_answer *a)
+{
+    return sync_call(c, &(struct sync_request){.addr = to, .method = HTTP_POST, .target = target}, a);
+}
+
+/* Takes the response of a call that ended with rc. */
+static json_t *take_answer(const char *tool, const char *server, int rc, struct sync_answer *a)
+{
+    json_t *answer;
+
+    if (rc != 0) {
+        tool_complain(tool, "cannot call %s: %s", server, dfs_err_text(rc));
+        return NULL;
+    }
+    answer = read_answer(tool, server, a);
+    sync_answer_release(a);
+    return answer;
+}
+
+/* Whether the admin port that the master announces is reachable from here.  It is usually a loopback address, where a master of
+ * another cluster may listen.  The certificate there must name the master, not that address. */
+static bool find_admin_port(struct sync_client *c, const struct surveyed *m, const char *cluster_id, struct addr *out)
+{
+    struct sync_answer a;
+    json_t *status;
+    bool ours;
+
+    if (addr_parse(bytes_str(survey_text(m->status, "AdminAddress")), out) != 0 || addr_look_up(out) != 0)
+        return false;
+    snprintf(out->name, sizeof out->name, "%s", addr_name(&m->at));
+    out->role = m->at.role;
+    if (sync_call(c, &(struct sync_request){.addr = out, .method = HTTP_GET, .target = "/cluster/status"}, &a) != 0)
+        return false;
+    status = json_loadb(a.body, a.body_n, 0, NULL);
+    ours = cluster_id[0] != '\0' && strcmp(survey_text(status, "TopologyId"), cluster_id) == 0;
+    json_decref(status);
+    sync_answer_release(&a);
+    return ours;
+}
+
+/* What the HTTP port refuses goes to the admin port of any master: a follower forwards it. */
+static json_t *ask_masters(const char *tool, struct sync_client *c, const struct survey *s, const char *target)
+{
+    const struct surveyed *best = survey_best(s);
+    const char *admin_address = survey_text(best->status, "AdminAddress");
+    struct sync_answer a;
+    struct addr admin;
+    int rc = post(c, &best->at, target, &a);
+
+    if (rc != 0 || a.status != 401 || admin_address[0] == '\0')
+        return take_answer(tool, best->name, rc, &a);
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++) {
+        if (!find_admin_port(c, m, survey_text(best->status, "TopologyId"), &admin))
+            continue;
+        sync_answer_release(&a);
+        return take_answer(tool, survey_text(m->status, "AdminAddress"), post(c, &admin, target, &a), &a);
+    }
+    take_answer(tool, best->name, rc, &a);
+    tool_complain(tool, "the admin port of %s is at %s, which is unreachable from here: run this on that master's machine",
+                  best->name, admin_address);
+    return NULL;
+}
+
+/* The leader's answer, or a line and NULL. */
+static json_t *ask(const char *tool, const struct tool_options *o, const char *target)
+{
+    struct sync_client *c;
+    struct survey *s;
+    json_t *answer = NULL;
+
+    if (survey_group(tool, o, &s) != 0)
+        return NULL;
+    c = tool_client(tool, o);
+    if (c != NULL) {
+        answer = ask_masters(tool, c, s, target);
+        sync_client_free(c);
+    }
+    survey_free(s);
+    return answer;
+}
+
+/* Takes the answer, which may be NULL; the exit status. */
+static int print_answer(const struct tool_options *o, json_t *answer)
+{
+    if (answer == NULL)
+        return 1;
+    if (o->json)
+        survey_print_json(json_incref(answer));
+    else
+        survey_print_lines(json_object_get(answer, "Story"));
+    fflush(stdout);
+    json_decref(answer);
+    return 0;
+}
+
+static bool read_server(const char *word, char out[ADDR_TEXT_MAX])
+{
+    struct addr a;
+
+    if (addr_parse(bytes_str(word), &a) != 0)
+        return false;
+    addr_format(&a, out);
+    return true;
+}
+
+int tool_balance(const struct tool_options *o)
+{
+    const char *target = o->apply ? "/vol/balance?apply=true" : o->cancel ? "/vol/balance?cancel=true" : "/vol/balance";
+
+    if (o->apply && o->cancel)
+        return tool_usage("balance", "say -apply or -cancel, not both");
+    return print_answer(o, ask("balance", o, target));
+}
+
+int tool_repair(const struct tool_options *o)
+{
+    if (!o->now)
+        return tool_usage("cluster", "repair goes on by itself; `repair -now` ends the wait for servers that are away");
+    return print_answer(o, ask("cluster", o, "/vol/repair"));
+}
+
+static bool is_number(const char *word)
+{
+    return word[0] != '\0' && word[strspn(word, "0123456789")] == '\0';
+}
+
+/* argv: a volume server, and the number that completes `path`. */
+static int ask_volume_server(const struct tool_options *o, const char *path, const char *done, int argc, char **argv)
+{
+    char target[TARGET_MAX];
+    struct sync_client *c;
+    struct sync_answer a;
+    struct addr server;
+    json_t *answer;
+    int rc;
+
+    if (argc != 2 || addr_parse(bytes_str(argv[0]), &server) != 0 || !is_number(argv[1]))
+        return tool_usage("cluster", "name a volume server as host:port, and a volume or a disk by its number");
+    c = tool_client("cluster", o);
+    if (c == NULL)
+        return 1;
+    snprintf(target, sizeof target, "%s%.20s", path, argv[1]);
+    rc = addr_look_up(&server);
+    answer = take_answer("cluster", argv[0], rc != 0 ? rc : post(c, &server, target, &a), &a);
+    sync_client_free(c);
+    if (answer != NULL && !o->json)
+        printf("%s %s %s.\n", argv[0], done, argv[1]);
+    return print_answer(o, answer);
+}
+
+int tool_scrub(const struct tool_options *o, int argc, char **argv)
+{
+    return ask_volume_server(o, "/scrub?volumeId=", "is scrubbing volume", argc, argv);
+}
+
+int tool_clear_disk(const struct tool_options *o, int argc, char **argv)
+{
+    return ask_volume_server(o, "/disk/clear?diskId=", "has cleared the failure of disk", argc, argv);
+}
+
+static int wait_until_drained(const struct tool_options *o, const char *server)
+{
+    char target[TARGET_MAX];
+
+    snprintf(target, sizeof target, "/vol/drain?server=%s", server);
+    for (uint32_t looks = 1, failed = 0; failed < FAILED_LOOKS_MAX; looks++) {
+        json_t *answer = ask("volume drain", o, target);
+        bool done = json_is_true(json_object_get(answer, "MayBeStopped"));
+        bool called_off = json_is_false(json_object_get(answer, "Draining"));
+
+        failed = answer == NULL ? failed + 1 : 0;
+        if (done || called_off || looks % LOOKS_A_LINE == 0)
+            print_answer(o, answer);
+        else
+            json_decref(answer);
+        if (done || called_off)
+            return done ? 0 : 1;
+        clock_sleep_ms(LOOK_EVERY_MS);
+    }
+    return tool_complain("volume drain", "the drain goes on when the masters do: `dfs cluster status` tells how far it is");
+}
+
+int tool_drain(const struct tool_options *o, int argc, char **argv)
+{
+    char server[ADDR_TEXT_MAX], target[TARGET_MAX];
+    int status;
+
+    if (argc != 1 || !read_server(argv[0], server))
+        return tool_usage("volume drain", "name one volume server as host:port");
+    snprintf(target, sizeof target, "/vol/drain?server=%s&%s=true", server, o->cancel ? "cancel" : "apply");
+    status = print_answer(o, ask("volume drain", o, target));
+    return status != 0 || o->cancel || !o->wait ? status : wait_until_drained(o, server);
+}
+
+int tool_accept(const struct tool_options *o, int argc, char **argv)
+{
+    char server[ADDR_TEXT_MAX] = "none", target[TARGET_MAX];
+    int status = 0;
+
+    if (argc != 2 || !is_number(argv[0]) || (strcmp(argv[1], server) != 0 && !read_server(argv[1], server)))
+        return tool_usage("volume accept", "name a volume by its number, and its server as host:port, or `none`");
+    for (int apply = 0; status == 0 && apply <= !o->dry_run; apply++) { /* the warning comes first */
+        snprintf(target, sizeof target, "/vol/accept?volumeId=%.20s&server=%s&apply=%d", argv[0], server, apply);
+        status = print_answer(o, ask("volume accept", o, target));
+    }
+    return status;
+}

@@ -1,0 +1,185 @@
+/* dfs status: the findings of the master that knows best. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/admin/survey.h"
+#include "cli/admin/tool_run.h"
+#include "needle/err.h"
+#include "net/health/advice.h"
+#include "net/health/forms.h"
+#include "net/sys/clock.h"
+
+#define WATCH_EVERY_MS 2000u
+
+struct look {
+    struct findings now, before, other;
+    char teller[ADDR_TEXT_MAX]; /* "" = no master has told */
+};
+
+/* ---- asking ---- */
+
+static int fetch(const struct tool_options *o, const struct surveyed *m, struct findings *out)
+{
+    struct sync_request request = {.addr = &m->at, .method = HTTP_GET, .target = "/cluster/health"};
+    char error[SYNC_ERROR_MAX];
+    struct sync_client *client;
+    struct sync_answer a;
+    int rc = sync_client_new(m->name, o->status_timeout_ms, false, &client, error);
+
+    if (rc != 0)
+        return rc;
+    rc = sync_call(client, &request, &a);
+    if (rc == 0) {
+        rc = findings_parse(bytes_of(a.body, a.body_n), clock_wall_s(), out);
+        sync_answer_release(&a);
+    }
+    sync_client_free(client);
+    return rc;
+}
+
+/* Each master alone knows its certificate. */
+static void add_certificate(const struct tool_options *o, const struct surveyed *m, struct look *l)
+{
+    bool was_fine = l->now.verdict == SEVERITY_FINE;
+
+    if (json_object_get(m->status, "Tls") == NULL || fetch(o, m, &l->other) != 0)
+        return;
+    for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
+        if (f->kind == FINDING_CERTIFICATE && findings_find(&l->now, f->kind, f->server) == NULL)
+            findings_add(&l->now, f);
+    if (was_fine && l->now.verdict != SEVERITY_FINE)
+        memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
+}
+
+/* best: it has answered for its group, but not for this, with rc; or NULL. */
+static void tell_silence(const struct survey *s, const struct surveyed *best, int rc, struct look *l)
+{
+    struct finding f = finding_of(FINDING_NO_MASTER, SEVERITY_UNREADABLE, "");
+    uint64_t now_s = clock_wall_s();
+
+    if (best == NULL) {
+        finding_say(f.what, "No master answers (%s: %s), so nothing is known.", s->masters[0].name, s->masters[0].error);
+        finding_say(f.advice, "Start the masters, or name them with -master.");
+    } else {
+        f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);
+        finding_say(f.what, "%s does not tell how the store is: %s.", best->name,
+                    rc == DFS_EINVAL ? "it is a master of SeaweedFS, or of an older dfs" : dfs_err_text(rc));
+    }
+    findings_clear(&l->now, now_s);
+    findings_add(&l->now, &f);
+    findings_date(&l->now, &l->before, now_s);
+    findings_sum_up(&l->now, "");
+}
+
+/* 0, or an exit status after a line. */
+static int take_look(const struct tool_options *o, struct look *l)
+{
+    const struct surveyed *best;
+    struct survey *s;
+    int rc = survey_masters("status", o, &s);
+
+    if (rc != 0)
+        return rc;
+    findings_copy(&l->before, &l->now);
+    best = survey_best(s);
+    rc = best != NULL ? fetch(o, best, &l->now) : DFS_EUNAVAILABLE;
+    snprintf(l->teller, sizeof l->teller, "%s", rc == 0 ? best->name : "");
+    if (rc != 0)
+        tell_silence(s, best, rc, l);
+    for (uint32_t i = 0; rc == 0 && i < s->count; i++)
+        if (&s->masters[i] != best)
+            add_certificate(o, &s->masters[i], l);
+    survey_free(s);
+    return 0;
+}
+
+/* ---- telling ---- */
+
+static void print_part(const char *label, const char *text)
+{
+    for (int indent = (int)strlen(label); *text != '\0'; label = "") {
+        size_t n = strcspn(text, "\n");
+
+        printf("  %*s", indent, label);
+        advice_print(stdout, text, n);
+        putchar('\n');
+        text += n + (text[n] != '\0');
+    }
+}
+
+static void print_finding(const struct finding *f, uint64_t now_s)
+{
+    static const char *const heads[] = {"Note", "AT RISK", "UNREADABLE"};
+
+    printf("\n%s %s\n  %s\n", heads[f->severity], phrase_since(&(struct speaker){.now_s = now_s}, f->since_s).text, f->what);
+    print_part("Meanwhile: ", f->doing);
+    print_part("To do: ", f->advice);
+}
+
+static void print_words(const struct look *l)
+{
+    uint64_t now_s = clock_wall_s(), age_s = findings_age_s(&l->now, now_s);
+    char words[FINDING_TEXT_MAX];
+
+    puts(l->now.summary);
+    if (age_s > FINDINGS_OLD_S)
+        printf("This may be out of date: some of it was learnt %s ago.\n", phrase_span(age_s).text);
+    for (uint32_t i = 0; i < l->now.count; i++)
+        print_finding(&l->now.list[i], now_s);
+    if (l->now.left_out > 0)
+        printf("\n%s left out, none of them graver.\n", phrase_count(l->now.left_out, "more is", "more are").text);
+    if (l->teller[0] != '\0')
+        printf("\n%s\nAs %s sees it at %s, from reports up to %s old.\n", capacity_words(&l->now.capacity, now_s, words), l->teller,
+               phrase_time(now_s).text, phrase_span(age_s + 1).text);
+}
+
+static void print_json(const struct findings *all, bool pretty)
+{
+    struct bytes json;
+    struct jsonw w;
+
+    jsonw_init(&w, pretty);
+    jsonw_object(&w);
+    findings_json(all, clock_wall_s(), &w);
+    jsonw_object_end(&w);
+    if (jsonw_done(&w, &json) == 0)
+        printf("%.*s\n", (int)json.n, json.p);
+    jsonw_release(&w);
+}
+
+/* A terminal is drawn anew; a pipe gets only what is news. */
+static void print_look(const struct tool_options *o, const struct look *l)
+{
+    bool redraws = o->watch && !o->json && isatty(STDOUT_FILENO);
+
+    if (redraws)
+        fputs("\033[H\033[J", stdout);
+    else if (!findings_differ(&l->now, &l->before) && strcmp(l->now.summary, l->before.summary) == 0)
+        return;
+    else if (!o->json && l->before.made_s != 0)
+        puts("\n----");
+    if (o->json)
+        print_json(&l->now, !o->watch);
+    else
+        print_words(l);
+}
+
+int tool_status(const struct tool_options *o)
+{
+    struct look *l = calloc(1, sizeof *l);
+    int status;
+
+    if (l == NULL)
+        return tool_complain("status", "out of memory");
+    while ((status = take_look(o, l)) == 0) {
+        print_look(o, l);
+        status = (int)l->now.verdict;
+        if (!o->watch || fflush(stdout) != 0)
+            break;
+        clock_sleep_ms(WATCH_EVERY_MS);
+    }
+    free(l);
+    return status;
+}

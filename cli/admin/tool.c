@@ -1,0 +1,64 @@
+/* Defaults and what the tools have in common. */
+#include "cli/admin/tool.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "cli/admin/tool_run.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+/* The tools run on one thread. */
+static char complaint[1024];
+
+int tool_complain(const char *tool, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(complaint, sizeof complaint, fmt, ap);
+    va_end(ap);
+    fprintf(stderr, "dfs %s: %s\n", tool, complaint);
+    return 1;
+}
+
+int tool_usage(const char *tool, const char *why)
+{
+    tool_complain(tool, "%s", why);
+    return 2;
+}
+
+const char *tool_last_complaint(void)
+{
+    return complaint;
+}
+
+struct sync_client *tool_client(const char *tool, const struct tool_options *o)
+{
+    char error[SYNC_ERROR_MAX];
+    struct sync_client *c;
+
+    if (rand_init() != 0) {
+        tool_complain(tool, "cannot start the random number generator");
+        return NULL;
+    }
+    if (sync_client_new(o->server, o->timeout_ms, o->use_public_url, &c, error) != 0) {
+        tool_complain(tool, "%s", error);
+        return NULL;
+    }
+    return c;
+}
+
+int tool_object(const char *tool, struct sync_client *c, struct object_op *op, const char *text)
+{
+    if (fid_parse_spelled(bytes_str(text), &op->req.fid) != 0)
+        return tool_complain(tool, "'%.100s' is no file id", text);
+    if (sync_object(c, op) == 0)
+        return 0;
+    if (op->rc == DFS_ENOTFOUND && op->status == 404) /* a GET has no body then, and a DELETE a size of 0 */
+        return tool_complain(tool, "cannot %s %s at %s:%u: 404: no such file: deleted, expired, or a wrong id", op->req.verb, text,
+                             op->addr->host, (unsigned)op->addr->port);
+    if (op->rc == DFS_ESTALE)
+        return tool_complain(tool, "%s; no current replica responds (see `dfs status`); -allowStale saves these bytes anyway",
+                             op->error);
+    return tool_complain(tool, "%s", op->error);
+}

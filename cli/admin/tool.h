@@ -1,0 +1,26 @@
+/* `dfs upload`, `dfs download`, `dfs cluster` and their like: small clients of a running store.  Used by cli only. */
+#ifndef DFS_CLI_ADMIN_TOOL_H
+#define DFS_CLI_ADMIN_TOOL_H
+
+#include "conf/tool_options.h"
+
+/* Each blocks, prints JSON or names on standard output and one line on standard error for each failure, and returns the exit
+ * status.  argv: files (upload) or file ids (download, delete). */
+int tool_upload(const struct tool_options *o, int argc, char **argv);
+int tool_download(const struct tool_options *o, int argc, char **argv);
+int tool_delete(const struct tool_options *o, int argc, char **argv);
+/* 0 fine, 1 at risk, 2 something cannot be read. */
+int tool_status(const struct tool_options *o);
+/* argv: "status", "repair", or "remove", "add" or "transfer" and a master.  The status of a cluster that works but needs an
+ * operator is 3. */
+int tool_cluster(const struct tool_options *o, int argc, char **argv);
+/* Orders about copies; they print the leader's words.  argv: a server (drain); a volume and a server (accept). */
+int tool_balance(const struct tool_options *o);
+int tool_repair(const struct tool_options *o);
+/* dfs cluster scrub SERVER ID, and clear-disk SERVER ID; argv holds those two words.  They return the exit status. */
+int tool_scrub(const struct tool_options *o, int argc, char **argv);
+int tool_clear_disk(const struct tool_options *o, int argc, char **argv);
+int tool_drain(const struct tool_options *o, int argc, char **argv);
+int tool_accept(const struct tool_options *o, int argc, char **argv);
+
+#endif

@@ -1,0 +1,23 @@
+/* What the tools share.  Nobody else includes this. */
+#ifndef DFS_CLI_ADMIN_TOOL_RUN_H
+#define DFS_CLI_ADMIN_TOOL_RUN_H
+
+#include "cli/admin/tool.h"
+#include "net/client/sync_client.h"
+
+/* One line on standard error: "dfs upload: cannot ...".  Returns 1, the exit status. */
+int tool_complain(const char *tool, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* The same for a wrong command line.  Returns 2. */
+int tool_usage(const char *tool, const char *why);
+
+/* The last such line, without the tool's name; "" when there was none.  Valid until the next. */
+const char *tool_last_complaint(void);
+
+/* A client of the masters, or a line and NULL. */
+struct sync_client *tool_client(const char *tool, const struct tool_options *o);
+
+/* Carries out op->req on the object that `text` names.  0, or 1 after a line. */
+int tool_object(const char *tool, struct sync_client *c, struct object_op *op, const char *text);
+
+#endif

@@ -1,0 +1,194 @@
+/* certs/ca.crt, certs/ca.key                 the authority: made once, used again for further nodes and for renewals
+ * certs/HOST/{ca.crt,node.crt,node.key}      all that one node needs
+ * tls                                        this node's folder, here a link: so one security.toml serves all nodes */
+#include "cli/cert.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "conf/settings_file.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/addr.h"
+#include "net/sys/disk.h"
+#include "net/sys/rand.h"
+#include "net/tls/authority.h"
+
+#define FOLDER "certs"
+#define OWN "tls"
+#define TOML "security.toml"
+#define TOML_BYTES_MAX ((size_t)1 << 20)
+#define NODE_TEXT_MAX 1000u
+#define NODE_FOLDER_BYTES (sizeof FOLDER + ADDR_HOST_MAX + 1)
+#define AUTHORITY_DAYS 7300u
+#define EXIT_USAGE 2
+
+static bool cannot(const char *verb, const char *what, const char *why)
+{
+    fprintf(stderr, "dfs cert: cannot %s '%s': %s\n", verb, what, why);
+    return false;
+}
+
+static int check_host(struct bytes host, void *unused)
+{
+    char text[NODE_TEXT_MAX + sizeof "[]:1"];
+    struct addr a;
+
+    (void)unused;
+    snprintf(text, sizeof text, memchr(host.p, ':', host.n) != NULL ? "[%.*s]:1" : "%.*s:1", (int)host.n, host.p);
+    return host.p[0] == '.' || host.p[0] == '-' ? DFS_EINVAL : addr_parse(bytes_str(text), &a);
+}
+
+static bool check_node(const char *hosts)
+{
+    if (strcspn(hosts, ",") > 0 && strlen(hosts) <= NODE_TEXT_MAX && strpbrk(hosts, " \t") == NULL &&
+        addr_list_each(bytes_str(hosts), check_host, NULL) == 0)
+        return true;
+    return cannot("make a certificate for", hosts, "a node is a name or an address without a port, or several with commas between");
+}
+
+/* ---- keys and certificates ---- */
+
+/* A file that is replaced keeps its owner: root renews what the daemon's user reads. */
+static bool save(const struct identity *id, const char *folder, const char *name)
+{
+    bool key = strstr(name, ".key") != NULL;
+    char path[PATH_MAX];
+    struct stat old;
+    int rc = disk_mkdir(folder);
+    mode_t before = umask(key ? 077 : 022);
+
+    snprintf(path, sizeof path, "%s/%s", folder, name);
+    bool hand_over = geteuid() == 0 && disk_stat(path, &old) == 0;
+    if (rc == 0)
+        rc = identity_write(id, key, path);
+    umask(before);
+    if (rc == 0 && hand_over && lchown(path, old.st_uid, old.st_gid) != 0)
+        return cannot("keep the owner of", path, strerror(errno));
+    return rc == 0 || cannot("write", path, dfs_err_text(rc));
+}
+
+static bool get_authority(struct identity *ca)
+{
+    struct stat st;
+
+    if (disk_stat(FOLDER "/ca.crt", &st) != DFS_ENOTFOUND || disk_stat(FOLDER "/ca.key", &st) != DFS_ENOTFOUND)
+        return authority_read(ca, FOLDER "/ca.crt", FOLDER "/ca.key") ||
+               cannot("use ca.crt and ca.key in", FOLDER, openssl_reason());
+    if (disk_stat(OWN "/ca.crt", &st) == 0)
+        return cannot("find", FOLDER "/ca.key", "run this where '" OWN "' was made, or move '" OWN "' away for a new authority");
+    if (!authority_make(ca, AUTHORITY_DAYS))
+        return cannot("make", FOLDER "/ca.crt", openssl_reason());
+    if (!save(ca, FOLDER, "ca.key") || !save(ca, FOLDER, "ca.crt"))
+        return false;
+    printf(FOLDER "/ca.key: a new authority; keep this file to yourself, no server needs it\n");
+    return true;
+}
+
+static const char *folder_of(const char *hosts, char out[NODE_FOLDER_BYTES])
+{
+    snprintf(out, NODE_FOLDER_BYTES, FOLDER "/%.*s", (int)strcspn(hosts, ","), hosts);
+    return out;
+}
+
+static bool make_node(const struct identity *ca, const char *hosts, uint32_t days)
+{
+    char folder[NODE_FOLDER_BYTES];
+    struct identity node = {0};
+    bool ok = authority_issue(ca, hosts, days, &node) || cannot("make a certificate for", hosts, openssl_reason());
+
+    folder_of(hosts, folder);
+    ok = ok && save(ca, folder, "ca.crt") && save(&node, folder, "node.key") && save(&node, folder, "node.crt");
+    if (ok)
+        printf("%s: for %s and loopback, %u days\n", folder, hosts, days);
+    identity_release(&node);
+    return ok;
+}
+
+static bool link_own(const char *hosts)
+{
+    char folder[NODE_FOLDER_BYTES];
+
+    if (symlink(folder_of(hosts, folder), OWN) == -1)
+        return errno == EEXIST || cannot("make", OWN, strerror(errno));
+    printf(OWN ": this machine's, a link to %s\n", folder);
+    return true;
+}
+
+/* ---- security.toml ---- */
+
+static void print_sections(FILE *f, const char *own)
+{
+    static const char *const sections[] = {"grpc.master", "grpc.volume",  "grpc.filer",   "grpc.s3",
+                                           "grpc.client", "https.master", "https.volume", "https.client"};
+
+    fprintf(f, "\n[grpc]\nca = \"%s/ca.crt\"\n", own);
+    for (size_t i = 0; i < ARRAY_LEN(sections); i++)
+        fprintf(f, "\n[%s]\ncert = \"%s/node.crt\"\nkey = \"%s/node.key\"\n", sections[i], own, own);
+    fprintf(f, "ca = \"%s/ca.crt\"\nenabled = true\n", own);
+}
+
+static bool append_sections(const char *own)
+{
+    umask(077);
+    FILE *f = fopen(TOML, "ae");
+    if (f != NULL)
+        print_sections(f, own);
+    if (f == NULL || fclose(f) != 0)
+        return cannot("write", TOML, strerror(errno));
+    printf(TOML ": TLS is on; each other node needs this file, and its own folder as %s\n", own);
+    return true;
+}
+
+static bool update_toml(void)
+{
+    char here[PATH_MAX], own[PATH_MAX + sizeof OWN], other[PATH_MAX], *text = NULL;
+    size_t n;
+
+    if (getcwd(here, sizeof here) == NULL || strpbrk(here, "\"\\\n") != NULL)
+        snprintf(here, sizeof here, ".");
+    snprintf(own, sizeof own, "%s/" OWN, here);
+    if (settings_file_has_other_format(".", "security", other)) {
+        printf("%s: not changed, since it is not TOML; add these settings to it:\n", other);
+        print_sections(stdout, own);
+        return true;
+    }
+    int rc = disk_read_file(TOML, TOML_BYTES_MAX, &text, &n);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? append_sections(own) : cannot("read", TOML, dfs_err_text(rc));
+    bool has_sections = strstr(text, "[grpc") != NULL || strstr(text, "[https") != NULL, has_ours = strstr(text, own) != NULL;
+    free(text);
+    if (!has_sections)
+        return append_sections(own);
+    if (!has_ours) {
+        printf(TOML ": not changed, since it has sections for TLS already; put these in their place:\n");
+        print_sections(stdout, own);
+    }
+    return true;
+}
+
+int cert_main(uint32_t days, int argc, char **argv)
+{
+    struct identity ca = {0};
+
+    if (argc == 0) {
+        fprintf(stderr, "dfs cert: name the nodes as their -ip does, this machine first: dfs cert 10.0.0.1 10.0.0.2\n");
+        return EXIT_USAGE;
+    }
+    for (int i = 0; i < argc; i++)
+        if (!check_node(argv[i]))
+            return EXIT_USAGE;
+    const char *why = rand_init() == 0 ? openssl_load() : "no source of randomness";
+    if (why != NULL) {
+        fprintf(stderr, "dfs cert: %s\n", why);
+        return EXIT_FAILURE;
+    }
+    bool ok = get_authority(&ca);
+    for (int i = 0; i < argc && ok; i++)
+        ok = make_node(&ca, argv[i], days);
+    identity_release(&ca);
+    return ok && link_own(argv[0]) && update_toml() ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,159 @@
+/* See config_check.h. */
+#include "cli/config_check.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cli/config_meaning.h"
+#include "conf/complaint.h"
+#include "conf/ini.h"
+#include "conf/security.h"
+
+#define ROW "%-34s %-22s %-8s %s\n"
+
+static bool names_daemon(char **word, enum command_id *out)
+{
+    int words, cmd = command_find(1, word, &words);
+
+    if (cmd != CMD_SERVER && cmd != CMD_MASTER && cmd != CMD_VOLUME)
+        return false;
+    *out = (enum command_id)cmd;
+    return true;
+}
+
+static enum command_id take_daemon(int *argc, char ***argv)
+{
+    enum command_id cmd = CMD_SERVER;
+    char **words = *argv;
+    int n = *argc;
+
+    if (n > 0 && names_daemon(words, &cmd)) {
+        ++*argv;
+        --*argc;
+    } else if (n > 1 && (words[n - 2][0] != '-' || strchr(words[n - 2], '=') != NULL) && names_daemon(&words[n - 1], &cmd)) {
+        --*argc;
+    }
+    return cmd;
+}
+
+/* A misspelt folder is no error for a daemon: it makes it.  One that no file names may be the default in place of a
+ * line that was refused. */
+static int check_folder(const char *where, const char *path)
+{
+    struct stat st;
+
+    if (stat(path, &st) == 0)
+        return S_ISDIR(st.st_mode) ? 0 : complain(NULL, where, "'%s' is no folder", path);
+    if (errno != ENOENT)
+        return complain(NULL, where, "cannot use folder '%s': %s", path, strerror(errno));
+    if (where != NULL)
+        complain(NULL, where, "note: there is no folder '%s'; a start would make an empty one", path);
+    return 0;
+}
+
+static bool is_same_folder(const char *a, const char *b)
+{
+    struct stat x, y;
+
+    return strcmp(a, b) == 0 || (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
+}
+
+static int check_folders(const struct config *c)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; i < c->volume.dir_count; i++)
+        rc |= check_folder(config_origin(c, "dir", IN_VOLUME)->where, c->volume.dirs[i]);
+    for (uint32_t i = 0; i < c->volume.dir_count; i++)
+        for (uint32_t k = 0; k < i; k++)
+            if (is_same_folder(c->volume.dirs[k], c->volume.dirs[i]))
+                rc = complain(NULL, config_origin(c, "dir", IN_VOLUME)->where, "'%s' and '%s' are the same folder",
+                              c->volume.dirs[k], c->volume.dirs[i]);
+    if (c->cmd != CMD_VOLUME && c->master.dir != NULL && c->master.dir[0] != '\0' && c->master.dir != c->volume.dirs[0])
+        rc |= check_folder(config_origin(c, "dir", IN_MASTER)->where, c->master.dir);
+    return rc;
+}
+
+/* systemd makes the folder that the units name for logs. */
+static int check_log(const struct config *c, const char *name, const char *path)
+{
+    static const char of_units[] = "/var/log/dfs";
+    char copy[PATH_MAX];
+    struct stat st;
+
+    snprintf(copy, sizeof copy, "%s", path);
+    const char *folder = dirname(copy);
+    if (stat(folder, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(folder, of_units) == 0))
+        return 0;
+    return complain(NULL, config_origin(c, name, IN_DAEMONS)->where, "there is no folder '%s' for the %s", folder, name);
+}
+
+static int check_ports(const struct config *c)
+{
+    const char *where = config_origin(c, "port", IN_VOLUME)->where;
+
+    if (c->cmd != CMD_SERVER || !c->common.run_master || !c->common.run_volume || c->master.port != c->volume.port)
+        return 0;
+    return complain(NULL, where != NULL ? where : config_origin(c, "port", IN_MASTER)->where,
+                    "master and volume server cannot both have port %u", c->master.port);
+}
+
+static void show_row(const char *name, const char *value, bool live, const char *from)
+{
+    printf(ROW, name, value[0] != '\0' ? value : "\"\"", live ? "reload" : "restart", from);
+}
+
+static void show_option(const struct config *c, const struct option *o)
+{
+    const struct option_origin *g = &c->given[o - option_table];
+    const char *value = option_value(c, o), *from = g->where != NULL ? g->where : "command line";
+    char name[OPTION_NAME_MAX + 1], both[1024];
+
+    if (g->value == NULL) {
+        const char *used = o->type == OPTION_TEXT ? *(const char *const *)((const char *)c + o->offset) : value;
+
+        from = strcmp(used, value) == 0 ? "default" : "follows from others";
+        value = used;
+    } else if (g->overridden != NULL) {
+        snprintf(both, sizeof both, "%s, which overrides %s", from, g->overridden);
+        from = both;
+    }
+    option_spelling(o, c->cmd, name, sizeof name);
+    show_row(name, value, (o->scope & LIVE) != 0, from);
+}
+
+static void show_all(const struct config *c)
+{
+    printf(ROW, "OPTION", "VALUE", "TAKES A", "FROM");
+    for (const struct option *o = option_table; o < option_table + option_count; o++)
+        if (option_is_shown(o, c->cmd))
+            show_option(c, o);
+    security_show(c, show_row);
+    config_meaning_show(c);
+    printf("\nNo mistakes for `dfs %s`%s%s.\n", command_table[c->cmd].name, c->ini_path != NULL ? " in " : "; no dfs.ini was found",
+           c->ini_path != NULL ? c->ini_path : "");
+}
+
+int config_check(struct config *c, int argc, char **argv)
+{
+    enum command_id cmd = take_daemon(&argc, &argv);
+    int rest, rc = option_parse(c, cmd, argc, argv, &rest);
+
+    if (rc > 0 || (rc < 0 && c->ini_path == NULL))
+        return rc;
+    if (c->ini_path != NULL && strcmp(c->ini_path, INI_OF_SERVICE) == 0 && config_origin(c, "service", SHARED)->value == NULL)
+        rc |= option_set(c, cmd, "service", "true", "as in the units");
+    rc |= config_finish(c, cmd);
+    rc |= security_start(c, cmd);
+    rc |= check_folders(c);
+    rc |= check_log(c, "logFile", c->common.log_file);
+    rc |= check_log(c, "accessLog", c->common.access_log);
+    rc |= check_ports(c);
+    if (rc == 0)
+        show_all(c);
+    return rc;
+}

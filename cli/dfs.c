@@ -1,0 +1,258 @@
+/* main: finds the command, reads its options, runs it. */
+#include <errno.h>
+#include <fcntl.h>
+#include <sodium.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/admin/tool.h"
+#include "cli/cert.h"
+#include "cli/config_check.h"
+#include "cli/dfs_server.h"
+#include "cli/help.h"
+#include "cli/undo/undo.h"
+#include "cli/version.h"
+#include "conf/complaint.h"
+#include "conf/config.h"
+#include "conf/ini.h"
+#include "conf/key_file.h"
+#include "conf/option.h"
+#include "conf/own_address.h"
+#include "conf/seaweedfs_options.h"
+#include "conf/security.h"
+#include "conf/settings_file.h"
+#include "master/group/seed.h"
+#include "needle/check.h"
+#include "net/health/advice.h"
+#include "net/tls/renewal.h"
+#include "volume/read/image_worker.h"
+
+#define EXIT_USAGE 2
+
+static int run_command(struct config *c, enum command_id cmd, int argc, char **argv)
+{
+    benchmark_version_text = version_text();
+    switch (cmd) {
+    case CMD_SERVER:
+        return daemons_run(c, c->common.run_master, c->common.run_volume);
+    case CMD_MASTER:
+        return daemons_run(c, true, false);
+    case CMD_VOLUME:
+        return daemons_run(c, false, true);
+    case CMD_CONFIG: /* reading was all */
+        return 0;
+    case CMD_BENCHMARK:
+        return benchmark_run(&c->bench);
+    case CMD_OBJECTS:
+        return mode_objects(&c->mode, argc, argv);
+    case CMD_CLEANUP:
+        return mode_cleanup(&c->mode, argc, argv);
+    case CMD_MIX:
+        return mode_mix(&c->mode, argc, argv);
+    case CMD_RECORDS:
+        return mode_records(&c->mode, argc, argv);
+    case CMD_AGENT:
+        return mode_agent(&c->mode, argc, argv);
+    case CMD_PLOT:
+        return plot_main(&c->plot, argc, argv);
+    case CMD_UPLOAD:
+        return tool_upload(&c->tool, argc, argv);
+    case CMD_DOWNLOAD:
+        return tool_download(&c->tool, argc, argv);
+    case CMD_DELETE:
+        return tool_delete(&c->tool, argc, argv);
+    case CMD_UNDO:
+        return tool_undo(&c->tool, argc, argv);
+    case CMD_PURGE:
+        return tool_purge(&c->tool, argc, argv);
+    case CMD_KEY:
+        return key_command(c->common.key_file, argc, argv);
+    case CMD_STATUS:
+        return tool_status(&c->tool);
+    case CMD_CLUSTER:
+        return tool_cluster(&c->tool, argc, argv);
+    case CMD_BALANCE:
+        return tool_balance(&c->tool);
+    case CMD_DRAIN:
+        return tool_drain(&c->tool, argc, argv);
+    case CMD_ACCEPT:
+        return tool_accept(&c->tool, argc, argv);
+    case CMD_BACKUP:
+        return backup_main(&c->files, argc, argv);
+    case CMD_RESTORE:
+        return restore_main(&c->files, master_seed, argc, argv);
+    case CMD_CHECK:
+    case CMD_FIX:
+        return check_main(&c->files, cmd == CMD_FIX, argc, argv);
+    case CMD_EXPORT:
+        return export_main(&c->files, argc, argv);
+    case CMD_SHOW:
+        return show_main(&c->files, argc, argv);
+    case CMD_CERT:
+        return cert_main(c->common.cert_days, argc, argv);
+    case CMD_COUNT:
+        break;
+    }
+    return EXIT_USAGE;
+}
+
+/* On a node, a bare `dfs status` asks that node's masters: at the default address it would find nobody, and raise an alarm.
+ * Commands that change something do not guess their store. */
+static void take_masters_of_node(struct config *c)
+{
+    const char *path = ini_find(""), *masters = NULL;
+    struct config node;
+
+    if (path == NULL || access(path, R_OK) != 0 || config_origin(c, "master", IN_ORDERS)->value != NULL)
+        return;
+    if (config_init(&node) == 0) {
+        node.again = true; /* its folders are not looked at */
+        if (ini_read(&node, CMD_SERVER, path) == 0 && config_finish(&node, CMD_SERVER) == 0)
+            masters = config_keep(c, node.volume.masters, strlen(node.volume.masters));
+    }
+    if (masters != NULL)
+        c->tool.server = masters;
+    config_release(&node);
+}
+
+static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
+{
+    int rc = option_parse(c, cmd, argc, argv, rest);
+
+    if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_VOLUME || cmd == CMD_SERVER) && !own_address_wait(c, cmd))
+        exit(0);
+    if (rc == 0)
+        rc = config_finish(c, cmd);
+    if (rc == 0 && cmd == CMD_STATUS)
+        take_masters_of_node(c);
+    if (rc == 0 && c->common.security_file[0] != '\0')
+        advice_set_security_file(c->common.security_file);
+    return rc != 0 ? rc : security_start(c, cmd);
+}
+
+static int command_main(enum command_id cmd, int argc, char **argv)
+{
+    struct config c;
+    int rest = 0, rc;
+
+    if (config_init(&c) != 0)
+        return 1;
+    rc = cmd == CMD_CONFIG ? config_check(&c, argc, argv) : read_settings(&c, cmd, argc, argv, &rest);
+    sodium_stackzero(SETTINGS_STACK_BYTES); /* keys have passed through it */
+    if (rc > 0) {
+        help_command(stdout, cmd);
+        rc = 0;
+    } else if (rc < 0) {
+        rc = EXIT_USAGE;
+    } else if (tls_renewal_start() != 0) {
+        fprintf(stderr, "dfs: cannot start the thread that reloads certificates\n");
+        rc = 1;
+    } else {
+        rc = run_command(&c, cmd, argc - rest, argv + rest);
+    }
+    config_release(&c);
+    return rc;
+}
+
+/* of: the command that this would be a mode of, or "". */
+static int no_command(const char *of, const char *name)
+{
+    const char *near = command_nearest(of, name);
+
+    if (near != NULL)
+        fprintf(stderr, "dfs: no command '%s'; the nearest is %s\n", name, near);
+    else
+        fprintf(stderr, "dfs: no command '%s'; `dfs help` lists them\n", name);
+    return EXIT_USAGE;
+}
+
+static int help_main(int argc, char **argv)
+{
+    int words, skip = argc > 0 && argv[0][0] == '-' ? 1 : 0;
+    int cmd = command_find(argc - skip, argv + skip, &words);
+
+    /* `help` and `version` have no page of their own: the overview says all there is. */
+    if (argc == 0 || strcmp(argv[0], "help") == 0 || strcmp(argv[0], "version") == 0 || strcmp(argv[0], "-h") == 0 ||
+        strcmp(argv[0], "--help") == 0) {
+        help_overview(stdout);
+        return 0;
+    }
+    if (strcmp(argv[0], "-complete") == 0) {
+        help_complete(stdout, argc - 1, argv + 1);
+        return 0;
+    }
+    if (strcmp(argv[0], "-ini") == 0) {
+        help_ini(stdout);
+        return 0;
+    }
+    if (cmd < 0)
+        return no_command("", argv[skip < argc ? skip : argc - 1]);
+    if (words < argc - skip)
+        return no_command(command_table[cmd].name, argv[skip + words]);
+    if (strcmp(argv[0], "-man") == 0)
+        help_man(stdout, (enum command_id)cmd);
+    else
+        help_command(stdout, (enum command_id)cmd);
+    return 0;
+}
+
+/* Files, sockets and pipes that are opened later must not get the numbers of standard files that the caller has closed: what is
+ * printed would go into them.  Opened for the wrong direction, so that using one still fails. */
+static void reserve_standard_files(void)
+{
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        if (fcntl(fd, F_GETFD) == -1 && errno == EBADF && open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY) == -1)
+            exit(1);
+}
+
+/* Output that could not be written is an error, also for a caller that looks at the exit status alone. */
+static int after_output(int status)
+{
+    bool lost = ferror(stdout) != 0;
+
+    errno = 0;
+    lost |= fflush(stdout) != 0;
+    if (!lost || status != 0)
+        return status;
+    fprintf(stderr, "dfs: cannot write all of the output%s%s\n", errno != 0 ? ": " : "", errno != 0 ? strerror(errno) : "");
+    return 1;
+}
+
+static int run(int argc, char **argv)
+{
+    struct global_options global;
+    int i = 1 + global_options_parse(argc - 1, argv + 1, &global), cmd, words;
+
+    if (i < 1)
+        return EXIT_USAGE;
+    settings_file_set_directory(global.config_dir);
+    advice_set_config_dir(global.config_dir);
+    if (i >= argc) {
+        help_overview(stderr);
+        return EXIT_USAGE;
+    }
+    if (strcmp(argv[i], "help") == 0 || strcmp(argv[i], "-h") == 0 || strcmp(argv[i], "--help") == 0)
+        return help_main(argc - i - 1, argv + i + 1);
+    if (strcmp(argv[i], "version") == 0 || strcmp(argv[i], "-version") == 0 || strcmp(argv[i], "--version") == 0) {
+        printf("version %s\n", version_text());
+        return 0;
+    }
+    if (strcmp(argv[i], IMAGE_WORKER_COMMAND) == 0)
+        return image_worker_main(argc - i - 1, argv + i + 1);
+    cmd = command_find(argc - i, argv + i, &words);
+    if (cmd < 0)
+        return no_command("", argv[i]);
+    if (global.ignored[0] != '\0' && (cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME))
+        complain(NULL, NULL, "SeaweedFS's logging options are ignored (%s): see -logFile and -logLevel", global.ignored);
+    return command_main((enum command_id)cmd, argc - i - words, argv + i + words);
+}
+
+int main(int argc, char **argv)
+{
+    reserve_standard_files();
+    signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */
+    return after_output(run(argc, argv));
+}

@@ -1,0 +1,189 @@
+/* Help in its five forms. */
+#include "cli/help.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "cli/version.h"
+
+const char *version_text(void)
+{
+#if defined(__x86_64__)
+    return DFS_VERSION " linux amd64";
+#elif defined(__aarch64__)
+    return DFS_VERSION " linux arm64";
+#else
+    return DFS_VERSION " linux";
+#endif
+}
+
+void help_overview(FILE *out)
+{
+    fprintf(out, "dfs %s: a distributed blob store\n\nusage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n\ncommands:\n",
+            DFS_VERSION);
+    for (int i = 0; i < CMD_COUNT; i++)
+        fprintf(out, "  %-17s %s\n", command_table[i].name, command_table[i].summary);
+    fprintf(out, "  %-17s %s\n  %-17s %s\n", "version", "print the version", "help", "print this, or `dfs help COMMAND`");
+    fprintf(out, "\na store on this machine, and its benchmark:\n  dfs server -dir ./data\n"
+                 "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n");
+}
+
+static void print_default(FILE *out, const struct option *o)
+{
+    if (o->dflt != NULL && o->dflt[0] != '\0')
+        fprintf(out, " (default %s)", o->dflt);
+    if (o->min != 0 || o->max != 0)
+        fprintf(out, " [%.15g..%.15g]", o->min, o->max);
+}
+
+void help_command(FILE *out, enum command_id cmd)
+{
+    const struct command *c = &command_table[cmd];
+
+    fprintf(out, "usage: dfs %s [OPTION ...]%s%s\n%s\n\nfor example:\n  %s\n\noptions:\n", c->name,
+            c->args != NULL ? " " : "", c->args != NULL ? c->args : "", c->summary, c->example);
+    for (size_t i = 0; i < option_count; i++) {
+        const struct option *o = &option_table[i];
+        char name[96], type[96];
+
+        if (!option_is_shown(o, cmd))
+            continue;
+        option_spelling(o, cmd, name, sizeof name);
+        option_type_text(o, type, sizeof type);
+        fprintf(out, "  -%s%s%s\n        %s", name, type[0] != '\0' ? " " : "", type, o->help);
+        print_default(out, o);
+        fputc('\n', out);
+    }
+}
+
+/* A text for mdoc: what begins a line with '.' or '\'' would be a request. */
+static void print_roff(FILE *out, const char *text)
+{
+    if (text[0] == '.' || text[0] == '\'')
+        fputs("\\&", out);
+    for (const char *p = text; *p != '\0'; p++) {
+        if (*p == '\\')
+            fputs("\\e", out);
+        else if (*p == '-')
+            fputs("\\-", out);
+        else
+            fputc(*p, out);
+    }
+}
+
+void help_man(FILE *out, enum command_id cmd)
+{
+    fputs(".Bl -tag -width indent\n", out);
+    for (size_t i = 0; i < option_count; i++) {
+        const struct option *o = &option_table[i];
+        char name[96], type[96];
+
+        if (!option_is_shown(o, cmd))
+            continue;
+        option_spelling(o, cmd, name, sizeof name);
+        option_type_text(o, type, sizeof type);
+        fprintf(out, ".It Fl %s", name);
+        if (type[0] != '\0')
+            fprintf(out, " Ar %s", type);
+        fputc('\n', out);
+        print_roff(out, o->help);
+        print_default(out, o);
+        fputs(".\n", out);
+    }
+    fputs(".El\n", out);
+}
+
+static void ini_section(FILE *out, const char *title, enum command_id cmd, unsigned want, unsigned avoid)
+{
+    fprintf(out, "\n[%s]\n", title);
+    for (size_t i = 0; i < option_count; i++) {
+        const struct option *o = &option_table[i];
+        char type[96];
+
+        if (!option_is_shown(o, cmd) || (o->scope & want) == 0 || (o->scope & avoid) != 0 || strcmp(o->name, "conf") == 0 ||
+            strcmp(o->name, "options") == 0 || strcmp(o->name, "service") == 0)
+            continue;
+        option_type_text(o, type, sizeof type);
+        fprintf(out, "; %s%s%s%s\n;%s =%s%s\n", o->help, type[0] != '\0' ? " (" : "", type, type[0] != '\0' ? ")" : "",
+                o->name, o->dflt != NULL && o->dflt[0] != '\0' ? " " : "", o->dflt != NULL ? o->dflt : "");
+    }
+}
+
+void help_ini(FILE *out)
+{
+    fputs("; dfs.ini: options of the dfs daemons; the command line wins over it.\n"
+          "; Looked for as ./dfs.ini and /etc/dfs/dfs.ini, or named by -conf.\n"
+          "; For three nodes set ip in [common], and peers, key, dir and defaultReplication in [master]: see dfs.ini(5).\n"
+          "; That page also has the section [security], for keys and certificates.\n"
+          "; `dfs config check` lists mistakes, and says which changes take a reload and which a restart.\n",
+          out);
+    ini_section(out, "common", CMD_SERVER, SHARED, 0);
+    ini_section(out, "master", CMD_MASTER, IN_MASTER, SHARED);
+    ini_section(out, "volume", CMD_VOLUME, IN_VOLUME, SHARED);
+}
+
+static void offer(FILE *out, const char *begun, const char *word, size_t n)
+{
+    if (strlen(begun) <= n && strncmp(word, begun, strlen(begun)) == 0)
+        fprintf(out, "%.*s\n", (int)n, word);
+}
+
+/* The words of a usage such as "status | remove MASTER", or of choices, but not those in capitals. */
+static void offer_each(FILE *out, const char *begun, const char *words)
+{
+    for (const char *p = words; p != NULL && *p != '\0'; p += strspn(p, " |[]")) {
+        size_t n = strcspn(p, " |[]");
+
+        if (islower((unsigned char)*p) || isdigit((unsigned char)*p))
+            offer(out, begun, p, n);
+        p += n;
+    }
+}
+
+/* first: NULL for the first word of each command; else the second of those that begin so. */
+static void offer_commands(FILE *out, const char *begun, const char *first)
+{
+    for (int i = 0; i < CMD_COUNT; i++) {
+        const char *name = command_table[i].name;
+        size_t n = strcspn(name, " ");
+
+        if (first == NULL)
+            offer(out, begun, name, n);
+        else if (strlen(first) == n && strncmp(name, first, n) == 0)
+            offer_each(out, begun, name + n);
+    }
+    if (first == NULL)
+        offer_each(out, begun, "help version");
+}
+
+static void offer_options(FILE *out, const char *begun, enum command_id cmd, const char *before)
+{
+    const char *words = command_table[cmd].args;
+    char name[OPTION_NAME_MAX + 2] = "-";
+
+    for (const struct option *o = option_table; o < option_table + option_count; o++) {
+        if (!option_is_shown(o, cmd))
+            continue;
+        option_spelling(o, cmd, name + 1, sizeof name - 1);
+        if (begun[0] == '-')
+            offer(out, begun, name, strlen(name));
+        else if (o->type != OPTION_BOOL && strcmp(before, name) == 0)
+            words = o->choices;
+    }
+    offer_each(out, begun, words);
+}
+
+void help_complete(FILE *out, int argc, char **argv)
+{
+    int words, cmd;
+
+    if (argc > 1 && strcmp(argv[0], "help") == 0) {
+        argc--;
+        argv++;
+    }
+    if (argc == 1 || argc == 2)
+        offer_commands(out, argv[argc - 1], argc == 2 ? argv[0] : NULL);
+    cmd = command_find(argc - 1, argv, &words);
+    if (cmd >= 0)
+        offer_options(out, argv[argc - 1], (enum command_id)cmd, argv[argc - 2]);
+}

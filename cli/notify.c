@@ -1,0 +1,83 @@
+/* See notify.h. */
+#include "cli/notify.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "net/ascii.h"
+#include "net/sys/log.h"
+
+#define SIGNS_PER_TIMEOUT 4u
+
+static void send_to(const char *path, const char *text)
+{
+    static const struct timeval patience = {.tv_sec = 1};
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    size_t n = strnlen(path, sizeof to.sun_path);
+    /* Kept for good: a server that has run out of descriptors is still alive. */
+    static int fd = -1;
+
+    memcpy(to.sun_path, path, n);
+    if (path[0] == '@')
+        to.sun_path[0] = '\0';
+    if (fd == -1)
+        fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd == -1 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience) == -1 ||
+        sendto(fd, text, strlen(text), 0, (struct sockaddr *)&to, (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n)) == -1)
+        log_warning("cannot notify systemd at '%s': %m", path);
+}
+
+void notify(const char *fmt, ...)
+{
+    const char *path = getenv("NOTIFY_SOCKET");
+    char text[1024];
+    va_list ap;
+
+    if (path == NULL || path[0] == '\0')
+        return;
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    send_to(path, text);
+}
+
+static void on_period(void *arg)
+{
+    struct watchdog *w = arg;
+    char silent[LOOP_NAME_BYTES];
+
+    if (loop_roll_call(silent))
+        notify("WATCHDOG=1");
+    else
+        log_error("thread '%s' does not answer: if it stays so, systemd's watchdog ends this process", silent);
+    loop_timer_set(&w->timer, w->period_ms);
+}
+
+static uint64_t number_of(const char *variable)
+{
+    const char *text = getenv(variable);
+    uint64_t n;
+
+    return text != NULL && bytes_u64(bytes_str(text), &n) ? n : 0;
+}
+
+void watchdog_start(struct watchdog *w, struct loop *loop)
+{
+    uint64_t watched = number_of("WATCHDOG_PID");
+
+    w->period_ms = number_of("WATCHDOG_USEC") / 1000 / SIGNS_PER_TIMEOUT;
+    if (w->period_ms == 0 || (watched != 0 && watched != (uint64_t)getpid()))
+        return;
+    loop_timer_init(&w->timer, loop, on_period, w);
+    loop_timer_set(&w->timer, 0);
+}
+
+void watchdog_release(struct watchdog *w)
+{
+    loop_timer_release(&w->timer);
+}

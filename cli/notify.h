@@ -1,0 +1,20 @@
+/* What a daemon tells systemd, by the datagrams of sd_notify(3).  Without $NOTIFY_SOCKET nothing is sent.  Main thread. */
+#ifndef DFS_CLI_NOTIFY_H
+#define DFS_CLI_NOTIFY_H
+
+#include "net/sys/loop.h"
+
+/* Sends lines such as "READY=1".  Waits a second at most; a failure is logged. */
+void notify(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+
+struct watchdog {
+    struct loop_timer timer;
+    uint64_t period_ms;
+};
+
+/* If systemd asks for signs of life, gives them for as long as every loop of the process answers. */
+void watchdog_start(struct watchdog *w, struct loop *loop);
+/* Also for one that is zeroed. */
+void watchdog_release(struct watchdog *w);
+
+#endif

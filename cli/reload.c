@@ -1,0 +1,85 @@
+/* See reload.h. */
+#include "cli/reload.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/notify.h"
+#include "conf/complaint.h"
+#include "conf/ini.h"
+#include "net/sys/log.h"
+
+/* A pipe, or a file that was moved away, would be read as "all defaults". */
+static int check_source(const char *path)
+{
+    return path == NULL || path[0] == '\0' || ini_can_be_read_again(path) ? 0 : complain(NULL, path, "gone, or no regular file");
+}
+
+static int read_anew(const struct config *started, struct config *c)
+{
+    int rest;
+
+    complaints_to_log();
+    if (config_init(c) != 0 || check_source(started->ini_path) != 0 || check_source(started->common.options_file) != 0)
+        return -1;
+    c->again = true;
+    return option_parse(c, started->cmd, started->argc, started->argv, &rest) != 0 ? -1 : config_finish(c, started->cmd);
+}
+
+static bool differs(const struct config *a, const struct config *b, const struct option *o)
+{
+    const struct option_origin *from = &a->given[o - option_table];
+
+    if (from->value != NULL && from->where == NULL) /* the command line stays, but a key is wiped from it */
+        return false;
+    if (option_is_secret(o))
+        return strcmp(a->master.key, b->master.key) != 0;
+    return strcmp(option_value(a, o), option_value(b, o)) != 0;
+}
+
+const struct config *reload_current(const struct reload *r)
+{
+    return r->latest.given != NULL ? &r->latest : r->started;
+}
+
+static void tell_changes(const struct reload *r, const struct config *c)
+{
+    char name[OPTION_NAME_MAX + 1], waiting[512] = "";
+
+    for (const struct option *o = option_table; o < option_table + option_count; o++) {
+        bool live = (o->scope & LIVE) != 0;
+        size_t n = strlen(waiting);
+
+        if (!differs(live ? reload_current(r) : r->started, c, o))
+            continue;
+        option_spelling(o, c->cmd, name, sizeof name);
+        if (live) {
+            log_info("%s is now '%s'", name, option_value(c, o));
+        } else {
+            log_warning("%s has changed: that takes a restart", name);
+            snprintf(waiting + n, sizeof waiting - n, "%s%s", n == 0 ? "; a restart is needed for " : ", ", name);
+        }
+    }
+    log_info("options reloaded");
+    notify("STATUS=options reloaded%s", waiting);
+}
+
+void reload_options(struct reload *r, void (*tune)(const struct config *c, void *arg), void *arg)
+{
+    struct config c;
+    int rc = read_anew(r->started, &c);
+
+    sodium_stackzero(SETTINGS_STACK_BYTES);
+    if (rc != 0) {
+        log_error("options not reloaded: all stay as they were");
+        notify("STATUS=options not reloaded: the log says why");
+        config_release(&c);
+        return;
+    }
+    log_threshold = (enum log_level)c.common.log_level;
+    tune(&c, arg);
+    tell_changes(r, &c);
+    config_release(&r->latest);
+    r->latest = c;
+}

@@ -1,0 +1,11 @@
+/* The time that an operator names with -since, in the ways that people write one.  Any thread. */
+#ifndef DFS_CLI_UNDO_SINCE_H
+#define DFS_CLI_UNDO_SINCE_H
+
+#include <time.h>
+
+/* "14:00[:05]", the last time that the clock showed that; "2026-12-24[ 14:00[:05]]", also with a T; either in local time, or with
+ * " UTC" or "Z" behind it; or an age: "90s", "30m", "2h", "3d".  DFS_EINVAL, also for a time after now. */
+int since_parse(const char *text, time_t now, time_t *out);
+
+#endif

@@ -1,0 +1,11 @@
+/* `dfs undo` and `dfs purge`.  Used by conf only. */
+#ifndef DFS_CLI_UNDO_UNDO_H
+#define DFS_CLI_UNDO_UNDO_H
+
+#include "cli/admin/tool.h"
+
+/* As those of tool.h.  argv: file ids. */
+int tool_undo(const struct tool_options *o, int argc, char **argv);
+int tool_purge(const struct tool_options *o, int argc, char **argv);
+
+#endif

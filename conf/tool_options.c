@@ -1,0 +1,22 @@
+/* The default values of the options of the administration commands. */
+#include "conf/tool_options.h"
+
+void tool_options_init(struct tool_options *o)
+{
+    *o = (struct tool_options){
+        .server = "127.0.0.1:9333",
+        .dir = "",
+        .into = ".",
+        .list = "",
+        .include = "",
+        .replication = "",
+        .collection = "",
+        .data_center = "",
+        .ttl = "",
+        .disk = "",
+        .since = "",
+        .max_bytes = 4u << 20,
+        .timeout_ms = 60000,
+        .status_timeout_ms = 5000,
+    };
+}

@@ -1,0 +1,28 @@
+/* The options of the administration commands in cli/admin and cli/undo. */
+#ifndef DFS_CONF_TOOL_OPTIONS_H
+#define DFS_CONF_TOOL_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct tool_options {
+    const char *server;      /* masters, comma list */
+    const char *dir;         /* upload: folder to walk, or "" */
+    const char *into;        /* download: folder where files go; of its own, since the two have different defaults */
+    const char *list;        /* download: a file with what upload has printed, or "" */
+    const char *include;     /* upload -dir: pattern of names, as fnmatch(3) */
+    const char *replication, *collection, *data_center, *ttl, *disk;
+    uint64_t max_bytes;      /* upload: larger files are cut into chunks of this size; 0 = never */
+    const char *since;       /* undo */
+    bool purge_all;
+    bool use_public_url;
+    bool fsync, overwrite, allow_stale;
+    uint32_t timeout_ms;
+    uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
+    bool json, now, apply, cancel, wait, watch, dry_run;
+};
+
+/* Defaults.  The texts are static. */
+void tool_options_init(struct tool_options *o);
+
+#endif
