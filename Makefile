@@ -156,7 +156,7 @@ tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)
 
 deps-build: ## install what building and the demo need (Debian 12 or 13; root or sudo)
 	@$(call FIND_MISSING,$(DEPS_BUILD) python3); $(INSTALL_MISSING)
-	@$(HAVE_RAFT) || $(SUDO) sh conf/install-raft.sh
+	@$(HAVE_RAFT) || $(SUDO) sh conf/package/install-raft.sh
 
 deps: deps-build ## the same, and what the tests need
 	@$(call FIND_MISSING,$(DEPS_TEST)); \
@@ -353,10 +353,10 @@ format: ## clang-format on every C file
 # What is installed.
 PROGRAM := dfs
 MAN := $(wildcard $(MODULES:%=%/dfs*.[1578]))
-UNITS := $(wildcard conf/*.service conf/package/*.service)
-EXAMPLES := conf/dfs.ini $(wildcard conf/*.yml conf/*.json)
+UNITS := $(wildcard conf/package/*.service)
+EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json)
 # The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
-DOCS := README.md LICENSE $(wildcard docs/* $(MODULES:%=%/*.md) master/*/*.md tests/README.md bench/*.svg conf/*.yml conf/*.json)
+DOCS := README.md LICENSE $(wildcard docs/* $(MODULES:%=%/*.md) master/*/*.md tests/README.md bench/*.svg conf/package/*.yml conf/package/*.json)
 zshdir = share/zsh/site-functions
 for_zsh = $(DESTDIR)$(prefix)/$(zshdir)/_dfs
 for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs

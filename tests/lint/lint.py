@@ -445,7 +445,7 @@ def check_python(t):
 
 def check_shell(t):
     """shellcheck finds nothing in the scripts"""
-    scripts = glob.glob(os.path.join(ROOT, 'tests/**/*.sh'), recursive=True) + glob.glob(os.path.join(ROOT, 'conf/*.sh'))
+    scripts = glob.glob(os.path.join(ROOT, 'tests/**/*.sh'), recursive=True) + glob.glob(os.path.join(ROOT, 'conf/package/*.sh'))
     p = subprocess.run(['shellcheck', '-f', 'gcc', *scripts], cwd=ROOT, capture_output=True, text=True, check=False)
     if p.returncode != 0:
         yield from (p.stdout + p.stderr).splitlines()

@@ -28,7 +28,7 @@ from operating.story import AT_RISK, UNREADABLE, Story
 from security.tls_kit import Site
 
 o = arguments(__doc__)
-CONF = pathlib.Path(__file__).resolve().parents[2] / 'conf'
+CONF = pathlib.Path(__file__).resolve().parents[2] / 'conf' / 'package'
 SLOW_DISK, SHIFT_CLOCK = preload('slow_disk'), preload('shift_clock')
 USUAL_PULSE = '-pulseSeconds=5'
 
