@@ -352,11 +352,12 @@ format: ## clang-format on every C file
 
 # What is installed.
 PROGRAM := dfs
-MAN := $(wildcard $(MODULES:%=%/dfs*.[1578]))
+MAN := $(wildcard docs/man/*.[1578])
 UNITS := $(wildcard conf/package/*.service)
 EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json)
 # The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
-DOCS := README.md LICENSE $(wildcard docs/* $(MODULES:%=%/*.md) master/*/*.md tests/README.md bench/*.svg conf/package/*.yml conf/package/*.json)
+DOCS := README.md LICENSE $(wildcard docs/*.md docs/*.png $(MODULES:%=%/*.md) master/*/*.md tests/README.md bench/*.svg \
+	conf/package/*.yml conf/package/*.json)
 zshdir = share/zsh/site-functions
 for_zsh = $(DESTDIR)$(prefix)/$(zshdir)/_dfs
 for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs

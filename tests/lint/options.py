@@ -25,7 +25,7 @@ COMMANDS = ('server', 'master', 'volume', 'config check', 'benchmark', 'benchmar
 
 def pages():
     """All man pages of the tree, from the root."""
-    return sorted(os.path.relpath(p, ROOT) for p in glob.glob(os.path.join(ROOT, '*', 'dfs*.[1578]')))
+    return sorted(os.path.relpath(p, ROOT) for p in glob.glob(os.path.join(ROOT, 'docs', 'man', '*.[1578]')))
 
 
 def said(dfs, *args):

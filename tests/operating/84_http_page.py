@@ -15,7 +15,7 @@ from security.keys import Keys
 o = arguments(__doc__)
 c = Checks()
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SECTIONS = dict(part.split('\n', 1) for part in (ROOT / 'conf/dfs-http.7').read_text().split('\n.Sh ')[1:])
+SECTIONS = dict(part.split('\n', 1) for part in (ROOT / 'docs/man/dfs-http.7').read_text().split('\n.Sh ')[1:])
 NAMED = r'(?:http_params_\w+\([^"()]*|_reply_refused\([^"()]*)"(\w+)"'
 
 for section, table, sources in (('MASTER', 'master/api/master_http.c', ['master/api']),

@@ -237,7 +237,7 @@ def bad_input():
             status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.mport}'], cwd=folder)
             c.ok(f'{command}: {want}', status == 2 and said.count('\n') == 1 and want in said and 'security.toml:2' in said and
                  '5a5a5a5a' not in said and not os.path.exists(folder + '/data'), said)
-    for page in ('docs/masters.md', 'conf/dfs.ini.5'):
+    for page in ('docs/masters.md', 'docs/man/dfs.ini.5'):
         with open(os.path.join(ROOT, page)) as f:
             write_private(folder + '/dfs.ini', '[master]\n' + re.search('^key = .*\n', f.read(), re.M)[0])
         status, said = run([o.dfs, 'master', f'-port={s.mport}'], cwd=folder)
