@@ -21,11 +21,11 @@
 #include "net/version.h"
 #include "volume/engine/needle_io.h"
 #include "volume/health/phases.h"
+#include "volume/health/server_metrics.h"
+#include "volume/heartbeat/volume_lookup.h"
 #include "volume/in_flight.h"
 #include "volume/replica/replica_suspects.h"
 #include "volume/replica/stamps.h"
-#include "volume/server_metrics.h"
-#include "volume/volume_lookup.h"
 #include "volume/volume_server.h"
 
 #define VS_SERVER_HEADER "dfs Volume " DFS_VERSION

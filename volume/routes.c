@@ -6,12 +6,12 @@
 #include "net/http/access_log.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
-#include "volume/care/scrub.h"
 #include "volume/handlers.h"
 #include "volume/health/disk_clear.h"
 #include "volume/health/phases.h"
+#include "volume/health/volume_status.h"
+#include "volume/maintenance/scrub.h"
 #include "volume/replica/replica_terms.h"
-#include "volume/volume_status.h"
 
 static void reply_options(struct http_req *r)
 {

@@ -4,7 +4,7 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "volume/care/scrub_ledger.h"
+#include "volume/maintenance/scrub_ledger.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
-#include "volume/mend/fetch.h"
+#include "volume/repair/fetch.h"
 
 #define ROWS_MAX 64u
 

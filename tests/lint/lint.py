@@ -41,7 +41,8 @@ MAY_INCLUDE = {
     'cli': set(MODULES),
 }
 # The two halves of volume/, and the headers through which the first uses the second.
-SERVER = {'volume', *(f'volume/{part}' for part in ('care', 'grpc', 'health', 'mend', 'read', 'recover', 'replica', 'sets'))}
+SERVER = {'volume', *(f'volume/{part}' for part in (
+    'grpc', 'health', 'heartbeat', 'legacy', 'maintenance', 'read', 'repair', 'replica', 'sets', 'undelete', 'write'))}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
     'append', 'attic', 'care', 'location', 'copy', 'map', 'open', 'raw', 'read', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
@@ -146,7 +147,7 @@ DOORS = {
     'net/chunk_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/map/needle_map_mem.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/append/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
-    'volume/care/folder_watch.c': (['read', 'close'], 'inotify'),
+    'volume/maintenance/folder_watch.c': (['read', 'close'], 'inotify'),
     'volume/read/image_scale.c': (['open', 'write', 'pread', 'fstat', 'close', 'mmap', 'munmap'],
                                   'files in memory, for the process that scales a picture'),
     'volume/read/image_sandbox.c': (['fopen'], '/proc/self/oom_score_adj'),

@@ -19,7 +19,7 @@ SECTIONS = dict(part.split('\n', 1) for part in (ROOT / 'docs/man/dfs-http.7').r
 NAMED = r'(?:http_params_\w+\([^"()]*|_reply_refused\([^"()]*)"(\w+)"'
 
 for section, table, sources in (('MASTER', 'master/api/master_http.c', ['master/api']),
-                                ('VOLUME SERVER', 'volume/routes.c', ['volume', 'volume/read', 'volume/care'])):
+                                ('VOLUME SERVER', 'volume/routes.c', ['volume', 'volume/read', 'volume/maintenance'])):
     routes = set(re.findall(r'^ +\{"(/[^"]*)",', (ROOT / table).read_text(), re.M))
     entries = {w for line in re.findall(r'^\.It Li (.*)', SECTIONS[section], re.M) for w in line.split() if w[0] == '/'}
     c.equal(f'{section}: routes that only the code or only the page has', routes ^ entries, {'/3,01637037d6'})

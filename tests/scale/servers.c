@@ -13,7 +13,7 @@
 #include "net/uuid.h"
 #include "tests/scale/fleet.h"
 #include "volume/engine/store.h"
-#include "volume/heartbeat.h"
+#include "volume/heartbeat/heartbeat.h"
 
 #define RACK_SERVERS 18u /* any number of copies divides it */
 #define DATA_CENTERS 3u

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/batch_delete.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
+#include "volume/write/batch_delete.h"
 
 #define BATCH_MESSAGE_MAX (8u << 20)
 

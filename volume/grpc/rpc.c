@@ -12,8 +12,8 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_parcel.h"
 #include "net/sys/thread.h"
-#include "volume/fence.h"
 #include "volume/handlers.h"
+#include "volume/heartbeat/fence.h"
 
 #define METHODS_MAX 96u
 #define UNSENT_BYTES_MAX (1u << 20) /* in the job, and as much in the call: from there on it promises on_writable */

@@ -28,7 +28,7 @@ struct rpc {
 
 enum rpc_effect {
     RPC_LOOKS,
-    RPC_CHANGES, /* a deposed master is refused: volume/fence.h */
+    RPC_CHANGES, /* a deposed master is refused: volume/heartbeat/fence.h */
     RPC_WRITES,  /* the same, and everybody is refused in maintenance mode */
 };
 

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/care/scrub.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
+#include "volume/maintenance/scrub.h"
 
 #define DETAILS_MAX 1000u
 

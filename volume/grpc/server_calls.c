@@ -9,8 +9,8 @@
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
 #include "volume/handlers.h"
-#include "volume/heartbeat.h"
-#include "volume/volume_status.h"
+#include "volume/health/volume_status.h"
+#include "volume/heartbeat/heartbeat.h"
 
 static int server_status(struct rpc *c)
 {

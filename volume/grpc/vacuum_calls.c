@@ -1,10 +1,10 @@
 /* The four steps of a vacuum that a master drives. */
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/care/sweeper.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
+#include "volume/maintenance/sweeper.h"
 
 #define PROGRESS_BYTES (64u << 20)
 

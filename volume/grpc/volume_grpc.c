@@ -2,9 +2,9 @@
 #include "volume/grpc/volume_grpc.h"
 
 #include "volume/grpc/calls.h"
-#include "volume/mend/sister_calls.h"
-#include "volume/recover/attic_calls.h"
+#include "volume/repair/sister_calls.h"
 #include "volume/sets/sets_life.h"
+#include "volume/undelete/attic_calls.h"
 
 const struct rpc_method *const volume_grpc_tables[] = {
     attic_calls,

@@ -10,7 +10,7 @@
 #include "volume/handlers.h"
 #include "volume/health/peers.h"
 #include "volume/health/volumes.h"
-#include "volume/heartbeat.h"
+#include "volume/heartbeat/heartbeat.h"
 
 #define EVERY_MS 1000u
 /* Masters hear of a new kind of finding at once, and of new figures after so many rounds. */

@@ -5,8 +5,8 @@
 
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-#include "volume/care/scrub.h"
 #include "volume/handlers.h"
+#include "volume/maintenance/scrub.h"
 #include "volume/sets/sets.h"
 
 /* For so long a new volume may wait for its flushes.  It has no file yet, so none is at risk. */

@@ -10,7 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/body_check.h"
+#include "volume/write/body_check.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/volume.h"
 

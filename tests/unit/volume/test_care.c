@@ -1,8 +1,8 @@
 /* The budget of a disk, on a clock that moves only by sleeping; the spread of scrubs, and the file that keeps it. */
 #include "net/sys/clock.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/care/budget.h"
-#include "volume/care/scrub_ledger.h"
+#include "volume/maintenance/budget.h"
+#include "volume/maintenance/scrub_ledger.h"
 #include "volume/engine/store_internal.h"
 
 #define MB (1ull << 20)

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "needle/check.h"
-#include "volume/mend/verdict.h"
+#include "volume/repair/verdict.h"
 
 /* Between full members each wins over those before it. */
 static const struct copy_row rising[] = {

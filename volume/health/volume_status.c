@@ -1,0 +1,436 @@
+/* Paths with a fixed meaning: health, status, counters, the page for people, and what release 0.76 asked for. */
+#include "volume/health/volume_status.h"
+
+#include <malloc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/sysinfo.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/health/forms.h"
+#include "net/jsonw.h"
+#include "net/sys/clock.h"
+#include "net/tls/setup.h"
+#include "volume/handlers.h"
+#include "volume/health/checkup.h"
+#include "volume/health/page.h"
+#include "volume/heartbeat/heartbeat.h"
+#include "volume/maintenance/scrub.h"
+#include "volume/maintenance/sweeper.h"
+#include "volume/sets/sets_life.h"
+
+/* A page that is rendered on the work pool: a thousand volumes take longer than a step of a loop may. */
+struct page {
+    struct vs_request q;
+    struct http_req *r;
+    struct work work;
+    const char *type;
+    bool pretty;
+    int (*render)(struct volume_server *s, struct page *p);
+    struct metric_text text;
+    int rc;
+};
+
+static const char *const durability_names[] = {
+    [DURABILITY_NONE] = "none",
+    [DURABILITY_PACED] = "paced",
+    [DURABILITY_GROUP] = "group",
+};
+
+static int take_json(struct page *p, struct jsonw *w)
+{
+    struct bytes b;
+    int rc = jsonw_done(w, &b);
+    if (rc == 0) {
+        p->text.data = malloc(b.n + 1);
+        if (p->text.data == NULL) {
+            rc = DFS_ENOMEM;
+        } else {
+            memcpy(p->text.data, b.p, b.n);
+            p->text.data[b.n] = '\0';
+            p->text.len = b.n;
+        }
+    }
+    jsonw_release(w);
+    return rc;
+}
+
+/* ---- documents ---- */
+static void put_placement(struct jsonw *w, struct replica_placement rp)
+{
+    jsonw_put_object(w, "ReplicaPlacement");
+    if (rp.same_rack != 0)
+        jsonw_put_u64(w, "node", rp.same_rack);
+    if (rp.other_racks != 0)
+        jsonw_put_u64(w, "rack", rp.other_racks);
+    if (rp.other_data_centers != 0)
+        jsonw_put_u64(w, "dc", rp.other_data_centers);
+    jsonw_object_end(w);
+}
+
+static void put_volume(struct jsonw *w, const struct store *store, const struct volume_info *v)
+{
+    jsonw_object(w);
+    jsonw_put_str(w, "Collection", v->collection);
+    jsonw_put_str(w, "DiskType", store_disk_type(store, v->location_index));
+    jsonw_put_str(w, "RemoteStorageName", "");
+    put_placement(w, v->placement);
+    jsonw_put_object(w, "Ttl");
+    jsonw_put_u64(w, "Count", v->ttl.count);
+    jsonw_put_u64(w, "Unit", v->ttl.unit);
+    jsonw_object_end(w);
+    jsonw_put_u64(w, "Size", v->dat_bytes);
+    jsonw_put_u64(w, "DeletedByteCount", v->deleted_bytes);
+    jsonw_put_u64(w, "ModifiedAtSecond", v->last_modified_s);
+    jsonw_put_u64(w, "Id", v->id);
+    jsonw_put_u64(w, "DiskId", v->location_index);
+    jsonw_put_u64(w, "CompactRevision", v->compact_revision);
+    jsonw_put_u64(w, "FileCount", v->file_count);
+    jsonw_put_u64(w, "DeleteCount", v->delete_count);
+    jsonw_put_u64(w, "Version", v->version);
+    jsonw_put_bool(w, "ReadOnly", v->no_write != 0);
+    jsonw_put_bool(w, "ReadOnlyCanDelete", volume_takes_deletes_only(v->no_write));
+    jsonw_put_u64(w, "LiveCount", v->live_count);
+    jsonw_put_u64(w, "CorruptCount", v->corrupt_count);
+    jsonw_put_u64(w, "CutBytes", v->cut_bytes);
+    jsonw_put_bool(w, "Loading", (v->no_write & VOLUME_LOADING) != 0);
+    if (v->reason[0] != '\0')
+        jsonw_put_str(w, "Reason", v->reason);
+    jsonw_object_end(w);
+}
+
+/* How writes are held to the disk's speed. */
+static void put_pacing(struct jsonw *w, const struct location_info *loc)
+{
+    jsonw_put_object(w, "pacing");
+    jsonw_put_u64(w, "dirty_bytes", loc->dirty_bytes);
+    jsonw_put_u64(w, "window_bytes", loc->window_bytes);
+    jsonw_put_u64(w, "waiting_uploads", loc->waiting);
+    jsonw_put_double(w, "paced_seconds", (double)loc->paced_ns / 1e9);
+    jsonw_put_u64(w, "flushes", metric_observed(loc->flush_seconds));
+    jsonw_put_double(w, "flush_p50_ms", (double)metric_quantile_ns(loc->flush_seconds, 0.50) / 1e6);
+    jsonw_put_double(w, "flush_p99_ms", (double)metric_quantile_ns(loc->flush_seconds, 0.99) / 1e6);
+    jsonw_put_u64(w, "flush_errors", loc->flush_errors);
+    jsonw_put_u64(w, "direct_bytes", loc->direct_bytes);
+    jsonw_object_end(w);
+}
+
+static void put_disks(struct jsonw *w, struct volume_server *s, bool old_names)
+{
+    jsonw_put_array(w, "DiskStatuses");
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info loc;
+        memset(&loc, 0, sizeof loc);
+        store_location_info(s->store, i, &loc);
+        uint64_t used = loc.total_bytes > loc.free_bytes ? loc.total_bytes - loc.free_bytes : 0;
+        double percent = loc.total_bytes > 0 ? 100.0 * (double)loc.free_bytes / (double)loc.total_bytes : 0;
+        jsonw_object(w);
+        jsonw_put_str(w, old_names ? "Dir" : "dir", loc.dir);
+        jsonw_put_u64(w, old_names ? "All" : "all", loc.total_bytes);
+        jsonw_put_u64(w, old_names ? "Used" : "used", used);
+        jsonw_put_u64(w, old_names ? "Free" : "free", loc.free_bytes);
+        if (!old_names) {
+            jsonw_put_double(w, "percent_free", percent);
+            jsonw_put_double(w, "percent_used", 100.0 - percent);
+            jsonw_put_str(w, "disk_type", disk_type_shown(store_disk_type(s->store, i)));
+            jsonw_put_u64(w, "max_volumes", loc.max_volumes);
+            jsonw_put_u64(w, "free_slots", loc.free_slots);
+            jsonw_put_u64(w, "attic_bytes", loc.attic_bytes);
+            jsonw_put_bool(w, "low_space", loc.low_space);
+            jsonw_put_bool(w, "offline", loc.offline);
+            jsonw_put_bool(w, "loading", loc.loading);
+            jsonw_put_str(w, "health", disk_state_name(loc.disk.state));
+            if (loc.flush_seconds != NULL)
+                put_pacing(w, &loc);
+        }
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
+/* Files named like volumes that are none of the above. */
+static int put_taken(struct jsonw *w, struct volume_server *s)
+{
+    struct taken_id *taken;
+    uint32_t n;
+    int rc = store_taken_ids(s->store, &taken, &n);
+    if (rc != 0)
+        return rc;
+    jsonw_put_array(w, "TakenIds");
+    for (uint32_t i = 0; i < n; i++) {
+        jsonw_object(w);
+        jsonw_put_u64(w, "Id", taken[i].id);
+        jsonw_put_u64(w, "DiskId", taken[i].location_index);
+        jsonw_put_str(w, "File", taken[i].name);
+        jsonw_put_str(w, "What", taken[i].what);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+    free(taken);
+    return 0;
+}
+
+static int render_status(struct volume_server *s, struct page *p)
+{
+    struct volume_info *v = NULL;
+    uint32_t n = 0;
+    int rc = store_snapshot(s->store, &v, &n);
+    if (rc != 0)
+        return rc;
+    struct jsonw w;
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    gate_status(&s->gate, &w);
+    put_disks(&w, s, false);
+    jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
+    tls_status(&w);
+    heartbeat_status(s->heartbeat, &w);
+    sweeper_status(s->sweeper, &w);
+    scrub_status(s->scrub, &w);
+    jsonw_put_array(&w, "Volumes");
+    for (uint32_t i = 0; i < n; i++)
+        put_volume(&w, s->store, &v[i]);
+    jsonw_array_end(&w);
+    free(v);
+    sets_status(s, &w);
+    rc = put_taken(&w, s);
+    jsonw_object_end(&w);
+    int json_rc = take_json(p, &w);
+    return rc != 0 ? rc : json_rc;
+}
+
+static int render_disk(struct volume_server *s, struct page *p)
+{
+    struct jsonw w;
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    put_disks(&w, s, true);
+    jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_object_end(&w);
+    return take_json(p, &w);
+}
+
+static int render_counter(struct volume_server *s, struct page *p)
+{
+    const struct server_metrics *m = &s->metrics;
+    uint64_t reads = server_metrics_requests(m, HTTP_GET) + server_metrics_requests(m, HTTP_HEAD);
+    uint64_t writes = server_metrics_requests(m, HTTP_POST) + server_metrics_requests(m, HTTP_PUT);
+    uint64_t deletes = server_metrics_requests(m, HTTP_DELETE);
+    struct jsonw w;
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    jsonw_put_object(&w, "Counters");
+    jsonw_put_u64(&w, "Requests", reads + writes + deletes);
+    jsonw_put_u64(&w, "Connections", s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
+    jsonw_put_u64(&w, "AssignRequests", 0);
+    jsonw_put_u64(&w, "ReadRequests", reads);
+    jsonw_put_u64(&w, "WriteRequests", writes);
+    jsonw_put_u64(&w, "DeleteRequests", deletes);
+    jsonw_put_u64(&w, "BytesIn", metric_value(&m->bytes_in));
+    jsonw_put_u64(&w, "BytesOut", metric_value(&m->bytes_out));
+    jsonw_object_end(&w);
+    jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_object_end(&w);
+    return take_json(p, &w);
+}
+
+void server_memory(struct server_memory *m)
+{
+    struct sysinfo si;
+    struct rusage ru;
+    memset(m, 0, sizeof *m);
+    if (sysinfo(&si) == 0) {
+        m->all_bytes = (uint64_t)si.totalram * si.mem_unit;
+        m->free_bytes = (uint64_t)si.freeram * si.mem_unit;
+    }
+    if (getrusage(RUSAGE_SELF, &ru) == 0)
+        m->self_bytes = (uint64_t)ru.ru_maxrss * 1024;
+    m->heap_bytes = mallinfo2().uordblks;
+}
+
+static int render_memory(struct volume_server *s, struct page *p)
+{
+    struct server_memory m;
+    struct jsonw w;
+    server_memory(&m);
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    jsonw_put_object(&w, "Memory");
+    jsonw_put_u64(&w, "Goroutines", s->loop_count + 1);
+    jsonw_put_u64(&w, "All", m.all_bytes);
+    jsonw_put_u64(&w, "Used", m.all_bytes - m.free_bytes);
+    jsonw_put_u64(&w, "Free", m.free_bytes);
+    jsonw_put_u64(&w, "Self", m.self_bytes);
+    jsonw_put_u64(&w, "Heap", m.heap_bytes);
+    jsonw_put_u64(&w, "Stack", 0);
+    jsonw_object_end(&w);
+    jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_object_end(&w);
+    return take_json(p, &w);
+}
+
+/* Says only that the process answers.  Whether it can do its work is said by /healthz and /readyz. */
+static int render_health(struct volume_server *s, struct page *p)
+{
+    struct jsonw w;
+    (void)s;
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_object_end(&w);
+    return take_json(p, &w);
+}
+
+static int render_findings(struct volume_server *s, struct page *p)
+{
+    struct jsonw w;
+    jsonw_init(&w, p->pretty);
+    jsonw_object(&w);
+    checkup_status(s->checkup, &w);
+    phases_status(s, &w);
+    jsonw_object_end(&w);
+    return take_json(p, &w);
+}
+
+static int render_metrics(struct volume_server *s, struct page *p)
+{
+    metrics_render(s->metrics.set, &p->text);
+    return p->text.failed ? DFS_ENOMEM : 0;
+}
+
+static int render_ui(struct volume_server *s, struct page *p)
+{
+    return volume_page_write(s, p->r->head.query, &p->text);
+}
+
+/* ---- serving a page ---- */
+static void run_page(struct work *w)
+{
+    struct page *p = CONTAINER_OF(w, struct page, work);
+    p->rc = p->render(vs_of(p->r), p);
+}
+
+static void done_page(struct work *w)
+{
+    struct page *p = CONTAINER_OF(w, struct page, work);
+    struct http_req *r = p->r;
+    if (r->dead) {
+    } else if (p->rc != 0) {
+        vs_reply_error(r, 503, "%s", dfs_err_text(p->rc));
+    } else {
+        vs_reply_begin(r, 200);
+        http_reply_header(r, "Content-Type", bytes_str(p->type));
+        http_reply_header(r, "X-Content-Type-Options", BYTES_LIT("nosniff"));
+        http_reply_bytes(r, bytes_of(p->text.data, p->text.len));
+    }
+    http_req_drop(r);
+}
+
+static void close_page(struct http_req *r)
+{
+    struct page *p = r->user;
+    metric_text_release(&p->text);
+}
+
+static void page_start(struct http_req *r, const char *type, int (*render)(struct volume_server *s, struct page *p))
+{
+    struct http_params *params;
+    struct page *p;
+    if (vs_params(r, &params) != 0)
+        return;
+    bool pretty = params != NULL && http_params_get(params, "pretty").n > 0;
+    if (params != NULL)
+        http_params_release(params);
+    p = http_req_alloc(r, sizeof *p);
+    if (p == NULL) {
+        vs_reply_error(r, 503, "out of memory");
+        return;
+    }
+    p->q.on_close = close_page;
+    p->r = r;
+    p->type = type;
+    p->render = render;
+    p->pretty = pretty;
+    p->work = (struct work){.loop = r->loop, .run = run_page, .done = done_page};
+    r->user = p;
+    http_req_hold(r);
+    work_submit(vs_of(r)->pool, &p->work);
+}
+
+void vs_page_status(struct http_req *r)
+{
+    page_start(r, "application/json", render_status);
+}
+
+void vs_page_findings(struct http_req *r)
+{
+    page_start(r, "application/json", render_findings);
+}
+
+void vs_page_disk_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_disk);
+}
+
+void vs_page_counter_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_counter);
+}
+
+void vs_page_memory_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_memory);
+}
+
+void vs_page_health_stats(struct http_req *r)
+{
+    page_start(r, "application/json", render_health);
+}
+
+void vs_page_ui(struct http_req *r)
+{
+    page_start(r, FRAME_TYPE, render_ui);
+}
+
+void vs_page_metrics(struct http_req *r)
+{
+    page_start(r, "text/plain; version=0.0.4; charset=utf-8", render_metrics);
+}
+
+/* ---- health: this process and its disks, nothing else ---- */
+static bool is_alive(struct volume_server *s)
+{
+    uint32_t online = 0, n = store_location_count(s->store);
+    for (uint32_t i = 0; i < n; i++) {
+        struct location_info loc;
+        memset(&loc, 0, sizeof loc);
+        store_location_info(s->store, i, &loc);
+        online += !loc.offline;
+    }
+    return !atomic_load(&s->stopping) && online > 0;
+}
+
+void vs_page_health(struct http_req *r)
+{
+    vs_reply_empty(r, is_alive(vs_of(r)) ? 200 : 503);
+}
+
+void vs_page_ready(struct http_req *r)
+{
+    struct volume_server *s = vs_of(r);
+    bool ready = is_alive(s) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
+    char text[FINDINGS_BRIEF_MAX];
+    checkup_brief(s->checkup, text);
+    http_reply_text(r, ready ? 200 : 503, "%s", text);
+}
+
+void vs_page_favicon(struct http_req *r)
+{
+    vs_reply_begin(r, 204);
+    http_reply_header(r, "Cache-Control", BYTES_LIT("max-age=86400"));
+    http_reply_bytes(r, BYTES_NONE);
+}

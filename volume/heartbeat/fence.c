@@ -1,0 +1,162 @@
+/* Cluster and term, in memory and in the folders: see fence.h. */
+#include "volume/heartbeat/fence.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/store.h"
+
+struct fence {
+    struct store *store;
+    pthread_mutex_t writing; /* taken before `lock`, and held while the disks work */
+    pthread_mutex_t lock;    /* of all below */
+    struct cluster_mark mark, kept;
+    bool belongs; /* to mark.id; else that is only the last one heard of */
+    bool joined;  /* folders that name no cluster are to keep it, too */
+    bool news;
+    struct log_gate refusals;
+};
+
+int fence_new(struct store *store, struct fence **out)
+{
+    struct fence *f = calloc(1, sizeof *f);
+    if (f == NULL)
+        return DFS_ENOMEM;
+    f->store = store;
+    pthread_mutex_init(&f->writing, NULL);
+    pthread_mutex_init(&f->lock, NULL);
+    /* A crash may have come between two folders. */
+    for (uint32_t i = 0; i < store_location_count(store); i++) {
+        struct cluster_mark m;
+        store_cluster(store, i, &m);
+        if (f->mark.id[0] == '\0' || uuid_succeeds(m.id, f->mark.id)) {
+            f->mark = m;
+        } else if (strcmp(m.id, f->mark.id) == 0) {
+            f->mark.term = m.term > f->mark.term ? m.term : f->mark.term;
+            f->mark.volume_id = m.volume_id > f->mark.volume_id ? m.volume_id : f->mark.volume_id;
+        }
+    }
+    f->belongs = f->mark.id[0] != '\0';
+    f->kept = f->mark;
+    *out = f;
+    return 0;
+}
+
+void fence_free(struct fence *f)
+{
+    if (f == NULL)
+        return;
+    pthread_mutex_destroy(&f->writing);
+    pthread_mutex_destroy(&f->lock);
+    free(f);
+}
+
+/* Whether it is ours, or has just become so. */
+static bool take_cluster_locked(struct fence *f, const char *id)
+{
+    if (strcmp(id, f->mark.id) == 0)
+        return true;
+    if (f->belongs && !uuid_succeeds(id, f->mark.id))
+        return false;
+    if (f->belongs)
+        log_warning("cluster %s was recovered as %s: masters of the old one are refused from now on", f->mark.id, id);
+    memcpy(f->mark.id, id, sizeof f->mark.id);
+    f->mark.term = 0;
+    f->news = f->belongs;
+    return true;
+}
+
+static bool hear_locked(struct fence *f, const struct mandate *m)
+{
+    if (!take_cluster_locked(f, m->cluster_id) || m->term < f->mark.term)
+        return false;
+    f->news |= f->belongs && m->term > f->mark.term;
+    f->mark.term = m->term;
+    return true;
+}
+
+bool fence_hear(struct fence *f, const struct mandate *m)
+{
+    pthread_mutex_lock(&f->lock);
+    bool holds = hear_locked(f, m);
+    pthread_mutex_unlock(&f->lock);
+    return holds;
+}
+
+int fence_admit(struct fence *f, const struct mandate *m, const char *what, char *why, size_t cap)
+{
+    uint64_t more;
+    pthread_mutex_lock(&f->lock);
+    bool holds = hear_locked(f, m);
+    if (holds) { /* under the lock, so that the lines stand in the order of the decisions */
+        log_info("carrying out %s of term %" PRIu64 ", cluster %s", what, m->term, m->cluster_id);
+    } else {
+        snprintf(why, cap, "refused %s of term %" PRIu64 ", cluster %s: this server follows term %" PRIu64 " of cluster %s", what,
+                 m->term, m->cluster_id, f->mark.term, f->mark.id);
+        if (log_every(&f->refusals, 1000, &more))
+            log_warning("%s (and %" PRIu64 " calls before)", why, more);
+    }
+    pthread_mutex_unlock(&f->lock);
+    return holds ? 0 : DFS_ESTALE;
+}
+
+void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id)
+{
+    pthread_mutex_lock(&f->lock);
+    if (uuid_is_text(bytes_str(cluster_id)) && take_cluster_locked(f, cluster_id)) {
+        f->news |= !f->joined || f->mark.volume_id != volume_id;
+        f->belongs = f->joined = true;
+        f->mark.volume_id = volume_id;
+    }
+    pthread_mutex_unlock(&f->lock);
+}
+
+struct mandate fence_known(struct fence *f)
+{
+    struct mandate m = {.term = 0};
+    pthread_mutex_lock(&f->lock);
+    if (f->belongs)
+        memcpy(m.cluster_id, f->mark.id, sizeof m.cluster_id);
+    m.term = f->mark.term;
+    pthread_mutex_unlock(&f->lock);
+    return m;
+}
+
+bool fence_has_news(struct fence *f)
+{
+    pthread_mutex_lock(&f->lock);
+    bool news = f->news;
+    pthread_mutex_unlock(&f->lock);
+    return news;
+}
+
+void fence_keep(struct fence *f)
+{
+    pthread_mutex_lock(&f->writing);
+    pthread_mutex_lock(&f->lock);
+    struct cluster_mark mark = f->mark;
+    bool news = f->news, joined = f->joined;
+    f->news = false;
+    pthread_mutex_unlock(&f->lock);
+    if (news) {
+        store_join_cluster(f->store, &mark, joined);
+        pthread_mutex_lock(&f->lock);
+        f->kept = mark;
+        pthread_mutex_unlock(&f->lock);
+    }
+    pthread_mutex_unlock(&f->writing);
+}
+
+void fence_keep_term(struct fence *f)
+{
+    pthread_mutex_lock(&f->lock);
+    bool due = f->belongs && (f->kept.term != f->mark.term || strcmp(f->kept.id, f->mark.id) != 0);
+    pthread_mutex_unlock(&f->lock);
+    if (due)
+        fence_keep(f);
+}

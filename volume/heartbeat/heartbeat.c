@@ -1,0 +1,743 @@
+/* Which masters get a stream, what they are sent, and which of them is followed: see heartbeat.h. */
+#include "volume/heartbeat/heartbeat.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/handlers.h"
+#include "volume/health/checkup.h"
+#include "volume/heartbeat/fence.h"
+#include "volume/heartbeat/heartbeat_message.h"
+#include "volume/heartbeat/master_link.h"
+#include "volume/maintenance/sweeper.h"
+#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_read.h"
+
+/* An address of a master. */
+struct master {
+    struct master_link link;
+    struct heartbeat *h;
+    bool given, named;        /* by the option; by another master */
+    char name[ADDR_TEXT_MAX]; /* that it calls itself, as far as known */
+    uint32_t backoff_ms;
+    struct master_stream {
+        bool needs_full;
+        bool has_checkup;
+        bool takes_updates;   /* it needs no full list each pulse */
+        bool taken;           /* it has accepted this server */
+        bool member;          /* of a cluster: its answers to look-ups mean something */
+        bool keeps_sets;      /* it can tell a half-filled copy from a whole one */
+        bool other_name;      /* it calls itself by another name than the one that was dialled */
+        bool legacy_proofs;   /* it needs them, or knows a volume server that does */
+        bool names_other;     /* as the leader */
+        bool leads;           /* so it says, with this mandate: */
+        struct mandate mandate;
+    } stream;
+    struct {
+        char address[ADDR_TEXT_MAX]; /* "" = left out */
+        bool connected, leader;
+    } shown; /* under h->lock */
+};
+
+struct heartbeat {
+    struct volume_server *s;
+    struct loop *control;
+    pthread_mutex_t lock; /* for heartbeat_status(): of `shown`, and of changes to `count` */
+    struct master *masters[HEARTBEAT_MASTERS_MAX + HEARTBEAT_NAMED_MAX]; /* those of the option first */
+    uint32_t count, given_count;
+
+    bool to_all;         /* else there is one stream, and these say where it goes next: */
+    uint32_t next_turn, untried, backoff_ms;
+    struct master *leader;
+    struct heartbeat_allegiance allegiance; /* as the masters were told */
+    struct heartbeat_duplicate duplicate;
+    bool sets_known; /* the master that greeted last keeps sets */
+    bool legacy_proofs; /* what the masters said when there last were any */
+    bool stopped;
+    atomic_bool connected;
+
+    struct loop_timer pulse_timer;
+    struct heartbeat_report *last; /* what the masters were told */
+    struct log_gate uuid_gate;
+    struct work keeping; /* writing cluster and term into the folders */
+    bool keep_busy;
+};
+
+static const struct master_link_ops link_ops;
+
+/* ---- the list of masters ---- */
+static bool same_addr(const struct addr *a, const struct addr *b)
+{
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+static bool is_listed(const struct master *m)
+{
+    return m->given || m->named;
+}
+
+static struct master *find_master(const struct heartbeat *h, const struct addr *a)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (same_addr(a, &h->masters[i]->link.addr) && a->grpc_port == h->masters[i]->link.addr.grpc_port)
+            return h->masters[i];
+    return NULL;
+}
+
+/* In the place of one that has gone, if there is one; NULL without room. */
+static struct master *add_master(struct heartbeat *h, const struct addr *a)
+{
+    struct master *m = NULL;
+    for (uint32_t i = 0; m == NULL && i < h->count; i++)
+        if (!is_listed(h->masters[i]) && h->masters[i]->link.state == LINK_IDLE)
+            m = h->masters[i];
+    if (m == NULL) {
+        m = h->count < h->given_count + HEARTBEAT_NAMED_MAX ? calloc(1, sizeof *m) : NULL;
+        if (m == NULL)
+            return NULL;
+        m->h = h;
+        master_link_init(&m->link, h->control, h->s->pool, &link_ops);
+        pthread_mutex_lock(&h->lock);
+        h->masters[h->count++] = m;
+        pthread_mutex_unlock(&h->lock);
+    }
+    m->link.addr = *a;
+    m->backoff_ms = 0;
+    return m;
+}
+
+static int add_given(struct bytes entry, void *arg)
+{
+    struct heartbeat *h = arg;
+    struct addr a;
+    if (addr_parse(entry, &a) != 0 || a.grpc_port == 0) {
+        log_error("-master: '%.*s' is not host:port or host:port.grpcPort", (int)entry.n, entry.p);
+        return DFS_EINVAL;
+    }
+    if (h->count == HEARTBEAT_MASTERS_MAX) {
+        log_error("-master: more than %u masters", HEARTBEAT_MASTERS_MAX);
+        return DFS_EINVAL;
+    }
+    if (find_master(h, &a) != NULL)
+        return 0;
+    struct master *m = add_master(h, &a);
+    if (m == NULL)
+        return DFS_ENOMEM;
+    m->given = true;
+    h->given_count++;
+    return 0;
+}
+
+/* NULL when it is no address, or there is no room. */
+static struct master *add_named(struct heartbeat *h, const char *name)
+{
+    struct addr a;
+    if (addr_parse(bytes_str(name), &a) != 0 || a.grpc_port == 0)
+        return NULL;
+    struct master *m = find_master(h, &a);
+    if (m == NULL && (m = add_master(h, &a)) == NULL)
+        return NULL;
+    m->named = true;
+    snprintf(m->name, sizeof m->name, "%s", name);
+    return m;
+}
+
+static void forget_named(struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        h->masters[i]->named = false;
+}
+
+/* The same master under another address, if that one has the stream: a master ends a server's first stream when a second comes. */
+static struct master *twin_of(const struct master *m)
+{
+    const struct addr *at = &m->link.resolved;
+    for (uint32_t i = 0; i < m->h->count; i++) {
+        struct master *o = m->h->masters[i];
+        if (o == m || o->link.call == NULL)
+            continue;
+        bool same_name = (m->name[0] != '\0' && strcmp(m->name, o->name) == 0) || same_addr(&m->link.addr, &o->link.addr);
+        if ((same_name && o->link.state == LINK_UP) ||
+            (at->grpc_port == o->link.resolved.grpc_port && addr_same_host(at->host, o->link.resolved.host)))
+            return o;
+    }
+    return NULL;
+}
+
+/* ---- beats ---- */
+/* False when only the full list will do. */
+static bool send_less(struct master *m, const struct heartbeat_report *now, bool pulse)
+{
+    if (m->stream.takes_updates && heartbeat_send_update(m->link.call, m->h->last, now, pulse))
+        return true;
+    return !pulse && heartbeat_send_changes(m->link.call, m->h->last, now);
+}
+
+/* Not before a master has said that it keeps sets, and not while one listens that does not. */
+static bool may_name_partial_copies(const struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->masters[i]->stream.taken && !h->masters[i]->stream.keeps_sets)
+            return false;
+    return h->sets_known;
+}
+
+static void beat(struct heartbeat *h, bool pulse)
+{
+    struct heartbeat_report *now = NULL;
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        if (m->link.state != LINK_UP)
+            continue;
+        if (now == NULL && heartbeat_report_new(h->s, may_name_partial_copies(h), &now) != 0)
+            return; /* next pulse */
+        now->allegiance = &h->allegiance;
+        now->duplicate = &h->duplicate;
+        if (m->stream.needs_full || !send_less(m, now, pulse))
+            heartbeat_send_full(m->link.call, now);
+        m->stream.needs_full = false;
+    }
+    heartbeat_report_free(h->last);
+    h->last = now;
+}
+
+static void beat_in_full(struct master *m)
+{
+    m->stream.needs_full = true;
+    beat(m->h, false);
+}
+
+static void on_store_change(void *arg)
+{
+    beat(arg, false);
+}
+
+/* ---- whom we follow ---- */
+static void keep_news(struct heartbeat *h)
+{
+    if (h->keep_busy || h->stopped || !fence_has_news(h->s->fence))
+        return;
+    h->keep_busy = true;
+    work_submit(h->s->fence_writer, &h->keeping);
+}
+
+static void run_keep(struct work *w)
+{
+    fence_keep(CONTAINER_OF(w, struct heartbeat, keeping)->s->fence);
+}
+
+static void done_keep(struct work *w)
+{
+    struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, keeping);
+    h->keep_busy = false;
+    keep_news(h);
+}
+
+/* url "": this server is no duplicate. */
+static void set_duplicate(struct heartbeat *h, const char *url, const char *uuid)
+{
+    snprintf(h->duplicate.url, sizeof h->duplicate.url, "%s", url);
+    snprintf(h->duplicate.uuid, sizeof h->duplicate.uuid, "%s", uuid);
+    sets_mark_duplicate(h->s->sets, url[0] != '\0');
+}
+
+static bool may_lead(const struct master *m)
+{
+    return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->s->fence, &m->stream.mandate)));
+}
+
+/* The one that we follow stays while its mandate holds. */
+static void choose_leader(struct heartbeat *h)
+{
+    if (h->leader != NULL && may_lead(h->leader))
+        return;
+    h->leader = NULL;
+    for (uint32_t i = 0; h->leader == NULL && i < h->count; i++)
+        if (may_lead(h->masters[i]))
+            h->leader = h->masters[i];
+    if (h->leader == NULL)
+        return;
+    set_duplicate(h, "", "");
+    volume_lookup_master_is_new(h->s->asker);
+    sweeper_follow(h->s->sweeper, NULL);
+    if (h->to_all && h->count > 1)
+        log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.mandate.term);
+}
+
+static void tell_allegiance(struct heartbeat *h)
+{
+    struct heartbeat_allegiance *a = &h->allegiance;
+    struct mandate known = fence_known(h->s->fence);
+    const char *leader = h->to_all && h->leader != NULL ? h->leader->name : "";
+    if (known.term == a->known.term && strcmp(known.cluster_id, a->known.cluster_id) == 0 && strcmp(leader, a->leader) == 0)
+        return;
+    a->known = known;
+    snprintf(a->leader, sizeof a->leader, "%s", leader);
+    for (uint32_t i = 0; h->to_all && i < h->count; i++)
+        if (h->masters[i]->link.state == LINK_UP)
+            heartbeat_send_allegiance(h->masters[i]->link.call, a);
+}
+
+/* A server becomes ready with the leader, if there is one, and stays so with any master of the cluster. */
+static void show(struct heartbeat *h)
+{
+    bool was_connected = atomic_load(&h->connected), connected = false;
+    pthread_mutex_lock(&h->lock);
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        connected |= m->stream.taken && m->stream.member && (was_connected || !m->stream.names_other);
+        m->shown.connected = m->stream.taken;
+        m->shown.leader = m == h->leader;
+        m->shown.address[0] = '\0';
+        if (m->stream.taken || (is_listed(m) && twin_of(m) == NULL))
+            addr_format(&m->link.addr, m->shown.address);
+    }
+    pthread_mutex_unlock(&h->lock);
+    atomic_store(&h->connected, connected);
+}
+
+/* While nobody leads, a member that knows of no sets shows that the log has none. */
+static void tell_sets(struct heartbeat *h)
+{
+    const struct master *m = h->leader;
+    for (uint32_t i = 0; m == NULL && i < h->count && !sets_in_force(h->s->sets); i++)
+        if (h->masters[i]->stream.member && !h->masters[i]->stream.keeps_sets)
+            m = h->masters[i];
+    sets_follow(h->s->sets, m != NULL ? m->link.channel : NULL, m != NULL && m->stream.keeps_sets);
+}
+
+/* While no master is connected, the last decision stands. */
+static void check_legacy_proofs(struct heartbeat *h)
+{
+    bool greeted = false, needed = false;
+    for (uint32_t i = 0; i < h->count; i++) {
+        greeted |= h->masters[i]->stream.taken;
+        needed |= h->masters[i]->stream.legacy_proofs;
+    }
+    if (greeted)
+        h->legacy_proofs = needed;
+    if (h->legacy_proofs)
+        proof_legacy_needed(1000 * h->s->o.pulse_s + PROOF_LEGACY_LINGER_MS);
+    if (greeted)
+        proof_legacy_decided();
+}
+
+/* After anything that may have changed who leads, or what we know. */
+static void take_stock(struct heartbeat *h)
+{
+    check_legacy_proofs(h);
+    choose_leader(h);
+    tell_allegiance(h);
+    keep_news(h);
+    show(h);
+    tell_sets(h);
+}
+
+/* A stale DNS record can lead the stream for one member of the group to another.  That stream works, so nothing else ends it. */
+static void check_addresses(struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->masters[i]->named && h->masters[i]->stream.other_name)
+            master_link_check_address(&h->masters[i]->link);
+}
+
+static void on_pulse(void *arg)
+{
+    struct heartbeat *h = arg;
+    check_addresses(h);
+    take_stock(h); /* a call may have brought a new term */
+    beat(h, true);
+    if (h->leader != NULL && h->leader->link.state == LINK_UP)
+        sweeper_tell(h->s->sweeper, h->leader->link.call);
+    loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
+}
+
+/* ---- who is dialled ---- */
+static uint32_t back_off(uint32_t *ms, uint32_t max_ms)
+{
+    *ms = *ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * *ms;
+    if (*ms > max_ms)
+        *ms = max_ms;
+    return *ms;
+}
+
+static void hang_up(struct master *m)
+{
+    master_link_hang_up(&m->link);
+    m->stream = (struct master_stream){.taken = false};
+}
+
+static void dial_next_in_turn(struct heartbeat *h)
+{
+    struct master *m = h->masters[h->next_turn];
+    h->next_turn = (h->next_turn + 1) % h->given_count;
+    forget_named(h);
+    if (h->untried == 0)
+        master_link_dial(&m->link, back_off(&h->backoff_ms, HEARTBEAT_BACKOFF_MAX_MS), HEARTBEAT_ANSWER_MS);
+    else
+        master_link_dial(&m->link, 0, --h->untried > 0 ? HEARTBEAT_FIRST_ANSWER_MS : HEARTBEAT_ANSWER_MS);
+}
+
+/* Only the leader takes a master off the list.  Others may be behind: they add to it, and only while we follow nobody. */
+static void dial_group(struct master *from, const MasterPb__MasterGroup *group)
+{
+    struct heartbeat *h = from->h;
+    if (from == h->leader)
+        forget_named(h);
+    for (size_t i = 0; (from == h->leader || h->leader == NULL) && i < group->n_masters && i < HEARTBEAT_NAMED_MAX; i++)
+        add_named(h, group->masters[i]);
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        if (!is_listed(m) && m != from)
+            hang_up(m);
+        else if (m->link.state == LINK_IDLE)
+            master_link_dial(&m->link, 0, HEARTBEAT_ANSWER_MS);
+    }
+}
+
+static void follow(struct master *from, const char *leader)
+{
+    struct addr a;
+    if (addr_parse(bytes_str(leader), &a) != 0 || same_addr(&a, &from->link.addr))
+        return;
+    forget_named(from->h);
+    struct master *m = add_named(from->h, leader);
+    if (m == NULL)
+        return;
+    log_info("the leader is %s", leader);
+    hang_up(from);
+    master_link_dial(&m->link, 0, HEARTBEAT_ANSWER_MS);
+}
+
+/* A master that knows of no groups has answered.  False: we have a leader, and leave that master alone. */
+static bool keep_one_stream(struct master *m)
+{
+    struct heartbeat *h = m->h;
+    if (h->leader != NULL) {
+        hang_up(m);
+        master_link_dial(&m->link, HEARTBEAT_ANSWER_MS, HEARTBEAT_ANSWER_MS);
+        return false;
+    }
+    h->to_all = false;
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->masters[i] != m)
+            hang_up(h->masters[i]);
+    return true;
+}
+
+/* ---- answers ---- */
+static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatResponse *m)
+{
+    uint64_t more;
+    for (size_t i = 0; i < m->n_duplicated_uuids; i++) {
+        const char *dir = "?";
+        for (uint32_t l = 0; l < store_location_count(h->s->store); l++) {
+            struct location_info loc;
+            store_location_info(h->s->store, l, &loc);
+            if (strcmp(loc.uuid, m->duplicated_uuids[i]) == 0)
+                dir = loc.dir;
+        }
+        if (log_every(&h->uuid_gate, 10000, &more))
+            log_error("the master knows another live server with the folder '%s' (vol_dir.uuid %s): one folder, one server", dir,
+                      m->duplicated_uuids[i]);
+    }
+}
+
+static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
+{
+    const MasterPb__MasterGroup *g = r->group;
+    struct master_stream *st = &m->stream;
+    struct addr self;
+    if (!st->taken)
+        log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
+                 r->volume_size_limit >> 20);
+    st->taken = true;
+    st->keeps_sets = m->h->sets_known = r->keeps_sets;
+    st->member = g == NULL || g->member;
+    m->backoff_ms = 0;
+    if (g == NULL)
+        return;
+    m->h->to_all = true;
+    snprintf(m->name, sizeof m->name, "%s", g->self);
+    st->other_name = addr_parse(bytes_str(g->self), &self) == 0 && !same_addr(&self, &m->link.addr);
+    st->leads = mandate_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->s->fence, &st->mandate);
+    st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
+}
+
+static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse *r)
+{
+    bool other_limit = store_size_limit(h->s->store) != r->volume_size_limit;
+    store_set_size_limit(h->s->store, r->volume_size_limit);
+    store_set_preallocates(h->s->store, r->preallocate);
+    cluster_key_set(&h->s->cluster_key, r->cluster_key);
+    if (other_limit) /* the slots that were told were reckoned by another one */
+        beat(h, true);
+}
+
+/* The master has taken this server, and says what it is itself. */
+static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r)
+{
+    struct heartbeat *h = m->h;
+    bool named_partial = may_name_partial_copies(h);
+    m->stream.legacy_proofs = !r->no_legacy_proofs;
+    take_role(m, r);
+    check_legacy_proofs(h); /* before any other call to it */
+    if (may_name_partial_copies(h) != named_partial && h->last != NULL && h->last->partial > 0)
+        beat(h, true);
+    choose_leader(h);
+    if (may_lead(m))
+        fence_join(h->s->fence, r->cluster_id, r->known_volume_id);
+    choose_leader(h); /* of two clusters, the first that says so is ours */
+    tell_allegiance(h); /* also to masters that are about to leave the list */
+    if (m == h->leader || !atomic_load(&h->connected))
+        take_settings(h, r);
+    if (r->group != NULL)
+        dial_group(m, r->group);
+}
+
+static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *r)
+{
+    struct master *m = CONTAINER_OF(l, struct master, link);
+    struct heartbeat *h = m->h;
+    bool greets = r->volume_size_limit != 0;
+    if (greets || !r->takes_updates) /* else it has only put us in line, and may yet refuse us */
+        h->untried = h->backoff_ms = 0;
+    if (h->to_all && !m->stream.taken && r->group == NULL && (greets || r->leader[0] != '\0') && !keep_one_stream(m))
+        return;
+    m->stream.takes_updates |= r->takes_updates != 0;
+    if (greets)
+        take_greeting(m, r);
+    if (r->vacuum != NULL && m == h->leader)
+        sweeper_follow(h->s->sweeper, r->vacuum);
+    if (r->peer_list != 0 && m == h->leader)
+        checkup_set_peers(h->s->checkup, r->peer_list, r->peers, r->n_peers);
+    told_duplicate(h, r);
+    if (r->duplicate_of != NULL && (h->leader == NULL || h->leader == m))
+        set_duplicate(h, r->duplicate_of->url, r->duplicate_of->uuid);
+    if (r->resend_full_volume_list)
+        beat_in_full(m);
+    if (!h->to_all)
+        follow(m, r->leader);
+    take_stock(h);
+}
+
+static bool may_dial(struct master_link *l)
+{
+    return twin_of(CONTAINER_OF(l, struct master, link)) == NULL;
+}
+
+static void on_up(struct master_link *l)
+{
+    beat_in_full(CONTAINER_OF(l, struct master, link));
+}
+
+static void on_down(struct master_link *l, bool refused)
+{
+    struct master *m = CONTAINER_OF(l, struct master, link);
+    struct heartbeat *h = m->h;
+    uint32_t max_ms = refused || twin_of(m) != NULL ? HEARTBEAT_BACKOFF_MAX_MS : HEARTBEAT_BACKOFF_GROUP_MS;
+    if (m->stream.taken)
+        metric_add(&h->s->metrics.master_disconnections, 1);
+    hang_up(m);
+    if (!h->to_all)
+        dial_next_in_turn(h);
+    else if (is_listed(m))
+        master_link_dial(l, back_off(&m->backoff_ms, max_ms), HEARTBEAT_ANSWER_MS);
+    take_stock(h);
+}
+
+static const struct master_link_ops link_ops = {.may_dial = may_dial, .on_up = on_up, .on_answer = on_answer, .on_down = on_down};
+
+/* ---- for others ---- */
+bool heartbeat_connected(const struct heartbeat *h)
+{
+    return h != NULL && atomic_load(&h->connected);
+}
+
+bool heartbeat_has_leader(const struct heartbeat *h)
+{
+    return h->leader != NULL;
+}
+
+void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
+{
+    MasterPb__Heartbeat hb = MASTER_PB__HEARTBEAT__INIT;
+    hb.checkup = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
+    hb.peer_list = peer_list;
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct master *m = h->masters[i];
+        if (m->link.state != LINK_UP || !m->stream.keeps_sets || (m->stream.has_checkup && !again))
+            continue;
+        m->stream.has_checkup = true;
+        grpc_call_send(m->link.call, &hb.base);
+    }
+}
+
+void heartbeat_status(struct heartbeat *h, struct jsonw *w)
+{
+    struct mandate known = fence_known(h->s->fence);
+    jsonw_put_str(w, "ClusterId", known.cluster_id);
+    jsonw_put_u64(w, "Term", known.term);
+    jsonw_put_array(w, "Masters");
+    pthread_mutex_lock(&h->lock);
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct master *m = h->masters[i];
+        if (m->shown.address[0] == '\0')
+            continue;
+        jsonw_object(w);
+        jsonw_put_str(w, "Address", m->shown.address);
+        jsonw_put_bool(w, "Connected", m->shown.connected);
+        jsonw_put_bool(w, "Leader", m->shown.leader);
+        jsonw_object_end(w);
+    }
+    pthread_mutex_unlock(&h->lock);
+    jsonw_array_end(w);
+}
+
+/* Who is asked first; 0 = not at all.  A master that has not taken us may be another cluster's. */
+static unsigned rank(const struct master *m)
+{
+    if (m->link.channel == NULL)
+        return 0;
+    if (m == m->h->leader)
+        return 2;
+    return m->stream.member || (!m->h->to_all && m->link.call != NULL);
+}
+
+struct grpc_channel *heartbeat_channel(struct heartbeat *h, uint64_t *tried)
+{
+    uint32_t best = 0;
+    unsigned best_rank = 0;
+    for (uint32_t i = 0; i < h->count; i++) {
+        if ((*tried >> i % 64 & 1) == 0 && rank(h->masters[i]) > best_rank) {
+            best = i;
+            best_rank = rank(h->masters[i]);
+        }
+    }
+    if (best_rank == 0)
+        return NULL;
+    *tried |= 1ull << best % 64;
+    return h->masters[best]->link.channel;
+}
+
+struct ping {
+    void (*done)(void *arg, int rc, int64_t remote_ns);
+    void *arg;
+};
+
+static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    const MasterPb__PingResponse *r = (const MasterPb__PingResponse *)response;
+    struct ping p = *(struct ping *)arg;
+    (void)message;
+    free(arg);
+    p.done(p.arg, grpc_err_from_status(status), r != NULL ? r->start_time_ns : 0);
+}
+
+static int ping_target(const struct heartbeat *h, const char *address, struct grpc_channel **out)
+{
+    struct addr a;
+    int rc = DFS_ENOTFOUND;
+    if (addr_parse(bytes_str(address), &a) != 0)
+        return rc;
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct master *m = h->masters[i];
+        if (!is_listed(m) || !same_addr(&a, &m->link.addr))
+            continue;
+        if (!m->stream.taken)
+            m = h->to_all ? twin_of(m) : h->leader;
+        if (m != NULL && m->link.state == LINK_UP) {
+            *out = m->link.channel;
+            return 0;
+        }
+        rc = DFS_EUNAVAILABLE;
+    }
+    return rc;
+}
+
+int heartbeat_ping(struct heartbeat *h, const char *address, void (*done)(void *arg, int rc, int64_t remote_ns), void *arg)
+{
+    MasterPb__PingRequest req = MASTER_PB__PING_REQUEST__INIT;
+    struct grpc_channel *ch;
+    int rc = ping_target(h, address, &ch);
+    if (rc != 0)
+        return rc;
+    struct ping *p = malloc(sizeof *p);
+    if (p == NULL)
+        return DFS_ENOMEM;
+    *p = (struct ping){done, arg};
+    rc = grpc_unary(ch, "/master_pb.Seaweed/Ping", &req.base, &master_pb__ping_response__descriptor, HEARTBEAT_ANSWER_MS, on_pinged,
+                    p);
+    if (rc != 0)
+        free(p);
+    return rc;
+}
+
+/* ---- life ---- */
+int heartbeat_new(struct volume_server *s, struct loop *control, struct heartbeat **out)
+{
+    struct heartbeat *h = calloc(1, sizeof *h);
+    if (h == NULL)
+        return DFS_ENOMEM;
+    h->s = s;
+    h->control = control;
+    h->keeping = (struct work){.loop = control, .run = run_keep, .done = done_keep};
+    pthread_mutex_init(&h->lock, NULL);
+    loop_timer_init(&h->pulse_timer, control, on_pulse, h);
+    int rc = addr_list_each(bytes_str(s->o.masters), add_given, h);
+    if (rc == 0 && h->count == 0) {
+        log_error("-master: no master given");
+        rc = DFS_EINVAL;
+    }
+    if (rc != 0) {
+        heartbeat_free(h);
+        return rc;
+    }
+    h->untried = h->count;
+    *out = h;
+    return 0;
+}
+
+void heartbeat_start(struct heartbeat *h)
+{
+    if (h->stopped)
+        return;
+    store_on_change(h->s->store, h->control, on_store_change, h);
+    on_pulse(h);
+    dial_next_in_turn(h);
+}
+
+/* What the masters were to us stays: requests that are still served look volumes up. */
+void heartbeat_stop(struct heartbeat *h)
+{
+    h->stopped = true;
+    sets_follow(h->s->sets, NULL, false);
+    loop_timer_cancel(&h->pulse_timer);
+    for (uint32_t i = 0; i < h->count; i++) {
+        master_link_hang_up(&h->masters[i]->link);
+        h->masters[i]->stream.taken = false;
+    }
+    show(h);
+}
+
+void heartbeat_free(struct heartbeat *h)
+{
+    if (h == NULL)
+        return;
+    uint32_t count = h->count;
+    h->count = 0; /* a look-up that is cancelled asks for the next channel */
+    for (uint32_t i = 0; i < count; i++) {
+        master_link_release(&h->masters[i]->link);
+        free(h->masters[i]);
+    }
+    loop_timer_release(&h->pulse_timer);
+    heartbeat_report_free(h->last);
+    pthread_mutex_destroy(&h->lock);
+    free(h);
+}

@@ -1,0 +1,385 @@
+/* Building heartbeats. */
+#include "volume/heartbeat/heartbeat_message.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/beat_digest.h"
+#include "net/grpc/pb_text.h"
+#include "net/pb/master.pb-c.h"
+#include "net/sys/log.h"
+#include "volume/handlers.h"
+#include "volume/sets/sets_life.h"
+
+/* A volume whose superblock has not been read yet cannot be told: the master would file it under the wrong replication and ttl, and
+ * a master of SeaweedFS never moves it again.  It is told when it is loaded; until then only its collection is. */
+static int drop_unknown(struct heartbeat_report *r)
+{
+    uint32_t kept = 0, all = r->n;
+    int rc = heartbeat_unnamed_new(r->v, all, &r->unnamed);
+    for (uint32_t i = 0; i < all; i++)
+        if (r->v[i].version != 0)
+            r->v[kept++] = r->v[i];
+    r->n = kept;
+    r->unknown = all - kept;
+    return rc;
+}
+
+static void count_partial(struct heartbeat_report *r, bool keep)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < r->n; i++) {
+        bool partial = sets_is_partial(r->s->sets, r->v[i].id);
+        r->partial += partial;
+        if (keep || !partial)
+            r->v[kept++] = r->v[i];
+    }
+    r->n = kept;
+}
+
+/* A volume at its limit takes what ids were given out for, but gets no new ones.  So it is told as read-only, which every master
+ * heeds at once, while those of SeaweedFS look at sizes only every ten seconds or so. */
+static bool is_full(const struct volume_info *v, uint64_t limit_bytes)
+{
+    return limit_bytes != 0 && v->dat_bytes >= limit_bytes;
+}
+
+static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct heartbeat_report *r, const struct volume_info *v)
+{
+    bool full = is_full(v, r->limit_bytes);
+    master_pb__volume_information_message__init(m);
+    m->id = v->id;
+    m->size = v->dat_bytes;
+    m->collection = pb_text(v->collection);
+    m->file_count = v->file_count;
+    m->delete_count = v->delete_count;
+    m->deleted_byte_count = v->deleted_bytes;
+    m->read_only = v->no_write != 0 || full;
+    m->read_only_can_delete = v->no_write != 0 ? volume_takes_deletes_only(v->no_write) : full;
+    m->replica_placement = replica_placement_to_byte(v->placement);
+    m->version = v->version;
+    m->ttl = ttl_to_u32(v->ttl);
+    m->compact_revision = v->compact_revision;
+    m->modified_at_second = (int64_t)v->last_modified_s;
+    m->disk_id = v->location_index;
+    m->disk_type = pb_text(store_disk_type(r->s->store, v->location_index));
+}
+
+static int add_digests(struct heartbeat_report *r)
+{
+    r->digests = calloc(r->n + 1, sizeof *r->digests);
+    if (r->digests == NULL)
+        return DFS_ENOMEM;
+    for (uint32_t i = 0; i < r->n; i++) {
+        MasterPb__VolumeInformationMessage m;
+        fill_volume(&m, r, &r->v[i]);
+        r->digests[i] = beat_digest(&m);
+    }
+    return 0;
+}
+
+int heartbeat_report_new(struct volume_server *s, bool with_partial, struct heartbeat_report **out)
+{
+    struct heartbeat_report *r = calloc(1, sizeof *r);
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->s = s;
+    r->limit_bytes = store_size_limit(s->store);
+    r->loading = store_loading(s->store); /* before the list: what is opened meanwhile is told twice, not never */
+    int rc = store_snapshot(s->store, &r->v, &r->n);
+    count_partial(r, with_partial);
+    if (rc == 0)
+        rc = drop_unknown(r);
+    if (rc == 0)
+        rc = add_digests(r);
+    if (rc != 0) {
+        heartbeat_report_free(r);
+        return rc;
+    }
+    heartbeat_disks(s->store, &r->disks);
+    heartbeat_no_room(s->store, r->no_room);
+    *out = r;
+    return 0;
+}
+
+void heartbeat_report_free(struct heartbeat_report *r)
+{
+    if (r == NULL)
+        return;
+    heartbeat_unnamed_release(&r->unnamed);
+    free(r->digests);
+    free(r->v);
+    free(r);
+}
+
+static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct heartbeat_report *r, const struct volume_info *v)
+{
+    bool full = is_full(v, r->limit_bytes);
+    master_pb__volume_short_information_message__init(m);
+    m->id = v->id;
+    m->collection = pb_text(v->collection);
+    m->replica_placement = replica_placement_to_byte(v->placement);
+    m->version = v->version;
+    m->ttl = ttl_to_u32(v->ttl);
+    m->disk_id = v->location_index;
+    m->disk_type = pb_text(store_disk_type(r->s->store, v->location_index));
+    m->read_only = v->no_write != 0 || full;
+    m->read_only_can_delete = v->no_write != 0 ? volume_takes_deletes_only(v->no_write) : full;
+}
+
+static void fill_node(MasterPb__Heartbeat *m, const struct volume_server *s)
+{
+    m->ip = pb_text(s->o.ip);
+    m->port = s->o.port;
+    m->public_url = pb_text(s->public_url);
+    m->grpc_port = s->o.port_grpc;
+    m->data_center = pb_text(s->o.data_center);
+    m->rack = pb_text(s->o.rack);
+    m->id = pb_text(s->o.id);
+}
+
+static MasterPb__Allegiance allegiance_message(const struct heartbeat_allegiance *a)
+{
+    MasterPb__Allegiance m = MASTER_PB__ALLEGIANCE__INIT;
+    m.cluster_id = pb_text(a->known.cluster_id);
+    m.term = a->known.term;
+    m.leader = pb_text(a->leader);
+    return m;
+}
+
+void heartbeat_send_allegiance(struct grpc_call *call, const struct heartbeat_allegiance *a)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    MasterPb__Allegiance allegiance = allegiance_message(a);
+    m.allegiance = &allegiance;
+    grpc_call_send(call, &m.base);
+}
+
+/* One array for all repeated fields of a message: rows of structs and the pointers to them. */
+struct rows {
+    void *structs;
+    void **pointers;
+};
+
+static bool rows_new(struct rows *r, size_t n, size_t size)
+{
+    r->structs = calloc(n + 1, size);
+    r->pointers = calloc(n + 1, sizeof *r->pointers);
+    for (size_t i = 0; r->structs != NULL && r->pointers != NULL && i < n; i++)
+        r->pointers[i] = (char *)r->structs + i * size;
+    return r->structs != NULL && r->pointers != NULL;
+}
+
+static void rows_free(struct rows *r)
+{
+    free(r->structs);
+    free(r->pointers);
+}
+
+/* Storage for the maps by disk type of one message. */
+struct disk_maps {
+    MasterPb__MaxVolumeCount slots[STORE_LOCATIONS_MAX], *slots_p[STORE_LOCATIONS_MAX];
+    MasterPb__DiskBytes total[STORE_LOCATIONS_MAX], *total_p[STORE_LOCATIONS_MAX];
+    MasterPb__DiskBytes free[STORE_LOCATIONS_MAX], *free_p[STORE_LOCATIONS_MAX];
+};
+
+static MasterPb__DiskBytes *fill_bytes(MasterPb__DiskBytes *m, const char *disk_type, uint64_t bytes)
+{
+    master_pb__disk_bytes__init(m);
+    m->disk_type = pb_text(disk_type);
+    m->bytes = bytes;
+    return m;
+}
+
+/* With slots in every message: each volume that comes or goes may change how many there are. */
+static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now, struct disk_maps *maps)
+{
+    for (uint32_t i = 0; i < now->disks.count; i++) {
+        const struct heartbeat_disk *d = &now->disks.by_type[i];
+
+        master_pb__max_volume_count__init(&maps->slots[i]);
+        maps->slots[i].disk_type = pb_text(d->type);
+        maps->slots[i].count = d->slots;
+        maps->slots_p[i] = &maps->slots[i];
+        maps->total_p[i] = fill_bytes(&maps->total[i], d->type, d->total_bytes);
+        maps->free_p[i] = fill_bytes(&maps->free[i], d->type, d->free_bytes);
+    }
+    m->max_volume_counts = maps->slots_p;
+    m->disk_total_bytes = maps->total_p;
+    m->disk_free_bytes = maps->free_p;
+    m->n_max_volume_counts = m->n_disk_total_bytes = m->n_disk_free_bytes = now->disks.count;
+    m->loading = now->loading;
+    m->loading_collections = now->unnamed.names;
+    m->n_loading_collections = now->unnamed.n;
+    m->no_room = pb_text(now->no_room);
+}
+
+/* 1 for a directory without a write, since 0 means unknown. */
+static void find_newest_writes(const struct heartbeat_report *now, uint64_t out_ns[STORE_LOCATIONS_MAX])
+{
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        out_ns[i] = 1;
+    for (const struct volume_info *v = now->v; v < now->v + now->n; v++)
+        out_ns[v->location_index] = max_u64(out_ns[v->location_index], v->last_append_ns);
+}
+
+/* Adds all that there is to say of the server itself. */
+static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, const struct heartbeat_report *now)
+{
+    struct volume_server *s = now->s;
+    struct disk_maps maps;
+    VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
+    MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
+    char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX], *disk_types[STORE_LOCATIONS_MAX];
+    struct cluster_mark marks[STORE_LOCATIONS_MAX];
+    uint64_t room[STORE_LOCATIONS_MAX], newest_ns[STORE_LOCATIONS_MAX];
+    MasterPb__DuplicateOf duplicate = MASTER_PB__DUPLICATE_OF__INIT;
+    find_newest_writes(now, newest_ns);
+    fill_node(&m, s);
+    m.has_no_ec_shards = true;
+    m.keeps_sets = true;
+    m.vacuums_itself = true;
+    m.max_file_key = store_max_key(s->store);
+    m.max_volume_id = store_max_volume_id(s->store);
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info loc;
+        memset(&loc, 0, sizeof loc);
+        store_location_info(s->store, i, &loc);
+        loc.free_bytes += loc.attic_bytes; /* no volume or repair is to be refused for them */
+        if (loc.uuid != NULL) {
+            newest_ns[m.n_location_uuids] = newest_ns[i];
+            uuids[m.n_location_uuids++] = pb_text(loc.uuid);
+            disk_types[m.n_location_disk_types++] = pb_text(store_disk_type(s->store, i));
+            room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
+        }
+        store_cluster(s->store, i, &marks[i]);
+        clusters[m.n_cluster_ids++] = marks[i].id;
+        if (marks[i].volume_id > m.known_volume_id)
+            m.known_volume_id = marks[i].volume_id;
+    }
+    m.location_uuids = uuids;
+    m.location_disk_types = disk_types;
+    m.location_room_bytes = room;
+    m.location_newest_ns = newest_ns;
+    m.n_location_newest_ns = now->loading ? 0 : m.n_location_uuids;
+    duplicate.url = pb_text(now->duplicate->url);
+    duplicate.uuid = pb_text(now->duplicate->uuid);
+    m.duplicate_of = duplicate.url[0] != '\0' ? &duplicate : NULL;
+    m.cluster_ids = clusters;
+    m.allegiance = &allegiance;
+    fill_room(&m, now, &maps);
+    state.maintenance = atomic_load(&s->maintenance);
+    state.version = atomic_load(&s->state_version);
+    m.state = &state;
+    int rc = grpc_call_send(call, &m.base);
+    if (rc != 0 && rc != DFS_ECLOSED)
+        log_warning("cannot send a heartbeat: %s", dfs_err_text(rc));
+}
+
+/* Who can name none of its volumes yet must not pass for empty.  Broken ones are never named: the master would wait for ever. */
+static bool has_list(const struct heartbeat_report *r)
+{
+    return r->n > 0 || r->unknown == 0 || !r->loading;
+}
+
+void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *now)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    struct rows rows;
+    if (!rows_new(&rows, now->n, sizeof(MasterPb__VolumeInformationMessage))) {
+        rows_free(&rows);
+        return;
+    }
+    for (uint32_t i = 0; i < now->n; i++)
+        fill_volume(rows.pointers[i], now, &now->v[i]);
+    m.volumes = (MasterPb__VolumeInformationMessage **)rows.pointers;
+    m.n_volumes = now->n;
+    m.has_no_volumes = now->n == 0 && has_list(now);
+    send_with_server(call, m, now);
+    rows_free(&rows);
+}
+
+static void fill_update(MasterPb__Heartbeat *m, const struct heartbeat_report *before, const struct heartbeat_report *now)
+{
+    for (uint32_t i = 0, j = 0; i < before->n || j < now->n;) {
+        if (j == now->n || (i < before->n && before->v[i].id < now->v[j].id)) {
+            fill_short(m->deleted_volumes[m->n_deleted_volumes++], now, &before->v[i++]);
+            continue;
+        }
+        bool known = i < before->n && before->v[i].id == now->v[j].id;
+        if (!known || before->digests[i] != now->digests[j])
+            fill_volume(m->changed_volumes[m->n_changed_volumes++], now, &now->v[j]);
+        m->list_digest += (uint32_t)now->digests[j++];
+        i += known;
+    }
+}
+
+bool heartbeat_send_update(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now,
+                           bool pulse)
+{
+    MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+    struct rows changed = {0}, went = {0};
+    bool possible = before != NULL && has_list(now) && rows_new(&changed, now->n, sizeof **m.changed_volumes) &&
+                    rows_new(&went, before->n, sizeof **m.deleted_volumes);
+    if (possible) {
+        m.changed_volumes = (MasterPb__VolumeInformationMessage **)changed.pointers;
+        m.deleted_volumes = (MasterPb__VolumeShortInformationMessage **)went.pointers;
+        m.stands_for_list = pulse || before->loading != now->loading;
+        fill_update(&m, before, now);
+        send_with_server(call, m, now);
+    }
+    rows_free(&changed);
+    rows_free(&went);
+    return possible;
+}
+
+bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now)
+{
+    struct rows came = {0}, went = {0};
+    size_t n_came = 0, n_went = 0;
+    uint64_t limit = now->limit_bytes;
+    uint32_t i = 0, j = 0;
+    bool told = false;
+    if (before == NULL || before->loading != now->loading || strcmp(before->no_room, now->no_room) != 0)
+        goto out;
+    if (!rows_new(&came, now->n, sizeof(MasterPb__VolumeShortInformationMessage)) ||
+        !rows_new(&went, before->n, sizeof(MasterPb__VolumeShortInformationMessage)))
+        goto out;
+    while (i < before->n || j < now->n) {
+        const struct volume_info *b = i < before->n ? &before->v[i] : NULL, *a = j < now->n ? &now->v[j] : NULL;
+        CHECK(a != NULL || b != NULL);
+        if (a == NULL || (b != NULL && b->id < a->id)) {
+            fill_short(went.pointers[n_went++], now, b);
+            i++;
+        } else if (b == NULL || a->id < b->id) {
+            if (a->no_write != 0 || is_full(a, limit))
+                goto out; /* not to be taken for writable */
+            fill_short(came.pointers[n_came++], now, a);
+            j++;
+        } else {
+            if (a->no_write != b->no_write || strcmp(a->collection, b->collection) != 0 ||
+                store_fill_step(limit, a->dat_bytes) != store_fill_step(limit, b->dat_bytes))
+                goto out;
+            i++;
+            j++;
+        }
+    }
+    told = true;
+    if (n_came + n_went > 0) {
+        MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
+        struct disk_maps maps;
+        fill_node(&m, now->s);
+        fill_room(&m, now, &maps);
+        m.new_volumes = (MasterPb__VolumeShortInformationMessage **)came.pointers;
+        m.n_new_volumes = n_came;
+        m.deleted_volumes = (MasterPb__VolumeShortInformationMessage **)went.pointers;
+        m.n_deleted_volumes = n_went;
+        grpc_call_send(call, &m.base);
+    }
+out:
+    rows_free(&came);
+    rows_free(&went);
+    return told;
+}

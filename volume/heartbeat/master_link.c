@@ -1,0 +1,194 @@
+/* One stream to one master: see master_link.h. */
+#include "volume/heartbeat/master_link.h"
+
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+
+#define COMPLAIN_EVERY_MS 5000u
+#define WORKER_BUSY_MS 100u
+
+void master_link_hang_up(struct master_link *l)
+{
+    if (l->call != NULL && l->state == LINK_UP)
+        grpc_call_half_close(l->call);
+    else if (l->call != NULL)
+        grpc_call_cancel(l->call);
+    l->call = NULL;
+    l->state = LINK_IDLE;
+    loop_timer_cancel(&l->timer);
+}
+
+static void go_down(struct master_link *l, bool refused)
+{
+    l->call = NULL;
+    master_link_hang_up(l);
+    l->ops->on_down(l, refused);
+}
+
+/* ---- the stream ---- */
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    struct master_link *l = grpc_call_user(call);
+    if (l->call != call)
+        return;
+    MasterPb__HeartbeatResponse *m =
+        (MasterPb__HeartbeatResponse *)grpc_unpack(&master_pb__heartbeat_response__descriptor, message);
+    if (m == NULL)
+        return;
+    loop_timer_cancel(&l->timer);
+    if (m->volume_size_limit != 0)
+        l->refusal[0] = '\0';
+    l->ops->on_answer(l, m);
+    protobuf_c_message_free_unpacked(&m->base, NULL);
+}
+
+/* The master is asked again all the time, in case the cause is gone: the same refusal is logged once. */
+static void told_refusal(struct master_link *l, struct bytes why)
+{
+    size_t n = why.n < sizeof l->refusal - 1 ? why.n : sizeof l->refusal - 1;
+    if (strlen(l->refusal) == n && memcmp(l->refusal, why.p, n) == 0)
+        return;
+    memcpy(l->refusal, why.p, n);
+    l->refusal[n] = '\0';
+    log_error("master %s:%u does not take this server: %s", l->addr.host, l->addr.port, l->refusal);
+}
+
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct master_link *l = grpc_call_user(call);
+    bool refused = status == GRPC_FAILED_PRECONDITION && message.n > 0;
+    uint64_t more;
+    if (l->call != call)
+        return;
+    if (status == GRPC_UNAUTHENTICATED) /* an older master has seen no proof: the next attempt has both forms */
+        proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
+    if (refused)
+        told_refusal(l, message);
+    else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
+        log_warning("no stream to master %s:%u: %s %.*s", l->addr.host, l->addr.port, grpc_status_name(status), (int)message.n,
+                    message.p);
+    go_down(l, refused);
+}
+
+/* Only now is a beat worth building: a master that is down is dialled often. */
+static void on_connected(void *arg, struct grpc_channel *ch)
+{
+    struct master_link *l = arg;
+    (void)ch;
+    if (l->state != LINK_DIALLING)
+        return;
+    l->state = LINK_UP;
+    l->ops->on_up(l);
+}
+
+/* ---- dialling ---- */
+static void give_up_channel(struct master_link *l)
+{
+    struct grpc_channel *ch = l->channel;
+    l->channel = NULL;
+    grpc_channel_free(ch);
+}
+
+static void open_stream(struct master_link *l)
+{
+    static const struct grpc_channel_ops channel_ops = {.on_up = on_connected};
+    static const struct grpc_call_ops stream_ops = {.on_message = on_message, .on_closed = on_closed};
+    int rc = l->resolve_rc;
+    uint64_t more;
+    l->resolved = l->looked_up;
+    if (rc == 0 && !l->ops->may_dial(l)) {
+        go_down(l, false);
+        return;
+    }
+    if (rc == 0)
+        rc = grpc_channel_new(l->work.loop, &l->resolved, &channel_ops, l, &l->channel);
+    if (rc == 0) {
+        grpc_channel_set_tls(l->channel, TLS_GRPC_VOLUME_CLIENT);
+        rc = grpc_call_start(l->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, l, 0, &l->call);
+    }
+    if (rc != 0) {
+        if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
+            log_warning("cannot reach master %s:%u: %s", l->addr.host, l->addr.port, dfs_err_text(rc));
+        go_down(l, false);
+        return;
+    }
+    l->state = LINK_DIALLING;
+    loop_timer_set(&l->timer, l->answer_ms);
+}
+
+static void run_resolve(struct work *w)
+{
+    struct master_link *l = CONTAINER_OF(w, struct master_link, work);
+    l->resolve_rc = addr_look_up(&l->looked_up);
+}
+
+static void done_resolve(struct work *w)
+{
+    struct master_link *l = CONTAINER_OF(w, struct master_link, work);
+    l->working = false;
+    if (l->state == LINK_RESOLVING)
+        open_stream(l);
+    else if (l->state == LINK_UP && l->resolve_rc == 0 && !addr_same_host(l->resolved.host, l->looked_up.host))
+        grpc_call_cancel(l->call);
+}
+
+void master_link_check_address(struct master_link *l)
+{
+    if (l->state != LINK_UP || l->working)
+        return;
+    l->looked_up = l->addr;
+    l->working = true;
+    work_submit(l->pool, &l->work);
+}
+
+static void resolve(struct master_link *l)
+{
+    struct addr_sockets numeric;
+    give_up_channel(l);
+    l->state = LINK_RESOLVING;
+    l->looked_up = l->addr;
+    l->resolve_rc = 0;
+    if (addr_sockets(&l->addr, true, &numeric) == 0) {
+        open_stream(l);
+        return;
+    }
+    l->working = true; /* a name server may take its time: not on this loop */
+    work_submit(l->pool, &l->work);
+}
+
+static void on_timer(void *arg)
+{
+    struct master_link *l = arg;
+    if (l->call != NULL) /* no answer */
+        grpc_call_cancel(l->call);
+    else if (l->working) /* for a dial that was given up */
+        loop_timer_set(&l->timer, WORKER_BUSY_MS);
+    else
+        resolve(l);
+}
+
+void master_link_init(struct master_link *l, struct loop *loop, struct work_pool *pool, const struct master_link_ops *ops)
+{
+    l->ops = ops;
+    l->pool = pool;
+    l->work = (struct work){.loop = loop, .run = run_resolve, .done = done_resolve};
+    loop_timer_init(&l->timer, loop, on_timer, l);
+}
+
+void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t answer_ms)
+{
+    CHECK(l->state == LINK_IDLE);
+    l->state = LINK_WAITING;
+    l->answer_ms = answer_ms;
+    loop_timer_set(&l->timer, delay_ms);
+}
+
+void master_link_release(struct master_link *l)
+{
+    l->call = NULL;
+    l->state = LINK_IDLE;
+    give_up_channel(l);
+    loop_timer_release(&l->timer);
+}

@@ -1,0 +1,586 @@
+/* When each volume is scrubbed, and what is told of it: see scrub.h. */
+#include "volume/maintenance/scrub.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/jsonw.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "volume/handlers.h"
+#include "volume/maintenance/crew.h"
+#include "volume/maintenance/folder_watch.h"
+#include "volume/maintenance/scrub_ledger.h"
+#include "volume/maintenance/scrub_volume.h"
+
+#define LOOK_MS 1000u
+#define PASS_GAP_MS 10u
+#define REVIEW_MS 60000u
+#define SAVE_MS 5000u
+/* Before the first pass over a volume; while it grows by so much from one review to the next, that is put off. */
+#define NEW_DELAY_MS 180000u
+#define GROWING_BYTES (64u << 20)
+/* Whoever has changed a file may not be done yet. */
+#define TOUCHED_DELAY_MS 5000u
+/* Faults are tried again after pauses that double, and take no more than a part of the time. */
+#define RETRY_FIRST_MS 2000ull
+#define RETRY_DOUBLINGS 7u
+#define RETRY_PAUSE_FACTOR 20u
+#define TURN_POLL_MS 50u
+
+struct folder {
+    struct scrub_ledger ledger; /* under the lock, as the next two */
+    bool has_file, unsaved;
+    /* its disk's thread alone */
+    uint64_t reviewed_ms, saved_ms, suspicions;
+    uint32_t volumes;
+};
+
+struct scrub {
+    struct volume_server *server;
+    struct store *store;
+    struct crew *crew;
+    _Atomic double days;
+    _Atomic uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
+    _Atomic int watch_fd;
+    pthread_mutex_t lock;
+    uint64_t passes, faulty_passes, read_bytes, mended, last_s;
+    uint32_t folder_count;
+    struct folder folders[];
+};
+
+static uint64_t wall_ms(void)
+{
+    return clock_wall_ns() / 1000000;
+}
+
+static void due_within(uint64_t *due_ms, uint64_t ms)
+{
+    uint64_t then_ms = clock_mono_ms() + ms;
+
+    if (*due_ms == 0 || then_ms < *due_ms)
+        *due_ms = then_ms;
+}
+
+static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_info *v)
+{
+    return scrub_ledger_entry(&s->folders[v->location_index].ledger, v->id);
+}
+
+/* ---- the ledgers' files ---- */
+
+static bool ledger_path(const struct scrub *s, uint32_t folder, char path[PATH_MAX])
+{
+    struct location_info info;
+
+    store_location_info(s->store, folder, &info);
+    return !info.offline && snprintf(path, PATH_MAX, "%s/" SCRUB_LEDGER_NAME, info.dir) < PATH_MAX;
+}
+
+static void load(struct scrub *s, uint32_t folder)
+{
+    char path[PATH_MAX], *file = NULL;
+    size_t n = 0;
+    int rc = ledger_path(s, folder, path) ? disk_read_file(path, SCRUB_LEDGER_BYTES_MAX, &file, &n) : DFS_ENOTFOUND;
+
+    if (rc == 0)
+        rc = scrub_ledger_decode(bytes_of(file, n), &s->folders[folder].ledger);
+    if (rc != 0 && rc != DFS_ENOTFOUND)
+        log_warning("cannot use '%s': %s; all volumes there count as never scrubbed", path, dfs_err_text(rc));
+    s->folders[folder].has_file = rc == 0;
+    free(file);
+}
+
+/* A failure costs only passes after the next start. */
+static void save(struct scrub *s, uint32_t folder)
+{
+    struct folder *f = &s->folders[folder];
+    char path[PATH_MAX];
+    uint8_t *file = NULL;
+    size_t n = 0;
+
+    pthread_mutex_lock(&s->lock);
+    if (f->has_file && f->unsaved)
+        file = scrub_ledger_encode(&f->ledger, &n);
+    f->unsaved = false;
+    pthread_mutex_unlock(&s->lock);
+    if (file != NULL && ledger_path(s, folder, path)) {
+        (void)disk_replace_file(path, file, n);
+        f->saved_ms = clock_mono_ms();
+    }
+    free(file);
+}
+
+/* ---- reasons for a pass ---- */
+
+static bool order_pass(struct scrub *s, uint32_t volume_id, uint64_t within_ms)
+{
+    struct scrub_entry *e;
+    struct volume_info v;
+
+    if (!store_volume_info(s->store, volume_id, &v))
+        return false;
+    pthread_mutex_lock(&s->lock);
+    e = entry_locked(s, &v);
+    if (e != NULL)
+        due_within(&e->all_due_ms, within_ms);
+    s->folders[v.location_index].unsaved = true;
+    pthread_mutex_unlock(&s->lock);
+    return e != NULL;
+}
+
+bool scrub_soon(struct scrub *s, uint32_t volume_id)
+{
+    return order_pass(s, volume_id, 0);
+}
+
+static void on_touched(void *arg, uint32_t volume_id, bool written)
+{
+    struct scrub *s = arg;
+
+    if (written || store_files_changed(s->store, volume_id))
+        (void)order_pass(s, volume_id, TOUCHED_DELAY_MS);
+}
+
+static void take_suspects(struct scrub *s, uint32_t folder)
+{
+    struct folder *f = &s->folders[folder];
+    uint64_t suspicions = store_suspicions(s->store, folder);
+
+    pthread_mutex_lock(&s->lock);
+    for (uint32_t i = 0; suspicions != f->suspicions && i < f->ledger.count; i++) {
+        struct scrub_entry *e = &f->ledger.entries[i];
+
+        if (store_take_suspects(s->store, e->volume_id, &e->part))
+            due_within(&e->part_due_ms, 0);
+    }
+    f->suspicions = suspicions;
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* A file that has changed and not grown was changed by somebody else; and so may one that has changed since the last stop. */
+static void judge_file(const struct scrub *s, struct scrub_entry *e, const struct volume_info *v, uint64_t changed_ns)
+{
+    uint64_t new_delay_ms = min_u64(NEW_DELAY_MS, s->period_ms);
+
+    if (e->scrubbed_ms != 0) {
+        if (changed_ns != e->changed_ns && (e->dat_bytes == 0 || e->dat_bytes == v->dat_bytes))
+            due_within(&e->all_due_ms, TOUCHED_DELAY_MS);
+        else if (e->dat_bytes != 0 && e->revision != v->compact_revision)
+            due_within(&e->all_due_ms, new_delay_ms); /* a vacuum has made a new file */
+        return;
+    }
+    if (v->dat_bytes > e->dat_bytes + GROWING_BYTES && e->all_due_ms > clock_mono_ms() + TOUCHED_DELAY_MS)
+        e->all_due_ms = 0;
+    due_within(&e->all_due_ms, new_delay_ms);
+}
+
+/* own: what has changed since the last look was the server's doing. */
+static void review_volume(struct scrub *s, const struct volume_info *v, bool own)
+{
+    uint64_t changed_ns = store_volume_changed_ns(s->store, v->id);
+    bool foreign = !own && store_files_changed(s->store, v->id);
+    struct scrub_report first = {0};
+    struct scrub_entry *e;
+
+    pthread_mutex_lock(&s->lock);
+    e = entry_locked(s, v);
+    if (e != NULL && (!own || e->dat_bytes != 0)) {
+        e->scrubbed_ms = min_u64(e->scrubbed_ms, wall_ms()); /* the clock may have been set back */
+        e->report.scrubbed_s = e->scrubbed_ms / 1000;
+        if (!own && s->period_ms != 0)
+            judge_file(s, e, v, changed_ns);
+        if (foreign && s->period_ms != 0 && e->report.corrupt == 0)
+            due_within(&e->all_due_ms, TOUCHED_DELAY_MS);
+        if (e->dat_bytes == 0)
+            first = e->report;
+        s->folders[v->location_index].unsaved |= e->changed_ns != changed_ns;
+        e->changed_ns = changed_ns;
+        e->dat_bytes = v->dat_bytes;
+        e->revision = v->compact_revision;
+    }
+    pthread_mutex_unlock(&s->lock);
+    if (first.scrubbed_s != 0)
+        sets_report_scrub(s->server->sets, v->id, &first);
+}
+
+static void forget_gone(struct scrub *s, uint32_t folder)
+{
+    struct scrub_ledger *l = &s->folders[folder].ledger;
+    struct volume_info v;
+    uint32_t kept = 0;
+
+    pthread_mutex_lock(&s->lock);
+    for (uint32_t i = 0; i < l->count; i++)
+        if (l->entries[i].running || (store_volume_info(s->store, l->entries[i].volume_id, &v) && v.location_index == folder))
+            l->entries[kept++] = l->entries[i];
+    l->count = kept;
+    pthread_mutex_unlock(&s->lock);
+}
+
+static void review(struct scrub *s, uint32_t folder, bool own)
+{
+    struct volume_info *all;
+    uint32_t count;
+
+    if (store_snapshot(s->store, &all, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        if (all[i].location_index == folder)
+            review_volume(s, &all[i], own);
+    free(all);
+}
+
+static void tend(struct scrub *s, uint32_t folder)
+{
+    struct folder *f = &s->folders[folder];
+    uint64_t now_ms = clock_mono_ms();
+    struct location_info info;
+
+    store_location_info(s->store, folder, &info);
+    if (f->reviewed_ms == 0 || info.volumes != f->volumes || now_ms - f->reviewed_ms >= REVIEW_MS) {
+        f->reviewed_ms = now_ms;
+        f->volumes = info.volumes;
+        f->suspicions = 0;
+        forget_gone(s, folder);
+        review(s, folder, false);
+    }
+    take_suspects(s, folder);
+    if (now_ms - f->saved_ms >= SAVE_MS)
+        save(s, folder);
+}
+
+/* ---- a pass ---- */
+
+struct turn {
+    struct scrub_job job;
+    struct scrub_part part; /* that was due */
+    uint64_t began_ms, began_wall_ms;
+};
+
+/* What comes up from here on is a reason for another pass.  DFS_EBUSY: one is under way. */
+static int begin_turn(struct scrub *s, struct turn *t)
+{
+    struct scrub_entry *e;
+    int rc;
+
+    pthread_mutex_lock(&s->lock);
+    e = entry_locked(s, &t->job.volume);
+    rc = e == NULL ? DFS_ENOMEM : e->running ? DFS_EBUSY : 0;
+    if (rc == 0) {
+        e->running = true;
+        t->job.quiet = t->job.pass.part != NULL && e->setbacks > 0 && e->report.corrupt > 0;
+        t->part = e->part;
+        e->part = (struct scrub_part){{0}};
+        e->part_due_ms = 0;
+        if (t->job.pass.part == NULL)
+            e->all_due_ms = 0;
+    }
+    pthread_mutex_unlock(&s->lock);
+    t->began_ms = clock_mono_ms();
+    t->began_wall_ms = wall_ms();
+    return rc;
+}
+
+static void plan_retry(struct scrub_entry *e, const struct turn *t, int rc)
+{
+    const struct scrub_pass *pass = &t->job.pass;
+    bool was_all = pass->part == NULL, all = rc != 0 ? was_all : pass->needs_all;
+    uint64_t pause_ms = RETRY_FIRST_MS << min_u64(e->setbacks++, RETRY_DOUBLINGS);
+
+    if (rc == 0 && all == was_all)
+        pause_ms += RETRY_PAUSE_FACTOR * (clock_mono_ms() - t->began_ms);
+    for (size_t i = 0; i < ARRAY_LEN(e->part.bits); i++)
+        e->part.bits[i] |= rc != 0 ? t->part.bits[i] : pass->left.bits[i];
+    due_within(all ? &e->all_due_ms : &e->part_due_ms, pause_ms);
+}
+
+static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const struct turn *t)
+{
+    e->report.corrupt = t->job.order->corrupt;
+    memcpy(e->report.corrupt_keys, t->job.keys, sizeof t->job.keys);
+    if (t->job.pass.part != NULL)
+        return;
+    if (e->scrubbed_ms == 0 && e->all_due_ms > clock_mono_ms() + TOUCHED_DELAY_MS)
+        e->all_due_ms = 0; /* a review has taken it for new meanwhile */
+    e->scrubbed_ms = t->began_wall_ms;
+    e->report.scrubbed_s = e->scrubbed_ms / 1000;
+    s->folders[t->job.volume.location_index].has_file = true;
+    s->last_s = clock_wall_s();
+    s->passes++;
+    s->faulty_passes += e->report.corrupt > 0;
+}
+
+static void end_turn(struct scrub *s, const struct turn *t, int rc)
+{
+    const struct scrub_job *j = &t->job;
+    struct scrub_report report;
+    struct scrub_entry *e;
+
+    if (j->order->mended > 0)
+        review_volume(s, &j->volume, true);
+    pthread_mutex_lock(&s->lock);
+    e = entry_locked(s, &j->volume);
+    CHECK(e != NULL && e->running);
+    e->running = false;
+    e->report.mended += j->order->mended;
+    s->mended += j->order->mended;
+    s->read_bytes += j->read_bytes;
+    s->folders[j->volume.location_index].unsaved = true;
+    if (rc == 0)
+        note_outcome_locked(s, e, t);
+    if (rc != 0 || j->order->corrupt > 0 || j->pass.needs_all)
+        plan_retry(e, t, rc);
+    else
+        e->setbacks = 0;
+    report = e->report;
+    pthread_mutex_unlock(&s->lock);
+    sets_report_scrub(s->server->sets, j->volume.id, &report);
+}
+
+static int take_turn(struct scrub *s, struct scrub_order *order, bool all)
+{
+    struct turn t = {.job = {.server = s->server, .order = order, .pass.part = all ? NULL : &t.part}};
+    int rc;
+
+    order->corrupt = order->mended = 0;
+    if (!store_volume_info(s->store, order->volume_id, &t.job.volume))
+        return DFS_ENOVOLUME;
+    if (order->index_only)
+        return scrub_volume(&t.job);
+    review_volume(s, &t.job.volume, false);
+    while ((rc = begin_turn(s, &t)) == DFS_EBUSY && (order->cancelled == NULL || !order->cancelled(order->arg)))
+        clock_sleep_ms(TURN_POLL_MS);
+    if (rc != 0)
+        return rc == DFS_EBUSY ? DFS_ECANCELLED : rc;
+    rc = scrub_volume(&t.job);
+    end_turn(s, &t, rc);
+    return rc;
+}
+
+int scrub_now(struct scrub *s, struct scrub_order *order)
+{
+    return take_turn(s, order, !order->index_only);
+}
+
+/* ---- whose turn it is ---- */
+
+struct pick {
+    uint64_t now_ms;
+    const struct scrub_entry *part, *all; /* that are due */
+    struct scrub_rota rota;
+};
+
+/* A copy that is being filled, or is about to go, has nothing that anybody relies on. */
+static bool is_in_use(const struct scrub *s, const struct scrub_entry *e)
+{
+    struct set_view set;
+
+    sets_view(s->server->sets, e->volume_id, &set);
+    return set.role != SET_FILLING && set.role != SET_OUTSIDE;
+}
+
+/* A volume that somebody has changed does not wait until a whole disk of new ones has been read. */
+static void consider(struct pick *p, const struct scrub_entry *e)
+{
+    if (e->part_due_ms != 0 && e->part_due_ms <= p->now_ms)
+        p->part = e;
+    if (e->all_due_ms != 0 && e->all_due_ms <= p->now_ms && (p->all == NULL || e->all_due_ms > p->all->all_due_ms))
+        p->all = e;
+    if (e->all_due_ms == 0 && e->scrubbed_ms != 0)
+        scrub_rota_see(&p->rota, e);
+}
+
+/* 0: nobody's. */
+static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
+{
+    struct pick p = {.now_ms = clock_mono_ms()};
+
+    for (uint32_t folder = disk; folder < s->folder_count; folder++) {
+        const struct scrub_ledger *l = &s->folders[folder].ledger;
+
+        for (uint32_t i = 0; i < l->count && store_disk_of(s->store, folder) == disk; i++)
+            if (!l->entries[i].running && is_in_use(s, &l->entries[i]))
+                consider(&p, &l->entries[i]);
+    }
+    if (p.all == NULL && scrub_rota_is_due(&p.rota, s->period_ms, wall_ms()))
+        p.all = p.rota.oldest;
+    *all = p.part == NULL;
+    return p.part != NULL ? p.part->volume_id : p.all != NULL ? p.all->volume_id : 0;
+}
+
+static uint32_t step(void *arg, uint32_t disk)
+{
+    struct scrub *s = arg;
+    struct scrub_order order = {0};
+    bool all;
+    int rc;
+
+    if (store_loading(s->store) || atomic_load(&s->server->stopping))
+        return LOOK_MS;
+    folder_watch_take(s->watch_fd, on_touched, s);
+    for (uint32_t folder = disk; folder < s->folder_count; folder++)
+        if (store_disk_of(s->store, folder) == disk)
+            tend(s, folder);
+    pthread_mutex_lock(&s->lock);
+    order.volume_id = pick_locked(s, disk, &all);
+    pthread_mutex_unlock(&s->lock);
+    rc = order.volume_id != 0 ? take_turn(s, &order, all) : DFS_ENOVOLUME;
+    return rc == 0 ? PASS_GAP_MS : LOOK_MS;
+}
+
+/* ---- operators ---- */
+
+static void put_entry(struct jsonw *w, const struct scrub_entry *e)
+{
+    jsonw_object(w);
+    jsonw_put_u64(w, "Id", e->volume_id);
+    jsonw_put_u64(w, "ScrubbedAtSecond", e->report.scrubbed_s);
+    jsonw_put_bool(w, "Due", e->all_due_ms != 0 || e->part_due_ms != 0);
+    jsonw_put_bool(w, "Running", e->running);
+    jsonw_put_u64(w, "Mended", e->report.mended);
+    jsonw_put_u64(w, "Corrupt", e->report.corrupt);
+    jsonw_put_array(w, "CorruptKeys");
+    for (uint32_t i = 0; i < SCRUB_KEYS_TOLD && e->report.corrupt_keys[i] != 0; i++) {
+        char key[2 * sizeof(uint64_t) + 1];
+
+        (void)snprintf(key, sizeof key, "%" PRIx64, e->report.corrupt_keys[i]);
+        jsonw_string(w, bytes_str(key));
+    }
+    jsonw_array_end(w);
+    jsonw_object_end(w);
+}
+
+void scrub_status(struct scrub *s, struct jsonw *w)
+{
+    pthread_mutex_lock(&s->lock);
+    jsonw_put_object(w, "Scrub");
+    jsonw_put_double(w, "Days", s->days);
+    jsonw_put_u64(w, "Passes", s->passes);
+    jsonw_put_u64(w, "ReadBytes", s->read_bytes);
+    jsonw_put_array(w, "Copies");
+    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+        for (uint32_t i = 0; i < f->ledger.count; i++)
+            put_entry(w, &f->ledger.entries[i]);
+    jsonw_array_end(w);
+    jsonw_object_end(w);
+    pthread_mutex_unlock(&s->lock);
+}
+
+struct scrub_faults scrub_faults(struct scrub *s)
+{
+    struct scrub_faults all = {0};
+
+    pthread_mutex_lock(&s->lock);
+    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+        for (uint32_t i = 0; i < f->ledger.count; i++) {
+            const struct scrub_entry *e = &f->ledger.entries[i];
+
+            all.count += e->report.corrupt;
+            if (e->report.corrupt > 0 && all.key == 0) {
+                all.volume_id = e->volume_id;
+                all.key = e->report.corrupt_keys[0];
+            }
+        }
+    pthread_mutex_unlock(&s->lock);
+    return all;
+}
+
+bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
+{
+    pthread_mutex_lock(&s->lock);
+    const struct scrub_entry *e = scrub_ledger_find(&s->folders[v->location_index].ledger, v->id);
+    bool has = e != NULL && e->report.corrupt > 0;
+    pthread_mutex_unlock(&s->lock);
+    return has;
+}
+
+static void put_sample(struct metric_text *out, const char *name, const char *type, const char *help, uint64_t value)
+{
+    metric_text_head(out, name, type, help);
+    metric_text_u64(out, name, name[0] == 'S' ? "mode=\"FULL\"" : "", value); /* SeaweedFS's have that label */
+}
+
+void scrub_metrics(struct scrub *s, struct metric_text *out)
+{
+    uint64_t corrupt = 0, behind = 0, now_ms = wall_ms();
+
+    pthread_mutex_lock(&s->lock);
+    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+        for (uint32_t i = 0; i < f->ledger.count; i++) {
+            corrupt += f->ledger.entries[i].report.corrupt;
+            behind += s->period_ms != 0 && f->ledger.entries[i].scrubbed_ms + s->period_ms < now_ms;
+        }
+    put_sample(out, "SeaweedFS_volumeServer_scrub_last_time_seconds", "gauge", "When the last pass ended.", s->last_s);
+    put_sample(out, "SeaweedFS_volumeServer_scrub_volume_failures", "counter", "Passes that left faults.", s->faulty_passes);
+    put_sample(out, "dfs_volume_scrub_read_bytes_total", "counter", "Read back, or fetched from sisters.", s->read_bytes);
+    put_sample(out, "dfs_volume_scrub_mended_total", "counter", "Records that were mended.", s->mended);
+    put_sample(out, "dfs_volume_scrub_corrupt", "gauge", "Faults that could not be mended so far.", corrupt);
+    put_sample(out, "dfs_volume_scrub_unread_volumes", "gauge", "Volumes that were not read back within -scrubDays.", behind);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* ---- life ---- */
+
+void scrub_set_days(struct scrub *s, double days)
+{
+    s->days = days;
+    s->period_ms = days > 0 ? (uint64_t)(days * 86400e3) + 1 : 0;
+    if (days > 0 && s->watch_fd == -1)
+        s->watch_fd = folder_watch_open(s->store);
+}
+
+int scrub_new(struct volume_server *server, struct scrub **out)
+{
+    uint32_t count = store_location_count(server->store);
+    struct scrub *s = calloc(1, sizeof *s + count * sizeof *s->folders);
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    s->server = server;
+    s->store = server->store;
+    s->folder_count = count;
+    s->watch_fd = -1;
+    scrub_set_days(s, server->o.scrub_days);
+    pthread_mutex_init(&s->lock, NULL);
+    for (uint32_t i = 0; i < count; i++)
+        load(s, i);
+    *out = s;
+    return 0;
+}
+
+int scrub_start(struct scrub *s)
+{
+    return crew_start(s->store, "vs-scrub", step, s, &s->crew);
+}
+
+void scrub_stop(struct scrub *s)
+{
+    if (s == NULL)
+        return;
+    crew_end(s->crew);
+    s->crew = NULL;
+    folder_watch_take(s->watch_fd, on_touched, s);
+}
+
+void scrub_free(struct scrub *s)
+{
+    if (s == NULL)
+        return;
+    for (uint32_t i = 0; i < s->folder_count; i++) {
+        if (s->folders[i].has_file)
+            review(s, i, true); /* closing has changed the files */
+        save(s, i);
+        free(s->folders[i].ledger.entries);
+    }
+    folder_watch_close(s->watch_fd);
+    pthread_mutex_destroy(&s->lock);
+    free(s);
+}

@@ -1,0 +1,137 @@
+/* See scrub_volume.h. */
+#include "volume/maintenance/scrub_volume.h"
+
+#include <inttypes.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/handlers.h"
+#include "volume/legacy/foreign_copy.h"
+#include "volume/maintenance/budget.h"
+#include "volume/repair/fetch.h"
+
+/* Faults of a pass, of each outcome, that get a line of their own. */
+#define LOGGED_MAX 20u
+
+struct visit {
+    struct scrub_job *job;
+    struct set_view set;
+    struct loose_sister {
+        struct foreign_copy copy; /* its rows are fetched when the first record is needed */
+        int rc;
+    } loose[SET_MEMBERS_MAX];
+};
+
+static int pace(void *arg, uint64_t bytes)
+{
+    struct scrub_job *j = ((struct visit *)arg)->job;
+
+    j->read_bytes += bytes;
+    if (j->order->cancelled != NULL && j->order->cancelled(j->order->arg))
+        return DFS_ECANCELLED;
+    return budget_spend(j->server->budget, j->volume.location_index, BUDGET_SCRUB, bytes);
+}
+
+static int fetch_loose(struct visit *v, uint32_t sister, uint64_t key, scrub_use_fn *use, void *use_arg)
+{
+    struct loose_sister *s = &v->loose[sister];
+    const struct foreign_row *row;
+    int rc;
+
+    if (s->copy.caller == NULL) {
+        s->copy = (struct foreign_copy){v->job->server->caller, &v->set.sisters[sister]->at.addr, .volume_id = v->job->volume.id};
+        s->rc = foreign_copy_load(&s->copy);
+    }
+    if (s->rc != 0)
+        return DFS_EUNAVAILABLE;
+    row = foreign_copy_find(&s->copy, key);
+    rc = row != NULL && row->size >= 0 ? foreign_copy_read(&s->copy, row, use, use_arg) : DFS_ENOTFOUND;
+    return rc == DFS_ECORRUPT ? DFS_ENOTFOUND : rc;
+}
+
+static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
+{
+    struct visit *v = arg;
+    int outcome = DFS_ENOTFOUND;
+
+    if (v->set.full == 0)
+        return DFS_EUNAVAILABLE;
+    if (v->set.role != SET_LOOSE)
+        return mend_fetch_record(v->job->server->mend, v->job->volume.id, key, use, use_arg);
+    for (uint32_t i = 0; i < v->set.full && outcome != 0; i++) {
+        int rc = fetch_loose(v, i, key, use, use_arg);
+
+        if (rc != DFS_ENOTFOUND)
+            outcome = rc;
+    }
+    return outcome;
+}
+
+static void found(void *arg, uint64_t key, bool mended, const char *what)
+{
+    struct scrub_job *j = ((struct visit *)arg)->job;
+
+    if (mended) {
+        if (j->order->mended++ < LOGGED_MAX)
+            log_warning("scrub of volume %" PRIu32 ": %s", j->volume.id, what);
+        return;
+    }
+    if (j->order->corrupt++ < LOGGED_MAX && !j->quiet)
+        log_error("scrub of volume %" PRIu32 ": %s", j->volume.id, what);
+    if (key != 0 && j->key_count < SCRUB_KEYS_TOLD)
+        j->keys[j->key_count++] = key;
+    if (j->order->found != NULL)
+        j->order->found(j->order->arg, what);
+}
+
+/* The digest is the only witness of a changed field, so it gives way only after all else was found sound. */
+static int sum_anew(struct visit *v)
+{
+    struct scrub_job *j = v->job;
+    bool differed = false;
+    int rc;
+
+    if (j->order->corrupt > 0)
+        return 0;
+    if (j->pass.part != NULL) {
+        j->pass.needs_all = true;
+        return 0;
+    }
+    rc = store_copy_sum(j->server->store, j->volume.id, pace, v, &differed);
+    if (rc == 0 && differed)
+        log_error("scrub of volume %" PRIu32 ": its digest was not that of its files, and is computed anew.  The cookie or "
+                  "time of a record had changed, and no other copy has it otherwise", j->volume.id);
+    return rc;
+}
+
+int scrub_volume(struct scrub_job *j)
+{
+    struct visit v = {.job = j};
+    struct scrub_pass *pass = &j->pass;
+    int rc;
+
+    sets_view(j->server->sets, j->volume.id, &v.set);
+    pass->volume_id = j->volume.id;
+    pass->same_times = v.set.role != SET_LOOSE;
+    pass->pace = pace;
+    pass->fetch = v.set.full > 0 || replica_placement_copies(j->volume.placement) > 1 ? fetch : NULL;
+    pass->found = found;
+    pass->arg = &v;
+    rc = store_scrub(j->server->store, pass);
+    pass->arg = NULL;
+    for (uint32_t i = 0; i < v.set.full; i++)
+        foreign_copy_release(&v.loose[i].copy);
+    j->order->rows = pass->rows;
+    if (rc == 0 && pass->needs_sum)
+        rc = sum_anew(&v);
+    if (pass->relabelled)
+        log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It may be a dead one; no other "
+                    "copy tells which, so it stays", j->volume.id);
+    if (j->order->mended > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
+        log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->mended,
+                    j->order->corrupt);
+    if (pass->hopeless && v.set.role == SET_FULL && v.set.full > 0)
+        sets_report(j->server->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
+                    "scrub found damage that cannot be mended in its place");
+    return rc;
+}

@@ -1,0 +1,26 @@
+/* One pass of scrub with all that the server adds to it: the budget, the sisters, the log.  Internal to scrub.c. */
+#ifndef DFS_VOLUME_MAINTENANCE_SCRUB_VOLUME_H
+#define DFS_VOLUME_MAINTENANCE_SCRUB_VOLUME_H
+
+#include "volume/engine/store.h"
+#include "volume/engine/store_care.h"
+#include "volume/maintenance/scrub.h"
+#include "volume/sets/sets.h"
+
+struct scrub_job {
+    struct volume_server *server;
+    struct volume_info volume;
+    struct scrub_order *order;
+    bool quiet;             /* faults that are left have been logged before */
+    struct scrub_pass pass; /* the caller sets `part`, and finds the outcome there */
+
+    /* out */
+    uint64_t read_bytes;
+    uint64_t keys[SCRUB_KEYS_TOLD]; /* of the first records that stay corrupt */
+    uint32_t key_count;
+};
+
+/* Blocks.  The errors of store_scrub(), and DFS_ECANCELLED. */
+int scrub_volume(struct scrub_job *job);
+
+#endif

@@ -1,0 +1,253 @@
+/* See pair.h. */
+#include "volume/repair/pair.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/thread.h"
+#include "volume/handlers.h"
+
+#define QUICK_LANE_BYTES (4u << 20)
+/* While an answer is waited for: between two looks at the set. */
+#define GLANCE_MS 100u
+/* A task gives a sister so long for its first answer.  After that, one task at a time tries it with more patience. */
+#define FIRST_ANSWER_MS 1000u
+#define COMPARE_MS 15000u
+
+int pair_open(struct mend *m, uint32_t volume_id, struct pair *p)
+{
+    struct copy_facts facts;
+    struct volume_info info;
+
+    *p = (struct pair){.mend = m, .store = m->server->store, .id = volume_id};
+    sets_view(m->server->sets, volume_id, &p->view);
+    if (store_copy_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
+        return pair_fail(p, DFS_EAGAIN, "the volume is not open");
+    p->opening = facts.opening;
+    p->inherited_ns = facts.inherited_ns;
+    p->folder = info.location_index;
+    p->version = info.version;
+    p->tended = mend_tended(m, volume_id);
+    return p->tended != NULL ? 0 : DFS_ENOMEM;
+}
+
+void pair_with(struct pair *p, uint32_t sister)
+{
+    CHECK(sister < p->view.count);
+    p->sister = sister;
+    p->answered = p->walking = p->salvages = false;
+    p->cut_ns = 0;
+}
+
+const char *pair_url(const struct pair *p)
+{
+    return p->view.sisters[p->sister]->at.url;
+}
+
+int pair_fail(struct pair *p, int rc, const char *fmt, ...)
+{
+    va_list args;
+
+    va_start(args, fmt);
+    (void)vsnprintf(p->why, sizeof p->why, fmt, args);
+    va_end(args);
+    return rc;
+}
+
+int pair_garbage(struct pair *p)
+{
+    return pair_fail(p, DFS_EPROTO, "the answer of %s makes no sense", pair_url(p));
+}
+
+int pair_holds(struct pair *p)
+{
+    struct set_view now;
+    struct copy_facts facts;
+
+    if (atomic_load(&p->mend->stopping))
+        return pair_fail(p, DFS_EAGAIN, "the server stops");
+    sets_view(p->mend->server->sets, p->id, &now);
+    if (now.generation != p->view.generation || now.role != p->view.role)
+        return pair_fail(p, DFS_EAGAIN, "the set has changed");
+    if (store_copy_facts(p->store, p->id, &facts) != 0 || facts.opening != p->opening)
+        return pair_fail(p, DFS_EAGAIN, "the volume was closed");
+    return 0;
+}
+
+int pair_pace(struct pair *p, uint64_t bytes)
+{
+    p->paced_bytes += bytes;
+    if (p->paced_bytes > QUICK_LANE_BYTES && p->may_give_way) {
+        p->may_give_way = false;
+        thread_give_way();
+    }
+    if (p->paced_bytes > QUICK_LANE_BYTES && p->long_lane != LANE_QUICK && p->tended->lane != p->long_lane &&
+        !mend_change_lane(p->mend, p->tended, p->long_lane))
+        return pair_fail(p, DFS_EAGAIN, "other volumes come first");
+    return mend_pace(p->mend, p->folder, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
+}
+
+/* ---- calls ---- */
+
+static int call_failed(struct pair *p, const struct pair_call *call, int rc)
+{
+    return rc == DFS_EPROTO ? pair_garbage(p) : pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call->ask.why);
+}
+
+static int send_request(struct pair *p, struct grpc_ask ask, struct pair_call *call)
+{
+    *call = (struct pair_call){.ask = ask, .until_ms = clock_mono_ms() + ask.deadline_ms};
+    call->ask.to = &p->view.sisters[p->sister]->at.addr;
+    call->ask.silence_ms = GLANCE_MS;
+    call->ask.message_max = WIRE_ANSWER_BYTES_MAX;
+    metric_add(&p->mend->sent_bytes, protobuf_c_message_get_packed_size(ask.request));
+    int rc = grpc_stream_open(p->mend->server->caller, &call->ask, &call->stream);
+    return rc == 0 ? 0 : call_failed(p, call, rc);
+}
+
+/* A sister that stands still goes OUT, which ends the wait long before the deadline. */
+static int await_answer(struct pair *p, struct pair_call *call, const ProtobufCMessage **answer)
+{
+    for (;;) {
+        uint64_t began_ms = clock_mono_ms();
+        int rc = grpc_stream_next(call->stream, answer);
+        uint64_t now_ms = clock_mono_ms();
+
+        if (rc == 0 && *answer != NULL) {
+            metric_add(&p->mend->received_bytes, protobuf_c_message_get_packed_size(*answer));
+            return 0;
+        }
+        bool still_open = rc == DFS_ETIMEOUT && now_ms - began_ms >= GLANCE_MS / 2 && now_ms < call->until_ms;
+        rc = still_open ? pair_holds(p) : call_failed(p, call, rc == 0 ? DFS_EPROTO : rc);
+        if (rc != 0)
+            return rc;
+    }
+}
+
+int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *request, uint32_t deadline_ms, struct pair_call *call)
+{
+    struct grpc_ask ask = {
+        .path = path, .request = &request->base, .response_type = &dfs_pb__copy_answer__descriptor, .deadline_ms = deadline_ms};
+
+    request->member = p->mend->server->self_url;
+    request->volume_id = p->id;
+    request->generation = p->view.generation;
+    return send_request(p, ask, call);
+}
+
+int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **answer)
+{
+    const ProtobufCMessage *message;
+    int rc = await_answer(p, call, &message);
+
+    if (rc != 0)
+        return rc;
+    *answer = (const DfsPb__CopyAnswer *)message;
+    return (*answer)->crc == wire_answer_crc(*answer) ? 0 : pair_garbage(p);
+}
+
+int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
+              const DfsPb__CopyAnswer **answer)
+{
+    int rc = pair_call_begin(p, path, request, PAIR_CALL_MS, call);
+
+    return rc == 0 ? pair_call_wait(p, call, answer) : rc;
+}
+
+void pair_call_end(struct pair_call *call)
+{
+    grpc_stream_close(call->stream);
+    call->stream = NULL;
+}
+
+/* ---- Compare ---- */
+
+static int take_standings(struct pair *p, const DfsPb__CompareAnswer *answer, uint32_t count, DfsPb__CopyStanding *out)
+{
+    if (answer->n_copies != count)
+        return pair_garbage(p);
+    for (uint32_t i = 0; i < count; i++) {
+        out[i] = *answer->copies[i];
+        if (stamp_is_credible(standing_latest_ns(&out[i])))
+            vs_stamp_seen(p->mend->server, standing_latest_ns(&out[i]));
+        else
+            out[i].outcome = OUTCOME(OTHER_CUT);
+    }
+    return 0;
+}
+
+static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, uint32_t ms, DfsPb__CopyStanding *out)
+{
+    DfsPb__CompareQuestion *list[WIRE_QUESTIONS_MAX];
+    DfsPb__CompareRequest request = DFS_PB__COMPARE_REQUEST__INIT;
+    struct grpc_ask ask = {.path = SISTER_SERVICE "Compare",
+                           .request = &request.base,
+                           .response_type = &dfs_pb__compare_answer__descriptor,
+                           .deadline_ms = ms};
+    struct pair_call call;
+    const ProtobufCMessage *answer = NULL;
+
+    CHECK(count <= WIRE_QUESTIONS_MAX);
+    for (uint32_t i = 0; i < count; i++)
+        list[i] = &questions[i];
+    request.member = p->mend->server->self_url;
+    request.questions = list;
+    request.n_questions = count;
+    int rc = send_request(p, ask, &call);
+    if (rc == 0)
+        rc = await_answer(p, &call, &answer);
+    if (answer != NULL)
+        rc = take_standings(p, (const DfsPb__CompareAnswer *)answer, count, out);
+    pair_call_end(&call);
+    return rc;
+}
+
+/* With NULL: a free entry. */
+static struct suspect *suspect_locked(struct mend *m, const struct sister *sister)
+{
+    for (uint32_t i = 0; i < MEND_SUSPECTS_MAX; i++)
+        if (m->suspects[i].sister == sister)
+            return &m->suspects[i];
+    return NULL;
+}
+
+/* False: another task is waiting for this suspect.  *probe is its entry if this task is the one. */
+static bool may_call(struct mend *m, const struct sister *sister, struct suspect **probe)
+{
+    pthread_mutex_lock(&m->lock);
+    *probe = suspect_locked(m, sister);
+    bool may = *probe == NULL || !(*probe)->probed;
+    if (*probe != NULL)
+        (*probe)->probed = true;
+    pthread_mutex_unlock(&m->lock);
+    return may;
+}
+
+static void note_speed(struct mend *m, const struct sister *sister, struct suspect *probe, bool slow)
+{
+    pthread_mutex_lock(&m->lock);
+    if (probe == NULL && slow && suspect_locked(m, sister) == NULL)
+        probe = suspect_locked(m, NULL);
+    if (probe != NULL)
+        *probe = (struct suspect){.sister = slow ? sister : NULL};
+    pthread_mutex_unlock(&m->lock);
+}
+
+int pair_compare(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, DfsPb__CopyStanding *out)
+{
+    const struct sister *sister = p->view.sisters[p->sister];
+    uint64_t began_ms = clock_mono_ms();
+    struct suspect *probe;
+
+    if (p->answered)
+        return compare_within(p, questions, count, COMPARE_MS, out);
+    if (!may_call(p->mend, sister, &probe))
+        return pair_fail(p, DFS_EAGAIN, "%s does not answer", pair_url(p));
+    int rc = compare_within(p, questions, count, probe != NULL ? COMPARE_MS : FIRST_ANSWER_MS, out);
+    note_speed(p->mend, sister, probe, clock_mono_ms() - began_ms >= FIRST_ANSWER_MS - GLANCE_MS);
+    p->answered = rc == 0;
+    return rc;
+}

@@ -1,0 +1,219 @@
+/* See pull.h. */
+#include "volume/repair/pull.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/handlers.h"
+#include "volume/maintenance/scrub.h"
+#include "volume/repair/fetch.h"
+
+struct pull {
+    struct pair *pair;
+    struct copy_terms terms;
+    uint64_t now_s; /* what has expired by then is dropped; 0 for a filling copy, which becomes what its source is */
+    struct copy_version *versions;
+};
+
+static int merge(struct pull *u, struct copy_version *versions, uint32_t count)
+{
+    struct pair *p = u->pair;
+    uint64_t before = p->stored;
+
+    if (count == 0)
+        return 0;
+    int rc = store_copy_merge(p->store, p->id, &u->terms, versions, count);
+    if (rc == DFS_ESTALE)
+        return pair_fail(p, DFS_EAGAIN, "the set or its agreed cut has changed");
+    if (rc != 0)
+        return pair_fail(p, rc == DFS_ECORRUPT ? DFS_EIO : rc, "cannot store what %s has: %s", pair_url(p), dfs_err_text(rc));
+    for (uint32_t i = 0; i < count; i++) {
+        if (versions[i].rc == 0) {
+            p->stored++;
+            p->done_bytes += versions[i].record.n;
+        } else if (versions[i].rc != DFS_EEXIST) {
+            p->unfit_key = versions[i].key;
+        }
+    }
+    metric_add(&p->mend->versions, p->stored - before);
+    if (p->view.role == SET_FILLING)
+        sets_report_progress(p->mend->server->sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
+    return 0;
+}
+
+/* ---- a record that the sister has not sound ---- */
+
+struct rescue {
+    struct pull *pull;
+    const struct copy_row *row;
+    uint32_t checksum; /* these two as they stand in the corrupt record */
+    uint64_t time_ns;
+    int rc;
+};
+
+static void read_ends(uint8_t version, uint32_t size, struct bytes record, uint32_t *checksum, uint64_t *time_ns)
+{
+    const char *at = record.p + NEEDLE_HEADER_BYTES + size;
+
+    *checksum = be32_get(at);
+    *time_ns = version == NEEDLE_V3 ? be64_get(at + NEEDLE_CHECKSUM_BYTES) : 0;
+}
+
+/* The damage may be in the checksum or in the time, so one of the two is enough to know the version by. */
+static bool is_that_version(const struct rescue *r, uint32_t size, uint32_t checksum, uint64_t time_ns)
+{
+    return size == r->row->size && (checksum == r->checksum || (time_ns != 0 && time_ns == r->time_ns));
+}
+
+/* Where the corrupt one has lost all that it was known by, any of its size is taken, and the digests decide. */
+static int use_sound(void *arg, struct bytes record)
+{
+    struct rescue *r = arg;
+    struct copy_version version = {.key = r->row->key, .record = record};
+    uint32_t checksum;
+    uint64_t time_ns;
+
+    if (record.n != needle_record_bytes(r->pull->pair->version, r->row->size))
+        return DFS_ENOTFOUND;
+    read_ends(r->pull->pair->version, r->row->size, record, &checksum, &time_ns);
+    if (mend_time_likely(r->time_ns) && !is_that_version(r, r->row->size, checksum, time_ns))
+        return DFS_ENOTFOUND;
+    r->rc = merge(r->pull, &version, 1);
+    return 0;
+}
+
+/* Key and Size become those of the row, or nobody could find the records behind this one. */
+static int merge_as_it_is(struct pull *u, const struct copy_row *row, struct bytes record)
+{
+    struct needle_header header = {.cookie = be32_get(record.p), .key = row->key, .size = row->size};
+    uint8_t *copy = malloc(record.n);
+    struct copy_version version = {.key = row->key, .record = {(const char *)copy, record.n}, .as_it_is = true};
+
+    if (copy == NULL)
+        return DFS_ENOMEM;
+    memcpy(copy, record.p, record.n);
+    needle_header_encode(&header, copy);
+    int rc = merge(u, &version, 1);
+    free(copy);
+    return rc;
+}
+
+static int keep_corrupt(struct rescue *r, struct bytes record)
+{
+    struct pair *p = r->pull->pair;
+    struct copy_row mine = {.key = r->row->key};
+    struct row_page page = {.volume_id = p->id, .count = 1, .rows = &mine};
+    int rc = store_rows_find(p->store, false, &page);
+
+    if (rc != 0 || (mine.kind == ROW_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
+        return rc; /* the one here may be the last sound one */
+    log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no sister has it sound; it is copied as it is", p->id,
+              mine.key, pair_url(p));
+    rc = merge_as_it_is(r->pull, r->row, record);
+    (void)scrub_soon(p->mend->server->scrub, p->id); /* so that the status names it, also when the source has gone */
+    return rc;
+}
+
+static int rescue(struct pull *u, const struct copy_row *row, struct bytes record)
+{
+    struct pair *p = u->pair;
+    struct rescue r = {.pull = u, .row = row};
+
+    if (record.n > 0)
+        read_ends(p->version, row->size, record, &r.checksum, &r.time_ns);
+    int rc = fetch_sound_record(p, p->sister, row->key, use_sound, &r);
+    if (rc != DFS_ENOTFOUND)
+        return rc != 0 ? rc : r.rc;
+    if (record.n > 0 && stamp_is_credible(r.time_ns))
+        return keep_corrupt(&r, record);
+    p->unfit_key = row->key;
+    return 0;
+}
+
+/* ---- all the others ---- */
+
+/* The tombstone goes to the sister with the next pass.  So only the sister says what has expired, by the earlier of both clocks. */
+static struct copy_version end_of_life(struct pair *p, uint64_t key, uint64_t time_ns)
+{
+    p->expired++;
+    return (struct copy_version){.key = key, .time_ns = time_ns + 1};
+}
+
+static int store_fetched(void *arg, const struct copy_row *rows, uint32_t count, struct bytes records)
+{
+    struct pull *u = arg;
+    struct pair *p = u->pair;
+    uint32_t ready = 0;
+    size_t at = 0;
+    int rc = 0;
+
+    for (const struct copy_row *row = rows; row < rows + count && rc == 0; row++) {
+        struct bytes record = BYTES_NONE;
+        struct needle n;
+
+        if (row->kind == ROW_NONE) /* deleted meanwhile, here as well */
+            continue;
+        if (row->kind == ROW_LIVE)
+            record = bytes_of(records.p + at, needle_record_bytes(p->version, row->size));
+        at += record.n;
+        if (row->kind == ROW_EXPIRED && u->now_s != 0 && stamp_is_credible(row->time_ns))
+            u->versions[ready++] = end_of_life(p, row->key, row->time_ns);
+        else if (!fetch_is_sound(p->version, row, record, &n))
+            rc = rescue(u, row, record);
+        else
+            u->versions[ready++] = (struct copy_version){.key = row->key, .record = record};
+    }
+    return rc == 0 ? merge(u, u->versions, ready) : rc;
+}
+
+static int pull_on_terms(struct pull *u, struct copy_row *rows, uint32_t count)
+{
+    uint32_t live = 0, dead = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        CHECK(rows[i].kind != ROW_NONE || u->pair->view.role == SET_FILLING); /* a full member keeps what a sister only lacks */
+        if (rows[i].kind == ROW_NONE || rows[i].kind == ROW_TOMBSTONE)
+            u->versions[dead++] = (struct copy_version){.key = rows[i].key, .time_ns = rows[i].time_ns};
+        else
+            rows[live++] = rows[i];
+    }
+    int rc = merge(u, u->versions, dead);
+    return rc == 0 ? fetch_records(u->pair, rows, live, u->now_s, store_fetched, u) : rc;
+}
+
+static int pull(struct pair *p, struct copy_row *rows, uint32_t count, uint64_t yields_ns)
+{
+    bool filling = p->view.role == SET_FILLING, timeless = p->version != NEEDLE_V3;
+    struct pull u = {.pair = p, .now_s = filling || timeless ? 0 : clock_wall_s()};
+    struct copy_facts facts;
+
+    if (count == 0)
+        return 0;
+    CHECK(p->cut_ns != 0);
+    atomic_fetch_add(&p->tended->menders, 1);
+    u.versions = calloc(count, sizeof *u.versions);
+    int rc = u.versions == NULL ? DFS_ENOMEM : store_copy_facts(p->store, p->id, &facts);
+    if (rc == 0) {
+        u.terms = (struct copy_terms){p->view.generation, facts.agreed_ns, yields_ns};
+        rc = pull_on_terms(&u, rows, count);
+    }
+    free(u.versions);
+    atomic_fetch_sub(&p->tended->menders, 1);
+    return rc;
+}
+
+int pull_versions(struct pair *p, struct copy_row *rows, uint32_t count)
+{
+    return pull(p, rows, count, p->view.role == SET_FILLING || p->version != NEEDLE_V3 ? p->cut_ns : 0);
+}
+
+int pull_over_torn(struct pair *p, struct copy_row row)
+{
+    log_warning("volume %u: key %" PRIx64 " has another cookie than on %s, as a power cut may leave it; that one is taken", p->id,
+                row.key, pair_url(p));
+    return pull(p, &row, 1, row.time_ns);
+}

@@ -1,0 +1,151 @@
+/* See round.h. */
+#include "volume/repair/round.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/handlers.h"
+
+/* Writes and undos from before a cut have to be sent again, so it lies further back than they take. */
+#define CUT_BACK_NS (2000 * MEND_NS_PER_MS)
+/* The first member does not know of a write that never reached it.  So another one begins a round when it has waited so long. */
+#define OTHERS_WAIT_MS 6000u
+#define UNCHANGED_EVERY_MS (10u * 60u * 1000u)
+
+/* A filling member has not the same as the others, and still needs their tombstones. */
+static bool may_agree(const struct set_view *view)
+{
+    return view->leased && view->full == view->count;
+}
+
+bool round_due(struct copy_notes *notes, const struct set_view *view, const struct copy_facts *facts, uint64_t now_ms)
+{
+    uint64_t changed_ns = max_u64(facts->newest_ns, facts->forgot_ns);
+    uint64_t reached_ns = may_agree(view) ? facts->agreed_ns : max_u64(facts->agreed_ns, notes->round_ns);
+
+    if (view->full == 0 && !may_agree(view))
+        return false;
+    if (view->rank == 0)
+        return changed_ns > reached_ns || notes->round_ms == 0 || facts->digest != notes->round_digest ||
+               now_ms - notes->round_ms >= UNCHANGED_EVERY_MS;
+    if (notes->behind_ns <= reached_ns) {
+        notes->behind_ns = changed_ns;
+        notes->behind_ms = now_ms;
+    }
+    return now_ms - notes->behind_ms >= OTHERS_WAIT_MS;
+}
+
+struct entrant {
+    struct tended *tended;
+    uint64_t digest;
+    bool unknown; /* a member has not told its digest */
+    bool unsure;  /* something forbids to agree */
+    bool news;    /* a member has changed since its agreed cut */
+};
+
+struct round {
+    struct pair *pair;
+    uint32_t count;
+    struct entrant entrants[WIRE_QUESTIONS_MAX];
+    DfsPb__CompareQuestion questions[WIRE_QUESTIONS_MAX];
+    DfsPb__CopyStanding standings[WIRE_QUESTIONS_MAX];
+};
+
+static void hear(struct entrant *e, const DfsPb__CopyStanding *s)
+{
+    if (s->outcome != OUTCOME(DONE) || !s->checked)
+        e->unknown = true;
+    else if (s->digest != e->digest)
+        e->tended->notes.differs = true;
+    e->unsure |= !s->leased || s->mending;
+    e->news |= s->agreed_ns == 0 || standing_latest_ns(s) > s->agreed_ns;
+}
+
+static void enter(struct round *r, struct tended *t)
+{
+    struct volume_server *s = r->pair->mend->server;
+    const struct set_view *all = &r->pair->view;
+    struct set_view view;
+    DfsPb__CopyStanding mine;
+
+    sets_view(s->sets, t->id, &view);
+    if (view.role != SET_FULL || view.full != all->full || memcmp(view.sisters, all->sisters, view.full * sizeof(void *)) != 0)
+        return;
+    uint64_t cut_ns = min_u64(vs_stamp(s) - CUT_BACK_NS, vs_oldest_write_ns(s, t->id) - 1);
+    r->questions[r->count] = standing_question(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % COPY_CUT_STEP_NS);
+    standing_tell(r->pair->mend, NULL, &r->questions[r->count], &mine);
+    vs_stamp_seen(s, mine.newest_ns);
+
+    struct entrant e = {.tended = t, .digest = mine.digest, .unsure = !may_agree(&view)};
+    hear(&e, &mine);
+    if (!e.unknown)
+        r->entrants[r->count++] = e;
+}
+
+static void compare_with(struct round *r, uint32_t sister)
+{
+    pair_with(r->pair, sister);
+    bool stopped = (r->pair->view.stopped >> sister & 1) != 0;
+    int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->standings);
+    for (uint32_t i = 0; i < r->count; i++) {
+        if (rc == 0)
+            hear(&r->entrants[i], &r->standings[i]);
+        else
+            r->entrants[i].unknown = true;
+    }
+}
+
+/* Leaves the questions of the volumes that can agree. */
+static void conclude(struct round *r)
+{
+    uint32_t agreeing = 0;
+
+    for (uint32_t i = 0; i < r->count; i++) {
+        const struct entrant *e = &r->entrants[i];
+        struct copy_notes *notes = &e->tended->notes;
+
+        notes->round_ms = e->unknown || notes->differs ? 0 : clock_mono_ms();
+        if (notes->round_ms == 0)
+            continue;
+        notes->round_ns = r->questions[i].cut_ns;
+        notes->round_digest = e->digest;
+        if (e->news && !e->unsure) {
+            r->questions[i].step = STEP(AGREE);
+            r->questions[agreeing++] = r->questions[i];
+        }
+    }
+    r->count = agreeing;
+}
+
+/* This member notes it last, so that the round is made again if a sister was not reached. */
+static int agree(struct round *r)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; i < r->pair->view.full && rc == 0; i++) {
+        pair_with(r->pair, i);
+        r->pair->answered = true;
+        rc = pair_compare(r->pair, r->questions, r->count, r->standings);
+    }
+    for (uint32_t i = 0; i < r->count && rc == 0; i++)
+        standing_tell(r->pair->mend, NULL, &r->questions[i], &r->standings[i]);
+    return rc;
+}
+
+int round_run(struct pair *p, struct tended *const *volumes, uint32_t count)
+{
+    struct round *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->pair = p;
+    for (uint32_t i = 0; i < count; i++)
+        enter(r, volumes[i]);
+    for (uint32_t i = 0; i < p->view.full && r->count > 0; i++)
+        compare_with(r, i);
+    conclude(r);
+    int rc = r->count > 0 ? agree(r) : 0;
+    free(r);
+    return rc;
+}

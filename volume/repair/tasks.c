@@ -1,0 +1,300 @@
+/* See tasks.h. */
+#include "volume/repair/tasks.h"
+
+#include <inttypes.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/mistakes.h"
+#include "volume/handlers.h"
+#include "volume/maintenance/scrub.h"
+#include "volume/repair/level.h"
+#include "volume/repair/meet.h"
+#include "volume/repair/sweep.h"
+#include "volume/undelete/inherit.h"
+
+static void report(struct pair *p, DfsPb__CopyState state, const char *why)
+{
+    sets_report(p->mend->server->sets, p->id, p->view.generation, state, why);
+}
+
+/* This copy is equal to the sister's, and may lack tombstones up to that time.  Without both times it would take what an old copy
+ * still has for something that it has lost. */
+static int take_over_past(struct pair *p, uint64_t forgot_ns)
+{
+    bool lacks = forgot_ns > p->mine.agreed_ns;
+    /* Each forget saves both.  The agreed cut comes between two: alone it would hide the lack from the next attempt. */
+    int rc = lacks ? store_copy_forget(p->store, p->id, forgot_ns - 1) : 0;
+
+    if (rc == 0)
+        rc = store_copy_agree(p->store, p->id, p->view.generation, p->theirs.agreed_ns);
+    return rc == 0 && lacks ? store_copy_forget(p->store, p->id, forgot_ns) : rc;
+}
+
+/* The sentence goes on with "on SISTER". */
+static int leave_as_broken(struct pair *p, const char *why)
+{
+    int rc = pair_fail(p, DFS_EAGAIN, "%s on %s", why, pair_url(p));
+
+    log_warning("volume %u leaves its set to be set aside: %s", p->id, p->why);
+    report(p, COPY_STATE(BROKEN), p->why);
+    return rc;
+}
+
+/* Somebody may have put the files of another cluster's volume in a member's place.  A sister that is checked is believed. */
+static int refuse_another_volume(struct pair *p)
+{
+    bool unrelated = false;
+    int rc = sweep_probe(p, &unrelated);
+
+    if (rc != 0 || !unrelated)
+        return rc;
+    if (!p->theirs.checked)
+        return pair_fail(p, DFS_ECORRUPT, "%s has another volume of this number: stop the server with the wrong one, and move its "
+                         "files away", pair_url(p));
+    return leave_as_broken(p, "it is another volume than the one of this number");
+}
+
+/* After a look.  A clock that was wrong has left a time here that no write passes, and that no sister has taken. */
+static int refuse_wrong_times(struct pair *p)
+{
+    if (stamp_is_credible(standing_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
+        return 0;
+    return leave_as_broken(p, "it has a time over a year ahead of the clock, unlike the copy");
+}
+
+/* ---- the digest ---- */
+
+/* A sum does not depend on the set, and goes on when that changes. */
+static int pace_sum(void *arg, uint64_t bytes)
+{
+    struct pair *p = arg;
+
+    metric_add(&p->mend->read_bytes, bytes);
+    sets_view(p->mend->server->sets, p->id, &p->view);
+    if (p->view.role == SET_FULL && !p->view.checked && !p->tended->notes.check_needs_sum)
+        return pair_fail(p, DFS_EAGAIN, "readers wait for its check");
+    return pair_pace(p, bytes);
+}
+
+static bool server_stops(void *arg)
+{
+    struct mend *m = arg;
+
+    return atomic_load(&m->stopping);
+}
+
+/* Scrub comes first: it needs the old sums to tell which copy of a record has changed. */
+int task_sum(struct pair *p)
+{
+    struct scrub_order order = {.volume_id = p->id, .cancelled = server_stops, .arg = p->mend};
+    bool doubted = atomic_load(&p->tended->sum_doubted), differed = false;
+    int rc = 0;
+
+    p->long_lane = LANE_SUM;
+    if (doubted)
+        rc = mend_change_lane(p->mend, p->tended, LANE_SUM) ? scrub_now(p->mend->server->scrub, &order) : DFS_EAGAIN;
+    if (rc == 0)
+        rc = store_copy_sum(p->store, p->id, pace_sum, p, &differed);
+    if (doubted && !dfs_err_retryable(rc))
+        atomic_store(&p->tended->sum_doubted, false);
+    if (differed)
+        log_warning("volume %u: its files have another digest than the one that was kept", p->id);
+    return rc;
+}
+
+/* ---- full members ---- */
+
+static int level_full(struct pair *p)
+{
+    uint64_t stored = p->stored, given = p->given, began_ms = clock_mono_ms();
+
+    CHECK(p->view.role == SET_FULL && p->sister < p->view.full);
+    if (mistake_for_tests == MISTAKE_UNDOS_FORGOTTEN)
+        return 0;
+    p->long_lane = LANE_CATCH_UP;
+    int rc = level_copies(p, false);
+    if (p->stored != stored || p->given != given)
+        log_info("volume %u differed from the copy on %s: %" PRIu64 " versions taken, %" PRIu64 " given, in %" PRIu64 " ms", p->id,
+                 pair_url(p), p->stored - stored, p->given - given, clock_mono_ms() - began_ms);
+    return rc;
+}
+
+/* Of a copy with other content.  An older agreed cut alone proves nothing: a crash loses the last ones.  If the copy has versions
+ * from behind the sister's cut, and no tombstone is gone that it needs, it is mended as an equal, by which no byte is lost. */
+static bool comes_from_backup(const DfsPb__CopyStanding *copy, const DfsPb__CopyStanding *sister)
+{
+    return max_u64(copy->agreed_ns, copy->newest_ns) < sister->agreed_ns || standing_misses_tombstones(copy, sister);
+}
+
+static int await_check(struct pair *p)
+{
+    return pair_fail(p, DFS_EAGAIN, "%s is not checked yet", pair_url(p));
+}
+
+static int resign(struct pair *p)
+{
+    int rc = pair_fail(p, DFS_EAGAIN, "it is older than the copy on %s, as a restored backup would be", pair_url(p));
+
+    log_warning("volume %u leaves its set to be filled: %s", p->id, p->why);
+    report(p, COPY_STATE(RESIGNED), p->why);
+    return rc;
+}
+
+static int check_with_sister(struct pair *p)
+{
+    bool equal;
+    int rc = meet_step(p, STEP(LOOK), 0);
+
+    if (rc == 0)
+        rc = refuse_wrong_times(p);
+    if (rc != 0)
+        return rc;
+    /* A store from before digests has to serve while they are computed; the first round compares it. */
+    bool unsummed = p->mine.outcome == OUTCOME(NOT_SUMMED) || p->theirs.outcome == OUTCOME(NOT_SUMMED);
+    if (unsummed && p->theirs.agreed_ns == 0)
+        return 0;
+    p->tended->notes.check_needs_sum |= unsummed;
+    rc = meet_at_cut(p, &equal);
+    if (rc == 0 && !equal)
+        rc = refuse_another_volume(p);
+    if (rc != 0)
+        return rc;
+    bool backup = comes_from_backup(&p->mine, &p->theirs);
+    if (equal) /* but files may have come and gone since the backup */
+        return backup && p->mine.newest_ns < p->theirs.newest_ns ? take_over_past(p, p->theirs.agreed_ns) : 0;
+    if (backup)
+        return resign(p);
+    if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is taken from it before its own check */
+        return comes_from_backup(&p->theirs, &p->mine) ? 0 : await_check(p);
+    rc = level_full(p);
+    if (rc != DFS_ECORRUPT && rc != DFS_EDENIED)
+        return rc;
+    p->tended->notes.differs = true; /* but it has all that can be had */
+    return 0;
+}
+
+/* An unchecked sister may come from a backup, and would bring deleted files back. */
+static int mend_with_sister(struct pair *p)
+{
+    bool equal;
+    int rc = meet_step(p, STEP(LOOK), 0);
+
+    if (rc != 0)
+        return rc;
+    if (!p->theirs.checked)
+        return await_check(p);
+    rc = meet_at_cut(p, &equal);
+    if (rc != 0 || equal)
+        return rc;
+    report(p, COPY_STATE(DIFFERS), NULL);
+    return level_full(p);
+}
+
+/* One that fails does not keep the others from their turn. */
+static int with_full_sisters(struct pair *p, int (*with)(struct pair *p))
+{
+    int outcome = 0;
+
+    for (uint32_t i = 0; i < p->view.full; i++) {
+        pair_with(p, i);
+        int rc = with(p);
+        if (rc != 0)
+            outcome = rc;
+    }
+    return outcome;
+}
+
+int task_check(struct pair *p)
+{
+    if (p->view.role != SET_FULL || p->view.checked)
+        return 0;
+    int rc = with_full_sisters(p, check_with_sister);
+    if (rc == 0)
+        sets_report_checked(p->mend->server->sets, p->id, p->view.generation, p->opening);
+    return rc;
+}
+
+int task_mend(struct pair *p)
+{
+    if (p->view.role != SET_FULL || !p->view.checked)
+        return 0;
+    int rc = with_full_sisters(p, mend_with_sister);
+    if (rc == 0) {
+        p->tended->notes.differs = p->tended->notes.scrubbed = false;
+        report(p, COPY_STATE(SOUND), NULL);
+    }
+    return rc;
+}
+
+/* ---- a filling member ---- */
+
+/* Volumes spread over the sources, and each attempt begins with another. */
+static int find_source(struct pair *p)
+{
+    const struct copy_notes *notes = &p->tended->notes;
+    int rc = DFS_EAGAIN;
+
+    for (uint32_t i = 0; i < p->view.full && rc != 0; i++) {
+        pair_with(p, (p->id + notes->waits + notes->failures + i) % p->view.full);
+        rc = meet_step(p, STEP(LOOK), 0);
+        if (rc == 0)
+            rc = meet_done(p);
+    }
+    return rc;
+}
+
+/* A mark is never taken away: it may be meant for this copy alone.  One that is not kept on the disk stays behind: `weed shell`
+ * sets such a mark on the source of a move, and takes it off no other copy. */
+static int take_over_mark(struct pair *p)
+{
+    bool marked = p->theirs.mark == VOLUME_MARK_READONLY || p->theirs.mark == VOLUME_MARK_DELETES_ONLY;
+
+    if (p->mine.mark != VOLUME_MARK_NONE || !marked || !p->theirs.mark_kept)
+        return 0;
+    return store_mark(p->store, p->id, (enum volume_mark)p->theirs.mark, true);
+}
+
+int task_fill(struct pair *p)
+{
+    uint64_t began_ms = clock_mono_ms();
+    bool equal, inherited = false;
+
+    if (p->view.role != SET_FILLING)
+        return 0;
+    int rc = find_source(p);
+    if (rc == 0)
+        rc = refuse_wrong_times(p);
+    if (rc != 0)
+        return rc;
+    p->long_lane = p->mine.agreed_ns == 0 ? LANE_WHOLE_COPY : LANE_CATCH_UP;
+    p->done_bytes = p->mine.live_bytes;
+    p->total_bytes = p->theirs.live_bytes;
+    rc = meet_at_cut(p, &equal);
+    if (rc == 0 && !equal)
+        rc = refuse_another_volume(p);
+    if (rc == 0)
+        rc = level_copies(p, equal);
+    if (rc == 0)
+        rc = inherit_past(p, &inherited);
+    if (rc == 0 && inherited) /* that may have taken long */
+        rc = meet_at_cut(p, &equal);
+    if (rc == 0 && inherited)
+        rc = level_copies(p, equal);
+    if (rc != 0)
+        return rc;
+    CHECK(p->mine.digest == p->theirs.digest && p->theirs.leased && p->theirs.generation == p->view.generation);
+    rc = take_over_past(p, p->theirs.forgot_ns);
+    if (rc == 0)
+        rc = take_over_mark(p);
+    if (rc != 0)
+        return rc;
+    log_at(p->stored > 0 ? LOG_INFO : LOG_DEBUG, "volume %u is filled from %s: %" PRIu64 " versions in %" PRIu64 " ms", p->id,
+           pair_url(p), p->stored, clock_mono_ms() - began_ms);
+    p->tended->notes.filled = true;
+    metric_add(&p->mend->fills, 1);
+    report(p, COPY_STATE(FILLED), NULL);
+    return 0;
+}

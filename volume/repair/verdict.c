@@ -1,0 +1,101 @@
+/* See verdict.h. */
+#include "volume/repair/verdict.h"
+
+static bool lives(const struct copy_row *row)
+{
+    return row->kind != ROW_NONE && row->kind != ROW_TOMBSTONE;
+}
+
+static bool same_upload(const struct copy_row *a, const struct copy_row *b)
+{
+    return a->kind == ROW_LIVE && b->kind == ROW_LIVE && a->checksum == b->checksum &&
+           copy_rough_time(a->time_ns) == copy_rough_time(b->time_ns);
+}
+
+static bool same_record(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b)
+{
+    bool inherited = a->time_ns < rules->inherited_ns && b->time_ns < rules->inherited_ns;
+
+    return same_upload(a, b) && (inherited || (a->time_ns == b->time_ns && a->size == b->size));
+}
+
+bool verdict_are_twins(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b)
+{
+    return !rules->timeless && a->time_ns <= rules->cut_ns && b->time_ns <= rules->cut_ns && same_upload(a, b) &&
+           !same_record(rules, a, b);
+}
+
+static bool beats(const struct copy_row *a, const struct copy_row *b)
+{
+    if (a->kind == ROW_NONE || b->kind == ROW_NONE)
+        return b->kind == ROW_NONE;
+    if (a->time_ns != b->time_ns)
+        return a->time_ns > b->time_ns;
+    return lives(a) != lives(b) ? lives(a) : a->checksum > b->checksum;
+}
+
+/* Of a version that is later than the source's.  One from behind the agreed cut was never acknowledged if the source has been open
+ * since.  Else nobody knows, and it is kept, unless it would replace what the source may have taken while this copy was out. */
+static bool source_may_have_lost(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+{
+    uint64_t agreed_ns = rules->mine.agreed_ns, forgot_ns = rules->theirs.forgot_ns;
+
+    if (rules->timeless || (theirs->kind == ROW_NONE && forgot_ns > agreed_ns && forgot_ns >= mine->time_ns))
+        return false;
+    if (rules->source_lost || (agreed_ns != 0 && mine->time_ns <= agreed_ns))
+        return true;
+    return mine->time_ns < rules->theirs.opened_ns && (theirs->time_ns <= agreed_ns || rules->succeeds);
+}
+
+/* Only a power cut tears a header, and only that of a record which nobody had agreed on or acknowledged.  The copy that has been
+ * open longer had no such cut; if both had, either cookie will do. */
+static bool is_torn_here(const struct verdict_rules *rules, uint64_t time_ns)
+{
+    if (time_ns <= rules->mine.agreed_ns || time_ns <= rules->mine.forgot_ns)
+        return false;
+    return time_ns <= rules->theirs.agreed_ns ||
+           (time_ns > rules->theirs.forgot_ns && rules->theirs.opened_ns < rules->mine.opened_ns);
+}
+
+/* Before copies have agreed on anything, a vacuum has kept no tombstone for the other. */
+static bool may_be_vacuumed_away(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+{
+    const struct copy_past *lacking = mine->kind == ROW_NONE ? &rules->mine : theirs->kind == ROW_NONE ? &rules->theirs : NULL;
+
+    return lacking != NULL && lacking->vacuumed && rules->mine.agreed_ns == 0 && rules->theirs.agreed_ns == 0 &&
+           mine->time_ns <= lacking->forgot_ns && theirs->time_ns <= lacking->forgot_ns;
+}
+
+static enum verdict between_cookies(const struct verdict_rules *rules, uint64_t time_ns)
+{
+    return rules->filling ? VERDICT_PULL : is_torn_here(rules, time_ns) ? VERDICT_TORN : VERDICT_LEAVE;
+}
+
+static enum verdict against_source(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+{
+    if (mine->kind == ROW_NONE || (theirs->kind != ROW_NONE && theirs->time_ns >= mine->time_ns))
+        return VERDICT_PULL;
+    return source_may_have_lost(rules, mine, theirs) ? VERDICT_GIVE : VERDICT_YIELD;
+}
+
+enum verdict verdict_of(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+{
+    if (mine->time_ns > rules->cut_ns || theirs->time_ns > rules->cut_ns)
+        return VERDICT_LEAVE;
+    /* Digests do not show a tombstone, but a third member may still have what it deletes. */
+    if (!lives(mine) && !lives(theirs))
+        return rules->filling && theirs->time_ns != 0 ? VERDICT_PULL : VERDICT_LEAVE;
+    if (theirs->kind == ROW_UNREAD)
+        return mine->kind == ROW_NONE ? VERDICT_PULL : VERDICT_LEAVE;
+    if (mine->kind == ROW_UNREAD)
+        return rules->filling && theirs->kind != ROW_NONE ? VERDICT_PULL : VERDICT_LEAVE;
+    if (same_record(rules, mine, theirs))
+        return rules->by_hash && mine->hash != theirs->hash ? between_cookies(rules, mine->time_ns) : VERDICT_LEAVE;
+    if (rules->filling)
+        return against_source(rules, mine, theirs);
+    if (may_be_vacuumed_away(rules, mine, theirs))
+        return VERDICT_UNDECIDED;
+    if (rules->timeless && mine->kind != ROW_NONE && theirs->kind != ROW_NONE)
+        return rules->sister_first ? VERDICT_PULL : VERDICT_GIVE;
+    return beats(theirs, mine) ? VERDICT_PULL : VERDICT_GIVE;
+}

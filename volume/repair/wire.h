@@ -1,0 +1,42 @@
+/* Rows, walks and records in the messages of sister.proto, and their bounds.  Nothing that a sister sends is trusted.  Pure.
+ *
+ * A row, big endian: key 8, time 8, hash 8, Size 4, checksum 4, enum row_kind 1. */
+#ifndef DFS_VOLUME_REPAIR_WIRE_H
+#define DFS_VOLUME_REPAIR_WIRE_H
+
+#include "net/pb/sister.pb-c.h"
+#include "volume/engine/store_rows.h"
+
+#define SISTER_SERVICE "/dfs_pb.Sister/"
+#define WIRE_ROW_BYTES 33u
+/* In one message. */
+#define WIRE_ROWS_MAX 8192u
+#define WIRE_QUESTIONS_MAX 256u
+#define WIRE_RECORD_BYTES_MAX (4u << 20)
+#define WIRE_REQUEST_BYTES_MAX (WIRE_ROWS_MAX * WIRE_ROW_BYTES + 4096u)
+#define WIRE_ANSWER_BYTES_MAX (WIRE_REQUEST_BYTES_MAX + WIRE_RECORD_BYTES_MAX)
+
+/* out->data is malloc'd.  DFS_ENOMEM. */
+int wire_rows_pack(const struct copy_row *rows, uint32_t count, ProtobufCBinaryData *out);
+/* DFS_EPROTO: these are no rows, or more than there is room for. */
+int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct copy_row *rows, uint32_t *count);
+
+/* The message points into the walk. */
+DfsPb__RowWalk wire_walk_pack(struct row_walk *walk);
+/* DFS_EPROTO, also for NULL. */
+int wire_walk_unpack(const DfsPb__RowWalk *in, struct row_walk *out);
+
+/* What belongs into its field `crc`. */
+uint32_t wire_answer_crc(const DfsPb__CopyAnswer *answer);
+/* The rows of an answer to Find or Fetch: one at least, and of the first keys of the request.  DFS_EPROTO. */
+int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct copy_row *rows, uint32_t *count);
+
+enum wire_records {
+    RECORDS_WRONG,
+    RECORDS_WHOLE, /* one for each ROW_LIVE */
+    RECORDS_PIECE, /* of the only row's */
+};
+/* What so many bytes beside these rows are, in an answer to a Fetch from that offset. */
+enum wire_records wire_records_are(uint8_t version, const struct copy_row *rows, uint32_t count, uint64_t offset, size_t bytes);
+
+#endif

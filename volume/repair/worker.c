@@ -1,0 +1,161 @@
+/* See worker.h. */
+#include "volume/repair/worker.h"
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/thread.h"
+#include "volume/handlers.h"
+#include "volume/repair/round.h"
+#include "volume/repair/tasks.h"
+
+/* Pauses double: after a task that has to wait for somebody, and after one that failed. */
+#define WAIT_FIRST_MS 16u
+#define WAIT_DOUBLINGS 6u
+#define FAILURE_FIRST_MS 250u
+#define FAILURE_DOUBLINGS 10u
+/* After so many in a row the leader is told why. */
+#define WAITS_TOLD 10u
+#define FAILURES_STUCK 4u
+#define LOG_EVERY_MS 5000u
+
+struct job {
+    struct mend *mend;
+    enum task task;
+    bool own_thread;
+    int rc;
+    uint32_t count; /* more than one only in a round */
+    struct tended *volumes[WIRE_QUESTIONS_MAX];
+};
+
+/* Volumes take turns. */
+static bool pick_locked(struct mend *m, struct job *job)
+{
+    uint32_t from = m->cursor;
+
+    job->count = 0;
+    for (uint32_t i = 0; i < m->count && job->count < WIRE_QUESTIONS_MAX; i++) {
+        struct tended *t = m->volumes[(from + i) % m->count];
+
+        if (t->running || t->task == TASK_NONE)
+            continue;
+        if (job->count == 0 ? !mend_lane_free_locked(m, t->lane) : t->task != TASK_ROUND || t->company != job->volumes[0]->company)
+            continue;
+        if (job->count == 0) {
+            job->task = t->task;
+            m->in_lane[t->lane]++;
+            m->cursor = (from + i + 1) % m->count;
+        }
+        t->running = true;
+        job->volumes[job->count++] = t;
+        if (job->task != TASK_ROUND)
+            break;
+    }
+    return job->count > 0;
+}
+
+static void tell_trouble(struct pair *p, enum task task, bool stuck)
+{
+    static const char *const doing[] = {
+        [TASK_SUM] = "summed", [TASK_CHECK] = "checked", [TASK_FILL] = "filled", [TASK_MEND] = "mended", [TASK_ROUND] = "compared"};
+    static struct log_gate gate;
+    struct sets *sets = p->mend->server->sets;
+    uint64_t suppressed;
+
+    if (log_every(&gate, LOG_EVERY_MS, &suppressed) || stuck)
+        log_warning("volume %u cannot be %s: %s", p->id, doing[task], p->why);
+    if (p->view.role == SET_FILLING)
+        sets_report(sets, p->id, p->view.generation, stuck ? COPY_STATE(STUCK) : COPY_STATE(FILLING), p->why);
+    else if (task == TASK_MEND)
+        sets_report(sets, p->id, p->view.generation, COPY_STATE(DIFFERS), p->why);
+}
+
+/* Waiting never makes a fill STUCK: this copy may be all that is left when its source does not come back. */
+static void note_outcome(struct pair *p, enum task task, struct copy_notes *notes, int rc)
+{
+    bool no_room = rc == DFS_ENOSPC || rc == DFS_EFULL;
+
+    if (p->why[0] == '\0')
+        (void)pair_fail(p, rc, "%s", dfs_err_text(rc));
+    if (rc == 0) {
+        notes->waits = notes->failures = 0;
+    } else if (dfs_err_retryable(rc) && !no_room) {
+        notes->retry_ms = clock_mono_ms() + (WAIT_FIRST_MS << min_u64(notes->waits++, WAIT_DOUBLINGS));
+        if (notes->waits == WAITS_TOLD)
+            tell_trouble(p, task, false);
+    } else {
+        uint32_t doublings = rc == DFS_ECORRUPT ? FAILURE_DOUBLINGS : FAILURE_DOUBLINGS / 2; /* rot does not pass by itself */
+
+        notes->retry_ms = clock_mono_ms() + (FAILURE_FIRST_MS << min_u64(notes->failures++, doublings));
+        tell_trouble(p, task, p->view.role == SET_FILLING && (no_room || notes->failures >= FAILURES_STUCK));
+    }
+}
+
+static void *run(void *arg)
+{
+    static int (*const tasks[])(struct pair *p) = {
+        [TASK_SUM] = task_sum, [TASK_CHECK] = task_check, [TASK_FILL] = task_fill, [TASK_MEND] = task_mend};
+    struct job *job = arg;
+    struct mend *m = job->mend;
+    struct tended *t = job->volumes[0];
+    struct pair p;
+    int rc = pair_open(m, t->id, &p);
+
+    p.may_give_way = job->own_thread;
+    if (rc == 0 && p.view.generation == t->notes.generation && p.opening == t->notes.opening)
+        rc = job->task == TASK_ROUND ? round_run(&p, job->volumes, job->count) : tasks[job->task](&p);
+    if (!atomic_load(&m->stopping))
+        note_outcome(&p, job->task, &t->notes, rc);
+    job->rc = rc;
+    return NULL;
+}
+
+/* A long fill gives way to clients.  A thread cannot take that back, so each fill gets one of its own. */
+static int run_job(struct job *job)
+{
+    pthread_t thread;
+
+    job->own_thread = job->task == TASK_FILL;
+    if (job->own_thread && thread_start(&thread, run, job) == 0) {
+        pthread_join(thread, NULL);
+    } else {
+        job->own_thread = false;
+        run(job);
+    }
+    return job->rc;
+}
+
+static void finish_locked(struct mend *m, const struct job *job, int rc)
+{
+    m->in_lane[job->volumes[0]->lane]--;
+    if (rc == 0)
+        job->volumes[0]->lane = LANE_QUICK;
+    for (uint32_t i = 0; i < job->count; i++) {
+        job->volumes[i]->running = false;
+        job->volumes[i]->task = TASK_NONE;
+    }
+    m->changed = true;
+    pthread_cond_signal(&m->news);
+}
+
+void *mend_worker_main(void *arg)
+{
+    struct mend *m = arg;
+    struct job job = {.mend = m};
+
+    pthread_setname_np(pthread_self(), "vs-mend");
+    pthread_mutex_lock(&m->lock);
+    while (!atomic_load(&m->stopping)) {
+        if (!pick_locked(m, &job)) {
+            pthread_cond_wait(&m->work, &m->lock);
+            continue;
+        }
+        pthread_cond_signal(&m->work); /* there may be more */
+        pthread_mutex_unlock(&m->lock);
+        int rc = run_job(&job);
+        pthread_mutex_lock(&m->lock);
+        finish_locked(m, &job, rc);
+    }
+    pthread_mutex_unlock(&m->lock);
+    return NULL;
+}

@@ -1,0 +1,277 @@
+/* See batch_delete.h. */
+#include "volume/write/batch_delete.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+#include "volume/replica/replicate.h"
+
+struct batch_slot {
+    struct batch_delete *owner;
+    uint32_t index;
+    bool busy, in_set, found;
+    struct fid fid;
+    struct volume_lookup_wait wait;
+    struct needle_read look;
+    union {
+        struct needle_write write;
+        struct replicated_write everywhere;
+    };
+};
+struct batch_delete {
+    struct volume_server *s;
+    struct vs_loop *l; /* where the work is done: the control loop calls no replicas */
+    struct loop *caller;
+    const struct bytes *fids;
+    uint32_t count, next, running;
+    bool skip_cookie;
+    uint32_t complete[BATCH_DELETE_VOLUMES]; /* ids, each at its place */
+    uint32_t failed[BATCH_DELETE_VOLUMES];   /* the same: its other files would each wait as long */
+    void (*done)(void *arg, const struct batch_result *results, uint32_t count);
+    void *arg;
+    struct loop_msg msg;
+    struct batch_result *results;
+    struct batch_slot slot[BATCH_DELETE_PARALLEL];
+};
+
+static const char replica_away[] = "a replica of the volume is away: try again";
+
+static void batch_more(struct batch_delete *b);
+
+static void batch_result(struct batch_slot *t, int status, uint32_t size, const char *error)
+{
+    t->owner->results[t->index] = (struct batch_result){status, size, error};
+    t->busy = false;
+    t->owner->running--;
+}
+
+/* SeaweedFS's filer reads the text: "not found" alone means that the file is gone, and only words for a passing cause make it keep
+ * the file for a later try.  Without them a delete that came at a bad moment would leave the file for ever. */
+static const char *failed_text(int rc)
+{
+    switch (rc) {
+    case DFS_ENOVOLUME:
+        return "the volume is not on this server: look it up and try again";
+    case DFS_EREADONLY:
+        return "the volume is read only: try again later";
+    case DFS_ELOADING:
+        return "the volume is still loading: try again";
+    case DFS_EFULL:
+    case DFS_ENOSPC:
+        return "no space left to note the deletion: try again later";
+    case DFS_EVERSION:
+    case DFS_EBUSY:
+    case DFS_EAGAIN:
+    case DFS_ENOMEM:
+    case DFS_ENOFILES:
+    case DFS_EUNAVAILABLE:
+    case DFS_ECANCELLED:
+        return "the server is busy or stopping: try again";
+    default:
+        return dfs_err_text(rc);
+    }
+}
+
+static void result_of_rc(struct batch_slot *t, int rc)
+{
+    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) /* a guess does not find out what exists */
+        batch_result(t, 404, 0, "not found");
+    else
+        batch_result(t, vs_write_status(rc, NULL), 0, failed_text(rc));
+}
+
+static void on_written(struct needle_write *w, int rc)
+{
+    struct batch_slot *t = CONTAINER_OF(w, struct batch_slot, write);
+    struct batch_delete *b = t->owner;
+    if (rc == 0)
+        batch_result(t, 202, w->old_body_bytes, NULL);
+    else
+        result_of_rc(t, rc);
+    batch_more(b);
+}
+
+/* True when the slot goes on by itself. */
+static bool batch_write(struct batch_slot *t)
+{
+    struct needle_write *w = &t->write;
+    memset(w, 0, sizeof *w);
+    w->store = t->owner->s->store;
+    w->loop = t->owner->l->loop;
+    w->fid = t->fid;
+    w->is_delete = true;
+    w->skip_cookie = t->owner->skip_cookie;
+    w->done = on_written;
+    int rc = needle_write_start(w);
+    if (rc != 0)
+        result_of_rc(t, rc);
+    return rc == 0;
+}
+
+static void on_everywhere(struct replicated_write *w, int rc)
+{
+    struct batch_slot *t = CONTAINER_OF(w, struct batch_slot, everywhere);
+    struct batch_delete *b = t->owner;
+    if (rc == 0 || (rc == DFS_ENOTFOUND && t->found)) {
+        batch_result(t, 202, rc == 0 ? (uint32_t)w->old_body_bytes : t->look.needle.body_bytes, NULL);
+    } else if (w->error[0] != '\0') {
+        b->failed[t->fid.volume_id % BATCH_DELETE_VOLUMES] = t->fid.volume_id;
+        batch_result(t, 503, 0, replica_away);
+    } else {
+        result_of_rc(t, rc);
+    }
+    batch_more(b);
+}
+
+static void batch_write_everywhere(struct batch_slot *t)
+{
+    t->everywhere = (struct replicated_write){
+        .l = t->owner->l, .fid = t->fid, .is_delete = true, .asked.any_cookie = t->owner->skip_cookie, .done = on_everywhere};
+    replicated_write_start(&t->everywhere);
+}
+
+static bool batch_looked(struct batch_slot *t, int rc)
+{
+    bool manifest = rc == 0 && !t->look.value.deleted && (t->look.needle.flags & NEEDLE_CHUNK_MANIFEST) != 0;
+    needle_read_release(&t->look);
+    if (manifest) {
+        batch_result(t, 406, 0, "ChunkManifest: not allowed in batch delete mode.");
+        return false;
+    }
+    if (t->in_set) {
+        t->found = rc == 0;
+        batch_write_everywhere(t);
+        return true;
+    }
+    if (rc == DFS_ENOVOLUME || rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) {
+        result_of_rc(t, rc);
+        return false;
+    }
+    return batch_write(t);
+}
+
+static void on_looked(struct needle_read *r, int rc)
+{
+    struct batch_slot *t = CONTAINER_OF(r, struct batch_slot, look);
+    struct batch_delete *b = t->owner;
+    if (!batch_looked(t, rc))
+        batch_more(b);
+}
+
+static bool batch_look(struct batch_slot *t)
+{
+    struct batch_delete *b = t->owner;
+    memset(&t->look, 0, sizeof t->look);
+    t->look.store = b->s->store;
+    t->look.loop = b->l->loop;
+    t->look.fid = t->fid;
+    t->look.meta_only = true;
+    t->look.skip_cookie = b->skip_cookie;
+    t->look.read_deleted = t->in_set;
+    t->look.done = on_looked;
+    int rc = needle_read_start(&t->look);
+    return rc == DFS_EAGAIN || batch_looked(t, rc);
+}
+
+static unsigned copies_of(const struct batch_slot *t)
+{
+    struct volume_facts v;
+    return store_volume_facts(t->owner->s->store, t->fid.volume_id, &v) ? v.copies : 1;
+}
+
+static bool batch_located(struct batch_slot *t, int rc, const struct volume_locations *at)
+{
+    uint32_t id = t->fid.volume_id;
+    if (rc != 0 || at->fewer || at->count < copies_of(t)) {
+        batch_result(t, 503, 0, replica_away);
+        return false;
+    }
+    t->owner->complete[id % BATCH_DELETE_VOLUMES] = id;
+    return batch_look(t);
+}
+
+static void on_batch_located(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
+{
+    struct batch_slot *t = w->arg;
+    struct batch_delete *b = t->owner;
+    if (!batch_located(t, rc, at))
+        batch_more(b);
+}
+
+static bool batch_begin(struct batch_slot *t)
+{
+    struct batch_delete *b = t->owner;
+    const struct volume_locations *at;
+    if (fid_parse_spelled(b->fids[t->index], &t->fid) != 0) {
+        batch_result(t, 400, 0, "Wrong fid format.");
+        return false;
+    }
+    struct set_view set;
+    sets_view(b->s->sets, t->fid.volume_id, &set);
+    t->in_set = set.role != SET_LOOSE;
+    if (t->in_set && b->failed[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id) {
+        batch_result(t, 503, 0, replica_away);
+        return false;
+    }
+    if (t->in_set || copies_of(t) == 1 || b->complete[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id)
+        return batch_look(t);
+    t->wait = (struct volume_lookup_wait){.done = on_batch_located, .arg = t};
+    volume_lookup_forget(b->l->lookup, t->fid.volume_id); /* an older answer may name one that has gone since */
+    int rc = volume_lookup_get(b->l->lookup, t->fid.volume_id, &t->wait, &at);
+    return rc == DFS_EAGAIN || batch_located(t, rc, at);
+}
+
+static void on_batch_end(struct loop_msg *msg)
+{
+    struct batch_delete *b = CONTAINER_OF(msg, struct batch_delete, msg);
+    b->done(b->arg, b->results, b->count);
+    free(b->results);
+    free(b);
+}
+
+static void batch_more(struct batch_delete *b)
+{
+    for (uint32_t i = 0; i < BATCH_DELETE_PARALLEL && b->next < b->count; i++) {
+        struct batch_slot *t = &b->slot[i];
+        while (!t->busy && b->next < b->count) {
+            t->owner = b;
+            t->index = b->next++;
+            t->busy = true;
+            b->running++;
+            batch_begin(t);
+        }
+    }
+    if (b->running > 0)
+        return;
+    b->msg.run = on_batch_end;
+    loop_post(b->caller, &b->msg);
+}
+
+static void on_batch_start(struct loop_msg *msg)
+{
+    batch_more(CONTAINER_OF(msg, struct batch_delete, msg));
+}
+
+int batch_delete_start(struct volume_server *s, struct loop *loop, const struct bytes *fids, uint32_t count, bool skip_cookie,
+                       void (*done)(void *arg, const struct batch_result *results, uint32_t count), void *arg)
+{
+    struct batch_delete *b = calloc(1, sizeof *b);
+    if (b == NULL || (b->results = calloc(count + 1, sizeof *b->results)) == NULL) {
+        free(b);
+        return DFS_ENOMEM;
+    }
+    b->s = s;
+    b->caller = loop;
+    b->l = &s->loops[loop == s->control ? rand_below(s->o.loops) : (uint32_t)loop_index(loop)];
+    b->fids = fids;
+    b->count = count;
+    b->skip_cookie = skip_cookie;
+    b->done = done;
+    b->arg = arg;
+    b->msg.run = on_batch_start;
+    loop_post(b->l->loop, &b->msg);
+    return 0;
+}

@@ -1,0 +1,68 @@
+/* One upload: from the request's head to a finished stage and the needle's texts.  Raw bodies and forms alike.
+ *
+ * What it decides, it decides once, on the first server: name, type, compression, times.  A replica (type=replicate) takes all of
+ * that as it comes.  Lives in the request's memory; loop thread. */
+#ifndef DFS_VOLUME_WRITE_UPLOAD_H
+#define DFS_VOLUME_WRITE_UPLOAD_H
+
+#include "net/http/multipart.h"
+#include "volume/handlers.h"
+#include "volume/replica/replica_terms.h"
+
+/* A form may be so much longer than the file in it. */
+#define UPLOAD_FORM_SLACK (1u << 20)
+
+struct upload {
+    struct http_req *r;
+    struct vs_loop *l;
+    struct fid_path path;
+    struct bytes last_element; /* of the path: the name of a raw upload */
+
+    /* from the query */
+    bool replicate, manifest;
+    struct replica_terms terms;
+    bool has_replicas; /* a client writes to a replicated volume */
+    uint64_t ts_s;
+    uint64_t mtime_s; /* takes the place of ts_s where that cannot shorten a TTL; 0: none */
+    struct ttl ttl;
+    int stored_flags; /* what the first server stored, or -1 (X-Dfs-Flags) */
+
+    /* the body */
+    struct stage *stage;
+    struct multipart *form;
+    const char *stray;  /* a field of the form that says what only the query can */
+    bool too_big;       /* the content is larger than a file may be */
+    bool gzip;          /* the bytes are gzip already */
+    bool encoded;       /* or encoded otherwise, which only clients undo */
+    struct bytes encoding; /* as they call it */
+    void *room;         /* where bytes are being received */
+    bool paused;        /* waiting for the stage, the request is held */
+    uint64_t paused_ns; /* since when, while the body comes; or 0 */
+    void (*on_stage_ready)(struct upload *u); /* instead of reading on */
+    uint64_t counted_bytes; /* in the server's uploads */
+
+    /* what is stored around the data */
+    struct bytes name, mime, pairs;
+    bool mime_given;
+    struct bytes md5_text; /* Content-MD5 as sent */
+    bool md5_wanted;
+};
+
+/* Reads path and query.  On failure the request has been answered. */
+int upload_parse(struct upload *u, struct http_req *r, struct bytes path);
+/* Then: checks volume and limits, reads the head, opens the stage.  On failure the request has been answered (or will be). */
+int upload_begin(struct upload *u);
+/* The handler's on_body. */
+int upload_feed(struct upload *u, struct bytes in, size_t *taken);
+/* The same for bytes that are received where the stage keeps them: see struct http_direct. */
+size_t upload_room(struct upload *u, void **p);
+size_t upload_filled(struct upload *u, size_t n);
+/* The body is here.  0: complete.  DFS_EAGAIN: on_stage_ready will be called, then call again.  Else the request has been
+ * answered. */
+int upload_end(struct upload *u);
+/* What the body may have at most, as it is sent and inflated. */
+uint64_t upload_limit_bytes(const struct upload *u);
+/* Frees what is not the request's. */
+void upload_release(struct upload *u);
+
+#endif
