@@ -1,6 +1,6 @@
 #include "master/leadership.h"
 
-#include "master/assign.h"
+#include "master/assign/assign.h"
 #include "master/health/health.h"
 #include "master/repair/repair.h"
 #include "master/sets/keeper.h"

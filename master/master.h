@@ -6,14 +6,14 @@
 #include <stdint.h>
 
 #include "master/admin_lock.h"
-#include "master/assign.h"
+#include "master/assign/assign.h"
+#include "master/assign/volume_growth.h"
+#include "master/heartbeat/reception.h"
 #include "master/job.h"
 #include "master/master_server.h"
-#include "master/reception.h"
 #include "master/relay.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
-#include "master/volume_growth.h"
 #include "net/auth/gate.h"
 #include "net/chunkq.h"
 #include "net/http/http_client.h"

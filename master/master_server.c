@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/assign.h"
+#include "master/assign/assign.h"
 #include "master/health/health.h"
+#include "master/health/page.h"
+#include "master/heartbeat/membership.h"
+#include "master/heartbeat/node_reach.h"
 #include "master/leadership.h"
 #include "master/master.h"
-#include "master/membership.h"
-#include "master/node_reach.h"
-#include "master/page/page.h"
 #include "master/repair/repair.h"
 #include "master/sets/keeper.h"
 #include "master/vacuum/vacuum_policy.h"

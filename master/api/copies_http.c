@@ -1,6 +1,6 @@
 /* An operator's orders about copies.  Each is answered with {"Story": [sentences]}, and may be repeated. */
-#include "master/api/copies_status.h"
 #include "master/api/master_req.h"
+#include "master/health/copies_status.h"
 #include "master/repair/accept.h"
 #include "master/repair/balance.h"
 #include "master/repair/drain.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/assign/refusal.h"
 #include "master/lookup.h"
-#include "master/refusal.h"
 #include "master/sets/attend.h"
 #include "needle/check.h"
 #include "needle/err.h"

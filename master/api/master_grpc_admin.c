@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "master/api/master_grpc.h"
+#include "master/assign/refusal.h"
 #include "master/lookup.h"
-#include "master/refusal.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"

@@ -1,8 +1,8 @@
 /* The gRPC service: SeaweedFS's calls that list and change the group of masters.  A master's id in them is its "host:port". */
 #include <string.h>
 
-#include "master/api/group_words.h"
 #include "master/api/master_grpc.h"
+#include "master/health/group_words.h"
 #include "needle/err.h"
 
 static void on_list(struct grpc_call *call, struct bytes message)

@@ -4,15 +4,15 @@
 #include <string.h>
 #include <strings.h>
 
-#include "master/api/group_status.h"
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
-#include "master/assign.h"
+#include "master/assign/assign.h"
+#include "master/assign/refusal.h"
+#include "master/health/group_status.h"
 #include "master/health/health.h"
+#include "master/health/page.h"
 #include "master/leadership.h"
 #include "master/lookup.h"
-#include "master/page/page.h"
-#include "master/refusal.h"
 #include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"

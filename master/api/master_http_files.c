@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "master/api/master_req.h"
+#include "master/assign/refusal.h"
 #include "master/leadership.h"
 #include "master/lookup.h"
-#include "master/refusal.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/api/group_words.h"
 #include "master/api/master_grpc.h"
+#include "master/health/group_words.h"
 #include "master/leadership.h"
 #include "needle/check.h"
 #include "needle/err.h"

@@ -11,7 +11,7 @@
 
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
-#include "master/assign.h"
+#include "master/assign/assign.h"
 #include "master/lookup.h"
 #include "needle/check.h"
 #include "needle/err.h"

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#include "master/api/group_words.h"
 #include "master/health/examine.h"
+#include "master/health/group_words.h"
 #include "master/health/node_health.h"
 #include "master/leadership.h"
 #include "master/lookup.h"

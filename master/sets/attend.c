@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "master/copy_calls.h"
+#include "master/assign/copy_calls.h"
 #include "master/master.h"
 #include "master/sets/changes.h"
 #include "master/sets/news.h"

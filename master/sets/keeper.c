@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "master/copy_calls.h"
+#include "master/assign/copy_calls.h"
 #include "master/master.h"
 #include "master/sets/attend.h"
 #include "master/sets/changes.h"

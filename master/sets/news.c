@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "master/greeting.h"
+#include "master/heartbeat/greeting.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/err.h"

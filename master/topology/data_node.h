@@ -67,7 +67,7 @@ struct node_vacuum {
     uint32_t volume_count, digest;
 };
 
-/* It was refused for a directory that another server has, and that one was asked for a full heartbeat: master/duplicates.h. */
+/* It was refused for a directory that another server has, and that one was asked for a full heartbeat: duplicates.h. */
 struct node_contest {
     uint32_t owner;    /* that server's number; 0 = none */
     uint32_t beat_seq; /* that server's, at the time */

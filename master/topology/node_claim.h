@@ -1,5 +1,5 @@
 /* What a volume server has said of its cluster.  It is kept because a master that does not lead cannot judge all of it yet
- * (master/membership.h). */
+ * (master/heartbeat/membership.h). */
 #ifndef DFS_MASTER_TOPOLOGY_NODE_CLAIM_H
 #define DFS_MASTER_TOPOLOGY_NODE_CLAIM_H
 

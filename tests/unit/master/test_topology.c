@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "master/volume_growth.h"
+#include "master/assign/volume_growth.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"

@@ -1,0 +1,500 @@
+/* Assign, waiting for growth, and refusing with reasons. */
+#include "master/assign/assign.h"
+
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "master/leadership.h"
+#include "master/lookup.h"
+#include "master/master.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "needle/needle.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
+static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(a->reason, sizeof a->reason, fmt, ap);
+    va_end(ap);
+    a->http_status = http_status;
+    return rc;
+}
+
+static int refuse_to_serve(struct assign *a)
+{
+    if (a->master->draining)
+        return refuse(a, DFS_ECANCELLED, 503, "the master is stopping");
+    return refuse(a, DFS_ESTALE, 503, "this master leads no more");
+}
+
+/* Names of new collections are plain.  One that was taken over from SeaweedFS may have any, and is written to by that. */
+static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1])
+{
+    int rc = name_is_safe(a->collection) ? collection_name_text(a->collection, text)
+                                         : collection_find(a->master, a->collection, text);
+
+    if (rc == 0 || rc == DFS_EUNAVAILABLE)
+        return 0;
+    if (rc == DFS_EAGAIN)
+        return refuse(a, DFS_ENOTFOUND, 503, "collection '%.100s' is not known yet: " LOOKUP_STARTING, text);
+    return refuse(a, DFS_EINVAL, 400, "collection '%.*s' is no name of letters, digits, '_', '-' and '.'",
+                  BYTES_SHOWN(a->collection, 100));
+}
+
+/* ---- the disk type ---- */
+
+static int refuse_disk_type(struct assign *a)
+{
+    char name[DISK_TYPE_NAME_MAX + 1];
+
+    disk_type_name(a->disk, name);
+    if (lookup_starting(a->master))
+        return refuse(a, DFS_ENOTFOUND, 503, "disk type '%s' is not known yet: " LOOKUP_STARTING, name);
+    return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
+}
+
+/* The first type that a running server has slots of: an error then says what these disks lack. */
+static uint8_t first_disk_type(const struct topology *t)
+{
+    for (uint8_t type = 0; type <= t->disk_types.last; type++) {
+        struct topology_sums sums;
+
+        topology_sums_on(t, type, &sums);
+        if (sums.max_volumes > 0)
+            return type;
+    }
+    return DISK_TYPE_HDD;
+}
+
+/* The disk type for a request that names none: hdd if such a volume is writable or can be created, else the first other type for
+ * which that holds.  With `grows`, writable volumes do not count.  Mixed volumes come last, so their layout grows only while no
+ * single type can hold a volume, and what it creates is mixed. */
+static uint8_t default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
+                                 const struct place_filter *f, bool grows)
+{
+    unsigned last = m->topology.disk_types.last;
+
+    if (last == DISK_TYPE_HDD)
+        return DISK_TYPE_HDD;
+    for (unsigned i = 0; i <= last + 1; i++) {
+        uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
+        struct volume_layout *l = volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, type);
+
+        if (l != NULL && (volume_growth_active(l) || (!grows && volume_layout_reaches(l, f))))
+            return type;
+        if (volume_growth_can_place(&m->grower, rp, type, f))
+            return type;
+    }
+    return first_disk_type(&m->topology);
+}
+
+int assign_layout(struct assign *a, struct volume_layout **out)
+{
+    char collection[COLLECTION_NAME_MAX + 1];
+    struct master_server *m = a->master;
+    struct replica_placement rp = m->default_placement;
+    struct ttl ttl;
+    uint8_t disk_type;
+    int rc;
+
+    rc = settle_collection(a, collection);
+    if (rc != 0)
+        return rc;
+    if (a->replication.n != 0 && replica_placement_parse(a->replication, &rp) != 0)
+        return refuse(a, DFS_EINVAL, 406, "unexpected replication type: %.*s", BYTES_SHOWN(a->replication, 40));
+    if (replica_placement_copies(rp) > GROWTH_COPIES_MAX)
+        return refuse(a, DFS_EINVAL, 406, "replication asks for %u copies: at most %d", replica_placement_copies(rp),
+                      GROWTH_COPIES_MAX);
+    if (ttl_parse(a->ttl, &ttl) != 0)
+        return refuse(a, DFS_EINVAL, 406, "ttl '%.*s' is not one of 1..255 with a unit m, h, d, w, M or y",
+                      BYTES_SHOWN(a->ttl, 40));
+    if (a->disk.n == 0)
+        disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
+    else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
+        return refuse_disk_type(a);
+    rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
+    if (rc == 0 && a->disk.n != 0)
+        (*out)->type_requested = true;
+    if (rc == DFS_ENOSPC)
+        return refuse(a, rc, 503, "more than %u collections are asked for", TOPOLOGY_LAYOUTS_MAX);
+    return rc == 0 ? 0 : refuse(a, rc, 500, "%s", dfs_err_text(rc));
+}
+
+/* Names that exist, for the answer to one that does not. */
+static bool place_known(const struct master_server *m, struct bytes name, size_t field, char *known, size_t cap)
+{
+    size_t n = 0;
+
+    known[0] = '\0';
+    for (const struct data_node *d = m->topology.nodes; d != NULL; d = d->next) {
+        const char *have = (const char *)d + field;
+
+        if (!d->up)
+            continue;
+        if (bytes_eq(bytes_str(have), name) || (field == offsetof(struct data_node, url) && bytes_eq(bytes_str(d->id), name)))
+            return true;
+        if (strstr(known, have) == NULL && n + strlen(have) + 3 < cap)
+            n += (size_t)snprintf(known + n, cap - n, "%s%s", n != 0 ? ", " : "", have);
+    }
+    return false;
+}
+
+static int check_places(struct assign *a)
+{
+    static const struct {
+        const char *what;
+        size_t in_filter, in_node;
+    } places[] = {
+        {"data center", offsetof(struct place_filter, data_center), offsetof(struct data_node, data_center)},
+        {"rack", offsetof(struct place_filter, rack), offsetof(struct data_node, rack)},
+        {"volume server", offsetof(struct place_filter, data_node), offsetof(struct data_node, url)},
+    };
+    char known[256];
+
+    for (size_t i = 0; i < ARRAY_LEN(places); i++) {
+        const struct bytes *name = (const struct bytes *)((const char *)&a->filter + places[i].in_filter);
+
+        if (name->n != 0 && !place_known(a->master, *name, places[i].in_node, known, sizeof known))
+            return refuse(a, DFS_ENOTFOUND, 400, "%s '%.*s' is not known; known: %s", places[i].what,
+                          BYTES_SHOWN(*name, 60), known[0] != '\0' ? known : "none (no server is up)");
+    }
+    return 0;
+}
+
+/* ---- waiting ---- */
+
+static void link_waiting(struct assign *a)
+{
+    struct master_server *m = a->master;
+
+    a->next = m->waiting;
+    a->prev = NULL;
+    if (m->waiting != NULL)
+        m->waiting->prev = a;
+    m->waiting = a;
+    m->waiting_count++;
+    a->layout->users++;
+}
+
+static void unlink_waiting(struct assign *a)
+{
+    struct master_server *m = a->master;
+
+    if (a->prev != NULL)
+        a->prev->next = a->next;
+    else if (m->waiting == a)
+        m->waiting = a->next;
+    if (a->next != NULL)
+        a->next->prev = a->prev;
+    a->next = a->prev = NULL;
+    CHECK(m->waiting_count > 0 && a->layout->users > 0);
+    m->waiting_count--;
+    a->layout->users--;
+}
+
+static int attempt(struct assign *a);
+
+/* Servers have come or gone while the assign waited, so another disk type may be the default now. */
+static void update_layout(struct assign *a)
+{
+    struct volume_layout *l = a->layout;
+
+    if (a->disk.n != 0 || a->master->topology.disk_types.last == DISK_TYPE_HDD || assign_layout(a, &l) != 0 || l == a->layout)
+        return;
+    a->layout->users--;
+    l->users++;
+    a->layout = l;
+    a->rounds = 0;
+}
+
+static void try_again(struct assign *a)
+{
+    int rc;
+
+    update_layout(a);
+    if (a->keyed && sequencer_key_overtaken(a->master->sequencer, a->fid.key))
+        a->keyed = false;
+    rc = attempt(a);
+    if (rc == DFS_EAGAIN)
+        return;
+    unlink_waiting(a);
+    a->done(a, rc);
+}
+
+static void on_grown(struct job_waiter *w, int rc, const char *why)
+{
+    struct assign *a = CONTAINER_OF(w, struct assign, growth_wait);
+
+    (void)rc;
+    (void)why;
+    try_again(a);
+}
+
+static void on_keys(struct sequencer_waiter *w, int rc)
+{
+    struct assign *a = CONTAINER_OF(w, struct assign, key_wait);
+
+    if (rc == 0) {
+        try_again(a);
+        return;
+    }
+    unlink_waiting(a);
+    refuse(a, rc, 503, "no file ids: %s", rc == DFS_ECANCELLED ? "the master is stopping"
+                                                                : sequencer_trouble(a->master->sequencer));
+    a->done(a, rc);
+}
+
+/* ---- one attempt ---- */
+
+/* Whether there may be volumes of the layout that no server has named yet: one made now would stay beside them.  Only a server that
+ * can have such is waited for, and only for a while: others make one then. */
+static bool volumes_may_come(const struct master_server *m, const struct volume_layout *l)
+{
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    for (const struct data_node *n = m->topology.nodes; n != NULL && m->topology.nodes_loading > 0; n = n->next)
+        if (n->up && now_ms < n->up_ms + MASTER_LOADING_MS && data_node_may_name(n, l->collection))
+            return true;
+    return lookup_starting(m);
+}
+
+/* Whether a server has just come whose name is being looked up: it may have the room that others lack. */
+static bool room_may_come(const struct master_server *m)
+{
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+        if (n->up && !n->reachable && n->looking_up && now_ms < n->up_ms + MASTER_WARM_UP_MS)
+            return true;
+    return false;
+}
+
+/* What attempt() returns for an assign that goes on waiting. */
+static int wait_for(struct assign *a, enum assign_need needs)
+{
+    CHECK((a->growth_wait.in != NULL) == (needs == ASSIGN_NEEDS_VOLUMES || needs == ASSIGN_NEEDS_ROOM));
+    a->needs = needs;
+    return DFS_EAGAIN;
+}
+
+static int wait_for_growth(struct assign *a)
+{
+    struct growth_request r = {.layout = a->layout, .filter = a->filter, .count = a->growth_count,
+                               .preallocate_bytes = a->preallocate_bytes};
+    char reason[ASSIGN_REASON_MAX - 64];
+    const char *trouble = volume_growth_trouble(a->layout);
+    int rc;
+
+    a->master->counts[COUNT_PICK_FAILED]++;
+    if (volumes_may_come(a->master, a->layout))
+        return wait_for(a, ASSIGN_NEEDS_SERVERS);
+    if (a->rounds > 0 && volume_growth_made(a->layout) == 0 && trouble[0] != '\0')
+        return refuse(a, DFS_ENOSPC, 503, "no writable volumes: %s", trouble);
+    if (++a->rounds > 3)
+        return refuse(a, DFS_ENOSPC, 503, "no writable volumes, though some were just made: they filled up or went read-only at "
+                                          "once; see /vol/status");
+    a->growth_wait.fn = on_grown;
+    rc = volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason);
+    if (rc == DFS_EBUSY || (rc == DFS_ENOSPC && room_may_come(a->master))) {
+        a->rounds--;
+        return wait_for(a, rc == DFS_EBUSY ? ASSIGN_NEEDS_DELETION : ASSIGN_NEEDS_SERVERS);
+    }
+    if (rc != 0)
+        return refuse(a, rc, rc == DFS_ENOSPC ? 406 : 500, "%s", reason);
+    return wait_for(a, ASSIGN_NEEDS_VOLUMES);
+}
+
+static int wait_for_keys(struct assign *a)
+{
+    a->key_wait.fn = on_keys;
+    sequencer_wait(a->master->sequencer, &a->key_wait);
+    return wait_for(a, ASSIGN_NEEDS_KEYS);
+}
+
+/* Whether many write to a collection that has not a volume on each disk. */
+static bool wants_more_disks(const struct assign *a, uint64_t now_ms)
+{
+    struct volume_layout *l = a->layout;
+
+    if (!volume_layout_busy(l, now_ms) || !place_filter_empty(&a->filter))
+        return false;
+    if (now_ms >= l->spread_until_ms) {
+        l->spread = volume_growth_spread(&a->master->grower, l);
+        l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->master->topology.node_count; /* that has walked them all */
+    }
+    return l->writable_count < l->spread;
+}
+
+/* Growing begins before the last volume is full, or for more disks; its outcome shows in the next assigns. */
+static void grow_ahead(struct assign *a)
+{
+    struct growth_request r = {.layout = a->layout, .filter = a->filter};
+    enum layout_need need = LAYOUT_NEEDS_PERHAPS;
+    uint64_t now_ms = loop_now_ms(a->master->loop);
+    char reason[ASSIGN_REASON_MAX];
+
+    if (volume_growth_active(a->layout) || !volume_growth_hopeful(a->layout, &a->filter, now_ms) ||
+        (a->layout->growth_tried_ms != 0 && now_ms < a->layout->growth_tried_ms + ASSIGN_AHEAD_MS))
+        return;
+    if (volume_layout_crowded(a->layout, &a->filter)) /* it may have to look at many */
+        need = volume_layout_need(a->layout, &a->filter);
+    else if (!wants_more_disks(a, now_ms))
+        return;
+    a->layout->growth_tried_ms = now_ms;
+    r.can_wait = need == LAYOUT_NEEDS_PERHAPS;
+    if (need != LAYOUT_NEEDS_NONE && !volumes_may_come(a->master, a->layout))
+        volume_growth_start(&a->master->grower, &r, NULL, reason, sizeof reason);
+}
+
+/* All volumes that match are nearly full: whether the assign now waits for others. */
+static bool hold_back(struct assign *a)
+{
+    struct growth_request r = {.layout = a->layout, .filter = a->filter, .count = a->growth_count,
+                               .preallocate_bytes = a->preallocate_bytes};
+    enum layout_need need;
+    char reason[ASSIGN_REASON_MAX];
+
+    if (a->held_rounds >= ASSIGN_HELD_ROUNDS || !volume_growth_hopeful(a->layout, &a->filter, loop_now_ms(a->master->loop)))
+        return false;
+    need = volume_layout_need(a->layout, &a->filter);
+    if (need == LAYOUT_NEEDS_NONE || volumes_may_come(a->master, a->layout))
+        return false;
+    r.can_wait = need == LAYOUT_NEEDS_PERHAPS;
+    a->growth_wait.fn = on_grown;
+    if (volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason) != 0)
+        return false;
+    a->held_rounds++;
+    return true;
+}
+
+static int attempt(struct assign *a)
+{
+    struct master_server *m = a->master;
+    uint64_t count = a->count != 0 ? a->count : 1;
+    int rc;
+
+    if (m->draining || !master_leads(m))
+        return refuse_to_serve(a);
+    if (loop_now_ms(m->loop) < a->begin_ms)
+        return wait_for(a, ASSIGN_NEEDS_SERVERS);
+    /* Taken once, however often a parked assign tries again. */
+    rc = a->keyed ? 0 : sequencer_keys(m->sequencer, count, &a->fid.key);
+    if (rc == DFS_EAGAIN)
+        return wait_for_keys(a);
+    if (rc == DFS_EUNAVAILABLE)
+        return refuse(a, rc, 503, "no file ids: %s", sequencer_trouble(m->sequencer));
+    if (rc != 0)
+        return refuse(a, rc, 406, "count %llu: %s", (unsigned long long)count, dfs_err_text(rc));
+    a->keyed = true;
+    a->volume = volume_layout_pick_roomy(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
+    if (a->volume == NULL && hold_back(a))
+        return wait_for(a, ASSIGN_NEEDS_ROOM);
+    if (a->volume == NULL)
+        a->volume = volume_layout_pick(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
+    if (a->volume == NULL)
+        return wait_for_growth(a);
+    grow_ahead(a);
+    a->at = topo_volume_named(a->volume) > 1 ? rand_below(topo_volume_named(a->volume)) : 0;
+    a->fid.volume_id = a->volume->id;
+    do
+        a->fid.cookie = rand_u32();
+    while (!needle_cookie_is_good(a->fid.cookie));
+    return 0;
+}
+
+int assign_start(struct assign *a)
+{
+    struct master_server *m = a->master;
+    int rc;
+
+    CHECK(loop_is_current(m->loop) || m->draining); /* the loop has ended when the last are refused */
+    rc = assign_layout(a, &a->layout);
+    m->counts[COUNT_ASSIGN]++;
+    if (rc == 0)
+        a->layout->used_s = loop_wall_s(m->loop);
+    a->keyed = false;
+    a->rounds = a->held_rounds = 0;
+    a->begin_ms = loop_now_ms(m->loop) + a->rest_ms;
+    if (rc == 0 && !place_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
+        rc = check_places(a);
+    if (rc == 0 && m->waiting_count >= ASSIGN_WAITING_MAX)
+        rc = refuse(a, DFS_EBUSY, 503, "%u assigns wait already", m->waiting_count);
+    if (rc == 0)
+        rc = attempt(a);
+    if (rc == DFS_EAGAIN) {
+        a->until_ms = a->begin_ms + ASSIGN_WAIT_MS;
+        link_waiting(a);
+    } else if (rc != 0) {
+        m->counts[COUNT_ASSIGN_REFUSED]++;
+    }
+    return rc;
+}
+
+/* Nobody holds a waiter of it any more. */
+static void stop_waiting(struct assign *a)
+{
+    unlink_waiting(a);
+    job_unwait(&a->growth_wait);
+    if (a->needs == ASSIGN_NEEDS_KEYS)
+        sequencer_unwait(a->master->sequencer, &a->key_wait);
+}
+
+void assign_cancel(struct assign *a)
+{
+    stop_waiting(a);
+}
+
+void assign_retry(struct master_server *m)
+{
+    for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
+        next = a->next;
+        if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION)
+            try_again(a);
+    }
+}
+
+void assign_refuse_all(struct master_server *m)
+{
+    for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
+        next = a->next;
+        stop_waiting(a);
+        a->done(a, refuse_to_serve(a));
+    }
+}
+
+void assign_sweep(struct master_server *m)
+{
+    static const char *const missing[] = {
+        [ASSIGN_NEEDS_SERVERS] = "no writable volumes, waiting for volume servers",
+        [ASSIGN_NEEDS_DELETION] = "no writable volumes, the collection is being deleted",
+        [ASSIGN_NEEDS_KEYS] = "no file ids: the state is being written",
+        [ASSIGN_NEEDS_VOLUMES] = "no writable volumes, volume growth in progress",
+        [ASSIGN_NEEDS_ROOM] = "no writable volumes, volume growth in progress",
+    };
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
+        const char *trouble;
+
+        next = a->next;
+        if (a->needs == ASSIGN_NEEDS_ROOM && !volume_growth_hopeful(a->layout, &a->filter, now_ms)) {
+            job_unwait(&a->growth_wait);
+            try_again(a); /* with what there is */
+            continue;
+        }
+        if (a->until_ms > now_ms)
+            continue;
+        trouble = a->growth_wait.in != NULL ? volume_growth_trouble(a->layout) : "";
+        refuse(a, DFS_ETIMEOUT, 503, "%s for %u s%s%s", missing[a->needs], ASSIGN_WAIT_MS / 1000, trouble[0] != '\0' ? ": " : "",
+               trouble);
+        stop_waiting(a);
+        a->done(a, DFS_ETIMEOUT);
+    }
+}

@@ -1,0 +1,81 @@
+/* Assign: a writable volume, a fresh needle key, a random cookie.
+ *
+ * From memory, with no disk and no lock on the path.  When no volume takes writes, or all are so full that a write may be
+ * refused, a growth is started and the assign waits for it instead of failing; nearly full volumes are handed out where no other
+ * can be made (no free slot, or it takes too long).  When it must refuse, the answer says what was looked at, why each fell out,
+ * and what to do.
+ * Belongs to the master's loop. */
+#ifndef DFS_MASTER_ASSIGN_ASSIGN_H
+#define DFS_MASTER_ASSIGN_ASSIGN_H
+
+#include "master/assign/volume_growth.h"
+#include "needle/fid.h"
+
+struct master_server;
+
+#define ASSIGN_WAIT_MS 20000u
+#define ASSIGN_WAITING_MAX 65536u
+#define ASSIGN_REASON_MAX 768
+/* Growths that an assign waits for while all volumes are nearly full, one after the other; then it takes one of those. */
+#define ASSIGN_HELD_ROUNDS 32u
+/* The least time between two tries to grow before there is need. */
+#define ASSIGN_AHEAD_MS 50u
+
+/* What an assign waits for.  The first two are looked at again with each heartbeat and each sweep; the others call back. */
+enum assign_need {
+    ASSIGN_NEEDS_SERVERS,  /* their volumes, or their room */
+    ASSIGN_NEEDS_DELETION, /* of the collection: then its new volumes can be made */
+    ASSIGN_NEEDS_KEYS,
+    ASSIGN_NEEDS_VOLUMES,  /* a growth: there is none to write to */
+    ASSIGN_NEEDS_ROOM,     /* a growth: there are volumes, nearly full */
+};
+
+struct assign {
+    /* in: views must stay valid until done() */
+    struct master_server *master;
+    uint64_t count; /* 0 = 1 */
+    struct bytes collection, replication, ttl, disk;
+    struct place_filter filter;
+    bool grows; /* for assign_layout() alone: the caller creates volumes, so existing ones do not choose the disk type */
+    uint64_t preallocate_bytes;
+    uint32_t growth_count; /* volumes to grow when growing is needed; 0 = the usual */
+    uint64_t expected_bytes;
+    uint64_t rest_ms; /* give out no id before: the volume of the last one refused it, and its server is about to report that */
+    /* On the loop, exactly once, only after assign_start() returned DFS_EAGAIN. */
+    void (*done)(struct assign *a, int rc);
+
+    /* out, valid until control returns to the loop */
+    struct fid fid;
+    struct topo_volume *volume;
+    uint32_t at;                /* its replica to write to: any of them, so that no server takes all first copies */
+    int http_status;            /* when it failed: 400, 406, 429, 503 ... */
+    char reason[ASSIGN_REASON_MAX];
+
+    /* private */
+    struct volume_layout *layout;
+    struct job_waiter growth_wait;
+    struct sequencer_waiter key_wait;
+    enum assign_need needs;
+    bool keyed; /* fid.key is taken */
+    uint32_t rounds, held_rounds;
+    uint64_t begin_ms, until_ms;
+    struct assign *next, *prev;
+};
+
+/* May be called again once it has ended, for another id.
+ * 0: out is filled.  DFS_EAGAIN: done() will be called.  DFS_ESTALE, here or there: ask the leader.  Other negative: refused, see
+ * http_status and reason. */
+int assign_start(struct assign *a);
+/* The caller is going away while the assign waits: done() will not be called. */
+void assign_cancel(struct assign *a);
+/* Servers have come or the warm-up is over: parked assigns try again. */
+void assign_retry(struct master_server *m);
+/* The master is stopping (DFS_ECANCELLED) or leads no more (DFS_ESTALE): ends all that wait. */
+void assign_refuse_all(struct master_server *m);
+/* Answers what has waited too long. */
+void assign_sweep(struct master_server *m);
+
+/* The layout that the parameters name; 0 or DFS_EINVAL with a reason and 400 or 406. */
+int assign_layout(struct assign *a, struct volume_layout **out);
+
+#endif

@@ -1,0 +1,59 @@
+/* Volumes that are being made, in the masters' log: PLAN before the first AllocateVolume, then MADE or VOID.
+ *
+ * A plan that its growth has given up, or that an earlier leader has left, is looked at until it is closed:
+ *
+ *   THE SERVERS REPORT                        THEN
+ *   all copies, or one that was written to    MADE
+ *   some copies, and all servers are up       the others are made, once; but not when the growth gave up
+ *   some copies, and a server is away         it is waited for, PLAN_PATIENCE_MS: it may have its copy
+ *   anything else                             each server is told to delete its copy if that is empty, whenever it is up;
+ *                                             VOID when all have answered and none reports one
+ *
+ * Belongs to the master's loop. */
+#ifndef DFS_MASTER_ASSIGN_PLANS_H
+#define DFS_MASTER_ASSIGN_PLANS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "master/job.h"
+#include "master/places.h"
+
+/* After a takeover and after each call: heartbeats tell meanwhile what came of it. */
+#define PLAN_SETTLE_MS 1000u
+#define PLAN_PATIENCE_MS 30000u
+/* The pause doubles while a server does not do what it is told, so many times. */
+#define PLAN_DOUBLINGS_MAX 6u
+
+struct plan;
+
+struct plans {
+    struct loop *loop;
+    struct jobs *jobs;
+    struct places places;
+    LIST_HEAD(, plan) open;
+};
+
+/* All is borrowed. */
+void plans_init(struct plans *ps, struct group *group, struct jobs *jobs);
+/* After group_stop(), when all calls to servers have ended.  Zeroed memory is allowed. */
+void plans_release(struct plans *ps);
+/* This master has begun to lead: the open plans of the log are its own. */
+void plans_take_over(struct plans *ps);
+/* Whether this master leads. */
+bool plans_lead(const struct plans *ps);
+/* Enters folders, and takes the next step of each plan; call it each MASTER_SWEEP_MS or so. */
+void plans_sweep(struct plans *ps);
+
+/* Proposes the plan; errors and `done` as with group_propose().  *out is the caller's until plan_made() or plan_give_up(). */
+int plan_begin(struct plans *ps, uint32_t volume_id, struct data_node *const *nodes, uint32_t count, group_done_fn *done, void *arg,
+               struct plan **out);
+/* Whether this master has led ever since it took the plan on. */
+bool plan_is_ours(const struct plan *p);
+/* All copies were made. */
+void plan_made(struct plan *p);
+/* Not all were.  untouched: a bit for each of the nodes that has certainly made none; what it has under that id is not ours. */
+void plan_give_up(struct plan *p, uint32_t untouched);
+
+#endif

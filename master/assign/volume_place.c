@@ -1,0 +1,371 @@
+/* Servers for a new volume, and why there are none. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "master/assign/volume_growth.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+/* Racks whose servers are tried as the main one: a bound on the work for a placement that no rack can meet. */
+#define RACKS_TRIED_MAX 1024u
+
+/* Which servers a dry run leaves out, besides those that fail their pings. */
+enum dry_run { NO_DRY_RUN, WITHOUT_FAILED, WITHOUT_BACKED_OFF, WITH_FAILED };
+
+struct placing {
+    struct grower *grower;
+    const struct place_filter *filter;
+    uint8_t disk_type;
+    uint64_t now_ms;
+    bool prompt; /* without servers that are silent */
+    enum dry_run dry_run;
+    struct data_node **chosen;
+    uint32_t count;
+};
+
+static bool has_failed(const struct placing *p, const struct data_node *n)
+{
+    if (!n->reachable || (p->dry_run != NO_DRY_RUN && n->ping_fails))
+        return true;
+    return p->dry_run == WITHOUT_FAILED ? n->backoff_ms != 0 : p->dry_run != WITH_FAILED && n->backoff_until_ms > p->now_ms;
+}
+
+static bool usable(const struct placing *p, const struct data_node *n)
+{
+    return data_node_free_slots_on(n, p->disk_type) > 0 && !has_failed(p, n) &&
+           (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
+}
+
+/* The first is the main server. */
+static bool allowed(const struct placing *p, const struct data_node *n, struct replica_placement rp)
+{
+    if (p->count == 0)
+        return !n->barred && place_filter_match(p->filter, n);
+    return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
+}
+
+/* What speaks for a server; smaller is better, in this order. */
+struct merit {
+    bool host_taken;   /* by another copy */
+    uint32_t load;     /* volumes of the same layout: they share the writes */
+    double slots_used; /* of 1, once it has this one */
+};
+
+static struct merit merit_of(const struct placing *p, const struct data_node *n)
+{
+    uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
+
+    return (struct merit){placement_has_host(p->chosen, p->count, n), n->load,
+                          (double)(slots - free_slots + 1) / (double)slots};
+}
+
+static int compare(const struct merit *a, const struct merit *b)
+{
+    if (a->host_taken != b->host_taken)
+        return a->host_taken ? 1 : -1;
+    if (a->load != b->load)
+        return a->load > b->load ? 1 : -1;
+    return (a->slots_used > b->slots_used) - (a->slots_used < b->slots_used);
+}
+
+/* The best server that may have the next copy; among equals a random one. */
+static bool choose(struct placing *p, struct replica_placement rp)
+{
+    struct data_node *pick = NULL;
+    struct merit best = {0};
+    uint32_t equals = 0;
+
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology) {
+        struct merit m;
+        int cmp;
+
+        if (!usable(p, n) || !allowed(p, n, rp))
+            continue;
+        m = merit_of(p, n);
+        cmp = pick == NULL ? -1 : compare(&m, &best);
+        equals = cmp < 0 ? 1 : equals + (cmp == 0);
+        if (cmp < 0 || (cmp == 0 && rand_below(equals) == 0)) {
+            pick = n;
+            best = m;
+        }
+    }
+    if (pick == NULL)
+        return false;
+    p->chosen[p->count++] = pick;
+    return true;
+}
+
+/* Those in the rack first, which have the fewest hosts to choose from. */
+static bool choose_others(struct placing *p, struct replica_placement rp)
+{
+    const struct replica_placement steps[] = {{0, 0, rp.same_rack}, {0, rp.other_racks, rp.same_rack}, rp};
+
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+        while (p->count < replica_placement_copies(steps[i]))
+            if (!choose(p, steps[i]))
+                return false;
+    return true;
+}
+
+/* Whether no choice can be on more hosts than this one. */
+static bool uses_all_hosts(const struct placing *p)
+{
+    if (placement_hosts(p->chosen, p->count) == p->count)
+        return true;
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
+        if (usable(p, n) && !placement_has_host(p->chosen, p->count, n))
+            return false;
+    return true;
+}
+
+/* From where the best main server stands, the other copies may have no place to go, or none on other hosts.  That is true of its
+ * whole rack then, and the best server of another rack is tried. */
+static bool choose_all(struct placing *p, struct replica_placement rp)
+{
+    struct placement best = {0};
+
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
+        n->barred = false;
+    for (unsigned racks = 0; racks < (best.count == 0 ? RACKS_TRIED_MAX : PLACEMENT_RACKS_MAX); racks++) {
+        p->count = 0;
+        if (!choose(p, rp))
+            break;
+        if (choose_others(p, rp) && placement_hosts(p->chosen, p->count) > best.hosts) {
+            if (p->dry_run != NO_DRY_RUN || uses_all_hosts(p))
+                return true;
+            best.count = p->count;
+            best.hosts = placement_hosts(p->chosen, p->count);
+            memcpy(best.nodes, p->chosen, p->count * sizeof *p->chosen);
+        }
+        TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
+            n->barred |= placement_same_rack(p->chosen[0], n);
+    }
+    p->count = best.count;
+    memcpy(p->chosen, best.nodes, best.count * sizeof *p->chosen);
+    return best.count > 0;
+}
+
+/* Different places among servers, counted as far as a placement can ask for. */
+struct place_count {
+    const struct data_node *seen[GROWTH_COPIES_MAX];
+    uint32_t count;
+};
+
+static void count_place(struct place_count *c, const struct data_node *n, bool by_rack)
+{
+    for (uint32_t i = 0; i < c->count; i++)
+        if (by_rack ? placement_same_rack(c->seen[i], n) : placement_same_data_center(c->seen[i], n))
+            return;
+    if (c->count < GROWTH_COPIES_MAX)
+        c->seen[c->count++] = n;
+}
+
+/* ---- why there are none ---- */
+
+/* A refusal repeats the reasons of so many servers without room. */
+#define NO_ROOM_SHOWN 3u
+
+/* How many servers fell out for which reason, with an example where that says more. */
+struct tally {
+    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type;
+    const struct data_node *no_room_at[NO_ROOM_SHOWN];
+    const char *resting_text;
+    struct place_count centers, racks; /* of those that are left */
+};
+
+static void tally_node(struct tally *t, const struct placing *p, const struct data_node *n)
+{
+    if (!n->up) {
+        t->down++;
+        return;
+    }
+    t->up++;
+    t->loading += n->loading;
+    if (n->maintenance) {
+        t->maintenance++;
+    } else if (!data_node_takes_data(n)) {
+        t->avoided++;
+    } else if (data_node_disks(n, p->disk_type).max_volumes == 0 && n->max_volumes > 0) {
+        t->other_type++;
+    } else if (data_node_free_slots_on(n, p->disk_type) == 0 && n->no_room[0] != '\0') {
+        if (t->no_room < NO_ROOM_SHOWN)
+            t->no_room_at[t->no_room] = n;
+        t->no_room++;
+    } else if (data_node_free_slots_on(n, p->disk_type) == 0) {
+        t->full++;
+    } else if (!place_filter_match(p->filter, n)) {
+        t->elsewhere++;
+    } else if (has_failed(p, n)) {
+        t->resting++;
+        t->resting_text = !n->reachable              ? "its name cannot be looked up"
+                          : n->last_error[0] != '\0' ? n->last_error
+                                                     : "its gRPC port is unreachable";
+    } else {
+        count_place(&t->centers, n, false);
+        count_place(&t->racks, n, true);
+    }
+}
+
+struct text {
+    char *out;
+    size_t n, cap;
+    uint32_t reasons;
+};
+
+static void add(struct text *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void add(struct text *t, const char *fmt, ...)
+{
+    va_list ap;
+    int n;
+
+    va_start(ap, fmt);
+    n = vsnprintf(t->out + t->n, t->cap - t->n, fmt, ap);
+    va_end(ap);
+    if (n > 0)
+        t->n += (size_t)n < t->cap - t->n ? (size_t)n : t->cap - t->n - 1;
+}
+
+/* Between one reason and the next. */
+static const char *comma(struct text *t)
+{
+    return t->reasons++ == 0 ? "" : ",";
+}
+
+static void add_servers(struct text *out, const struct tally *t, const char *disk_type)
+{
+    const char *s = t->up == 1 ? "" : "s";
+
+    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading + t->other_type == 0) {
+        add(out, "%u volume server%s up", t->up, s);
+        if (t->down > 0)
+            add(out, ", %u down", t->down);
+        return;
+    }
+    add(out, "of %u volume server%s up", t->up, s);
+    if (t->other_type > 0)
+        add(out, "%s %u had no usable disk of type '%s'", comma(out), t->other_type, disk_type);
+    if (t->full > 0)
+        add(out, "%s %u had no free slot", comma(out), t->full);
+    if (t->no_room > 0)
+        add(out, "%s %u had no room (", comma(out), t->no_room);
+    for (uint32_t i = 0; i < t->no_room && i < NO_ROOM_SHOWN; i++)
+        add(out, "%s: %.150s%s", t->no_room_at[i]->url, t->no_room_at[i]->no_room,
+            i + 1 == t->no_room || i + 1 == NO_ROOM_SHOWN ? ")" : "; ");
+    if (t->elsewhere > 0)
+        add(out, "%s %u were in another place than asked for", comma(out), t->elsewhere);
+    if (t->maintenance > 0)
+        add(out, "%s %u were in maintenance", comma(out), t->maintenance);
+    if (t->avoided > 0)
+        add(out, "%s %u were drained, stopping or silent", comma(out), t->avoided);
+    if (t->resting > 0)
+        add(out, "%s %u had just failed to make one (%s)", comma(out), t->resting, t->resting_text);
+    if (t->loading > 0)
+        add(out, "%s %u were still opening their volumes", comma(out), t->loading);
+    if (t->down > 0)
+        add(out, "%s %u more down", comma(out), t->down);
+}
+
+/* What was looked at and why each fell out. */
+static void explain(const struct placing *p, struct replica_placement rp, char *reason, size_t cap)
+{
+    struct text out = {.out = reason, .cap = cap};
+    struct tally t = {0};
+    char rp_text[4];
+
+    TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
+        tally_node(&t, p, n);
+    add(&out, "no free volumes: ");
+    if (t.up == 0) {
+        add(&out, "no volume server is up");
+        if (t.down > 0)
+            add(&out, ", %u are down", t.down);
+        return;
+    }
+    add_servers(&out, &t, disk_types_shown(&p->grower->topology->disk_types, p->disk_type));
+    if (replica_placement_copies(rp) > 1) {
+        replica_placement_format(rp, rp_text);
+        add(&out, "; those with free slots stand in %u rack%s of %u data center%s; replication %s needs %u servers with "
+                  "free slots: 1 and %u more in its rack, %u in other racks, %u in other data centers",
+            t.racks.count, t.racks.count == 1 ? "" : "s", t.centers.count, t.centers.count == 1 ? "" : "s", rp_text,
+            replica_placement_copies(rp), rp.same_rack, rp.other_racks, rp.other_data_centers);
+    }
+    add(&out, "; add servers or disks%s%s", t.full > 0 ? ", raise -max, or free volumes" : "",
+        t.no_room > 0 ? ", or make room" : "");
+}
+
+void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+                           char *reason, size_t cap)
+{
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop)};
+
+    explain(&p, rp, reason, cap);
+}
+
+bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f)
+{
+    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .chosen = chosen};
+
+    return replica_placement_copies(rp) <= GROWTH_COPIES_MAX && choose_all(&p, rp);
+}
+
+int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+                               struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap)
+{
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .prompt = true,
+                        .chosen = out};
+
+    if (replica_placement_copies(rp) > GROWTH_COPIES_MAX)
+        return DFS_EINVAL;
+    if (!choose_all(&p, rp)) {
+        explain(&p, rp, reason, cap);
+        return DFS_ENOSPC;
+    }
+    *count = p.count;
+    return 0;
+}
+
+int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+                        struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap)
+{
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .chosen = out};
+    int rc = volume_growth_place_prompt(g, rp, disk_type, f, out, count, reason, cap);
+
+    if (rc != DFS_ENOSPC || !choose_all(&p, rp))
+        return rc;
+    *count = p.count;
+    return 0;
+}
+
+/* ---- dry runs ---- */
+
+static const struct place_filter anywhere;
+
+static bool could_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, enum dry_run dry_run)
+{
+    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct placing p = {.grower = g, .filter = &anywhere, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop),
+                        .dry_run = dry_run, .chosen = chosen};
+
+    return replica_placement_copies(rp) <= GROWTH_COPIES_MAX && choose_all(&p, rp);
+}
+
+int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type)
+{
+    return could_place(g, rp, disk_type, WITHOUT_FAILED) ? 0 : could_place(g, rp, disk_type, WITH_FAILED) ? DFS_EAGAIN : DFS_ENOSPC;
+}
+
+void volume_growth_explain_check(struct grower *g, const struct volume_layout *l, char *reason, size_t cap)
+{
+    struct placing p = {.grower = g, .filter = &anywhere, .disk_type = l->disk_type, .now_ms = loop_now_ms(g->loop),
+                        .dry_run = WITHOUT_FAILED};
+
+    explain(&p, l->placement, reason, cap);
+}
+
+bool volume_growth_may_retry(struct grower *g, const struct volume_layout *l)
+{
+    return could_place(g, l->placement, l->disk_type, WITHOUT_BACKED_OFF);
+}

@@ -1,0 +1,36 @@
+/* A view of the group as a person wants to hear it: who leads, who is missing, what one more loss would mean, what to type.
+ * Pure; any thread. */
+#ifndef DFS_MASTER_HEALTH_GROUP_WORDS_H
+#define DFS_MASTER_HEALTH_GROUP_WORDS_H
+
+#include "master/group/group.h"
+#include "net/speaker.h"
+
+/* A member's index is as old as its last message, so a few entries less mean nothing. */
+#define GROUP_BEHIND_ENTRIES 100u
+
+/* "host:port", as operators write a master. */
+struct master_name {
+    char text[ADDR_TEXT_MAX];
+};
+/* Of an address with a gRPC port or without; "" when it is none. */
+struct master_name master_name(const char *address);
+
+/* The member at that address, or NULL; points into the view. */
+const struct group_member *member_named(const struct group_view *v, const char *address);
+/* Whether it is the leader that the view names. */
+bool member_leads(const struct group_view *v, const struct group_member *m);
+/* "leads", "follows", "votes" (while nobody leads), "stands by", "behind", "cannot write" or "down"; static. */
+const char *member_state(const struct group_view *v, const struct group_member *m);
+
+/* How many more voters may fail before there is no majority; negative when there is none now. */
+int group_losses_left(const struct group_view *v);
+/* "good"; "degraded": ids are handed out, but something needs an operator; "down".  Static. */
+const char *group_health(const struct group_view *v);
+
+/* Calls say() for each thing to be said, the most important first; the text is borrowed until it returns.  now_s: wall clock. */
+void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
+/* All of that but who leads; only what to do, where all that is wrong is that a majority is down. */
+void group_say_remedy(const struct group_view *v, const struct speaker *s);
+
+#endif

@@ -1,0 +1,454 @@
+/* Status documents and metrics. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "master/health/copies_status.h"
+#include "master/health/group_status.h"
+#include "master/health/health.h"
+#include "master/master.h"
+#include "needle/check.h"
+#include "needle/superblock.h"
+#include "net/health/process_metrics.h"
+#include "net/tls/setup.h"
+
+/* ---- /dir/status ---- */
+
+static int compare_ids(const void *a, const void *b)
+{
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+    return x < y ? -1 : x > y;
+}
+
+/* " 2 4 6 14 16-17": as SeaweedFS writes the ids of a server. */
+static void put_volume_ids(struct jsonw *w, const struct data_node *n)
+{
+    uint32_t *ids = malloc(((size_t)n->volume_count + 1) * sizeof *ids);
+    struct metric_text t = {0};
+
+    for (uint32_t i = 0; ids != NULL && i < n->volume_count; i++)
+        ids[i] = n->volumes[i]->id;
+    if (ids != NULL)
+        qsort(ids, n->volume_count, sizeof *ids, compare_ids);
+    for (uint32_t i = 0; ids != NULL && i < n->volume_count;) {
+        uint32_t j = i;
+
+        while (j + 1 < n->volume_count && ids[j + 1] == ids[j] + 1)
+            j++;
+        metric_text_printf(&t, j > i ? " %u-%u" : " %u", ids[i], ids[j]);
+        i = j + 1;
+    }
+    jsonw_put_string(w, "VolumeIds", bytes_of(t.data, t.failed ? 0 : t.len));
+    metric_text_release(&t);
+    free(ids);
+}
+
+static void put_node(struct jsonw *w, const struct data_node *n)
+{
+    jsonw_object(w);
+    jsonw_put_str(w, "Url", n->url);
+    jsonw_put_str(w, "PublicUrl", n->public_url);
+    jsonw_put_u64(w, "Volumes", n->volume_count);
+    jsonw_put_u64(w, "EcShards", 0);
+    jsonw_put_u64(w, "Max", n->max_volumes);
+    jsonw_put_u64(w, "Free", data_node_free_slots(n));
+    put_volume_ids(w, n);
+    if (n->last_error[0] != '\0')
+        jsonw_put_str(w, "LastError", n->last_error);
+    jsonw_object_end(w);
+}
+
+static void put_racks(const struct topology *t, struct jsonw *w, const char *data_center)
+{
+    jsonw_put_array(w, "Racks");
+    for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
+        if (!n->up || strcmp(n->data_center, data_center) != 0 || !topology_first_of_rack(n))
+            continue;
+        jsonw_object(w);
+        jsonw_put_str(w, "Id", n->rack);
+        jsonw_put_array(w, "DataNodes");
+        for (const struct data_node *o = n; o != NULL; o = o->next)
+            if (o->up && strcmp(o->data_center, data_center) == 0 && strcmp(o->rack, n->rack) == 0)
+                put_node(w, o);
+        jsonw_array_end(w);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
+static void put_ttl(struct jsonw *w, struct ttl ttl)
+{
+    char text[TTL_TEXT_MAX];
+
+    jsonw_put_string(w, "ttl", bytes_of(text, ttl_format(ttl, text)));
+}
+
+static void put_id(const struct topo_volume *v, void *arg)
+{
+    jsonw_u64(arg, v->id);
+}
+
+static bool is_listed(struct volume_layout *l)
+{
+    return collection_layout_exists(CONTAINER_OF(l->topology, struct master_server, topology), l);
+}
+
+static int put_layout(struct volume_layout *l, void *arg)
+{
+    struct jsonw *w = arg;
+    char rp[4];
+
+    if (!is_listed(l))
+        return 0;
+    replica_placement_format(l->placement, rp);
+    jsonw_object(w);
+    jsonw_put_str(w, "replication", rp);
+    put_ttl(w, l->ttl);
+    jsonw_put_array(w, "writables");
+    volume_layout_each_writable(l, put_id, w);
+    jsonw_array_end(w);
+    jsonw_put_str(w, "collection", l->collection);
+    jsonw_put_str(w, "diskType", disk_types_shown(&l->topology->disk_types, l->disk_type));
+    jsonw_object_end(w);
+    return 0;
+}
+
+/* Servers, and single volumes of servers, that are refused because they are not this cluster's; listed until that is mended. */
+static void put_refused(struct master_server *m, struct jsonw *w)
+{
+    jsonw_put_array(w, "Refused");
+    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
+        if (data_node_is_refused(n, loop_now_ms(m->loop))) {
+            jsonw_object(w);
+            jsonw_put_str(w, "Url", n->url);
+            jsonw_put_str(w, "Reason", n->refusal);
+            jsonw_object_end(w);
+        }
+        for (uint32_t i = 0; n->up && i < n->refused.count; i++) {
+            char text[REFUSED_COPY_TEXT_MAX];
+
+            refused_copy_text(&n->refused.v[i], text);
+            jsonw_object(w);
+            jsonw_put_str(w, "Url", n->url);
+            jsonw_put_u64(w, "Id", n->refused.v[i].id);
+            jsonw_put_str(w, "Reason", text);
+            jsonw_object_end(w);
+        }
+    }
+    jsonw_array_end(w);
+}
+
+void status_dir(struct master_server *m, struct jsonw *w)
+{
+    const struct topology *t = &m->topology;
+    struct topology_sums sums;
+
+    topology_sums(t, &sums);
+    jsonw_object(w);
+    jsonw_put_object(w, "Topology");
+    jsonw_put_u64(w, "Max", sums.max_volumes);
+    jsonw_put_u64(w, "Free", sums.free_slots);
+    jsonw_put_array(w, "DataCenters");
+    for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
+        if (!n->up || !topology_first_of_data_center(n))
+            continue;
+        jsonw_object(w);
+        jsonw_put_str(w, "Id", n->data_center);
+        put_racks(t, w, n->data_center);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+    jsonw_put_array(w, "Layouts");
+    volume_layout_each(&m->topology, put_layout, w);
+    jsonw_array_end(w);
+    jsonw_object_end(w);
+    jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
+    put_refused(m, w);
+    jsonw_key(w, "Vacuum");
+    vacuum_status(m, w);
+    if (sequencer_trouble(m->sequencer)[0] != '\0')
+        jsonw_put_str(w, "Trouble", sequencer_trouble(m->sequencer));
+    jsonw_put_str(w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_object_end(w);
+}
+
+/* ---- /vol/status ---- */
+
+static void put_volume(struct master_server *m, struct jsonw *w, const struct topo_volume *v, const struct replica *r)
+{
+    const struct replica_placement *rp = &v->layout->placement;
+    const char *why = volume_layout_why_not(&m->topology, v);
+    const struct job *job = job_on_volume(&m->jobs, v);
+
+    jsonw_object(w);
+    jsonw_put_u64(w, "Id", v->id);
+    jsonw_put_str(w, "Collection", v->layout->collection);
+    jsonw_put_str(w, "DiskType", m->topology.disk_types.names[r->disk_type]);
+    jsonw_put_str(w, "RemoteStorageName", "");
+    jsonw_put_object(w, "ReplicaPlacement");
+    if (rp->same_rack != 0)
+        jsonw_put_u64(w, "node", rp->same_rack);
+    if (rp->other_racks != 0)
+        jsonw_put_u64(w, "rack", rp->other_racks);
+    if (rp->other_data_centers != 0)
+        jsonw_put_u64(w, "dc", rp->other_data_centers);
+    jsonw_object_end(w);
+    jsonw_put_object(w, "Ttl");
+    jsonw_put_u64(w, "Count", v->layout->ttl.count);
+    jsonw_put_u64(w, "Unit", v->layout->ttl.unit);
+    jsonw_object_end(w);
+    jsonw_put_u64(w, "Size", r->size_bytes);
+    jsonw_put_u64(w, "FileCount", r->file_count);
+    jsonw_put_u64(w, "DeleteCount", r->delete_count);
+    jsonw_put_u64(w, "DeletedByteCount", r->deleted_bytes);
+    jsonw_put_i64(w, "ModifiedAtSecond", r->modified_s);
+    jsonw_put_u64(w, "CompactRevision", r->compact_revision);
+    jsonw_put_u64(w, "DiskId", r->disk_id);
+    jsonw_put_u64(w, "Version", v->version);
+    jsonw_put_bool(w, "ReadOnly", r->read_only);
+    jsonw_put_bool(w, "ReadOnlyCanDelete", r->can_delete);
+    if (why != NULL)
+        jsonw_put_str(w, "NotWritable", why);
+    if (job != NULL && job->volume_id == v->id) {
+        jsonw_put_str(w, "Job", job->kind->name);
+        jsonw_put_u64(w, "JobSinceSecond", job->since_s);
+    }
+    jsonw_object_end(w);
+}
+
+static void put_rack_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w, const struct data_node *first)
+{
+    jsonw_put_object(w, first->rack);
+    for (const struct data_node *n = first; n != NULL; n = n->next) {
+        if (!n->up || strcmp(n->data_center, first->data_center) != 0 || strcmp(n->rack, first->rack) != 0 ||
+            !place_filter_match(f, n))
+            continue;
+        jsonw_put_array(w, n->url);
+        for (uint32_t i = 0; i < n->volume_count; i++)
+            put_volume(m, w, n->volumes[i], topo_volume_replica(n->volumes[i], n));
+        jsonw_array_end(w);
+    }
+    jsonw_object_end(w);
+}
+
+static void put_jobs(struct jsonw *w, const struct job_list *list)
+{
+    const struct job *j;
+
+    TAILQ_FOREACH(j, list, entry) {
+        jsonw_object(w);
+        jsonw_put_str(w, "Kind", j->kind->name);
+        jsonw_put_str(w, "State", j->state == JOB_RUNNING ? "running" : "waiting");
+        jsonw_put_u64(w, "SinceSecond", j->since_s);
+        if (j->collection != NULL)
+            jsonw_put_str(w, "Collection", j->collection);
+        if (j->volume_id != 0)
+            jsonw_put_u64(w, "Volume", j->volume_id);
+        jsonw_object_end(w);
+    }
+}
+
+void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w)
+{
+    const struct topology *t = &m->topology;
+    struct topology_sums sums;
+
+    topology_sums(t, &sums);
+    jsonw_object(w);
+    jsonw_put_str(w, "Version", DFS_NAME_AND_VERSION);
+    jsonw_put_object(w, "Volumes");
+    jsonw_put_object(w, "DataCenters");
+    for (const struct data_node *n = t->nodes; n != NULL; n = n->next) {
+        if (!n->up || !topology_first_of_data_center(n))
+            continue;
+        jsonw_put_object(w, n->data_center);
+        for (const struct data_node *o = n; o != NULL; o = o->next)
+            if (o->up && strcmp(o->data_center, n->data_center) == 0 && topology_first_of_rack(o))
+                put_rack_volumes(m, f, w, o);
+        jsonw_object_end(w);
+    }
+    jsonw_object_end(w);
+    jsonw_put_u64(w, "Free", sums.free_slots);
+    jsonw_put_u64(w, "Max", sums.max_volumes);
+    jsonw_object_end(w);
+    jsonw_put_array(w, "Jobs");
+    put_jobs(w, &m->jobs.running);
+    put_jobs(w, &m->jobs.in_line);
+    jsonw_array_end(w);
+    jsonw_object_end(w);
+}
+
+/* ---- /collection/info ---- */
+
+struct collection_sums {
+    const char *name;
+    const struct volume_layout *layout; /* of this alone, or NULL */
+    struct topo_usage usage;
+    struct jsonw *w;
+};
+
+static void put_sums(const struct collection_sums *c)
+{
+    uint64_t fronts = c->usage.copies * SUPERBLOCK_BYTES; /* a new volume is empty */
+
+    jsonw_object(c->w);
+    jsonw_put_str(c->w, "Collection", c->name);
+    jsonw_put_u64(c->w, "FileCount", c->usage.files);
+    jsonw_put_u64(c->w, "TotalSize", c->usage.limit_bytes);
+    jsonw_put_u64(c->w, "UsedSize", c->usage.all_bytes > fronts ? c->usage.all_bytes - fronts : 0);
+    jsonw_put_str(c->w, "Version", DFS_NAME_AND_VERSION);
+    if (c->layout == NULL)
+        jsonw_put_u64(c->w, "VolumeCount", c->usage.volumes);
+    jsonw_object_end(c->w);
+}
+
+static int put_layout_sums(struct volume_layout *l, void *arg)
+{
+    struct collection_sums c = *(const struct collection_sums *)arg;
+
+    if (strcmp(l->collection, c.name) != 0)
+        return 0;
+    c.layout = l;
+    c.usage = l->usage;
+    if (c.usage.volumes != 0)
+        put_sums(&c);
+    return 0;
+}
+
+void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w)
+{
+    struct collection_sums c = {.name = name, .w = w};
+
+    if (detail) {
+        jsonw_array(w);
+        volume_layout_each(&m->topology, put_layout_sums, &c);
+        jsonw_array_end(w);
+        return;
+    }
+    c.usage = topology_usage(&m->topology, name);
+    put_sums(&c);
+}
+
+/* ---- metrics ---- */
+
+static void put_counter(struct metric_text *t, const char *name, const char *help, uint64_t v)
+{
+    metric_text_printf(t, "# HELP %s %s\n# TYPE %s counter\n%s %llu\n", name, help, name, name, (unsigned long long)v);
+}
+
+static uint32_t count_jobs(const struct job_list *list)
+{
+    const struct job *j;
+    uint32_t n = 0;
+
+    TAILQ_FOREACH(j, list, entry)
+        n++;
+    return n;
+}
+
+static int put_layout_gauge(struct metric_text *t, struct volume_layout *l, const char *what, uint32_t value)
+{
+    char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1], disk[2 * DISK_TYPE_NAME_MAX + 1];
+
+    if (!is_listed(l))
+        return 0;
+    replica_placement_format(l->placement, rp);
+    ttl_format(l->ttl, ttl);
+    (void)metric_label_escape(bytes_str(disk_types_shown(&l->topology->disk_types, l->disk_type)), disk, sizeof disk);
+    metric_text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
+                       metric_label_escape(bytes_str(l->collection), name, sizeof name), disk, rp, ttl, value);
+    return 0;
+}
+
+static int put_writable_gauge(struct volume_layout *l, void *text)
+{
+    return put_layout_gauge(text, l, "writable", l->writable_count);
+}
+
+static int put_crowded_gauge(struct volume_layout *l, void *text)
+{
+    return put_layout_gauge(text, l, "crowded", l->nearly_full_count);
+}
+
+/* One series for each client, however many locks it holds. */
+static void put_admin_locks(struct metric_text *t, const struct master_server *m)
+{
+    char client[3 * sizeof m->locks[0].agreed.client];
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    metric_text_head(t, "SeaweedFS_master_admin_lock", "gauge", "clients that hold an administrator's lock");
+    for (const struct admin_lock *l = m->locks; l < m->locks + ARRAY_LEN(m->locks); l++) {
+        bool shown = l->until_ms > now_ms;
+
+        for (const struct admin_lock *earlier = m->locks; shown && earlier < l; earlier++)
+            shown = earlier->until_ms <= now_ms || strcmp(earlier->agreed.client, l->agreed.client) != 0;
+        if (shown)
+            metric_text_printf(t, "SeaweedFS_master_admin_lock{client=\"%s\"} 1\n",
+                               metric_label_escape(bytes_str(l->agreed.client), client, sizeof client));
+    }
+}
+
+static void collect(struct metric_text *t, void *arg)
+{
+    struct master_server *m = arg;
+    const uint64_t *c = m->counts;
+
+    metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
+                       (unsigned long long)m->start_s);
+    group_status_metrics(m, t);
+    copies_status_metrics(m, t);
+    health_metrics(m, t);
+    gate_metrics(&m->gate, t);
+    put_admin_locks(t, m);
+    metric_text_printf(t,
+                       "# TYPE SeaweedFS_master_received_heartbeats counter\n"
+                       "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"
+                       "SeaweedFS_master_received_heartbeats{type=\"error\"} %llu\n"
+                       "SeaweedFS_master_received_heartbeats{type=\"newVolumes\"} %llu\n"
+                       "SeaweedFS_master_received_heartbeats{type=\"total\"} %llu\n",
+                       (unsigned long long)c[COUNT_BEAT_FULL], (unsigned long long)c[COUNT_BEAT_ERROR],
+                       (unsigned long long)c[COUNT_BEAT_DELTA], (unsigned long long)c[COUNT_BEAT]);
+    metric_text_printf(t, "# TYPE SeaweedFS_master_volume_layout_writable gauge\n");
+    volume_layout_each(&m->topology, put_writable_gauge, t);
+    metric_text_printf(t, "# TYPE SeaweedFS_master_volume_layout_crowded gauge\n");
+    volume_layout_each(&m->topology, put_crowded_gauge, t);
+    metric_text_printf(t,
+                       "# TYPE SeaweedFS_master_volume_creation_total counter\n"
+                       "SeaweedFS_master_volume_creation_total{result=\"failure\"} %llu\n"
+                       "SeaweedFS_master_volume_creation_total{result=\"success\"} %llu\n",
+                       (unsigned long long)m->grower.failed, (unsigned long long)m->grower.created);
+    put_counter(t, "SeaweedFS_master_pick_for_write_error", "assigns that found no writable volume at first",
+                c[COUNT_PICK_FAILED]);
+    put_counter(t, "SeaweedFS_master_broadcast_to_full", "clients dropped because they did not read",
+                c[COUNT_BROADCAST_FULL]);
+    metric_text_printf(t,
+                       "# HELP dfs_master_jobs vacuums, growths and deletions of collections\n"
+                       "# TYPE dfs_master_jobs gauge\n"
+                       "dfs_master_jobs{state=\"running\"} %u\n"
+                       "dfs_master_jobs{state=\"waiting\"} %u\n",
+                       count_jobs(&m->jobs.running), count_jobs(&m->jobs.in_line));
+    metric_text_printf(t,
+                       "# HELP dfs_master_volume_servers that are up\n# TYPE dfs_master_volume_servers gauge\n"
+                       "dfs_master_volume_servers %u\n"
+                       "# HELP dfs_master_volume_copies on those servers\n# TYPE dfs_master_volume_copies gauge\n"
+                       "dfs_master_volume_copies %llu\n",
+                       m->topology.nodes_up, (unsigned long long)topology_usage(&m->topology, NULL).copies);
+    put_counter(t, "dfs_master_assigns_total", "assigns asked for", c[COUNT_ASSIGN]);
+    put_counter(t, "dfs_master_assigns_refused_total", "assigns refused", c[COUNT_ASSIGN_REFUSED]);
+    put_counter(t, "dfs_master_lookups_total", "lookups asked for", c[COUNT_LOOKUP]);
+    put_counter(t, "dfs_master_lookups_failed_total", "lookups of what is not known", c[COUNT_LOOKUP_FAILED]);
+    put_counter(t, "dfs_master_http_requests_total", "HTTP requests", c[COUNT_HTTP]);
+}
+
+int master_metrics_init(struct master_server *m)
+{
+    int rc = metrics_new(&m->metrics);
+
+    if (rc == 0 && m->options.more_metrics == NULL) /* else the volume server of this process shows them */
+        rc = metrics_collector(m->metrics, tls_metrics, NULL);
+    if (rc == 0 && m->options.more_metrics == NULL)
+        rc = metrics_collector(m->metrics, process_metrics, NULL);
+    return rc != 0 ? rc : metrics_collector(m->metrics, collect, m);
+}

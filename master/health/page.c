@@ -1,0 +1,169 @@
+#include "master/health/page.h"
+
+#include <stdlib.h>
+
+#include "master/health/copies_status.h"
+#include "master/health/group_status.h"
+#include "master/health/health.h"
+#include "master/health/rows.h"
+#include "master/master.h"
+#include "needle/err.h"
+#include "net/page/frame.h"
+#include "net/sys/clock.h"
+
+#define WAITING_MAX 16u
+
+/* In the memory of its request. */
+struct reader {
+    struct http_req *r;
+    struct view view;
+    struct volume_walk walk;
+    STAILQ_ENTRY(reader) entry;
+};
+
+struct master_page {
+    struct master_server *master;
+    struct timeline *timeline;
+    struct metric_histogram answer_seconds;
+    struct loop_timer timer;
+    STAILQ_HEAD(, reader) waiting;
+    uint32_t waiting_count;
+};
+
+/* ---- history ---- */
+
+enum { ASKED, FAILED, TIMES };
+
+static void read_counters(void *arg, struct chart_reading *out)
+{
+    const struct master_page *p = arg;
+    const uint64_t *counts = p->master->counts;
+
+    out[ASKED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN], counts[COUNT_LOOKUP]}};
+    out[FAILED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN_REFUSED], counts[COUNT_LOOKUP_FAILED]}};
+    metric_tally_add(&out[TIMES].times, &p->answer_seconds);
+}
+
+static const struct timeline_form history = {
+    read_counters,
+    {[ASKED] = {"Requests", CHART_PER_SECOND, {"assigns", "look-ups"}},
+     [FAILED] = {"Failures", CHART_PER_SECOND, {"assigns", "look-ups"}},
+     [TIMES] = {"Time of an answer by HTTP", CHART_SECONDS, {NULL}}},
+};
+
+void master_page_time(struct master_page *p, const struct http_req *r)
+{
+    metric_observe_ns(&p->answer_seconds, clock_mono_ns() - r->start_ns);
+}
+
+/* ---- requests ---- */
+
+static void answer(struct master_page *p, struct reader *reader)
+{
+    static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
+    struct master_server *m = p->master;
+    struct metric_text text = {0};
+    struct table servers;
+    struct frame f = {.role = "master", .server = m->self, .start_s = m->start_s, .now_s = loop_wall_s(m->loop),
+                      .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .places = &servers,
+                      .volumes = &reader->walk.table, .documents = documents};
+
+    rows_of_servers(m, f.view, &servers);
+    frame_begin(&f, &text);
+    group_status_page(m, &text);
+    copies_status_page(m, &text);
+    frame_end(&f, &text);
+    http_reply_begin(reader->r, text.failed ? 500 : 200);
+    http_reply_header(reader->r, "Content-Type", BYTES_LIT(FRAME_TYPE));
+    http_reply_bytes(reader->r, bytes_of(text.data, text.failed ? 0 : text.len));
+    metric_text_release(&text);
+    table_release(&servers);
+}
+
+static void dismiss_first(struct master_page *p)
+{
+    struct reader *first = STAILQ_FIRST(&p->waiting);
+
+    STAILQ_REMOVE_HEAD(&p->waiting, entry);
+    p->waiting_count--;
+    table_release(&first->walk.table);
+    http_req_drop(first->r);
+}
+
+/* True: it is over. */
+static bool advance(struct master_page *p, struct reader *reader)
+{
+    if (reader->r->dead)
+        return true;
+    if (!rows_of_volumes(p->master, &reader->view, &reader->walk))
+        return false;
+    answer(p, reader);
+    return true;
+}
+
+static void on_timer(void *arg)
+{
+    struct master_page *p = arg;
+
+    if (advance(p, STAILQ_FIRST(&p->waiting)))
+        dismiss_first(p);
+    if (p->waiting_count > 0)
+        loop_timer_set(&p->timer, 0);
+}
+
+void master_page_serve(struct master_page *p, struct http_req *r)
+{
+    struct reader *reader = p->waiting_count < WAITING_MAX ? http_req_alloc(r, sizeof *reader) : NULL;
+
+    if (reader == NULL) {
+        http_reply_error(r, 503, "too many requests wait for this page; /cluster/health answers at once");
+        return;
+    }
+    reader->r = r;
+    view_parse(&reader->view, r->head.query);
+    if (advance(p, reader)) {
+        table_release(&reader->walk.table);
+        return;
+    }
+    http_req_hold(r);
+    STAILQ_INSERT_TAIL(&p->waiting, reader, entry);
+    if (p->waiting_count++ == 0)
+        loop_timer_set(&p->timer, 0);
+}
+
+/* ---- life ---- */
+
+int master_page_new(struct master_server *m, struct master_page **out)
+{
+    struct master_page *p = calloc(1, sizeof *p);
+
+    if (p == NULL || timeline_new(m->loop, &history, p, &p->timeline) != 0) {
+        free(p);
+        return DFS_ENOMEM;
+    }
+    p->master = m;
+    STAILQ_INIT(&p->waiting);
+    loop_timer_init(&p->timer, m->loop, on_timer, p);
+    *out = p;
+    return 0;
+}
+
+void master_page_stop(struct master_page *p)
+{
+    while (p != NULL && p->waiting_count > 0) {
+        struct http_req *r = STAILQ_FIRST(&p->waiting)->r;
+
+        if (!r->dead)
+            http_reply_error(r, 503, "this master is stopping");
+        dismiss_first(p);
+    }
+}
+
+void master_page_free(struct master_page *p)
+{
+    if (p == NULL)
+        return;
+    loop_timer_release(&p->timer);
+    timeline_free(p->timeline);
+    free(p);
+}

@@ -1,0 +1,214 @@
+#include "master/health/rows.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "master/group/group.h"
+#include "master/health/health.h"
+#include "master/health/node_health.h"
+#include "master/leadership.h"
+#include "master/master.h"
+#include "master/sets/keeper.h"
+#include "master/sets/survey.h"
+#include "master/topology/volume_layout.h"
+#include "net/page/html.h"
+
+#define SETS_PER_STEP 1024u
+#define STATE_MAX 128u
+
+static const struct table_form servers_form = {
+    "servers", "Servers", "Address, rack or state", VIEW_PLACES,
+    {{"Server", COLUMN_SERVER}, {"State", COLUMN_STATE}, {"Data center", COLUMN_TEXT}, {"Rack", COLUMN_TEXT},
+     {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Free", COLUMN_BYTES},
+     {"Disks used", COLUMN_PERCENT}},
+};
+
+static const struct table_form volumes_form = {
+    "volumes", "Volumes", "Id, collection, server", VIEW_VOLUMES,
+    {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
+     {"Servers", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+};
+
+/* ---- servers ---- */
+
+/* The cluster's list may have had no room for what the server says of itself.  NULL: none. */
+static const struct finding *gravest_of(const struct findings *all, const struct data_node *n)
+{
+    const struct node_health *own = n->health;
+
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        if (strcmp(f->server, n->url) == 0)
+            return f;
+    return all->left_out > 0 && n->up && own != NULL && own->told_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
+}
+
+static const char *trouble_of(const struct finding *f)
+{
+    static const char *const words[FINDING_KINDS] = {
+        [FINDING_SERVER_DOWN] = "does not answer", [FINDING_FOLDER_GONE] = "folder gone",  [FINDING_BROKEN] = "broken volumes",
+        [FINDING_CORRUPT] = "corrupt records",     [FINDING_BEHIND] = "old copies",        [FINDING_DISK_FULL] = "disk full",
+        [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",                [FINDING_SPACE] = "fills up",
+        [FINDING_CERTIFICATE] = "certificate ends", [FINDING_UNREACHABLE] = "network fault",
+    };
+
+    return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);
+}
+
+static enum severity server_state(const struct master_server *m, const struct data_node *n, char out[STATE_MAX])
+{
+    const struct findings *all = health_findings(m);
+    const struct finding *f = gravest_of(all, n);
+    const char *state = n->draining ? "being drained" : n->maintenance ? "in maintenance" : n->loading ? "starting" : "up";
+
+    if (data_node_is_refused(n, loop_now_ms(m->loop)))
+        state = "refused, /dir/status says why; not in use";
+    else if (!n->up)
+        state = "down";
+    else if (f != NULL && f->severity != SEVERITY_FINE)
+        state = trouble_of(f);
+    if (n->up && n->refused.count > 0)
+        snprintf(out, STATE_MAX, "%s; %u volumes taken, and %u refused, /dir/status says why", state, n->volume_count,
+                 n->refused.count);
+    else
+        snprintf(out, STATE_MAX, "%s", state);
+    return f != NULL ? f->severity : !n->up && all->verdict != SEVERITY_FINE ? SEVERITY_AT_RISK : SEVERITY_FINE;
+}
+
+void rows_of_servers(struct master_server *m, const struct view *view, struct table *out)
+{
+    table_init(out, &servers_form, view);
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        char state[STATE_MAX];
+        struct table_row row = {
+            .severity = server_state(m, n, state),
+            .unmeasured = !n->up,
+            .cells = {{.text = n->url}, {.text = state}, {.text = n->data_center}, {.text = n->rack}, {.number = n->volume_count},
+                      {.number = data_node_free_slots(n)}, {.number = n->stored_bytes}, {.number = n->disk_free_bytes},
+                      {.number = percent_used(n->disk_free_bytes, n->disk_total_bytes)}},
+        };
+
+        table_offer(out, &row);
+    }
+}
+
+/* ---- volumes ---- */
+
+struct server_list {
+    char text[AGREED_MEMBERS_MAX * ADDR_TEXT_MAX];
+};
+
+static void list_server(struct server_list *list, const char *url)
+{
+    size_t used = strlen(list->text), size = strlen(url) + 1;
+
+    if (used + 2 + size <= sizeof list->text)
+        memcpy(mempcpy(list->text + used, ", ", used > 0 ? 2 : 0), url, size);
+}
+
+/* Heartbeats call a copy read-only when its files are gone; only its server's checkup knows better, and that names no ids. */
+static bool may_be_lost(const struct replica *r)
+{
+    const struct node_health *h = r->node->health;
+
+    for (uint32_t i = 0; r->read_only && h != NULL && h->told_up_ms == r->node->up_ms && i < h->count; i++)
+        if (h->list[i].severity == SEVERITY_UNREADABLE &&
+            (h->list[i].kind == FINDING_FOLDER_GONE || h->list[i].kind == FINDING_BROKEN))
+            return true;
+    return false;
+}
+
+static uint32_t copies_heard(const struct topo_volume *v)
+{
+    uint32_t heard = 0;
+
+    for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++)
+        heard += r->node->health == NULL || r->node->health->down_s == 0;
+    return heard;
+}
+
+static const char *volume_state(const struct topo_volume *v, enum severity severity)
+{
+    const char *why_not;
+
+    if (severity != SEVERITY_FINE)
+        return severity == SEVERITY_AT_RISK ? "too few copies" : "no current copy is up";
+    why_not = volume_layout_why_not(v->layout->topology, v);
+    return why_not != NULL ? why_not : "writable";
+}
+
+static void offer_reported(struct topo_volume *v, void *table)
+{
+    uint32_t copies = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement), heard = copies_heard(v);
+    bool lost = copies == 1 && may_be_lost(v->replicas);
+    enum severity severity = heard == 0 || lost ? SEVERITY_UNREADABLE : heard < wanted ? SEVERITY_AT_RISK : SEVERITY_FINE;
+    struct replica first = copies > 0 ? v->replicas[0] : (struct replica){0};
+    struct server_list servers;
+    char replication[4];
+    struct table_row row = {
+        .severity = severity,
+        .unmeasured = copies == 0,
+        .cells = {{.number = v->id}, {.text = lost ? "may be lost: see its server" : volume_state(v, severity)},
+                  {.text = v->layout->collection}, {.text = replication}, {.text = servers.text},
+                  {.number = replica_live_files(&first)},
+                  {.number = first.size_bytes}, {.number = first.deleted_bytes}},
+    };
+
+    servers.text[0] = '\0';
+    for (uint32_t i = 0; i < copies; i++)
+        list_server(&servers, v->replicas[i].node->url);
+    replica_placement_format(v->layout->placement, replication);
+    table_offer(table, &row);
+}
+
+static void offer_missed(struct master_server *m, uint32_t id, struct table *table)
+{
+    struct replica_placement placement = {0};
+    struct server_list servers = {""};
+    const char *collection;
+    struct survey s;
+    char replication[4];
+    struct table_row row = {
+        .severity = SEVERITY_UNREADABLE,
+        .unmeasured = true,
+        .cells = {{.number = id}, {.text = "no copy is up"}, {.text = "?"}, {.text = replication}, {.text = servers.text}},
+    };
+
+    if (!survey_take(m->keeper, id, &s) || s.being_made || survey_has_expired(&s))
+        return;
+    SURVEY_EACH(c, &s)
+        if (c->role == ROLE_FULL)
+            list_server(&servers, c->url);
+    collection = collection_name_of(m, s.collection);
+    if (collection != NULL)
+        row.cells[2].text = collection;
+    replica_placement_from_byte(s.replication, &placement);
+    replica_placement_format(placement, replication);
+    table_offer(table, &row);
+}
+
+bool rows_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w)
+{
+    struct topology *t = &m->topology;
+    struct agreed_set set;
+
+    /* Also when the topology has grown: the scan would meet some volumes twice. */
+    if (w->bucket_count != t->bucket_count) {
+        table_release(&w->table);
+        *w = (struct volume_walk){.bucket_count = t->bucket_count};
+        table_init(&w->table, &volumes_form, view);
+        if (!master_leads(m))
+            w->table.caveat = "Only a master that leads lists the volumes of which no copy is up.";
+    }
+    if (topology_scan(t, &w->cursor, offer_reported, &w->table) && w->cursor < t->bucket_count)
+        return false;
+    for (uint32_t i = 0; i < SETS_PER_STEP; i++) {
+        if (!keeper_rules(m->keeper) || !agreed_sets_next(&group_agreed(m->group)->sets, w->set_id, &set))
+            return true;
+        w->set_id = set.volume_id;
+        if (topology_find(t, set.volume_id) != NULL)
+            continue;
+        offer_missed(m, set.volume_id, &w->table);
+        i += t->layout_count / 64; /* the search for its collection's name walks the layouts */
+    }
+    return false;
+}
