@@ -4,7 +4,7 @@
 #include "bench/benchmark_run.h"
 #include "bench/report/run_json.h"
 #include "bench/report/run_stats.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 static void put_options(struct jsonw *w, const struct bench_run *run)
 {

@@ -9,8 +9,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "net/ascii.h"
 #include "net/sys/log.h"
+#include "net/text/ascii.h"
 
 #define SIGNS_PER_TIMEOUT 4u
 

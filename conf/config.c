@@ -17,7 +17,7 @@
 #include "conf/own_address.h"
 #include "needle/check.h"
 #include "net/addr.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 const char *config_keep(struct config *c, const char *text, size_t n)
 {

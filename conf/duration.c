@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 /* Consumes "1", "1.5", "1." or ".5"; false when there is no digit. */
 static bool take_number(const char **text, double *out)

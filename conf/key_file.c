@@ -11,8 +11,8 @@
 
 #include "conf/settings_file.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 #define FILE_BYTES_MAX 4096u
 #define KEY_DIGITS (2 * KEYRING_KEY_BYTES)

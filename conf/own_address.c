@@ -18,11 +18,11 @@
 #include "conf/option.h"
 #include "needle/check.h"
 #include "net/addr.h"
-#include "net/ascii.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/sock.h"
+#include "net/text/ascii.h"
 
 #define LOOPBACK "127.0.0.1"
 #define LINK_LOCAL_V4 0xa9feu /* 169.254.0.0/16 */

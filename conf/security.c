@@ -16,9 +16,9 @@
 #include "net/addr.h"
 #include "net/auth/gate.h"
 #include "net/auth/tokens.h"
+#include "net/auth/whitelist.h"
 #include "net/sys/log.h"
 #include "net/tls/setup.h"
-#include "net/whitelist.h"
 
 #define NO_CLIENT "0.0.0.0" /* no connection comes from this address */
 

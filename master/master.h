@@ -19,9 +19,9 @@
 #include "net/http/http_client.h"
 #include "net/http/http_server.h"
 #include "net/http/http_util.h"
-#include "net/jsonw.h"
 #include "net/metrics.h"
 #include "net/sys/work.h"
+#include "net/text/jsonw.h"
 #include "net/version.h"
 
 struct location_news;

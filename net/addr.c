@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 static bool parse_port(struct bytes text, uint16_t *out)
 {

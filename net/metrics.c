@@ -8,9 +8,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/utf8.h"
-#include "net/ascii.h"
 #include "net/metric_tally.h"
-#include "net/number_text.h"
+#include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
 #define METRICS_FIRST_BOUND_NS UINT64_C(100000)
 #define METRIC_TEXT_FIRST_CAP 4096u

@@ -1,11 +1,11 @@
 /* The volume server's HTTP routes: what each needs, at which ports it is, and who answers it. */
 #include "needle/check.h"
-#include "net/ascii.h"
 #include "net/auth/tokens.h"
 #include "net/health/peer_probe.h"
 #include "net/http/access_log.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
 #include "volume/handlers.h"
 #include "volume/health/disk_clear.h"
 #include "volume/health/phases.h"

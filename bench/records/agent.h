@@ -34,7 +34,7 @@
 #include "bench/records/record_plan.h"
 #include "bench/records/record_run.h"
 #include "needle/bytes.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 #define AGENT_PROTOCOL 1
 #define AGENT_PATH "/benchmark/v1/"

@@ -12,7 +12,7 @@
 #include "bench/load/load.h"
 #include "bench/records/record_set.h"
 #include "bench/report/run_result.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 enum record_side { RECORD_READS, RECORD_WRITES, RECORD_SIDES };
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 #define NINES_MIN 2.0
 #define NINES_MAX 7.0

@@ -10,7 +10,7 @@
 
 #include "bench/load/load.h"
 #include "bench/report/surroundings.h"
-#include "net/progress.h"
+#include "net/text/progress.h"
 
 struct live {
     struct progress bar;

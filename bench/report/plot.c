@@ -8,7 +8,7 @@
 #include "bench/report/plot_page.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 #define MIB 1048576.0
 /* From requests of this size on, bytes say more than requests. */

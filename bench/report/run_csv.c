@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 static void put_name(FILE *out, const char *name)
 {

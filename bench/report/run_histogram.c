@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 /* 2^128 has 39 digits. */
 #define SUM_TEXT_MAX 40u

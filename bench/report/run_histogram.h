@@ -10,7 +10,7 @@
 #include <jansson.h>
 
 #include "bench/load/latency.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 /* Samples longer than a second are kept one by one, those of a file no more than this many. */
 #define RUN_LONG_SAMPLES_MAX (4u << 20)

@@ -10,7 +10,7 @@
 
 #include "bench/report/run_result.h"
 #include "needle/bytes.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 #define RUN_JSON_SCHEMA 1u
 #define RUN_JSON_TOOL "dfs benchmark"

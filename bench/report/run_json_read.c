@@ -12,7 +12,7 @@
 #include "bench/report/run_json.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 /* Where we are, and the first thing that was wrong; after it the get_* functions do nothing. */
 struct reader {

@@ -6,7 +6,7 @@
 #include "bench/report/run_stats.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 static const struct {
     double percent;

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 static int delete_one(struct sync_client *c, const char *text, struct jsonw *w)
 {

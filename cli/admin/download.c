@@ -15,9 +15,9 @@
 #include "cli/admin/tool_run.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 #define NAME_BYTES_MAX 255u
 #define HEADER_MAX 1024u

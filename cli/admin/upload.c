@@ -14,11 +14,11 @@
 
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
-#include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
+#include "net/text/jsonw.h"
 
 #define TOOL "upload"
 #define DEPTH_MAX 64

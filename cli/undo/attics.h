@@ -5,8 +5,8 @@
 #include <jansson.h>
 
 #include "cli/admin/tool_run.h"
+#include "net/cluster/past.h"
 #include "net/grpc/grpc_caller.h"
-#include "net/past.h"
 #include "net/pb/attic.pb-c.h"
 
 struct attic_server {

@@ -6,7 +6,7 @@
 #include "cli/undo/undo.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 struct purging {
     struct attics attics;

@@ -8,8 +8,8 @@
 #include "cli/undo/since.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/speaker.h"
 #include "net/sys/clock.h"
+#include "net/text/speaker.h"
 
 #define NS_PER_S 1000000000ull
 #define SET_LOOKS 300

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <yaml.h>
 
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 #define DEPTH_MAX 32u
 #define VISITS_MAX 100000u /* aliases can make a small YAML file expand exponentially */

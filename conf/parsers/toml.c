@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 struct text {
     char *p;

@@ -11,7 +11,7 @@
 #include "conf/option.h"
 #include "conf/parsers/toml.h"
 #include "needle/check.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 enum kind { TEXT, PATH, SECRET, SECONDS, SWITCH };
 

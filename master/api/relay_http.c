@@ -6,9 +6,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/auth/gate.h"
 #include "net/http/http_client.h"
+#include "net/text/ascii.h"
 
 /* Each errand that is sent has a connection to itself, and an assign may wait there for a growth. */
 #define CONNECTIONS_MAX 1024u

@@ -18,8 +18,8 @@
 #include "master/group/agreed_sets.h"
 #include "master/group/codec.h"
 #include "net/addr.h"
+#include "net/cluster/uuid.h"
 #include "net/http/cluster_key.h"
-#include "net/uuid.h"
 
 /* What a master must understand to take part.  The level only rises, and only when every member understands the next one. */
 enum agreed_level {

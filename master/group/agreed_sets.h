@@ -13,7 +13,7 @@
 #define DFS_MASTER_GROUP_AGREED_SETS_H
 
 #include "master/group/codec.h"
-#include "net/id_table.h"
+#include "net/cluster/id_table.h"
 
 #define AGREED_MEMBERS_MAX 32u
 #define SET_CHANGE_BYTES(members) (23u + 4u * (members))

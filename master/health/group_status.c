@@ -11,7 +11,7 @@
 #include "master/relay.h"
 #include "needle/check.h"
 #include "net/page/html.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 #include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "net/health/advice.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 /* ---- members ---- */
 

@@ -4,7 +4,7 @@
 #define DFS_MASTER_HEALTH_GROUP_WORDS_H
 
 #include "master/group/group.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 /* A member's index is as old as its last message, so a few entries less mean nothing. */
 #define GROUP_BEHIND_ENTRIES 100u

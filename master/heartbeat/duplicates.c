@@ -7,8 +7,8 @@
 #include "master/heartbeat/membership.h"
 #include "master/leadership.h"
 #include "master/master.h"
+#include "net/cluster/uuid.h"
 #include "net/grpc/pb_text.h"
-#include "net/uuid.h"
 
 /* A refused server tries again within 2 s.  After this time it may be another process, with a newer clone. */
 #define CONTEST_MS 10000u

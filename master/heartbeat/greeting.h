@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "master/topology/data_node.h"
-#include "net/mandate.h"
+#include "net/cluster/mandate.h"
 
 struct master_server;
 

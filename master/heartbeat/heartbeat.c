@@ -23,7 +23,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
-#include "net/beat_digest.h"
+#include "net/cluster/beat_digest.h"
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "net/addr.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 #define CENSUS_SERVERS_MAX 6u
 #define CENSUS_EXAMPLES_MAX 3u

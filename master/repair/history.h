@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 #define HISTORY_LINES_MAX 64u
 

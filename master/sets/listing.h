@@ -3,7 +3,7 @@
 #define DFS_MASTER_SETS_LISTING_H
 
 #include "master/topology/topology.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 struct keeper;
 

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/uuid.h"
+#include "net/cluster/uuid.h"
 
 /* With room to tell a text that is too long from an id. */
 #define NODE_CLAIM_ID_MAX (UUID_BYTES + 2)

@@ -15,8 +15,8 @@
 #include "needle/collection.h"
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
-#include "net/id_table.h"
-#include "net/vacuum_backoff.h"
+#include "net/cluster/id_table.h"
+#include "net/cluster/vacuum_backoff.h"
 
 struct lane;
 struct volume_layout;

@@ -9,11 +9,11 @@
 #include "net/auth/tokens.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_server.h"
-#include "net/jsonw.h"
 #include "net/keyring.h"
 #include "net/metrics.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/text/jsonw.h"
 #include "net/tls/tls.h"
 
 #define WARNINGS_MAX 3u

@@ -11,8 +11,8 @@
 
 #include "needle/bytes.h"
 #include "net/auth/node_identity.h"
+#include "net/auth/whitelist.h"
 #include "net/need.h"
-#include "net/whitelist.h"
 
 struct grpc_call;
 struct http_head;

@@ -6,9 +6,9 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "net/ascii.h"
 #include "net/auth/hmac.h"
-#include "net/number_text.h"
+#include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
 #define USUAL_HEADER "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9" /* {"alg":"HS256","typ":"JWT"} */
 #define CLAIMS_MAX 144u

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "net/ascii.h"
 #include "net/sys/sock.h"
+#include "net/text/ascii.h"
 
 static bool is_in_list(struct bytes host, struct bytes list)
 {

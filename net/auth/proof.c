@@ -8,10 +8,10 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "net/ascii.h"
 #include "net/keyring.h"
-#include "net/number_text.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
 #define TIME_BYTES 8u
 #define DIGEST_BYTES 16u

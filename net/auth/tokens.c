@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
 
 /* No assign gives more ids.  Masters go on above the highest key that is stored, so a write to any "_N" could use up all keys. */
 #define COUNT_MAX UINT32_MAX

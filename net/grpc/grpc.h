@@ -18,7 +18,7 @@
 #include "needle/bytes.h"
 #include "net/addr.h"
 #include "net/auth/proof.h"
-#include "net/mandate.h"
+#include "net/cluster/mandate.h"
 #include "net/need.h"
 #include "net/sys/loop.h"
 #include "net/tls/tls.h"

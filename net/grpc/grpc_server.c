@@ -8,10 +8,10 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_internal.h"
 #include "net/listener.h"
-#include "net/number_text.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/sock.h"
+#include "net/text/number_text.h"
 
 struct grpc_server {
     struct grpc_server_options opts;

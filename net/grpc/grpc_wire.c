@@ -7,7 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 /* A stream that is quiet keeps no more than this of its last message's buffer. */
 #define READER_KEEP_BYTES (16u * 1024u)

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 #define DAYS_TOLD_MAX 3650
 

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "net/addr.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 #define FINDINGS_MAX 32u
 #define FINDING_TEXT_MAX 640u

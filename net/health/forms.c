@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 /* ---- to JSON ---- */
 

@@ -4,8 +4,8 @@
 #define DFS_NET_HEALTH_FORMS_H
 
 #include "net/health/findings.h"
-#include "net/jsonw.h"
 #include "net/metrics.h"
+#include "net/text/jsonw.h"
 
 #define FINDINGS_JSON_MAX (256u * 1024u)
 #define FINDINGS_BRIEF_MAX 1000u

@@ -6,9 +6,9 @@
 #include <time.h>
 
 #include "needle/check.h"
-#include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/text/ascii.h"
 
 #define PATH_SHOWN 512u
 #define COOKIE_DIGITS 8u

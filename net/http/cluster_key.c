@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 void cluster_key_init(struct cluster_key *k)
 {

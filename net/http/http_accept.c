@@ -1,6 +1,6 @@
 /* Accept-Encoding, as far as gzip is concerned (RFC 9110, 12.5.3). */
-#include "net/ascii.h"
 #include "net/http/http_util.h"
+#include "net/text/ascii.h"
 
 /* "q=0.5" -> 500; "q=1", no weight and nonsense -> 1000. */
 static uint16_t weight(struct bytes params)

@@ -2,8 +2,8 @@
  *
  * Lines end with CR LF only: a reader that takes a bare LF sees other chunks than one that does not. */
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_parse.h"
+#include "net/text/ascii.h"
 
 enum chunk_state {
     CHUNK_SIZE,     /* hex digits */

@@ -2,12 +2,12 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/auth/proof.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/keyring.h"
-#include "net/number_text.h"
+#include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
 #define TOKEN_WAIT_S 60u /* of a call without a deadline */
 

@@ -1,7 +1,7 @@
 /* Dates as HTTP writes them.  Own calendar arithmetic: neither locale nor time zone of the machine may change an answer. */
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
+#include "net/text/ascii.h"
 
 /* 9999-12-31 23:59:59, the last second that the format can hold. */
 #define HTTP_DATE_MAX_S UINT64_C(253402300799)

@@ -1,8 +1,8 @@
 /* File names in and out of headers, and names that become part of a path. */
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
+#include "net/text/ascii.h"
 
 #define NAME_SAFE_MAX 200u
 

@@ -6,8 +6,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/multipart.h"
+#include "net/text/ascii.h"
 
 static bool begins(struct bytes v, struct bytes with)
 {

@@ -1,7 +1,7 @@
 /* Media types: by extension from a table of our own (the machine's must not change an answer), and by content. */
 #include "needle/check.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
+#include "net/text/ascii.h"
 
 struct ext_row {
     const char *ext, *type;

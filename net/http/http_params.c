@@ -3,8 +3,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
+#include "net/text/ascii.h"
 
 int http_percent_decode(struct bytes in, bool plus_is_space, char *out, size_t *n)
 {

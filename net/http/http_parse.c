@@ -11,8 +11,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 #define METHOD_MAX 32u
 #define LEADING_CRLF_MAX 4u

@@ -1,6 +1,6 @@
 /* Range requests and entity tags. */
-#include "net/ascii.h"
 #include "net/http/http_util.h"
+#include "net/text/ascii.h"
 
 /* More ranges than this that overlap another one are an attempt to make us send the same bytes again and again. */
 #define RANGE_OVERLAPS_MAX 2u

@@ -7,9 +7,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_conn.h"
-#include "net/jsonw.h"
+#include "net/text/ascii.h"
+#include "net/text/jsonw.h"
 
 #define MESSAGE_BYTES_MAX 1024u
 #define CANNED_BYTES_MAX 2048u

@@ -1,8 +1,8 @@
 #include "net/http/http_retry.h"
 
-#include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
 
 #define RETRY_AFTER_MAX_S 86400u
 #define ELSEWHERE_MIN_MS 100u

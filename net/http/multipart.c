@@ -11,9 +11,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/http/quoted_printable.h"
+#include "net/text/ascii.h"
 
 #define PART_HEADERS_MAX 64u
 #define PADDING_MAX 64u /* blanks behind a boundary */

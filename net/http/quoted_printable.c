@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 /* What was held is data after all. */
 static size_t let_go(struct qp *q, char *out)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 #define HEIGHT 100
 

@@ -5,7 +5,7 @@
 
 #include "net/page/charts.h"
 #include "net/page/html.h"
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 #include "net/version.h"
 
 /* A file as a string.  The Makefile names these files too, because the compiler does not list them as needed. */

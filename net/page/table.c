@@ -7,9 +7,9 @@
 #include <strings.h>
 
 #include "needle/check.h"
-#include "net/ascii.h"
 #include "net/page/html.h"
-#include "net/speaker.h"
+#include "net/text/ascii.h"
+#include "net/text/speaker.h"
 
 /* On a phone a longer one gets a line of its own. */
 #define STATE_SHORT_BYTES 24u

@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
-#include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/page/html.h"
+#include "net/text/ascii.h"
 
 const char *view_name(unsigned choice)
 {

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
 
 #define LINE_MAX_BYTES 4096u
 

@@ -9,11 +9,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
-#include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 #include "net/tls/authority.h"
 #include "net/tls/policy.h"
 

@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "net/addr.h"
-#include "net/speaker.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/text/speaker.h"
 #include "net/tls/context.h"
 
 #define DAY_S 86400

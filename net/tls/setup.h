@@ -3,8 +3,8 @@
 #define DFS_NET_TLS_SETUP_H
 
 #include "net/auth/security_options.h"
-#include "net/jsonw.h"
 #include "net/metrics.h"
+#include "net/text/jsonw.h"
 #include "net/tls/tls.h"
 
 /* master_host, volume_host: by what the others call these servers; NULL for one that is not in this process, so both in a tool.

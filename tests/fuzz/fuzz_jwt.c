@@ -2,7 +2,7 @@
 #include <sodium.h>
 
 #include "needle/check.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 #include "net/auth/tokens.h"
 
 #define SECRET "a key that signed nothing in the corpus"

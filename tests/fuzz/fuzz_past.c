@@ -4,7 +4,7 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "net/past.h"
+#include "net/cluster/past.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "net/addr.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 #include "net/sys/loop.h"
 
 #define FLEET_MASTERS_MAX 5u

@@ -17,7 +17,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 #include "net/sys/clock.h"
 
 uint64_t rig_opened, rig_ended, rig_closed, rig_died;

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "net/uuid.h"
+#include "net/cluster/uuid.h"
 
 struct cluster_mark {
     char id[UUID_BYTES + 1]; /* "": none yet */

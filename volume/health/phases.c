@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "net/http/access_log.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 #include "volume/handlers.h"
 
 #define NS_PER_MS 1000000u

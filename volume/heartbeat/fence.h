@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "net/mandate.h"
+#include "net/cluster/mandate.h"
 
 struct fence;
 struct store;

@@ -14,8 +14,8 @@
 #include <stdbool.h>
 
 #include "net/grpc/grpc.h"
-#include "net/jsonw.h"
 #include "net/sys/loop.h"
+#include "net/text/jsonw.h"
 
 #define HEARTBEAT_MASTERS_MAX 64u /* of the option */
 #define HEARTBEAT_NAMED_MAX 32u   /* further ones that masters name */

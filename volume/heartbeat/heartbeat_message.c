@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/beat_digest.h"
+#include "net/cluster/beat_digest.h"
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"

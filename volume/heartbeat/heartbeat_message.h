@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/cluster/mandate.h"
+#include "net/cluster/uuid.h"
 #include "net/grpc/grpc.h"
-#include "net/mandate.h"
-#include "net/uuid.h"
 #include "volume/engine/store.h"
 #include "volume/heartbeat/heartbeat_room.h"
 

@@ -10,10 +10,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/text/jsonw.h"
 #include "volume/handlers.h"
 #include "volume/maintenance/crew.h"
 #include "volume/maintenance/folder_watch.h"

@@ -10,10 +10,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/vacuum_backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
-#include "net/vacuum_backoff.h"
 #include "volume/engine/store_care.h"
 #include "volume/handlers.h"
 #include "volume/maintenance/budget.h"

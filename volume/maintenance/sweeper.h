@@ -6,9 +6,9 @@
 #include <stdint.h>
 
 #include "net/grpc/grpc.h"
-#include "net/jsonw.h"
 #include "net/metrics.h"
 #include "net/pb/master.pb-c.h"
+#include "net/text/jsonw.h"
 #include "volume/engine/store.h"
 
 struct sweeper;

@@ -8,8 +8,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/auth/tokens.h"
+#include "net/text/ascii.h"
 #include "volume/health/phases.h"
 #include "volume/manifest_load.h"
 #include "volume/read/image_answer.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 static const struct {
     const char *ext;

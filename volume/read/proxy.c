@@ -9,10 +9,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/auth/tokens.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/relay.h"
 #include "volume/sets/sets_read.h"

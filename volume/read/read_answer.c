@@ -8,8 +8,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/gzip.h"
+#include "net/text/ascii.h"
 #include "volume/read/image_answer.h"
 
 /* ---- what is said, and by whom ---- */

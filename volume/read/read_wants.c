@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "needle/check.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 static const char gzip_mark[] = "-gzip\"";
 

@@ -1,6 +1,6 @@
 #include "volume/replica/number_scan.h"
 
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 static void end_number(struct number_scan *s)
 {

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 #define ESCAPED_MAX (3 * NEEDLE_NAME_MAX + 1)
 

@@ -9,9 +9,9 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 /* ---- what program a replica is: learned from its answers to writes, kept for each loop ---- */
 enum make { MAKE_UNKNOWN, MAKE_OTHER, MAKE_DFS_FORMS, MAKE_DFS_BARE, MAKES };

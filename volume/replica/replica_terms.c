@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "needle/crc.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 #include "volume/replica/stamps.h"
 
 static char *put_number(char *w, const char *before, uint64_t v)

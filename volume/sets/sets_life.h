@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_SETS_SETS_LIFE_H
 #define DFS_VOLUME_SETS_SETS_LIFE_H
 
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 #include "volume/grpc/rpc.h"
 #include "volume/sets/sets.h"
 

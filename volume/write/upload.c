@@ -8,11 +8,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/ascii.h"
 #include "net/gzip.h"
-#include "net/jsonw.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/text/ascii.h"
+#include "net/text/jsonw.h"
 #include "volume/health/phases.h"
 #include "volume/manifest.h"
 #include "volume/replica/replica_body.h"

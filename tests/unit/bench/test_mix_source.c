@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#include "bench/mix_source.h"
+#include "bench/mix/mix_source.h"
 #include "needle/err.h"
 
 #define SLOTS 32u

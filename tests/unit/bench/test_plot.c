@@ -1,5 +1,5 @@
 /* Pictures: ticks that people would choose, labels, texts that are escaped and cut, and pages that end whatever was measured. */
-#include "net/progress.h"
+#include "net/text/progress.h"
 #include "tests/unit/bench/unit.h"
 
 #include <math.h>

@@ -4,7 +4,7 @@
 #include "tests/unit/net/unit.h"
 
 #include "needle/err.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 static void done_is(struct jsonw *w, const char *want)
 {

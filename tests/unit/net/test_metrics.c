@@ -8,7 +8,7 @@
 
 #include "needle/err.h"
 #include "net/metrics.h"
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 static void test_counter(void **state)
 {

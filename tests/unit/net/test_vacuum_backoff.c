@@ -1,5 +1,5 @@
 /* A vacuum that fails is tried less and less often, never not at all, and told of once. */
-#include "net/vacuum_backoff.h"
+#include "net/cluster/vacuum_backoff.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

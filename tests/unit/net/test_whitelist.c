@@ -5,7 +5,7 @@
 #include "tests/unit/net/unit.h"
 
 #include "needle/err.h"
-#include "net/whitelist.h"
+#include "net/auth/whitelist.h"
 
 static bool allows(const struct whitelist *w, const char *ip)
 {

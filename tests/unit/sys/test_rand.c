@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "net/sys/rand.h"
-#include "net/uuid.h"
+#include "net/cluster/uuid.h"
 
 static void test_every_size_is_filled(void **state)
 {

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "needle/err.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 #include "net/gzip.h"
 #include "net/sys/rand.h"
 #include "tests/support/http_rig.h"

@@ -8,7 +8,7 @@
 #define DFS_VOLUME_ENGINE_ATTIC_ATTIC_H
 
 #include "needle/collection.h"
-#include "net/past.h"
+#include "net/cluster/past.h"
 
 struct store;
 

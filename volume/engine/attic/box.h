@@ -1,7 +1,7 @@
 /* The files of the attic that hold versions.  Internal to the engine.  Calls block.
  *
- *   TIME-B.box       "dfsbox1\n", the number of rows (8 bytes, big endian), sorted rows (net/past.h), then their records as they
- *                    stood in the .dat.  It gets its name when all of it is on the disk; after that only a purge changes it.
+ *   TIME-B.box       "dfsbox1\n", the number of rows (8 bytes, big endian), sorted rows (net/cluster/past.h), then their records as
+ *                    they stood in the .dat.  It gets its name when all of it is on the disk; after that only a purge changes it.
  *   TIME-B.refused   rows of the writes that were taken back within one hour, as they came.
  *
  * A damaged row or record costs that version alone. */

@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_ENGINE_ATTIC_DEATHS_H
 #define DFS_VOLUME_ENGINE_ATTIC_DEATHS_H
 
-#include "net/past.h"
+#include "net/cluster/past.h"
 #include "volume/engine/copy/copy_view.h"
 
 /* Calls fn with sorted lists, which it may change, of what died from since_ns on.  Each has a share of the keys, so that memory is

@@ -11,7 +11,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/mandate.h"
+#include "net/cluster/mandate.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/cluster/uuid.h"
 #include "net/sys/log.h"
-#include "net/uuid.h"
 #include "volume/engine/attic/loft.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"

@@ -4,8 +4,8 @@
 
 #include "needle/err.h"
 #include "net/health/advice.h"
-#include "net/speaker.h"
 #include "net/sys/clock.h"
+#include "net/text/speaker.h"
 #include "volume/engine/tools/catalog.h"
 #include "volume/engine/tools/mirror.h"
 #include "volume/engine/tools/tools.h"

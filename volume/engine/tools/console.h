@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
 #define DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
 
-#include "net/progress.h"
+#include "net/text/progress.h"
 
 #define EXIT_USAGE 2
 

@@ -8,9 +8,9 @@
 
 #include "needle/err.h"
 #include "needle/fid.h"
-#include "net/ascii.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/tools/visit.h"
 

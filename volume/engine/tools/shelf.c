@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 

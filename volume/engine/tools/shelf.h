@@ -12,7 +12,7 @@
 #include <limits.h>
 
 #include "net/addr.h"
-#include "net/uuid.h"
+#include "net/cluster/uuid.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/tools/console.h"
 

@@ -1,4 +1,4 @@
-#include "net/speaker.h"
+#include "net/text/speaker.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -7,8 +7,8 @@
 #include <time.h>
 
 #include "needle/check.h"
-#include "net/jsonw.h"
-#include "net/number_text.h"
+#include "net/text/jsonw.h"
+#include "net/text/number_text.h"
 
 void sayf(const struct speaker *s, const char *fmt, ...)
 {

@@ -1,6 +1,6 @@
 /* Versions of needles that undo deals with, as servers list them for each other and for the tool.  Pure; any thread. */
-#ifndef DFS_NET_PAST_H
-#define DFS_NET_PAST_H
+#ifndef DFS_NET_CLUSTER_PAST_H
+#define DFS_NET_CLUSTER_PAST_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "net/mandate.h"
+#include "net/cluster/mandate.h"
 
 #include <inttypes.h>
 #include <stdio.h>

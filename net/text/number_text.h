@@ -1,6 +1,6 @@
 /* Numbers as text that no locale can change.  Pure; any thread. */
-#ifndef DFS_NET_NUMBER_TEXT_H
-#define DFS_NET_NUMBER_TEXT_H
+#ifndef DFS_NET_TEXT_NUMBER_TEXT_H
+#define DFS_NET_TEXT_NUMBER_TEXT_H
 
 #include <stddef.h>
 #include <stdint.h>

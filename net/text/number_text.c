@@ -1,5 +1,5 @@
 /* Numbers as text. */
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 #include <math.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* Who may write: a list of addresses and networks, "127.0.0.1,10.0.0.0/8,fd00::/8".  Built at start; then read by any thread. */
-#ifndef DFS_NET_WHITELIST_H
-#define DFS_NET_WHITELIST_H
+#ifndef DFS_NET_AUTH_WHITELIST_H
+#define DFS_NET_AUTH_WHITELIST_H
 
 #include <stdbool.h>
 #include <stdint.h>

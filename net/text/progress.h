@@ -2,8 +2,8 @@
  *
  * Only on a terminal; otherwise every call does nothing.  What prints on the same terminal, the report too, calls progress_clear()
  * before it.  The thread that prints. */
-#ifndef DFS_NET_PROGRESS_H
-#define DFS_NET_PROGRESS_H
+#ifndef DFS_NET_TEXT_PROGRESS_H
+#define DFS_NET_TEXT_PROGRESS_H
 
 #include <stdbool.h>
 #include <stdint.h>

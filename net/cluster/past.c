@@ -1,5 +1,5 @@
 /* See past.h. */
-#include "net/past.h"
+#include "net/cluster/past.h"
 
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* Choosing operations, and remembering what is there. */
-#include "bench/mix_source.h"
+#include "bench/mix/mix_source.h"
 
 #include <stdio.h>
 #include <stdlib.h>

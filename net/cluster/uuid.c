@@ -1,11 +1,11 @@
-#include "net/uuid.h"
+#include "net/cluster/uuid.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "net/ascii.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 #define VERSION_AT 14u
 #define TIME_AT 24u

@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "bench/mix_report.h"
-#include "bench/mix_source.h"
+#include "bench/mix/mix_report.h"
+#include "bench/mix/mix_source.h"
 #include "bench/mode_run.h"
 #include "bench/objects/object_cleanup.h"
 #include "bench/report/live.h"

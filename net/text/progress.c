@@ -1,5 +1,5 @@
 /* A line that is drawn over again. */
-#include "net/progress.h"
+#include "net/text/progress.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 #define COLUMNS_DEFAULT 80u
 #define COLUMNS_MAX 200u

@@ -4,8 +4,8 @@
  * Popularity belongs to a place among the live objects, not to an object: when one is deleted, another takes its place.  An object
  * that is being read is not deleted, and one that is being deleted is not read, so every answer has one right content.  A read or
  * a delete that finds no object becomes a write.  See load.h for threads. */
-#ifndef DFS_BENCH_MIX_SOURCE_H
-#define DFS_BENCH_MIX_SOURCE_H
+#ifndef DFS_BENCH_MIX_MIX_SOURCE_H
+#define DFS_BENCH_MIX_MIX_SOURCE_H
 
 #include "bench/load/dice.h"
 #include "bench/load/load.h"

@@ -1,4 +1,4 @@
-#include "net/id_table.h"
+#include "net/cluster/id_table.h"
 
 #include <stdlib.h>
 #include <string.h>

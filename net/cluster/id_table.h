@@ -1,7 +1,7 @@
 /* Rows of one size by volume id, in the order of their ids.  Ids that lie close together share a page, so a row takes little more
  * than its own bytes, and adding one in the middle moves a page at most.  A table belongs to one thread. */
-#ifndef DFS_NET_ID_TABLE_H
-#define DFS_NET_ID_TABLE_H
+#ifndef DFS_NET_CLUSTER_ID_TABLE_H
+#define DFS_NET_CLUSTER_ID_TABLE_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -3,13 +3,13 @@
  * A vacuum that fails for want of room or because of a sick disk fails the next time too, and each try reads and writes for
  * nothing.  So each failure in a row doubles the pause, up to a day.  Only tries by the clock are held back: an operator who asks
  * for a vacuum gets one.  Masters and volume servers reckon and show it alike.  One thread at a time. */
-#ifndef DFS_NET_VACUUM_BACKOFF_H
-#define DFS_NET_VACUUM_BACKOFF_H
+#ifndef DFS_NET_CLUSTER_VACUUM_BACKOFF_H
+#define DFS_NET_CLUSTER_VACUUM_BACKOFF_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 #define VACUUM_BACKOFF_MAX_MS ((uint64_t)24 * 3600 * 1000)
 #define VACUUM_WHY_BYTES 240u

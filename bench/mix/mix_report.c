@@ -1,5 +1,5 @@
 /* The blocks of the report. */
-#include "bench/mix_report.h"
+#include "bench/mix/mix_report.h"
 
 #include <inttypes.h>
 

@@ -1,6 +1,6 @@
 /* ASCII helpers that no locale can change: HTTP compares names without case, byte by byte.  Pure; any thread. */
-#ifndef DFS_NET_ASCII_H
-#define DFS_NET_ASCII_H
+#ifndef DFS_NET_TEXT_ASCII_H
+#define DFS_NET_TEXT_ASCII_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "net/vacuum_backoff.h"
+#include "net/cluster/vacuum_backoff.h"
 
 #include <stdio.h>
 #include <stdlib.h>

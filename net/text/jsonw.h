@@ -4,8 +4,8 @@
  * UTF-8 becomes U+FFFD, control bytes are escaped, so the result is valid JSON whatever a client stored.  Failures stick and are
  * asked for once, at the end.  Closing what is not open, or a value without a key inside an object, is a bug of ours: CHECK.
  * One thread at a time. */
-#ifndef DFS_NET_JSONW_H
-#define DFS_NET_JSONW_H
+#ifndef DFS_NET_TEXT_JSONW_H
+#define DFS_NET_TEXT_JSONW_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* Sentences for an operator, one at a time, and the numbers in them.  Pure; any thread. */
-#ifndef DFS_NET_SPEAKER_H
-#define DFS_NET_SPEAKER_H
+#ifndef DFS_NET_TEXT_SPEAKER_H
+#define DFS_NET_TEXT_SPEAKER_H
 
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /* JSON text, written in one pass. */
-#include "net/jsonw.h"
+#include "net/text/jsonw.h"
 
 #include <math.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/utf8.h"
-#include "net/number_text.h"
+#include "net/text/number_text.h"
 
 _Static_assert(JSONW_DEPTH_MAX <= 32, "a bit per level");
 

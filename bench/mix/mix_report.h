@@ -1,7 +1,7 @@
 /* What `dfs benchmark mix` prints: a block for each kind of request, below a line a second (second_table.h).  Pure formatting; the
  * main thread. */
-#ifndef DFS_BENCH_MIX_REPORT_H
-#define DFS_BENCH_MIX_REPORT_H
+#ifndef DFS_BENCH_MIX_MIX_REPORT_H
+#define DFS_BENCH_MIX_MIX_REPORT_H
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* The hash of one volume in a heartbeat. */
-#include "net/beat_digest.h"
+#include "net/cluster/beat_digest.h"
 
 #include "needle/check.h"
 #include "net/sys/rand.h"

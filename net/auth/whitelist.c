@@ -1,5 +1,5 @@
 /* Addresses and networks that are let in.  Everything is compared as a v6 address; v4 lives in ::ffff:0:0/96. */
-#include "net/whitelist.h"
+#include "net/auth/whitelist.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -7,7 +7,7 @@
 
 #include "needle/err.h"
 #include "net/addr.h"
-#include "net/ascii.h"
+#include "net/text/ascii.h"
 
 static const uint8_t mapped_prefix[12] = {[10] = 0xff, [11] = 0xff};
 

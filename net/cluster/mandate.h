@@ -1,12 +1,12 @@
 /* What a leading master shows to volume servers: its cluster and its term.  It goes with each call, as the gRPC metadata
  * "dfs-mandate: CLUSTER TERM", so that a server can tell the calls of a leader that was deposed.  Pure; any thread. */
-#ifndef DFS_NET_MANDATE_H
-#define DFS_NET_MANDATE_H
+#ifndef DFS_NET_CLUSTER_MANDATE_H
+#define DFS_NET_CLUSTER_MANDATE_H
 
 #include <stdint.h>
 
 #include "needle/bytes.h"
-#include "net/uuid.h"
+#include "net/cluster/uuid.h"
 
 #define MANDATE_TEXT_MAX 64u
 /* No count of elections comes near it, and sums of terms do not overflow. */

@@ -2,8 +2,8 @@
  *
  * Heartbeat.list_digest is the sum, modulo 2^32, of beat_digest() of every volume as it was last told.  This is part of the
  * protocol: between programs that reckon it differently every pulse costs a full list.  Pure; any thread. */
-#ifndef DFS_NET_BEAT_DIGEST_H
-#define DFS_NET_BEAT_DIGEST_H
+#ifndef DFS_NET_CLUSTER_BEAT_DIGEST_H
+#define DFS_NET_CLUSTER_BEAT_DIGEST_H
 
 #include <stdint.h>
 
