@@ -1,7 +1,7 @@
 /* `dfs benchmark`: assign, write, read back, verify, report.
  *
  * Event-driven on one or more loops, so that the client is not the bottleneck; prints the report of `weed benchmark` line by
- * line.  Used by conf only. */
+ * line.  Used by cli only. */
 #ifndef DFS_BENCH_BENCHMARK_H
 #define DFS_BENCH_BENCHMARK_H
 
@@ -43,7 +43,7 @@ void benchmark_options_init(struct benchmark_options *o);
  * done (one line on standard error says what). */
 int benchmark_run(const struct benchmark_options *o);
 
-/* "0.1 linux amd64": set by conf before benchmark_run(). */
+/* "0.1 linux amd64": set by cli before benchmark_run(). */
 extern const char *benchmark_version_text;
 
 #endif

@@ -1,7 +1,7 @@
 /* The benchmark's modes beside weed's report: `dfs benchmark objects`, `cleanup`, `mix`, `records`, `agent`.
  *
  * Each is a command of its own with the options below, prints its report on standard output, and leaves it as JSON, CSV and SVG
- * where it is told to.  They put their load on a store with bench/load/load.h.  Used by conf only. */
+ * where it is told to.  They put their load on a store with bench/load/load.h.  Used by cli only. */
 #ifndef DFS_BENCH_MODE_H
 #define DFS_BENCH_MODE_H
 

@@ -1,4 +1,4 @@
-/* What every daemon does at start and at the end: limits, umask, signals, files with its number.  conf only. */
+/* What every daemon does at start and at the end: limits, umask, signals, files with its number.  Used by cli only. */
 #ifndef DFS_CLI_DAEMON_H
 #define DFS_CLI_DAEMON_H
 

@@ -1,4 +1,4 @@
-/* Everything that options can set, in one struct, so that a table row is an offset into it.  conf only. */
+/* Everything that options can set, in one struct, so that a table row is an offset into it. */
 #ifndef DFS_CONF_CONFIG_H
 #define DFS_CONF_CONFIG_H
 

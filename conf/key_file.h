@@ -1,5 +1,5 @@
 /* The file with the cluster's keys (net/keyring.h): a line of 64 hex digits for each, the newer one first; empty lines and those
- * that begin with # mean nothing.  And `dfs key`, which writes it.  conf only; blocks. */
+ * that begin with # mean nothing.  And `dfs key`, which writes it.  Blocks. */
 #ifndef DFS_CONF_KEY_FILE_H
 #define DFS_CONF_KEY_FILE_H
 

@@ -4,7 +4,7 @@
  * masters' log (group/group.h) and is posted back.  Between master and volume server everything is gRPC, also when both live in
  * one process.
  *
- * Used by conf only. */
+ * Used by cli only. */
 #ifndef DFS_MASTER_MASTER_SERVER_H
 #define DFS_MASTER_MASTER_SERVER_H
 

@@ -1,4 +1,4 @@
-/* `dfs undo` and `dfs purge`.  Used by conf only. */
+/* `dfs undo` and `dfs purge`.  Used by cli only. */
 #ifndef DFS_CLI_UNDO_UNDO_H
 #define DFS_CLI_UNDO_UNDO_H
 

@@ -1,4 +1,4 @@
-/* The commands that work on the files of volumes: backup and restore; check, fix, export and show.  Used by conf only.
+/* The commands that work on the files of volumes: backup and restore; check, fix, export and show.  Used by cli only.
  *
  * Each blocks on the main thread, says what failed on standard error, and returns the exit status.  Any of them may be killed. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_TOOLS_H
