@@ -7,8 +7,8 @@
 
 struct tool_options {
     const char *server;      /* masters, comma list */
-    const char *dir;         /* upload: folder to walk, or "" */
-    const char *into;        /* download: folder where files go; of its own, since the two have different defaults */
+    const char *dir;         /* upload: directory to walk, or "" */
+    const char *into;        /* download: target directory; separate from `dir`, whose default differs */
     const char *list;        /* download: a file with what upload has printed, or "" */
     const char *include;     /* upload -dir: pattern of names, as fnmatch(3) */
     const char *replication, *collection, *data_center, *ttl, *disk;
