@@ -23,12 +23,12 @@ struct dry_run {
     struct write_check *out;
 };
 
-static int check_placement(struct dry_run *d, const struct volume_layout *l)
+static int check_placement(struct dry_run *d, struct replica_placement rp, uint8_t disk_type)
 {
-    __auto_type v = &d->verdicts[replica_placement_to_byte(l->placement)][min_u64(l->disk_type, DISK_TYPES_MAX)];
+    __auto_type v = &d->verdicts[replica_placement_to_byte(rp)][min_u64(disk_type, DISK_TYPES_MAX)];
 
     if (!v->known)
-        v->rc = (int16_t)volume_growth_check(&d->master->grower, l->placement, l->disk_type);
+        v->rc = (int16_t)volume_growth_check(&d->master->grower, rp, disk_type);
     v->known = true;
     return v->rc;
 }
@@ -38,7 +38,7 @@ static int check_growth(struct dry_run *d, const struct volume_layout *l)
 {
     static const struct place_filter anywhere;
     uint64_t now_ms = loop_now_ms(d->master->loop);
-    int rc = check_placement(d, l);
+    int rc = check_placement(d, l->placement, l->disk_type);
 
     if (volume_growth_is_stuck(l, now_ms))
         return rc == 0 || volume_growth_active(l) ? DFS_EBUSY : rc;
@@ -46,6 +46,24 @@ static int check_growth(struct dry_run *d, const struct volume_layout *l)
     if (rc == DFS_ENOSPC && volume_growth_active(l) && volume_growth_hopeful(l, &anywhere, now_ms) && !d->allocations_doubtful)
         return 0;
     return rc;
+}
+
+/* Whether the clients of an hdd or mixed layout name no type, so that their assigns now succeed on another one.  Volumes of the
+ * other types are taken to be asked for, even before a client has said so to this leader. */
+static bool falls_back(struct dry_run *d, const struct volume_layout *l)
+{
+    unsigned last = l->topology->disk_types.last;
+
+    if (last == DISK_TYPE_HDD || l->type_requested || (l->disk_type != DISK_TYPE_HDD && l->disk_type != DISK_TYPE_ANY))
+        return false;
+    for (unsigned i = 0; i <= last + 1; i++) {
+        uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
+        const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, type);
+
+        if (other != NULL && other->writable_count > 0)
+            return true;
+    }
+    return check_placement(d, l->placement, DISK_TYPE_ANY) == 0;
 }
 
 static bool is_idle(const struct dry_run *d, const struct volume_layout *l)
@@ -67,6 +85,8 @@ static int check_layout(struct volume_layout *l, void *arg)
     if (l->writable_count > 0 || is_idle(d, l))
         return 0;
     rc = check_growth(d, l);
+    if (rc == DFS_ENOSPC && falls_back(d, l))
+        rc = 0;
     if (rc == 0 && !lookup_starting(d->master))
         return 0;
     if (out->blocked++ == 0 || l == d->default_layout) {
