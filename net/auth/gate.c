@@ -132,7 +132,7 @@ static bool demands_any_key(const struct visit *v)
     return demands_key(v) || demands_token(v, TOKEN_WRITE) || demands_token(v, TOKEN_READ);
 }
 
-static bool has_optional_key(void)
+bool gate_has_optional_key(void)
 {
     return has_key_file() != keyring_enforced() || tokens_needed(TOKEN_WRITE) != tokens_enforced(TOKEN_WRITE) ||
            tokens_needed(TOKEN_READ) != tokens_enforced(TOKEN_READ);
@@ -339,7 +339,7 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question 
     if (v.misdirected)
         return challenge_request(g, r);
     v.lenient = true;
-    if (has_optional_key() && request_meets(&v, r, q))
+    if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
     return !answered_as_probe(&v, r, q) && turn_request_away(&v, r);
 }
@@ -420,7 +420,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     bool serves_anybody = (g->o.http_exposed || grpc_open) && !settings.master_http_certified;
     uint32_t n = 0;
 
-    if (has_optional_key())
+    if (gate_has_optional_key())
         out[n++] = "a key is optional and keeps nobody out: remove `optional` from security.toml once everybody has the key";
     if (!has_key_file() && grpc_open)
         out[n++] = "no key between the servers: whoever reaches the gRPC port can delete volumes; `dfs key new` makes one";

@@ -81,4 +81,7 @@ bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *c
 void gate_status(const struct gate *g, struct jsonw *w);
 void gate_metrics(const struct gate *g, struct metric_text *out);
 
+/* Whether the cluster key or a signing key of this process is marked `optional`, and so keeps nobody out.  Any thread. */
+bool gate_has_optional_key(void);
+
 #endif

@@ -1,6 +1,7 @@
 /* Turns the warnings of net/auth/security_notes.h into a finding.  One for each server, so that they cannot fill the list. */
 #include "net/health/security.h"
 
+#include "net/auth/gate.h"
 #include "net/auth/security_notes.h"
 
 void security_examine(const char *server, struct findings *out)
@@ -9,11 +10,17 @@ void security_examine(const char *server, struct findings *out)
     struct security_notes notes;
 
     security_notes_current(&notes);
-    if (notes.count == 0 || findings_find(out, FINDING_SECURITY, server) != NULL)
+    if ((notes.count == 0 && !gate_has_optional_key()) || findings_find(out, FINDING_SECURITY, server) != NULL)
         return;
-    finding_say(f.what, "The security settings of %s have %u warning%s.", server, notes.count, notes.count == 1 ? "" : "s");
-    for (uint32_t i = 0; i < notes.count; i++)
-        finding_say(f.what, "(%u) %s.", i + 1, notes.list[i]);
-    finding_say(f.advice, "The server's log lists them all. With -strictSecurity they prevent the start.");
+    if (gate_has_optional_key()) {
+        finding_say(f.what, "A key of %s is optional and keeps nobody out.", server);
+        finding_say(f.advice, "Once every node and client has the key, remove `optional` from security.toml and send SIGHUP.");
+    }
+    if (notes.count > 0) {
+        finding_say(f.what, "The security settings of %s have %u warning%s.", server, notes.count, notes.count == 1 ? "" : "s");
+        for (uint32_t i = 0; i < notes.count; i++)
+            finding_say(f.what, "(%u) %s.", i + 1, notes.list[i]);
+        finding_say(f.advice, "The server's log lists them all. With -strictSecurity they prevent the start.");
+    }
     findings_add(out, &f);
 }

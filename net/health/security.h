@@ -4,7 +4,7 @@
 
 #include "net/health/findings.h"
 
-/* Adds one finding of severity "fine" if this process, which is called `server`, has any such warning. */
+/* Adds one finding of severity "fine" if this process, which is called `server`, has any such warning or an optional key. */
 void security_examine(const char *server, struct findings *out);
 
 #endif

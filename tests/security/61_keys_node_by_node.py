@@ -5,7 +5,7 @@ tier: quick"""
 import signal
 
 import beside  # noqa: F401
-from kit import ask
+from kit import ask, run
 from rig import Checks, arguments, temp_folder
 from signed import KEYS, cluster_key, write_toml
 from traffic import Traffic, gate_count
@@ -21,6 +21,10 @@ def security(n):
 
 def is_optional(n):
     return any('optional' in x for x in security(n).get('Warnings', []))
+
+
+def status_notes_optional_key(g):
+    return 'is optional and keeps nobody out' in run([o.dfs, 'status', '-master=' + g.masters])[1]
 
 
 def switch_on(c, restart, *options):
@@ -47,6 +51,7 @@ def switch_on(c, restart, *options):
             load.failures.clear()
             for n in g.nodes:
                 apply(n, True)
+            g.wait('a note in the status', lambda: status_notes_optional_key(g))
             before = gate_count(g, 'tolerated')
             load.goes_on()
             c.ok('clients without tokens are counted', gate_count(g, 'tolerated') > before)
@@ -57,6 +62,7 @@ def switch_on(c, restart, *options):
             c.equal('and nobody is once they have them', gate_count(g, 'tolerated'), before)
             for n in g.nodes:
                 apply(n, False)
+            g.wait('the end of the note', lambda: not status_notes_optional_key(g))
         c.equal('nobody was refused', (load.denied(), gate_count(g, 'refused')), ([], 0))
         if not restart:
             c.equal('without restarts no request failed', load.failures, [])
