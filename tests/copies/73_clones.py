@@ -23,7 +23,7 @@ SHIFT_CLOCK = preload('shift_clock')
 def clone_of(s, original):
     """Taken while the original runs; not started."""
     clone = s.add_server()
-    shutil.copytree(original.data, clone.data, dirs_exist_ok=True)
+    shutil.copytree(original.data, clone.data, ignore=shutil.ignore_patterns('*.tmp'), dirs_exist_ok=True)  # those come and go
     return clone
 
 
