@@ -456,15 +456,14 @@ class Strace:
         self.path = os.path.join(folder, f'strace-{time.monotonic_ns()}')
         self.p = subprocess.Popen(['strace', '-f', '-ttt', '-y', '-s', '80', '-e', 'trace=' + calls, '-o', self.path, *extra,
                                    '-p', str(pid)], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-        threads = len(os.listdir(f'/proc/{pid}/task'))
-        end = time.monotonic() + 20
+        end = time.monotonic() + PATIENCE_S
         while time.monotonic() < end and self.p.poll() is None:
-            traced = 0
+            traced = []
             for t in os.listdir(f'/proc/{pid}/task'):
-                with contextlib.suppress(OSError):
+                with contextlib.suppress(OSError):  # the thread has ended
                     with open(f'/proc/{pid}/task/{t}/status') as f:
-                        traced += f'TracerPid:\t{self.p.pid}\n' in f.read()
-            if traced >= threads:
+                        traced.append(f'TracerPid:\t{self.p.pid}\n' in f.read())
+            if traced and all(traced):
                 return
             time.sleep(0.02)
         raise RuntimeError('strace did not attach: ' + (self.p.stderr.read() if self.p.poll() is not None else 'no answer'))
