@@ -62,8 +62,8 @@ struct vs_loop {
     char *text;                                  /* little text, inflated: for one step */
     struct text_length *text_lengths;            /* of larger ones that were inflated here: gunzip.c */
     struct answer_share *slow_first, *slow_last; /* answers whose clients have a piece to take */
-    struct undo_queue *undos;
-    struct sister_watch *watch;
+    struct rollback_queue *undos;
+    struct peer_watch *watch;
     struct replica_suspects suspects;
     uint64_t replica_makes[REPLICA_MAKES_MAX]; /* replica_call.c: hashes of their addresses */
     bool started;
@@ -86,12 +86,12 @@ struct volume_server {
     struct fid_turns *turns;
     struct sets *sets;
     struct budget *budget;
-    struct mend *mend;
+    struct repairer *repairer;
     struct scrub *scrub;
-    struct sweeper *sweeper;
+    struct auto_vacuum *auto_vacuum;
     struct checkup *checkup;
     struct timeline *timeline;
-    struct foreign_watch *foreign;
+    struct legacy_watch *foreign;
     struct rpc_server *grpc;
     struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
     struct gate gate;

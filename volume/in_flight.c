@@ -28,7 +28,7 @@ static bool fits(const struct in_flight *f, uint64_t bytes)
 
 /* ---- the line; all under the lock ---- */
 
-static void send_on(struct in_flight_place *p, int rc)
+static void send_on(struct in_flight_waiter *p, int rc)
 {
     TAILQ_REMOVE(&p->f->line, p, entry);
     p->f->waiting--;
@@ -41,14 +41,14 @@ static void send_on(struct in_flight_place *p, int rc)
 
 static void serve_first(struct in_flight *f)
 {
-    struct in_flight_place *p;
+    struct in_flight_waiter *p;
     while ((p = TAILQ_FIRST(&f->line)) != NULL && fits(f, p->bytes))
         send_on(p, 0);
 }
 
 void in_flight_close(struct in_flight *f)
 {
-    struct in_flight_place *p;
+    struct in_flight_waiter *p;
     pthread_mutex_lock(&f->lock);
     f->closed = true;
     while ((p = TAILQ_FIRST(&f->line)) != NULL)
@@ -60,7 +60,7 @@ void in_flight_close(struct in_flight *f)
 
 static void on_turn(struct loop_msg *msg)
 {
-    struct in_flight_place *p = CONTAINER_OF(msg, struct in_flight_place, msg);
+    struct in_flight_waiter *p = CONTAINER_OF(msg, struct in_flight_waiter, msg);
     struct http_req *r = p->r;
     loop_timer_release(&p->look);
     phases_add(r, PHASE_LIMIT, (loop_now_ms(r->loop) + p->f->wait_ms - p->until_ms) * 1000000);
@@ -71,7 +71,7 @@ static void on_turn(struct loop_msg *msg)
 /* A request that leaves the line may have been the one that held up the others. */
 static void on_look(void *arg)
 {
-    struct in_flight_place *p = arg;
+    struct in_flight_waiter *p = arg;
     struct in_flight *f = p->f;
     uint64_t now_ms = loop_now_ms(p->r->loop);
     bool gone = http_req_is_lost(p->r), over = now_ms >= p->until_ms;
@@ -85,7 +85,7 @@ static void on_look(void *arg)
         loop_timer_set(&p->look, p->until_ms - now_ms < LOOK_MS ? p->until_ms - now_ms : LOOK_MS);
 }
 
-static void join_line(struct in_flight_place *p)
+static void join_line(struct in_flight_waiter *p)
 {
     struct in_flight *f = p->f;
     p->until_ms = loop_now_ms(p->r->loop) + f->wait_ms;
@@ -128,7 +128,7 @@ void in_flight_give(struct in_flight *f, uint64_t bytes)
     pthread_mutex_unlock(&f->lock);
 }
 
-int in_flight_wait(struct in_flight *f, struct in_flight_place *p, struct http_req *r, uint64_t bytes)
+int in_flight_wait(struct in_flight *f, struct in_flight_waiter *p, struct http_req *r, uint64_t bytes)
 {
     int rc = 0;
     pthread_mutex_lock(&f->lock);

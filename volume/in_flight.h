@@ -23,10 +23,10 @@
 struct in_flight;
 
 /* One that waits.  In zeroed memory that lives as long as the request. */
-struct in_flight_place {
+struct in_flight_waiter {
     /* Called once, on the request's loop; the request is held until then.  0: its bytes are counted, go on.  DFS_ETIMEOUT: it
      * waited in vain.  DFS_ECANCELLED: the client has gone, or the server stops. */
-    void (*turn)(struct in_flight_place *p, int rc);
+    void (*turn)(struct in_flight_waiter *p, int rc);
 
     /* private */
     struct in_flight *f;
@@ -36,7 +36,7 @@ struct in_flight_place {
     bool waiting; /* under the lock */
     struct loop_timer look;
     struct loop_msg msg;
-    TAILQ_ENTRY(in_flight_place) entry;
+    TAILQ_ENTRY(in_flight_waiter) entry;
 };
 
 struct in_flight {
@@ -44,7 +44,7 @@ struct in_flight {
     uint32_t wait_ms;
     _Atomic uint64_t bytes;
     pthread_mutex_t lock;
-    TAILQ_HEAD(, in_flight_place) line;
+    TAILQ_HEAD(, in_flight_waiter) line;
     uint32_t waiting;
     bool closed;
 };
@@ -62,6 +62,6 @@ void in_flight_add(struct in_flight *f, uint64_t bytes);
 /* Gives back what was counted. */
 void in_flight_give(struct in_flight *f, uint64_t bytes);
 /* After in_flight_try() said no.  0: p->turn will be called.  DFS_EBUSY: the line is full, or there is no waiting. */
-int in_flight_wait(struct in_flight *f, struct in_flight_place *p, struct http_req *r, uint64_t bytes);
+int in_flight_wait(struct in_flight *f, struct in_flight_waiter *p, struct http_req *r, uint64_t bytes);
 
 #endif

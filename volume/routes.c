@@ -11,7 +11,7 @@
 #include "volume/health/phases.h"
 #include "volume/health/volume_status.h"
 #include "volume/maintenance/scrub.h"
-#include "volume/replica/replica_terms.h"
+#include "volume/replica/replica_params.h"
 
 static void reply_options(struct http_req *r)
 {
@@ -24,7 +24,7 @@ static void reply_options(struct http_req *r)
     http_reply_bytes(r, BYTES_NONE);
 }
 
-static bool refused_as_write(struct http_req *r)
+static bool rejected_as_write(struct http_req *r)
 {
     const char *why;
     int status = http_write_refusal(&r->head, &why);
@@ -38,13 +38,13 @@ static bool refused_as_write(struct http_req *r)
 
 static void write_file(struct http_req *r, struct bytes path)
 {
-    if (!refused_as_write(r))
+    if (!rejected_as_write(r))
         vs_write_request(r, path);
 }
 
 static void delete_file(struct http_req *r, struct bytes path)
 {
-    if (!refused_as_write(r))
+    if (!rejected_as_write(r))
         vs_delete_request(r, path);
 }
 
@@ -137,9 +137,9 @@ static void reply_no_route(struct http_req *r)
  * its cookie. */
 static void ask_as_replica(const struct http_params *params, struct gate_question *q)
 {
-    struct replica_terms t;
+    struct replica_params t;
 
-    (void)replica_terms_parse(params, true, &t); /* the handler refuses what is wrong */
+    (void)replica_params_parse(params, true, &t); /* the handler refuses what is wrong */
     q->has_dfs_terms = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
     q->need = t.any_cookie ? NEED_SERVER : NEED_REPLICA;
 }

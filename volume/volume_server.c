@@ -18,20 +18,20 @@
 #include "volume/grpc/maintenance.h"
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
-#include "volume/health/checkup.h"
+#include "volume/health/health_check.h"
 #include "volume/health/page.h"
 #include "volume/heartbeat/fence.h"
 #include "volume/heartbeat/heartbeat.h"
-#include "volume/legacy/foreign_watch.h"
+#include "volume/legacy/legacy_watch.h"
+#include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/budget.h"
 #include "volume/maintenance/scrub.h"
-#include "volume/maintenance/sweeper.h"
-#include "volume/read/image_answer.h"
+#include "volume/read/image_response.h"
 #include "volume/read/relay.h"
-#include "volume/repair/mend.h"
+#include "volume/repair/repairer.h"
+#include "volume/replica/peer_watch.h"
 #include "volume/replica/replicate.h"
-#include "volume/replica/sister_watch.h"
-#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
 
 #define WORK_THREADS_MIN 2u
@@ -220,8 +220,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     uint32_t image_threads = s->o.loops < IMAGE_THREADS_MAX ? s->o.loops : IMAGE_THREADS_MAX;
     in_flight_init(&s->uploads, o->upload_limit_bytes, o->upload_wait_ms);
     in_flight_init(&s->downloads, o->download_limit_bytes, o->download_wait_ms);
-    in_flight_init(&s->pictures, IMAGE_TURNS_PER_THREAD * image_threads, IMAGE_TURN_MS);
-    in_flight_init(&s->image_memory, IMAGE_WORKERS_BYTES, IMAGE_TURN_MS);
+    in_flight_init(&s->pictures, IMAGE_SLOTS_PER_THREAD * image_threads, IMAGE_QUEUE_MS);
+    in_flight_init(&s->image_memory, IMAGE_WORKERS_BYTES, IMAGE_QUEUE_MS);
     s->main_door = (struct vs_door){s, PORT_MAIN, NULL};
     s->public_door = (struct vs_door){s, PORT_PUBLIC, NULL};
     s->metrics_door = (struct vs_door){s, PORT_METRICS, NULL};
@@ -250,15 +250,15 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = sets_new(s, master_channel, s->heartbeat, &s->sets);
     if (rc == 0)
-        rc = mend_new(s, &s->mend);
+        rc = repairer_new(s, &s->repairer);
     if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
     if (rc == 0)
-        rc = sweeper_new(s, &s->sweeper);
+        rc = auto_vacuum_new(s, &s->auto_vacuum);
     if (rc == 0)
         rc = scrub_new(s, &s->scrub);
     if (rc == 0)
-        rc = checkup_new(s, &s->checkup);
+        rc = health_check_new(s, &s->checkup);
     if (rc == 0)
         rc = timeline_new(s->control, &volume_page_history, s, &s->timeline);
     if (rc == 0)
@@ -315,9 +315,9 @@ static int attach_http_loop(struct vs_loop *l)
     if (rc == 0)
         rc = volume_lookup_new(l->loop, l->server->asker, &l->lookup);
     if (rc == 0)
-        rc = undo_queue_new(l, &l->undos);
+        rc = rollback_queue_new(l, &l->undos);
     if (rc == 0)
-        rc = sister_watch_new(l->loop, l->server->sets, &l->watch);
+        rc = peer_watch_new(l->loop, l->server->sets, &l->watch);
     return rc;
 }
 
@@ -395,7 +395,7 @@ static void on_control_start(struct loop_msg *msg)
     sem_t *ready = (CONTAINER_OF(msg, struct attach, msg))->ready;
     sets_start(s->sets);
     heartbeat_start(s->heartbeat);
-    checkup_start(s->checkup);
+    health_check_start(s->checkup);
     loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
     sem_post(ready);
 }
@@ -428,7 +428,7 @@ int volume_server_start(struct volume_server *s)
     if (rc == 0)
         rc = rpc_server_start(s->grpc);
     if (rc == 0)
-        rc = foreign_watch_new(s, &s->foreign);
+        rc = legacy_watch_new(s, &s->foreign);
     if (rc != 0) {
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
@@ -620,16 +620,16 @@ void volume_server_free(struct volume_server *s)
         return;
     atomic_store(&s->stopping, true);
     budget_stop(s->budget);
-    sweeper_stop(s->sweeper);
+    auto_vacuum_stop(s->auto_vacuum);
     in_flight_close(&s->uploads);
     in_flight_close(&s->downloads);
     in_flight_close(&s->pictures);
     in_flight_close(&s->image_memory);
     grpc_caller_stop(s->caller);
     scrub_stop(s->scrub);
-    mend_stop(s->mend);
+    repairer_stop(s->repairer);
     rpc_server_stop(s->grpc);
-    foreign_watch_free(s->foreign);
+    legacy_watch_free(s->foreign);
     stop_loops(s);
     sets_stop(s->sets);
     close_doors(s);
@@ -638,7 +638,7 @@ void volume_server_free(struct volume_server *s)
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
     timeline_free(s->timeline);
-    checkup_free(s->checkup);
+    health_check_free(s->checkup);
     heartbeat_free(s->heartbeat);
     rpc_server_free(s->grpc);
     volume_lookup_asker_free(s->asker);
@@ -648,8 +648,8 @@ void volume_server_free(struct volume_server *s)
         http_client_free(l->client);
         http_client_free(l->deletes);
         http_client_free(l->relays);
-        undo_queue_free(l->undos);
-        sister_watch_free(l->watch);
+        rollback_queue_free(l->undos);
+        peer_watch_free(l->watch);
         volume_lookup_free(l->lookup);
         vs_read_loop_release(l);
     }
@@ -671,8 +671,8 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->downloads);
     in_flight_release(&s->pictures);
     in_flight_release(&s->image_memory);
-    mend_free(s->mend);
-    sweeper_free(s->sweeper);
+    repairer_free(s->repairer);
+    auto_vacuum_free(s->auto_vacuum);
     budget_free(s->budget);
     sets_free(s->sets);
     fence_free(s->fence);

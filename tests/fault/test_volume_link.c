@@ -124,7 +124,7 @@ static int tell(uint64_t key, bool is_delete, uint32_t deadline_ms)
     struct replica_body body = {0};
     char text[32], target[REPLICA_TARGET_MAX], *got = NULL;
     struct bytes data = bytes_of(text, (size_t)snprintf(text, sizeof text, "content of %llu", (unsigned long long)key));
-    size_t n = replica_target(&fid, is_delete ? NULL : &meta, &(struct replica_terms){.stamp_ns = ++stamp_ns}, target), got_n = 0;
+    size_t n = replica_target(&fid, is_delete ? NULL : &meta, &(struct replica_params){.stamp_ns = ++stamp_ns}, target), got_n = 0;
 
     if (!is_delete)
         assert_int_equal(replica_body_init(&body, &meta, "", &data, 1, data.n, crc32c(0, data.p, data.n)), 0);
@@ -250,7 +250,7 @@ static int on_bytes(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
-static void on_answer(void *arg, struct http_call *call, int rc, int status)
+static void on_response(void *arg, struct http_call *call, int rc, int status)
 {
     struct answer *a = arg;
     (void)call;
@@ -261,7 +261,7 @@ static void on_answer(void *arg, struct http_call *call, int rc, int status)
 
 static struct answer ask(enum http_method method, uint64_t key)
 {
-    static const struct http_call_ops ops = {NULL, on_bytes, on_answer};
+    static const struct http_call_ops ops = {NULL, on_bytes, on_response};
     struct addr addr = {.host = "127.0.0.1", .port = port};
     struct fid fid = {.volume_id = VOLUME + 1, .key = key, .cookie = RIG_COOKIE};
     struct bytes body = bytes_of(large, sizeof large);

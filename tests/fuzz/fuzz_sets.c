@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
-#include "volume/sets/places.h"
+#include "volume/sets/member_locations.h"
 #include "volume/sets/set_file.h"
 
 #define PLACES 64u
@@ -19,7 +19,7 @@ static size_t learn(struct places *all, const DfsPb__SetNews *news, struct place
 
         if (addr_parse(bytes_str(news->places[n]->url), &a) == 0 && addr_sockets(&a, false, &numeric) != 0)
             break; /* no name server is asked */
-        if (places_learn(all, news->places[n], true, &known[n]) != 0)
+        if (member_locations_learn(all, news->places[n], true, &known[n]) != 0)
             break;
     }
     return n;
@@ -57,6 +57,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     dfs_pb__kept_sets__free_unpacked(kept, NULL);
-    places_release(&all);
+    member_locations_release(&all);
     return 0;
 }

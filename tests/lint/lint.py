@@ -152,7 +152,7 @@ DOORS = {
     'net/chunk_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/map/needle_map_mem.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/append/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
-    'volume/maintenance/folder_watch.c': (['read', 'close'], 'inotify'),
+    'volume/maintenance/dir_watch.c': (['read', 'close'], 'inotify'),
     'volume/read/image_scale.c': (['open', 'write', 'pread', 'fstat', 'close', 'mmap', 'munmap'],
                                   'files in memory, for the process that scales a picture'),
     'volume/read/image_sandbox.c': (['fopen'], '/proc/self/oom_score_adj'),

@@ -68,7 +68,7 @@ static struct {
     struct fleet_volume **by_id;
     MasterPb__VolumeInformationMessage *rows, **list; /* of the beat that is being made */
     uint64_t limit_bytes;
-    uint64_t copies, files, made, full_lists, updates, answers, late_answers;
+    uint64_t copies, files, made, full_lists, updates, responses, late_answers;
 } fleet;
 
 /* ---- beats ---- */
@@ -90,7 +90,7 @@ static void describe(MasterPb__VolumeInformationMessage *m, struct fleet_volume 
 }
 
 /* Adds what every beat says. */
-static void send_beat(struct stream *st, MasterPb__Heartbeat m)
+static void send_heartbeat(struct stream *st, MasterPb__Heartbeat m)
 {
     struct server *s = st->server;
     MasterPb__MaxVolumeCount slots = MASTER_PB__MAX_VOLUME_COUNT__INIT, *slots_p = &slots;
@@ -130,7 +130,7 @@ static void send_full(struct stream *st)
         describe(&fleet.rows[m.n_volumes], st->server->copies[m.n_volumes].volume);
     m.volumes = fleet.list;
     m.has_no_volumes = m.n_volumes == 0;
-    send_beat(st, m);
+    send_heartbeat(st, m);
     st->needs_full = false;
     fleet.full_lists++;
 }
@@ -159,7 +159,7 @@ static void beat(struct server *s, bool pulse)
     for (struct stream *st = s->streams; st < end && (pulse || m.n_changed_volumes > 0); st++) {
         st->needs_full |= !st->takes_updates;
         if (!st->needs_full) {
-            send_beat(st, m);
+            send_heartbeat(st, m);
             fleet.updates++;
         }
     }
@@ -203,17 +203,17 @@ static void follow(struct server *s, const MasterPb__MasterGroup *group)
     snprintf(s->leader, sizeof s->leader, "%s", group->self);
     for (struct stream *st = s->streams; st < s->streams + fleet.o->master_count; st++)
         if (st->call != NULL && st->connected)
-            send_beat(st, (MasterPb__Heartbeat)MASTER_PB__HEARTBEAT__INIT);
+            send_heartbeat(st, (MasterPb__Heartbeat)MASTER_PB__HEARTBEAT__INIT);
 }
 
-static void on_answer(struct grpc_call *call, struct bytes message)
+static void on_response(struct grpc_call *call, struct bytes message)
 {
     MasterPb__HeartbeatResponse *r = (void *)grpc_unpack(&master_pb__heartbeat_response__descriptor, message);
     struct stream *st = grpc_call_user(call);
     struct server *s = st->server;
 
     CHECK(r != NULL);
-    fleet.answers++;
+    fleet.responses++;
     st->backoff_ms = 0;
     loop_timer_cancel(&st->timer);
     st->takes_updates |= r->takes_updates && fleet.o->full_lists == 0;
@@ -246,12 +246,12 @@ static void on_stream_closed(struct grpc_call *call, enum grpc_status status, st
 
 static void dial(struct stream *st)
 {
-    static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_stream_closed};
+    static const struct grpc_call_ops ops = {.on_message = on_response, .on_closed = on_stream_closed};
 
     if (st->server->off || st->call != NULL)
         return;
     CHECK(grpc_call_start(st->channel, "/master_pb.Seaweed/SendHeartbeat", &ops, st, 0, &st->call) == 0);
-    loop_timer_set(&st->timer, HEARTBEAT_ANSWER_MS);
+    loop_timer_set(&st->timer, HEARTBEAT_RESPONSE_MS);
     if (st->connected)
         ask_for_full(st);
 }
@@ -459,6 +459,6 @@ void servers_status(struct jsonw *w)
     jsonw_put_u64(w, "made", fleet.made);
     jsonw_put_u64(w, "full_lists", fleet.full_lists);
     jsonw_put_u64(w, "updates", fleet.updates);
-    jsonw_put_u64(w, "answers", fleet.answers);
+    jsonw_put_u64(w, "answers", fleet.responses);
     jsonw_put_u64(w, "late_answers", fleet.late_answers);
 }

@@ -25,22 +25,22 @@ int access_failed(struct rpc *c, uint32_t volume_id, int rc)
 
 /* ---- the copy here ---- */
 
-bool access_is_loose(const struct set_view *set)
+bool access_is_legacy(const struct set_view *set)
 {
     for (uint32_t i = 0; set->role == SET_OUTSIDE && set->full > 1 && i < set->full; i++)
-        if (set->sisters[i]->foreign)
+        if (set->peers[i]->foreign)
             return true;
-    return set->role == SET_LOOSE;
+    return set->role == SET_LEGACY;
 }
 
 static const char *why_not_whole(const struct set_view *set)
 {
     switch (set->role) {
-    case SET_LOOSE:
+    case SET_LEGACY:
         return NULL;
     case SET_FULL:
         return !set->checked ? "has not been compared with the others yet" : !set->leased ? "has no word from a master" : NULL;
-    case SET_FILLING:
+    case SET_BACKFILLING:
         return "is still being filled";
     case SET_UNKNOWN:
     case SET_OUTSIDE:
@@ -57,8 +57,8 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
         if (!store_volume_info(c->s->store, volume_id, &info))
             return access_failed(c, volume_id, DFS_ENOVOLUME);
         sets_view(c->s->sets, volume_id, &set);
-        *generation = set.role == SET_LOOSE ? 0 : set.generation;
-        const char *why = access_is_loose(&set) ? NULL : why_not_whole(&set);
+        *generation = set.role == SET_LEGACY ? 0 : set.generation;
+        const char *why = access_is_legacy(&set) ? NULL : why_not_whole(&set);
         if (why == NULL)
             return 0;
         if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)

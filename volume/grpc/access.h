@@ -28,6 +28,6 @@ uint32_t access_count_listed(struct rpc *c, uint32_t volume_id);
 
 struct set_view;
 /* Whether the copy is in a loose set, or beside one that is whole without it, as the target of the shell's move is. */
-bool access_is_loose(const struct set_view *set);
+bool access_is_legacy(const struct set_view *set);
 
 #endif

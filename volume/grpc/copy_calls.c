@@ -47,7 +47,7 @@ static int pace(struct copy *k, size_t n)
     m.processed_bytes = (int64_t)k->bytes;
     int rc = k->bytes % PROGRESS_BYTES < n ? rpc_send(k->call, &m.base) : 0;
     if (rc == 0)
-        rc = budget_spend(k->call->s->budget, k->arrival.folder, BUDGET_COPY, n);
+        rc = budget_spend(k->call->s->budget, k->arrival.folder, BUDGET_REPAIR, n);
     uint64_t due_ms = k->q->io_byte_per_second > 0 ? k->bytes * 1000 / (uint64_t)k->q->io_byte_per_second : 0;
     uint64_t early_ms = due_ms - min_u64(due_ms, clock_mono_ms() - k->began_ms);
     return rc != 0 ? rc : rpc_sleep(k->call, (uint32_t)min_u64(early_ms, UINT32_MAX));
@@ -85,17 +85,17 @@ static int check_no_member(struct copy *k)
     struct volume_info info;
     struct set_view set;
     sets_view(k->call->s->sets, k->q->volume_id, &set);
-    if (set.role == SET_LOOSE || set.role == SET_OUTSIDE || !store_volume_info(k->call->s->store, k->q->volume_id, &info))
+    if (set.role == SET_LEGACY || set.role == SET_OUTSIDE || !store_volume_info(k->call->s->store, k->q->volume_id, &info))
         return 0;
     return failed(k, DFS_EEXIST, "this server has a copy, which its set keeps up to date");
 }
 
-static bool has_loose_member(const struct copy *k)
+static bool has_legacy_member(const struct copy *k)
 {
     struct volume_info info;
     struct set_view set;
     sets_view(k->call->s->sets, k->q->volume_id, &set);
-    return set.role == SET_LOOSE && set.count > 0 && store_volume_info(k->call->s->store, k->q->volume_id, &info);
+    return set.role == SET_LEGACY && set.count > 0 && store_volume_info(k->call->s->store, k->q->volume_id, &info);
 }
 
 static bool is_cancelled(void *call)
@@ -120,7 +120,7 @@ static int install(struct copy *k)
 {
     struct volume_server *s = k->call->s;
     int rc = check_no_member(k);
-    if (rc == 0 && !k->replaces_member && has_loose_member(k)) /* with it the volume may have taken writes again */
+    if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* with it the volume may have taken writes again */
         rc = failed(k, DFS_EEXIST, "the copy on this server has come back meanwhile");
     if (rc == 0)
         rc = store_set_aside(s->store, k->q->volume_id);
@@ -136,7 +136,7 @@ static int install(struct copy *k)
 }
 
 /* With 0 no corrupt record passes: an old copy here may have it sound. */
-static uint32_t copies_elsewhere(struct copy *k)
+static uint32_t replicas_elsewhere(struct copy *k)
 {
     struct volume_info info;
     return store_volume_info(k->call->s->store, k->q->volume_id, &info) ? 0 : access_count_listed(k->call, k->q->volume_id);
@@ -158,7 +158,7 @@ static int bring(struct copy *k)
         .collection = status->collection,
         .disk_type = store_has_disk_type(k->call->s->store, k->disk_type) ? k->disk_type : NULL,
         .expected_bytes = status->dat_file_size + status->idx_file_size,
-        .copies = copies_elsewhere(k),
+        .copies = replicas_elsewhere(k),
         .cancelled = is_cancelled,
         .arg = k->call,
     };
@@ -179,7 +179,7 @@ static int wait_until_it_counts(struct copy *k)
         struct addr self;
         int rc = access_listed(c, k->q->volume_id, c->s->self_url, LISTED_STEP_MS, &self);
         sets_view(c->s->sets, k->q->volume_id, &set);
-        if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_loose(&set)))
+        if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_legacy(&set)))
             return 0;
         if (rpc_gone(c) || clock_mono_ms() > until_ms)
             return rpc_fail(c, DFS_ESTALE, "volume %u is copied, but no master has taken the copy in yet", k->q->volume_id);
@@ -218,7 +218,7 @@ static int volume_copy(struct rpc *c)
     disk_type_name(bytes_str(k.q->disk_type), k.disk_type);
     if (k.q->disk_type[0] != '\0' && !store_has_disk_type(c->s->store, k.disk_type))
         return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': there is none", disk_type_shown(k.disk_type));
-    k.replaces_member = has_loose_member(&k);
+    k.replaces_member = has_legacy_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
     if (rc == 0)
         rc = check_no_member(&k);

@@ -85,7 +85,7 @@ static int send_piece(void *arg, struct bytes piece, uint64_t modified_ns)
     if (!s->begun)
         m.modified_ts_ns = modified_ns != 0 ? (int64_t)modified_ns : 1; /* SeaweedFS drops a file that comes without a time */
     s->begun = true;
-    int rc = budget_spend(s->call->s->budget, s->folder, BUDGET_COPY, piece.n);
+    int rc = budget_spend(s->call->s->budget, s->folder, BUDGET_REPAIR, piece.n);
     return rc != 0 ? rc : rpc_send(s->call, &m.base);
 }
 

@@ -21,7 +21,7 @@ static int read_record(struct rpc *c, struct raw_volume *r, uint64_t pos, uint32
     return rc;
 }
 
-static bool is_sound(uint8_t version, struct bytes record, uint32_t size, struct needle *n, struct bytes *data)
+static bool is_intact(uint8_t version, struct bytes record, uint32_t size, struct needle *n, struct bytes *data)
 {
     return needle_decode(version, record, n, data) == 0 && n->body_bytes == size && needle_verify(n, *data) == 0;
 }
@@ -30,7 +30,7 @@ static int read_needle(struct rpc *c, struct raw_volume *r, const struct idx_row
 {
     struct bytes record;
     int rc = read_record(c, r, needle_offset_bytes(row->offset), row->size, &record);
-    if (rc != 0 || (is_sound(r->info.version, record, row->size, n, data) && n->key == row->key))
+    if (rc != 0 || (is_intact(r->info.version, record, row->size, n, data) && n->key == row->key))
         return rc;
     rpc_fail(c, DFS_ECORRUPT, "needle %" PRIx64 " of volume %u is corrupt", row->key, r->info.id);
     return DFS_ECORRUPT;
@@ -68,7 +68,7 @@ static int send_blob(struct rpc *c, struct raw_volume *r, void *arg)
     int rc = read_record(c, r, (uint64_t)q->offset, (uint32_t)q->size, &record);
     if (rc != 0)
         return rc;
-    if (!is_sound(r->info.version, record, (uint32_t)q->size, &n, &data))
+    if (!is_intact(r->info.version, record, (uint32_t)q->size, &n, &data))
         return rpc_fail(c, DFS_ECORRUPT, "cannot read needle blob: no sound record of size %d is at %" PRId64, q->size, q->offset);
     m.needle_blob = binary_of(record);
     return rpc_send(c, &m.base);
@@ -157,7 +157,7 @@ static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
     uint32_t size = (uint32_t)q->size;
     struct bytes data;
     struct needle n;
-    if (v.key == 0 || !is_sound(r->info.version, v.record, size, &n, &data) ||
+    if (v.key == 0 || !is_intact(r->info.version, v.record, size, &n, &data) ||
         v.record.n != needle_record_bytes(r->info.version, size))
         return rpc_fail(c, DFS_EINVAL, "the blob for needle %" PRIu64 " is no sound record of size %d", v.key, q->size);
     needle_header_encode(&(struct needle_header){n.cookie, v.key, size}, q->needle_blob.data);

@@ -32,7 +32,7 @@ enum rpc_effect {
     RPC_WRITES,  /* the same, and everybody is refused in maintenance mode */
 };
 
-enum rpc_place {
+enum rpc_executor {
     RPC_ON_STORE,    /* store_pool(): may wait for a disk */
     RPC_ON_THREAD,   /* a thread for this call: may also wait for its caller, for other servers and for loops */
     RPC_ON_RECEIVER, /* the same, and the request is the first of a stream: rpc_receive() */
@@ -44,7 +44,7 @@ struct rpc_method {
     const char *path; /* "/package.Service/Method" */
     enum need need;   /* NEED_LISTED applies instead, unless the effect is RPC_LOOKS */
     enum rpc_effect effect;
-    enum rpc_place place;
+    enum rpc_executor place;
     const ProtobufCMessageDescriptor *request;
     int (*run)(struct rpc *c);
     size_t message_max; /* of the request; 0 = GRPC_MESSAGE_MAX_DEFAULT */

@@ -31,7 +31,7 @@ struct sender {
 
 static int read_paced(struct sender *s, uint64_t pos, uint64_t n, struct bytes *out)
 {
-    int rc = budget_spend(s->call->s->budget, s->volume->info.location_index, BUDGET_COPY, n);
+    int rc = budget_spend(s->call->s->budget, s->volume->info.location_index, BUDGET_REPAIR, n);
     return rc != 0 ? rc : raw_read(s->volume, pos, n, out);
 }
 
@@ -265,7 +265,7 @@ static int tail_receiver(struct rpc *c)
     if (rc == 0)
         rc = access_whole(c, q->volume_id, &generation);
     sets_view(c->s->sets, q->volume_id, &set);
-    if (rc == 0 && access_is_loose(&set)) /* a full member of a strict set has all that the source has */
+    if (rc == 0 && access_is_legacy(&set)) /* a full member of a strict set has all that the source has */
         rc = follow(c, &source, info.version);
     return rc != 0 ? rc : rpc_send(c, NULL);
 }

@@ -4,7 +4,7 @@
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
-#include "volume/maintenance/sweeper.h"
+#include "volume/maintenance/auto_vacuum.h"
 
 #define PROGRESS_BYTES (64u << 20)
 
@@ -42,7 +42,7 @@ static int vacuum_compact(struct rpc *c)
     /* What it says of preallocation is not asked: the copy is sized to what is live, and a whole volume's room asked for and not
      * had would fail again and again. */
     struct vacuum_outcome out;
-    int rc = sweeper_compact(c->s->sweeper, q->volume_id, q->run_token, on_progress, &p, &out);
+    int rc = auto_vacuum_compact(c->s->auto_vacuum, q->volume_id, q->run_token, on_progress, &p, &out);
     if (rc != 0)
         log_warning("cannot compact volume %u: %s", q->volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
     return rc != 0 ? failed(c, q->volume_id, rc, &out) : rpc_send(c, &p.told.base);

@@ -7,7 +7,7 @@
 #include "net/page/html.h"
 #include "net/sys/clock.h"
 #include "volume/handlers.h"
-#include "volume/health/checkup.h"
+#include "volume/health/health_check.h"
 #include "volume/health/volumes.h"
 
 /* ---- history ---- */
@@ -49,10 +49,19 @@ const struct timeline_form volume_page_history = {
 
 /* ---- tables ---- */
 
-static const struct table_form folders_form = {
-    "folders", "Folders", "Path or state", VIEW_PLACES,
-    {{"Folder", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT},
-     {"Disk", COLUMN_BYTES}, {"Free", COLUMN_BYTES}, {"Used", COLUMN_PERCENT}, {"Kept for undo", COLUMN_BYTES}},
+static const struct table_form dirs_form = {
+    "folders",
+    "Folders",
+    "Path or state",
+    VIEW_PLACES,
+    {{"Folder", COLUMN_TEXT},
+     {"State", COLUMN_STATE},
+     {"Volumes", COLUMN_COUNT},
+     {"Free slots", COLUMN_COUNT},
+     {"Disk", COLUMN_BYTES},
+     {"Free", COLUMN_BYTES},
+     {"Used", COLUMN_PERCENT},
+     {"Kept for undo", COLUMN_BYTES}},
 };
 
 static const struct table_form volumes_form = {
@@ -70,7 +79,7 @@ static const struct finding *gravest_of(const struct findings *all, const struct
     return NULL;
 }
 
-static void offer_folder(const struct findings *all, const struct location_info *l, struct table *table)
+static void offer_dir(const struct findings *all, const struct location_info *l, struct table *table)
 {
     const struct finding *f = gravest_of(all, l);
     const char *usable = f == NULL ? "in use" : f->kind == FINDING_SLOW ? "slow" : f->kind == FINDING_SPACE ? "fills up" : "in use";
@@ -115,7 +124,7 @@ static int fill_tables(struct volume_server *s, const struct findings *findings,
         struct location_info folder;
 
         store_location_info(s->store, i, &folder);
-        offer_folder(findings, &folder, folders);
+        offer_dir(findings, &folder, folders);
         for (const struct volume_info *v = all; v < all + count; v++)
             if (v->location_index == i)
                 offer_volume(s, v, folder.dir_as_given, volumes);
@@ -127,7 +136,7 @@ static int fill_tables(struct volume_server *s, const struct findings *findings,
 int volume_page_write(struct volume_server *s, struct bytes query, struct metric_text *out)
 {
     static const char *const documents[] = {"/health", "/status", NULL};
-    struct findings *findings = checkup_findings(s);
+    struct findings *findings = health_check_findings(s);
     struct table folders, volumes;
     struct view view;
     struct frame f = {.role = "volume server", .server = s->self_url, .start_s = s->start_s, .now_s = clock_wall_s(), .view = &view,
@@ -136,7 +145,7 @@ int volume_page_write(struct volume_server *s, struct bytes query, struct metric
     int rc;
 
     view_parse(&view, query);
-    table_init(&folders, &folders_form, &view);
+    table_init(&folders, &dirs_form, &view);
     table_init(&volumes, &volumes_form, &view);
     rc = findings != NULL ? fill_tables(s, findings, &folders, &volumes) : DFS_ENOMEM;
     if (rc == 0) {

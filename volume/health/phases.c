@@ -65,7 +65,7 @@ void phases_received(struct http_req *r, uint64_t now_ns)
         p->ns[PHASE_RECEIVE] += unexplained_ns(p, now_ns - r->start_ns);
 }
 
-static const char *folder_name(struct volume_server *s, uint32_t slot)
+static const char *dir_name(struct volume_server *s, uint32_t slot)
 {
     struct location_info folder = {.dir_as_given = ""};
 
@@ -97,7 +97,7 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
         between = ",";
     }
     if (p->slot > 0)
-        metric_text_printf(&t, "; folder '%s'", folder_name(vs_of(r), p->slot));
+        metric_text_printf(&t, "; folder '%s'", dir_name(vs_of(r), p->slot));
     if (more > 0)
         metric_text_printf(&t, " (%" PRIu64 " more not shown)", more);
     if (!t.failed)
@@ -164,7 +164,7 @@ void phases_metrics(struct volume_server *s, struct metric_text *out)
 
     metric_text_head(out, name, "counter", "Requests over -slowMs, by folder and by their longest phase.");
     for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++) {
-        metric_label_escape(bytes_str(folder_name(s, slot)), dir, sizeof dir);
+        metric_label_escape(bytes_str(dir_name(s, slot)), dir, sizeof dir);
         for (enum phase k = 0; k < PHASES; k++)
             metric_text_printf(out, "%s{name=\"%s\",phase=\"%s\"} %" PRIu64 "\n", name, dir, names[k],
                                atomic_load(&s->slow.count[slot][k]));

@@ -12,9 +12,9 @@
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
 #include "volume/handlers.h"
-#include "volume/health/checkup.h"
+#include "volume/health/health_check.h"
+#include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
-#include "volume/maintenance/sweeper.h"
 
 /* The last slot takes every code that is not named. */
 static const int codes[SERVER_METRICS_CODES - 1] = {
@@ -180,9 +180,9 @@ static void collect(struct metric_text *out, void *arg)
     show_limits(out, s);
     gate_metrics(&s->gate, out);
     store_metrics(s->store, out);
-    sweeper_metrics(s->sweeper, out);
+    auto_vacuum_metrics(s->auto_vacuum, out);
     scrub_metrics(s->scrub, out);
-    checkup_metrics(s->checkup, out);
+    health_check_metrics(s->checkup, out);
     phases_metrics(s, out);
 }
 

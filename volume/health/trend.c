@@ -9,14 +9,14 @@
 #define SCORE_SLOW 3u
 #define IDLE_S 6u
 
-uint64_t fill_trend_note(struct fill_trend *t, uint64_t now_s, uint64_t used_bytes)
+uint64_t usage_trend_note(struct usage_trend *t, uint64_t now_s, uint64_t used_bytes)
 {
     uint64_t span_s;
 
     if (t->count > 0 && now_s < t->hours[t->count - 1].at_s) /* the clock was set back */
         t->count = 0;
     if (t->count == 0 || now_s - t->hours[t->count - 1].at_s >= HOUR_S) {
-        if (t->count == FILL_HOURS)
+        if (t->count == USAGE_HOURS)
             memmove(t->hours, t->hours + 1, --t->count * sizeof *t->hours);
         t->hours[t->count].at_s = now_s;
         t->hours[t->count++].used_bytes = used_bytes;
@@ -29,12 +29,12 @@ uint64_t fill_trend_note(struct fill_trend *t, uint64_t now_s, uint64_t used_byt
     return (used_bytes - t->hours[0].used_bytes) * HOUR_S / span_s * 24;
 }
 
-bool fill_trend_is_sure(const struct fill_trend *t)
+bool usage_trend_is_sure(const struct usage_trend *t)
 {
     return t->count > 1;
 }
 
-bool pace_note(struct pace *p, uint64_t count, uint64_t sum_ns, bool busy)
+bool latency_trend_note(struct pace *p, uint64_t count, uint64_t sum_ns, bool busy)
 {
     uint64_t mean_ms;
 
@@ -43,7 +43,7 @@ bool pace_note(struct pace *p, uint64_t count, uint64_t sum_ns, bool busy)
         return p->slow && p->idle_s < IDLE_S;
     }
     mean_ms = (sum_ns - p->sum_ns) / (count - p->count) / 1000000;
-    if (mean_ms >= PACE_SLOW_MS) {
+    if (mean_ms >= LATENCY_SLOW_MS) {
         p->mean_ms = mean_ms;
         p->score += p->score < SCORE_SLOW;
     } else {

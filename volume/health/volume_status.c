@@ -15,12 +15,12 @@
 #include "net/text/jsonw.h"
 #include "net/tls/setup.h"
 #include "volume/handlers.h"
-#include "volume/health/checkup.h"
+#include "volume/health/health_check.h"
 #include "volume/health/page.h"
 #include "volume/heartbeat/heartbeat.h"
+#include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
-#include "volume/maintenance/sweeper.h"
-#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_lifecycle.h"
 
 /* A page that is rendered on the work pool: a thousand volumes take longer than a step of a loop may. */
 struct page {
@@ -189,7 +189,7 @@ static int render_status(struct volume_server *s, struct page *p)
     jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
     tls_status(&w);
     heartbeat_status(s->heartbeat, &w);
-    sweeper_status(s->sweeper, &w);
+    auto_vacuum_status(s->auto_vacuum, &w);
     scrub_status(s->scrub, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)
@@ -290,7 +290,7 @@ static int render_findings(struct volume_server *s, struct page *p)
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
-    checkup_status(s->checkup, &w);
+    health_check_status(s->checkup, &w);
     phases_status(s, &w);
     jsonw_object_end(&w);
     return take_json(p, &w);
@@ -424,7 +424,7 @@ void vs_page_ready(struct http_req *r)
     struct volume_server *s = vs_of(r);
     bool ready = is_alive(s) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
     char text[FINDINGS_BRIEF_MAX];
-    checkup_brief(s->checkup, text);
+    health_check_brief(s->checkup, text);
     http_reply_text(r, ready ? 200 : 503, "%s", text);
 }
 

@@ -49,14 +49,14 @@ static bool is_sole(const struct volume_info *v)
  * opened does not tell its replication. */
 static bool is_last(const struct volume_info *v, const struct set_view *set)
 {
-    bool member = set->generation != 0 && (set->role == SET_FULL || set->role == SET_LOOSE);
+    bool member = set->generation != 0 && (set->role == SET_FULL || set->role == SET_LEGACY);
 
     return member ? set->full == 0 : is_sole(v) && set->count == 0;
 }
 
 static bool is_last_replica(struct volume_server *s, const struct volume_info *v)
 {
-    struct set_view set = {.role = SET_LOOSE};
+    struct set_view set = {.role = SET_LEGACY};
 
     sets_view(s->sets, v->id, &set);
     return is_last(v, &set);
@@ -65,7 +65,7 @@ static bool is_last_replica(struct volume_server *s, const struct volume_info *v
 /* TROUBLES: none. */
 static enum trouble trouble_of(struct volume_server *s, const struct volume_info *v)
 {
-    struct set_view set = {.role = SET_LOOSE};
+    struct set_view set = {.role = SET_LEGACY};
 
     sets_view(s->sets, v->id, &set);
     if ((v->no_write & (VOLUME_BROKEN | VOLUME_OFFLINE)) != 0)
@@ -80,8 +80,8 @@ static enum trouble trouble_of(struct volume_server *s, const struct volume_info
         return DAMAGED;
     if ((v->no_write & VOLUME_TIME_AHEAD) != 0)
         return TIME_AHEAD;
-    if (set.role == SET_FILLING || set.role == SET_OUTSIDE)
-        return set.role == SET_FILLING ? FILLING : OUTSIDE;
+    if (set.role == SET_BACKFILLING || set.role == SET_OUTSIDE)
+        return set.role == SET_BACKFILLING ? FILLING : OUTSIDE;
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : TROUBLES;
 }
 
@@ -137,7 +137,7 @@ static void examine_records(struct volume_server *s, struct findings *out)
 /* Of a volume that has a set the masters tell. */
 static bool has_lost_its_dat(struct volume_server *s, const struct taken_id *t)
 {
-    struct set_view set = {.role = SET_LOOSE};
+    struct set_view set = {.role = SET_LEGACY};
     struct volume_info served;
 
     if (!t->bare_index)
@@ -165,7 +165,7 @@ static void examine_leftovers(struct volume_server *s, struct findings *out)
         findings_add(out, &f);
 }
 
-static void note_folders(struct volume_server *s, struct folder_health *folders)
+static void note_dirs(struct volume_server *s, struct dir_health *folders)
 {
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
         struct location_info folder;
@@ -177,7 +177,7 @@ static void note_folders(struct volume_server *s, struct folder_health *folders)
     }
 }
 
-int volumes_examine(struct volume_server *s, struct folder_health *folders, struct volume_totals *totals, struct findings *out)
+int volumes_examine(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out)
 {
     const struct volume_info *first[TROUBLES + 1] = {NULL};
     uint32_t with[TROUBLES + 1] = {0}, count;
@@ -186,10 +186,10 @@ int volumes_examine(struct volume_server *s, struct folder_health *folders, stru
 
     if (rc != 0)
         return rc;
-    note_folders(s, folders);
+    note_dirs(s, folders);
     *totals = (struct volume_totals){.volumes = count};
     for (const struct volume_info *v = all; v < all + count; v++) {
-        struct folder_health *folder = &folders[v->location_index];
+        struct dir_health *folder = &folders[v->location_index];
         bool bad_disk = folder->disk.state != DISK_HEALTHY;
         enum trouble t = folder->gone ? TROUBLES : trouble_of(s, v);
 

@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_HEALTH_VOLUMES_H
 #define DFS_VOLUME_HEALTH_VOLUMES_H
 
-#include "volume/health/folders.h"
+#include "volume/health/directories.h"
 
 struct volume_totals {
     uint64_t files, sole_files; /* sole: their replication is 000 */
@@ -10,7 +10,7 @@ struct volume_totals {
 };
 
 /* Volumes whose folder is gone are only counted, in `folders`.  DFS_ENOMEM. */
-int volumes_examine(struct volume_server *s, struct folder_health *folders, struct volume_totals *totals, struct findings *out);
+int volumes_examine(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out);
 
 struct volume_info;
 struct volume_verdict {

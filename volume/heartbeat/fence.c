@@ -19,7 +19,7 @@ struct fence {
     bool belongs; /* to mark.id; else that is only the last one heard of */
     bool joined;  /* folders that name no cluster are to keep it, too */
     bool news;
-    struct log_gate refusals;
+    struct log_gate rejections;
 };
 
 int fence_new(struct store *store, struct fence **out)
@@ -98,7 +98,7 @@ int fence_admit(struct fence *f, const struct mandate *m, const char *what, char
     } else {
         snprintf(why, cap, "refused %s of term %" PRIu64 ", cluster %s: this server follows term %" PRIu64 " of cluster %s", what,
                  m->term, m->cluster_id, f->mark.term, f->mark.id);
-        if (log_every(&f->refusals, 1000, &more))
+        if (log_every(&f->rejections, 1000, &more))
             log_warning("%s (and %" PRIu64 " calls before)", why, more);
     }
     pthread_mutex_unlock(&f->lock);

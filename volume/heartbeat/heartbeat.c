@@ -11,12 +11,12 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "volume/handlers.h"
-#include "volume/health/checkup.h"
+#include "volume/health/health_check.h"
 #include "volume/heartbeat/fence.h"
 #include "volume/heartbeat/heartbeat_message.h"
 #include "volume/heartbeat/master_link.h"
-#include "volume/maintenance/sweeper.h"
-#include "volume/sets/sets_life.h"
+#include "volume/maintenance/auto_vacuum.h"
+#include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
 
 /* An address of a master. */
@@ -28,7 +28,7 @@ struct master {
     uint32_t backoff_ms;
     struct master_stream {
         bool needs_full;
-        bool has_checkup;
+        bool has_health_check;
         bool takes_updates;   /* it needs no full list each pulse */
         bool taken;           /* it has accepted this server */
         bool member;          /* of a cluster: its answers to look-ups mean something */
@@ -55,7 +55,7 @@ struct heartbeat {
     bool to_all;         /* else there is one stream, and these say where it goes next: */
     uint32_t next_turn, untried, backoff_ms;
     struct master *leader;
-    struct heartbeat_allegiance allegiance; /* as the masters were told */
+    struct heartbeat_leadership allegiance; /* as the masters were told */
     struct heartbeat_duplicate duplicate;
     bool sets_known; /* the master that greeted last keeps sets */
     bool legacy_proofs; /* what the masters said when there last were any */
@@ -180,7 +180,7 @@ static bool send_less(struct master *m, const struct heartbeat_report *now, bool
 }
 
 /* Not before a master has said that it keeps sets, and not while one listens that does not. */
-static bool may_name_partial_copies(const struct heartbeat *h)
+static bool may_name_partial_replicas(const struct heartbeat *h)
 {
     for (uint32_t i = 0; i < h->count; i++)
         if (h->masters[i]->stream.taken && !h->masters[i]->stream.keeps_sets)
@@ -195,7 +195,7 @@ static void beat(struct heartbeat *h, bool pulse)
         struct master *m = h->masters[i];
         if (m->link.state != LINK_UP)
             continue;
-        if (now == NULL && heartbeat_report_new(h->s, may_name_partial_copies(h), &now) != 0)
+        if (now == NULL && heartbeat_report_new(h->s, may_name_partial_replicas(h), &now) != 0)
             return; /* next pulse */
         now->allegiance = &h->allegiance;
         now->duplicate = &h->duplicate;
@@ -207,7 +207,7 @@ static void beat(struct heartbeat *h, bool pulse)
     h->last = now;
 }
 
-static void beat_in_full(struct master *m)
+static void heartbeat_in_full(struct master *m)
 {
     m->stream.needs_full = true;
     beat(m->h, false);
@@ -265,14 +265,14 @@ static void choose_leader(struct heartbeat *h)
         return;
     set_duplicate(h, "", "");
     volume_lookup_master_is_new(h->s->asker);
-    sweeper_follow(h->s->sweeper, NULL);
+    auto_vacuum_follow(h->s->auto_vacuum, NULL);
     if (h->to_all && h->count > 1)
         log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.mandate.term);
 }
 
 static void tell_allegiance(struct heartbeat *h)
 {
-    struct heartbeat_allegiance *a = &h->allegiance;
+    struct heartbeat_leadership *a = &h->allegiance;
     struct mandate known = fence_known(h->s->fence);
     const char *leader = h->to_all && h->leader != NULL ? h->leader->name : "";
     if (known.term == a->known.term && strcmp(known.cluster_id, a->known.cluster_id) == 0 && strcmp(leader, a->leader) == 0)
@@ -281,7 +281,7 @@ static void tell_allegiance(struct heartbeat *h)
     snprintf(a->leader, sizeof a->leader, "%s", leader);
     for (uint32_t i = 0; h->to_all && i < h->count; i++)
         if (h->masters[i]->link.state == LINK_UP)
-            heartbeat_send_allegiance(h->masters[i]->link.call, a);
+            heartbeat_send_leadership(h->masters[i]->link.call, a);
 }
 
 /* A server becomes ready with the leader, if there is one, and stays so with any master of the cluster. */
@@ -354,7 +354,7 @@ static void on_pulse(void *arg)
     take_stock(h); /* a call may have brought a new term */
     beat(h, true);
     if (h->leader != NULL && h->leader->link.state == LINK_UP)
-        sweeper_tell(h->s->sweeper, h->leader->link.call);
+        auto_vacuum_report(h->s->auto_vacuum, h->leader->link.call);
     loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
 }
 
@@ -379,9 +379,9 @@ static void dial_next_in_turn(struct heartbeat *h)
     h->next_turn = (h->next_turn + 1) % h->given_count;
     forget_named(h);
     if (h->untried == 0)
-        master_link_dial(&m->link, back_off(&h->backoff_ms, HEARTBEAT_BACKOFF_MAX_MS), HEARTBEAT_ANSWER_MS);
+        master_link_dial(&m->link, back_off(&h->backoff_ms, HEARTBEAT_BACKOFF_MAX_MS), HEARTBEAT_RESPONSE_MS);
     else
-        master_link_dial(&m->link, 0, --h->untried > 0 ? HEARTBEAT_FIRST_ANSWER_MS : HEARTBEAT_ANSWER_MS);
+        master_link_dial(&m->link, 0, --h->untried > 0 ? HEARTBEAT_FIRST_RESPONSE_MS : HEARTBEAT_RESPONSE_MS);
 }
 
 /* Only the leader takes a master off the list.  Others may be behind: they add to it, and only while we follow nobody. */
@@ -397,7 +397,7 @@ static void dial_group(struct master *from, const MasterPb__MasterGroup *group)
         if (!is_listed(m) && m != from)
             hang_up(m);
         else if (m->link.state == LINK_IDLE)
-            master_link_dial(&m->link, 0, HEARTBEAT_ANSWER_MS);
+            master_link_dial(&m->link, 0, HEARTBEAT_RESPONSE_MS);
     }
 }
 
@@ -412,7 +412,7 @@ static void follow(struct master *from, const char *leader)
         return;
     log_info("the leader is %s", leader);
     hang_up(from);
-    master_link_dial(&m->link, 0, HEARTBEAT_ANSWER_MS);
+    master_link_dial(&m->link, 0, HEARTBEAT_RESPONSE_MS);
 }
 
 /* A master that knows of no groups has answered.  False: we have a leader, and leave that master alone. */
@@ -421,7 +421,7 @@ static bool keep_one_stream(struct master *m)
     struct heartbeat *h = m->h;
     if (h->leader != NULL) {
         hang_up(m);
-        master_link_dial(&m->link, HEARTBEAT_ANSWER_MS, HEARTBEAT_ANSWER_MS);
+        master_link_dial(&m->link, HEARTBEAT_RESPONSE_MS, HEARTBEAT_RESPONSE_MS);
         return false;
     }
     h->to_all = false;
@@ -484,11 +484,11 @@ static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse
 static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r)
 {
     struct heartbeat *h = m->h;
-    bool named_partial = may_name_partial_copies(h);
+    bool named_partial = may_name_partial_replicas(h);
     m->stream.legacy_proofs = !r->no_legacy_proofs;
     take_role(m, r);
     check_legacy_proofs(h); /* before any other call to it */
-    if (may_name_partial_copies(h) != named_partial && h->last != NULL && h->last->partial > 0)
+    if (may_name_partial_replicas(h) != named_partial && h->last != NULL && h->last->partial > 0)
         beat(h, true);
     choose_leader(h);
     if (may_lead(m))
@@ -501,7 +501,7 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
         dial_group(m, r->group);
 }
 
-static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *r)
+static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse *r)
 {
     struct master *m = CONTAINER_OF(l, struct master, link);
     struct heartbeat *h = m->h;
@@ -514,14 +514,14 @@ static void on_answer(struct master_link *l, const MasterPb__HeartbeatResponse *
     if (greets)
         take_greeting(m, r);
     if (r->vacuum != NULL && m == h->leader)
-        sweeper_follow(h->s->sweeper, r->vacuum);
+        auto_vacuum_follow(h->s->auto_vacuum, r->vacuum);
     if (r->peer_list != 0 && m == h->leader)
-        checkup_set_peers(h->s->checkup, r->peer_list, r->peers, r->n_peers);
+        health_check_set_peers(h->s->checkup, r->peer_list, r->peers, r->n_peers);
     told_duplicate(h, r);
     if (r->duplicate_of != NULL && (h->leader == NULL || h->leader == m))
         set_duplicate(h, r->duplicate_of->url, r->duplicate_of->uuid);
     if (r->resend_full_volume_list)
-        beat_in_full(m);
+        heartbeat_in_full(m);
     if (!h->to_all)
         follow(m, r->leader);
     take_stock(h);
@@ -534,7 +534,7 @@ static bool may_dial(struct master_link *l)
 
 static void on_up(struct master_link *l)
 {
-    beat_in_full(CONTAINER_OF(l, struct master, link));
+    heartbeat_in_full(CONTAINER_OF(l, struct master, link));
 }
 
 static void on_down(struct master_link *l, bool refused)
@@ -548,11 +548,12 @@ static void on_down(struct master_link *l, bool refused)
     if (!h->to_all)
         dial_next_in_turn(h);
     else if (is_listed(m))
-        master_link_dial(l, back_off(&m->backoff_ms, max_ms), HEARTBEAT_ANSWER_MS);
+        master_link_dial(l, back_off(&m->backoff_ms, max_ms), HEARTBEAT_RESPONSE_MS);
     take_stock(h);
 }
 
-static const struct master_link_ops link_ops = {.may_dial = may_dial, .on_up = on_up, .on_answer = on_answer, .on_down = on_down};
+static const struct master_link_ops link_ops = {
+    .may_dial = may_dial, .on_up = on_up, .on_response = on_response, .on_down = on_down};
 
 /* ---- for others ---- */
 bool heartbeat_connected(const struct heartbeat *h)
@@ -565,16 +566,16 @@ bool heartbeat_has_leader(const struct heartbeat *h)
     return h->leader != NULL;
 }
 
-void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
+void heartbeat_tell_health_check(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
 {
     MasterPb__Heartbeat hb = MASTER_PB__HEARTBEAT__INIT;
     hb.checkup = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
     hb.peer_list = peer_list;
     for (uint32_t i = 0; i < h->count; i++) {
         struct master *m = h->masters[i];
-        if (m->link.state != LINK_UP || !m->stream.keeps_sets || (m->stream.has_checkup && !again))
+        if (m->link.state != LINK_UP || !m->stream.keeps_sets || (m->stream.has_health_check && !again))
             continue;
-        m->stream.has_checkup = true;
+        m->stream.has_health_check = true;
         grpc_call_send(m->link.call, &hb.base);
     }
 }
@@ -672,8 +673,8 @@ int heartbeat_ping(struct heartbeat *h, const char *address, void (*done)(void *
     if (p == NULL)
         return DFS_ENOMEM;
     *p = (struct ping){done, arg};
-    rc = grpc_unary(ch, "/master_pb.Seaweed/Ping", &req.base, &master_pb__ping_response__descriptor, HEARTBEAT_ANSWER_MS, on_pinged,
-                    p);
+    rc = grpc_unary(ch, "/master_pb.Seaweed/Ping", &req.base, &master_pb__ping_response__descriptor, HEARTBEAT_RESPONSE_MS,
+                    on_pinged, p);
     if (rc != 0)
         free(p);
     return rc;

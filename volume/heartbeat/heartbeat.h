@@ -24,8 +24,8 @@
 #define HEARTBEAT_BACKOFF_GROUP_MS 400u
 #define HEARTBEAT_BACKOFF_MAX_MS 2000u
 /* Without an answer to the first beat for so long, a stream is given up; sooner at the start, while masters are left to try. */
-#define HEARTBEAT_ANSWER_MS 5000u
-#define HEARTBEAT_FIRST_ANSWER_MS 1000u
+#define HEARTBEAT_RESPONSE_MS       5000u
+#define HEARTBEAT_FIRST_RESPONSE_MS 1000u
 
 struct heartbeat;
 struct volume_server;
@@ -45,7 +45,7 @@ bool heartbeat_connected(const struct heartbeat *h);
 bool heartbeat_has_leader(const struct heartbeat *h);
 /* Sends the server's findings to the masters of dfs that have none yet; `again`: to all of those.  peer_list: the list of
  * peers whose probes they cover.  Control loop. */
-void heartbeat_tell_checkup(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);
+void heartbeat_tell_health_check(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);
 /* Puts "Masters", "ClusterId" and "Term" into an open object.  Any thread. */
 void heartbeat_status(struct heartbeat *h, struct jsonw *w);
 /* The channel to the best master that has not been tried, the leader first; NULL when none is left.  *tried begins as 0.  Good

@@ -11,7 +11,7 @@
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 #include "volume/handlers.h"
-#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_lifecycle.h"
 
 /* A volume whose superblock has not been read yet cannot be told: the master would file it under the wrong replication and ttl, and
  * a master of SeaweedFS never moves it again.  It is told when it is loaded; until then only its collection is. */
@@ -140,7 +140,7 @@ static void fill_node(MasterPb__Heartbeat *m, const struct volume_server *s)
     m->id = pb_text(s->o.id);
 }
 
-static MasterPb__Allegiance allegiance_message(const struct heartbeat_allegiance *a)
+static MasterPb__Allegiance allegiance_message(const struct heartbeat_leadership *a)
 {
     MasterPb__Allegiance m = MASTER_PB__ALLEGIANCE__INIT;
     m.cluster_id = pb_text(a->known.cluster_id);
@@ -149,7 +149,7 @@ static MasterPb__Allegiance allegiance_message(const struct heartbeat_allegiance
     return m;
 }
 
-void heartbeat_send_allegiance(struct grpc_call *call, const struct heartbeat_allegiance *a)
+void heartbeat_send_leadership(struct grpc_call *call, const struct heartbeat_leadership *a)
 {
     MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
     MasterPb__Allegiance allegiance = allegiance_message(a);

@@ -9,12 +9,12 @@
 #include "net/cluster/uuid.h"
 #include "net/grpc/grpc.h"
 #include "volume/engine/store.h"
-#include "volume/heartbeat/heartbeat_room.h"
+#include "volume/heartbeat/heartbeat_capacity.h"
 
 struct volume_server;
 
 /* Whom the server follows. */
-struct heartbeat_allegiance {
+struct heartbeat_leadership {
     struct mandate known;
     char leader[ADDR_TEXT_MAX]; /* "" = nobody now */
 };
@@ -27,7 +27,7 @@ struct heartbeat_duplicate {
 
 struct heartbeat_report {
     struct volume_server *s;
-    const struct heartbeat_allegiance *allegiance; /* set by the caller */
+    const struct heartbeat_leadership *allegiance; /* set by the caller */
     const struct heartbeat_duplicate *duplicate;   /* the same */
     struct volume_info *v; /* by id */
     uint64_t *digests;     /* of each as it is told */
@@ -54,6 +54,6 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
 bool heartbeat_send_update(struct grpc_call *call, const struct heartbeat_report *before, const struct heartbeat_report *now,
                            bool pulse);
 /* That alone. */
-void heartbeat_send_allegiance(struct grpc_call *call, const struct heartbeat_allegiance *a);
+void heartbeat_send_leadership(struct grpc_call *call, const struct heartbeat_leadership *a);
 
 #endif

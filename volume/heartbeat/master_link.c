@@ -40,12 +40,12 @@ static void on_message(struct grpc_call *call, struct bytes message)
     loop_timer_cancel(&l->timer);
     if (m->volume_size_limit != 0)
         l->refusal[0] = '\0';
-    l->ops->on_answer(l, m);
+    l->ops->on_response(l, m);
     protobuf_c_message_free_unpacked(&m->base, NULL);
 }
 
 /* The master is asked again all the time, in case the cause is gone: the same refusal is logged once. */
-static void told_refusal(struct master_link *l, struct bytes why)
+static void logged_rejection(struct master_link *l, struct bytes why)
 {
     size_t n = why.n < sizeof l->refusal - 1 ? why.n : sizeof l->refusal - 1;
     if (strlen(l->refusal) == n && memcmp(l->refusal, why.p, n) == 0)
@@ -65,7 +65,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     if (status == GRPC_UNAUTHENTICATED) /* an older master has seen no proof: the next attempt has both forms */
         proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
     if (refused)
-        told_refusal(l, message);
+        logged_rejection(l, message);
     else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
         log_warning("no stream to master %s:%u: %s %.*s", l->addr.host, l->addr.port, grpc_status_name(status), (int)message.n,
                     message.p);
@@ -115,7 +115,7 @@ static void open_stream(struct master_link *l)
         return;
     }
     l->state = LINK_DIALLING;
-    loop_timer_set(&l->timer, l->answer_ms);
+    loop_timer_set(&l->timer, l->response_ms);
 }
 
 static void run_resolve(struct work *w)
@@ -177,11 +177,11 @@ void master_link_init(struct master_link *l, struct loop *loop, struct work_pool
     loop_timer_init(&l->timer, loop, on_timer, l);
 }
 
-void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t answer_ms)
+void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t response_ms)
 {
     CHECK(l->state == LINK_IDLE);
     l->state = LINK_WAITING;
-    l->answer_ms = answer_ms;
+    l->response_ms = response_ms;
     loop_timer_set(&l->timer, delay_ms);
 }
 

@@ -11,7 +11,7 @@
 #include "net/sys/log.h"
 #include "net/sys/work.h"
 
-#define MASTER_LINK_REFUSAL_MAX 600
+#define MASTER_LINK_REJECTION_MAX 600
 
 struct master_link;
 
@@ -21,7 +21,7 @@ struct master_link_ops {
     bool (*may_dial)(struct master_link *l);
     /* The first beat is due. */
     void (*on_up)(struct master_link *l);
-    void (*on_answer)(struct master_link *l, const MasterPb__HeartbeatResponse *m);
+    void (*on_response)(struct master_link *l, const MasterPb__HeartbeatResponse *m);
     /* The stream has ended, or there was none; why has been logged.  refused: the master does not take this server. */
     void (*on_down)(struct master_link *l, bool refused);
 };
@@ -40,19 +40,19 @@ struct master_link {
     const struct master_link_ops *ops;
     struct work_pool *pool;
     struct loop_timer timer;
-    uint32_t answer_ms;
+    uint32_t response_ms;
     struct work work;
     bool working;
     struct addr looked_up; /* the worker's, with resolve_rc */
     int resolve_rc;
     struct log_gate down_gate;
-    char refusal[MASTER_LINK_REFUSAL_MAX];
+    char refusal[MASTER_LINK_REJECTION_MAX];
 };
 
 /* Zeroed memory becomes an idle link.  Names are looked up in the pool. */
 void master_link_init(struct master_link *l, struct loop *loop, struct work_pool *pool, const struct master_link_ops *ops);
-/* Dials an idle link after delay_ms.  It goes down when the master has not answered within answer_ms. */
-void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t answer_ms);
+/* Dials an idle link after delay_ms.  It goes down when the master has not answered within response_ms. */
+void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t response_ms);
 /* For a link that is up: looks its name up again, and ends the stream (with on_down) if the name has other addresses now. */
 void master_link_check_address(struct master_link *l);
 /* Makes it idle, without on_down.  What was sent still arrives. */

@@ -134,12 +134,12 @@ static bool recall(struct ask *q)
     return true;
 }
 
-static void on_answer(struct loop_msg *msg);
+static void on_response(struct loop_msg *msg);
 
 static void send_back(struct ask *q, int rc)
 {
     q->rc = rc;
-    q->msg.run = on_answer;
+    q->msg.run = on_response;
     loop_post(q->from->loop, &q->msg);
 }
 
@@ -418,7 +418,7 @@ static uint64_t lives_ms(const struct ask *q)
     return q->old ? VOLUME_LOOKUP_OLD_TTL_MS : q->found->count == 0 ? VOLUME_LOOKUP_MISS_TTL_MS : VOLUME_LOOKUP_TTL_MS;
 }
 
-static void on_answer(struct loop_msg *msg)
+static void on_response(struct loop_msg *msg)
 {
     struct ask *q = CONTAINER_OF(msg, struct ask, msg);
     struct volume_lookup *l = q->from;

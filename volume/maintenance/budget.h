@@ -21,7 +21,7 @@ void budget_stop(struct budget *b);
 void budget_free(struct budget *b);
 
 /* Who goes first when several wait. */
-enum budget_use { BUDGET_COPY, BUDGET_VACUUM, BUDGET_SCRUB };
+enum budget_use { BUDGET_REPAIR, BUDGET_VACUUM, BUDGET_SCRUB };
 
 /* Books bytes on the disk of that folder and sleeps until they are due; not on a loop.  DFS_EUNAVAILABLE: the server stops. */
 int budget_spend(struct budget *b, uint32_t folder, enum budget_use use, uint64_t bytes);

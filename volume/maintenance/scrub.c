@@ -15,9 +15,9 @@
 #include "net/sys/log.h"
 #include "net/text/jsonw.h"
 #include "volume/handlers.h"
-#include "volume/maintenance/crew.h"
-#include "volume/maintenance/folder_watch.h"
-#include "volume/maintenance/scrub_ledger.h"
+#include "volume/maintenance/dir_watch.h"
+#include "volume/maintenance/disk_threads.h"
+#include "volume/maintenance/scrub_state.h"
 #include "volume/maintenance/scrub_volume.h"
 
 #define LOOK_MS 1000u
@@ -36,7 +36,7 @@
 #define TURN_POLL_MS 50u
 
 struct folder {
-    struct scrub_ledger ledger; /* under the lock, as the next two */
+    struct scrub_state ledger; /* under the lock, as the next two */
     bool has_file, unsaved;
     /* its disk's thread alone */
     uint64_t reviewed_ms, saved_ms, suspicions;
@@ -46,13 +46,13 @@ struct folder {
 struct scrub {
     struct volume_server *server;
     struct store *store;
-    struct crew *crew;
+    struct disk_threads *disk_threads;
     _Atomic double days;
     _Atomic uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
     _Atomic int watch_fd;
     pthread_mutex_t lock;
     uint64_t passes, faulty_passes, read_bytes, mended, last_s;
-    uint32_t folder_count;
+    uint32_t dir_count;
     struct folder folders[];
 };
 
@@ -71,27 +71,27 @@ static void due_within(uint64_t *due_ms, uint64_t ms)
 
 static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_info *v)
 {
-    return scrub_ledger_entry(&s->folders[v->location_index].ledger, v->id);
+    return scrub_state_entry(&s->folders[v->location_index].ledger, v->id);
 }
 
 /* ---- the ledgers' files ---- */
 
-static bool ledger_path(const struct scrub *s, uint32_t folder, char path[PATH_MAX])
+static bool state_path(const struct scrub *s, uint32_t folder, char path[PATH_MAX])
 {
     struct location_info info;
 
     store_location_info(s->store, folder, &info);
-    return !info.offline && snprintf(path, PATH_MAX, "%s/" SCRUB_LEDGER_NAME, info.dir) < PATH_MAX;
+    return !info.offline && snprintf(path, PATH_MAX, "%s/" SCRUB_STATE_NAME, info.dir) < PATH_MAX;
 }
 
 static void load(struct scrub *s, uint32_t folder)
 {
     char path[PATH_MAX], *file = NULL;
     size_t n = 0;
-    int rc = ledger_path(s, folder, path) ? disk_read_file(path, SCRUB_LEDGER_BYTES_MAX, &file, &n) : DFS_ENOTFOUND;
+    int rc = state_path(s, folder, path) ? disk_read_file(path, SCRUB_STATE_BYTES_MAX, &file, &n) : DFS_ENOTFOUND;
 
     if (rc == 0)
-        rc = scrub_ledger_decode(bytes_of(file, n), &s->folders[folder].ledger);
+        rc = scrub_state_decode(bytes_of(file, n), &s->folders[folder].ledger);
     if (rc != 0 && rc != DFS_ENOTFOUND)
         log_warning("cannot use '%s': %s; all volumes there count as never scrubbed", path, dfs_err_text(rc));
     s->folders[folder].has_file = rc == 0;
@@ -108,10 +108,10 @@ static void save(struct scrub *s, uint32_t folder)
 
     pthread_mutex_lock(&s->lock);
     if (f->has_file && f->unsaved)
-        file = scrub_ledger_encode(&f->ledger, &n);
+        file = scrub_state_encode(&f->ledger, &n);
     f->unsaved = false;
     pthread_mutex_unlock(&s->lock);
-    if (file != NULL && ledger_path(s, folder, path)) {
+    if (file != NULL && state_path(s, folder, path)) {
         (void)disk_replace_file(path, file, n);
         f->saved_ms = clock_mono_ms();
     }
@@ -213,7 +213,7 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
 
 static void forget_gone(struct scrub *s, uint32_t folder)
 {
-    struct scrub_ledger *l = &s->folders[folder].ledger;
+    struct scrub_state *l = &s->folders[folder].ledger;
     struct volume_info v;
     uint32_t kept = 0;
 
@@ -375,7 +375,7 @@ int scrub_now(struct scrub *s, struct scrub_order *order)
 struct pick {
     uint64_t now_ms;
     const struct scrub_entry *part, *all; /* that are due */
-    struct scrub_rota rota;
+    struct scrub_schedule schedule;
 };
 
 /* A copy that is being filled, or is about to go, has nothing that anybody relies on. */
@@ -384,7 +384,7 @@ static bool is_in_use(const struct scrub *s, const struct scrub_entry *e)
     struct set_view set;
 
     sets_view(s->server->sets, e->volume_id, &set);
-    return set.role != SET_FILLING && set.role != SET_OUTSIDE;
+    return set.role != SET_BACKFILLING && set.role != SET_OUTSIDE;
 }
 
 /* A volume that somebody has changed does not wait until a whole disk of new ones has been read. */
@@ -395,7 +395,7 @@ static void consider(struct pick *p, const struct scrub_entry *e)
     if (e->all_due_ms != 0 && e->all_due_ms <= p->now_ms && (p->all == NULL || e->all_due_ms > p->all->all_due_ms))
         p->all = e;
     if (e->all_due_ms == 0 && e->scrubbed_ms != 0)
-        scrub_rota_see(&p->rota, e);
+        scrub_schedule_see(&p->schedule, e);
 }
 
 /* 0: nobody's. */
@@ -403,15 +403,15 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
 {
     struct pick p = {.now_ms = clock_mono_ms()};
 
-    for (uint32_t folder = disk; folder < s->folder_count; folder++) {
-        const struct scrub_ledger *l = &s->folders[folder].ledger;
+    for (uint32_t folder = disk; folder < s->dir_count; folder++) {
+        const struct scrub_state *l = &s->folders[folder].ledger;
 
         for (uint32_t i = 0; i < l->count && store_disk_of(s->store, folder) == disk; i++)
             if (!l->entries[i].running && is_in_use(s, &l->entries[i]))
                 consider(&p, &l->entries[i]);
     }
-    if (p.all == NULL && scrub_rota_is_due(&p.rota, s->period_ms, wall_ms()))
-        p.all = p.rota.oldest;
+    if (p.all == NULL && scrub_schedule_is_due(&p.schedule, s->period_ms, wall_ms()))
+        p.all = p.schedule.oldest;
     *all = p.part == NULL;
     return p.part != NULL ? p.part->volume_id : p.all != NULL ? p.all->volume_id : 0;
 }
@@ -425,8 +425,8 @@ static uint32_t step(void *arg, uint32_t disk)
 
     if (store_loading(s->store) || atomic_load(&s->server->stopping))
         return LOOK_MS;
-    folder_watch_take(s->watch_fd, on_touched, s);
-    for (uint32_t folder = disk; folder < s->folder_count; folder++)
+    dir_watch_take(s->watch_fd, on_touched, s);
+    for (uint32_t folder = disk; folder < s->dir_count; folder++)
         if (store_disk_of(s->store, folder) == disk)
             tend(s, folder);
     pthread_mutex_lock(&s->lock);
@@ -466,7 +466,7 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     jsonw_put_u64(w, "Passes", s->passes);
     jsonw_put_u64(w, "ReadBytes", s->read_bytes);
     jsonw_put_array(w, "Copies");
-    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+    for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
         for (uint32_t i = 0; i < f->ledger.count; i++)
             put_entry(w, &f->ledger.entries[i]);
     jsonw_array_end(w);
@@ -479,7 +479,7 @@ struct scrub_faults scrub_faults(struct scrub *s)
     struct scrub_faults all = {0};
 
     pthread_mutex_lock(&s->lock);
-    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+    for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
         for (uint32_t i = 0; i < f->ledger.count; i++) {
             const struct scrub_entry *e = &f->ledger.entries[i];
 
@@ -496,7 +496,7 @@ struct scrub_faults scrub_faults(struct scrub *s)
 bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
 {
     pthread_mutex_lock(&s->lock);
-    const struct scrub_entry *e = scrub_ledger_find(&s->folders[v->location_index].ledger, v->id);
+    const struct scrub_entry *e = scrub_state_find(&s->folders[v->location_index].ledger, v->id);
     bool has = e != NULL && e->report.corrupt > 0;
     pthread_mutex_unlock(&s->lock);
     return has;
@@ -513,7 +513,7 @@ void scrub_metrics(struct scrub *s, struct metric_text *out)
     uint64_t corrupt = 0, behind = 0, now_ms = wall_ms();
 
     pthread_mutex_lock(&s->lock);
-    for (const struct folder *f = s->folders; f < s->folders + s->folder_count; f++)
+    for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
         for (uint32_t i = 0; i < f->ledger.count; i++) {
             corrupt += f->ledger.entries[i].report.corrupt;
             behind += s->period_ms != 0 && f->ledger.entries[i].scrubbed_ms + s->period_ms < now_ms;
@@ -534,7 +534,7 @@ void scrub_set_days(struct scrub *s, double days)
     s->days = days;
     s->period_ms = days > 0 ? (uint64_t)(days * 86400e3) + 1 : 0;
     if (days > 0 && s->watch_fd == -1)
-        s->watch_fd = folder_watch_open(s->store);
+        s->watch_fd = dir_watch_open(s->store);
 }
 
 int scrub_new(struct volume_server *server, struct scrub **out)
@@ -546,7 +546,7 @@ int scrub_new(struct volume_server *server, struct scrub **out)
         return DFS_ENOMEM;
     s->server = server;
     s->store = server->store;
-    s->folder_count = count;
+    s->dir_count = count;
     s->watch_fd = -1;
     scrub_set_days(s, server->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
@@ -558,29 +558,29 @@ int scrub_new(struct volume_server *server, struct scrub **out)
 
 int scrub_start(struct scrub *s)
 {
-    return crew_start(s->store, "vs-scrub", step, s, &s->crew);
+    return disk_threads_start(s->store, "vs-scrub", step, s, &s->disk_threads);
 }
 
 void scrub_stop(struct scrub *s)
 {
     if (s == NULL)
         return;
-    crew_end(s->crew);
-    s->crew = NULL;
-    folder_watch_take(s->watch_fd, on_touched, s);
+    disk_threads_stop(s->disk_threads);
+    s->disk_threads = NULL;
+    dir_watch_take(s->watch_fd, on_touched, s);
 }
 
 void scrub_free(struct scrub *s)
 {
     if (s == NULL)
         return;
-    for (uint32_t i = 0; i < s->folder_count; i++) {
+    for (uint32_t i = 0; i < s->dir_count; i++) {
         if (s->folders[i].has_file)
             review(s, i, true); /* closing has changed the files */
         save(s, i);
         free(s->folders[i].ledger.entries);
     }
-    folder_watch_close(s->watch_fd);
+    dir_watch_close(s->watch_fd);
     pthread_mutex_destroy(&s->lock);
     free(s);
 }

@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/handlers.h"
-#include "volume/legacy/foreign_copy.h"
+#include "volume/legacy/legacy_replica.h"
 #include "volume/maintenance/budget.h"
 #include "volume/repair/fetch.h"
 
@@ -16,8 +16,8 @@
 struct visit {
     struct scrub_job *job;
     struct set_view set;
-    struct loose_sister {
-        struct foreign_copy copy; /* its rows are fetched when the first record is needed */
+    struct legacy_peer {
+        struct legacy_replica copy; /* its rows are fetched when the first record is needed */
         int rc;
     } loose[SET_MEMBERS_MAX];
 };
@@ -32,20 +32,20 @@ static int pace(void *arg, uint64_t bytes)
     return budget_spend(j->server->budget, j->volume.location_index, BUDGET_SCRUB, bytes);
 }
 
-static int fetch_loose(struct visit *v, uint32_t sister, uint64_t key, scrub_use_fn *use, void *use_arg)
+static int fetch_legacy(struct visit *v, uint32_t peer, uint64_t key, scrub_use_fn *use, void *use_arg)
 {
-    struct loose_sister *s = &v->loose[sister];
-    const struct foreign_row *row;
+    struct legacy_peer *s = &v->loose[peer];
+    const struct legacy_row *row;
     int rc;
 
     if (s->copy.caller == NULL) {
-        s->copy = (struct foreign_copy){v->job->server->caller, &v->set.sisters[sister]->at.addr, .volume_id = v->job->volume.id};
-        s->rc = foreign_copy_load(&s->copy);
+        s->copy = (struct legacy_replica){v->job->server->caller, &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
+        s->rc = legacy_replica_load(&s->copy);
     }
     if (s->rc != 0)
         return DFS_EUNAVAILABLE;
-    row = foreign_copy_find(&s->copy, key);
-    rc = row != NULL && row->size >= 0 ? foreign_copy_read(&s->copy, row, use, use_arg) : DFS_ENOTFOUND;
+    row = legacy_replica_find(&s->copy, key);
+    rc = row != NULL && row->size >= 0 ? legacy_replica_read(&s->copy, row, use, use_arg) : DFS_ENOTFOUND;
     return rc == DFS_ECORRUPT ? DFS_ENOTFOUND : rc;
 }
 
@@ -56,10 +56,10 @@ static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
 
     if (v->set.full == 0)
         return DFS_EUNAVAILABLE;
-    if (v->set.role != SET_LOOSE)
-        return mend_fetch_record(v->job->server->mend, v->job->volume.id, key, use, use_arg);
+    if (v->set.role != SET_LEGACY)
+        return repair_fetch_record(v->job->server->repairer, v->job->volume.id, key, use, use_arg);
     for (uint32_t i = 0; i < v->set.full && outcome != 0; i++) {
-        int rc = fetch_loose(v, i, key, use, use_arg);
+        int rc = fetch_legacy(v, i, key, use, use_arg);
 
         if (rc != DFS_ENOTFOUND)
             outcome = rc;
@@ -85,7 +85,7 @@ static void found(void *arg, uint64_t key, bool mended, const char *what)
 }
 
 /* The digest is the only witness of a changed field, so it gives way only after all else was found sound. */
-static int sum_anew(struct visit *v)
+static int recompute_sum(struct visit *v)
 {
     struct scrub_job *j = v->job;
     bool differed = false;
@@ -112,7 +112,7 @@ int scrub_volume(struct scrub_job *j)
 
     sets_view(j->server->sets, j->volume.id, &v.set);
     pass->volume_id = j->volume.id;
-    pass->same_times = v.set.role != SET_LOOSE;
+    pass->same_times = v.set.role != SET_LEGACY;
     pass->pace = pace;
     pass->fetch = v.set.full > 0 || replica_placement_copies(j->volume.placement) > 1 ? fetch : NULL;
     pass->found = found;
@@ -120,10 +120,10 @@ int scrub_volume(struct scrub_job *j)
     rc = store_scrub(j->server->store, pass);
     pass->arg = NULL;
     for (uint32_t i = 0; i < v.set.full; i++)
-        foreign_copy_release(&v.loose[i].copy);
+        legacy_replica_release(&v.loose[i].copy);
     j->order->rows = pass->rows;
     if (rc == 0 && pass->needs_sum)
-        rc = sum_anew(&v);
+        rc = recompute_sum(&v);
     if (pass->relabelled)
         log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It may be a dead one; no other "
                     "copy tells which, so it stays", j->volume.id);

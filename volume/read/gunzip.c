@@ -186,7 +186,7 @@ static void answer_text(struct read_op *op, uint64_t total)
 {
     op->gz->counting = false;
     op->fetch = fetch_text;
-    read_answer(op, total, false);
+    read_response(op, total, false);
 }
 
 /* The text is counted: answer with it. */
@@ -379,7 +379,7 @@ static bool answer_little(struct read_op *op)
     if (rc != 1)
         return false;
     read_set_data(op, bytes_of(l->text, n));
-    read_answer(op, n, false);
+    read_response(op, n, false);
     return true;
 }
 
@@ -387,7 +387,7 @@ void gunzip_answer(struct read_op *op)
 {
     struct http_req *r = op->r;
     if (op->nr.in_memory && !gzip_looks_like(op->nr.data)) { /* the flag lies: as it is */
-        read_answer(op, op->nr.needle.data_bytes, false);
+        read_response(op, op->nr.needle.data_bytes, false);
         return;
     }
     if (answer_little(op))

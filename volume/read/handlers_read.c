@@ -12,7 +12,7 @@
 #include "net/text/ascii.h"
 #include "volume/health/phases.h"
 #include "volume/manifest_load.h"
-#include "volume/read/image_answer.h"
+#include "volume/read/image_response.h"
 #include "volume/sets/sets_read.h"
 
 static void on_read(struct needle_read *nr, int rc);
@@ -143,31 +143,31 @@ static void reply_in_doubt(struct read_op *op)
 static void go_by_verdict(struct read_op *op, int verdict)
 {
     uint32_t volume_id = op->nr.fid.volume_id;
-    op->stale = verdict == COPY_ANSWERS_STALE;
-    if (verdict == COPY_RELAYS)
-        proxy_answer(op, volume_id, PROXY_IN_DOUBT);
-    else if (verdict == COPY_REFUSES || (op->stale && sets_hides(op->l->server->sets, volume_id)))
+    op->stale = verdict == READ_SERVE_STALE;
+    if (verdict == READ_FORWARD)
+        proxy_response(op, volume_id, PROXY_IN_DOUBT);
+    else if (verdict == READ_REJECT || (op->stale && sets_hides(op->l->server->sets, volume_id)))
         reply_in_doubt(op);
     else
         start(op);
 }
 
-static void on_verdict(void *arg, enum copy_verdict verdict)
+static void on_verdict(void *arg, enum read_decision verdict)
 {
     read_op_arrived(arg, (int)verdict, go_by_verdict);
 }
 
 static void ask_for_right(struct read_op *op)
 {
-    struct read_right *x = http_req_alloc(op->r, sizeof *x);
+    struct read_eligibility *x = http_req_alloc(op->r, sizeof *x);
     if (x == NULL) {
         finish(op, DFS_ENOMEM);
         return;
     }
-    *x = (struct read_right){.sets = op->l->server->sets, .relayed = op->relayed, .done = on_verdict, .arg = op};
+    *x = (struct read_eligibility){.sets = op->l->server->sets, .relayed = op->relayed, .done = on_verdict, .arg = op};
     op->pending = true;
     read_op_hold(op);
-    read_right_ask(x, op->l->loop, op->nr.fid.volume_id);
+    read_eligibility_ask(x, op->l->loop, op->nr.fid.volume_id);
 }
 
 /* NULL: the request has been answered. */
@@ -211,7 +211,7 @@ void vs_read_request(struct http_req *r, struct bytes path)
     struct read_op *op = op_of_request(r, path);
     if (op == NULL)
         return;
-    if (read_right_at_once(s->sets, op->nr.fid.volume_id))
+    if (read_eligible_at_once(s->sets, op->nr.fid.volume_id))
         start(op);
     else if (store_volume_facts(s->store, op->nr.fid.volume_id, NULL))
         ask_for_right(op);
@@ -226,7 +226,7 @@ void read_stale(struct http_req *r)
     if (op != NULL && !loop_is_current(op->l->loop)) /* the server has stopped */
         reply_in_doubt(op);
     else if (op != NULL)
-        go_by_verdict(op, read_right_at_once(vs_of(r)->sets, op->nr.fid.volume_id) ? COPY_ANSWERS : COPY_ANSWERS_STALE);
+        go_by_verdict(op, read_eligible_at_once(vs_of(r)->sets, op->nr.fid.volume_id) ? READ_SERVE : READ_SERVE_STALE);
 }
 
 void read_op_arrived(struct read_op *op, int rc, void (*next)(struct read_op *op, int rc))
@@ -273,9 +273,9 @@ static void not_here(struct read_op *op)
         return;
     }
     if (s->o.read_mode == VOLUME_READ_REDIRECT)
-        redirect_answer(op, &fid);
+        redirect_response(op, &fid);
     else
-        proxy_answer(op, fid.volume_id, PROXY_NOT_HERE);
+        proxy_response(op, fid.volume_id, PROXY_NOT_HERE);
 }
 
 static void broken(struct read_op *op, int rc)
@@ -299,7 +299,7 @@ static void loading(struct read_op *op)
 {
     struct http_req *r = op->r;
     if (!op->relayed && !op->stale) {
-        proxy_answer(op, op->nr.fid.volume_id, PROXY_LOADING);
+        proxy_response(op, op->nr.fid.volume_id, PROXY_LOADING);
         return;
     }
     read_op_release(op);
@@ -317,7 +317,7 @@ static void finish(struct read_op *op, int rc)
         return;
     case DFS_ENOTFOUND:
     case DFS_ECOOKIE:
-        if (op->stale || !read_right_lasts(op->l->server->sets, op->nr.fid.volume_id))
+        if (op->stale || !read_still_eligible(op->l->server->sets, op->nr.fid.volume_id))
             reply_in_doubt(op);
         else
             reply_missing(op, "needle");
@@ -361,5 +361,5 @@ void read_stored(struct read_op *op)
     if (form == READ_INFLATED)
         gunzip_answer(op);
     else
-        read_answer(op, op->nr.needle.data_bytes, form == READ_GZIP);
+        read_response(op, op->nr.needle.data_bytes, form == READ_GZIP);
 }

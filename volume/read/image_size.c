@@ -164,7 +164,7 @@ static uint32_t in_proportion(uint32_t a, uint32_t b, uint32_t c, bool down)
 }
 
 /* The largest part in the middle of r that has the shape width : height. */
-static void cut_to_shape(struct image_rect *r, uint32_t width, uint32_t height)
+static void crop_to_shape(struct image_rect *r, uint32_t width, uint32_t height)
 {
     struct image_rect was = *r;
     if ((uint64_t)r->width * height > (uint64_t)r->height * width)
@@ -206,7 +206,7 @@ static void plan_scale(const struct image_wish *w, struct image_plan *p)
     if (w->mode == IMAGE_MODE_FIT)
         plan_fit(w, p);
     else if (w->mode == IMAGE_MODE_FILL || (w->width == w->height && r->width != r->height))
-        cut_to_shape(r, w->width, w->height);
+        crop_to_shape(r, w->width, w->height);
 }
 
 bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height, struct image_plan *out)

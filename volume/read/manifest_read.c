@@ -98,11 +98,11 @@ static void on_head(struct relay *y, const struct http_head *head)
     bool whole = g->pos == c->offset && g->end == c->offset + c->bytes;
     bool fits = head->status == (whole ? 200 : 206) && (!head->has_length || head->content_length == g->end - g->pos);
     if (!g->op->stale && http_header_get(head, STALE_HEADER).n > 0) {
-        relay_refuse(y); /* it is too late to mark the answer */
+        relay_reject(y); /* it is too late to mark the answer */
     } else if (!fits) {
         g->wrong = head->status < 300 || head->status == 416;
         g->gone = head->status == 404 && !bytes_eq(http_header_get(head, "X-Dfs-Reason"), BYTES_LIT("volume"));
-        relay_refuse(y);
+        relay_reject(y);
     }
 }
 
@@ -293,7 +293,7 @@ static void parsed(struct read_op *op, int rc)
         op->nr.needle.name = bytes_str(g->m.name);
     if (g->m.mime[0] != '\0')
         op->nr.needle.mime = bytes_str(g->m.mime);
-    read_answer(op, g->m.size, false);
+    read_response(op, g->m.size, false);
 }
 
 static void on_parsed(struct manifest_load *x, int rc)

@@ -107,7 +107,7 @@ static void give_up(struct proxy *p)
     bool held = p->held;
     proxy_free(p);
     if (waits)
-        read_turn_wait(r);
+        read_limit_wait(r);
     if (stale)
         read_stale(r);
     if (held)
@@ -190,7 +190,7 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
     struct http_req *r = p->r;
     p->in_doubt -= head->status == 404;
     if (r->dead || is_of_no_use(p, head) || puts_off_stale(p, head)) {
-        relay_refuse(y);
+        relay_reject(y);
         return;
     }
     http_reply_begin(r, head->status);
@@ -355,14 +355,14 @@ static void try_full_members(struct proxy *p)
 {
     struct set_view v;
     sets_view(p->l->server->sets, p->fid.volume_id, &v);
-    struct volume_locations *at = v.role != SET_LOOSE ? calloc(1, sizeof *at + v.full * sizeof at->v[0]) : NULL;
+    struct volume_locations *at = v.role != SET_LEGACY ? calloc(1, sizeof *at + v.full * sizeof at->v[0]) : NULL;
     p->next_source = v.role == SET_FULL ? FROM_NOWHERE : FROM_CACHE;
     if (at == NULL) {
         next_source(p);
         return;
     }
     for (; at->count < v.full; at->count++)
-        at->v[at->count] = v.sisters[at->count]->at;
+        at->v[at->count] = v.peers[at->count]->at;
     on_locations(&p->wait, 0, at);
     free(at);
 }
@@ -426,7 +426,7 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     next_source(p);
 }
 
-void proxy_answer(struct read_op *op, uint32_t volume_id, enum proxy_reason why)
+void proxy_response(struct read_op *op, uint32_t volume_id, enum proxy_reason why)
 {
     struct fid fid = op->nr.fid;
     fid.volume_id = volume_id;
@@ -438,11 +438,11 @@ bool proxy_to_replica(struct read_op *op, enum proxy_reason why)
     struct volume_facts v;
     if (op->relayed || op->stale || !store_volume_facts(op->l->server->store, op->nr.fid.volume_id, &v) || v.copies < 2)
         return false;
-    proxy_answer(op, op->nr.fid.volume_id, why);
+    proxy_response(op, op->nr.fid.volume_id, why);
     return true;
 }
 
-void redirect_answer(struct read_op *op, const struct fid *fid)
+void redirect_response(struct read_op *op, const struct fid *fid)
 {
     ask(op, fid, PROXY_NOT_HERE, true);
 }

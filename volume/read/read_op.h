@@ -8,7 +8,7 @@
 
 #include "net/sys/rand.h"
 #include "volume/handlers.h"
-#include "volume/read/read_right.h"
+#include "volume/read/read_eligibility.h"
 
 #define READ_SPARES_MAX 64u
 /* Text up to this is inflated on the loop, into vs_loop.text. */
@@ -67,7 +67,7 @@ struct read_op {
     bool lasts;              /* the data does so by itself: the read waited, and has it in memory of its own */
     struct gunzip *gz;
     struct manifest_read *mf;
-    struct image_read *image; /* the request asked for another size: image_answer.h */
+    struct image_read *image; /* the request asked for another size: image_response.h */
     uint64_t counted_bytes;  /* in the server's downloads */
 
     struct read_op *next_spare;
@@ -103,14 +103,14 @@ enum read_verdict read_conditions(const struct read_op *op, bool *gzip);
 /* Whether the Range header, if there is one, is to be looked at. */
 bool read_range_applies(const struct read_op *op, bool gzip);
 
-/* ---- read_answer.c ---- */
+/* ---- read_response.c ---- */
 
 /* By what is stored and what the client takes. */
 enum read_form read_form(const struct read_op *op);
 /* The request's conditions.  True: they ended it (304, 412), op is gone. */
 bool read_settled(struct read_op *op, bool gzip);
 /* The needle (or its inflated form: `length`) as an answer: conditions, ranges, headers, body.  Takes op. */
-void read_answer(struct read_op *op, uint64_t length, bool gzip_encoding);
+void read_response(struct read_op *op, uint64_t length, bool gzip_encoding);
 /* Answers with what is stored, inflated for a client that takes no gzip: files, and what only claims to be a chunk manifest. */
 void read_stored(struct read_op *op);
 /* Body of op->ranges over op->fetch: hands op to a source.  Takes op. */
@@ -133,16 +133,16 @@ void manifest_read_free(struct manifest_read *g);
 bool manifest_read_stop(struct manifest_read *g);
 
 /* read_turn.c: counts the answer among the downloads under way.  False: beyond the limit, op is taken. */
-bool read_turn_take(struct read_op *op, uint64_t bytes);
+bool read_limit_acquire(struct read_op *op, uint64_t bytes);
 /* No other server answers in its place: it waits. */
-void read_turn_wait(struct http_req *r);
+void read_limit_wait(struct http_req *r);
 
 /* proxy.c: the needle is elsewhere, or cannot be had here.  Takes op.  Where no other server has an answer, it is that of
- * `why`; with PROXY_BUSY, read_turn_wait(); with PROXY_IN_DOUBT, read_stale(). */
+ * `why`; with PROXY_BUSY, read_limit_wait(); with PROXY_IN_DOUBT, read_stale(). */
 enum proxy_reason { PROXY_NOT_HERE, PROXY_BROKEN, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT };
-void proxy_answer(struct read_op *op, uint32_t volume_id, enum proxy_reason why);
+void proxy_response(struct read_op *op, uint32_t volume_id, enum proxy_reason why);
 /* The same when the volume has other replicas and the request comes from no server that sends it on; else false, and op stays. */
 bool proxy_to_replica(struct read_op *op, enum proxy_reason why);
-void redirect_answer(struct read_op *op, const struct fid *fid);
+void redirect_response(struct read_op *op, const struct fid *fid);
 
 #endif

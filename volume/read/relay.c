@@ -97,7 +97,7 @@ void relay_hurry(struct relay *y)
         http_call_set_deadline(y->call, RELAY_HURRY_MS);
 }
 
-void relay_refuse(struct relay *y)
+void relay_reject(struct relay *y)
 {
     y->unwanted = true;
 }

@@ -37,7 +37,7 @@ int relay_start(struct relay *y, struct http_client *c, const struct addr *addr,
  * negative: the answer broke off. */
 int relay_take(struct relay *y, struct bytes *out);
 /* Inside on_head: the answer is of no use after all; on_failed follows. */
-void relay_refuse(struct relay *y);
+void relay_reject(struct relay *y);
 /* The client has sent its end: what is waited for must come within RELAY_HURRY_MS, in this fetch and in those that are started
  * instead of it. */
 void relay_hurry(struct relay *y);

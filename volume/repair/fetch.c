@@ -27,14 +27,14 @@ static int ask_next(struct fetch *f, struct pair_call *call)
     DfsPb__CopyRequest *r = &f->request;
     uint64_t bytes = 0, step = STEP_BYTES_MIN + f->pair->step_more_bytes;
 
-    r->bytes_max = mend_step_bytes(f->pair->mend, f->pair->folder);
+    r->bytes_max = repair_step_bytes(f->pair->repairer, f->pair->folder);
     r->offset = f->large_bytes;
     r->n_keys = 0;
     for (uint32_t i = f->next; i < f->count && bytes < min_u64(step, r->bytes_max); i++) {
         r->keys[r->n_keys++] = f->wanted[i].key;
         bytes += needle_record_bytes(f->pair->version, f->wanted[i].size);
     }
-    return r->n_keys == 0 ? 0 : pair_call_begin(f->pair, SISTER_SERVICE "Fetch", r, PAIR_CALL_MS, call);
+    return r->n_keys == 0 ? 0 : pair_call_begin(f->pair, PEER_SERVICE "Fetch", r, PAIR_CALL_MS, call);
 }
 
 /* Memory grows with what has come, not with what the row promises. */
@@ -54,7 +54,7 @@ static int add_piece(struct fetch *f, struct bytes piece)
 }
 
 /* *count rows are complete with this answer. */
-static int read_answer(struct fetch *f, const DfsPb__CopyAnswer *answer, uint32_t *count, struct bytes *records)
+static int read_response(struct fetch *f, const DfsPb__CopyAnswer *answer, uint32_t *count, struct bytes *records)
 {
     *records = bytes_of(answer->records.data, answer->records.len);
     if (wire_rows_of_keys(&f->request, answer, f->rows, count) != 0)
@@ -80,7 +80,7 @@ static int read_answer(struct fetch *f, const DfsPb__CopyAnswer *answer, uint32_
 /* Clients wait behind a step, on both servers, so it is small.  It grows where flushes or round trips would cost the rate. */
 static void adapt_step(struct pair *p)
 {
-    if (budget_goes_unused(p->mend->server->budget, p->folder))
+    if (budget_goes_unused(p->repairer->server->budget, p->folder))
         p->step_more_bytes = min_u64(p->step_more_bytes + (STEP_BYTES_MIN + p->step_more_bytes) / 4, WIRE_RECORD_BYTES_MAX);
     else
         p->step_more_bytes -= p->step_more_bytes / 16;
@@ -94,7 +94,7 @@ static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *n
     int rc = pair_call_wait(f->pair, call, &answer);
 
     if (rc == 0)
-        rc = read_answer(f, answer, &count, &records);
+        rc = read_response(f, answer, &count, &records);
     if (rc == 0)
         rc = ask_next(f, next);
     if (rc == 0 && count > 0)
@@ -131,7 +131,7 @@ int fetch_records(struct pair *p, const struct copy_row *wanted, uint32_t count,
 
 /* ---- one sound record ---- */
 
-bool fetch_is_sound(uint8_t version, const struct copy_row *row, struct bytes record, struct needle *out)
+bool fetch_is_intact(uint8_t version, const struct copy_row *row, struct bytes record, struct needle *out)
 {
     struct bytes data;
 
@@ -151,11 +151,11 @@ static int offer(void *arg, const struct copy_row *rows, uint32_t count, struct 
     struct search *s = arg;
     struct needle n;
 
-    s->used = count == 1 && fetch_is_sound(s->version, rows, record, &n) && s->use(s->arg, record) == 0;
+    s->used = count == 1 && fetch_is_intact(s->version, rows, record, &n) && s->use(s->arg, record) == 0;
     return 0;
 }
 
-int fetch_sound_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
+int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
 {
     struct search search = {.version = p->version, .use = use, .arg = arg};
     struct copy_row wanted = {.key = key};
@@ -163,7 +163,7 @@ int fetch_sound_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(vo
     int outcome = DFS_ENOTFOUND;
 
     for (uint32_t i = 0; i < p->view.full && !search.used; i++) {
-        if (i == but || p->view.sisters[i]->foreign)
+        if (i == but || p->view.peers[i]->foreign)
             continue;
         pair_with(&other, i);
         int rc = fetch_records(&other, &wanted, 1, 0, offer, &search);
@@ -173,10 +173,10 @@ int fetch_sound_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(vo
     return search.used ? 0 : outcome;
 }
 
-int mend_fetch_record(struct mend *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
+int repair_fetch_record(struct repairer *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
 {
     struct pair p;
     int rc = pair_open(m, volume_id, &p);
 
-    return rc == 0 ? fetch_sound_record(&p, SET_MEMBERS_MAX, key, use, arg) : rc;
+    return rc == 0 ? fetch_intact_record(&p, SET_MEMBERS_MAX, key, use, arg) : rc;
 }

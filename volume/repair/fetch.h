@@ -11,12 +11,13 @@ typedef int fetch_fn(void *arg, const struct copy_row *rows, uint32_t count, str
 int fetch_records(struct pair *p, const struct copy_row *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg);
 
 /* Whether the record is the one that the row names, and verifies.  *out points into it. */
-bool fetch_is_sound(uint8_t version, const struct copy_row *row, struct bytes record, struct needle *out);
+bool fetch_is_intact(uint8_t version, const struct copy_row *row, struct bytes record, struct needle *out);
 /* Fetches the live record of a key from one full sister after the other.  Each that verifies is shown to use(), whole, as it stands
  * in the sister's .dat, until that returns 0; it may be another version than the one here.  Blocks; any thread but a loop.
  * DFS_ENOTFOUND: all have answered, and none had a record that was used; else why one could not be asked. */
-int mend_fetch_record(struct mend *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg);
+int repair_fetch_record(struct repairer *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record),
+                        void *arg);
 /* The same from all full sisters of the view but the one with that index. */
-int fetch_sound_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg);
+int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg);
 
 #endif

@@ -10,19 +10,19 @@
 #include "net/sys/thread.h"
 #include "volume/handlers.h"
 
-#define QUICK_LANE_BYTES (4u << 20)
+#define QUICK_QUEUE_BYTES (4u << 20)
 /* While an answer is waited for: between two looks at the set. */
 #define GLANCE_MS 100u
 /* A task gives a sister so long for its first answer.  After that, one task at a time tries it with more patience. */
-#define FIRST_ANSWER_MS 1000u
+#define FIRST_RESPONSE_MS 1000u
 #define COMPARE_MS 15000u
 
-int pair_open(struct mend *m, uint32_t volume_id, struct pair *p)
+int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p)
 {
     struct copy_facts facts;
     struct volume_info info;
 
-    *p = (struct pair){.mend = m, .store = m->server->store, .id = volume_id};
+    *p = (struct pair){.repairer = m, .store = m->server->store, .id = volume_id};
     sets_view(m->server->sets, volume_id, &p->view);
     if (store_copy_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
         return pair_fail(p, DFS_EAGAIN, "the volume is not open");
@@ -30,21 +30,21 @@ int pair_open(struct mend *m, uint32_t volume_id, struct pair *p)
     p->inherited_ns = facts.inherited_ns;
     p->folder = info.location_index;
     p->version = info.version;
-    p->tended = mend_tended(m, volume_id);
-    return p->tended != NULL ? 0 : DFS_ENOMEM;
+    p->repair_volume = repair_volume_get(m, volume_id);
+    return p->repair_volume != NULL ? 0 : DFS_ENOMEM;
 }
 
-void pair_with(struct pair *p, uint32_t sister)
+void pair_with(struct pair *p, uint32_t peer)
 {
-    CHECK(sister < p->view.count);
-    p->sister = sister;
+    CHECK(peer < p->view.count);
+    p->peer = peer;
     p->answered = p->walking = p->salvages = false;
     p->cut_ns = 0;
 }
 
 const char *pair_url(const struct pair *p)
 {
-    return p->view.sisters[p->sister]->at.url;
+    return p->view.peers[p->peer]->at.url;
 }
 
 int pair_fail(struct pair *p, int rc, const char *fmt, ...)
@@ -67,9 +67,9 @@ int pair_holds(struct pair *p)
     struct set_view now;
     struct copy_facts facts;
 
-    if (atomic_load(&p->mend->stopping))
+    if (atomic_load(&p->repairer->stopping))
         return pair_fail(p, DFS_EAGAIN, "the server stops");
-    sets_view(p->mend->server->sets, p->id, &now);
+    sets_view(p->repairer->server->sets, p->id, &now);
     if (now.generation != p->view.generation || now.role != p->view.role)
         return pair_fail(p, DFS_EAGAIN, "the set has changed");
     if (store_copy_facts(p->store, p->id, &facts) != 0 || facts.opening != p->opening)
@@ -80,14 +80,14 @@ int pair_holds(struct pair *p)
 int pair_pace(struct pair *p, uint64_t bytes)
 {
     p->paced_bytes += bytes;
-    if (p->paced_bytes > QUICK_LANE_BYTES && p->may_give_way) {
+    if (p->paced_bytes > QUICK_QUEUE_BYTES && p->may_give_way) {
         p->may_give_way = false;
         thread_give_way();
     }
-    if (p->paced_bytes > QUICK_LANE_BYTES && p->long_lane != LANE_QUICK && p->tended->lane != p->long_lane &&
-        !mend_change_lane(p->mend, p->tended, p->long_lane))
+    if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->lane != p->long_queue &&
+        !repair_change_queue(p->repairer, p->repair_volume, p->long_queue))
         return pair_fail(p, DFS_EAGAIN, "other volumes come first");
-    return mend_pace(p->mend, p->folder, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
+    return repair_pace(p->repairer, p->folder, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
 }
 
 /* ---- calls ---- */
@@ -100,16 +100,16 @@ static int call_failed(struct pair *p, const struct pair_call *call, int rc)
 static int send_request(struct pair *p, struct grpc_ask ask, struct pair_call *call)
 {
     *call = (struct pair_call){.ask = ask, .until_ms = clock_mono_ms() + ask.deadline_ms};
-    call->ask.to = &p->view.sisters[p->sister]->at.addr;
+    call->ask.to = &p->view.peers[p->peer]->at.addr;
     call->ask.silence_ms = GLANCE_MS;
-    call->ask.message_max = WIRE_ANSWER_BYTES_MAX;
-    metric_add(&p->mend->sent_bytes, protobuf_c_message_get_packed_size(ask.request));
-    int rc = grpc_stream_open(p->mend->server->caller, &call->ask, &call->stream);
+    call->ask.message_max = WIRE_RESPONSE_BYTES_MAX;
+    metric_add(&p->repairer->sent_bytes, protobuf_c_message_get_packed_size(ask.request));
+    int rc = grpc_stream_open(p->repairer->server->caller, &call->ask, &call->stream);
     return rc == 0 ? 0 : call_failed(p, call, rc);
 }
 
 /* A sister that stands still goes OUT, which ends the wait long before the deadline. */
-static int await_answer(struct pair *p, struct pair_call *call, const ProtobufCMessage **answer)
+static int await_response(struct pair *p, struct pair_call *call, const ProtobufCMessage **answer)
 {
     for (;;) {
         uint64_t began_ms = clock_mono_ms();
@@ -117,7 +117,7 @@ static int await_answer(struct pair *p, struct pair_call *call, const ProtobufCM
         uint64_t now_ms = clock_mono_ms();
 
         if (rc == 0 && *answer != NULL) {
-            metric_add(&p->mend->received_bytes, protobuf_c_message_get_packed_size(*answer));
+            metric_add(&p->repairer->received_bytes, protobuf_c_message_get_packed_size(*answer));
             return 0;
         }
         bool still_open = rc == DFS_ETIMEOUT && now_ms - began_ms >= GLANCE_MS / 2 && now_ms < call->until_ms;
@@ -132,7 +132,7 @@ int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *reques
     struct grpc_ask ask = {
         .path = path, .request = &request->base, .response_type = &dfs_pb__copy_answer__descriptor, .deadline_ms = deadline_ms};
 
-    request->member = p->mend->server->self_url;
+    request->member = p->repairer->server->self_url;
     request->volume_id = p->id;
     request->generation = p->view.generation;
     return send_request(p, ask, call);
@@ -141,12 +141,12 @@ int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *reques
 int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **answer)
 {
     const ProtobufCMessage *message;
-    int rc = await_answer(p, call, &message);
+    int rc = await_response(p, call, &message);
 
     if (rc != 0)
         return rc;
     *answer = (const DfsPb__CopyAnswer *)message;
-    return (*answer)->crc == wire_answer_crc(*answer) ? 0 : pair_garbage(p);
+    return (*answer)->crc == wire_response_crc(*answer) ? 0 : pair_garbage(p);
 }
 
 int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
@@ -165,14 +165,14 @@ void pair_call_end(struct pair_call *call)
 
 /* ---- Compare ---- */
 
-static int take_standings(struct pair *p, const DfsPb__CompareAnswer *answer, uint32_t count, DfsPb__CopyStanding *out)
+static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *answer, uint32_t count, DfsPb__CopyStanding *out)
 {
     if (answer->n_copies != count)
         return pair_garbage(p);
     for (uint32_t i = 0; i < count; i++) {
         out[i] = *answer->copies[i];
-        if (stamp_is_credible(standing_latest_ns(&out[i])))
-            vs_stamp_seen(p->mend->server, standing_latest_ns(&out[i]));
+        if (stamp_is_credible(compare_latest_ns(&out[i])))
+            vs_stamp_seen(p->repairer->server, compare_latest_ns(&out[i]));
         else
             out[i].outcome = OUTCOME(OTHER_CUT);
     }
@@ -183,7 +183,7 @@ static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uin
 {
     DfsPb__CompareQuestion *list[WIRE_QUESTIONS_MAX];
     DfsPb__CompareRequest request = DFS_PB__COMPARE_REQUEST__INIT;
-    struct grpc_ask ask = {.path = SISTER_SERVICE "Compare",
+    struct grpc_ask ask = {.path = PEER_SERVICE "Compare",
                            .request = &request.base,
                            .response_type = &dfs_pb__compare_answer__descriptor,
                            .deadline_ms = ms};
@@ -193,32 +193,32 @@ static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uin
     CHECK(count <= WIRE_QUESTIONS_MAX);
     for (uint32_t i = 0; i < count; i++)
         list[i] = &questions[i];
-    request.member = p->mend->server->self_url;
+    request.member = p->repairer->server->self_url;
     request.questions = list;
     request.n_questions = count;
     int rc = send_request(p, ask, &call);
     if (rc == 0)
-        rc = await_answer(p, &call, &answer);
+        rc = await_response(p, &call, &answer);
     if (answer != NULL)
-        rc = take_standings(p, (const DfsPb__CompareAnswer *)answer, count, out);
+        rc = take_statuses(p, (const DfsPb__CompareAnswer *)answer, count, out);
     pair_call_end(&call);
     return rc;
 }
 
 /* With NULL: a free entry. */
-static struct suspect *suspect_locked(struct mend *m, const struct sister *sister)
+static struct suspect *suspect_locked(struct repairer *m, const struct peer *peer)
 {
-    for (uint32_t i = 0; i < MEND_SUSPECTS_MAX; i++)
-        if (m->suspects[i].sister == sister)
+    for (uint32_t i = 0; i < REPAIR_SUSPECTS_MAX; i++)
+        if (m->suspects[i].peer == peer)
             return &m->suspects[i];
     return NULL;
 }
 
 /* False: another task is waiting for this suspect.  *probe is its entry if this task is the one. */
-static bool may_call(struct mend *m, const struct sister *sister, struct suspect **probe)
+static bool may_call(struct repairer *m, const struct peer *peer, struct suspect **probe)
 {
     pthread_mutex_lock(&m->lock);
-    *probe = suspect_locked(m, sister);
+    *probe = suspect_locked(m, peer);
     bool may = *probe == NULL || !(*probe)->probed;
     if (*probe != NULL)
         (*probe)->probed = true;
@@ -226,28 +226,28 @@ static bool may_call(struct mend *m, const struct sister *sister, struct suspect
     return may;
 }
 
-static void note_speed(struct mend *m, const struct sister *sister, struct suspect *probe, bool slow)
+static void note_speed(struct repairer *m, const struct peer *peer, struct suspect *probe, bool slow)
 {
     pthread_mutex_lock(&m->lock);
-    if (probe == NULL && slow && suspect_locked(m, sister) == NULL)
+    if (probe == NULL && slow && suspect_locked(m, peer) == NULL)
         probe = suspect_locked(m, NULL);
     if (probe != NULL)
-        *probe = (struct suspect){.sister = slow ? sister : NULL};
+        *probe = (struct suspect){.peer = slow ? peer : NULL};
     pthread_mutex_unlock(&m->lock);
 }
 
 int pair_compare(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, DfsPb__CopyStanding *out)
 {
-    const struct sister *sister = p->view.sisters[p->sister];
+    const struct peer *peer = p->view.peers[p->peer];
     uint64_t began_ms = clock_mono_ms();
     struct suspect *probe;
 
     if (p->answered)
         return compare_within(p, questions, count, COMPARE_MS, out);
-    if (!may_call(p->mend, sister, &probe))
+    if (!may_call(p->repairer, peer, &probe))
         return pair_fail(p, DFS_EAGAIN, "%s does not answer", pair_url(p));
-    int rc = compare_within(p, questions, count, probe != NULL ? COMPARE_MS : FIRST_ANSWER_MS, out);
-    note_speed(p->mend, sister, probe, clock_mono_ms() - began_ms >= FIRST_ANSWER_MS - GLANCE_MS);
+    int rc = compare_within(p, questions, count, probe != NULL ? COMPARE_MS : FIRST_RESPONSE_MS, out);
+    note_speed(p->repairer, peer, probe, clock_mono_ms() - began_ms >= FIRST_RESPONSE_MS - GLANCE_MS);
     p->answered = rc == 0;
     return rc;
 }

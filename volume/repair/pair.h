@@ -6,23 +6,23 @@
 #define DFS_VOLUME_REPAIR_PAIR_H
 
 #include "net/grpc/grpc_caller.h"
-#include "volume/repair/standing.h"
+#include "volume/repair/compare_step.h"
 
 #define PAIR_WHY_MAX 256u
 #define PAIR_CALL_MS 120000u /* a page of rows may take a seek for each */
 
 struct pair {
-    struct mend *mend;
+    struct repairer *repairer;
     struct store *store;
-    struct tended *tended;
+    struct repair_volume *repair_volume;
     struct set_view view;
     uint64_t opening, inherited_ns;
     uint32_t id, folder;
     uint8_t version;
-    enum lane long_lane; /* where it goes when it turns out long; LANE_QUICK: nowhere */
+    enum lane long_queue; /* where it goes when it turns out long; QUEUE_QUICK: nowhere */
     bool may_give_way;   /* its thread, when it turns out long; cleared then */
 
-    uint32_t sister; /* in the view */
+    uint32_t peer; /* in the view */
     bool answered;
     DfsPb__CopyStanding mine, theirs; /* after the last step */
     uint64_t cut_ns;                  /* the last one that both have closed */
@@ -35,15 +35,15 @@ struct pair {
     uint64_t stored, given, expired;  /* versions */
     uint64_t done_bytes, total_bytes; /* of a fill */
     uint64_t unfit_key;               /* of the last record that could be had in no form */
-    uint64_t twins, twin_bytes;       /* verdict_are_twins() */
+    uint64_t variants, variant_bytes; /* verdict_are_variants() */
     uint64_t undecided_key;           /* of the last VERDICT_UNDECIDED in this pass */
     char why[PAIR_WHY_MAX];
 };
 
 /* Takes the set and the volume as they are now; nothing has to be released. */
-int pair_open(struct mend *m, uint32_t volume_id, struct pair *p);
+int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p);
 /* Turns to that sister of the view. */
-void pair_with(struct pair *p, uint32_t sister);
+void pair_with(struct pair *p, uint32_t peer);
 /* "host:port" of the sister. */
 const char *pair_url(const struct pair *p);
 /* Sets `why`; returns rc. */

@@ -39,9 +39,9 @@ static int merge(struct pull *u, struct copy_version *versions, uint32_t count)
             p->unfit_key = versions[i].key;
         }
     }
-    metric_add(&p->mend->versions, p->stored - before);
-    if (p->view.role == SET_FILLING)
-        sets_report_progress(p->mend->server->sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
+    metric_add(&p->repairer->versions, p->stored - before);
+    if (p->view.role == SET_BACKFILLING)
+        sets_report_progress(p->repairer->server->sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
     return 0;
 }
 
@@ -70,7 +70,7 @@ static bool is_that_version(const struct rescue *r, uint32_t size, uint32_t chec
 }
 
 /* Where the corrupt one has lost all that it was known by, any of its size is taken, and the digests decide. */
-static int use_sound(void *arg, struct bytes record)
+static int use_intact(void *arg, struct bytes record)
 {
     struct rescue *r = arg;
     struct copy_version version = {.key = r->row->key, .record = record};
@@ -80,7 +80,7 @@ static int use_sound(void *arg, struct bytes record)
     if (record.n != needle_record_bytes(r->pull->pair->version, r->row->size))
         return DFS_ENOTFOUND;
     read_ends(r->pull->pair->version, r->row->size, record, &checksum, &time_ns);
-    if (mend_time_likely(r->time_ns) && !is_that_version(r, r->row->size, checksum, time_ns))
+    if (repair_time_likely(r->time_ns) && !is_that_version(r, r->row->size, checksum, time_ns))
         return DFS_ENOTFOUND;
     r->rc = merge(r->pull, &version, 1);
     return 0;
@@ -114,7 +114,7 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no sister has it sound; it is copied as it is", p->id,
               mine.key, pair_url(p));
     rc = merge_as_it_is(r->pull, r->row, record);
-    (void)scrub_soon(p->mend->server->scrub, p->id); /* so that the status names it, also when the source has gone */
+    (void)scrub_soon(p->repairer->server->scrub, p->id); /* so that the status names it, also when the source has gone */
     return rc;
 }
 
@@ -125,7 +125,7 @@ static int rescue(struct pull *u, const struct copy_row *row, struct bytes recor
 
     if (record.n > 0)
         read_ends(p->version, row->size, record, &r.checksum, &r.time_ns);
-    int rc = fetch_sound_record(p, p->sister, row->key, use_sound, &r);
+    int rc = fetch_intact_record(p, p->peer, row->key, use_intact, &r);
     if (rc != DFS_ENOTFOUND)
         return rc != 0 ? rc : r.rc;
     if (record.n > 0 && stamp_is_credible(r.time_ns))
@@ -162,7 +162,7 @@ static int store_fetched(void *arg, const struct copy_row *rows, uint32_t count,
         at += record.n;
         if (row->kind == ROW_EXPIRED && u->now_s != 0 && stamp_is_credible(row->time_ns))
             u->versions[ready++] = end_of_life(p, row->key, row->time_ns);
-        else if (!fetch_is_sound(p->version, row, record, &n))
+        else if (!fetch_is_intact(p->version, row, record, &n))
             rc = rescue(u, row, record);
         else
             u->versions[ready++] = (struct copy_version){.key = row->key, .record = record};
@@ -175,7 +175,7 @@ static int pull_on_terms(struct pull *u, struct copy_row *rows, uint32_t count)
     uint32_t live = 0, dead = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        CHECK(rows[i].kind != ROW_NONE || u->pair->view.role == SET_FILLING); /* a full member keeps what a sister only lacks */
+        CHECK(rows[i].kind != ROW_NONE || u->pair->view.role == SET_BACKFILLING); /* a full member keeps what a sister only lacks */
         if (rows[i].kind == ROW_NONE || rows[i].kind == ROW_TOMBSTONE)
             u->versions[dead++] = (struct copy_version){.key = rows[i].key, .time_ns = rows[i].time_ns};
         else
@@ -187,14 +187,14 @@ static int pull_on_terms(struct pull *u, struct copy_row *rows, uint32_t count)
 
 static int pull(struct pair *p, struct copy_row *rows, uint32_t count, uint64_t yields_ns)
 {
-    bool filling = p->view.role == SET_FILLING, timeless = p->version != NEEDLE_V3;
+    bool filling = p->view.role == SET_BACKFILLING, timeless = p->version != NEEDLE_V3;
     struct pull u = {.pair = p, .now_s = filling || timeless ? 0 : clock_wall_s()};
     struct copy_facts facts;
 
     if (count == 0)
         return 0;
     CHECK(p->cut_ns != 0);
-    atomic_fetch_add(&p->tended->menders, 1);
+    atomic_fetch_add(&p->repair_volume->repairing_threads, 1);
     u.versions = calloc(count, sizeof *u.versions);
     int rc = u.versions == NULL ? DFS_ENOMEM : store_copy_facts(p->store, p->id, &facts);
     if (rc == 0) {
@@ -202,13 +202,13 @@ static int pull(struct pair *p, struct copy_row *rows, uint32_t count, uint64_t 
         rc = pull_on_terms(&u, rows, count);
     }
     free(u.versions);
-    atomic_fetch_sub(&p->tended->menders, 1);
+    atomic_fetch_sub(&p->repair_volume->repairing_threads, 1);
     return rc;
 }
 
 int pull_versions(struct pair *p, struct copy_row *rows, uint32_t count)
 {
-    return pull(p, rows, count, p->view.role == SET_FILLING || p->version != NEEDLE_V3 ? p->cut_ns : 0);
+    return pull(p, rows, count, p->view.role == SET_BACKFILLING || p->version != NEEDLE_V3 ? p->cut_ns : 0);
 }
 
 int pull_over_torn(struct pair *p, struct copy_row row)

@@ -8,7 +8,7 @@
 #include "volume/handlers.h"
 
 /* Writes and undos from before a cut have to be sent again, so it lies further back than they take. */
-#define CUT_BACK_NS (2000 * MEND_NS_PER_MS)
+#define WATERMARK_LAG_NS   (2000 * REPAIR_NS_PER_MS)
 /* The first member does not know of a write that never reached it.  So another one begins a round when it has waited so long. */
 #define OTHERS_WAIT_MS 6000u
 #define UNCHANGED_EVERY_MS (10u * 60u * 1000u)
@@ -19,7 +19,7 @@ static bool may_agree(const struct set_view *view)
     return view->leased && view->full == view->count;
 }
 
-bool round_due(struct copy_notes *notes, const struct set_view *view, const struct copy_facts *facts, uint64_t now_ms)
+bool round_due(struct repair_notes *notes, const struct set_view *view, const struct copy_facts *facts, uint64_t now_ms)
 {
     uint64_t changed_ns = max_u64(facts->newest_ns, facts->forgot_ns);
     uint64_t reached_ns = may_agree(view) ? facts->agreed_ns : max_u64(facts->agreed_ns, notes->round_ns);
@@ -29,15 +29,15 @@ bool round_due(struct copy_notes *notes, const struct set_view *view, const stru
     if (view->rank == 0)
         return changed_ns > reached_ns || notes->round_ms == 0 || facts->digest != notes->round_digest ||
                now_ms - notes->round_ms >= UNCHANGED_EVERY_MS;
-    if (notes->behind_ns <= reached_ns) {
-        notes->behind_ns = changed_ns;
-        notes->behind_ms = now_ms;
+    if (notes->lagging_ns <= reached_ns) {
+        notes->lagging_ns = changed_ns;
+        notes->lagging_since_ms = now_ms;
     }
-    return now_ms - notes->behind_ms >= OTHERS_WAIT_MS;
+    return now_ms - notes->lagging_since_ms >= OTHERS_WAIT_MS;
 }
 
 struct entrant {
-    struct tended *tended;
+    struct repair_volume *repair_volume;
     uint64_t digest;
     bool unknown; /* a member has not told its digest */
     bool unsure;  /* something forbids to agree */
@@ -57,36 +57,36 @@ static void hear(struct entrant *e, const DfsPb__CopyStanding *s)
     if (s->outcome != OUTCOME(DONE) || !s->checked)
         e->unknown = true;
     else if (s->digest != e->digest)
-        e->tended->notes.differs = true;
+        e->repair_volume->notes.differs = true;
     e->unsure |= !s->leased || s->mending;
-    e->news |= s->agreed_ns == 0 || standing_latest_ns(s) > s->agreed_ns;
+    e->news |= s->agreed_ns == 0 || compare_latest_ns(s) > s->agreed_ns;
 }
 
-static void enter(struct round *r, struct tended *t)
+static void enter(struct round *r, struct repair_volume *t)
 {
-    struct volume_server *s = r->pair->mend->server;
+    struct volume_server *s = r->pair->repairer->server;
     const struct set_view *all = &r->pair->view;
     struct set_view view;
     DfsPb__CopyStanding mine;
 
     sets_view(s->sets, t->id, &view);
-    if (view.role != SET_FULL || view.full != all->full || memcmp(view.sisters, all->sisters, view.full * sizeof(void *)) != 0)
+    if (view.role != SET_FULL || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
         return;
-    uint64_t cut_ns = min_u64(vs_stamp(s) - CUT_BACK_NS, vs_oldest_write_ns(s, t->id) - 1);
-    r->questions[r->count] = standing_question(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % COPY_CUT_STEP_NS);
-    standing_tell(r->pair->mend, NULL, &r->questions[r->count], &mine);
+    uint64_t cut_ns = min_u64(vs_stamp(s) - WATERMARK_LAG_NS, vs_oldest_write_ns(s, t->id) - 1);
+    r->questions[r->count] = compare_step_request(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % COPY_CUT_STEP_NS);
+    compare_step_run(r->pair->repairer, NULL, &r->questions[r->count], &mine);
     vs_stamp_seen(s, mine.newest_ns);
 
-    struct entrant e = {.tended = t, .digest = mine.digest, .unsure = !may_agree(&view)};
+    struct entrant e = {.repair_volume = t, .digest = mine.digest, .unsure = !may_agree(&view)};
     hear(&e, &mine);
     if (!e.unknown)
         r->entrants[r->count++] = e;
 }
 
-static void compare_with(struct round *r, uint32_t sister)
+static void compare_with(struct round *r, uint32_t peer)
 {
-    pair_with(r->pair, sister);
-    bool stopped = (r->pair->view.stopped >> sister & 1) != 0;
+    pair_with(r->pair, peer);
+    bool stopped = (r->pair->view.stopped >> peer & 1) != 0;
     int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->standings);
     for (uint32_t i = 0; i < r->count; i++) {
         if (rc == 0)
@@ -103,7 +103,7 @@ static void conclude(struct round *r)
 
     for (uint32_t i = 0; i < r->count; i++) {
         const struct entrant *e = &r->entrants[i];
-        struct copy_notes *notes = &e->tended->notes;
+        struct repair_notes *notes = &e->repair_volume->notes;
 
         notes->round_ms = e->unknown || notes->differs ? 0 : clock_mono_ms();
         if (notes->round_ms == 0)
@@ -129,11 +129,11 @@ static int agree(struct round *r)
         rc = pair_compare(r->pair, r->questions, r->count, r->standings);
     }
     for (uint32_t i = 0; i < r->count && rc == 0; i++)
-        standing_tell(r->pair->mend, NULL, &r->questions[i], &r->standings[i]);
+        compare_step_run(r->pair->repairer, NULL, &r->questions[i], &r->standings[i]);
     return rc;
 }
 
-int round_run(struct pair *p, struct tended *const *volumes, uint32_t count)
+int round_run(struct pair *p, struct repair_volume *const *volumes, uint32_t count)
 {
     struct round *r = calloc(1, sizeof *r);
 

@@ -12,9 +12,9 @@
 /* Less is gathered first: a thousand small catch-ups would each wait behind a step of a long copy. */
 #define BOOK_BYTES_MIN (64u << 10)
 #define STEPS_PER_S 20u
-#define TIME_LIKELY_FROM_NS (1500000000000 * MEND_NS_PER_MS)
+#define TIME_LIKELY_FROM_NS (1500000000000 * REPAIR_NS_PER_MS)
 
-static uint32_t place_of(const struct mend *m, uint32_t volume_id)
+static uint32_t place_of(const struct repairer *m, uint32_t volume_id)
 {
     uint32_t low = 0, high = m->count;
 
@@ -29,31 +29,31 @@ static uint32_t place_of(const struct mend *m, uint32_t volume_id)
     return low;
 }
 
-static struct tended *insert_locked(struct mend *m, uint32_t at, uint32_t volume_id)
+static struct repair_volume *insert_locked(struct repairer *m, uint32_t at, uint32_t volume_id)
 {
     if (m->count == m->room) {
         uint32_t room = 2 * m->room + 16;
-        struct tended **grown = reallocarray(m->volumes, room, sizeof(struct tended *));
+        struct repair_volume **grown = reallocarray(m->volumes, room, sizeof(struct repair_volume *));
 
         if (grown == NULL)
             return NULL;
         m->volumes = grown;
         m->room = room;
     }
-    struct tended *t = calloc(1, sizeof *t);
+    struct repair_volume *t = calloc(1, sizeof *t);
     if (t == NULL)
         return NULL;
     t->id = volume_id;
-    memmove(m->volumes + at + 1, m->volumes + at, (m->count++ - at) * sizeof(struct tended *));
+    memmove(m->volumes + at + 1, m->volumes + at, (m->count++ - at) * sizeof(struct repair_volume *));
     m->volumes[at] = t;
     return t;
 }
 
-struct tended *mend_tended(struct mend *m, uint32_t volume_id)
+struct repair_volume *repair_volume_get(struct repairer *m, uint32_t volume_id)
 {
     pthread_mutex_lock(&m->lock);
     uint32_t at = place_of(m, volume_id);
-    struct tended *t = at < m->count && m->volumes[at]->id == volume_id ? m->volumes[at] : insert_locked(m, at, volume_id);
+    struct repair_volume *t = at < m->count && m->volumes[at]->id == volume_id ? m->volumes[at] : insert_locked(m, at, volume_id);
     pthread_mutex_unlock(&m->lock);
     return t;
 }
@@ -61,10 +61,10 @@ struct tended *mend_tended(struct mend *m, uint32_t volume_id)
 static void on_set(struct set_wait *w, int rc)
 {
     (void)rc;
-    atomic_store(&CONTAINER_OF(w, struct tended, wait)->asking, false);
+    atomic_store(&CONTAINER_OF(w, struct repair_volume, wait)->asking, false);
 }
 
-void mend_ask_for_set(struct mend *m, struct tended *t, uint32_t generation)
+void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t generation)
 {
     if (atomic_exchange(&t->asking, true))
         return;
@@ -73,34 +73,35 @@ void mend_ask_for_set(struct mend *m, struct tended *t, uint32_t generation)
     sets_await(m->server->sets, &t->wait);
 }
 
-bool mend_lane_free_locked(const struct mend *m, enum lane lane)
+bool repair_queue_free_locked(const struct repairer *m, enum lane lane)
 {
-    static const uint32_t width[LANES] = {[LANE_QUICK] = MEND_WORKERS, [LANE_CATCH_UP] = 2, [LANE_WHOLE_COPY] = 2, [LANE_SUM] = 1};
+    static const uint32_t width[QUEUES] = {
+        [QUEUE_QUICK] = REPAIR_WORKERS, [QUEUE_CATCH_UP] = 2, [QUEUE_FULL_BACKFILL] = 2, [QUEUE_SUM] = 1};
 
-    return m->in_lane[lane] < width[lane];
+    return m->in_queue[lane] < width[lane];
 }
 
-bool mend_change_lane(struct mend *m, struct tended *t, enum lane lane)
+bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum lane lane)
 {
     pthread_mutex_lock(&m->lock);
     CHECK(t->running);
-    m->in_lane[t->lane]--;
-    bool admitted = mend_lane_free_locked(m, lane);
+    m->in_queue[t->lane]--;
+    bool admitted = repair_queue_free_locked(m, lane);
     t->lane = lane;
-    m->in_lane[lane]++;
+    m->in_queue[lane]++;
     pthread_mutex_unlock(&m->lock);
     return admitted;
 }
 
-int mend_pace(struct mend *m, uint32_t folder, uint64_t bytes)
+int repair_pace(struct repairer *m, uint32_t folder, uint64_t bytes)
 {
     if (atomic_fetch_add(&m->unbooked_bytes[folder], bytes) + bytes < BOOK_BYTES_MIN)
         return 0;
-    return budget_spend(m->server->budget, folder, BUDGET_COPY, atomic_exchange(&m->unbooked_bytes[folder], 0));
+    return budget_spend(m->server->budget, folder, BUDGET_REPAIR, atomic_exchange(&m->unbooked_bytes[folder], 0));
 }
 
 /* The index is not booked: it is small beside the records, read in order, and mostly in memory. */
-uint64_t mend_count_read(struct mend *m, struct row_page *page)
+uint64_t repair_count_read(struct repairer *m, struct row_page *page)
 {
     uint64_t bytes = page->dat_bytes;
 
@@ -109,12 +110,12 @@ uint64_t mend_count_read(struct mend *m, struct row_page *page)
     return bytes;
 }
 
-uint32_t mend_step_bytes(struct mend *m, uint32_t folder)
+uint32_t repair_step_bytes(struct repairer *m, uint32_t folder)
 {
     return (uint32_t)min_u64(BOOK_BYTES_MIN + budget_rate(m->server->budget, folder) / STEPS_PER_S, WIRE_RECORD_BYTES_MAX);
 }
 
-bool mend_time_likely(uint64_t time_ns)
+bool repair_time_likely(uint64_t time_ns)
 {
     return time_ns >= TIME_LIKELY_FROM_NS && stamp_is_credible(time_ns);
 }

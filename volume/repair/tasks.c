@@ -10,14 +10,14 @@
 #include "volume/engine/mistakes.h"
 #include "volume/handlers.h"
 #include "volume/maintenance/scrub.h"
-#include "volume/repair/level.h"
-#include "volume/repair/meet.h"
-#include "volume/repair/sweep.h"
-#include "volume/undelete/inherit.h"
+#include "volume/repair/digest_compare.h"
+#include "volume/repair/merge_walk.h"
+#include "volume/repair/reconcile.h"
+#include "volume/undelete/trash_backfill.h"
 
 static void report(struct pair *p, DfsPb__CopyState state, const char *why)
 {
-    sets_report(p->mend->server->sets, p->id, p->view.generation, state, why);
+    sets_report(p->repairer->server->sets, p->id, p->view.generation, state, why);
 }
 
 /* This copy is equal to the sister's, and may lack tombstones up to that time.  Without both times it would take what an old copy
@@ -44,10 +44,10 @@ static int leave_as_broken(struct pair *p, const char *why)
 }
 
 /* Somebody may have put the files of another cluster's volume in a member's place.  A sister that is checked is believed. */
-static int refuse_another_volume(struct pair *p)
+static int reject_another_volume(struct pair *p)
 {
     bool unrelated = false;
-    int rc = sweep_probe(p, &unrelated);
+    int rc = merge_walk_probe(p, &unrelated);
 
     if (rc != 0 || !unrelated)
         return rc;
@@ -58,9 +58,9 @@ static int refuse_another_volume(struct pair *p)
 }
 
 /* After a look.  A clock that was wrong has left a time here that no write passes, and that no sister has taken. */
-static int refuse_wrong_times(struct pair *p)
+static int reject_wrong_times(struct pair *p)
 {
-    if (stamp_is_credible(standing_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
+    if (stamp_is_credible(compare_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
         return 0;
     return leave_as_broken(p, "it has a time over a year ahead of the clock, unlike the copy");
 }
@@ -72,16 +72,16 @@ static int pace_sum(void *arg, uint64_t bytes)
 {
     struct pair *p = arg;
 
-    metric_add(&p->mend->read_bytes, bytes);
-    sets_view(p->mend->server->sets, p->id, &p->view);
-    if (p->view.role == SET_FULL && !p->view.checked && !p->tended->notes.check_needs_sum)
+    metric_add(&p->repairer->read_bytes, bytes);
+    sets_view(p->repairer->server->sets, p->id, &p->view);
+    if (p->view.role == SET_FULL && !p->view.checked && !p->repair_volume->notes.check_needs_sum)
         return pair_fail(p, DFS_EAGAIN, "readers wait for its check");
     return pair_pace(p, bytes);
 }
 
 static bool server_stops(void *arg)
 {
-    struct mend *m = arg;
+    struct repairer *m = arg;
 
     return atomic_load(&m->stopping);
 }
@@ -89,17 +89,18 @@ static bool server_stops(void *arg)
 /* Scrub comes first: it needs the old sums to tell which copy of a record has changed. */
 int task_sum(struct pair *p)
 {
-    struct scrub_order order = {.volume_id = p->id, .cancelled = server_stops, .arg = p->mend};
-    bool doubted = atomic_load(&p->tended->sum_doubted), differed = false;
+    struct scrub_order order = {.volume_id = p->id, .cancelled = server_stops, .arg = p->repairer};
+    bool doubted = atomic_load(&p->repair_volume->sum_unverified), differed = false;
     int rc = 0;
 
-    p->long_lane = LANE_SUM;
+    p->long_queue = QUEUE_SUM;
     if (doubted)
-        rc = mend_change_lane(p->mend, p->tended, LANE_SUM) ? scrub_now(p->mend->server->scrub, &order) : DFS_EAGAIN;
+        rc = repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM) ? scrub_now(p->repairer->server->scrub, &order)
+                                                                           : DFS_EAGAIN;
     if (rc == 0)
         rc = store_copy_sum(p->store, p->id, pace_sum, p, &differed);
     if (doubted && !dfs_err_retryable(rc))
-        atomic_store(&p->tended->sum_doubted, false);
+        atomic_store(&p->repair_volume->sum_unverified, false);
     if (differed)
         log_warning("volume %u: its files have another digest than the one that was kept", p->id);
     return rc;
@@ -107,15 +108,15 @@ int task_sum(struct pair *p)
 
 /* ---- full members ---- */
 
-static int level_full(struct pair *p)
+static int reconcile_full(struct pair *p)
 {
     uint64_t stored = p->stored, given = p->given, began_ms = clock_mono_ms();
 
-    CHECK(p->view.role == SET_FULL && p->sister < p->view.full);
+    CHECK(p->view.role == SET_FULL && p->peer < p->view.full);
     if (mistake_for_tests == MISTAKE_UNDOS_FORGOTTEN)
         return 0;
-    p->long_lane = LANE_CATCH_UP;
-    int rc = level_copies(p, false);
+    p->long_queue = QUEUE_CATCH_UP;
+    int rc = reconcile_replicas(p, false);
     if (p->stored != stored || p->given != given)
         log_info("volume %u differed from the copy on %s: %" PRIu64 " versions taken, %" PRIu64 " given, in %" PRIu64 " ms", p->id,
                  pair_url(p), p->stored - stored, p->given - given, clock_mono_ms() - began_ms);
@@ -124,9 +125,9 @@ static int level_full(struct pair *p)
 
 /* Of a copy with other content.  An older agreed cut alone proves nothing: a crash loses the last ones.  If the copy has versions
  * from behind the sister's cut, and no tombstone is gone that it needs, it is mended as an equal, by which no byte is lost. */
-static bool comes_from_backup(const DfsPb__CopyStanding *copy, const DfsPb__CopyStanding *sister)
+static bool comes_from_backup(const DfsPb__CopyStanding *copy, const DfsPb__CopyStanding *peer)
 {
-    return max_u64(copy->agreed_ns, copy->newest_ns) < sister->agreed_ns || standing_misses_tombstones(copy, sister);
+    return max_u64(copy->agreed_ns, copy->newest_ns) < peer->agreed_ns || compare_misses_tombstones(copy, peer);
 }
 
 static int await_check(struct pair *p)
@@ -134,7 +135,7 @@ static int await_check(struct pair *p)
     return pair_fail(p, DFS_EAGAIN, "%s is not checked yet", pair_url(p));
 }
 
-static int resign(struct pair *p)
+static int step_down(struct pair *p)
 {
     int rc = pair_fail(p, DFS_EAGAIN, "it is older than the copy on %s, as a restored backup would be", pair_url(p));
 
@@ -143,58 +144,58 @@ static int resign(struct pair *p)
     return rc;
 }
 
-static int check_with_sister(struct pair *p)
+static int check_with_peer(struct pair *p)
 {
     bool equal;
-    int rc = meet_step(p, STEP(LOOK), 0);
+    int rc = digest_compare_step(p, STEP(LOOK), 0);
 
     if (rc == 0)
-        rc = refuse_wrong_times(p);
+        rc = reject_wrong_times(p);
     if (rc != 0)
         return rc;
     /* A store from before digests has to serve while they are computed; the first round compares it. */
     bool unsummed = p->mine.outcome == OUTCOME(NOT_SUMMED) || p->theirs.outcome == OUTCOME(NOT_SUMMED);
     if (unsummed && p->theirs.agreed_ns == 0)
         return 0;
-    p->tended->notes.check_needs_sum |= unsummed;
-    rc = meet_at_cut(p, &equal);
+    p->repair_volume->notes.check_needs_sum |= unsummed;
+    rc = digest_compare_at_watermark(p, &equal);
     if (rc == 0 && !equal)
-        rc = refuse_another_volume(p);
+        rc = reject_another_volume(p);
     if (rc != 0)
         return rc;
     bool backup = comes_from_backup(&p->mine, &p->theirs);
     if (equal) /* but files may have come and gone since the backup */
         return backup && p->mine.newest_ns < p->theirs.newest_ns ? take_over_past(p, p->theirs.agreed_ns) : 0;
     if (backup)
-        return resign(p);
+        return step_down(p);
     if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is taken from it before its own check */
         return comes_from_backup(&p->theirs, &p->mine) ? 0 : await_check(p);
-    rc = level_full(p);
+    rc = reconcile_full(p);
     if (rc != DFS_ECORRUPT && rc != DFS_EDENIED)
         return rc;
-    p->tended->notes.differs = true; /* but it has all that can be had */
+    p->repair_volume->notes.differs = true; /* but it has all that can be had */
     return 0;
 }
 
 /* An unchecked sister may come from a backup, and would bring deleted files back. */
-static int mend_with_sister(struct pair *p)
+static int reconcile_with_peer(struct pair *p)
 {
     bool equal;
-    int rc = meet_step(p, STEP(LOOK), 0);
+    int rc = digest_compare_step(p, STEP(LOOK), 0);
 
     if (rc != 0)
         return rc;
     if (!p->theirs.checked)
         return await_check(p);
-    rc = meet_at_cut(p, &equal);
+    rc = digest_compare_at_watermark(p, &equal);
     if (rc != 0 || equal)
         return rc;
     report(p, COPY_STATE(DIFFERS), NULL);
-    return level_full(p);
+    return reconcile_full(p);
 }
 
 /* One that fails does not keep the others from their turn. */
-static int with_full_sisters(struct pair *p, int (*with)(struct pair *p))
+static int with_full_peers(struct pair *p, int (*with)(struct pair *p))
 {
     int outcome = 0;
 
@@ -211,19 +212,19 @@ int task_check(struct pair *p)
 {
     if (p->view.role != SET_FULL || p->view.checked)
         return 0;
-    int rc = with_full_sisters(p, check_with_sister);
+    int rc = with_full_peers(p, check_with_peer);
     if (rc == 0)
-        sets_report_checked(p->mend->server->sets, p->id, p->view.generation, p->opening);
+        sets_report_checked(p->repairer->server->sets, p->id, p->view.generation, p->opening);
     return rc;
 }
 
-int task_mend(struct pair *p)
+int task_reconcile(struct pair *p)
 {
     if (p->view.role != SET_FULL || !p->view.checked)
         return 0;
-    int rc = with_full_sisters(p, mend_with_sister);
+    int rc = with_full_peers(p, reconcile_with_peer);
     if (rc == 0) {
-        p->tended->notes.differs = p->tended->notes.scrubbed = false;
+        p->repair_volume->notes.differs = p->repair_volume->notes.scrubbed = false;
         report(p, COPY_STATE(SOUND), NULL);
     }
     return rc;
@@ -234,14 +235,14 @@ int task_mend(struct pair *p)
 /* Volumes spread over the sources, and each attempt begins with another. */
 static int find_source(struct pair *p)
 {
-    const struct copy_notes *notes = &p->tended->notes;
+    const struct repair_notes *notes = &p->repair_volume->notes;
     int rc = DFS_EAGAIN;
 
     for (uint32_t i = 0; i < p->view.full && rc != 0; i++) {
         pair_with(p, (p->id + notes->waits + notes->failures + i) % p->view.full);
-        rc = meet_step(p, STEP(LOOK), 0);
+        rc = digest_compare_step(p, STEP(LOOK), 0);
         if (rc == 0)
-            rc = meet_done(p);
+            rc = digest_compare_done(p);
     }
     return rc;
 }
@@ -257,32 +258,32 @@ static int take_over_mark(struct pair *p)
     return store_mark(p->store, p->id, (enum volume_mark)p->theirs.mark, true);
 }
 
-int task_fill(struct pair *p)
+int task_backfill(struct pair *p)
 {
     uint64_t began_ms = clock_mono_ms();
     bool equal, inherited = false;
 
-    if (p->view.role != SET_FILLING)
+    if (p->view.role != SET_BACKFILLING)
         return 0;
     int rc = find_source(p);
     if (rc == 0)
-        rc = refuse_wrong_times(p);
+        rc = reject_wrong_times(p);
     if (rc != 0)
         return rc;
-    p->long_lane = p->mine.agreed_ns == 0 ? LANE_WHOLE_COPY : LANE_CATCH_UP;
+    p->long_queue = p->mine.agreed_ns == 0 ? QUEUE_FULL_BACKFILL : QUEUE_CATCH_UP;
     p->done_bytes = p->mine.live_bytes;
     p->total_bytes = p->theirs.live_bytes;
-    rc = meet_at_cut(p, &equal);
+    rc = digest_compare_at_watermark(p, &equal);
     if (rc == 0 && !equal)
-        rc = refuse_another_volume(p);
+        rc = reject_another_volume(p);
     if (rc == 0)
-        rc = level_copies(p, equal);
+        rc = reconcile_replicas(p, equal);
     if (rc == 0)
-        rc = inherit_past(p, &inherited);
+        rc = trash_backfill(p, &inherited);
     if (rc == 0 && inherited) /* that may have taken long */
-        rc = meet_at_cut(p, &equal);
+        rc = digest_compare_at_watermark(p, &equal);
     if (rc == 0 && inherited)
-        rc = level_copies(p, equal);
+        rc = reconcile_replicas(p, equal);
     if (rc != 0)
         return rc;
     CHECK(p->mine.digest == p->theirs.digest && p->theirs.leased && p->theirs.generation == p->view.generation);
@@ -293,8 +294,8 @@ int task_fill(struct pair *p)
         return rc;
     log_at(p->stored > 0 ? LOG_INFO : LOG_DEBUG, "volume %u is filled from %s: %" PRIu64 " versions in %" PRIu64 " ms", p->id,
            pair_url(p), p->stored, clock_mono_ms() - began_ms);
-    p->tended->notes.filled = true;
-    metric_add(&p->mend->fills, 1);
+    p->repair_volume->notes.filled = true;
+    metric_add(&p->repairer->backfills, 1);
     report(p, COPY_STATE(FILLED), NULL);
     return 0;
 }

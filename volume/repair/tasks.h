@@ -11,8 +11,8 @@ int task_sum(struct pair *p);
 /* A full member after its opening: gets what the other full members have, or resigns if it comes from a backup. */
 int task_check(struct pair *p);
 /* A full member that a round has found to differ: makes it equal with the others. */
-int task_mend(struct pair *p);
+int task_reconcile(struct pair *p);
 /* A filling member: becomes what a full one is, and asks for IN. */
-int task_fill(struct pair *p);
+int task_backfill(struct pair *p);
 
 #endif

@@ -19,13 +19,13 @@ static bool same_record(const struct verdict_rules *rules, const struct copy_row
     return same_upload(a, b) && (inherited || (a->time_ns == b->time_ns && a->size == b->size));
 }
 
-bool verdict_are_twins(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b)
+bool verdict_are_variants(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b)
 {
     return !rules->timeless && a->time_ns <= rules->cut_ns && b->time_ns <= rules->cut_ns && same_upload(a, b) &&
            !same_record(rules, a, b);
 }
 
-static bool beats(const struct copy_row *a, const struct copy_row *b)
+static bool heartbeats(const struct copy_row *a, const struct copy_row *b)
 {
     if (a->kind == ROW_NONE || b->kind == ROW_NONE)
         return b->kind == ROW_NONE;
@@ -60,7 +60,9 @@ static bool is_torn_here(const struct verdict_rules *rules, uint64_t time_ns)
 /* Before copies have agreed on anything, a vacuum has kept no tombstone for the other. */
 static bool may_be_vacuumed_away(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
 {
-    const struct copy_past *lacking = mine->kind == ROW_NONE ? &rules->mine : theirs->kind == ROW_NONE ? &rules->theirs : NULL;
+    const struct replica_history *lacking = mine->kind == ROW_NONE     ? &rules->mine
+                                            : theirs->kind == ROW_NONE ? &rules->theirs
+                                                                       : NULL;
 
     return lacking != NULL && lacking->vacuumed && rules->mine.agreed_ns == 0 && rules->theirs.agreed_ns == 0 &&
            mine->time_ns <= lacking->forgot_ns && theirs->time_ns <= lacking->forgot_ns;
@@ -96,6 +98,6 @@ enum verdict verdict_of(const struct verdict_rules *rules, const struct copy_row
     if (may_be_vacuumed_away(rules, mine, theirs))
         return VERDICT_UNDECIDED;
     if (rules->timeless && mine->kind != ROW_NONE && theirs->kind != ROW_NONE)
-        return rules->sister_first ? VERDICT_PULL : VERDICT_GIVE;
-    return beats(theirs, mine) ? VERDICT_PULL : VERDICT_GIVE;
+        return rules->peer_first ? VERDICT_PULL : VERDICT_GIVE;
+    return heartbeats(theirs, mine) ? VERDICT_PULL : VERDICT_GIVE;
 }

@@ -6,7 +6,7 @@
 #include "volume/engine/store_rows.h"
 
 /* What a copy tells of its past.  The times are those of struct copy_facts. */
-struct copy_past {
+struct replica_history {
     uint64_t agreed_ns, forgot_ns, opened_ns;
     bool vacuumed;
 };
@@ -14,9 +14,9 @@ struct copy_past {
 struct verdict_rules {
     uint64_t cut_ns;       /* later versions may still be on their way to the other side */
     uint64_t inherited_ns; /* of both */
-    struct copy_past mine, theirs;
+    struct replica_history mine, theirs;
     bool timeless;     /* the records have no times */
-    bool sister_first; /* the sister is named before this member */
+    bool peer_first;   /* the sister is named before this member */
     bool by_hash;      /* both have been scrubbed, so what differs in the hash alone is judged too */
     bool filling;      /* this copy is filled from the sister */
     bool source_lost;  /* which has turned out to lack versions that were agreed on */
@@ -35,6 +35,6 @@ enum verdict {
 /* One of the two comes from a walk, the other was looked up by its key. */
 enum verdict verdict_of(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs);
 /* Whether the two are one upload that each server has stored in its own way, and are not inherited yet. */
-bool verdict_are_twins(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b);
+bool verdict_are_variants(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b);
 
 #endif

@@ -66,7 +66,7 @@ int wire_walk_unpack(const DfsPb__RowWalk *in, struct row_walk *out)
     return 0;
 }
 
-uint32_t wire_answer_crc(const DfsPb__CopyAnswer *answer)
+uint32_t wire_response_crc(const DfsPb__CopyAnswer *answer)
 {
     return crc32c(crc32c(0, answer->rows.data, answer->rows.len), answer->records.data, answer->records.len);
 }

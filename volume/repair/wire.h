@@ -7,14 +7,14 @@
 #include "net/pb/sister.pb-c.h"
 #include "volume/engine/store_rows.h"
 
-#define SISTER_SERVICE "/dfs_pb.Sister/"
+#define PEER_SERVICE            "/dfs_pb.Sister/"
 #define WIRE_ROW_BYTES 33u
 /* In one message. */
 #define WIRE_ROWS_MAX 8192u
 #define WIRE_QUESTIONS_MAX 256u
 #define WIRE_RECORD_BYTES_MAX (4u << 20)
 #define WIRE_REQUEST_BYTES_MAX (WIRE_ROWS_MAX * WIRE_ROW_BYTES + 4096u)
-#define WIRE_ANSWER_BYTES_MAX (WIRE_REQUEST_BYTES_MAX + WIRE_RECORD_BYTES_MAX)
+#define WIRE_RESPONSE_BYTES_MAX (WIRE_REQUEST_BYTES_MAX + WIRE_RECORD_BYTES_MAX)
 
 /* out->data is malloc'd.  DFS_ENOMEM. */
 int wire_rows_pack(const struct copy_row *rows, uint32_t count, ProtobufCBinaryData *out);
@@ -27,7 +27,7 @@ DfsPb__RowWalk wire_walk_pack(struct row_walk *walk);
 int wire_walk_unpack(const DfsPb__RowWalk *in, struct row_walk *out);
 
 /* What belongs into its field `crc`. */
-uint32_t wire_answer_crc(const DfsPb__CopyAnswer *answer);
+uint32_t wire_response_crc(const DfsPb__CopyAnswer *answer);
 /* The rows of an answer to Find or Fetch: one at least, and of the first keys of the request.  DFS_EPROTO. */
 int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct copy_row *rows, uint32_t *count);
 

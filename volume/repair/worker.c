@@ -20,30 +20,31 @@
 #define LOG_EVERY_MS 5000u
 
 struct job {
-    struct mend *mend;
+    struct repairer *repairer;
     enum task task;
     bool own_thread;
     int rc;
     uint32_t count; /* more than one only in a round */
-    struct tended *volumes[WIRE_QUESTIONS_MAX];
+    struct repair_volume *volumes[WIRE_QUESTIONS_MAX];
 };
 
 /* Volumes take turns. */
-static bool pick_locked(struct mend *m, struct job *job)
+static bool pick_locked(struct repairer *m, struct job *job)
 {
     uint32_t from = m->cursor;
 
     job->count = 0;
     for (uint32_t i = 0; i < m->count && job->count < WIRE_QUESTIONS_MAX; i++) {
-        struct tended *t = m->volumes[(from + i) % m->count];
+        struct repair_volume *t = m->volumes[(from + i) % m->count];
 
         if (t->running || t->task == TASK_NONE)
             continue;
-        if (job->count == 0 ? !mend_lane_free_locked(m, t->lane) : t->task != TASK_ROUND || t->company != job->volumes[0]->company)
+        if (job->count == 0 ? !repair_queue_free_locked(m, t->lane)
+                            : t->task != TASK_ROUND || t->company != job->volumes[0]->company)
             continue;
         if (job->count == 0) {
             job->task = t->task;
-            m->in_lane[t->lane]++;
+            m->in_queue[t->lane]++;
             m->cursor = (from + i + 1) % m->count;
         }
         t->running = true;
@@ -56,22 +57,25 @@ static bool pick_locked(struct mend *m, struct job *job)
 
 static void tell_trouble(struct pair *p, enum task task, bool stuck)
 {
-    static const char *const doing[] = {
-        [TASK_SUM] = "summed", [TASK_CHECK] = "checked", [TASK_FILL] = "filled", [TASK_MEND] = "mended", [TASK_ROUND] = "compared"};
+    static const char *const doing[] = {[TASK_SUM] = "summed",
+                                        [TASK_CHECK] = "checked",
+                                        [TASK_BACKFILL] = "filled",
+                                        [TASK_RECONCILE] = "mended",
+                                        [TASK_ROUND] = "compared"};
     static struct log_gate gate;
-    struct sets *sets = p->mend->server->sets;
+    struct sets *sets = p->repairer->server->sets;
     uint64_t suppressed;
 
     if (log_every(&gate, LOG_EVERY_MS, &suppressed) || stuck)
         log_warning("volume %u cannot be %s: %s", p->id, doing[task], p->why);
-    if (p->view.role == SET_FILLING)
+    if (p->view.role == SET_BACKFILLING)
         sets_report(sets, p->id, p->view.generation, stuck ? COPY_STATE(STUCK) : COPY_STATE(FILLING), p->why);
-    else if (task == TASK_MEND)
+    else if (task == TASK_RECONCILE)
         sets_report(sets, p->id, p->view.generation, COPY_STATE(DIFFERS), p->why);
 }
 
 /* Waiting never makes a fill STUCK: this copy may be all that is left when its source does not come back. */
-static void note_outcome(struct pair *p, enum task task, struct copy_notes *notes, int rc)
+static void note_outcome(struct pair *p, enum task task, struct repair_notes *notes, int rc)
 {
     bool no_room = rc == DFS_ENOSPC || rc == DFS_EFULL;
 
@@ -87,17 +91,17 @@ static void note_outcome(struct pair *p, enum task task, struct copy_notes *note
         uint32_t doublings = rc == DFS_ECORRUPT ? FAILURE_DOUBLINGS : FAILURE_DOUBLINGS / 2; /* rot does not pass by itself */
 
         notes->retry_ms = clock_mono_ms() + (FAILURE_FIRST_MS << min_u64(notes->failures++, doublings));
-        tell_trouble(p, task, p->view.role == SET_FILLING && (no_room || notes->failures >= FAILURES_STUCK));
+        tell_trouble(p, task, p->view.role == SET_BACKFILLING && (no_room || notes->failures >= FAILURES_STUCK));
     }
 }
 
 static void *run(void *arg)
 {
-    static int (*const tasks[])(struct pair *p) = {
-        [TASK_SUM] = task_sum, [TASK_CHECK] = task_check, [TASK_FILL] = task_fill, [TASK_MEND] = task_mend};
+    static int (*const tasks[])(struct pair * p) = {
+        [TASK_SUM] = task_sum, [TASK_CHECK] = task_check, [TASK_BACKFILL] = task_backfill, [TASK_RECONCILE] = task_reconcile};
     struct job *job = arg;
-    struct mend *m = job->mend;
-    struct tended *t = job->volumes[0];
+    struct repairer *m = job->repairer;
+    struct repair_volume *t = job->volumes[0];
     struct pair p;
     int rc = pair_open(m, t->id, &p);
 
@@ -115,7 +119,7 @@ static int run_job(struct job *job)
 {
     pthread_t thread;
 
-    job->own_thread = job->task == TASK_FILL;
+    job->own_thread = job->task == TASK_BACKFILL;
     if (job->own_thread && thread_start(&thread, run, job) == 0) {
         pthread_join(thread, NULL);
     } else {
@@ -125,11 +129,11 @@ static int run_job(struct job *job)
     return job->rc;
 }
 
-static void finish_locked(struct mend *m, const struct job *job, int rc)
+static void finish_locked(struct repairer *m, const struct job *job, int rc)
 {
-    m->in_lane[job->volumes[0]->lane]--;
+    m->in_queue[job->volumes[0]->lane]--;
     if (rc == 0)
-        job->volumes[0]->lane = LANE_QUICK;
+        job->volumes[0]->lane = QUEUE_QUICK;
     for (uint32_t i = 0; i < job->count; i++) {
         job->volumes[i]->running = false;
         job->volumes[i]->task = TASK_NONE;
@@ -138,10 +142,10 @@ static void finish_locked(struct mend *m, const struct job *job, int rc)
     pthread_cond_signal(&m->news);
 }
 
-void *mend_worker_main(void *arg)
+void *repair_worker_main(void *arg)
 {
-    struct mend *m = arg;
-    struct job job = {.mend = m};
+    struct repairer *m = arg;
+    struct job job = {.repairer = m};
 
     pthread_setname_np(pthread_self(), "vs-mend");
     pthread_mutex_lock(&m->lock);

@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_REPAIR_WORKER_H
 #define DFS_VOLUME_REPAIR_WORKER_H
 
-/* For thread_start(), with the `struct mend`; it returns when that stops. */
-void *mend_worker_main(void *arg);
+/* For thread_start(), with the `struct repairer`; it returns when that stops. */
+void *repair_worker_main(void *arg);
 
 #endif

@@ -17,7 +17,7 @@
 enum make { MAKE_UNKNOWN, MAKE_OTHER, MAKE_DFS_FORMS, MAKE_DFS_BARE, MAKES };
 
 /* The place holds the sum of the name and the make. */
-static uint64_t *make_place(const struct replica_call *s, uint64_t *name)
+static uint64_t *make_location(const struct replica_call *s, uint64_t *name)
 {
     uint64_t h = s->addr.port;
     for (const char *p = s->addr.host; *p != '\0'; p++)
@@ -28,13 +28,13 @@ static uint64_t *make_place(const struct replica_call *s, uint64_t *name)
 
 static enum make known_make(const struct replica_call *s)
 {
-    uint64_t name, *place = make_place(s, &name);
+    uint64_t name, *place = make_location(s, &name);
     return *place - name < MAKES ? (enum make)(*place - name) : MAKE_UNKNOWN;
 }
 
 static void note_make(const struct replica_call *s)
 {
-    uint64_t name, *place = make_place(s, &name);
+    uint64_t name, *place = make_location(s, &name);
     *place = name + (s->takes_bare ? MAKE_DFS_BARE : s->is_dfs ? MAKE_DFS_FORMS : MAKE_OTHER);
 }
 
@@ -84,7 +84,7 @@ static void end(struct replica_call *s, int rc)
 }
 
 /* It did nothing, and says so. */
-static void end_refused(struct replica_call *s, int status)
+static void end_rejected(struct replica_call *s, int status)
 {
     if (s->rc == DFS_ESTALE && !stamp_is_credible(s->last_ns)) { /* no further round would pass that */
         s->rc = DFS_EIO;
@@ -107,7 +107,7 @@ static void end_differs(struct replica_call *s)
 }
 
 /* What a server of SeaweedFS has after all. */
-static void on_content(struct replica_question *q, int rc)
+static void on_content(struct replica_query *q, int rc)
 {
     struct replica_call *s = CONTAINER_OF(q, struct replica_call, question);
     if (rc == DFS_ECORRUPT)
@@ -116,7 +116,7 @@ static void on_content(struct replica_question *q, int rc)
         end(s, rc);
 }
 
-static void on_volume(struct replica_question *q, int rc)
+static void on_volume(struct replica_query *q, int rc)
 {
     struct replica_call *s = CONTAINER_OF(q, struct replica_call, question);
     if (rc == DFS_ENOVOLUME) {
@@ -157,7 +157,7 @@ static void judge_missing(struct replica_call *s, int status)
     struct fid fid;
     struct bytes path = path_of(s);
     if (s->is_dfs || fid_parse(bytes_of(path.p + 1, path.n - 1), &fid) != 0) {
-        end_refused(s, status);
+        end_rejected(s, status);
         return;
     }
     s->question.done = on_volume;
@@ -173,7 +173,7 @@ static void judge_delete(struct replica_call *s, int status)
     else if (status == 404)
         judge_missing(s, status);
     else
-        end_refused(s, status);
+        end_rejected(s, status);
 }
 
 /* Once more: on a new connection, because the kept one had ended; or as a form, because another server is there now that knows
@@ -207,7 +207,7 @@ static void call_ended(struct replica_call *s, int rc, int status)
     if (status == 200 || status == 201 || status == 204)
         judge_write(s, status);
     else
-        end_refused(s, status);
+        end_rejected(s, status);
 }
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
@@ -215,7 +215,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct replica_call *s = arg;
     (void)call;
     s->call = NULL;
-    sister_watch_remove(&s->watched);
+    peer_watch_remove(&s->watched);
     s->ended = s->feed.busy;
     s->end_rc = rc;
     s->end_status = status;
@@ -257,8 +257,8 @@ static int call_now(struct replica_call *s, bool fresh)
     s->bare = s->body != NULL && known_make(s) == MAKE_DFS_BARE;
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
     char *target_end = mempcpy(target, s->target, s->target_len);
-    if (s->sister != NULL && s->addr.name[0] != '\0')
-        target_end = replica_put_recipient(target_end, s->sister->at.url);
+    if (s->peer != NULL && s->addr.name[0] != '\0')
+        target_end = replica_put_recipient(target_end, s->peer->at.url);
     struct http_call_request req = {
         .addr = &s->addr,
         .method = s->method,
@@ -273,8 +273,8 @@ static int call_now(struct replica_call *s, bool fresh)
     int rc = s->body != NULL ? replica_body_request(s->body, s->bare, &req.headers, &req.body, &req.body_count) : 0;
     if (rc == 0)
         rc = http_call_start(s->relays ? s->l->deletes : s->l->client, &req, &s->call);
-    if (rc == 0 && s->sister != NULL)
-        sister_watch_add(s->l->watch, &s->watched, s->sister, s->call);
+    if (rc == 0 && s->peer != NULL)
+        peer_watch_add(s->l->watch, &s->watched, s->peer, s->call);
     return rc;
 }
 
@@ -319,19 +319,19 @@ bool replica_call_may_be_seaweedfs(const struct replica_call *s)
 {
     struct set_view set;
     enum make make = known_make(s);
-    if (s->sister != NULL || s->is_dfs || make == MAKE_DFS_FORMS || make == MAKE_DFS_BARE)
+    if (s->peer != NULL || s->is_dfs || make == MAKE_DFS_FORMS || make == MAKE_DFS_BARE)
         return false;
     sets_view(s->l->server->sets, s->owner->fid.volume_id, &set);
     for (uint32_t i = 0; i < set.count; i++)
-        if (set.sisters[i]->foreign && strcmp(set.sisters[i]->at.url, s->url) == 0)
+        if (set.peers[i]->foreign && strcmp(set.peers[i]->at.url, s->url) == 0)
             return true;
     return make == MAKE_OTHER;
 }
 
 /* ---- undos ---- */
 struct undo {
-    struct replica_call call; /* first: undo_done() gets the undo from it */
-    struct undo_queue *queue;
+    struct replica_call call; /* first: rollback_done() gets the undo from it */
+    struct rollback_queue *queue;
     struct undo *next;
     struct loop_timer timer;
     struct replica_body body;
@@ -339,15 +339,15 @@ struct undo {
     uint32_t tries;
     uint32_t confirms; /* said so often more: what is undone may still be on its way */
 };
-struct undo_queue {
+struct rollback_queue {
     struct vs_loop *l;
     struct undo *first;
     uint32_t count;
 };
 
-int undo_queue_new(struct vs_loop *l, struct undo_queue **out)
+int rollback_queue_new(struct vs_loop *l, struct rollback_queue **out)
 {
-    struct undo_queue *q = calloc(1, sizeof *q);
+    struct rollback_queue *q = calloc(1, sizeof *q);
     if (q == NULL)
         return DFS_ENOMEM;
     q->l = l;
@@ -355,7 +355,7 @@ int undo_queue_new(struct vs_loop *l, struct undo_queue **out)
     return 0;
 }
 
-static void undo_free(struct undo *u)
+static void rollback_free(struct undo *u)
 {
     loop_timer_release(&u->timer);
     replica_body_release(&u->body);
@@ -363,49 +363,49 @@ static void undo_free(struct undo *u)
     free(u);
 }
 
-static void undo_remove(struct undo *u)
+static void rollback_remove(struct undo *u)
 {
     struct undo **at = &u->queue->first;
     while (*at != u)
         at = &(*at)->next;
     *at = u->next;
     u->queue->count--;
-    undo_free(u);
+    rollback_free(u);
 }
 
-void undo_queue_free(struct undo_queue *q)
+void rollback_queue_free(struct rollback_queue *q)
 {
     if (q == NULL)
         return;
     while (q->first != NULL)
-        undo_remove(q->first);
+        rollback_remove(q->first);
     free(q);
 }
 
-static void undo_again(struct undo *u);
+static void rollback_again(struct undo *u);
 
-static void undo_done(struct replica_call *s)
+static void rollback_done(struct replica_call *s)
 {
     struct undo *u = (struct undo *)s;
     if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or something newer is there, which wins */
         if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->server->stopping)) {
-            undo_remove(u);
+            rollback_remove(u);
         } else {
             u->confirms--;
-            loop_timer_set(&u->timer, UNDO_CONFIRM_MS);
+            loop_timer_set(&u->timer, ROLLBACK_CONFIRM_MS);
         }
         return;
     }
-    undo_again(u);
+    rollback_again(u);
 }
 
-static void undo_try(void *arg)
+static void rollback_try(void *arg)
 {
     struct undo *u = arg;
     u->tries++;
-    bool unsafe = u->call.sister == NULL && known_make(&u->call) == MAKE_OTHER; /* it may have shown its make only now */
+    bool unsafe = u->call.peer == NULL && known_make(&u->call) == MAKE_OTHER; /* it may have shown its make only now */
     if (unsafe || call_now(&u->call, u->tries > 1) != 0)
-        undo_again(u);
+        rollback_again(u);
 }
 
 /* How much of "/3,01637037d6?..." a log may show: the cookie would open the file to its readers. */
@@ -416,25 +416,25 @@ static int before_cookie(struct bytes target)
     return (int)(n - min_u64(n, 2 * sizeof(uint32_t)));
 }
 
-static void undo_again(struct undo *u)
+static void rollback_again(struct undo *u)
 {
     struct volume_server *s = u->queue->l->server;
-    if (u->call.sister != NULL && (u->tries >= UNDO_TRIES_IN_SET || atomic_load(&s->stopping))) {
-        undo_remove(u);
+    if (u->call.peer != NULL && (u->tries >= ROLLBACK_TRIES_IN_SET || atomic_load(&s->stopping))) {
+        rollback_remove(u);
         return;
     }
-    if (u->tries >= UNDO_TRIES_MAX || atomic_load(&s->stopping)) {
+    if (u->tries >= ROLLBACK_TRIES_MAX || atomic_load(&s->stopping)) {
         server_metrics_event(&s->metrics, EVENT_UNDO_LOST);
         log_error("replica at %s did not take back '%.*s': replicas differ until repaired", u->call.addr.host,
                   before_cookie(bytes_of(u->call.target, u->call.target_len)), u->call.target);
-        undo_remove(u);
+        rollback_remove(u);
         return;
     }
     loop_timer_set(&u->timer, 250ull << (u->tries < 9 ? u->tries : 9));
 }
 
 /* The texts around the data at once: meta is gone when the undo is tried again. */
-static int undo_body(struct undo *u, const struct needle *meta, struct bytes data)
+static int rollback_body(struct undo *u, const struct needle *meta, struct bytes data)
 {
     struct bytes headers, copy;
     const struct bytes *pieces;
@@ -455,27 +455,27 @@ static int undo_body(struct undo *u, const struct needle *meta, struct bytes dat
     return rc;
 }
 
-void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
-                    struct bytes data)
+void rollback_queue_add(struct rollback_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
+                        struct bytes data)
 {
     bool in_doubt = of->in_doubt || of->rc == DFS_ETIMEOUT || of->rc == DFS_ECLOSED;
-    struct undo *u = q->count < UNDO_QUEUE_MAX ? calloc(1, sizeof *u) : NULL;
+    struct undo *u = q->count < ROLLBACK_QUEUE_MAX ? calloc(1, sizeof *u) : NULL;
     if (u == NULL)
         goto lost;
     u->queue = q;
-    u->confirms = in_doubt && of->sister == NULL ? UNDO_CONFIRMS : 0;
+    u->confirms = in_doubt && of->peer == NULL ? ROLLBACK_CONFIRMS : 0;
     u->call.addr = of->addr;
-    u->call.sister = of->sister;
+    u->call.peer = of->peer;
     u->call.l = q->l;
-    u->call.done = undo_done;
+    u->call.done = rollback_done;
     u->call.method = meta != NULL ? HTTP_POST : HTTP_DELETE;
     u->call.deadline_ms = REPLICA_DEADLINE_MS;
     u->call.target_len = target.n < REPLICA_TARGET_MAX ? target.n : REPLICA_TARGET_MAX;
     memcpy(u->call.target, target.p, u->call.target_len);
-    loop_timer_init(&u->timer, q->l->loop, undo_try, u);
+    loop_timer_init(&u->timer, q->l->loop, rollback_try, u);
     if (meta != NULL) {
-        if (undo_body(u, meta, data) != 0) {
-            undo_free(u);
+        if (rollback_body(u, meta, data) != 0) {
+            rollback_free(u);
             goto lost;
         }
         u->call.body = &u->body;
@@ -483,7 +483,7 @@ void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct 
     u->next = q->first;
     q->first = u;
     q->count++;
-    undo_try(u);
+    rollback_try(u);
     return;
 lost:
     server_metrics_event(&q->l->server->metrics, EVENT_UNDO_LOST);

@@ -5,10 +5,10 @@
 #ifndef DFS_VOLUME_REPLICA_REPLICA_CALL_H
 #define DFS_VOLUME_REPLICA_REPLICA_CALL_H
 
+#include "volume/replica/peer_watch.h"
 #include "volume/replica/replica_body.h"
-#include "volume/replica/replica_question.h"
+#include "volume/replica/replica_query.h"
 #include "volume/replica/replicate.h"
-#include "volume/replica/sister_watch.h"
 #include "volume/replica/stage_send.h"
 
 #define REPLICA_ERROR_MAX 256u
@@ -18,7 +18,7 @@ struct replica_call {
     struct addr addr;
     char url[ADDR_TEXT_MAX];
     void (*done)(struct replica_call *s);
-    const struct sister *sister; /* NULL in a loose set */
+    const struct peer *peer;     /* NULL in a loose set */
     bool relays;                 /* the other server is to write it everywhere */
     struct http_call *call;
     struct watched_call watched;
@@ -41,7 +41,7 @@ struct replica_call {
     bool had_other;          /* before the first of these */
     uint32_t crc;
     struct number_scan size;
-    struct replica_question question;
+    struct replica_query question;
 
     /* a body that is sent from its staging file */
     struct stage_send feed;
@@ -70,12 +70,12 @@ bool replica_call_did_nothing(const struct replica_call *s);
 /* It has answered as another make, or the set calls it foreign and it has not answered as dfs. */
 bool replica_call_may_be_seaweedfs(const struct replica_call *s);
 
-#define UNDO_CONFIRMS 2u
-#define UNDO_CONFIRM_MS 5000u
+#define ROLLBACK_CONFIRMS   2u
+#define ROLLBACK_CONFIRM_MS 5000u
 /* meta NULL: a delete; else a write of data.  Copies all.  Tried now and, until it is answered, again with growing pauses.
  * In a loose set the undo of a call that was not answered is said again, twice: that call may arrive behind it.
  * It is not sent to a server that has answered a write as another make. */
-void undo_queue_add(struct undo_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
-                    struct bytes data);
+void rollback_queue_add(struct rollback_queue *q, const struct replica_call *of, struct bytes target, const struct needle *meta,
+                        struct bytes data);
 
 #endif

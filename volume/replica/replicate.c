@@ -11,9 +11,9 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/mistakes.h"
+#include "volume/replica/replica_admit.h"
 #include "volume/replica/replica_call.h"
-#include "volume/replica/replica_entry.h"
-#include "volume/replica/take_back.h"
+#include "volume/replica/rollback.h"
 
 /* A delete that waits for a sister to go OUT tries it so often: it may be back before. */
 #define DELETE_AGAIN_MS 1500u
@@ -52,7 +52,7 @@ static void forget_replicas(struct replicated_write *w)
 
 static void finish(struct replicated_write *w, int rc)
 {
-    take_back_release(w);
+    rollback_release(w);
     forget_replicas(w);
     replica_body_release(&w->body);
     stamps_let_go(&server_of(w)->stamps, &w->hold);
@@ -68,7 +68,7 @@ static void fail(struct replicated_write *w, int rc)
     if (w->rounds == 0 || w->relaying)
         finish(w, rc);
     else
-        take_back(w, finish);
+        rollback(w, finish);
 }
 
 static void fail_because(struct replicated_write *w, const char *why)
@@ -150,7 +150,7 @@ static void on_local(struct late_write *late, int rc)
     part_done(w);
 }
 
-static void start_local(struct replicated_write *w, const struct replica_terms *terms)
+static void start_local(struct replicated_write *w, const struct replica_params *terms)
 {
     struct needle_write *n = &w->local.w;
     memset(&w->local, 0, sizeof w->local);
@@ -161,7 +161,7 @@ static void start_local(struct replicated_write *w, const struct replica_terms *
     n->meta = w->meta;
     n->stage = w->stage;
     n->want_replaced = true;
-    replica_terms_apply(terms, n);
+    replica_params_apply(terms, n);
     w->local.done = on_local;
     w->local_rc = late_write_start(&w->local);
     w->running += w->local_rc == 0;
@@ -226,7 +226,7 @@ static void round_start(struct replicated_write *w)
         return;
     }
     take_stamp(w);
-    struct replica_terms terms = {
+    struct replica_params terms = {
         .durability = w->asked.durability > own ? w->asked.durability : own,
         .stamp_ns = w->stamp_ns,
         .generation = w->generation,
@@ -306,7 +306,7 @@ static void judge(struct replicated_write *w)
     struct server_metrics *m = &server_of(w)->metrics;
     enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc), all = here;
     uint64_t took_ns = clock_mono_ns() - w->started_ns;
-    w->sisters_ns += took_ns - w->local_ns;
+    w->peers_ns += took_ns - w->local_ns;
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
         finish_relayed(w, w->replicas);
         return;
@@ -347,7 +347,7 @@ static void judge(struct replicated_write *w)
 /* ---- before a round ---- */
 
 /* What this server cannot do itself is refused before any replica is asked to do it, and then to undo it. */
-static int refusal_here(struct replicated_write *w)
+static int local_rejection(struct replicated_write *w)
 {
     struct volume_facts v;
     if (!store_volume_facts(server_of(w)->store, w->fid.volume_id, &v))
@@ -360,7 +360,7 @@ static int refusal_here(struct replicated_write *w)
 static void on_prepared(struct replicated_write *w, int rc)
 {
     if (rc == 0)
-        rc = refusal_here(w);
+        rc = local_rejection(w);
     if (rc != 0)
         finish(w, rc);
     else
@@ -391,7 +391,7 @@ static void replicas_chosen(struct replicated_write *w)
     } else if (w->relaying || w->before_open) {
         round_start(w);
     } else {
-        take_back_prepare(w, on_prepared);
+        rollback_prepare(w, on_prepared);
     }
 }
 
@@ -406,16 +406,16 @@ static bool new_replicas(struct replicated_write *w, uint32_t count)
     return false;
 }
 
-static void add_replica(struct replicated_write *w, const struct volume_location *at, const struct sister *sister)
+static void add_replica(struct replicated_write *w, const struct volume_location *at, const struct peer *peer)
 {
     struct replica_call *t = &w->replicas[w->replica_count++];
     replica_call_init(t, w, at);
     t->l = w->l;
-    t->sister = sister;
+    t->peer = peer;
     t->touched = w->rounds > 0;
 }
 
-static unsigned copies_wanted(struct replicated_write *w)
+static unsigned replicas_wanted(struct replicated_write *w)
 {
     struct volume_facts v;
     return store_volume_facts(server_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
@@ -424,7 +424,7 @@ static unsigned copies_wanted(struct replicated_write *w)
 static void fail_too_few(struct replicated_write *w, uint32_t found)
 {
     snprintf(w->error, sizeof w->error, "writable replication locations [%u] is less than volume %u replication copy count [%u]",
-             found, w->fid.volume_id, copies_wanted(w));
+             found, w->fid.volume_id, replicas_wanted(w));
     fail(w, DFS_EUNAVAILABLE);
 }
 
@@ -445,7 +445,7 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
         fail(w, rc);
         return;
     }
-    if (count_replicas(w, at) + 1 < copies_wanted(w)) {
+    if (count_replicas(w, at) + 1 < replicas_wanted(w)) {
         uint32_t found = at->count;
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
         fail_too_few(w, found);
@@ -465,7 +465,7 @@ static bool names_a_stranger(struct replicated_write *w, const struct volume_loc
     for (uint32_t i = 0; set->count > 0 && i < at->count; i++) {
         bool known = strcmp(at->v[i].url, server_of(w)->self_url) == 0;
         for (uint32_t k = 0; k < set->count && !known; k++)
-            known = strcmp(at->v[i].url, set->sisters[k]->at.url) == 0;
+            known = strcmp(at->v[i].url, set->peers[k]->at.url) == 0;
         if (!known)
             return true;
     }
@@ -476,7 +476,7 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 {
     static const struct volume_locations none;
     const struct volume_locations *at = &none;
-    unsigned copies = copies_wanted(w);
+    unsigned copies = replicas_wanted(w);
     w->generation = 0;
     w->relaying = false;
     w->wait.done = on_locations;
@@ -495,7 +495,7 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
 {
     uint32_t count = mistake_for_tests == MISTAKE_NO_SPOOL ? set->full : set->count;
     uint32_t up = set->count + 1 - (uint32_t)__builtin_popcount(set->stopped);
-    if (!w->is_delete && up < copies_wanted(w)) {
+    if (!w->is_delete && up < replicas_wanted(w)) {
         fail_too_few(w, up);
         return;
     }
@@ -509,15 +509,15 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
         return;
     w->unchecked |= !set->checked;
     for (uint32_t i = 0; i < count; i++)
-        add_replica(w, &set->sisters[i]->at, set->sisters[i]);
+        add_replica(w, &set->peers[i]->at, set->peers[i]);
     replicas_chosen(w);
 }
 
 /* SeaweedFS would take a relayed write for a replica's, and keep it to itself.  NULL: no full member is ours. */
-static const struct sister *relay_target(const struct set_view *set, uint64_t turn)
+static const struct peer *relay_target(const struct set_view *set, uint64_t turn)
 {
     for (uint32_t i = 0; i < set->full; i++) {
-        const struct sister *s = set->sisters[(turn + i) % set->full];
+        const struct peer *s = set->peers[(turn + i) % set->full];
         if (!s->foreign)
             return s;
     }
@@ -527,7 +527,7 @@ static const struct sister *relay_target(const struct set_view *set, uint64_t tu
 /* What this copy has stored of the write meanwhile is of no account: it becomes what a full member has, or is set aside. */
 static void choose_relay(struct replicated_write *w, const struct set_view *set)
 {
-    const struct sister *to = relay_target(set, w->fid.key + w->rounds);
+    const struct peer *to = relay_target(set, w->fid.key + w->rounds);
     w->relaying = true;
     w->generation = 0;
     if (to == NULL || w->asked.relayed) {
@@ -551,7 +551,7 @@ static void choose(struct replicated_write *w)
     w->known_generation = set.generation;
     if (set.role == SET_UNKNOWN)
         await_set(w, 0);
-    else if (set.role == SET_OUTSIDE || set.role == SET_FILLING)
+    else if (set.role == SET_OUTSIDE || set.role == SET_BACKFILLING)
         choose_relay(w, &set);
     else if (same)
         replicas_chosen(w);

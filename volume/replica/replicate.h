@@ -23,7 +23,7 @@
 #include "volume/replica/fid_turns.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_body.h"
-#include "volume/replica/replica_terms.h"
+#include "volume/replica/replica_params.h"
 #include "volume/sets/sets.h"
 
 #define REPLICA_CONNECT_MS 1000u
@@ -32,9 +32,9 @@
 #define REPLICA_ROUNDS_MAX 8u
 #define REPLICA_OUT_WAIT_MS 5000u      /* a delete, for an absent sister's OUT; any write, for a set on its way */
 #define REPLICA_SPILL_BYTES_MAX (512ull << 20) /* versions before that were read back, to be put in place again, all together */
-#define UNDO_QUEUE_MAX 4096u
-#define UNDO_TRIES_MAX 12u
-#define UNDO_TRIES_IN_SET 2u           /* the comparison does the rest */
+#define ROLLBACK_QUEUE_MAX      4096u
+#define ROLLBACK_TRIES_MAX      12u
+#define ROLLBACK_TRIES_IN_SET   2u /* the comparison does the rest */
 
 struct replica_call;
 
@@ -45,7 +45,7 @@ struct replicated_write {
     bool is_delete;
     struct needle meta;
     struct stage *stage;
-    struct replica_terms asked; /* by the client, or by the server that relays it */
+    struct replica_params asked; /* by the client, or by the server that relays it */
     uint64_t text_bytes; /* of the data when they are inflated, or the same */
     void (*done)(struct replicated_write *w, int rc); /* exactly once, never inside start */
 
@@ -53,7 +53,7 @@ struct replicated_write {
     bool unchanged;
     uint64_t old_body_bytes;
     uint32_t data_crc;
-    uint64_t sisters_ns; /* for how long the sisters were waited for after the local write */
+    uint64_t peers_ns; /* for how long the sisters were waited for after the local write */
     char error[512]; /* more than the code says; may be "" */
 
     /* private */
@@ -66,7 +66,7 @@ struct replicated_write {
     bool unchecked;            /* this copy was not compared with its sisters yet */
     struct set_wait set_wait;
     struct stamp_hold hold;
-    void (*step_done)(struct replicated_write *w, int rc); /* take_back.h */
+    void (*step_done)(struct replicated_write *w, int rc); /* rollback.h */
     struct volume_lookup_wait wait;
     struct needle_read before; /* the version before, for going back to it */
     bool before_open, had_before;
@@ -89,7 +89,7 @@ struct replicated_write {
     struct replica_body body;
     char key_line[CLUSTER_KEY_LINE_MAX];
     struct work work;
-    struct stage *undo_stage;
+    struct stage *rollback_stage;
     uint32_t before_crc;      /* of what was read back of the version before */
 };
 
@@ -97,9 +97,9 @@ struct replicated_write {
 void replicated_write_start(struct replicated_write *w);
 
 /* Undos that no replica has answered yet; one queue for each loop.  DFS_ENOMEM. */
-struct undo_queue;
-int undo_queue_new(struct vs_loop *l, struct undo_queue **out);
+struct rollback_queue;
+int rollback_queue_new(struct vs_loop *l, struct rollback_queue **out);
 /* After the loops have ended and the client has been freed. */
-void undo_queue_free(struct undo_queue *q);
+void rollback_queue_free(struct rollback_queue *q);
 
 #endif

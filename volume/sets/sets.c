@@ -9,10 +9,10 @@
 #include "net/sys/clock.h"
 #include "volume/engine/store_aside.h"
 #include "volume/handlers.h"
-#include "volume/sets/attend.h"
-#include "volume/sets/chores.h"
-#include "volume/sets/questions.h"
-#include "volume/sets/sets_life.h"
+#include "volume/sets/leader_stream.h"
+#include "volume/sets/set_queries.h"
+#include "volume/sets/set_tasks.h"
+#include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
 
 #define HOUR_S 3600
@@ -23,9 +23,9 @@
 
 struct sets {
     struct copies table;
-    struct intake intake;
-    struct chores chores;
-    struct attend attend;
+    struct set_updates set_updates;
+    struct set_tasks set_tasks;
+    struct leader_stream leader_stream;
     struct questions questions;
 
     struct loop *control;
@@ -43,10 +43,10 @@ static void on_wake(struct loop_msg *msg)
     if (s->stopped)
         return;
     s->woken = false;
-    questions_wake(&s->questions);
-    attend_wake(&s->attend);
-    intake_wake(&s->intake);
-    chores_wake(&s->chores);
+    set_queries_wake(&s->questions);
+    leader_stream_wake(&s->leader_stream);
+    set_updates_wake(&s->set_updates);
+    set_tasks_wake(&s->set_tasks);
     if (s->listener != NULL)
         s->listener(s->listener_arg);
 }
@@ -63,7 +63,7 @@ static void on_store_change(void *arg)
     struct sets *s = arg;
     if (s->stopped)
         return;
-    copies_survey(&s->table);
+    replica_table_scan(&s->table);
     on_table_change(&s->table); /* a chore or a fill may wait for a volume to be open */
 }
 
@@ -75,10 +75,10 @@ void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg)
 
 /* ---- views ---- */
 /* Locks the table, also when there is no such entry. */
-static struct copy *lock_copy(struct sets *s, uint32_t volume_id)
+static struct copy *lock_replica(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
-    return copies_find(&s->table, volume_id);
+    return replica_table_find(&s->table, volume_id);
 }
 
 static void unlock(struct sets *s)
@@ -88,7 +88,7 @@ static void unlock(struct sets *s)
 
 void sets_view(struct sets *s, uint32_t volume_id, struct set_view *out)
 {
-    copies_view(&s->table, volume_id, out);
+    replica_table_view(&s->table, volume_id, out);
 }
 
 int sets_list(struct sets *s, uint32_t **out, uint32_t *count)
@@ -96,7 +96,7 @@ int sets_list(struct sets *s, uint32_t **out, uint32_t *count)
     uint32_t n = 0;
     pthread_mutex_lock(&s->table.lock);
     uint32_t *ids = calloc(s->table.count + 1, sizeof *ids);
-    for (struct copy *c = NULL; ids != NULL && (c = copies_next(&s->table, c)) != NULL;)
+    for (struct copy *c = NULL; ids != NULL && (c = replica_table_next(&s->table, c)) != NULL;)
         if (!c->deleted && (c->set != NULL || c->shown.role == SET_UNKNOWN))
             ids[n++] = c->id;
     unlock(s);
@@ -119,7 +119,7 @@ bool sets_may_move(struct sets *s)
 
 bool sets_is_partial(struct sets *s, uint32_t volume_id)
 {
-    const struct copy *c = lock_copy(s, volume_id);
+    const struct copy *c = lock_replica(s, volume_id);
     bool partial = c != NULL && c->partial;
     unlock(s);
     return partial;
@@ -127,7 +127,7 @@ bool sets_is_partial(struct sets *s, uint32_t volume_id)
 
 bool sets_hides(struct sets *s, uint32_t volume_id)
 {
-    const struct copy *c = lock_copy(s, volume_id);
+    const struct copy *c = lock_replica(s, volume_id);
     bool hidden = c != NULL && c->partial && s->table.masters != MASTERS_KEEP_SETS;
     unlock(s);
     return hidden;
@@ -136,7 +136,7 @@ bool sets_hides(struct sets *s, uint32_t volume_id)
 bool sets_is_silent(struct sets *s, const char *url)
 {
     for (struct contact *c = s->table.places.contacts; c != NULL; c = c->next)
-        if (c->silent && strcmp(c->sister.at.url, url) == 0)
+        if (c->silent && strcmp(c->peer.at.url, url) == 0)
             return true;
     return false;
 }
@@ -145,13 +145,13 @@ bool sets_is_silent(struct sets *s, const char *url)
 static void on_await(struct loop_msg *msg)
 {
     struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
-    questions_await(&w->sets->questions, w);
+    set_queries_await(&w->sets->questions, w);
 }
 
 static void on_confirm(struct loop_msg *msg)
 {
     struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
-    questions_confirm(&w->sets->questions, w);
+    set_queries_confirm(&w->sets->questions, w);
 }
 
 /* After the stop the control loop's mailbox is emptied later than those of the waiters. */
@@ -174,7 +174,7 @@ void sets_await(struct sets *s, struct set_wait *w)
 
 void sets_await_settled(struct sets *s, struct set_wait *w)
 {
-    const struct copy *c = lock_copy(s, w->volume_id);
+    const struct copy *c = lock_replica(s, w->volume_id);
     w->for_check = true;
     w->until_ms = c != NULL ? c->since_ms + SETS_SETTLE_MS : 0;
     unlock(s);
@@ -189,15 +189,15 @@ void sets_confirm(struct sets *s, struct set_wait *w)
 /* ---- reports ---- */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why)
 {
-    struct copy *c = lock_copy(s, volume_id);
-    if (c != NULL && copy_generation(c) == generation)
-        copy_say(&s->table, c, state, why != NULL ? why : "");
+    struct copy *c = lock_replica(s, volume_id);
+    if (c != NULL && local_replica_generation(c) == generation)
+        local_replica_set_state(&s->table, c, state, why != NULL ? why : "");
     unlock(s);
 }
 
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes)
 {
-    struct copy *c = lock_copy(s, volume_id);
+    struct copy *c = lock_replica(s, volume_id);
     if (c != NULL) {
         c->done_bytes = done_bytes;
         c->total_bytes = total_bytes;
@@ -209,7 +209,7 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
 void sets_report_arriving(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = copies_get(&s->table, volume_id);
+    struct copy *c = replica_table_get(&s->table, volume_id);
     if (c != NULL) {
         c->arriving = true;
         c->since_ms = clock_mono_ms();
@@ -220,12 +220,12 @@ void sets_report_arriving(struct sets *s, uint32_t volume_id)
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = copies_get(&s->table, volume_id);
+    struct copy *c = replica_table_get(&s->table, volume_id);
     if (c != NULL) {
         c->arriving = false;
-        c->brought |= mounted && (members_ours(c->set) == NOT_OURS || c->resigned);
+        c->brought |= mounted && (members_ours(c->set) == NOT_OURS || c->stepped_down);
         c->checked &= !mounted;
-        copy_settle(&s->table, c);
+        local_replica_refresh(&s->table, c);
     }
     unlock(s);
 }
@@ -233,10 +233,10 @@ void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
 void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = copies_get(&s->table, volume_id);
-    if (c != NULL && c->open && c->opening == opening && copy_generation(c) == generation) {
+    struct copy *c = replica_table_get(&s->table, volume_id);
+    if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation) {
         c->checked = true;
-        copy_settle(&s->table, c);
+        local_replica_refresh(&s->table, c);
     }
     unlock(s);
 }
@@ -244,7 +244,7 @@ void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = copies_get(&s->table, volume_id);
+    struct copy *c = replica_table_get(&s->table, volume_id);
     if (c != NULL) {
         c->scrub = *r;
         c->untold = true;
@@ -261,15 +261,15 @@ static void need_out_locked(struct sets *s, struct copy *c, uint32_t for_ms)
 
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
 {
-    struct copy *c = lock_copy(s, volume_id);
-    if (c != NULL && copy_generation(c) == generation)
+    struct copy *c = lock_replica(s, volume_id);
+    if (c != NULL && local_replica_generation(c) == generation)
         need_out_locked(s, c, NEEDS_OUT_DELETE_MS);
     unlock(s);
 }
 
 void sets_report_local_change(struct sets *s, uint32_t volume_id)
 {
-    struct copy *c = lock_copy(s, volume_id);
+    struct copy *c = lock_replica(s, volume_id);
     if (c != NULL && c->set != NULL)
         need_out_locked(s, c, NEEDS_OUT_CHANGE_MS);
     unlock(s);
@@ -277,15 +277,15 @@ void sets_report_local_change(struct sets *s, uint32_t volume_id)
 
 void sets_report_silent(struct sets *s, const char *url)
 {
-    attend_tell_silent(&s->attend, url);
+    leader_stream_report_silent(&s->leader_stream, url);
 }
 
 static void on_deleted(void *arg, uint32_t volume_id)
 {
     struct sets *s = arg;
-    struct copy *c = lock_copy(s, volume_id);
+    struct copy *c = lock_replica(s, volume_id);
     if (c != NULL)
-        copy_deleted(&s->table, c);
+        local_replica_deleted(&s->table, c);
     unlock(s);
 }
 
@@ -298,13 +298,13 @@ static int get_sets(struct rpc *call)
     if (q->n_volume_ids > GET_SETS_MAX)
         return rpc_fail(call, DFS_ETOOBIG, "at most %u volumes in one call", GET_SETS_MAX);
     for (size_t i = 0; i < q->n_volume_ids; i++) {
-        const struct copy *c = lock_copy(s, q->volume_ids[i]);
+        const struct copy *c = lock_replica(s, q->volume_ids[i]);
         if (c != NULL && c->set != NULL)
             set_list_add(&list, c->id, c->set);
         unlock(s);
     }
     DfsPb__SetNews m = set_list_news(&list);
-    m.folders = s->intake.uuids;
+    m.folders = s->set_updates.uuids;
     m.n_folders = store_location_count(s->table.store);
     int rc = list.failed ? DFS_ENOMEM : rpc_send(call, &m.base);
     set_list_release(&list);
@@ -326,10 +326,10 @@ void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets)
     if (leader != NULL && s->table.masters != masters) {
         s->table.masters = masters;
         s->table.in_force = s->table.in_force && keeps_sets;
-        copies_settle_all(&s->table);
+        replica_table_refresh_all(&s->table);
     }
     unlock(s);
-    attend_follow(&s->attend, keeps_sets ? leader : NULL);
+    leader_stream_follow(&s->leader_stream, keeps_sets ? leader : NULL);
 }
 
 void sets_mark_duplicate(struct sets *s, bool duplicate)
@@ -337,14 +337,14 @@ void sets_mark_duplicate(struct sets *s, bool duplicate)
     pthread_mutex_lock(&s->table.lock);
     if (s->table.duplicate != duplicate) {
         s->table.duplicate = duplicate;
-        copies_settle_all(&s->table);
+        replica_table_refresh_all(&s->table);
     }
     unlock(s);
 }
 
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)
 {
-    attend_leave(&s->attend, left, arg);
+    leader_stream_leave(&s->leader_stream, left, arg);
 }
 
 int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, void *arg, struct sets **out)
@@ -360,13 +360,13 @@ int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, voi
     self.url = server->self_url;
     self.public_url = server->public_url;
     self.grpc_port = server->o.port_grpc;
-    copies_init(&s->table, server->store, on_table_change);
-    int rc = intake_init(&s->intake, &s->table, s->control, self);
-    attend_init(&s->attend, server, &s->intake);
-    questions_init(&s->questions, &s->intake, s->control, master, arg);
-    copies_survey(&s->table);
+    replica_table_init(&s->table, server->store, on_table_change);
+    int rc = set_updates_init(&s->set_updates, &s->table, s->control, self);
+    leader_stream_init(&s->leader_stream, server, &s->set_updates);
+    set_queries_init(&s->questions, &s->set_updates, s->control, master, arg);
+    replica_table_scan(&s->table);
     store_on_delete(server->store, on_deleted, s);
-    return rc != 0 ? rc : chores_init(&s->chores, &s->table, s->control, (uint64_t)(server->o.aside_hours * HOUR_S));
+    return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(server->o.aside_hours * HOUR_S));
 }
 
 void sets_start(struct sets *s)
@@ -374,9 +374,9 @@ void sets_start(struct sets *s)
     s->woken = false;
     store_on_change(s->table.store, s->control, on_store_change, s);
     on_store_change(s);
-    intake_start(&s->intake);
-    chores_start(&s->chores);
-    questions_start(&s->questions);
+    set_updates_start(&s->set_updates);
+    set_tasks_start(&s->set_tasks);
+    set_queries_start(&s->questions);
 }
 
 void sets_stop(struct sets *s)
@@ -385,17 +385,17 @@ void sets_stop(struct sets *s)
         return;
     s->stopped = true;
     s->woken = true;
-    attend_stop(&s->attend);
-    chores_stop(&s->chores);
-    intake_stop(&s->intake);
-    questions_stop(&s->questions);
+    leader_stream_stop(&s->leader_stream);
+    set_tasks_stop(&s->set_tasks);
+    set_updates_stop(&s->set_updates);
+    set_queries_stop(&s->questions);
 }
 
 void sets_free(struct sets *s)
 {
     if (s == NULL)
         return;
-    intake_release(&s->intake);
-    copies_release(&s->table);
+    set_updates_release(&s->set_updates);
+    replica_table_release(&s->table);
     free(s);
 }

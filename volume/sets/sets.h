@@ -20,16 +20,16 @@
 struct sets;
 
 /* The server of a member.  It never changes, and lives as long as `struct sets`; another address is another sister. */
-struct sister {
+struct peer {
     struct volume_location at; /* addr has the gRPC port, too */
     bool foreign;              /* it names no generations */
 };
 
 enum set_role {
-    SET_LOOSE,   /* no set, or a loose one: the master's look-ups say where the copies are */
+    SET_LEGACY,  /* no set, or a loose one: the master's look-ups say where the copies are */
     SET_UNKNOWN, /* it may be in a set that the leader has not told of yet */
     SET_OUTSIDE, /* no member, or it has resigned */
-    SET_FILLING,
+    SET_BACKFILLING,
     SET_FULL,
 };
 
@@ -42,7 +42,7 @@ struct set_view {
     uint32_t full;   /* so many of the sisters, the first ones, are full members; the others fill */
     uint32_t count;
     uint32_t stopped; /* a bit for each of them whose server the leader reports as stopped; 0 without a lease */
-    const struct sister *sisters[SET_MEMBERS_MAX]; /* the other members */
+    const struct peer *peers[SET_MEMBERS_MAX]; /* the other members */
 };
 /* No lock, system call or allocation, unless the volume is not here, has just come, or its view changes at this moment. */
 void sets_view(struct sets *s, uint32_t volume_id, struct set_view *out);

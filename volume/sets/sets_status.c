@@ -5,12 +5,13 @@
 #include "volume/engine/store_aside.h"
 #include "volume/engine/store_copy.h"
 #include "volume/handlers.h"
-#include "volume/sets/sets_life.h"
+#include "volume/sets/sets_lifecycle.h"
 
 static void put_set(struct volume_server *server, uint32_t volume_id, struct jsonw *w)
 {
     static const char *const roles[] = {
-        [SET_LOOSE] = "loose", [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside", [SET_FILLING] = "filling", [SET_FULL] = "full",
+        [SET_LEGACY] = "loose",        [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside",
+        [SET_BACKFILLING] = "filling", [SET_FULL] = "full",
     };
     struct copy_facts facts = {.summed = false};
     struct set_view v;
@@ -29,7 +30,7 @@ static void put_set(struct volume_server *server, uint32_t volume_id, struct jso
     jsonw_object_end(w);
 }
 
-static void put_aside(struct volume_server *server, const struct aside *a, struct jsonw *w)
+static void quarantine(struct volume_server *server, const struct aside *a, struct jsonw *w)
 {
     struct location_info folder;
     store_location_info(server->store, a->folder, &folder);
@@ -56,7 +57,7 @@ void sets_status(struct volume_server *server, struct jsonw *w)
     if (store_list_aside(server->store, &aside, &count) == 0) {
         jsonw_put_array(w, "SetAside");
         for (uint32_t i = 0; i < count; i++)
-            put_aside(server, &aside[i], w);
+            quarantine(server, &aside[i], w);
         jsonw_array_end(w);
         free(aside);
     }

@@ -176,7 +176,7 @@ static bool batch_look(struct batch_slot *t)
     return rc == DFS_EAGAIN || batch_looked(t, rc);
 }
 
-static unsigned copies_of(const struct batch_slot *t)
+static unsigned replicas_of(const struct batch_slot *t)
 {
     struct volume_facts v;
     return store_volume_facts(t->owner->s->store, t->fid.volume_id, &v) ? v.copies : 1;
@@ -185,7 +185,7 @@ static unsigned copies_of(const struct batch_slot *t)
 static bool batch_located(struct batch_slot *t, int rc, const struct volume_locations *at)
 {
     uint32_t id = t->fid.volume_id;
-    if (rc != 0 || at->fewer || at->count < copies_of(t)) {
+    if (rc != 0 || at->fewer || at->count < replicas_of(t)) {
         batch_result(t, 503, 0, replica_away);
         return false;
     }
@@ -211,12 +211,12 @@ static bool batch_begin(struct batch_slot *t)
     }
     struct set_view set;
     sets_view(b->s->sets, t->fid.volume_id, &set);
-    t->in_set = set.role != SET_LOOSE;
+    t->in_set = set.role != SET_LEGACY;
     if (t->in_set && b->failed[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id) {
         batch_result(t, 503, 0, replica_away);
         return false;
     }
-    if (t->in_set || copies_of(t) == 1 || b->complete[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id)
+    if (t->in_set || replicas_of(t) == 1 || b->complete[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id)
         return batch_look(t);
     t->wait = (struct volume_lookup_wait){.done = on_batch_located, .arg = t};
     volume_lookup_forget(b->l->lookup, t->fid.volume_id); /* an older answer may name one that has gone since */

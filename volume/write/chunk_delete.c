@@ -9,7 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
-#include "volume/replica/replica_question.h"
+#include "volume/replica/replica_query.h"
 
 struct chunk_slot {
     struct chunk_delete *owner;
@@ -18,7 +18,7 @@ struct chunk_slot {
     uint32_t tries;
     bool gone, told; /* the answer says that the chunk is not there; it gives a reason at all */
     struct addr addr;
-    struct replica_question question;
+    struct replica_query question;
 };
 struct chunk_delete {
     struct vs_loop *l;
@@ -93,7 +93,7 @@ static void on_call_head(void *arg, struct http_call *call, const struct http_he
     s->gone = head->status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
 }
 
-static void on_volume(struct replica_question *q, int rc)
+static void on_volume(struct replica_query *q, int rc)
 {
     slot_judged(CONTAINER_OF(q, struct chunk_slot, question), rc == 0, rc, 404);
 }

@@ -13,7 +13,7 @@
 #include "volume/health/phases.h"
 #include "volume/manifest_load.h"
 #include "volume/replica/late_write.h"
-#include "volume/replica/replica_entry.h"
+#include "volume/replica/replica_admit.h"
 #include "volume/replica/replicate.h"
 #include "volume/sets/sets_read.h"
 #include "volume/write/batch_delete.h"
@@ -25,7 +25,7 @@ struct delete_op {
     struct vs_loop *l;
     struct fid fid;
     bool replicate;
-    struct replica_terms terms;
+    struct replica_params terms;
     struct needle_read look;
     bool looking;
     bool was_manifest;
@@ -142,7 +142,7 @@ static void on_all(struct replicated_write *w, int rc)
     struct delete_op *op = CONTAINER_OF(w, struct delete_op, all);
     struct http_req *r = op->r;
     phases_add_disk(r, &w->local.w.waits);
-    phases_add(r, PHASE_REPLICAS, w->sisters_ns);
+    phases_add(r, PHASE_REPLICAS, w->peers_ns);
     if (!r->dead)
         reply(op, rc, w->old_body_bytes, w->error, op->replicate ? w->local.w.last_ns : 0);
     http_req_drop(r);
@@ -156,7 +156,7 @@ static void remove_here(struct delete_op *op)
     w->fid = op->fid;
     w->is_delete = true;
     w->privileged = op->replicate;
-    replica_terms_apply(&op->terms, w);
+    replica_params_apply(&op->terms, w);
     op->local.done = on_local;
     http_req_hold(op->r);
     int rc = late_write_start(&op->local);
@@ -343,7 +343,7 @@ static void begin(struct http_req *r)
     struct set_view set;
     sets_view(vs_of(r)->sets, op->fid.volume_id, &set);
     /* Only a copy that is up to date knows which chunks a file has. */
-    if (!op->terms.with_chunks || set.role == SET_OUTSIDE || set.role == SET_FILLING) {
+    if (!op->terms.with_chunks || set.role == SET_OUTSIDE || set.role == SET_BACKFILLING) {
         remove_needle(op);
         return;
     }
@@ -355,7 +355,7 @@ static void begin(struct http_req *r)
 static void on_end(struct http_req *r)
 {
     struct delete_op *op = r->user;
-    if (!op->replicate || replica_enter(r, op->fid.volume_id, &op->terms, begin) == 0)
+    if (!op->replicate || replica_admit(r, op->fid.volume_id, &op->terms, begin) == 0)
         begin(r);
 }
 
@@ -368,7 +368,7 @@ static const char *parse_query(struct delete_op *op, const struct http_params *p
         return NULL;
     }
     op->replicate = bytes_eq(http_params_get(p, "type"), BYTES_LIT("replicate"));
-    const char *wrong = replica_terms_parse(p, op->replicate, &op->terms);
+    const char *wrong = replica_params_parse(p, op->replicate, &op->terms);
     op->terms.with_chunks |= !op->replicate && http_params_bool(p, "cm", true);
     return http_params_u64(p, "ts", 0, &ts_s) != 0 ? "ts is not a time" : wrong;
 }

@@ -15,7 +15,7 @@
 #include "volume/health/phases.h"
 #include "volume/manifest.h"
 #include "volume/replica/late_write.h"
-#include "volume/replica/replica_entry.h"
+#include "volume/replica/replica_admit.h"
 #include "volume/replica/replicate.h"
 #include "volume/write/body_check.h"
 #include "volume/write/upload.h"
@@ -133,7 +133,7 @@ void vs_write_request(struct http_req *r, struct bytes path)
     r->user = op;
     int rc = upload_parse(&op->u, r, path);
     if (rc == 0 && op->u.replicate)
-        rc = replica_enter(r, op->u.path.fid.volume_id, &op->u.terms, on_entered);
+        rc = replica_admit(r, op->u.path.fid.volume_id, &op->u.terms, on_entered);
     if (rc == 0)
         begin(op);
     else if (rc == DFS_EAGAIN)
@@ -489,7 +489,7 @@ static void on_all(struct replicated_write *w, int rc)
     struct write_op *op = (CONTAINER_OF(w, struct write_everywhere, w))->op;
     struct http_req *r = op->u.r;
     phases_add_disk(r, &w->local.w.waits);
-    phases_add(r, PHASE_REPLICAS, w->sisters_ns);
+    phases_add(r, PHASE_REPLICAS, w->peers_ns);
     op->local.w.last_ns = w->local.w.last_ns;
     if (r->dead)
         ;
@@ -511,7 +511,7 @@ static void store_here(struct write_op *op)
     w->meta = op->meta;
     w->stage = stage_bytes(op->u.stage) > 0 ? op->u.stage : NULL;
     w->privileged = op->u.replicate;
-    replica_terms_apply(&op->u.terms, w);
+    replica_params_apply(&op->u.terms, w);
     op->local.done = on_local;
     http_req_hold(op->u.r);
     int rc = late_write_start(&op->local);

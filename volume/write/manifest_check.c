@@ -61,7 +61,7 @@ static int check_chunk(const json_t *chunk, size_t listed, struct place *out, ch
 }
 
 /* Each chunk begins where the one before it ends.  *end: of the last. */
-static int check_places(struct place *p, size_t n, uint64_t *end, char why[MANIFEST_WHY_MAX])
+static int check_locations(struct place *p, size_t n, uint64_t *end, char why[MANIFEST_WHY_MAX])
 {
     *end = 0;
     qsort(p, n, sizeof *p, by_place);
@@ -92,7 +92,7 @@ static int check_list(const json_t *doc, const json_t *list, char why[MANIFEST_W
     for (size_t i = 0; rc == 0 && i < n; i++)
         rc = check_chunk(json_array_get(list, i), i, &p[i], why);
     if (rc == 0)
-        rc = check_places(p, n, &end, why);
+        rc = check_locations(p, n, &end, why);
     if (rc == 0 && size != NULL && !json_is_integer(size))
         rc = wrong(why, "its size is not a whole number");
     /* 0 is how many writers say that they do not know. */

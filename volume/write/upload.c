@@ -238,7 +238,7 @@ static int parse_query(struct upload *u)
     struct bytes type = http_params_get(p, "type"), ts = http_params_get(p, "ts");
     u->replicate = bytes_eq(type, BYTES_LIT("replicate"));
     u->manifest = http_params_bool(p, "cm", false);
-    const char *wrong = replica_terms_parse(p, u->replicate, &u->terms);
+    const char *wrong = replica_params_parse(p, u->replicate, &u->terms);
     u->terms.explicit_ts |= !u->replicate && ts.n > 0;
     if (refuse_unclear(r, p)) {
         rc = DFS_EINVAL;
@@ -351,7 +351,7 @@ static int check_limits(struct upload *u, bool form)
 
 /* ---- its turn ---- */
 struct upload_wait {
-    struct in_flight_place place;
+    struct in_flight_waiter place;
     struct upload *u;
     uint64_t bytes;
 };
@@ -367,7 +367,7 @@ static int refuse_turn(struct upload *u, int rc)
     return DFS_EBUSY;
 }
 
-static void on_turn(struct in_flight_place *p, int rc)
+static void on_turn(struct in_flight_waiter *p, int rc)
 {
     struct upload_wait *w = CONTAINER_OF(p, struct upload_wait, place);
     struct upload *u = w->u;

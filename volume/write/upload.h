@@ -7,7 +7,7 @@
 
 #include "net/http/multipart.h"
 #include "volume/handlers.h"
-#include "volume/replica/replica_terms.h"
+#include "volume/replica/replica_params.h"
 
 /* A form may be so much longer than the file in it. */
 #define UPLOAD_FORM_SLACK (1u << 20)
@@ -20,7 +20,7 @@ struct upload {
 
     /* from the query */
     bool replicate, manifest;
-    struct replica_terms terms;
+    struct replica_params terms;
     bool has_replicas; /* a client writes to a replicated volume */
     uint64_t ts_s;
     uint64_t mtime_s; /* takes the place of ts_s where that cannot shorten a TTL; 0: none */

@@ -5,19 +5,19 @@
 
 static void the_rate_is_that_of_the_last_day(void **state)
 {
-    struct fill_trend t = {0};
+    struct usage_trend t = {0};
     uint64_t used = 0, rate = 0;
 
     (void)state;
     for (uint64_t minute = 0; minute < 3 * 1440; minute++) {
         used += minute < 1440 ? 1000 : 10;
-        rate = fill_trend_note(&t, minute * 60, used);
-        assert_int_equal(fill_trend_is_sure(&t), minute >= 60);
+        rate = usage_trend_note(&t, minute * 60, used);
+        assert_int_equal(usage_trend_is_sure(&t), minute >= 60);
     }
     assert_int_equal(rate, 14400);
-    assert_int_equal(fill_trend_note(&t, 3 * 86400, 0), 0);
-    assert_int_equal(fill_trend_note(&t, 0, used), 0);
-    assert_false(fill_trend_is_sure(&t));
+    assert_int_equal(usage_trend_note(&t, 3 * 86400, 0), 0);
+    assert_int_equal(usage_trend_note(&t, 0, used), 0);
+    assert_false(usage_trend_is_sure(&t));
 }
 
 static void a_hiccup_is_not_slowness(void **state)
@@ -31,7 +31,7 @@ static void a_hiccup_is_not_slowness(void **state)
     for (size_t i = 0; seconds[i] != '\0'; i++) {
         count += seconds[i] != '-';
         sum_ns += seconds[i] == 'S' ? 3000000000u : 0;
-        assert_int_equal(pace_note(&p, count, sum_ns, false), is_slow[i] == '1');
+        assert_int_equal(latency_trend_note(&p, count, sum_ns, false), is_slow[i] == '1');
     }
 }
 

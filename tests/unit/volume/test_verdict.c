@@ -70,7 +70,7 @@ static void test_a_source_vouches_only_for_the_time_since_its_opening(void **sta
 
 static void test_of_two_cookies_at_most_one_gives_way(void **state)
 {
-    const struct copy_past pasts[] = {{.opened_ns = 30}, {.opened_ns = 5}, {.opened_ns = 40, .agreed_ns = 20}};
+    const struct replica_history pasts[] = {{.opened_ns = 30}, {.opened_ns = 5}, {.opened_ns = 40, .agreed_ns = 20}};
     struct copy_row other = *newer;
 
     (void)state;
@@ -93,7 +93,7 @@ static void test_without_times_the_first_member_wins(void **state)
     (void)state;
     assert_int_equal(verdict_of(&rules, &one, &two), VERDICT_GIVE);
     assert_int_equal(verdict_of(&rules, none, &two), VERDICT_PULL);
-    rules.sister_first = true;
+    rules.peer_first = true;
     assert_int_equal(verdict_of(&rules, &two, &one), VERDICT_PULL);
     assert_int_equal(verdict_of(&rules, &two, none), VERDICT_GIVE);
 }

@@ -1,0 +1,53 @@
+/* A sister's answer: the first byte gives the volume's version and the offset that was asked for, the rest is a CopyAnswer.  What
+ * is accepted lies within the message, and its rows encode back. */
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "volume/repair/fetch.h"
+
+#define ROWS_MAX 64u
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_records(uint8_t version, uint64_t offset, const struct copy_row *rows, uint32_t count, ProtobufCBinaryData all)
+{
+    enum wire_records are = wire_records_are(version, rows, count, offset, all.len);
+    size_t at = 0;
+
+    if (are == RECORDS_PIECE)
+        CHECK(rows[0].kind == ROW_LIVE && offset + all.len <= needle_record_bytes(version, rows[0].size));
+    for (uint32_t i = 0; i < count && are == RECORDS_WHOLE; i++) {
+        size_t n = needle_record_bytes(version, rows[i].size);
+        struct needle needle;
+
+        if (rows[i].kind != ROW_LIVE)
+            continue;
+        CHECK(at + n <= all.len);
+        if (fetch_is_intact(version, &rows[i], bytes_of(all.data + at, n), &needle))
+            CHECK(needle.key == rows[i].key);
+        at += n;
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    ProtobufCMessage *message = size > 0 ? grpc_unpack(&dfs_pb__copy_answer__descriptor, bytes_of(data + 1, size - 1)) : NULL;
+    const DfsPb__CopyAnswer *answer = (const DfsPb__CopyAnswer *)message;
+    struct copy_row rows[ROWS_MAX];
+    struct row_walk walk;
+    ProtobufCBinaryData again;
+    uint32_t count;
+
+    if (message == NULL)
+        return 0;
+    (void)wire_response_crc(answer);
+    if (wire_walk_unpack(answer->walk, &walk) == 0)
+        CHECK(walk.next <= walk.end);
+    if (wire_rows_unpack(answer->rows, ROWS_MAX, rows, &count) == 0 && wire_rows_pack(rows, count, &again) == 0) {
+        CHECK(bytes_eq(bytes_of(again.data, again.len), bytes_of(answer->rows.data, answer->rows.len)));
+        free(again.data);
+        check_records((uint8_t)(1 + data[0] % 3), data[0] / 4u, rows, count, answer->records);
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return 0;
+}

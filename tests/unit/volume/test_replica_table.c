@@ -1,0 +1,324 @@
+/* From news to roles, reports and guards (copies.c, intake.c, chores.c), on a real store. */
+#include "volume/sets/replica_table.h"
+
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "tests/support/engine.h"
+#include "tests/support/fault.h"
+#include "tests/support/tmpdir.h"
+#include "tests/support/volume_rig.h"
+#include "volume/sets/set_tasks.h"
+#include "volume/sets/set_updates.h"
+
+#define ID 7u
+#define EXPECT(want_role, want_state)                                     \
+    do {                                                                  \
+        assert_int_equal(view().role, want_role);                         \
+        assert_int_equal(entry()->state, DFS_PB__COPY_STATE__##want_state); \
+    } while (0)
+
+static const struct fid file = {.volume_id = ID, .key = 1, .cookie = 2};
+static char *dir;
+static struct {
+    struct engine engine;
+    struct loop *loop;
+    struct copies table;
+    struct set_updates set_updates;
+    struct set_tasks set_tasks;
+    uint64_t beat;
+    int rc;
+} x;
+
+static void on_change(struct copies *t)
+{
+    (void)t;
+}
+
+static void on_taken(void *arg, const struct news *n)
+{
+    *(int *)arg = n->rc;
+}
+
+static void start(void)
+{
+    struct store_options o;
+    memset(&x, 0, sizeof x);
+    engine_options(&o, dir);
+    engine_open(&x.engine, &o, 1);
+    assert_int_equal(loop_new("test", &x.loop), 0);
+    replica_table_init(&x.table, x.engine.store, on_change);
+    x.set_updates.taken = on_taken;
+    x.set_updates.arg = &x.rc;
+    assert_int_equal(set_updates_init(&x.set_updates, &x.table, x.loop, (DfsPb__Place)DFS_PB__PLACE__INIT), 0);
+    assert_int_equal(set_tasks_init(&x.set_tasks, &x.table, x.loop, 3600), 0);
+    replica_table_scan(&x.table);
+}
+
+static void stop(void)
+{
+    set_tasks_stop(&x.set_tasks);
+    set_updates_stop(&x.set_updates);
+    set_updates_release(&x.set_updates);
+    replica_table_release(&x.table);
+    loop_free(x.loop);
+    engine_close(&x.engine);
+}
+
+static void restart(void)
+{
+    stop();
+    start();
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    dir = tmpdir_new("copies");
+    fault_install(NULL);
+    start();
+    assert_int_equal(engine_allocate(&x.engine, ID), 0);
+    replica_table_scan(&x.table);
+    return engine_put(&x.engine, file, "data", 4);
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    stop();
+    fault_remove();
+    tmpdir_free(dir);
+    return 0;
+}
+
+static struct set_view view(void)
+{
+    struct set_view v;
+    replica_table_view(&x.table, ID, &v);
+    return v;
+}
+
+static struct copy *entry(void)
+{
+    return replica_table_find(&x.table, ID);
+}
+
+/* Members are letters; 'a' is this folder. */
+static void send_set(uint32_t generation, const char *full, const char *filling)
+{
+    char names[3][2] = {"a", "b", "c"};
+    DfsPb__Place places[3], *place_list[3];
+    DfsPb__VolumeKind kind = DFS_PB__VOLUME_KIND__INIT;
+    DfsPb__ReplicaSet set = DFS_PB__REPLICA_SET__INIT, *set_list = &set;
+    uint32_t members[2][4];
+    uint8_t packed[512];
+    for (size_t i = 0; i < 3; i++) {
+        dfs_pb__place__init(place_list[i] = &places[i]);
+        places[i].uuid = i == 0 ? x.set_updates.uuids[0] : names[i];
+    }
+    set.volume_id = ID;
+    set.generation = generation;
+    set.kind = &kind;
+    for (set.full = members[0]; *full != '\0'; full++)
+        set.full[set.n_full++] = (uint32_t)(*full - 'a');
+    for (set.filling = members[1]; *filling != '\0'; filling++)
+        set.filling[set.n_filling++] = (uint32_t)(*filling - 'a');
+    DfsPb__SetNews m = set_list_news(&(struct set_list){place_list, &set_list, 3, 1, false});
+    DfsPb__SetNews *own = dfs_pb__set_news__unpack(NULL, dfs_pb__set_news__pack(&m, packed), packed);
+    assert_int_equal(set_updates_submit(&x.set_updates, own, UPDATE_FROM_LEADER, 0), 0);
+}
+
+static int finish(void)
+{
+    while (x.set_updates.busy || x.set_tasks.busy) {
+        clock_sleep_ms(1);
+        loop_run_posted(x.loop);
+        set_tasks_wake(&x.set_tasks);
+    }
+    return x.rc;
+}
+
+static int tell(uint32_t generation, const char *full, const char *filling)
+{
+    send_set(generation, full, filling);
+    return finish();
+}
+
+static void answer(bool reported)
+{
+    x.beat++;
+    if (reported && entry()->first_heartbeat == 0)
+        entry()->first_heartbeat = x.beat;
+    replica_table_confirm(&x.table, x.beat, true, UINT64_MAX);
+}
+
+static int put(uint32_t generation)
+{
+    struct engine_op op = {.kind = ENGINE_PUT, .fid = file, .data = "data", .n = 4};
+    op.write.generation = generation;
+    op.write.append_at_ns = clock_wall_ns();
+    engine_start(&x.engine, 0, &op);
+    int rc = engine_wait(&op);
+    engine_release(&op);
+    return rc;
+}
+
+static void test_the_disk_comes_first(void **state)
+{
+    (void)state;
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FDATASYNC), .path_has = SET_FILE_NAME, .delay_ms = FAULT_UNTIL_RELEASED});
+    send_set(5, "ba", "c");
+    while (fault_held() == 0)
+        clock_sleep_ms(1);
+    assert_int_equal(view().generation, 0);
+    fault_release();
+    assert_int_equal(finish(), 0);
+    restart();
+    assert_int_equal(tell(4, "a", ""), 0);
+    assert_int_equal(tell(6, "aa", ""), DFS_EPROTO);
+    assert_int_equal(tell(6, "az", ""), DFS_EPROTO);
+    struct set_view v = view();
+    assert_true(v.generation == 5 && v.rank == 1 && v.full == 1 && v.count == 2 && !v.leased);
+    EXPECT(SET_FULL, COPY_UNCHECKED);
+    assert_int_equal(put(4), DFS_EVERSION);
+    assert_int_equal(put(5), 0);
+}
+
+static void test_a_set_that_cannot_be_written_takes_no_writes(void **state)
+{
+    (void)state;
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = SET_FILE_NAME, .every = 1, .err = ENOSPC});
+    tell(1, "ab", "");
+    EXPECT(SET_OUTSIDE, COPY_BROKEN);
+    tell(2, "a", "");
+    EXPECT(SET_FULL, COPY_SOUND);
+    assert_int_equal(put(2), DFS_EVERSION);
+    fault_clear();
+    tell(3, "a", "");
+    assert_int_equal(put(3), 0);
+}
+
+static void test_a_lease_is_for_what_was_reported(void **state)
+{
+    (void)state;
+    tell(1, "ab", "");
+    EXPECT(SET_FULL, COPY_SOUND);
+    answer(false);
+    assert_false(view().leased);
+    answer(true);
+    assert_true(view().leased);
+    assert_int_equal(store_unmount(x.engine.store, ID), 0);
+    replica_table_scan(&x.table);
+    EXPECT(SET_OUTSIDE, COPY_ABSENT);
+    assert_int_equal(store_mount(x.engine.store, ID), 0);
+    replica_table_scan(&x.table);
+    answer(true);
+    EXPECT(SET_OUTSIDE, COPY_RESIGNED);
+    tell(2, "ab", "c");
+    EXPECT(SET_FULL, COPY_UNCHECKED);
+    assert_false(view().leased);
+}
+
+static void test_the_set_of_a_backup_proves_nothing(void **state)
+{
+    (void)state;
+    tell(1, "a", "");
+    restart();
+    tell(3, "ab", "");
+    answer(true);
+    assert_false(view().checked);
+    tell(4, "a", "c");
+    tell(5, "ac", "");
+    assert_true(view().checked);
+}
+
+static void test_a_fill_overwrites_no_unmounted_copy(void **state)
+{
+    (void)state;
+    assert_int_equal(store_unmount(x.engine.store, ID), 0);
+    tell(2, "b", "a");
+    EXPECT(SET_OUTSIDE, COPY_STUCK);
+    assert_int_equal(store_mount(x.engine.store, ID), 0);
+    assert_int_equal(engine_check(&x.engine, file, "data", 4), 0);
+}
+
+static void test_a_fill_replaces_a_broken_copy_and_stays_partial(void **state)
+{
+    (void)state;
+    stop();
+    vrig_write_file(dir, "7.dat", "no volume at all", 16);
+    start();
+    tell(2, "b", "a");
+    EXPECT(SET_BACKFILLING, COPY_FILLING);
+    assert_int_equal(put(2), 0);
+    tell(3, "b", "");
+    restart();
+    x.table.masters = MASTERS_KEEP_NONE;
+    replica_table_refresh_all(&x.table);
+    assert_int_equal(view().role, SET_OUTSIDE);
+    tell(5, "ba", "");
+    assert_int_equal(view().role, SET_LEGACY);
+    assert_int_equal(put(0), 0);
+}
+
+static void test_files_of_no_use_leave_doubt(void **state)
+{
+    (void)state;
+    tell(2, "a", "");
+    vrig_write_file(dir, "vol_dir.uuid", "77777777-5f0a-4c39-9d27-3e1f00098c90", 36);
+    restart();
+    assert_int_equal(view().role, SET_UNKNOWN);
+    vrig_write_file(dir, SET_FILE_NAME, "x", 1);
+    vrig_write_file(dir, SET_FILE_NAME ".2", "x", 1);
+    restart();
+    assert_int_equal(view().role, SET_UNKNOWN);
+    answer(true);
+    assert_int_equal(view().role, SET_LEGACY);
+}
+
+static void *read_views(void *done)
+{
+    while (!atomic_load((atomic_bool *)done)) {
+        struct set_view v = view();
+        if (v.generation % 2 == 1 ? v.role != SET_FULL || v.count != 2 : v.role != SET_OUTSIDE || v.count != 1)
+            return done;
+    }
+    return NULL;
+}
+
+static void test_a_view_is_of_one_generation(void **state)
+{
+    atomic_bool done = false;
+    pthread_t reader;
+    void *torn;
+    (void)state;
+    tell(1, "abc", "");
+    assert_int_equal(pthread_create(&reader, NULL, read_views, &done), 0);
+    for (uint32_t generation = 2; generation < 60; generation++)
+        tell(generation, generation % 2 == 1 ? "abc" : "b", "");
+    done = true;
+    pthread_join(reader, &torn);
+    assert_null(torn);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_disk_comes_first, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_set_that_cannot_be_written_takes_no_writes, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_lease_is_for_what_was_reported, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_the_set_of_a_backup_proves_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_fill_overwrites_no_unmounted_copy, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_fill_replaces_a_broken_copy_and_stays_partial, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_files_of_no_use_leave_doubt, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_view_is_of_one_generation, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

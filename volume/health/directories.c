@@ -1,0 +1,186 @@
+#include "volume/health/directories.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "net/health/advice.h"
+#include "net/sys/disk_monitor.h"
+#include "volume/engine/store_care.h"
+#include "volume/handlers.h"
+
+#define SPACE_WARNING_DAYS 14
+#define STALLED_S 5u
+#define LOG_EVERY_MS 60000u
+
+struct visit {
+    struct location_info folder;
+    struct dir_health *health;
+    const char *server, *masters;
+    struct findings *out;
+};
+
+static void add(const struct visit *v, struct finding *f)
+{
+    f->folder = v->folder.dir;
+    findings_add(v->out, f);
+}
+
+static void tell_gone(const struct visit *v)
+{
+    const struct dir_health *h = v->health;
+    struct finding f = finding_of(FINDING_FOLDER_GONE, h->sole_volumes > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The folder '%s' of %s is gone.", v->folder.dir_as_given, v->server);
+    if (h->sole_volumes > 0)
+        finding_say(f.what, "%s no other current copy and cannot be read.",
+                    phrase_count(h->sole_volumes, "volume has", "volumes have").text);
+    if (h->volumes > h->sole_volumes)
+        finding_say(f.doing, "Reads of %s go to other copies, if any.",
+                    phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
+    finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
+    add(v, &f);
+}
+
+static void tell_disk(const struct visit *v, uint32_t index)
+{
+    const struct dir_health *h = v->health;
+    const struct disk_status *d = &h->disk;
+    bool unreadable = h->sole_volumes > 0 && d->recover_ms == 0 && (d->io == DISK_IO_READ || d->io == DISK_IO_METADATA);
+    struct finding f = finding_of(FINDING_DISK_FAILED, unreadable ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
+    char cause[DISK_STATUS_TEXT_MAX];
+
+    finding_say(f.what, "The disk of '%s' on %s has %s: %s.", v->folder.dir_as_given, v->server, disk_state_name(d->state),
+                disk_status_text(d, cause));
+    if (h->sole_volumes > 0)
+        finding_say(f.what, "%s no other current replica.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
+    if (d->state == DISK_STALLED)
+        finding_say(f.doing, "It gets no new files. If it does not respond within seconds, it is taken out of service.");
+    else if (d->recover_ms > 0)
+        finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
+    else
+        finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
+                             "where another replica exists and a server fits.", d->error == 0 ? " after -repairDelay" : "");
+    finding_say(f.advice, "Check the disk (dmesg, smartctl). If it is lost, replace it or remove it from -dir, "
+                          "and restart the server.");
+    if (d->state == DISK_FAILED && !d->hangs)
+        finding_say(f.advice, "If it has been fixed, to use it at once: %s",
+                    advice_command("dfs cluster clear-disk %s %u", v->server, index).text);
+    add(v, &f);
+}
+
+/* An empty one has no volume that would tell: it may be the mount point of a disk that is missing. */
+static void tell_read_only(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The folder '%s' of %s cannot be written, and takes no new files.", v->folder.dir_as_given, v->server);
+    finding_say(f.advice, "Mount its disk writable, or give the folder to the server's user (chown -R). Then restart the server.");
+    findings_add(v->out, &f);
+}
+
+static void tell_cannot_create(const struct visit *v, int error)
+{
+    struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "%s cannot create files in '%s' (%s), so no volume can be created there.", v->server,
+                v->folder.dir_as_given, strerror(error));
+    if (error == EMFILE || error == ENFILE)
+        finding_say(f.advice, "Raise the server's limit on open files (LimitNOFILE, ulimit -n).");
+    else if (error == ENOSPC || error == EDQUOT)
+        finding_say(f.advice, "Check the free space, inodes and quota of its file system (df -h, df -i, quota).");
+    else
+        finding_say(f.advice, "Give the server's user write permission for that directory (chown, chmod).");
+    add(v, &f);
+}
+
+static void advise_more_room(const struct visit *v, struct finding *f)
+{
+    finding_say(f->advice, "Make room there, add a folder to -dir, or add a server and type: %s",
+                advice_command("dfs balance -apply -master %s", v->masters).text);
+}
+
+static void tell_full(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->folder.dir_as_given,
+                v->server, phrase_bytes(v->folder.free_bytes).text, phrase_bytes(v->folder.total_bytes).text);
+    finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
+    advise_more_room(v, &f);
+    add(v, &f);
+}
+
+static void examine_space(const struct visit *v, struct min_free keep)
+{
+    const struct location_info *l = &v->folder;
+    uint64_t room = l->free_bytes + l->attic_bytes;
+    uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
+    struct capacity c = {
+        .total_bytes = l->total_bytes,
+        .free_bytes = l->low_space ? 0 : room - min_u64(room, share > keep.bytes ? share : keep.bytes),
+        .bytes_per_day = usage_trend_note(&v->health->fill, now_s, l->total_bytes - min_u64(l->total_bytes, room)),
+    };
+    struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
+    char words[FINDING_TEXT_MAX];
+
+    v->out->capacity.total_bytes += c.total_bytes;
+    v->out->capacity.free_bytes += c.free_bytes;
+    v->out->capacity.bytes_per_day += c.bytes_per_day;
+    if (l->low_space || !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
+        return;
+    finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_words(&c, now_s, words));
+    advise_more_room(v, &f);
+    add(v, &f);
+}
+
+static void say_pace(char *text, const char *what, struct pace *p, const struct metric_histogram *h, bool busy)
+{
+    if (latency_trend_note(p, metric_observed(h), metric_observed_ns(h), busy))
+        finding_say(text, "%s takes %" PRIu64 " ms.", what, p->mean_ms);
+}
+
+static void examine_speed(const struct visit *v)
+{
+    const struct location_info *l = &v->folder;
+    struct finding f = finding_of(FINDING_SLOW, SEVERITY_AT_RISK, v->server);
+    uint64_t stalled_s = l->stalled_ns / 1000000000;
+    char times[FINDING_TEXT_MAX] = "";
+
+    if (stalled_s >= STALLED_S)
+        finding_say(times, "No flush has ended for %s.", phrase_span(stalled_s).text);
+    say_pace(times, "A flush", &v->health->flushes, l->flush_seconds, l->stalled_ns > 0);
+    say_pace(times, "A read", &v->health->reads, l->read_seconds, false);
+    say_pace(times, "The wait in its queue", &v->health->queue, l->queue_seconds, false);
+    if (times[0] == '\0')
+        return;
+    finding_say(f.what, "The disk of '%s' on %s is slow. %s", l->dir_as_given, v->server, times);
+    finding_say(f.doing, "Clients are held to its speed.");
+    finding_say(f.advice, "See whether it is overloaded (iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
+    add(v, &f);
+    if (log_every(&v->health->slow_gate, LOG_EVERY_MS, NULL))
+        log_warning("data folder '%s' is slow. %s", l->dir_as_given, times);
+}
+
+void dir_examine(struct volume_server *s, uint32_t index, struct dir_health *h, struct findings *out)
+{
+    struct visit v = {.health = h, .server = s->self_url, .masters = s->o.masters, .out = out};
+
+    store_location_info(s->store, index, &v.folder);
+    if (h->disk.state != DISK_HEALTHY)
+        tell_disk(&v, index);
+    if (h->gone)
+        tell_gone(&v);
+    if (h->gone || h->disk.state != DISK_HEALTHY)
+        return;
+    if (v.folder.read_only)
+        tell_read_only(&v);
+    if (v.folder.low_space)
+        tell_full(&v);
+    else if (h->disk.create_error != 0)
+        tell_cannot_create(&v, h->disk.create_error);
+    if (store_disk_of(s->store, index) == index && v.folder.total_bytes > 0)
+        examine_space(&v, s->o.min_free[index]);
+    if (v.folder.flush_seconds != NULL)
+        examine_speed(&v);
+}

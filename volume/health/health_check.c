@@ -1,0 +1,184 @@
+#include "volume/health/health_check.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/health/advice.h"
+#include "net/health/certificate.h"
+#include "net/health/security.h"
+#include "net/sys/clock.h"
+#include "volume/handlers.h"
+#include "volume/health/peers.h"
+#include "volume/health/volumes.h"
+#include "volume/heartbeat/heartbeat.h"
+
+#define EVERY_MS 1000u
+/* Masters hear of a new kind of finding at once, and of new figures after so many rounds. */
+#define TELL_EVERY 5u
+
+struct checkup {
+    struct volume_server *server;
+    struct loop_timer timer;
+    uint32_t rounds;
+    struct peer_probes *peers;
+    uint32_t peer_list; /* whose probes `shown` covers */
+    struct findings next;
+    pthread_mutex_t lock; /* of these two; the control loop, which alone writes them, reads without it */
+    struct findings shown;
+    uint32_t unreadable;
+    struct dir_health folders[];
+};
+
+/* ---- a round ---- */
+
+static void examine_masters(const struct volume_server *s, struct findings *out)
+{
+    bool connected = heartbeat_connected(s->heartbeat);
+    struct finding f = finding_of(connected ? FINDING_NO_LEADER : FINDING_NO_MASTER, SEVERITY_AT_RISK, s->self_url);
+
+    if (connected && heartbeat_has_leader(s->heartbeat))
+        return;
+    finding_say(f.what, "%s has no %s: it gets no new files.", s->self_url, connected ? "master that leads" : "master");
+    finding_say(f.advice, "Look at the masters, and at this server's log: %s",
+                advice_command("dfs status -master %s", s->o.masters).text);
+    findings_add(out, &f);
+}
+
+static void sum_up(const struct volume_totals *t, struct findings *out)
+{
+    char text[FINDING_TEXT_MAX] = "";
+
+    if (t->unreadable == 0)
+        finding_say(text, "This server has %s in %s.", phrase_files(t->files).text,
+                    phrase_count(t->volumes, "volume", "volumes").text);
+    if (t->unreadable == 0 && t->sole_files > 0)
+        finding_say(text, "It has the only copy of %s, written with replication 000.", phrase_files(t->sole_files).text);
+    findings_sum_up(out, text);
+}
+
+static void tell_masters(struct checkup *c, bool again)
+{
+    struct bytes json;
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    findings_json(&c->shown, c->shown.made_s, &w);
+    jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
+    jsonw_object_end(&w);
+    if (jsonw_done(&w, &json) == 0)
+        heartbeat_tell_health_check(c->server->heartbeat, json, c->peer_list, again);
+    jsonw_release(&w);
+}
+
+static void on_timer(void *arg)
+{
+    struct checkup *c = arg;
+    struct volume_server *s = c->server;
+    uint64_t now_s = loop_wall_s(s->control);
+    struct volume_totals totals;
+    uint32_t peer_list;
+    bool news;
+
+    loop_timer_set(&c->timer, EVERY_MS);
+    findings_clear(&c->next, now_s);
+    if (volumes_examine(s, c->folders, &totals, &c->next) != 0)
+        return; /* the last list grows old, and says so */
+    for (uint32_t i = 0; i < store_location_count(s->store); i++)
+        dir_examine(s, i, &c->folders[i], &c->next);
+    examine_masters(s, &c->next);
+    peer_list = peer_probes_examine(c->peers, &c->next);
+    certificate_examine(s->self_url, now_s, &c->next);
+    security_examine(s->self_url, &c->next);
+    findings_date(&c->next, &c->shown, now_s);
+    sum_up(&totals, &c->next);
+    news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;
+    c->peer_list = peer_list;
+    pthread_mutex_lock(&c->lock);
+    findings_copy(&c->shown, &c->next);
+    c->unreadable = totals.unreadable;
+    pthread_mutex_unlock(&c->lock);
+    tell_masters(c, news || ++c->rounds % TELL_EVERY == 0);
+}
+
+static void on_peer_news(void *arg)
+{
+    struct checkup *c = arg;
+
+    loop_timer_set(&c->timer, 0);
+}
+
+/* ---- for others ---- */
+
+void health_check_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count)
+{
+    peer_probes_set(c->peers, list_id, urls, count);
+}
+
+struct findings *health_check_findings(struct volume_server *s)
+{
+    struct findings *copy = malloc(sizeof *copy);
+
+    if (copy == NULL)
+        return NULL;
+    pthread_mutex_lock(&s->checkup->lock);
+    findings_copy(copy, &s->checkup->shown);
+    pthread_mutex_unlock(&s->checkup->lock);
+    return copy;
+}
+
+void health_check_status(struct checkup *c, struct jsonw *w)
+{
+    pthread_mutex_lock(&c->lock);
+    findings_json(&c->shown, clock_wall_s(), w);
+    pthread_mutex_unlock(&c->lock);
+}
+
+void health_check_metrics(struct checkup *c, struct metric_text *out)
+{
+    pthread_mutex_lock(&c->lock);
+    findings_metrics(&c->shown, "volume", clock_wall_s(), out);
+    metric_text_head(out, "dfs_volume_unreadable_volumes", "gauge", "Volumes here whose files are broken or gone.");
+    metric_text_u64(out, "dfs_volume_unreadable_volumes", "", c->unreadable);
+    pthread_mutex_unlock(&c->lock);
+}
+
+void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX])
+{
+    pthread_mutex_lock(&c->lock);
+    findings_brief(&c->shown, out);
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* ---- life ---- */
+
+int health_check_new(struct volume_server *s, struct checkup **out)
+{
+    struct checkup *c = calloc(1, sizeof *c + store_location_count(s->store) * sizeof *c->folders);
+
+    if (c == NULL || peer_probes_new(s, on_peer_news, c, &c->peers) != 0) {
+        free(c);
+        return DFS_ENOMEM;
+    }
+    c->server = s;
+    findings_init(&c->shown, s->self_url, s->start_s);
+    pthread_mutex_init(&c->lock, NULL);
+    loop_timer_init(&c->timer, s->control, on_timer, c);
+    *out = c;
+    return 0;
+}
+
+void health_check_start(struct checkup *c)
+{
+    loop_timer_set(&c->timer, EVERY_MS / 5); /* most servers have their volumes and a master by then */
+}
+
+void health_check_free(struct checkup *c)
+{
+    if (c == NULL)
+        return;
+    peer_probes_free(c->peers);
+    loop_timer_release(&c->timer);
+    pthread_mutex_destroy(&c->lock);
+    free(c);
+}

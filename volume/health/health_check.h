@@ -1,0 +1,28 @@
+/* How this volume server is: one list of findings, made anew every second, and told to the masters. */
+#ifndef DFS_VOLUME_HEALTH_HEALTH_CHECK_H
+#define DFS_VOLUME_HEALTH_HEALTH_CHECK_H
+
+#include "net/health/forms.h"
+
+struct checkup;
+struct volume_server;
+
+/* DFS_ENOMEM. */
+int health_check_new(struct volume_server *s, struct checkup **out);
+/* On the control loop, where it runs from then on: it waits for no disk, so it can tell of one that hangs. */
+void health_check_start(struct checkup *c);
+/* After that loop has ended.  NULL is allowed. */
+void health_check_free(struct checkup *c);
+
+/* The leader names the peers to probe: see peer_probes_set().  On the control loop. */
+void health_check_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count);
+
+/* The last list in the forms of net/health/forms.h.  Any thread. */
+void health_check_status(struct checkup *c, struct jsonw *w);
+void health_check_metrics(struct checkup *c, struct metric_text *out);
+void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX]);
+
+/* A copy of the last list, for free(); NULL without memory.  Any thread; does not block. */
+struct findings *health_check_findings(struct volume_server *s);
+
+#endif

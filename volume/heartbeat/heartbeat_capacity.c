@@ -1,0 +1,110 @@
+#include "volume/heartbeat/heartbeat_capacity.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+
+/* ---- volumes that are being opened ---- */
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static uint32_t drop_repeated(char **names, uint32_t n)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < n; i++)
+        if (kept == 0 || strcmp(names[kept - 1], names[i]) != 0)
+            names[kept++] = names[i];
+    return kept;
+}
+
+int heartbeat_unnamed_new(const struct volume_info *v, uint32_t n, struct heartbeat_unnamed *out)
+{
+    uint32_t unnamed = 0;
+    char *texts;
+
+    *out = (struct heartbeat_unnamed){0};
+    for (uint32_t i = 0; i < n; i++)
+        unnamed += v[i].version == 0;
+    if (unnamed == 0)
+        return 0;
+    out->names = malloc(unnamed * (sizeof *out->names + sizeof v->collection));
+    if (out->names == NULL)
+        return DFS_ENOMEM;
+    texts = (char *)(out->names + unnamed);
+    for (uint32_t i = 0; i < n; i++) {
+        if (v[i].version != 0)
+            continue;
+        memcpy(texts, v[i].collection, sizeof v->collection);
+        out->names[out->n++] = texts;
+        texts += sizeof v->collection;
+    }
+    qsort(out->names, out->n, sizeof *out->names, by_name);
+    out->n = drop_repeated(out->names, out->n);
+    if (out->n > HEARTBEAT_UNNAMED_MAX)
+        out->n = 0;
+    return 0;
+}
+
+void heartbeat_unnamed_release(struct heartbeat_unnamed *u)
+{
+    free(u->names);
+    *u = (struct heartbeat_unnamed){0};
+}
+
+/* ---- folders ---- */
+
+void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
+{
+    *out = (struct heartbeat_disks){0};
+    for (uint32_t i = 0; i < store_location_count(s); i++) {
+        struct heartbeat_disk *d = out->by_type;
+        struct location_info loc;
+
+        while (d->type != NULL && strcmp(d->type, store_disk_type(s, i)) != 0)
+            d++;
+        out->count += d->type == NULL;
+        store_location_info(s, i, &loc);
+        d->type = store_disk_type(s, i);
+        d->slots += loc.volumes + loc.free_slots;
+        d->total_bytes += loc.total_bytes;
+        d->free_bytes += loc.free_bytes + loc.attic_bytes;
+    }
+}
+
+/* Why this one takes no new volumes though it has slots; "" when it does. */
+static void why_not(const struct location_info *loc, char *out, size_t cap)
+{
+    out[0] = '\0';
+    if (loc->disk.state != DISK_HEALTHY)
+        (void)snprintf(out, cap, "the disk of '%.100s' has %s", loc->dir_as_given, disk_state_name(loc->disk.state));
+    else if (loc->offline)
+        (void)snprintf(out, cap, "data folder '%.100s' is gone", loc->dir_as_given);
+    else if (loc->low_space)
+        (void)snprintf(out, cap, "data folder '%.100s' is low on space: %" PRIu64 " MB free", loc->dir_as_given,
+                       loc->free_bytes >> 20);
+    else if (loc->free_slots == 0 && loc->volumes < loc->max_volumes)
+        (void)snprintf(out, cap, "data folder '%.100s' can only be read", loc->dir_as_given);
+}
+
+void heartbeat_no_room(struct store *s, char out[HEARTBEAT_NO_ROOM_MAX])
+{
+    size_t n = 0;
+
+    out[0] = '\0';
+    for (uint32_t i = 0; i < store_location_count(s); i++) {
+        struct location_info loc;
+        char why[200];
+
+        store_location_info(s, i, &loc);
+        why_not(&loc, why, sizeof why);
+        if (why[0] != '\0' && n + strlen(why) + 3 < HEARTBEAT_NO_ROOM_MAX)
+            n += (size_t)snprintf(out + n, HEARTBEAT_NO_ROOM_MAX - n, "%s%s", n > 0 ? "; " : "", why);
+    }
+}

@@ -1,0 +1,199 @@
+/* Of the dfs members of a set, the one with the smallest address compares. */
+#include "volume/legacy/legacy_watch.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "needle/order.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/thread.h"
+#include "volume/handlers.h"
+#include "volume/legacy/legacy_compare.h"
+
+#define TICK_MS 1000u
+#define ASK_EVERY_MS 10000u
+#define ASK_AGAIN_MS 2000u
+#define REST_MS_MAX 3600000u
+#define REST_ROWS_PER_MS 2u /* a volume that is being written costs so many index rows on average */
+#define LOG_EVERY_MS 600000u
+
+struct watched {
+    uint32_t id; /* first: it is searched by this */
+    uint32_t generation;
+    uint32_t left;
+    uint32_t hurry; /* so many more times it does not rest while needles are young */
+    uint64_t due_ms;
+    struct legacy_memory memory;
+};
+
+struct legacy_watch {
+    struct volume_server *s;
+    struct watched *volumes; /* by id */
+    uint32_t count;
+    struct log_gate failures;
+    pthread_t thread;
+    pthread_mutex_t lock;
+    pthread_cond_t wake;
+    bool stop;
+};
+
+static bool is_ours(struct volume_server *s, uint32_t volume_id, struct set_view *set)
+{
+    bool foreign = false;
+    sets_view(s->sets, volume_id, set);
+    for (uint32_t i = 0; set->role == SET_LEGACY && i < set->count; i++) {
+        if (!set->peers[i]->foreign && strcmp(set->peers[i]->at.url, s->self_url) < 0)
+            return false;
+        foreign |= set->peers[i]->foreign;
+    }
+    return foreign;
+}
+
+static void forget_all(struct legacy_watch *w)
+{
+    for (uint32_t i = 0; i < w->count; i++)
+        legacy_memory_release(&w->volumes[i].memory);
+    free(w->volumes);
+}
+
+/* Makes the list that of these ids, and keeps what is known of them. */
+static void watch_only(struct legacy_watch *w, uint32_t *ids, uint32_t count)
+{
+    struct watched *list = calloc((size_t)count + 1, sizeof *list);
+    if (list == NULL)
+        return;
+    for (uint32_t i = 0; i < count; i++) {
+        struct watched *old = w->count > 0 ? bsearch(&ids[i], w->volumes, w->count, sizeof *old, order_by_u32) : NULL;
+        list[i] = old != NULL ? *old : (struct watched){.id = ids[i]};
+        if (old != NULL)
+            old->memory.doubts = NULL;
+    }
+    qsort(list, count, sizeof *list, order_by_u32);
+    forget_all(w);
+    w->volumes = list;
+    w->count = count;
+}
+
+static void refresh(struct legacy_watch *w)
+{
+    uint32_t *ids, all, count = 0;
+    struct set_view set;
+    if (sets_list(w->s->sets, &ids, &all) != 0)
+        return;
+    for (uint32_t i = 0; i < all; i++)
+        if (is_ours(w->s, ids[i], &set))
+            ids[count++] = ids[i];
+    watch_only(w, ids, count);
+    free(ids);
+}
+
+static void report(struct legacy_watch *w, struct watched *v, const struct legacy_outcome *o)
+{
+    if (o->mended > 0)
+        log_info("volume %u: %u needles are mended in a set with SeaweedFS", v->id, o->mended);
+    if (o->left > 0 && o->left != v->left)
+        log_warning("volume %u: %u needles differ between its copies, and are left so; %s", v->id, o->left, o->why);
+    if (o->left > 0)
+        sets_report(w->s->sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_DIFFERS, o->why);
+    else if (v->left > 0)
+        sets_report(w->s->sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_SOUND, NULL);
+    v->left = o->left;
+}
+
+static void hurry(struct watched *v)
+{
+    v->due_ms = v->memory.rests_until_ms = v->memory.lengths = 0;
+    v->hurry = 2;
+}
+
+/* Returns after how many ms the next visit is due. */
+static uint64_t compare(struct legacy_watch *w, struct watched *v, const struct set_view *set)
+{
+    struct legacy_outcome o;
+    uint64_t began_ms = clock_mono_ms(), unsaid;
+    int rc = legacy_compare(w->s, v->id, set, &v->memory, &o);
+    uint64_t took_ms = clock_mono_ms() - began_ms;
+    if (rc != 0 && rc != DFS_EUNSUPPORTED && rc != DFS_ECANCELLED && log_every(&w->failures, LOG_EVERY_MS, &unsaid))
+        log_info("volume %u is not compared with its other copies: %s", v->id, o.why[0] != '\0' ? o.why : dfs_err_text(rc));
+    if (rc != 0) {
+        hurry(v);
+        return rc == DFS_EUNAVAILABLE ? ASK_AGAIN_MS : ASK_EVERY_MS + took_ms;
+    }
+    if (!o.compared)
+        return ASK_EVERY_MS;
+    report(w, v, &o);
+    v->hurry -= v->hurry > 0;
+    if (o.again || (o.young > 0 && v->hurry > 0))
+        return LEGACY_QUIET_MS;
+    v->memory.rests_until_ms = began_ms + min_u64(o.rows / REST_ROWS_PER_MS, REST_MS_MAX);
+    return ASK_EVERY_MS;
+}
+
+/* A member that is away may be the only one that knows of a delete, so a set is compared only when it is complete. */
+static void visit(struct legacy_watch *w, struct watched *v)
+{
+    struct volume_info info;
+    struct set_view set;
+    if (!is_ours(w->s, v->id, &set) || !store_volume_info(w->s->store, v->id, &info) || (info.no_write & VOLUME_LOADING) != 0 ||
+        set.count + 1 < replica_placement_copies(info.placement))
+        return;
+    if (set.generation != v->generation) {
+        v->generation = set.generation;
+        hurry(v);
+    }
+    if (clock_mono_ms() >= v->due_ms) {
+        uint64_t rest_ms = compare(w, v, &set);
+        v->due_ms = clock_mono_ms() + rest_ms;
+    }
+}
+
+static bool wait_for_tick(struct legacy_watch *w)
+{
+    struct timespec until = thread_deadline(TICK_MS);
+    pthread_mutex_lock(&w->lock);
+    while (!w->stop && thread_wait(&w->wake, &w->lock, &until) == 0) {
+    }
+    bool goes_on = !w->stop;
+    pthread_mutex_unlock(&w->lock);
+    return goes_on;
+}
+
+static void *watch_main(void *arg)
+{
+    struct legacy_watch *w = arg;
+    pthread_setname_np(pthread_self(), "dfs-foreign");
+    while (wait_for_tick(w)) {
+        refresh(w);
+        for (uint32_t i = 0; i < w->count && !atomic_load(&w->s->stopping); i++)
+            visit(w, &w->volumes[i]);
+    }
+    return NULL;
+}
+
+int legacy_watch_new(struct volume_server *s, struct legacy_watch **out)
+{
+    struct legacy_watch *w = malloc(sizeof *w);
+    if (w == NULL)
+        return DFS_ENOMEM;
+    *w = (struct legacy_watch){.s = s, .lock = PTHREAD_MUTEX_INITIALIZER, .wake = PTHREAD_COND_INITIALIZER};
+    int rc = thread_start(&w->thread, watch_main, w);
+    if (rc == 0)
+        *out = w;
+    else
+        free(w);
+    return rc;
+}
+
+void legacy_watch_free(struct legacy_watch *w)
+{
+    if (w == NULL)
+        return;
+    pthread_mutex_lock(&w->lock);
+    w->stop = true;
+    pthread_cond_signal(&w->wake);
+    pthread_mutex_unlock(&w->lock);
+    pthread_join(w->thread, NULL);
+    forget_all(w);
+    free(w);
+}

@@ -1,0 +1,442 @@
+/* See sweeper.h. */
+#include "volume/maintenance/auto_vacuum.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/cluster/vacuum_backoff.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "volume/engine/store_care.h"
+#include "volume/handlers.h"
+#include "volume/maintenance/budget.h"
+#include "volume/maintenance/disk_threads.h"
+#include "volume/sets/sets.h"
+
+#define LOOK_MS 1000u
+/* So long a copy that a master has asked for waits for its commit.  Then that master is taken to be gone. */
+#define COMMIT_AWAITED_MS 600000u
+#define TOLD_MAX 128u
+
+/* A volume of which there is something to remember. */
+struct note {
+    uint32_t volume_id;
+    bool running;     /* a vacuum of our own */
+    uint32_t callers; /* in auto_vacuum_compact() */
+    uint64_t awaited_until_ms;
+    uint16_t awaited_revision; /* the volume's, until that commit */
+    struct vacuum_backoff *backoff;
+    bool untold;
+    double garbage; /* these three of the last run */
+    uint64_t before_bytes, after_bytes;
+    LIST_ENTRY(note) entry;
+};
+
+struct auto_vacuum {
+    struct volume_server *server;
+    struct disk_threads *disk_threads;
+    uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last one began; each disk's thread has its own */
+
+    pthread_mutex_t lock;
+    pthread_cond_t run_ended;
+    bool following;
+    double threshold;
+    uint32_t interval_s;
+    uint32_t *left_alone;
+    size_t left_alone_count;
+    LIST_HEAD(, note) notes;
+    uint64_t vacuumed, failed, freed_bytes;
+};
+
+/* ---- notes ---- */
+
+/* Makes one if need be; NULL without memory. */
+static struct note *note_locked(struct auto_vacuum *w, uint32_t volume_id)
+{
+    struct note *n;
+
+    LIST_FOREACH(n, &w->notes, entry)
+        if (n->volume_id == volume_id)
+            return n;
+    n = calloc(1, sizeof *n);
+    if (n != NULL) {
+        n->volume_id = volume_id;
+        LIST_INSERT_HEAD(&w->notes, n, entry);
+    }
+    return n;
+}
+
+static double garbage_of(const struct auto_vacuum *w, uint32_t volume_id)
+{
+    double garbage;
+
+    return store_vacuum_check(w->server->store, volume_id, &garbage) == 0 ? garbage : 0;
+}
+
+/* A failure is over when the volume needs no vacuum any more. */
+static void prune_notes_locked(struct auto_vacuum *w)
+{
+    for (struct note *n = LIST_FIRST(&w->notes), *next; n != NULL; n = next) {
+        next = LIST_NEXT(n, entry);
+        if (n->backoff != NULL && garbage_of(w, n->volume_id) <= w->threshold / 2)
+            n->untold = vacuum_backoff_clear(&n->backoff);
+        if (n->running || n->callers > 0 || n->untold || n->backoff != NULL || clock_mono_ms() < n->awaited_until_ms)
+            continue;
+        LIST_REMOVE(n, entry);
+        free(n);
+    }
+}
+
+/* ---- copying ---- */
+
+struct pace {
+    struct budget *budget;
+    const struct volume_info *volume;
+    uint64_t paid_bytes;
+    int (*progress)(void *arg, uint64_t bytes);
+    void *arg;
+};
+
+/* What clients append meanwhile is not paced, or a vacuum that is slower than they are would never end. */
+static int keep_pace(void *arg, uint64_t bytes)
+{
+    struct pace *p = arg;
+    uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* those are read again, for the attic */
+    int rc = budget_spend(p->budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes);
+
+    p->paid_bytes = due;
+    return rc != 0 ? rc : p->progress(p->arg, bytes);
+}
+
+int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
+                        void *arg, struct vacuum_outcome *out)
+{
+    struct volume_info v;
+    struct pace pace = {.budget = w->server->budget, .volume = &v, .progress = progress, .arg = arg};
+    struct note *n;
+    int rc = DFS_ENOVOLUME;
+
+    *out = (struct vacuum_outcome){0};
+    pthread_mutex_lock(&w->lock);
+    n = note_locked(w, volume_id);
+    if (n != NULL)
+        n->callers++;
+    while (n != NULL && n->running)
+        pthread_cond_wait(&w->run_ended, &w->lock);
+    pthread_mutex_unlock(&w->lock);
+    if (n == NULL)
+        return DFS_ENOMEM;
+    if (store_volume_info(w->server->store, volume_id, &v))
+        rc = store_vacuum_compact(w->server->store, volume_id, token, keep_pace, &pace, out);
+    pthread_mutex_lock(&w->lock);
+    n->callers--;
+    if (rc == 0) {
+        n->awaited_until_ms = clock_mono_ms() + COMMIT_AWAITED_MS;
+        n->awaited_revision = v.compact_revision;
+    }
+    pthread_mutex_unlock(&w->lock);
+    return rc;
+}
+
+/* ---- a run of our own ---- */
+
+struct run {
+    struct auto_vacuum *auto_vacuum;
+    struct volume_info volume;
+    struct note *note;
+};
+
+/* A source keeps its files while a sister fills from them.  Only the leader knows of the other copies of a loose set. */
+static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
+{
+    struct set_view set;
+
+    sets_view(w->server->sets, volume_id, &set);
+    if (set.role != SET_LEGACY)
+        return set.role == SET_FULL && set.full == set.count;
+    for (size_t i = 0; i < w->left_alone_count; i++)
+        if (w->left_alone[i] == volume_id)
+            return false;
+    return true;
+}
+
+static bool may_go_on_locked(const struct run *r)
+{
+    const struct volume_server *s = r->auto_vacuum->server;
+
+    return !atomic_load(&s->stopping) && !atomic_load(&s->maintenance) && r->note->callers == 0 &&
+           set_allows_locked(r->auto_vacuum, r->volume.id);
+}
+
+static int go_on(void *arg, uint64_t bytes)
+{
+    const struct run *r = arg;
+    bool may;
+
+    (void)bytes;
+    pthread_mutex_lock(&r->auto_vacuum->lock);
+    may = may_go_on_locked(r);
+    pthread_mutex_unlock(&r->auto_vacuum->lock);
+    return may ? 0 : DFS_ECANCELLED;
+}
+
+static bool begin_locked(struct run *r, double garbage)
+{
+    struct auto_vacuum *w = r->auto_vacuum;
+    uint64_t now_ms = clock_mono_ms();
+
+    if (w->interval_s == 0 || garbage <= 0 || garbage < w->threshold)
+        return false;
+    r->note = note_locked(w, r->volume.id);
+    if (r->note == NULL || r->note->running || vacuum_backoff_waits(r->note->backoff, now_ms) || !may_go_on_locked(r))
+        return false;
+    r->note->running = now_ms >= r->note->awaited_until_ms || r->note->awaited_revision != r->volume.compact_revision;
+    return r->note->running;
+}
+
+static void end_locked(struct run *r, double garbage, int rc, const struct vacuum_outcome *out)
+{
+    struct auto_vacuum *w = r->auto_vacuum;
+    struct note *n = r->note;
+    const char *why = out->why[0] != '\0' ? out->why : dfs_err_text(rc);
+
+    n->running = false;
+    pthread_cond_broadcast(&w->run_ended);
+    if (rc == DFS_ECANCELLED || rc == DFS_ENOVOLUME || rc == DFS_EBUSY) /* busy: a sister reads it */
+        return;
+    n->untold = true;
+    n->garbage = garbage;
+    n->before_bytes = r->volume.dat_bytes;
+    n->after_bytes = rc == 0 ? out->dat_bytes : 0;
+    if (rc == 0) {
+        w->vacuumed++;
+        w->freed_bytes += n->before_bytes - min_u64(n->before_bytes, n->after_bytes);
+        (void)vacuum_backoff_clear(&n->backoff);
+        return;
+    }
+    w->failed++;
+    if (vacuum_backoff_failed(&n->backoff, clock_mono_ms(), (uint64_t)w->interval_s * 1000, why))
+        log_warning("cannot vacuum volume %" PRIu32 ": %s", n->volume_id, why);
+}
+
+static void vacuum(struct auto_vacuum *w, uint32_t volume_id)
+{
+    struct store *store = w->server->store;
+    struct run r = {.auto_vacuum = w};
+    struct pace pace = {.budget = w->server->budget, .volume = &r.volume, .progress = go_on, .arg = &r};
+    struct vacuum_outcome out;
+    double garbage = garbage_of(w, volume_id);
+    uint64_t token = rand_u64() | 1; /* 0 would be no token */
+    bool begun;
+    int rc;
+
+    if (!store_volume_info(store, volume_id, &r.volume))
+        return;
+    pthread_mutex_lock(&w->lock);
+    begun = begin_locked(&r, garbage);
+    pthread_mutex_unlock(&w->lock);
+    if (!begun)
+        return;
+    rc = store_vacuum_compact(store, volume_id, token, keep_pace, &pace, &out);
+    if (rc == 0)
+        rc = store_vacuum_commit(store, volume_id, token, &out);
+    pthread_mutex_lock(&w->lock);
+    end_locked(&r, garbage, rc, &out);
+    pthread_mutex_unlock(&w->lock);
+}
+
+/* ---- a disk's round ---- */
+
+/* The greatest share of garbage gives the most room for the least copying. */
+static int worst_first(const void *a, const void *b)
+{
+    const struct volume_info *x = a, *y = b;
+    double of_x = (double)x->deleted_bytes / (double)(x->file_bytes + 1);
+    double of_y = (double)y->deleted_bytes / (double)(y->file_bytes + 1);
+
+    return of_x > of_y ? -1 : of_x < of_y;
+}
+
+/* The first one comes an interval after the leader's word: by then it has seen all volumes, and said which are left alone. */
+static bool round_is_due(struct auto_vacuum *w, uint32_t disk)
+{
+    uint64_t now_ms = clock_mono_ms(), interval_ms;
+
+    pthread_mutex_lock(&w->lock);
+    interval_ms = (uint64_t)w->interval_s * 1000;
+    pthread_mutex_unlock(&w->lock);
+    if (interval_ms == 0 || store_loading(w->server->store))
+        return false;
+    if (w->round_ms[disk] == 0)
+        w->round_ms[disk] = now_ms;
+    if (now_ms - w->round_ms[disk] < interval_ms)
+        return false;
+    w->round_ms[disk] = now_ms;
+    return true;
+}
+
+static uint32_t step(void *arg, uint32_t disk)
+{
+    struct auto_vacuum *w = arg;
+    struct store *store = w->server->store;
+    struct volume_info *all;
+    uint32_t count;
+
+    if (!round_is_due(w, disk) || store_snapshot(store, &all, &count) != 0)
+        return LOOK_MS;
+    qsort(all, count, sizeof *all, worst_first);
+    for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
+        if (store_disk_of(store, all[i].location_index) == disk)
+            vacuum(w, all[i].id);
+    free(all);
+    return LOOK_MS;
+}
+
+/* ---- the leader ---- */
+
+void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *policy)
+{
+    uint32_t *ids = policy != NULL ? calloc(policy->n_left_alone + 1, sizeof *ids) : NULL;
+
+    pthread_mutex_lock(&w->lock);
+    w->following = ids != NULL && policy->garbage_threshold >= 0 && policy->garbage_threshold <= 1;
+    w->interval_s = 0;
+    if (w->following) {
+        uint32_t *old = w->left_alone;
+
+        for (size_t i = 0; i < policy->n_left_alone; i++)
+            ids[i] = policy->left_alone[i];
+        w->threshold = policy->garbage_threshold;
+        w->interval_s = policy->interval_seconds;
+        w->left_alone_count = policy->n_left_alone;
+        w->left_alone = ids;
+        ids = old;
+    }
+    pthread_mutex_unlock(&w->lock);
+    free(ids);
+}
+
+static void fill_result(MasterPb__VacuumResult *m, const struct note *n)
+{
+    master_pb__vacuum_result__init(m);
+    m->volume_id = n->volume_id;
+    m->garbage = n->garbage;
+    m->before_bytes = n->before_bytes;
+    m->after_bytes = n->after_bytes;
+    if (n->backoff == NULL)
+        return;
+    m->failures = n->backoff->failures;
+    m->why = n->backoff->why;
+    m->next_try_seconds = vacuum_backoff_left_s(n->backoff, clock_mono_ms());
+}
+
+void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream)
+{
+    MasterPb__Heartbeat beat = MASTER_PB__HEARTBEAT__INIT;
+    MasterPb__VacuumResult results[TOLD_MAX], *list[TOLD_MAX];
+    struct note *n;
+
+    beat.vacuums = list;
+    pthread_mutex_lock(&w->lock);
+    prune_notes_locked(w);
+    LIST_FOREACH(n, &w->notes, entry) {
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was pruned has left the list */
+        bool again = n->backoff != NULL && beat.n_vacuums < TOLD_MAX / 2; /* the other half is for news */
+
+        if (!w->following || beat.n_vacuums == TOLD_MAX || !(n->untold || again))
+            continue;
+        list[beat.n_vacuums] = &results[beat.n_vacuums];
+        fill_result(list[beat.n_vacuums++], n);
+        n->untold = false;
+    }
+    if (beat.n_vacuums > 0)
+        grpc_call_send(stream, &beat.base);
+    pthread_mutex_unlock(&w->lock);
+}
+
+/* ---- operators ---- */
+
+void auto_vacuum_status(struct auto_vacuum *w, struct jsonw *out)
+{
+    const struct note *n;
+
+    pthread_mutex_lock(&w->lock);
+    jsonw_put_object(out, "Vacuum");
+    jsonw_put_u64(out, "IntervalSeconds", w->interval_s);
+    jsonw_put_double(out, "GarbageThreshold", w->threshold);
+    jsonw_put_u64(out, "Vacuumed", w->vacuumed);
+    jsonw_put_array(out, "Running");
+    LIST_FOREACH(n, &w->notes, entry)
+        if (n->running || n->callers > 0)
+            jsonw_u64(out, n->volume_id);
+    jsonw_array_end(out);
+    jsonw_put_array(out, "Failing");
+    LIST_FOREACH(n, &w->notes, entry)
+        if (n->backoff != NULL)
+            vacuum_backoff_status(n->backoff, n->volume_id, clock_mono_ms(), out);
+    jsonw_array_end(out);
+    jsonw_object_end(out);
+    pthread_mutex_unlock(&w->lock);
+}
+
+void auto_vacuum_metrics(struct auto_vacuum *w, struct metric_text *out)
+{
+    pthread_mutex_lock(&w->lock);
+    metric_text_head(out, "dfs_volume_vacuums_total", "counter", "Vacuums that this server began by itself.");
+    metric_text_u64(out, "dfs_volume_vacuums_total", "success=\"true\"", w->vacuumed);
+    metric_text_u64(out, "dfs_volume_vacuums_total", "success=\"false\"", w->failed);
+    metric_text_head(out, "dfs_volume_vacuum_freed_bytes_total", "counter", "By how much those made volumes smaller.");
+    metric_text_u64(out, "dfs_volume_vacuum_freed_bytes_total", "", w->freed_bytes);
+    pthread_mutex_unlock(&w->lock);
+}
+
+/* ---- life ---- */
+
+int auto_vacuum_new(struct volume_server *s, struct auto_vacuum **out)
+{
+    struct auto_vacuum *w = calloc(1, sizeof *w);
+    int rc;
+
+    if (w == NULL)
+        return DFS_ENOMEM;
+    w->server = s;
+    pthread_mutex_init(&w->lock, NULL);
+    pthread_cond_init(&w->run_ended, NULL);
+    rc = disk_threads_start(s->store, "vs-vacuum", step, w, &w->disk_threads);
+    if (rc == 0)
+        *out = w;
+    else
+        auto_vacuum_free(w);
+    return rc;
+}
+
+void auto_vacuum_stop(struct auto_vacuum *w)
+{
+    if (w == NULL)
+        return;
+    disk_threads_stop(w->disk_threads);
+    w->disk_threads = NULL;
+}
+
+void auto_vacuum_free(struct auto_vacuum *w)
+{
+    if (w == NULL)
+        return;
+    CHECK(w->disk_threads == NULL);
+    for (struct note *n = LIST_FIRST(&w->notes), *next; n != NULL; n = next) {
+        next = LIST_NEXT(n, entry);
+        free(n->backoff);
+        free(n);
+    }
+    pthread_cond_destroy(&w->run_ended);
+    pthread_mutex_destroy(&w->lock);
+    free(w->left_alone);
+    free(w);
+}

@@ -1,0 +1,18 @@
+/* One thread for each disk of a store, so that a slow disk holds up no other. */
+#ifndef DFS_VOLUME_MAINTENANCE_DISK_THREADS_H
+#define DFS_VOLUME_MAINTENANCE_DISK_THREADS_H
+
+#include <stdint.h>
+
+struct disk_threads;
+struct store;
+
+/* Does some work on that disk (store_disk_of()), and returns the milliseconds until it is to be called again. */
+typedef uint32_t disk_threads_step_fn(void *arg, uint32_t disk);
+
+/* name is a constant.  DFS_ENOMEM, DFS_ENOTHREAD. */
+int disk_threads_start(struct store *store, const char *name, disk_threads_step_fn *step, void *arg, struct disk_threads **out);
+/* Waits for the steps that are under way, and frees it.  NULL is fine. */
+void disk_threads_stop(struct disk_threads *c);
+
+#endif

@@ -1,0 +1,124 @@
+/* See scrub_state.h. */
+#include "volume/maintenance/scrub_state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/crc.h"
+#include "needle/err.h"
+
+#define ROW_BYTES 24u
+#define CRC_BYTES 4u
+/* A round is planned for this part of the period, and no volume waits for longer than that one: the rest is for delays. */
+#define ROUND_SHARE 0.8
+#define WAIT_SHARE 0.9
+
+static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
+
+/* Where it is, or would go. */
+static uint32_t place_of(const struct scrub_state *l, uint32_t volume_id)
+{
+    uint32_t at = 0;
+
+    for (uint32_t stride = 1u << 31; stride > 0; stride /= 2)
+        if (stride <= l->count - at && l->entries[at + stride - 1].volume_id < volume_id)
+            at += stride;
+    return at;
+}
+
+const struct scrub_entry *scrub_state_find(const struct scrub_state *l, uint32_t volume_id)
+{
+    uint32_t at = place_of(l, volume_id);
+
+    return at < l->count && l->entries[at].volume_id == volume_id ? &l->entries[at] : NULL;
+}
+
+struct scrub_entry *scrub_state_entry(struct scrub_state *l, uint32_t volume_id)
+{
+    uint32_t at = place_of(l, volume_id);
+
+    if (at < l->count && l->entries[at].volume_id == volume_id)
+        return &l->entries[at];
+    if (l->count == l->cap) {
+        struct scrub_entry *grown = reallocarray(l->entries, 2 * (size_t)l->cap + 8, sizeof *grown);
+
+        if (grown == NULL)
+            return NULL;
+        l->entries = grown;
+        l->cap = 2 * l->cap + 8;
+    }
+    memmove(&l->entries[at + 1], &l->entries[at], (l->count++ - at) * sizeof *l->entries);
+    l->entries[at] = (struct scrub_entry){.volume_id = volume_id};
+    return &l->entries[at];
+}
+
+uint8_t *scrub_state_encode(const struct scrub_state *l, size_t *bytes)
+{
+    size_t at = sizeof magic;
+    uint8_t *out = malloc(at + (size_t)l->count * ROW_BYTES + CRC_BYTES);
+
+    if (out == NULL)
+        return NULL;
+    memcpy(out, magic, sizeof magic);
+    for (uint32_t i = 0; i < l->count; i++, at += ROW_BYTES) {
+        const struct scrub_entry *e = &l->entries[i];
+
+        be32_put(out + at, e->volume_id);
+        be32_put(out + at + 4, e->scrubbed_ms != 0 && (e->all_due_ms != 0 || e->part_due_ms != 0 || e->running));
+        be64_put(out + at + 8, e->scrubbed_ms);
+        be64_put(out + at + 16, e->changed_ns);
+    }
+    be32_put(out + at, crc32c(0, out, at));
+    *bytes = at + CRC_BYTES;
+    return out;
+}
+
+static int decode_row(const char *row, struct scrub_state *l)
+{
+    struct scrub_entry *e;
+
+    if (l->count > 0 && be32_get(row) <= l->entries[l->count - 1].volume_id)
+        return DFS_ECORRUPT;
+    e = scrub_state_entry(l, be32_get(row));
+    if (e == NULL)
+        return DFS_ENOMEM;
+    e->all_due_ms = be32_get(row + 4) != 0;
+    e->scrubbed_ms = be64_get(row + 8);
+    e->changed_ns = be64_get(row + 16);
+    return 0;
+}
+
+int scrub_state_decode(struct bytes file, struct scrub_state *l)
+{
+    size_t end = file.n - CRC_BYTES;
+    int rc = 0;
+
+    if (file.n % ROW_BYTES != sizeof magic + CRC_BYTES || memcmp(file.p, magic, sizeof magic) != 0 ||
+        be32_get(file.p + end) != crc32c(0, file.p, end))
+        return DFS_ECORRUPT;
+    for (size_t at = sizeof magic; rc == 0 && at < end; at += ROW_BYTES)
+        rc = decode_row(file.p + at, l);
+    if (rc != 0)
+        l->count = 0;
+    return rc;
+}
+
+void scrub_schedule_see(struct scrub_schedule *r, const struct scrub_entry *e)
+{
+    r->total_bytes += e->dat_bytes + 1;
+    if (r->oldest == NULL || e->scrubbed_ms < r->oldest->scrubbed_ms)
+        r->oldest = e;
+    if (r->newest == NULL || e->scrubbed_ms >= r->newest->scrubbed_ms)
+        r->newest = e;
+}
+
+bool scrub_schedule_is_due(const struct scrub_schedule *r, uint64_t period_ms, uint64_t now_ms)
+{
+    double period = (double)period_ms, now = (double)now_ms, share;
+
+    if (r->oldest == NULL || period_ms == 0)
+        return false;
+    share = (double)(r->newest->dat_bytes + 1) / (double)r->total_bytes;
+    return now >= (double)r->newest->scrubbed_ms + ROUND_SHARE * period * share ||
+           now >= (double)r->oldest->scrubbed_ms + WAIT_SHARE * period;
+}

@@ -1,0 +1,112 @@
+/* From a view, and the answers of sisters, to a verdict: see read_eligibility.h. */
+#include "volume/read/read_eligibility.h"
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/engine/mistakes.h"
+#include "volume/sets/sets_read.h"
+
+#define POLLS_MAX 3u
+#define NEWER_SET_MS 1000u
+
+static void decide(struct read_eligibility *x);
+
+static bool responses(const struct set_view *v, uint32_t confirmed)
+{
+    if (v->role == SET_LEGACY && v->count == 0)
+        return true;
+    return (v->role == SET_LEGACY || (v->role == SET_FULL && v->checked)) && (v->leased || v->generation == confirmed);
+}
+
+bool read_eligible_at_once(struct sets *sets, uint32_t volume_id)
+{
+    struct set_view v;
+    sets_view(sets, volume_id, &v);
+    return responses(&v, 0) || mistake_for_tests == MISTAKE_RETURNED_COPY_SERVES;
+}
+
+bool read_still_eligible(struct sets *sets, uint32_t volume_id)
+{
+    struct set_view v;
+    sets_view(sets, volume_id, &v);
+    return (v.role != SET_BACKFILLING && v.role != SET_UNKNOWN) || mistake_for_tests == MISTAKE_RETURNED_COPY_SERVES;
+}
+
+static void on_waited(struct set_wait *w, int rc)
+{
+    (void)rc; /* the view tells */
+    decide(CONTAINER_OF(w, struct read_eligibility, wait));
+}
+
+static void on_polled(struct set_wait *w, int rc)
+{
+    struct read_eligibility *x = CONTAINER_OF(w, struct read_eligibility, wait);
+    if (rc == 0)
+        x->confirmed = w->generation;
+    if (rc != DFS_ESTALE) {
+        decide(x);
+        return;
+    }
+    w->generation++;
+    w->deadline_ms = NEWER_SET_MS;
+    w->done = on_waited;
+    sets_await(x->sets, w);
+}
+
+/* Also before a read is relayed: that brings the newest set, and shows who is silent. */
+static void poll_peers(struct read_eligibility *x, uint32_t generation)
+{
+    x->polls++;
+    x->asked = x->wait.generation = generation;
+    x->wait.done = on_polled;
+    sets_confirm(x->sets, &x->wait);
+}
+
+static void let_settle(struct read_eligibility *x)
+{
+    x->settled = true;
+    x->wait.generation = 0;
+    x->wait.done = on_waited;
+    sets_await_settled(x->sets, &x->wait);
+}
+
+/* Where no other server can help.  A set of one may come from a backup, which only the leader can tell. */
+static bool should_settle(const struct read_eligibility *x, const struct set_view *v)
+{
+    bool is_on_its_own = v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked));
+    return !x->settled && (v->role == SET_UNKNOWN || v->role == SET_LEGACY || is_on_its_own);
+}
+
+static void decide(struct read_eligibility *x)
+{
+    struct set_view v;
+    if (!loop_is_current(x->wait.loop)) { /* the server has stopped */
+        x->done(x->arg, READ_REJECT);
+        return;
+    }
+    sets_view(x->sets, x->wait.volume_id, &v);
+    if (responses(&v, x->confirmed))
+        x->done(x->arg, READ_SERVE);
+    else if (should_settle(x, &v))
+        let_settle(x);
+    else if (v.generation != x->asked && x->polls < POLLS_MAX)
+        poll_peers(x, v.generation);
+    else if (v.role == SET_LEGACY) /* a foreign sister would answer whether or not it is still a member */
+        x->done(x->arg, READ_SERVE_STALE);
+    else if (x->relayed)
+        x->done(x->arg, v.role == SET_FULL || v.role == SET_UNKNOWN ? READ_SERVE_STALE : READ_REJECT);
+    else
+        x->done(x->arg, READ_FORWARD);
+}
+
+void read_eligibility_ask(struct read_eligibility *x, struct loop *loop, uint32_t volume_id)
+{
+    struct set_view v;
+    x->wait.loop = loop;
+    x->wait.volume_id = volume_id;
+    sets_view(x->sets, volume_id, &v);
+    if (should_settle(x, &v))
+        let_settle(x);
+    else
+        poll_peers(x, v.generation);
+}

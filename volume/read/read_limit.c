@@ -1,0 +1,89 @@
+/* A download beyond -concurrentDownloadLimitMB: another server that has the file answers it, or it waits for its turn.  It keeps
+ * nothing meanwhile and begins anew then. */
+#include "volume/read/read_op.h"
+
+#include <inttypes.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+
+struct read_turn {
+    struct vs_request q; /* first: the request's user */
+    struct in_flight_waiter place;
+    struct http_req *r;
+    uint64_t bytes;
+    bool in;
+};
+
+static void on_close(struct http_req *r)
+{
+    struct read_turn *t = r->user;
+    if (t->in)
+        in_flight_give(&vs_of(r)->downloads, t->bytes);
+}
+
+static struct read_turn *turn_of(struct http_req *r)
+{
+    struct vs_request *q = r->user;
+    return q != NULL && q->on_close == on_close ? CONTAINER_OF(q, struct read_turn, q) : NULL;
+}
+
+static void refuse(struct http_req *r)
+{
+    const struct in_flight *f = &vs_of(r)->downloads;
+    vs_reply_error(r, 429, "too many requests: downloads of %" PRIu64 " bytes are under way, %" PRIu64
+                   " are let out together; try again", atomic_load(&f->bytes), f->limit_bytes);
+}
+
+static void read_again(struct http_req *r)
+{
+    struct bytes path;
+    if (vs_path(r, &path) == 0)
+        vs_read_request(r, path);
+}
+
+static void on_turn(struct in_flight_waiter *p, int rc)
+{
+    struct read_turn *t = CONTAINER_OF(p, struct read_turn, place);
+    t->in = rc == 0;
+    if (t->r->dead)
+        return;
+    if (rc == 0)
+        read_again(t->r);
+    else
+        refuse(t->r);
+}
+
+void read_limit_wait(struct http_req *r)
+{
+    struct read_turn *t = turn_of(r);
+    if (in_flight_wait(&vs_of(r)->downloads, &t->place, r, t->bytes) != 0)
+        refuse(r);
+}
+
+bool read_limit_acquire(struct read_op *op, uint64_t bytes)
+{
+    struct http_req *r = op->r;
+    struct read_turn *t = turn_of(r);
+    /* The chunks of a manifest count where they are read, perhaps here: they must not wait for their own sum. */
+    if (op->head || op->mf != NULL || (t != NULL && t->in))
+        return true;
+    if (in_flight_try(&op->l->server->downloads, bytes)) {
+        op->counted_bytes = bytes;
+        return true;
+    }
+    server_metrics_event(&op->l->server->metrics, EVENT_DOWNLOAD_LIMIT);
+    t = http_req_alloc(r, sizeof *t);
+    if (t == NULL) {
+        read_op_release(op);
+        refuse(r);
+        return false;
+    }
+    *t = (struct read_turn){.q = {NULL, NULL, on_close}, .place.turn = on_turn, .r = r, .bytes = bytes};
+    r->user = t;
+    if (op->l->server->o.read_mode != VOLUME_READ_LOCAL && proxy_to_replica(op, PROXY_BUSY))
+        return false;
+    read_op_release(op);
+    read_limit_wait(r);
+    return false;
+}

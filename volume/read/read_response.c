@@ -1,0 +1,284 @@
+/* The answer to a GET or HEAD whose file is at hand: status, headers, and which bytes follow. */
+#include "volume/read/read_op.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/gzip.h"
+#include "net/text/ascii.h"
+#include "volume/read/image_response.h"
+
+/* ---- what is said, and by whom ---- */
+
+/* The stored pair of that name; empty: none that could be a header. */
+static struct bytes pair_get(json_t *pairs, const char *name)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach(pairs, key, value) {
+        struct bytes v = bytes_of(json_string_value(value), json_string_length(value));
+        if (json_is_string(value) && bytes_ieq(bytes_str(key), bytes_str(name)) && v.n > 0 && http_is_value(v))
+            return v;
+    }
+    return BYTES_NONE;
+}
+
+/* Each of these headers is there once, as the request wants it, else as it was stored with the file, else as we have it. */
+enum said { SAID_TYPE, SAID_DISPOSITION, SAID_ENCODING, SAID_LANGUAGE, SAID_CACHE, SAID_EXPIRES, SAID_COUNT };
+static const struct {
+    const char *name, *param;
+} said[SAID_COUNT] = {
+    [SAID_TYPE] = {"Content-Type", "response-content-type"},
+    [SAID_DISPOSITION] = {"Content-Disposition", "response-content-disposition"},
+    [SAID_ENCODING] = {"Content-Encoding", "response-content-encoding"},
+    [SAID_LANGUAGE] = {"Content-Language", "response-content-language"},
+    [SAID_CACHE] = {"Cache-Control", "response-cache-control"},
+    [SAID_EXPIRES] = {"Expires", "response-expires"},
+};
+
+static struct bytes say(const struct read_op *op, json_t *pairs, enum said what)
+{
+    struct bytes v = read_override(op, said[what].param);
+    return v.n > 0 || pairs == NULL ? v : pair_get(pairs, said[what].name);
+}
+
+static void add_said(struct read_op *op, json_t *pairs, enum said what)
+{
+    struct bytes v = say(op, pairs, what);
+    if (v.n > 0)
+        http_reply_header(op->r, said[what].name, v);
+}
+
+/* What the answer itself says: a pair of such a name would make two headers of one. */
+static bool is_responses_own(struct bytes name)
+{
+    static const struct bytes own[] = {
+        BYTES_LIT("accept-ranges"), BYTES_LIT("access-control-allow-credentials"), BYTES_LIT("access-control-allow-origin"),
+        BYTES_LIT("access-control-expose-headers"), BYTES_LIT("content-range"), BYTES_LIT("etag"), BYTES_LIT("last-modified"),
+        BYTES_LIT("vary"), BYTES_LIT("x-amz-request-id"), BYTES_LIT("x-dfs-reason"), BYTES_LIT(STALE_HEADER),
+        BYTES_LIT("x-file-store"),
+    };
+    for (size_t i = 0; i < ARRAY_LEN(own); i++)
+        if (bytes_ieq(name, own[i]))
+            return true;
+    for (size_t i = 0; i < SAID_COUNT; i++)
+        if (bytes_ieq(name, bytes_str(said[i].name)))
+            return true;
+    return false;
+}
+
+static void add_pairs(struct http_req *r, json_t *pairs)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach(pairs, key, value) if (json_is_string(value) && !is_responses_own(bytes_str(key)))
+        http_reply_header(r, key, bytes_of(json_string_value(value), json_string_length(value)));
+}
+
+/* ---- headers ---- */
+
+static struct bytes content_type(const struct read_op *op, struct bytes name)
+{
+    const struct needle *n = &op->nr.needle;
+    struct bytes octets = BYTES_LIT("application/octet-stream");
+    bool stored = n->mime.n > 0;
+    if (stored && !(n->mime.n >= octets.n && bytes_ieq(bytes_of(n->mime.p, octets.n), octets)))
+        return n->mime;
+    struct bytes ext = op->ext.n > 0 ? op->ext : http_name_ext(name);
+    struct bytes type = ext.n > 0 ? http_mime_by_ext(ext) : BYTES_NONE;
+    return type.p != NULL ? type : stored ? n->mime : octets;
+}
+
+static void add_disposition(struct read_op *op, struct bytes name, json_t *pairs)
+{
+    char text[3 * NEEDLE_NAME_MAX + 64];
+    struct bytes v = say(op, pairs, SAID_DISPOSITION);
+    if (v.n == 0 && name.n > 0)
+        v = bytes_of(text, http_disposition_format(op->attachment, needle_text_fit(name, NEEDLE_NAME_MAX), text));
+    if (v.n > 0)
+        http_reply_header(op->r, "Content-Disposition", v);
+}
+
+/* What tells this form of the content from another one, and when it was made. */
+static void add_validators(struct read_op *op, bool gzip)
+{
+    struct http_req *r = op->r;
+    char etag[READ_ETAG_MAX], date[HTTP_DATE_BYTES + 1];
+    if (op->stale)
+        http_reply_header(r, STALE_HEADER, BYTES_LIT("true"));
+    http_reply_own_header(r, BYTES_LIT("ETag"), read_etag(op, gzip, etag));
+    if (op->nr.needle.last_modified_s != 0) {
+        http_date_format(read_modified_s(op), date);
+        http_reply_own_header(r, BYTES_LIT("Last-Modified"), bytes_of(date, HTTP_DATE_BYTES));
+    }
+    if ((op->nr.needle.flags & NEEDLE_COMPRESSED) != 0)
+        http_reply_header(r, "Vary", BYTES_LIT("Accept-Encoding"));
+}
+
+static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t *pairs)
+{
+    struct http_req *r = op->r;
+    add_validators(op, gzip);
+    http_reply_own_header(r, BYTES_LIT("Accept-Ranges"), BYTES_LIT("bytes"));
+    if (op->mf != NULL)
+        http_reply_header(r, "X-File-Store", BYTES_LIT("chunked"));
+    if (op->image != NULL && image_unscaled(op->image) != NULL)
+        http_reply_header(r, "X-Dfs-Reason", bytes_str(image_unscaled(op->image)));
+    if (op->multi) /* the envelope is neither of that type nor encoded: its parts are */
+        http_reply_headerf(r, "Content-Type", "multipart/byteranges; boundary=%s", op->boundary);
+    else
+        http_reply_header(r, "Content-Type", op->type);
+    if (op->encoding.n > 0 && !op->multi)
+        http_reply_header(r, "Content-Encoding", op->encoding);
+    add_disposition(op, name, pairs);
+    if (op->params == NULL && pairs == NULL)
+        return;
+    add_said(op, pairs, SAID_LANGUAGE);
+    add_said(op, pairs, SAID_CACHE);
+    add_said(op, pairs, SAID_EXPIRES);
+    add_pairs(r, pairs);
+}
+
+static json_t *load_pairs(const struct read_op *op)
+{
+    const struct needle *n = &op->nr.needle;
+    return n->pairs.n > 0 ? json_loadb(n->pairs.p, n->pairs.n, 0, NULL) : NULL;
+}
+
+/* ---- the form ---- */
+
+/* "/3,01637037d6.gz" of a file that is gzip by its own type is that file, not its content. */
+static bool is_asked_as_gzip_file(const struct read_op *op)
+{
+    struct bytes mime = op->nr.needle.mime;
+    return bytes_ieq(op->ext, BYTES_LIT(".gz")) &&
+           (bytes_ieq(mime, BYTES_LIT("application/gzip")) || bytes_ieq(mime, BYTES_LIT("application/x-gzip")));
+}
+
+enum read_form read_form(const struct read_op *op)
+{
+    bool flagged = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0;
+    bool seen = op->nr.in_memory && !op->nr.meta_only;
+    /* In folders of others the flag may lie. */
+    if (!flagged || (seen && !gzip_looks_like(op->nr.data)) || is_asked_as_gzip_file(op))
+        return READ_AS_STORED;
+    return read_takes_gzip(op) ? READ_GZIP : READ_INFLATED;
+}
+
+/* ---- ends ---- */
+
+bool read_settled(struct read_op *op, bool gzip)
+{
+    struct http_req *r = op->r;
+    enum read_verdict v = read_conditions(op, &gzip);
+    if (v == READ_WANTED)
+        return false;
+    http_reply_begin(r, v == READ_NOT_MODIFIED ? 304 : 412);
+    add_validators(op, gzip);
+    if (v == READ_NOT_MODIFIED) { /* a cache keeps its copy by these (RFC 9110, 15.4.5) */
+        json_t *pairs = load_pairs(op);
+        add_said(op, pairs, SAID_CACHE);
+        add_said(op, pairs, SAID_EXPIRES);
+        json_decref(pairs);
+    }
+    http_reply_bytes(r, BYTES_NONE);
+    read_op_release(op);
+    return true;
+}
+
+static void reply_outside(struct read_op *op, bool gzip)
+{
+    struct http_req *r = op->r;
+    http_reply_begin(r, 416);
+    add_validators(op, gzip);
+    http_reply_header(r, "Accept-Ranges", BYTES_LIT("bytes"));
+    http_reply_headerf(r, "Content-Range", "bytes */%" PRIu64, op->length);
+    http_reply_header(r, "Content-Type", BYTES_LIT("text/plain; charset=utf-8"));
+    http_reply_bytes(r, BYTES_LIT("invalid range: failed to overlap\n"));
+    read_op_release(op);
+}
+
+static void respond_from_memory(struct read_op *op, struct bytes data)
+{
+    struct http_req *r = op->r;
+    http_reply_bytes(r, bytes_of(data.p + op->ranges[0].first, op->ranges[0].count));
+    read_op_release(op);
+}
+
+/* ---- the answer ---- */
+
+/* Type and encoding of the content, for its headers or for those of its parts, which are made when this step is over. */
+static void choose_labels(struct read_op *op, struct bytes name, bool gzip, json_t *pairs)
+{
+    op->type = say(op, pairs, SAID_TYPE);
+    if (op->type.n == 0)
+        op->type = content_type(op, name);
+    op->encoding = read_override(op, said[SAID_ENCODING].param);
+    if (op->encoding.n == 0)
+        op->encoding = gzip ? BYTES_LIT("gzip") : say(op, pairs, SAID_ENCODING);
+    if (op->multi) {
+        op->type = vs_keep(op->r, op->type);
+        op->encoding = vs_keep(op->r, op->encoding);
+    }
+}
+
+/* What is sent, and the status for it.  False: none of the ranges is there, which is a 416. */
+static bool choose_ranges(struct read_op *op, uint64_t length, bool gzip, int *status)
+{
+    enum http_range_verdict verdict = HTTP_RANGE_NONE;
+    op->length = length;
+    if (read_range_applies(op, gzip))
+        verdict = http_range_parse(op->wants.range, length, op->ranges, &op->range_count);
+    if (verdict == HTTP_RANGE_UNSATISFIABLE)
+        return false;
+    if (verdict == HTTP_RANGE_NONE) {
+        op->ranges[0] = (struct http_range){0, length};
+        op->range_count = length > 0 ? 1 : 0;
+    }
+    op->multi = op->range_count > 1;
+    *status = verdict == HTTP_RANGE_OK ? 206 : 200;
+    return true;
+}
+
+void read_response(struct read_op *op, uint64_t length, bool gzip_encoding)
+{
+    struct http_req *r = op->r;
+    struct bytes name = op->url_name.n > 0 ? op->url_name : op->nr.needle.name;
+    int status;
+
+    if (read_settled(op, gzip_encoding))
+        return;
+    if (image_is_wanted(op, name)) {
+        image_response(op, name, length, gzip_encoding);
+        return;
+    }
+    if (!choose_ranges(op, length, gzip_encoding, &status)) {
+        reply_outside(op, gzip_encoding);
+        return;
+    }
+    json_t *pairs = load_pairs(op);
+    choose_labels(op, name, gzip_encoding, pairs);
+    uint64_t body_bytes = op->multi ? read_multipart_bytes(op) : op->range_count == 1 ? op->ranges[0].count : 0;
+    if (!read_limit_acquire(op, body_bytes)) {
+        json_decref(pairs);
+        return;
+    }
+    http_reply_begin(r, status);
+    add_headers(op, gzip_encoding, name, pairs);
+    json_decref(pairs);
+    if (status == 206 && !op->multi)
+        http_reply_headerf(r, "Content-Range", "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, op->ranges[0].first,
+                           op->ranges[0].first + op->ranges[0].count - 1, length);
+    if (body_bytes == 0) {
+        http_reply_bytes(r, BYTES_NONE);
+        read_op_release(op);
+    } else if (!op->head && op->fetch == NULL && op->nr.in_memory && !op->multi) {
+        respond_from_memory(op, op->nr.data);
+    } else {
+        read_body_start(op, body_bytes);
+    }
+}

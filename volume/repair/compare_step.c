@@ -1,0 +1,115 @@
+/* See standing.h. */
+#include "volume/repair/compare_step.h"
+
+#include "needle/err.h"
+#include "volume/handlers.h"
+
+DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t cut_ns)
+{
+    DfsPb__CompareQuestion q = DFS_PB__COMPARE_QUESTION__INIT;
+
+    q.volume_id = volume_id;
+    q.generation = generation;
+    q.step = step;
+    q.cut_ns = cut_ns;
+    return q;
+}
+
+uint32_t compare_peer_index(const struct set_view *view, const char *member)
+{
+    uint32_t i = 0;
+
+    while (i < view->count && strcmp(view->peers[i]->at.url, member) != 0)
+        i++;
+    return i;
+}
+
+static bool both_are_members(struct repairer *m, const char *member, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
+{
+    struct set_view view;
+
+    sets_view(m->server->sets, q->volume_id, &view);
+    out->generation = view.generation;
+    out->leased = view.leased;
+    out->checked = view.checked;
+    if (view.generation != q->generation)
+        return false;
+    if (member == NULL)
+        return view.role == SET_FULL || view.role == SET_BACKFILLING;
+    return view.role == SET_FULL && compare_peer_index(&view, member) < (q->step == STEP(AGREE) ? view.full : view.count);
+}
+
+static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStanding *out)
+{
+    struct volume_info info;
+
+    if (!store_volume_info(store, volume_id, &info))
+        return false;
+    out->version = info.version;
+    out->vacuumed = info.compact_revision != 0;
+    out->live_bytes = info.file_bytes - min_u64(info.deleted_bytes, info.file_bytes);
+    if ((info.no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0) {
+        out->mark = (info.no_write & VOLUME_MARKED) != 0 ? VOLUME_MARK_READONLY : VOLUME_MARK_DELETES_ONLY;
+        out->mark_kept = store_mark_is_kept(store, volume_id);
+    }
+    return true;
+}
+
+static int take_step(struct volume_server *s, struct repair_volume *t, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
+{
+    if (!stamp_is_credible(max_u64(q->cut_ns, q->inherited_ns)))
+        return DFS_ESTALE;
+    vs_stamp_seen(s, q->cut_ns);
+    switch (q->step) {
+    case STEP(LOOK):
+        /* It waits for the writer, too: a write of an older generation goes to no filling member, so newest_ns has to cover it. */
+        return store_copy_inherit(s->store, t->id, q->inherited_ns);
+    case STEP(CLOSE):
+        return vs_oldest_write_ns(s, t->id) <= q->cut_ns ? DFS_EBUSY : store_copy_close(s->store, t->id, q->cut_ns, &out->digest);
+    case STEP(AGREE):
+        return store_copy_agree(s->store, t->id, q->generation, q->cut_ns);
+    case STEP(SUM):
+        atomic_store(&t->sum_unverified, true);
+        return 0;
+    default:
+        return DFS_EUNSUPPORTED;
+    }
+}
+
+static DfsPb__CompareOutcome outcome_of(struct volume_server *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
+                                        DfsPb__CopyStanding *out)
+{
+    struct copy_facts facts;
+
+    out->mending = atomic_load(&t->repairing_threads) > 0; /* before the digest is taken */
+    int rc = take_step(s, t, q, out);
+    if (store_copy_facts(s->store, t->id, &facts) != 0 || !describe(s->store, t->id, out))
+        return OUTCOME(NOT_OPEN);
+    out->newest_ns = facts.newest_ns;
+    out->agreed_ns = facts.agreed_ns;
+    out->forgot_ns = facts.forgot_ns;
+    out->opened_ns = facts.opened_ns;
+    out->inherited_ns = facts.inherited_ns;
+    if (q->step == STEP(LOOK))
+        out->digest = facts.digest;
+    if (!facts.summed || atomic_load(&t->sum_unverified))
+        return OUTCOME(NOT_SUMMED);
+    if (rc == DFS_EBUSY)
+        return OUTCOME(WRITING);
+    if (rc == DFS_ESTALE)
+        return OUTCOME(OTHER_CUT);
+    return rc == 0 ? OUTCOME(DONE) : OUTCOME(NOT_OPEN);
+}
+
+void compare_step_run(struct repairer *m, const char *member, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
+{
+    dfs_pb__copy_standing__init(out);
+    if (!both_are_members(m, member, q, out))
+        return;
+
+    struct repair_volume *t = repair_volume_get(m, q->volume_id);
+    out->outcome = t != NULL ? outcome_of(m->server, t, q, out) : OUTCOME(NOT_OPEN);
+    /* The step may have taken long, and the lease has to hold at its end. */
+    if (!both_are_members(m, member, q, out))
+        out->outcome = OUTCOME(NO_MEMBER);
+}

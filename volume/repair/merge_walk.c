@@ -1,0 +1,375 @@
+/* See sweep.h. */
+#include "volume/repair/merge_walk.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/attic/attic.h"
+#include "volume/repair/pull.h"
+
+/* Of the records of one Take, unless a single one is larger. */
+#define TAKE_BYTES (4u << 20)
+#define TAKE_BYTES_PER_MS_MIN 100u
+/* Fewer are what writes leave that were sent twice, and are copied. */
+#define TWINS_MAX 64u
+#define TWIN_BYTES_MAX (256u << 20)
+/* How far a file is looked for that both copies have. */
+#define PROBE_ROWS 32u
+#define PROBE_PAGES 8u
+
+struct sweep {
+    struct pair *pair;
+    struct verdict_rules *rules;
+    struct row_walk walk;
+    uint32_t count; /* of this page */
+    struct copy_row mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
+    uint64_t keys[WIRE_ROWS_MAX];
+    struct past_list past; /* this copy's versions of the keys whose verdicts depend on them */
+};
+
+static int after_reading(struct pair *p, struct row_page *page, int rc)
+{
+    if (rc != 0)
+        return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : DFS_EIO, "cannot read this copy: %s", dfs_err_text(rc));
+    return pair_pace(p, repair_count_read(p->repairer, page));
+}
+
+/* ---- a page with the rows of both ---- */
+
+static enum verdict verdict_if(const struct sweep *s, uint32_t i, bool succeeds)
+{
+    struct verdict_rules rules = *s->rules;
+
+    rules.succeeds = succeeds;
+    return verdict_of(&rules, &s->mine[i], &s->theirs[i]);
+}
+
+static enum verdict verdict_at(const struct sweep *s, uint32_t i)
+{
+    struct past_list past = past_of_key(&s->past, s->mine[i].key);
+    bool succeeds = false;
+
+    for (size_t k = 0; k < past.count; k++)
+        succeeds |= past.v[k].written_ns == s->theirs[i].time_ns || past.v[k].died_ns == s->theirs[i].time_ns;
+    return verdict_if(s, i, succeeds);
+}
+
+/* It reads the whole index, but only where a crash has cost this copy its last agreed cuts and the source was opened since. */
+static int recall_past(struct sweep *s)
+{
+    struct past_list keys = {0};
+    struct attic_query q = {.volume_id = s->pair->id, .any_age = true, .keys = &keys};
+    int rc = 0;
+
+    s->past.count = 0;
+    for (uint32_t i = 0; i < s->count && s->rules->filling && rc == 0; i++)
+        if (verdict_if(s, i, false) != verdict_if(s, i, true))
+            rc = past_add(&keys, &(struct past){.key = s->mine[i].key, .kind = PAST_LIVE});
+    past_sort(&keys);
+    if (rc == 0 && keys.count > 0)
+        rc = attic_each(s->pair->store, &q, past_add, &s->past);
+    past_sort(&s->past);
+    free(keys.v);
+    return rc;
+}
+
+/* To make all twins equal would write the volume a second time.  The sister follows at the next meeting. */
+static int count_twins(struct sweep *s)
+{
+    struct pair *p = s->pair;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if (verdict_are_variants(s->rules, &s->mine[i], &s->theirs[i])) {
+            p->variants++;
+            p->variant_bytes += s->mine[i].size;
+        }
+    if (p->variants < TWINS_MAX && p->variant_bytes < TWIN_BYTES_MAX)
+        return 0;
+    log_info("volume %u: %s has the same files with other append times, as SeaweedFS leaves them; they stay so", p->id,
+             pair_url(p));
+    int rc = store_copy_inherit(p->store, p->id, s->rules->cut_ns + 1);
+    return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are computed anew");
+}
+
+/* A tombstone is yielded to at once: a look-up by key would not show it, and the record here would pass for a lost one. */
+static int pull_winners(struct sweep *s, enum merge_side side)
+{
+    struct pair *p = s->pair;
+    uint32_t count = 0, yielded = 0;
+    uint64_t yielded_key = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < s->count && rc == 0; i++) {
+        enum verdict verdict = verdict_at(s, i);
+        bool yields = verdict == VERDICT_YIELD && (side == MERGE_LOCAL || s->theirs[i].kind == ROW_TOMBSTONE);
+
+        if (verdict == VERDICT_PULL || yields)
+            s->chosen[count++] = s->theirs[i];
+        else if (verdict == VERDICT_UNDECIDED)
+            p->undecided_key = s->mine[i].key;
+        else if (verdict == VERDICT_TORN)
+            rc = pull_over_torn(p, s->theirs[i]);
+        if (yields && yielded++ == 0)
+            yielded_key = s->mine[i].key;
+    }
+    if (rc == 0 && yielded > 0)
+        log_warning("volume %u gives up %u versions that %s has not, the first of key %" PRIx64 ": they count as deleted or never "
+                    "acknowledged, and stay in the .dat until its next vacuum", p->id, yielded, pair_url(p), yielded_key);
+    return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
+}
+
+/* ---- the sister's rows ---- */
+
+/* A walk that does not go forward would never end. */
+static int take_page(struct sweep *s, const DfsPb__CopyAnswer *answer)
+{
+    struct row_walk now;
+
+    if (wire_walk_unpack(answer->walk, &now) != 0 || wire_rows_unpack(answer->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
+        now.files == 0 || (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
+        return pair_garbage(s->pair);
+    s->walk.files = now.files;
+    s->walk.next = now.next;
+    s->walk.end = now.end;
+    s->pair->walking = now.next < now.end;
+    return 0;
+}
+
+static int list_theirs(struct sweep *s)
+{
+    DfsPb__RowWalk walk = wire_walk_pack(&s->walk);
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    const DfsPb__CopyAnswer *answer;
+    struct pair_call call;
+
+    request.walk = &walk;
+    int rc = pair_call(s->pair, PEER_SERVICE "List", &request, &call, &answer);
+    if (rc == 0)
+        rc = take_page(s, answer);
+    pair_call_end(&call);
+    return rc;
+}
+
+/* All that this copy has from before the agreed cut is older than a tombstone from behind it, and the writer knows the rest. */
+static bool only_missed_deletes(const struct sweep *s)
+{
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->theirs[i].kind != ROW_TOMBSTONE || s->theirs[i].time_ns <= s->pair->mine.agreed_ns)
+            return false;
+    return s->rules->filling;
+}
+
+/* A tombstone in a backup may be older than an acknowledged file here, and only the record's time tells. */
+static bool may_have_outdated_deletes(const struct sweep *s)
+{
+    uint64_t before_ns = min_u64(s->pair->theirs.opened_ns, s->pair->mine.newest_ns);
+
+    for (uint32_t i = 0; i < s->count && !s->rules->timeless; i++)
+        if (s->theirs[i].kind == ROW_TOMBSTONE && s->theirs[i].time_ns < before_ns)
+            return true;
+    return false;
+}
+
+static int their_page(struct sweep *s)
+{
+    struct pair *p = s->pair;
+    int rc = list_theirs(s);
+
+    if (rc != 0)
+        return rc;
+    struct row_page page = {.volume_id = p->id, .count = s->count, .rows = s->mine};
+    for (uint32_t i = 0; i < s->count; i++)
+        s->mine[i] = (struct copy_row){.key = s->theirs[i].key};
+    bool needs_times = may_have_outdated_deletes(s);
+    if (needs_times || !only_missed_deletes(s))
+        rc = store_rows_find(p->store, s->walk.keys_only && !needs_times, &page);
+    rc = after_reading(p, &page, rc);
+    if (rc == 0)
+        rc = count_twins(s);
+    if (rc == 0)
+        rc = recall_past(s);
+    return rc == 0 ? pull_winners(s, MERGE_PEER) : rc;
+}
+
+/* ---- this copy's rows ---- */
+
+static int find_theirs(struct sweep *s)
+{
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    const DfsPb__CopyAnswer *answer;
+    struct pair_call call;
+    uint32_t count;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        s->keys[i] = s->mine[i].key;
+    request.keys = s->keys;
+    request.n_keys = s->count;
+    int rc = pair_call(s->pair, PEER_SERVICE "Find", &request, &call, &answer);
+    if (rc == 0 && (wire_rows_of_keys(&request, answer, s->theirs, &count) != 0 || count != s->count))
+        rc = pair_garbage(s->pair);
+    pair_call_end(&call);
+    return rc;
+}
+
+/* Of the first `count` chosen rows. */
+static void note_taken(struct sweep *s, uint32_t count, const DfsPb__CopyAnswer *answer)
+{
+    struct pair *p = s->pair;
+    uint64_t unagreed = 0;
+
+    p->given += answer->taken;
+    if (!s->rules->filling || s->rules->source_lost || answer->taken <= answer->expired)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        unagreed += s->chosen[i].time_ns > s->rules->mine.agreed_ns;
+    s->rules->source_lost = p->repair_volume->notes.source_lost = answer->taken > answer->expired + unagreed;
+    if (s->rules->source_lost)
+        log_warning("volume %u: %s has lost versions that all copies once had, as a restored backup would; they go back to it",
+                    p->id, pair_url(p));
+    else
+        log_info("volume %u: %s gets %u versions from before its start, which it may have lost", p->id, pair_url(p), answer->taken);
+}
+
+/* A sister with a full disk must not keep this member from getting what that one has. */
+static int await_taken(struct sweep *s, uint32_t count, struct pair_call *call)
+{
+    const DfsPb__CopyAnswer *answer;
+    int rc = pair_call_wait(s->pair, call, &answer);
+
+    if (rc == 0)
+        note_taken(s, count, answer);
+    if (rc == 0 || s->rules->filling || s->rules->timeless)
+        return rc;
+    s->pair->refused = true;
+    return pair_holds(s->pair);
+}
+
+static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
+{
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    struct pair_call call = {0};
+    uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
+
+    s->pair->paced_bytes += bytes; /* they are booked when the sister fetches them */
+    request.cut_ns = s->pair->cut_ns;
+    int rc = pair_pace(s->pair, 0);
+    if (rc == 0)
+        rc = wire_rows_pack(s->chosen, count, &request.rows);
+    if (rc == 0)
+        rc = pair_call_begin(s->pair, PEER_SERVICE "Take", &request, deadline_ms, &call);
+    if (rc == 0)
+        rc = await_taken(s, count, &call);
+    pair_call_end(&call);
+    free(request.rows.data);
+    return rc;
+}
+
+static int give(struct sweep *s)
+{
+    uint32_t count = 0;
+    uint64_t bytes = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < s->count && rc == 0 && !s->pair->refused; i++) {
+        if (verdict_at(s, i) == VERDICT_GIVE) {
+            s->chosen[count++] = s->mine[i];
+            bytes += s->mine[i].size;
+        }
+        if (count > 0 && (bytes >= TAKE_BYTES || i + 1 == s->count)) {
+            rc = give_rows(s, count, bytes);
+            bytes = count = 0;
+        }
+    }
+    return rc;
+}
+
+static int list_mine(struct sweep *s, uint32_t most)
+{
+    struct pair *p = s->pair;
+    struct row_page page = {.volume_id = p->id, .count = most, .rows = s->mine};
+    int rc = after_reading(p, &page, store_rows_list(p->store, &s->walk, &page));
+
+    s->count = page.count;
+    return rc == 0 && s->count > 0 ? find_theirs(s) : rc;
+}
+
+/* Giving comes first: it may show that the source cannot be yielded to. */
+static int my_page(struct sweep *s)
+{
+    int rc = list_mine(s, WIRE_ROWS_MAX);
+
+    if (rc == 0)
+        rc = count_twins(s);
+    if (rc == 0)
+        rc = recall_past(s);
+    bool source_lost = s->rules->source_lost;
+    if (rc == 0)
+        rc = give(s);
+    if (rc == 0 && s->rules->source_lost != source_lost && (rc = find_theirs(s)) == 0)
+        rc = give(s);
+    return rc == 0 ? pull_winners(s, MERGE_LOCAL) : rc;
+}
+
+int sweep(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct row_walk walk)
+{
+    struct sweep *s = malloc(sizeof *s); /* not zeroed: most walks touch little of it */
+    int rc;
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    s->pair = p;
+    s->rules = rules;
+    s->walk = walk;
+    s->past = (struct past_list){0};
+    do
+        rc = side == MERGE_LOCAL ? my_page(s) : their_page(s);
+    while (rc == 0 && s->walk.next < s->walk.end);
+    free(s->past.v);
+    free(s);
+    return rc;
+}
+
+/* ---- whether the two are one volume ---- */
+
+/* Rot may leave any cookie, but hardly a likely time with it. */
+static bool is_known_good(const struct copy_row *row)
+{
+    return row->kind == ROW_LIVE && repair_time_likely(row->time_ns);
+}
+
+static bool page_shares_a_file(const struct sweep *s, uint32_t *clashes)
+{
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct copy_row *mine = &s->mine[i], *theirs = &s->theirs[i];
+
+        if (!is_known_good(mine) || !is_known_good(theirs))
+            continue;
+        if (mine->time_ns == theirs->time_ns || copy_row_has_cookie(theirs, mine->cookie, s->pair->theirs.inherited_ns))
+            return true;
+        ++*clashes;
+    }
+    return false;
+}
+
+int merge_walk_probe(struct pair *p, bool *unrelated)
+{
+    struct sweep *s = malloc(sizeof *s);
+    uint32_t clashes = 0, pages = 0;
+    bool shared;
+    int rc;
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    s->pair = p;
+    s->walk = (struct row_walk){0};
+    memset(s->walk.buckets, 0xff, sizeof s->walk.buckets);
+    do {
+        rc = list_mine(s, PROBE_ROWS);
+        shared = rc == 0 && page_shares_a_file(s, &clashes);
+    } while (rc == 0 && !shared && s->walk.next < s->walk.end && ++pages < PROBE_PAGES);
+    *unrelated = !shared && clashes > 0;
+    free(s);
+    return rc;
+}

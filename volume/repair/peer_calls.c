@@ -1,0 +1,196 @@
+/* See peer_calls.h.  Nothing is kept between two calls, so either end may die at any time. */
+#include "volume/repair/peer_calls.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/thread.h"
+#include "volume/handlers.h"
+#include "volume/repair/pull.h"
+
+static int send_counted(struct rpc *c, const ProtobufCMessage *answer)
+{
+    metric_add(&c->s->repairer->received_bytes, protobuf_c_message_get_packed_size(c->request));
+    metric_add(&c->s->repairer->sent_bytes, protobuf_c_message_get_packed_size(answer));
+    return rpc_send(c, answer);
+}
+
+static int run_compare(struct rpc *c)
+{
+    const DfsPb__CompareRequest *request = c->request;
+    DfsPb__CompareAnswer answer = DFS_PB__COMPARE_ANSWER__INIT;
+    DfsPb__CopyStanding copies[WIRE_QUESTIONS_MAX], *list[WIRE_QUESTIONS_MAX];
+
+    if (request->n_questions > WIRE_QUESTIONS_MAX)
+        return rpc_fail(c, DFS_EINVAL, "more than %u volumes in one call", WIRE_QUESTIONS_MAX);
+    for (size_t i = 0; i < request->n_questions; i++) {
+        if (rpc_gone(c))
+            return DFS_ECANCELLED;
+        compare_step_run(c->s->repairer, request->member, request->questions[i], &copies[i]);
+        list[i] = &copies[i];
+    }
+    answer.copies = list;
+    answer.n_copies = request->n_questions;
+    return send_counted(c, &answer.base);
+}
+
+/* ---- calls about one volume ---- */
+
+struct visit {
+    const DfsPb__CopyRequest *request;
+    DfsPb__CopyAnswer answer;
+    struct pair pair;     /* with the caller */
+    struct row_page page; /* the keys of the request, then the rows of the answer */
+
+    /* what the answer points to */
+    struct row_walk walk;
+    DfsPb__RowWalk packed_walk;
+    uint64_t buckets[COPY_BUCKETS];
+};
+
+static int tell_buckets(struct visit *v)
+{
+    v->answer.buckets = v->buckets;
+    v->answer.n_buckets = COPY_BUCKETS;
+    return store_copy_buckets(v->pair.store, v->pair.id, v->buckets);
+}
+
+static int list_rows(struct visit *v)
+{
+    int rc = wire_walk_unpack(v->request->walk, &v->walk);
+
+    v->page.count = WIRE_ROWS_MAX;
+    if (rc == 0)
+        rc = store_rows_list(v->pair.store, &v->walk, &v->page);
+    v->packed_walk = wire_walk_pack(&v->walk);
+    v->answer.walk = &v->packed_walk;
+    return rc;
+}
+
+static int find_rows(struct visit *v)
+{
+    return store_rows_find(v->pair.store, false, &v->page);
+}
+
+static int read_records(struct visit *v)
+{
+    struct record_read read = {.offset = v->request->offset,
+                               .now_s = min_u64(v->request->now_s, clock_wall_s()),
+                               .more = v->request->more,
+                               .salvages = v->request->salvages,
+                               .room = min_u64(v->request->bytes_max, repair_step_bytes(v->pair.repairer, v->pair.folder))};
+
+    if (read.room == 0)
+        return DFS_EINVAL;
+    read.buf = malloc(read.room);
+    int rc = read.buf == NULL ? DFS_ENOMEM : store_rows_read(v->pair.store, &read, &v->page);
+    v->answer.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};
+    return rc;
+}
+
+static int take_versions(struct visit *v)
+{
+    struct pair *p = &v->pair;
+    struct copy_row *rows = v->page.rows;
+    struct copy_facts facts;
+    uint32_t count;
+
+    p->cut_ns = v->request->cut_ns;
+    if (p->view.role != SET_FULL || store_copy_facts(p->store, p->id, &facts) != 0 || p->cut_ns == 0 || p->cut_ns > facts.closed_ns)
+        return pair_fail(p, DFS_ESTALE, "this copy was not compared at that cut");
+    if (wire_rows_unpack(v->request->rows, WIRE_ROWS_MAX, rows, &count) != 0)
+        return DFS_EPROTO;
+    for (uint32_t i = 0; i < count; i++)
+        if (rows[i].kind == ROW_NONE || rows[i].time_ns > p->cut_ns)
+            return DFS_EPROTO;
+    int rc = pull_versions(p, rows, count);
+    v->page.count = 0;
+    v->answer.taken = (uint32_t)p->stored;
+    v->answer.expired = (uint32_t)p->expired;
+    return rc;
+}
+
+static int admit(struct repairer *m, struct visit *v)
+{
+    const DfsPb__CopyRequest *r = v->request;
+    struct pair *p = &v->pair;
+    int rc = pair_open(m, r->volume_id, p);
+
+    if (rc != 0)
+        return rc;
+    uint32_t caller = compare_peer_index(&p->view, r->member);
+    if (p->view.generation != r->generation)
+        return pair_fail(p, DFS_ESTALE, "the set has generation %u here, not %u", p->view.generation, r->generation);
+    if (p->view.role == SET_UNKNOWN || p->view.role == SET_OUTSIDE || caller == p->view.count)
+        return pair_fail(p, DFS_ESTALE, "the caller and this server are not both in the set");
+    if (r->n_keys > WIRE_ROWS_MAX)
+        return pair_fail(p, DFS_EINVAL, "more than %u keys in one call", WIRE_ROWS_MAX);
+    pair_with(p, caller);
+    v->page = (struct row_page){.volume_id = p->id, .rows = malloc(WIRE_ROWS_MAX * sizeof *v->page.rows)};
+    if (v->page.rows == NULL)
+        return DFS_ENOMEM;
+    for (; v->page.count < r->n_keys; v->page.count++)
+        v->page.rows[v->page.count] = (struct copy_row){.key = r->keys[v->page.count]};
+    return 0;
+}
+
+static int serve(struct rpc *c, int (*work)(struct visit *v))
+{
+    struct visit v = {.request = c->request, .answer = DFS_PB__COPY_ANSWER__INIT};
+    int rc = admit(c->s->repairer, &v);
+
+    if (rc == 0)
+        rc = work(&v);
+    if (rc == 0)
+        rc = pair_pace(&v.pair, repair_count_read(c->s->repairer, &v.page));
+    if (rc == 0)
+        rc = wire_rows_pack(v.page.rows, v.page.count, &v.answer.rows);
+    if (rc == 0) {
+        v.answer.crc = wire_response_crc(&v.answer);
+        rc = send_counted(c, &v.answer.base);
+    }
+    free(v.page.rows);
+    free(v.answer.rows.data);
+    free(v.answer.records.data);
+    return rc == 0 ? 0 : rpc_fail(c, rc, "%s", v.pair.why);
+}
+
+static int run_buckets(struct rpc *c)
+{
+    return serve(c, tell_buckets);
+}
+
+static int run_list(struct rpc *c)
+{
+    return serve(c, list_rows);
+}
+
+static int run_find(struct rpc *c)
+{
+    return serve(c, find_rows);
+}
+
+static int run_fetch(struct rpc *c)
+{
+    thread_give_way(); /* to clients; the thread ends with this call */
+    return serve(c, read_records);
+}
+
+static int run_take(struct rpc *c)
+{
+    return serve(c, take_versions);
+}
+
+#define COPY_REQUEST &dfs_pb__copy_request__descriptor
+
+const struct rpc_method peer_calls[] = {
+    {PEER_SERVICE "Compare", NEED_SERVER, RPC_CHANGES, RPC_ON_THREAD, &dfs_pb__compare_request__descriptor, run_compare,
+     WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Buckets", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_buckets, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "List", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_list, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Find", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_find, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Fetch", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_fetch, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Take", NEED_SERVER, RPC_CHANGES, RPC_ON_THREAD, COPY_REQUEST, run_take, WIRE_REQUEST_BYTES_MAX},
+    {0},
+};

@@ -1,0 +1,9 @@
+/* The serving end of net/pb/sister.proto. */
+#ifndef DFS_VOLUME_REPAIR_PEER_CALLS_H
+#define DFS_VOLUME_REPAIR_PEER_CALLS_H
+
+#include "volume/grpc/rpc.h"
+
+extern const struct rpc_method peer_calls[];
+
+#endif

@@ -1,0 +1,173 @@
+/* See level.h. */
+#include "volume/repair/reconcile.h"
+
+#include <inttypes.h>
+
+#include "needle/err.h"
+#include "needle/superblock.h"
+#include "net/sys/log.h"
+#include "volume/repair/digest_compare.h"
+#include "volume/repair/merge_walk.h"
+
+#define PASSES_MAX 8u
+/* Passes that may leave the buckets out, as long as the tail has something to mend. */
+#define TAIL_PASSES 2u
+/* Passes that find nothing before the digests are doubted: a client may have written over the difference. */
+#define IDLE_PASSES 3u
+
+static uint64_t mended(const struct pair *p)
+{
+    return p->stored + p->given;
+}
+
+static struct replica_history past_of(const DfsPb__CopyStanding *s)
+{
+    return (struct replica_history){s->agreed_ns, s->forgot_ns, s->opened_ns, s->vacuumed};
+}
+
+static void follow_statuses(const struct pair *p, struct verdict_rules *rules)
+{
+    rules->mine = past_of(&p->mine);
+    rules->theirs = past_of(&p->theirs);
+    rules->inherited_ns = p->mine.inherited_ns;
+}
+
+/* An unchecked copy gives nothing if a vacuum may have come before it has read the sister's tombstones. */
+static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_side side, const struct row_walk *walk)
+{
+    if (side == MERGE_LOCAL && !rules->filling && !p->view.checked) {
+        int rc = digest_compare_step(p, STEP(LOOK), 0);
+
+        if (rc != 0)
+            return rc;
+        if (compare_misses_tombstones(&p->mine, &p->theirs))
+            return pair_fail(p, DFS_EAGAIN, "%s has vacuumed its copy meanwhile", pair_url(p));
+    }
+    return sweep(p, rules, side, *walk);
+}
+
+/* A filling copy without an agreed cut takes the keys that it lacks, and looks at no record for that.  What it has too much is left
+ * to the buckets. */
+static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t since_ns)
+{
+    struct row_walk walk = {.since_ns = since_ns, .keys_only = since_ns == 0};
+    int rc = 0;
+
+    memset(walk.buckets, 0xff, sizeof walk.buckets);
+    if (since_ns == 0)
+        return rules->filling ? sweep(p, rules, MERGE_PEER, walk) : 0;
+    if (rules->timeless)
+        return 0;
+    if (p->theirs.newest_ns > since_ns)
+        rc = sweep(p, rules, MERGE_PEER, walk);
+    if (rc == 0 && !rules->filling && p->mine.newest_ns > since_ns)
+        rc = merge_side(p, rules, MERGE_LOCAL, &walk);
+    return rc;
+}
+
+/* Takes the buckets that are equal now out of the walk. */
+static int drop_equal_buckets(struct pair *p, struct row_walk *walk)
+{
+    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    const DfsPb__CopyAnswer *answer;
+    struct pair_call call;
+    uint64_t mine[COPY_BUCKETS];
+    int rc = pair_call(p, PEER_SERVICE "Buckets", &request, &call, &answer);
+
+    if (rc == 0)
+        rc = store_copy_buckets(p->store, p->id, mine);
+    if (rc == 0 && answer->n_buckets != COPY_BUCKETS)
+        rc = pair_garbage(p);
+    for (uint32_t i = 0; i < COPY_BUCKETS && rc == 0; i++)
+        if (mine[i] == answer->buckets[i])
+            walk->buckets[i / 8] &= (uint8_t) ~(1u << (i % 8));
+    pair_call_end(&call);
+    return rc;
+}
+
+static int merge_buckets(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct row_walk *walk)
+{
+    static const uint8_t none[sizeof walk->buckets];
+    int rc = drop_equal_buckets(p, walk);
+
+    return rc != 0 || memcmp(walk->buckets, none, sizeof none) == 0 ? rc : merge_side(p, rules, side, walk);
+}
+
+/* A look-up by key shows no tombstone, so the side whose tombstones the writer would not defend is walked first. */
+static int reconcile_buckets(struct pair *p, struct verdict_rules *rules)
+{
+    bool mine_first = rules->filling || (rules->timeless && !rules->peer_first);
+    struct row_walk walk = {0};
+
+    memset(walk.buckets, 0xff, sizeof walk.buckets);
+    int rc = drop_equal_buckets(p, &walk); /* once more than needed: writes on their way make buckets differ for a moment */
+    if (rc == 0)
+        rc = digest_compare_step(p, STEP(LOOK), 0); /* a vacuum may have dropped tombstones before the tail was read */
+    if (rc != 0)
+        return rc;
+    follow_statuses(p, rules);
+    rc = merge_buckets(p, rules, mine_first ? MERGE_LOCAL : MERGE_PEER, &walk);
+    return rc == 0 ? merge_buckets(p, rules, mine_first ? MERGE_PEER : MERGE_LOCAL, &walk) : rc;
+}
+
+/* A record has changed on a disk since it went into the digest.  A fill does not end at a record that cannot be read:
+ * after the scrub it takes what is left of it. */
+static int mark_digests_unverified(struct pair *p)
+{
+    struct repair_notes *notes = &p->repair_volume->notes;
+
+    if (p->unfit_key != 0 && (notes->scrubbed || p->view.role != SET_BACKFILLING))
+        return pair_fail(p, DFS_ECORRUPT, "the record of key %" PRIx64 " cannot be read on %s, and no sister has it", p->unfit_key,
+                         pair_url(p));
+    if (notes->scrubbed)
+        return pair_fail(p, DFS_ECORRUPT, "it differs from the copy on %s in records of which nobody can tell the sound one",
+                         pair_url(p));
+    int rc = digest_compare_step(p, STEP(SUM), 0);
+    if (rc != 0)
+        return rc;
+    notes->scrubbed = true;
+    log_warning("volume %u: its digest differs from that on %s and its rows do not; both are scrubbed", p->id, pair_url(p));
+    return pair_fail(p, DFS_ECORRUPT, "the digests are computed anew");
+}
+
+int reconcile_replicas(struct pair *p, bool equal)
+{
+    struct verdict_rules rules = {.timeless = p->version != NEEDLE_V3,
+                                  .peer_first = p->peer < p->view.rank,
+                                  .filling = p->view.role == SET_BACKFILLING,
+                                  .source_lost = p->repair_volume->notes.source_lost,
+                                  .by_hash = p->repair_volume->notes.scrubbed};
+    uint64_t since_ns = rules.filling ? p->mine.agreed_ns : min_u64(p->mine.agreed_ns, p->theirs.agreed_ns);
+    unsigned idle = 0;
+
+    p->salvages = rules.filling && rules.by_hash;
+    for (unsigned pass = 0; pass < PASSES_MAX; pass++) {
+        uint64_t before = mended(p);
+
+        rules.cut_ns = p->cut_ns;
+        follow_statuses(p, &rules);
+        p->refused = false;
+        p->undecided_key = 0;
+        int rc = reconcile_tail(p, &rules, since_ns);
+        if (rc != 0 || (equal && mended(p) == before))
+            return rc;
+        if (mended(p) == before || pass >= TAIL_PASSES)
+            rc = reconcile_buckets(p, &rules);
+        since_ns = p->cut_ns;
+        if (rc == 0)
+            rc = digest_compare_step(p, STEP(LOOK), 0);
+        if (rc == 0)
+            rc = digest_compare_at_watermark(p, &equal);
+        if (rc != 0 || equal)
+            return rc;
+        idle = mended(p) == before ? idle + 1 : 0;
+        if (idle > 0 && p->refused)
+            return DFS_EDENIED;
+        if (idle > 0 && p->undecided_key != 0)
+            return pair_fail(p, DFS_ECORRUPT, "either this copy or that on %s lacks key %" PRIx64 ", and may have deleted it "
+                             "before a vacuum: write that file again, or delete it", pair_url(p), p->undecided_key);
+        if (idle == IDLE_PASSES)
+            return mark_digests_unverified(p);
+    }
+    return pair_fail(p, DFS_EAGAIN, "new differences from the copy on %s keep coming", pair_url(p));
+}

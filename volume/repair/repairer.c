@@ -1,0 +1,220 @@
+/* The life of the threads, and the watcher: it goes over the sets and finds what each volume needs.  It waits for no disk and for
+ * no sister. */
+#include "volume/repair/repairer.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "net/sys/thread.h"
+#include "volume/handlers.h"
+#include "volume/repair/round.h"
+#include "volume/repair/worker.h"
+
+#define LOADING_PAUSE_MS 100u
+/* Changes come in bursts.  After each survey the watcher rests a ms for so many volumes. */
+#define VOLUMES_PER_REST_MS 64u
+
+struct survey {
+    uint64_t now_ms;
+    uint64_t again_ms; /* at the latest */
+    bool rounds;
+    bool found;
+};
+
+static enum task task_for(struct repair_volume *t, const struct set_view *view, const struct copy_facts *facts,
+                          const struct survey *s)
+{
+    bool unchecked = view->role == SET_FULL && !view->checked;
+
+    /* A check needs no digest in a store from before them, so it is tried first. */
+    if (!facts->summed || atomic_load(&t->sum_unverified))
+        return unchecked && !t->notes.check_needs_sum ? TASK_CHECK : TASK_SUM;
+    if (view->role == SET_BACKFILLING)
+        return t->notes.filled ? TASK_NONE : TASK_BACKFILL;
+    if (unchecked)
+        return TASK_CHECK;
+    if (t->notes.differs)
+        return TASK_RECONCILE;
+    return t->task == TASK_ROUND || (s->rounds && round_due(&t->notes, view, facts, s->now_ms)) ? TASK_ROUND : TASK_NONE;
+}
+
+static void plan_locked(struct repair_volume *t, const struct set_view *view, const struct copy_facts *facts, struct survey *s)
+{
+    if (t->notes.generation != view->generation || t->notes.opening != facts->opening) {
+        t->notes = (struct repair_notes){.generation = view->generation, .opening = facts->opening};
+        t->lane = QUEUE_QUICK;
+    }
+    if (t->notes.retry_ms > s->now_ms) {
+        s->again_ms = min_u64(s->again_ms, t->notes.retry_ms);
+        return;
+    }
+    t->task = task_for(t, view, facts, s);
+    t->company = 0;
+    for (uint32_t i = 0; i < view->full; i++)
+        t->company = rand_mix64(t->company ^ (uintptr_t)view->peers[i]);
+    s->found |= t->task != TASK_NONE;
+}
+
+static void survey_volume(struct repairer *m, uint32_t volume_id, struct survey *s)
+{
+    struct set_view view;
+    struct copy_facts facts;
+
+    sets_view(m->server->sets, volume_id, &view);
+    if (view.role != SET_FULL && view.role != SET_BACKFILLING)
+        return;
+    int rc = store_copy_facts(m->server->store, volume_id, &facts);
+    if (rc == DFS_ELOADING || (rc == DFS_ENOVOLUME && view.role == SET_BACKFILLING))
+        s->again_ms = min_u64(s->again_ms, s->now_ms + LOADING_PAUSE_MS);
+
+    struct repair_volume *t = rc == 0 ? repair_volume_get(m, volume_id) : NULL;
+    pthread_mutex_lock(&m->lock);
+    if (t != NULL && !t->running)
+        plan_locked(t, &view, &facts, s);
+    pthread_mutex_unlock(&m->lock);
+}
+
+static void survey_all(struct repairer *m, struct survey *s)
+{
+    uint32_t *ids, count;
+
+    if (sets_list(m->server->sets, &ids, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        survey_volume(m, ids[i], s);
+    free(ids);
+    if (s->found)
+        pthread_cond_signal(&m->work);
+    clock_sleep_ms(1 + count / VOLUMES_PER_REST_MS);
+}
+
+static void await_news(struct repairer *m, uint64_t until_ms)
+{
+    struct timespec deadline = thread_deadline(until_ms - min_u64(until_ms, clock_mono_ms()));
+
+    pthread_mutex_lock(&m->lock);
+    while (!m->changed && !atomic_load(&m->stopping) && thread_wait(&m->news, &m->lock, &deadline) == 0) {
+    }
+    m->changed = false;
+    pthread_mutex_unlock(&m->lock);
+}
+
+static void *watcher_main(void *arg)
+{
+    struct repairer *m = arg;
+    uint64_t round_ms = 0;
+
+    pthread_setname_np(pthread_self(), "vs-mend-watch");
+    while (!atomic_load(&m->stopping)) {
+        struct survey s = {.now_ms = clock_mono_ms()};
+
+        s.rounds = s.now_ms >= round_ms;
+        if (s.rounds)
+            round_ms = s.now_ms + ROUND_EVERY_MS;
+        s.again_ms = round_ms;
+        survey_all(m, &s);
+        await_news(m, s.again_ms);
+    }
+    return NULL;
+}
+
+/* ---- life ---- */
+
+static void start_threads(struct loop_msg *msg)
+{
+    struct repairer *m = CONTAINER_OF(msg, struct repairer, start);
+    uint32_t *ids, count = 0;
+    int rc = 0;
+
+    atomic_store(&m->starting, false);
+    if (!atomic_load(&m->stopping) && sets_list(m->server->sets, &ids, &count) == 0)
+        free(ids);
+    pthread_mutex_lock(&m->lock);
+    while (count > 0 && rc == 0 && m->thread_count < ARRAY_LEN(m->threads) && !atomic_load(&m->stopping)) {
+        rc = thread_start(&m->threads[m->thread_count], m->thread_count == 0 ? watcher_main : repair_worker_main, m);
+        m->thread_count += rc == 0;
+    }
+    pthread_mutex_unlock(&m->lock);
+    if (rc != 0)
+        log_error("cannot start the threads that compare copies: %s", dfs_err_text(rc));
+}
+
+static void on_change(void *arg)
+{
+    struct repairer *m = arg;
+
+    pthread_mutex_lock(&m->lock);
+    m->changed = true;
+    pthread_cond_signal(&m->news);
+    if (m->thread_count < ARRAY_LEN(m->threads) && !atomic_load(&m->stopping) && !atomic_exchange(&m->starting, true))
+        loop_post(m->server->control, &m->start);
+    pthread_mutex_unlock(&m->lock);
+}
+
+static int add_metrics(struct repairer *m, struct metrics *set)
+{
+    const struct {
+        const char *name, *help;
+        struct metric_counter *counter;
+    } all[] = {
+        {"dfs_volume_mend_read_bytes_total", "Bytes read from volumes to compare, mend and fill copies.", &m->read_bytes},
+        {"dfs_volume_mend_sent_bytes_total", "Bytes sent to sisters to compare, mend and fill copies.", &m->sent_bytes},
+        {"dfs_volume_mend_received_bytes_total", "Bytes from sisters to compare, mend and fill copies.", &m->received_bytes},
+        {"dfs_volume_mend_versions_total", "Records and tombstones taken over from sisters.", &m->versions},
+        {"dfs_volume_mend_fills_total", "Copies that were filled or have caught up.", &m->backfills},
+    };
+    int rc = 0;
+
+    for (size_t i = 0; i < ARRAY_LEN(all) && rc == 0; i++)
+        rc = metrics_counter(set, all[i].name, "", all[i].help, all[i].counter);
+    return rc;
+}
+
+int repairer_new(struct volume_server *s, struct repairer **out)
+{
+    struct repairer *m = calloc(1, sizeof *m);
+
+    if (m == NULL || add_metrics(m, s->metrics.set) != 0) {
+        free(m);
+        return DFS_ENOMEM;
+    }
+    m->server = s;
+    m->start.run = start_threads;
+    pthread_mutex_init(&m->lock, NULL);
+    pthread_cond_init(&m->news, NULL);
+    pthread_cond_init(&m->work, NULL);
+    sets_on_change(s->sets, on_change, m);
+    on_change(m);
+    *out = m;
+    return 0;
+}
+
+void repairer_stop(struct repairer *m)
+{
+    if (m == NULL)
+        return;
+    pthread_mutex_lock(&m->lock);
+    atomic_store(&m->stopping, true);
+    pthread_cond_broadcast(&m->news);
+    pthread_cond_broadcast(&m->work);
+    pthread_mutex_unlock(&m->lock);
+    for (uint32_t i = 0; i < m->thread_count; i++)
+        pthread_join(m->threads[i], NULL);
+}
+
+void repairer_free(struct repairer *m)
+{
+    if (m == NULL)
+        return;
+    for (uint32_t i = 0; i < m->count; i++)
+        free(m->volumes[i]);
+    free(m->volumes);
+    pthread_cond_destroy(&m->work);
+    pthread_cond_destroy(&m->news);
+    pthread_mutex_destroy(&m->lock);
+    free(m);
+}

@@ -1,0 +1,16 @@
+/* Keeps the copies of a strict set equal: the check after an opening, rounds that compare and agree, and the fill of a new, stale
+ * or moved copy.  It acts on what sets.h shows, and reports there.  Its threads start with the server's first set. */
+#ifndef DFS_VOLUME_REPAIR_REPAIRER_H
+#define DFS_VOLUME_REPAIR_REPAIRER_H
+
+struct repairer;
+struct volume_server;
+
+/* After the sets and the metrics, before the loops run.  DFS_ENOMEM. */
+int repairer_new(struct volume_server *s, struct repairer **out);
+/* Ends its work and its threads, while the control loop still runs.  Blocks.  NULL is allowed. */
+void repairer_stop(struct repairer *m);
+/* After the loops have ended and the sets are freed.  NULL is allowed. */
+void repairer_free(struct repairer *m);
+
+#endif

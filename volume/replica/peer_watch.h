@@ -1,0 +1,34 @@
+/* Slow or stopped?  A sister that leaves a write unanswered is asked at its gRPC port, which answers however slow the disks are.
+ * If that is silent too, all calls to it end with DFS_ETIMEOUT, within a second of the first, and the leader is told.
+ *
+ * One for each HTTP loop; its thread only. */
+#ifndef DFS_VOLUME_REPLICA_PEER_WATCH_H
+#define DFS_VOLUME_REPLICA_PEER_WATCH_H
+
+#include <sys/queue.h>
+
+#include "net/http/http_client.h"
+
+#define PEER_QUIET_MS 300u
+#define PEER_PING_MS  550u /* enough for a new connection with TLS to another continent */
+
+struct sets;
+struct peer;
+struct peer_watch;
+
+/* Embedded in its owner, zeroed before use. */
+struct watched_call {
+    LIST_ENTRY(watched_call) link;
+    const struct peer *peer; /* NULL: not watched */
+    struct http_call *call;
+    uint64_t heard_ms;
+};
+
+int peer_watch_new(struct loop *loop, struct sets *sets, struct peer_watch **out); /* DFS_ENOMEM */
+void peer_watch_free(struct peer_watch *w);                                        /* after the loop has ended; NULL is fine */
+
+/* Until peer_watch_remove(), which must come before the call is freed, and may come without this. */
+void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call);
+void peer_watch_remove(struct watched_call *c);
+
+#endif

@@ -1,0 +1,101 @@
+/* See replica_entry.h. */
+#include "volume/replica/replica_admit.h"
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/engine/mistakes.h"
+#include "volume/sets/sets.h"
+
+struct entry {
+    struct set_wait wait;
+    struct http_req *r;
+    void (*go_on)(struct http_req *r);
+};
+
+bool replica_is_alone(struct volume_server *s, uint32_t volume_id)
+{
+    struct volume_facts v;
+    struct set_view set;
+
+    sets_view(s->sets, volume_id, &set);
+    if (!store_volume_facts(s->store, volume_id, &v))
+        return set.full == 0;
+    return set.role == SET_LEGACY && v.copies == 1;
+}
+
+/* The writer checks the generation again.  Here it saves receiving the body, and covers sets that have become loose. */
+static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
+{
+    struct set_view set;
+
+    sets_view(vs_of(r)->sets, volume_id, &set);
+    if (set.generation < generation || (generation != 0 && set.role == SET_UNKNOWN))
+        return DFS_EAGAIN;
+    if (mistake_for_tests == MISTAKE_NO_GENERATION_CHECK)
+        return 0;
+    if (generation == 0)
+        return set.role == SET_LEGACY || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
+    /* One that has resigned is about to go OUT: the sender does best to wait for that generation. */
+    return set.generation == generation && (set.role == SET_FULL || set.role == SET_BACKFILLING) ? 0 : DFS_EVERSION;
+}
+
+static void refuse(struct http_req *r, uint32_t volume_id, int rc)
+{
+    if (rc == DFS_EAGAIN)
+        vs_reply_refused(r, 503, "member", "this server has not heard of the change in the replica set of volume %u", volume_id);
+    else
+        vs_reply_write_failed(r, volume_id, rc, 0);
+}
+
+static void on_heard(struct set_wait *wait, int rc)
+{
+    struct entry *e = CONTAINER_OF(wait, struct entry, wait);
+    struct http_req *r = e->r;
+
+    if (!r->dead) {
+        rc = rc == 0 ? judge(r, wait->volume_id, wait->generation) : DFS_EAGAIN;
+        if (rc == 0)
+            e->go_on(r);
+        else
+            refuse(r, wait->volume_id, rc);
+    }
+    http_req_drop(r);
+}
+
+static bool is_full_member(struct http_req *r, uint32_t volume_id)
+{
+    struct set_view set;
+
+    sets_view(vs_of(r)->sets, volume_id, &set);
+    return set.role == SET_FULL;
+}
+
+int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
+{
+    if (!stamp_is_credible(t->stamp_ns)) {
+        vs_reply_refused(r, 400, "clock", "the time of this write is over a year ahead of the clock of %s", vs_of(r)->self_url);
+        return DFS_EINVAL;
+    }
+    if (t->recipient != 0 && t->recipient != replica_recipient(vs_of(r)->self_url)) {
+        vs_reply_refused(r, 503, "volume", "this write is not meant for %s: a DNS record is out of date", vs_of(r)->self_url);
+        return DFS_EINVAL;
+    }
+    t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_full_member(r, volume_id);
+    int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
+    struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;
+
+    vs_stamp_seen(vs_of(r), t->stamp_ns);
+    if (e == NULL) {
+        rc = rc == DFS_EAGAIN ? DFS_ENOMEM : rc;
+        if (rc != 0)
+            refuse(r, volume_id, rc);
+        return rc;
+    }
+    e->wait = (struct set_wait){
+        .loop = r->loop, .volume_id = volume_id, .generation = t->generation, .deadline_ms = REPLICA_SET_WAIT_MS, .done = on_heard};
+    e->r = r;
+    e->go_on = go_on;
+    http_req_hold(r);
+    sets_await(vs_of(r)->sets, &e->wait);
+    return DFS_EAGAIN;
+}

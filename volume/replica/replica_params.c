@@ -1,0 +1,112 @@
+/* See replica_params.h. */
+#include "volume/replica/replica_params.h"
+
+#include <string.h>
+
+#include "needle/crc.h"
+#include "net/text/ascii.h"
+#include "volume/replica/stamps.h"
+
+static char *put_number(char *w, const char *before, uint64_t v)
+{
+    char digits[20], *d = digits + sizeof digits;
+    do {
+        *--d = (char)('0' + v % 10);
+        v /= 10;
+    } while (v != 0);
+    return mempcpy(stpcpy(w, before), d, (size_t)(digits + sizeof digits - d));
+}
+
+static char *put_if(char *w, bool wanted, const char *text)
+{
+    return wanted ? stpcpy(w, text) : w;
+}
+
+size_t replica_target(const struct fid *fid, const struct needle *meta, const struct replica_params *t,
+                      char out[REPLICA_TARGET_MAX])
+{
+    char id[FID_TEXT_MAX], ttl[TTL_TEXT_MAX], *w;
+    fid_format(fid, id);
+    w = put_number(stpcpy(stpcpy(out, "/"), id), "?type=replicate&ts_ns=", t->stamp_ns);
+    w = put_if(w, t->durability == DURABILITY_PACED, "&paced=true");
+    w = put_if(w, t->durability == DURABILITY_GROUP, "&fsync=true");
+    if (meta != NULL) {
+        ttl_format(meta->ttl, ttl);
+        w = stpcpy(stpcpy(put_number(w, "&ts=", meta->last_modified_s), "&ttl="), ttl);
+        w = put_if(w, (meta->flags & NEEDLE_CHUNK_MANIFEST) != 0, "&cm=true");
+        w = put_if(w, t->explicit_ts, "&ts_given=true");
+    }
+    if (t->generation != 0)
+        w = put_number(w, "&gen=", t->generation);
+    w = put_if(w, t->relayed, "&relayed=true");
+    w = put_if(w, t->with_chunks, "&chunks=true");
+    w = put_if(w, t->any_cookie, "&any_cookie=true");
+    for (uint32_t i = 0; i < t->undo.count; i++)
+        w = put_number(w, i == 0 ? "&undo_ns=" : ",", t->undo.stamps_ns[i]);
+    w = put_if(w, t->undo.of_delete, "&undo_delete=true");
+    if (t->undo.before_ns != 0)
+        w = put_number(w, "&before_ns=", t->undo.before_ns);
+    *w = '\0';
+    return (size_t)(w - out);
+}
+
+uint32_t replica_recipient(const char *url)
+{
+    return crc32c(0, url, strlen(url)) | 1;
+}
+
+char *replica_put_recipient(char *end, const char *url)
+{
+    return put_number(end, "&to=", replica_recipient(url));
+}
+
+static bool parse_undo(const struct http_params *p, struct needle_undo *out)
+{
+    struct bytes rest = http_params_get(p, "undo_ns"), one;
+
+    if (rest.n == 0)
+        return true;
+    out->of_delete = http_params_bool(p, "undo_delete", false);
+    while (bytes_split(&rest, ',', &one)) {
+        if (out->count == NEEDLE_UNDO_STAMPS_MAX || !bytes_u64(one, &out->stamps_ns[out->count]))
+            return false;
+        out->count++;
+    }
+    return http_params_u64(p, "before_ns", 0, &out->before_ns) == 0;
+}
+
+const char *replica_params_parse(const struct http_params *p, bool replicate, struct replica_params *out)
+{
+    uint64_t generation, recipient;
+
+    *out = (struct replica_params){0};
+    if (http_params_bool(p, "fsync", false))
+        out->durability = DURABILITY_GROUP;
+    else if (http_params_bool(p, "paced", false))
+        out->durability = DURABILITY_PACED;
+    if (!replicate)
+        return NULL;
+    if (http_params_u64(p, "ts_ns", 0, &out->stamp_ns) != 0 || out->stamp_ns > STAMP_MAX_NS)
+        return "ts_ns is not a time";
+    if (http_params_u64(p, "gen", 0, &generation) != 0 || generation > UINT32_MAX)
+        return "gen is not the generation of a replica set";
+    if (http_params_u64(p, "to", 0, &recipient) != 0 || recipient > UINT32_MAX)
+        return "to does not identify a server";
+    out->generation = (uint32_t)generation;
+    out->recipient = (uint32_t)recipient;
+    out->explicit_ts = http_params_bool(p, "ts_given", false);
+    out->relayed = http_params_bool(p, "relayed", false);
+    out->with_chunks = out->relayed && http_params_bool(p, "chunks", false);
+    out->any_cookie = http_params_bool(p, "any_cookie", false);
+    return parse_undo(p, &out->undo) ? NULL : "undo_ns is no list of times";
+}
+
+void replica_params_apply(const struct replica_params *t, struct needle_write *w)
+{
+    w->durability = t->durability;
+    w->append_at_ns = t->stamp_ns;
+    w->generation = t->generation;
+    w->explicit_ts = t->explicit_ts;
+    w->skip_cookie = t->any_cookie;
+    w->undo = t->undo;
+}

@@ -1,0 +1,36 @@
+/* What a first server says to a replica in the query, beside type=replicate: both ends.  Pure; any thread. */
+#ifndef DFS_VOLUME_REPLICA_REPLICA_PARAMS_H
+#define DFS_VOLUME_REPLICA_REPLICA_PARAMS_H
+
+#include "net/http/http_util.h"
+#include "volume/engine/needle_io.h"
+
+#define REPLICA_TARGET_MAX 448u
+
+struct replica_params {
+    enum durability durability; /* what the first server promises, its own mode or more */
+    uint64_t stamp_ns;          /* time of the version; 0 from SeaweedFS */
+    uint32_t generation;        /* of the set; 0 = none */
+    uint32_t recipient;         /* parsed only: replica_recipient() of the server that it is meant for; 0 = any */
+    bool explicit_ts;           /* the time of the last change was asked for */
+    bool relayed;               /* the sender is no full member: the receiver writes it everywhere */
+    bool with_chunks;           /* a relayed delete takes a manifest's chunks, too */
+    bool any_cookie;            /* a delete of a batch that is trusted */
+    struct needle_undo undo;
+};
+
+/* "/3,01637037d6?type=replicate&ts_ns=...": returns its length.  meta is NULL for a delete. */
+size_t replica_target(const struct fid *fid, const struct needle *meta, const struct replica_params *t,
+                      char out[REPLICA_TARGET_MAX]);
+/* Identifies the server with that "host:port" in the parameter `to`; never 0.  A stale DNS record can lead a write to another
+ * member of the replica set, or back to its sender, whose response would then count for a replica that has nothing. */
+uint32_t replica_recipient(const char *url);
+#define REPLICA_RECIPIENT_MAX (sizeof "&to=4294967295" - 1)
+/* Appends that parameter at `end`, without a closing zero; returns the new end. */
+char *replica_put_recipient(char *end, const char *url);
+/* Of a request that is no replica write only the durability is taken.  NULL, or what is wrong: a constant. */
+const char *replica_params_parse(const struct http_params *p, bool replicate, struct replica_params *out);
+/* Puts them into a write for this server's store. */
+void replica_params_apply(const struct replica_params *t, struct needle_write *w);
+
+#endif

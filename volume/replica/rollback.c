@@ -1,0 +1,328 @@
+/* See rollback.h. */
+#include "volume/replica/rollback.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/store_copy.h"
+#include "volume/replica/replica_call.h"
+
+/* ---- the bound on bodies that were read back ---- */
+static _Atomic uint64_t spill_bytes;
+
+static bool spill_take(uint64_t n)
+{
+    uint64_t before = atomic_fetch_add(&spill_bytes, n);
+    if (before == 0 || before + n <= REPLICA_SPILL_BYTES_MAX)
+        return true;
+    atomic_fetch_sub(&spill_bytes, n);
+    return false;
+}
+
+static void spill_give(uint64_t n)
+{
+    atomic_fetch_sub(&spill_bytes, n);
+}
+
+/* ---- the version before ---- */
+static int keep_before(struct replicated_write *w)
+{
+    struct needle *n = &w->before.needle;
+    w->had_before = true;
+    w->fid.cookie = n->cookie; /* for the undo of a delete with any cookie */
+    if (!w->before.in_memory)
+        return 0;
+    w->before_copy = malloc(w->before.data.n + n->name.n + n->mime.n + n->pairs.n + 1);
+    if (w->before_copy == NULL)
+        return DFS_ENOMEM;
+    char *at = w->before_copy;
+    struct bytes *views[] = {&w->before.data, &n->name, &n->mime, &n->pairs};
+    for (size_t i = 0; i < ARRAY_LEN(views); i++) {
+        if (views[i]->n > 0)
+            memcpy(at, views[i]->p, views[i]->n);
+        views[i]->p = at;
+        at += views[i]->n;
+    }
+    return 0;
+}
+
+static void before_known(struct replicated_write *w, int rc)
+{
+    if (rc == 0)
+        rc = keep_before(w);
+    else if (rc == DFS_ENOTFOUND)
+        rc = 0;
+    else if (rc == DFS_ECOOKIE && w->is_delete)
+        rc = DFS_ENOTFOUND;
+    else if (rc == DFS_ECORRUPT || rc == DFS_EIO)
+        rc = 0, w->before_unread = true; /* there is nothing to put back, and the file gets a version that can be read */
+    w->step_done(w, rc);
+}
+
+static void on_before(struct needle_read *r, int rc)
+{
+    before_known(CONTAINER_OF(r, struct replicated_write, before), rc);
+}
+
+void rollback_prepare(struct replicated_write *w, void (*done)(struct replicated_write *w, int rc))
+{
+    w->step_done = done;
+    w->before.store = w->l->server->store;
+    w->before.loop = w->l->loop;
+    w->before.fid = w->fid;
+    w->before.skip_cookie = w->asked.any_cookie;
+    w->before.done = on_before;
+    w->before_open = true;
+    int rc = needle_read_start(&w->before);
+    if (rc != DFS_EAGAIN)
+        before_known(w, rc);
+}
+
+void rollback_release(struct replicated_write *w)
+{
+    if (w->before_open)
+        needle_read_release(&w->before);
+    if (w->before_bytes != 0)
+        spill_give(w->before_bytes);
+    free(w->before_copy);
+    stage_free(w->rollback_stage);
+}
+
+/* ---- going back ---- */
+static struct replica_params rollback_terms(const struct replicated_write *w)
+{
+    return (struct replica_params){
+        .durability = w->asked.durability,
+        .stamp_ns = vs_stamp(w->l->server),
+        .generation = w->generation,
+        .explicit_ts = w->had_before,
+        .undo = w->tried,
+    };
+}
+
+static void rollback_replicas(struct replicated_write *w, struct replica_params terms)
+{
+    char target[REPLICA_TARGET_MAX];
+    bool restore = w->had_before;
+    terms.durability = DURABILITY_GROUP;
+    size_t n = replica_target(&w->fid, restore ? &w->before.needle : NULL, &terms, target);
+    for (uint32_t i = 0; i < w->replica_count; i++) {
+        struct replica_call *t = &w->replicas[i];
+        if (replica_call_did_nothing(t))
+            continue;
+        if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
+            server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+            log_error("%s keeps the new version of %u,%" PRIx64 ": it had one before, this server had none", t->url,
+                      w->fid.volume_id, w->fid.key);
+            continue;
+        }
+        server_metrics_event(&w->l->server->metrics, EVENT_UNDO);
+        rollback_queue_add(w->l->undos, t, bytes_of(target, n), restore ? &w->before.needle : NULL,
+                           restore ? w->before.data : BYTES_NONE);
+    }
+}
+
+static void on_local_rolled_back(struct late_write *late, int rc)
+{
+    struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
+    /* After another version or another generation it is not due. */
+    if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ESTALE && rc != DFS_EVERSION) {
+        server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+        log_error("cannot take back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
+    }
+    w->step_done(w, w->rc);
+}
+
+static void rollback_local(struct replicated_write *w, int rc)
+{
+    server_metrics_event(&w->l->server->metrics, EVENT_UNDO);
+    if (rc == 0)
+        rc = late_write_start(&w->local);
+    if (rc != 0)
+        on_local_rolled_back(&w->local, rc);
+}
+
+/* The version before, staged once more. */
+static void stage_before(void *arg)
+{
+    struct replicated_write *w = arg;
+    struct bytes data = w->before.data;
+    size_t taken = 0;
+    int rc = 0;
+    if (w->rollback_stage == NULL)
+        rc = stage_new(w->l->server->store, w->fid.volume_id, w->l->loop, true, UINT64_MAX, stage_before, w, &w->rollback_stage);
+    if (rc == 0 && w->before_pos < data.n) {
+        rc = stage_append(w->rollback_stage, bytes_of(data.p + w->before_pos, data.n - w->before_pos), &taken);
+        w->before_pos = rc == 0 ? data.n : w->before_pos + taken;
+    }
+    if (rc == 0)
+        rc = stage_finish(w->rollback_stage);
+    if (rc == DFS_EAGAIN)
+        return; /* called again when there is room */
+    w->local.w.stage = w->rollback_stage;
+    rollback_local(w, rc);
+}
+
+static bool may_be_on_a_replica(const struct replicated_write *w)
+{
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        if (!replica_call_did_nothing(&w->replicas[i]))
+            return true;
+    return false;
+}
+
+static bool may_involve_seaweedfs(const struct replicated_write *w)
+{
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        if (replica_call_may_be_seaweedfs(&w->replicas[i]))
+            return true;
+    return false;
+}
+
+/* Takes the write back: on the replicas by the queue of undos, on this server now. */
+static void rollback_all(struct replicated_write *w)
+{
+    struct volume_server *s = w->l->server;
+    struct replica_params terms = rollback_terms(w);
+    struct needle_write *n = &w->local.w;
+    rollback_replicas(w, terms);
+    if (!w->local_was_done || (w->is_delete && !w->had_before)) {
+        w->step_done(w, w->rc);
+        return;
+    }
+    memset(&w->local, 0, sizeof w->local);
+    n->store = s->store;
+    n->loop = w->l->loop;
+    n->fid = w->fid;
+    n->is_delete = !w->had_before;
+    n->privileged = true;
+    replica_params_apply(&terms, n);
+    w->local.done = on_local_rolled_back;
+    if (!w->had_before) {
+        rollback_local(w, 0);
+        return;
+    }
+    n->meta = w->before.needle;
+    w->before_pos = 0;
+    if (w->before.data.n == 0)
+        rollback_local(w, 0);
+    else
+        stage_before(w);
+}
+
+static void read_back(struct replicated_write *w, int rc);
+
+static void run_read_back(struct work *work)
+{
+    struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
+    struct http_piece *p = &w->before_piece;
+    w->local_rc = needle_read_fill(&w->before, p, w->before_copy + w->before_pos, p->bytes);
+    w->before_crc = crc32c(w->before_crc, w->before_copy + w->before_pos, p->bytes);
+}
+
+static void done_read_back(struct work *work)
+{
+    struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
+    w->before_pos += w->before_piece.bytes;
+    read_back(w, w->local_rc);
+}
+
+static void on_read_back(struct needle_read *r, int rc)
+{
+    read_back(CONTAINER_OF(r, struct replicated_write, before), rc);
+}
+
+static void give_up_before(struct replicated_write *w, const char *why)
+{
+    server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+    log_warning("the version before of %u,%" PRIx64 " cannot be put back (%s): %s", w->fid.volume_id, w->fid.key, why,
+                w->generation != 0 ? "the copies will agree on the latest" : "replicas differ until repaired");
+    w->step_done(w, w->rc);
+}
+
+/* A large version before is still where it was in its generation of the volume: all of it into memory. */
+static void read_back(struct replicated_write *w, int rc)
+{
+    uint64_t all = w->before.needle.data_bytes;
+    while (rc == 0 && w->before_pos < all) {
+        struct http_piece *p = &w->before_piece;
+        uint64_t left = all - w->before_pos;
+        rc = needle_read_piece(&w->before, w->before_pos, left < CHUNK_BYTES ? left : CHUNK_BYTES, p);
+        if (rc == DFS_EAGAIN)
+            return;
+        if (rc == 0 && p->is_file) {
+            w->work = (struct work){.loop = w->l->loop, .privileged = true, .run = run_read_back, .done = done_read_back};
+            work_submit(w->l->server->pool, &w->work);
+            return;
+        }
+        if (rc == 0) {
+            memcpy(w->before_copy + w->before_pos, p->mem.p, p->mem.n);
+            w->before_crc = crc32c(w->before_crc, p->mem.p, p->mem.n);
+            w->before_pos += p->mem.n;
+        }
+    }
+    if (rc == 0 && !crc32c_matches(w->before.needle.checksum, w->before_crc)) {
+        needle_read_doubt(&w->before); /* it would get a checksum of its own on every replica */
+        rc = DFS_ECORRUPT;
+    }
+    if (rc != 0) {
+        give_up_before(w, dfs_err_text(rc));
+        return;
+    }
+    w->before.data = bytes_of(w->before_copy, all);
+    rollback_all(w);
+}
+
+void rollback(struct replicated_write *w, void (*done)(struct replicated_write *w, int rc))
+{
+    uint64_t n = w->before.needle.data_bytes;
+    w->step_done = done;
+    w->tried.of_delete = w->is_delete;
+    w->tried.before_ns = w->had_before ? w->before.needle.append_at_ns : 0;
+    if (w->unchanged || (!w->local_was_done && !may_be_on_a_replica(w))) { /* nobody has anything new */
+        w->step_done(w, w->rc);
+        return;
+    }
+    /* The write may yet reach a sister, and win there.  An older one must not be acknowledged after it has failed. */
+    if (w->generation != 0 && w->local_rc != 0)
+        store_copy_shut(w->l->server->store, w->fid.volume_id, w->stamp_ns);
+    /* SeaweedFS carries out an undo whatever it has by then.  In a set, the comparison would bring it one that was done here. */
+    if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
+        give_up_before(w, "on SeaweedFS that could remove another write");
+        return;
+    }
+    if (w->unchecked) { /* it may come from a backup, and would be put back with a new time */
+        give_up_before(w, "this copy has not been compared yet");
+        return;
+    }
+    if (w->before_unread) { /* taking the new one away would leave nothing where the old one was whole */
+        give_up_before(w, "it cannot be read here");
+        return;
+    }
+    if (w->local_was_done && w->replaced_ns != w->tried.before_ns) {
+        give_up_before(w, "another server's write came between");
+        return;
+    }
+    if (!w->had_before || w->before.in_memory) {
+        rollback_all(w);
+        return;
+    }
+    if (!spill_take(n)) {
+        give_up_before(w, "too many at a time");
+        return;
+    }
+    w->before_bytes = n;
+    w->before_copy = malloc(n);
+    if (w->before_copy == NULL) {
+        give_up_before(w, "out of memory");
+        return;
+    }
+    w->before.done = on_read_back;
+    w->before_pos = 0;
+    read_back(w, 0);
+}

@@ -1,0 +1,349 @@
+/* Beats and their answers: see attend.h. */
+#include "volume/sets/leader_stream.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/store_copy.h"
+#include "volume/handlers.h"
+#include "volume/heartbeat/fence.h"
+#include "volume/maintenance/budget.h"
+
+#define REPORTS_MAX 512u /* in one beat */
+#define UNSENT_MAX (8u << 20)
+#define REDIAL_MS 100u
+#define GATHER_MS 2u
+#define LEAVE_MS 1000u
+#define COMPLAIN_EVERY_MS 10000u
+
+/* ---- beats ---- */
+struct beat {
+    DfsPb__SetBeat m;
+    DfsPb__CopyReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
+    char *silent[LEADER_STREAM_SILENT_MAX];
+    struct set_list sets;
+};
+
+static void add_report(struct beat *b, struct copy *c)
+{
+    DfsPb__CopyReport *r = &b->reports[b->m.n_copies];
+    b->pointers[b->m.n_copies++] = r;
+    dfs_pb__copy_report__init(r);
+    r->volume_id = c->id;
+    r->folder = local_replica_dir(c, c->set);
+    r->generation = local_replica_generation(c);
+    r->state = c->state;
+    r->needs_out = c->needs_out_until_ms != 0;
+    r->why = c->why;
+    r->disk_failed = c->disk_failed;
+    r->stalled = c->stalled;
+    r->done_bytes = c->done_bytes;
+    r->total_bytes = c->total_bytes;
+    r->agreed_ns = c->agreed_ns;
+    r->corrupt = c->scrub.corrupt;
+    r->mended = c->scrub.mended;
+    r->scrubbed_s = c->scrub.scrubbed_s;
+    r->corrupt_keys = c->scrub.corrupt_keys;
+    r->n_corrupt_keys = min_u64(c->scrub.corrupt, SCRUB_KEYS_TOLD);
+    if (c->tell_set && c->set != NULL)
+        set_list_add(&b->sets, c->id, c->set);
+    c->untold = c->tell_set = false;
+    c->last_heartbeat = b->m.number;
+    if (c->first_heartbeat == 0)
+        c->first_heartbeat = b->m.number;
+}
+
+/* Returns whether reports are left.  A copy whose set is on its way to the disk is told with that set. */
+static bool fill_heartbeat_locked(struct leader_stream *a, struct beat *b)
+{
+    struct copy *c = NULL;
+    dfs_pb__set_beat__init(&b->m);
+    b->sets = (struct set_list){.failed = false};
+    b->m.number = a->beat + 1;
+    while ((c = replica_table_next(a->table, c)) != NULL && b->m.n_copies < REPORTS_MAX)
+        if (c->untold && (c->coming == NULL || a->listed_heartbeat == 0))
+            add_report(b, c);
+    while (a->silent_count > 0)
+        b->silent[b->m.n_silent++] = a->silent[--a->silent_count];
+    if (!a->greeted)
+        b->m.url = a->server->self_url;
+    b->m.copies = b->pointers;
+    b->m.silent = b->silent;
+    b->m.more = a->listed_heartbeat == 0 && c != NULL;
+    b->m.leaving = a->leaving;
+    b->m.reports_needs_out = true;
+    b->m.places = b->sets.places;
+    b->m.n_places = b->sets.place_count;
+    b->m.sets = b->sets.sets;
+    b->m.n_sets = b->sets.set_count;
+    return c != NULL;
+}
+
+static int send_heartbeat(struct leader_stream *a, const struct beat *b)
+{
+    a->beat = b->m.number;
+    a->sent_ms[a->beat % LEADER_STREAM_HEARTBEATS_KEPT] = clock_mono_ms();
+    a->greeted = true;
+    if (a->listed_heartbeat == 0 && !b->m.more)
+        a->listed_heartbeat = a->beat;
+    if (a->leaving && a->leaving_heartbeat == 0)
+        a->leaving_heartbeat = a->beat;
+    return b->sets.failed ? DFS_ENOMEM : grpc_call_send(a->call, &b->m.base);
+}
+
+static void hang_up(struct leader_stream *a)
+{
+    if (a->call != NULL)
+        grpc_call_cancel(a->call);
+    a->call = NULL;
+    a->stream++;
+    if (a->channel != NULL)
+        loop_timer_set(&a->timer, REDIAL_MS);
+}
+
+static void give_up(struct leader_stream *a, const char *why)
+{
+    uint64_t more;
+    if (log_every(&a->gate, COMPLAIN_EVERY_MS, &more))
+        log_warning("ending the stream of replica sets from the leader: %s", why);
+    hang_up(a);
+}
+
+static uint64_t background_rate(const struct volume_server *s)
+{
+    uint64_t rate = 0;
+    for (uint32_t i = 0; i < store_location_count(s->store); i++)
+        rate += budget_rate(s->budget, i);
+    return rate;
+}
+
+static void beat(struct leader_stream *a, bool even_empty)
+{
+    if (a->call == NULL || grpc_call_pending_bytes(a->call) > UNSENT_MAX)
+        return;
+    struct beat *b = malloc(sizeof *b);
+    uint64_t rate = background_rate(a->server);
+    int rc = b != NULL ? 0 : DFS_ENOMEM;
+    for (bool more = true; more && rc == 0;) {
+        pthread_mutex_lock(&a->table->lock);
+        more = fill_heartbeat_locked(a, b);
+        b->m.background_bytes_per_s = rate;
+        if (even_empty || b->m.n_copies + b->m.n_silent > 0)
+            rc = send_heartbeat(a, b);
+        pthread_mutex_unlock(&a->table->lock);
+        set_list_release(&b->sets);
+    }
+    free(b);
+    if (rc != 0)
+        give_up(a, dfs_err_text(rc));
+}
+
+static void on_soon(void *arg)
+{
+    beat(arg, false);
+}
+
+void leader_stream_wake(struct leader_stream *a)
+{
+    if (a->call != NULL && !loop_timer_pending(&a->soon))
+        loop_timer_set(&a->soon, GATHER_MS);
+}
+
+void leader_stream_report_silent(struct leader_stream *a, const char *url)
+{
+    uint32_t i = 0;
+    pthread_mutex_lock(&a->table->lock);
+    while (i < a->silent_count && strcmp(a->silent[i], url) != 0)
+        i++;
+    if (i == a->silent_count && i < LEADER_STREAM_SILENT_MAX)
+        snprintf(a->silent[a->silent_count++], ADDR_TEXT_MAX, "%s", url);
+    pthread_mutex_unlock(&a->table->lock);
+    a->table->changed(a->table);
+}
+
+/* ---- leaving ---- */
+static void on_left(void *arg)
+{
+    struct leader_stream *a = arg;
+    void (*left)(void *arg) = a->left;
+    a->left = NULL;
+    if (left != NULL)
+        left(a->left_arg);
+}
+
+/* Without a lease a member asks the others before it answers, so the leader need not wait with an OUT. */
+void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void *arg)
+{
+    a->leaving = true;
+    a->table->lease_until_ms = 0;
+    a->left = left;
+    a->left_arg = arg;
+    loop_timer_set(&a->leave_timer, LEAVE_MS);
+    beat(a, true);
+}
+
+/* ---- news ---- */
+static void obey_locked(struct copies *t, const DfsPb__CopyOrder *order)
+{
+    struct copy *c = replica_table_find(t, order->volume_id);
+    if (c == NULL)
+        return;
+    if (order->kind == DFS_PB__ORDER_KIND__ORDER_TELL)
+        c->tell_set = c->untold = true;
+    else if (order->generation < local_replica_generation(c))
+        return;
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_RESIGN)
+        local_replica_set_state(t, c, DFS_PB__COPY_STATE__COPY_RESIGNED, "the leader has asked for it");
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_SET_ASIDE && members_ours(c->set) == NOT_OURS)
+        c->set_task = SET_TASK_QUARANTINE;
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
+        c->set_task = SET_TASK_DROP;
+    local_replica_refresh(t, c);
+    t->changed(t);
+}
+
+static void take_response_locked(struct leader_stream *a, const DfsPb__SetNews *m)
+{
+    if (a->listed_heartbeat == 0 || m->answered < a->listed_heartbeat || m->answered > a->beat)
+        return;
+    bool leased = !a->leaving && a->beat - m->answered < LEADER_STREAM_HEARTBEATS_KEPT;
+    replica_table_confirm(a->table, m->answered, m->in_force,
+                          leased ? a->sent_ms[m->answered % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
+    if (a->leaving_heartbeat != 0 && m->answered >= a->leaving_heartbeat)
+        loop_timer_set(&a->leave_timer, 0);
+}
+
+static bool passes_fence(struct leader_stream *a)
+{
+    if (a->has_fencing_token && fence_hear(a->server->fence, &a->mandate))
+        return true;
+    give_up(a, "its mandate does not hold");
+    return false;
+}
+
+/* Its sets, and all that came before it, are in force. */
+static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetNews *m)
+{
+    pthread_mutex_lock(&a->table->lock);
+    for (size_t i = 0; i < m->n_orders; i++)
+        obey_locked(a->table, m->orders[i]);
+    take_response_locked(a, m);
+    pthread_mutex_unlock(&a->table->lock);
+}
+
+static void on_taken(void *arg, const struct news *n)
+{
+    struct leader_stream *a = arg;
+    a->updates_pending--;
+    if (n->stream != a->stream)
+        return;
+    if (n->rc != 0)
+        give_up(a, dfs_err_text(n->rc));
+    else if (passes_fence(a))
+        take_orders_and_respond(a, n->m);
+}
+
+static void on_message(struct grpc_call *call, struct bytes message)
+{
+    struct leader_stream *a = grpc_call_user(call);
+    if (call != a->call)
+        return;
+    DfsPb__SetNews *m = (DfsPb__SetNews *)grpc_unpack(&dfs_pb__set_news__descriptor, message);
+    if (m == NULL) {
+        give_up(a, "a message cannot be read");
+        return;
+    }
+    if (m->mandate[0] != '\0')
+        a->has_fencing_token = mandate_parse(bytes_str(m->mandate), &a->mandate) == 0;
+    if (!passes_fence(a)) {
+        dfs_pb__set_news__free_unpacked(m, NULL);
+    } else if (a->updates_pending == 0 && m->n_sets + m->n_places == 0) {
+        take_orders_and_respond(a, m);
+        dfs_pb__set_news__free_unpacked(m, NULL);
+    } else if (set_updates_submit(a->set_updates, m, UPDATE_FROM_LEADER, a->stream) == 0) {
+        a->updates_pending++;
+    } else {
+        give_up(a, "the disks do not keep up");
+    }
+}
+
+/* ---- the stream ---- */
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    struct leader_stream *a = grpc_call_user(call);
+    if (call != a->call)
+        return;
+    log_debug("the stream of replica sets has ended: %s %.*s", grpc_status_name(status), BYTES_SHOWN(message, 200));
+    a->call = NULL;
+    hang_up(a);
+    if (a->leaving && status == GRPC_OK)
+        loop_timer_set(&a->leave_timer, 0);
+}
+
+static void mark_untold(struct leader_stream *a, bool all)
+{
+    struct copies *t = a->table;
+    struct copy_facts facts;
+    pthread_mutex_lock(&t->lock);
+    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
+        bool agreed = c->set != NULL && store_copy_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
+        if (agreed)
+            c->agreed_ns = facts.agreed_ns;
+        bool wait_ended = c->needs_out_until_ms != 0 && clock_mono_ms() >= c->needs_out_until_ms;
+        if (wait_ended)
+            c->needs_out_until_ms = 0;
+        c->untold |= all || agreed || wait_ended;
+    }
+    pthread_mutex_unlock(&t->lock);
+}
+
+static void on_timer(void *arg)
+{
+    static const struct grpc_call_ops ops = {.on_message = on_message, .on_closed = on_closed};
+    struct leader_stream *a = arg;
+    if (a->channel == NULL)
+        return;
+    loop_timer_set(&a->timer, LEADER_STREAM_HEARTBEAT_MS);
+    mark_untold(a, a->call == NULL);
+    if (a->call == NULL) {
+        a->greeted = a->has_fencing_token = false;
+        a->listed_heartbeat = 0;
+        (void)grpc_call_start(a->channel, "/dfs_pb.Sets/Attend", &ops, a, 0, &a->call); /* else at the next beat */
+    }
+    beat(a, true);
+}
+
+void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel)
+{
+    if (channel == a->channel)
+        return;
+    a->channel = channel;
+    hang_up(a);
+    loop_timer_set(&a->timer, 0);
+}
+
+void leader_stream_init(struct leader_stream *a, struct volume_server *server, struct set_updates *set_updates)
+{
+    a->server = server;
+    a->table = set_updates->table;
+    a->set_updates = set_updates;
+    set_updates->taken = on_taken;
+    set_updates->arg = a;
+    loop_timer_init(&a->timer, server->control, on_timer, a);
+    loop_timer_init(&a->soon, server->control, on_soon, a);
+    loop_timer_init(&a->leave_timer, server->control, on_left, a);
+}
+
+void leader_stream_stop(struct leader_stream *a)
+{
+    a->call = NULL;
+    a->channel = NULL;
+    a->stream++;
+    loop_timer_release(&a->timer);
+    loop_timer_release(&a->soon);
+    loop_timer_release(&a->leave_timer);
+}

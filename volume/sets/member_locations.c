@@ -1,0 +1,254 @@
+/* Folders, their servers, and sets of them: see places.h. */
+#include "volume/sets/member_locations.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/crowd.h"
+
+/* ---- places ---- */
+/* Of a server that is away a master may know the url alone. */
+static bool is_told_as(const struct peer *s, const DfsPb__Place *m)
+{
+    bool same_details =
+        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->foreign == (m->foreign != 0);
+    return strcmp(s->at.url, m->url) == 0 && (m->grpc_port == 0 || same_details);
+}
+
+/* A server that names no folders is one place, known by its url. */
+static bool is_place(struct place *p, const DfsPb__Place *m)
+{
+    return strcmp(p->uuid, m->uuid) == 0 && (p->uuid[0] != '\0' || strcmp(atomic_load(&p->contact)->peer.at.url, m->url) == 0);
+}
+
+/* A name that nobody knows leaves the host empty: as if that server were down. */
+static struct peer resolve(const DfsPb__Place *m)
+{
+    struct peer s = {.foreign = m->foreign != 0};
+    snprintf(s.at.url, sizeof s.at.url, "%s", m->url);
+    snprintf(s.at.public_url, sizeof s.at.public_url, "%s", m->public_url);
+    if (addr_parse(bytes_str(m->url), &s.at.addr) != 0 || addr_look_up(&s.at.addr) != 0)
+        s.at.addr.host[0] = '\0';
+    if (m->grpc_port != 0)
+        s.at.addr.grpc_port = (uint16_t)m->grpc_port;
+    return s;
+}
+
+static struct contact *contact_for(struct places *all, const DfsPb__Place *m)
+{
+    struct peer s = resolve(m);
+    struct contact *c;
+    for (c = all->contacts; c != NULL; c = c->next)
+        if (is_told_as(&c->peer, m) && (s.at.addr.host[0] == '\0' || addr_same_host(c->peer.at.addr.host, s.at.addr.host)))
+            return c;
+    c = all->count < MEMBER_LOCATIONS_MAX ? calloc(1, sizeof *c) : NULL;
+    if (c == NULL)
+        return NULL;
+    c->peer = s;
+    c->next = all->contacts;
+    all->contacts = c;
+    all->count++;
+    return c;
+}
+
+void member_location_exempt(const struct place *p)
+{
+    struct addr_sockets all;
+
+    if (p->folder != NOT_OURS || addr_sockets(&atomic_load(&p->contact)->peer.at.addr, false, &all) != 0)
+        return;
+    for (uint32_t i = 0; i < all.count; i++) {
+        struct sockaddr_storage peer_ip = {0};
+
+        memcpy(&peer_ip, &all.v[i], addr_socket_len(&all.v[i]));
+        crowd_spare(&peer_ip);
+    }
+}
+
+static int move_location(struct places *all, struct place *p, const DfsPb__Place *m)
+{
+    struct contact *c = contact_for(all, m);
+    if (c == NULL)
+        return DFS_ENOMEM;
+    all->moved |= atomic_exchange(&p->contact, c) != c;
+    return 0;
+}
+
+static int add_location(struct places *all, const DfsPb__Place *m, struct place **out)
+{
+    struct contact *c = contact_for(all, m);
+    struct place *p = c != NULL && all->count < MEMBER_LOCATIONS_MAX ? calloc(1, sizeof *p) : NULL;
+    if (p == NULL)
+        return DFS_ENOMEM;
+    snprintf(p->uuid, sizeof p->uuid, "%s", m->uuid);
+    p->folder = NOT_OURS;
+    p->contact = c;
+    p->next = all->first;
+    all->first = p;
+    all->count++;
+    *out = p;
+    return 0;
+}
+
+int member_locations_learn(struct places *all, const DfsPb__Place *m, bool current, struct place **out)
+{
+    struct place *p = all->first;
+    if (strlen(m->uuid) >= LOCATION_UUID_MAX || strlen(m->url) >= ADDR_TEXT_MAX || strlen(m->public_url) >= ADDR_TEXT_MAX ||
+        m->grpc_port > UINT16_MAX)
+        return DFS_EPROTO;
+    while (p != NULL && !is_place(p, m))
+        p = p->next;
+    if (p == NULL)
+        return add_location(all, m, out);
+    const struct peer *had = &atomic_load(&p->contact)->peer;
+    *out = p;
+    if (p->folder != NOT_OURS || m->url[0] == '\0' || is_told_as(had, m) || (!current && had->at.url[0] != '\0'))
+        return 0;
+    return move_location(all, p, m);
+}
+
+static DfsPb__Place location_message(struct place *p)
+{
+    struct peer *s = &atomic_load(&p->contact)->peer;
+    DfsPb__Place m = DFS_PB__PLACE__INIT;
+    m.uuid = p->uuid;
+    m.url = s->at.url;
+    m.public_url = s->at.public_url;
+    m.grpc_port = s->at.addr.grpc_port;
+    m.foreign = s->foreign;
+    return m;
+}
+
+void member_locations_resolve(struct places *all)
+{
+    for (struct place *p = all->first; p != NULL; p = p->next) {
+        const struct addr *a = &atomic_load(&p->contact)->peer.at.addr;
+        DfsPb__Place m = location_message(p);
+        if (p->folder == NOT_OURS && (a->name[0] != '\0' || a->host[0] == '\0'))
+            (void)move_location(all, p, &m); /* else it keeps the address that it has */
+        member_location_exempt(p);
+    }
+}
+
+void member_locations_release(struct places *all)
+{
+    for (struct place *p = all->first, *next; p != NULL; p = next) {
+        next = p->next;
+        free(p);
+    }
+    for (struct contact *c = all->contacts, *next; c != NULL; c = next) {
+        next = c->next;
+        free(c);
+    }
+}
+
+/* ---- members ---- */
+static bool add_member(struct members *m, struct place *p)
+{
+    for (uint32_t i = 0; i < m->count; i++)
+        if (m->v[i] == p)
+            return false;
+    m->v[m->count++] = p;
+    return true;
+}
+
+int members_from_message(const DfsPb__ReplicaSet *m, struct place *const *known, size_t count, struct members **out)
+{
+    size_t n = m->n_full + m->n_filling;
+    if (m->volume_id == 0 || m->generation == 0 || m->generation == UINT32_MAX || n > SET_MEMBERS_MAX)
+        return DFS_EPROTO;
+    struct members *set = malloc(sizeof *set + n * sizeof set->v[0]);
+    if (set == NULL)
+        return DFS_ENOMEM;
+    *set = (struct members){.generation = m->generation, .loose = m->loose, .awaits = m->awaits, .full = (uint32_t)m->n_full};
+    for (size_t i = 0; i < n; i++) {
+        uint32_t index = i < m->n_full ? m->full[i] : m->filling[i - m->n_full];
+        if (index >= count || !add_member(set, known[index])) {
+            free(set);
+            return DFS_EPROTO;
+        }
+    }
+    *out = set;
+    return 0;
+}
+
+bool members_equal(const struct members *a, const struct members *b)
+{
+    return a->generation == b->generation && a->loose == b->loose && a->full == b->full && a->count == b->count &&
+           memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
+}
+
+uint32_t members_ours(const struct members *m)
+{
+    for (uint32_t i = 0; m != NULL && i < m->count; i++)
+        if (m->v[i]->folder != NOT_OURS)
+            return i;
+    return NOT_OURS;
+}
+
+/* ---- for a message ---- */
+/* An array of pointers with room for one more; it doubles when its count is a power of two. */
+static void *with_room(struct set_list *l, void *array, size_t count)
+{
+    void *grown = (count & (count - 1)) == 0 ? realloc(array, (2 * count + 1) * sizeof(void *)) : array;
+    l->failed |= grown == NULL;
+    return grown != NULL ? grown : array;
+}
+
+static uint32_t index_of(struct set_list *l, struct place *p)
+{
+    for (size_t i = 0; i < l->place_count; i++)
+        if (l->places[i]->uuid == p->uuid)
+            return (uint32_t)i;
+    l->places = with_room(l, l->places, l->place_count);
+    DfsPb__Place *m = l->failed ? NULL : malloc(sizeof *m);
+    l->failed = m == NULL;
+    if (m == NULL)
+        return 0;
+    *m = location_message(p);
+    l->places[l->place_count] = m;
+    return (uint32_t)l->place_count++;
+}
+
+void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m)
+{
+    l->sets = with_room(l, l->sets, l->set_count);
+    DfsPb__ReplicaSet *set = l->failed ? NULL : malloc(sizeof *set + m->count * sizeof *set->full);
+    l->failed = set == NULL;
+    if (set == NULL)
+        return;
+    dfs_pb__replica_set__init(set);
+    set->volume_id = volume_id;
+    set->generation = m->generation;
+    set->loose = m->loose;
+    set->awaits = m->awaits;
+    set->full = (uint32_t *)(set + 1);
+    set->n_full = m->full;
+    set->filling = set->full + m->full;
+    set->n_filling = m->count - m->full;
+    for (uint32_t i = 0; i < m->count; i++)
+        set->full[i] = index_of(l, m->v[i]);
+    l->sets[l->set_count++] = set;
+}
+
+DfsPb__SetNews set_list_news(const struct set_list *l)
+{
+    DfsPb__SetNews m = DFS_PB__SET_NEWS__INIT;
+    m.places = l->places;
+    m.n_places = l->place_count;
+    m.sets = l->sets;
+    m.n_sets = l->set_count;
+    return m;
+}
+
+void set_list_release(struct set_list *l)
+{
+    for (size_t i = 0; i < l->place_count; i++)
+        free(l->places[i]);
+    for (size_t i = 0; i < l->set_count; i++)
+        free(l->sets[i]);
+    free(l->places);
+    free(l->sets);
+}

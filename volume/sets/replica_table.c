@@ -1,0 +1,513 @@
+/* The table of copies and its rules: see copies.h.
+ *
+ *   - A generation never goes back while the copy exists.
+ *   - The guard has a generation before a view shows it.
+ *   - A member of a strict set that asks for its OUT is shown as outside first, and stays so for that generation. */
+#include "volume/sets/replica_table.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/store_care.h"
+#include "volume/engine/store_copy.h"
+
+#define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
+#define STATE(name) DFS_PB__COPY_STATE__COPY_##name
+
+_Static_assert(STORE_LOCATIONS_MAX <= 64, "a bit for each folder");
+
+/* ---- what follows from an entry ---- */
+static bool is_full(const struct members *m)
+{
+    return m != NULL && members_ours(m) < m->full;
+}
+
+static bool is_backfilling(const struct members *m)
+{
+    return members_ours(m) != NOT_OURS && !is_full(m);
+}
+
+static bool is_managed_member(const struct members *m)
+{
+    return is_backfilling(m) || (is_full(m) && !m->loose);
+}
+
+uint32_t local_replica_generation(const struct copy *c)
+{
+    return c->set != NULL ? c->set->generation : 0;
+}
+
+uint32_t local_replica_dir(const struct copy *c, const struct members *m)
+{
+    uint32_t i = members_ours(m);
+    return i != NOT_OURS && (is_managed_member(m) || !c->present) ? m->v[i]->folder : c->folder;
+}
+
+static bool is_at_home(const struct copy *c, const struct members *m)
+{
+    return c->present && c->folder == local_replica_dir(c, m);
+}
+
+bool local_replica_is_partial(const struct copy *c, const struct members *m)
+{
+    return is_backfilling(m) || (c->partial && !is_full(m));
+}
+
+bool local_replica_needs_creating(const struct copy *c, const struct members *m)
+{
+    return is_backfilling(m) && (!is_at_home(c, m) || c->broken || c->set_task != SET_TASK_NONE);
+}
+
+/* The last full member serves what it can. */
+static bool is_of_no_use(const struct copy *c)
+{
+    bool last = c->set == NULL || (is_full(c->set) && c->set->full == 1);
+    return (c->broken && !c->open) || ((c->broken || c->unsaved) && !last);
+}
+
+static DfsPb__CopyState state_of(const struct copy *c)
+{
+    if (c->set_task == SET_TASK_CREATE)
+        return STATE(FILLING);
+    if (c->said == STATE(STUCK))
+        return c->said;
+    if (!is_at_home(c, c->set))
+        return c->deleted ? STATE(DELETED) : STATE(ABSENT);
+    if (is_of_no_use(c) || c->said == STATE(BROKEN))
+        return STATE(BROKEN);
+    if (c->stepped_down)
+        return STATE(RESIGNED);
+    if (c->brought || (c->arriving && members_ours(c->set) == NOT_OURS))
+        return STATE(BROUGHT);
+    if (is_backfilling(c->set))
+        return c->said == STATE(FILLED) ? c->said : STATE(FILLING);
+    if (!c->open || (is_managed_member(c->set) && c->set->full > 1 && !c->checked))
+        return STATE(UNCHECKED);
+    return c->said;
+}
+
+static enum set_role role_without_set(const struct copies *t, const struct copy *c)
+{
+    bool may_have_had_one = (t->incomplete >> c->folder & 1) != 0 || c->agreed_ns != 0 ||
+                            (c->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
+    bool waits = (c->replicated && t->in_force) || (may_have_had_one && !c->confirmed_by_leader);
+    return c->present && waits ? SET_UNKNOWN : SET_LEGACY;
+}
+
+static enum set_role role_of(const struct copies *t, const struct copy *c)
+{
+    if (t->duplicate)
+        return SET_UNKNOWN;
+    if (t->masters == MASTERS_KEEP_NONE)
+        return c->partial ? SET_OUTSIDE : SET_LEGACY;
+    if (c->set_task != SET_TASK_NONE)
+        return c->set_task == SET_TASK_CREATE ? SET_UNKNOWN : SET_OUTSIDE;
+    if (c->set == NULL)
+        return role_without_set(t, c);
+    if (c->stepped_down || members_ours(c->set) == NOT_OURS)
+        return SET_OUTSIDE;
+    return is_backfilling(c->set) ? SET_BACKFILLING : c->set->loose ? SET_LEGACY : SET_FULL;
+}
+
+static int set_guard(struct copies *t, const struct copy *c, enum set_role role)
+{
+    struct copy_guard g = {.generation = 0};
+    if (c->set == NULL)
+        return 0;
+    bool awaits = c->set->awaits || c->set->count > c->set->full; /* one that is back needs the tombstones until its IN */
+    if (role != SET_LEGACY)
+        g = (struct copy_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
+    return store_copy_guard(t->store, c->id, g);
+}
+
+/* Returns whether the view is another.  One that stays is not written: readers keep its cache line. */
+static bool show(const struct copies *t, struct copy *c, enum set_role role, bool anew)
+{
+    const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
+    uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
+    bool checked = role == SET_FULL && (c->checked || (m != NULL && m->full == 1));
+    bool decided = c->set != NULL || c->open || c->broken;
+    if (!anew && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
+        c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided)
+        return false;
+    c->shown.serial++;
+    for (uint32_t i = 0; m != NULL && i < m->count; i++)
+        if (i != ours)
+            c->shown.others[count++] = m->v[i];
+    c->shown.count = count;
+    c->shown.full = m != NULL ? m->full - is_full(m) : 0;
+    c->shown.rank = is_full(m) ? ours : 0;
+    c->shown.role = role;
+    c->shown.generation = generation;
+    c->shown.checked = checked;
+    c->shown.confirmed_by_leader = c->confirmed_by_leader;
+    c->shown.decided = decided;
+    c->shown.serial++;
+    return true;
+}
+
+static void settle(struct copies *t, struct copy *c, bool anew)
+{
+    if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
+        c->stepped_down = true;
+    if (is_full(c->set) && c->set->full == 1 && c->open && c->confirmed_by_leader)
+        c->checked = true; /* members that come later are filled from this one */
+    enum set_role role = role_of(t, c);
+    DfsPb__CopyState state = state_of(c);
+    CHECK(role != SET_FULL || (!c->partial && is_at_home(c, c->set)));
+    if (set_guard(t, c, role) != 0)
+        role = SET_UNKNOWN; /* until the next survey */
+    if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason it passes for unmounted, and is waited for */
+        snprintf(c->why, sizeof c->why, "its files %s", c->present ? "lie in another folder" : "were not there at the start");
+    bool news = show(t, c, role, anew) || state != c->state;
+    c->untold |= anew || state != c->state;
+    c->state = state;
+    if (news)
+        t->changed(t);
+}
+
+void local_replica_refresh(struct copies *t, struct copy *c)
+{
+    settle(t, c, false);
+}
+
+void replica_table_refresh_all(struct copies *t)
+{
+    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;)
+        local_replica_refresh(t, c);
+}
+
+/* ---- what changes an entry ---- */
+static void needs_vouching(struct copy *c)
+{
+    c->confirmed_by_leader = false;
+    c->first_heartbeat = 0;
+    c->untold = true;
+}
+
+void replica_table_confirm(struct copies *t, uint64_t beat, bool in_force, uint64_t lease_until_ms)
+{
+    bool was_leased = clock_mono_ms() < t->lease_until_ms;
+    t->in_force = in_force;
+    t->answered = beat;
+    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
+        bool due = !c->confirmed_by_leader && c->first_heartbeat != 0 && c->first_heartbeat <= beat;
+        c->confirmed_by_leader |= due;
+        if (due || (c->set == NULL && c->replicated))
+            local_replica_refresh(t, c);
+    }
+    t->dirty |= t->incomplete;
+    t->incomplete = 0;
+    t->lease_until_ms = in_force ? lease_until_ms : 0;
+    if (in_force && !was_leased)
+        t->changed(t);
+}
+
+static void begin_generation(struct copy *c, const struct members *m)
+{
+    if (c->stepped_down) /* the OUT that it has asked for may still be on its way */
+        needs_vouching(c);
+    /* A set from the disk, which no leader has vouched for, may be a backup's: then the wrong sisters were compared with. */
+    if (!is_full(m) || m->loose || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
+        c->checked = false;
+    c->set_task =
+        (c->kind != NULL || c->set_task == SET_TASK_CREATE) && local_replica_needs_creating(c, m) ? SET_TASK_CREATE : SET_TASK_NONE;
+    c->partial = local_replica_is_partial(c, m);
+    c->brought &= members_ours(m) == NOT_OURS;
+    c->deleted &= !is_backfilling(m);
+    c->stepped_down = false;
+    c->said = STATE(SOUND);
+    c->done_bytes = c->total_bytes = 0;
+    if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
+        c->needs_out_until_ms = 0;
+    if (!c->deleted)
+        c->since_ms = clock_mono_ms();
+    if (is_full(c->set))
+        c->full_until_ms = clock_mono_ms();
+    if (!c->broken)
+        c->why[0] = '\0';
+}
+
+void local_replica_install(struct copies *t, struct copy *c)
+{
+    CHECK(c->coming->generation >= local_replica_generation(c));
+    if (c->set == NULL || !members_equal(c->set, c->coming))
+        begin_generation(c, c->coming);
+    free(c->set);
+    c->set = c->coming;
+    c->coming = NULL;
+    settle(t, c, true);
+}
+
+void local_replica_set_state(struct copies *t, struct copy *c, DfsPb__CopyState state, const char *why)
+{
+    if (c->stepped_down)
+        return;
+    c->stepped_down = members_ours(c->set) != NOT_OURS && (state == STATE(RESIGNED) || state == STATE(BROKEN));
+    c->checked |= state == STATE(FILLED);
+    c->condemned |= state == STATE(BROKEN);
+    c->broken |= c->condemned;
+    c->said = state;
+    c->untold = true;
+    snprintf(c->why, sizeof c->why, "%s", why);
+    if (c->stepped_down)
+        log_info("volume %" PRIu32 " resigns from generation %" PRIu32 " of its set: %s", c->id, local_replica_generation(c), why);
+    local_replica_refresh(t, c);
+}
+
+static void went(struct copy *c)
+{
+    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = c->disk_failed = c->stalled = false;
+    c->since_ms = clock_mono_ms();
+}
+
+void local_replica_deleted(struct copies *t, struct copy *c)
+{
+    went(c);
+    c->deleted = true;
+    c->scrub.corrupt = 0; /* not those of the next copy here */
+    c->partial = is_backfilling(c->set);
+    if (c->set != NULL)
+        t->dirty |= 1ull << local_replica_dir(c, c->set);
+    local_replica_refresh(t, c);
+}
+
+static void drop_set(struct copies *t, struct copy *c)
+{
+    if (c->set != NULL)
+        t->dirty |= 1ull << local_replica_dir(c, c->set);
+    (void)set_guard(t, c, SET_LEGACY);
+    free(c->set);
+    c->set = NULL;
+    c->partial = c->unsaved = c->stepped_down = false;
+    c->said = STATE(SOUND);
+}
+
+static void came(struct copies *t, struct copy *c, uint32_t folder)
+{
+    c->present = true;
+    c->folder = folder;
+    c->since_ms = clock_mono_ms();
+    c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
+    if (c->deleted) /* this is another copy */
+        drop_set(t, c);
+    if (c->deleted && c->coming != NULL && c->coming->count == 0) { /* nor is the end of that set its own */
+        free(c->coming);
+        c->coming = NULL;
+    }
+    c->deleted = false;
+    needs_vouching(c);
+}
+
+static void opened(struct copy *c, const struct volume_info *v, const struct copy_facts *facts)
+{
+    c->checked &= !c->open && v->file_count == 0;
+    c->open = true;
+    c->opening = facts->opening;
+    c->untold |= c->agreed_ns != facts->agreed_ns;
+    c->agreed_ns = facts->agreed_ns;
+    c->since_ms = clock_mono_ms();
+    if (c->said == STATE(FILLED))
+        c->said = STATE(FILLING);
+}
+
+/* `faults`: the bits of enum volume_no_write that make it unusable, and VOLUME_DISK_STALLED. */
+static void note_disk(const struct copies *t, struct copy *c, unsigned faults)
+{
+    const unsigned of_disk = VOLUME_DISK_STALLED | VOLUME_DISK_FAILED;
+    bool failed = (faults & VOLUME_DISK_FAILED) != 0;
+    bool intact = (faults & ~of_disk) == 0 && !c->condemned && c->said != STATE(RESIGNED);
+    bool stalled =
+        intact && (faults != 0 ? store_disk_error(t->store, c->folder) == 0 : c->stalled && (c->stepped_down || c->unsaved));
+    c->untold |= c->disk_failed != failed || c->stalled != stalled;
+    c->disk_failed = failed;
+    c->stalled = stalled;
+}
+
+static void look(struct copies *t, struct copy *c)
+{
+    struct volume_info v;
+    struct copy_facts facts;
+    if (!store_volume_info(t->store, c->id, &v)) {
+        if (c->present)
+            went(c);
+    } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* else it is not known yet what becomes of it */
+        if (!c->present || c->folder != v.location_index)
+            came(t, c, v.location_index);
+        if ((v.no_write & VOLUME_LOADING) == 0 && store_copy_facts(t->store, c->id, &facts) == 0 &&
+            (!c->open || facts.opening != c->opening))
+            opened(c, &v, &facts);
+        c->replicated = replica_placement_copies(v.placement) > 1;
+        /* One that an operator has sealed by chmod must not be replaced by one that takes writes. */
+        unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
+        note_disk(t, c, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
+        c->broken = (no_write & OF_NO_USE) != 0;
+        if (c->broken)
+            snprintf(c->why, sizeof c->why, "%s", v.reason);
+        c->broken |= c->condemned;
+    }
+    local_replica_refresh(t, c);
+}
+
+/* ---- the table ---- */
+static struct copy *in_chain(struct copies *t, uint32_t of_id, uint32_t id)
+{
+    struct copy *c = t->chains[of_id % REPLICA_TABLE_CHAINS];
+    while (c != NULL && c->id != id)
+        c = c->chain;
+    return c;
+}
+
+struct copy *replica_table_find(struct copies *t, uint32_t volume_id)
+{
+    return volume_id != 0 ? in_chain(t, volume_id, volume_id) : NULL;
+}
+
+struct copy *replica_table_next(struct copies *t, struct copy *c)
+{
+    c = c != NULL ? c->next : t->first;
+    while (c != NULL && c->id == 0)
+        c = c->next;
+    return c;
+}
+
+static struct copy *add(struct copies *t, uint32_t volume_id)
+{
+    struct copy *c = in_chain(t, volume_id, 0);
+    if (c == NULL) {
+        c = t->count < REPLICA_TABLE_MAX ? calloc(1, sizeof *c) : NULL;
+        if (c == NULL)
+            return NULL;
+        c->chain = t->chains[volume_id % REPLICA_TABLE_CHAINS];
+        c->next = t->first;
+        t->chains[volume_id % REPLICA_TABLE_CHAINS] = c;
+        t->first = c;
+        t->count++;
+    }
+    c->id = volume_id;
+    return c;
+}
+
+struct copy *replica_table_get(struct copies *t, uint32_t volume_id)
+{
+    struct copy *c = replica_table_find(t, volume_id);
+    if (c == NULL && volume_id != 0)
+        c = add(t, volume_id);
+    if (c != NULL)
+        look(t, c);
+    return c;
+}
+
+static void clear(struct copy *c)
+{
+    free(c->set);
+    free(c->coming);
+    free(c->kind);
+    memset((char *)c + offsetof(struct copy, set), 0, sizeof *c - offsetof(struct copy, set));
+}
+
+void local_replica_forget(struct copies *t, struct copy *c)
+{
+    CHECK(!c->present);
+    drop_set(t, c);
+    clear(c);
+    show(t, c, SET_LEGACY, true);
+    c->id = 0;
+}
+
+void replica_table_scan(struct copies *t)
+{
+    struct volume_info *v = NULL;
+    uint32_t count = 0;
+    (void)store_snapshot(t->store, &v, &count); /* a volume that is missed gets its entry with the first request */
+    pthread_mutex_lock(&t->lock);
+    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;)
+        look(t, c);
+    for (uint32_t i = 0; i < count; i++)
+        if (replica_table_find(t, v[i].id) == NULL)
+            (void)replica_table_get(t, v[i].id);
+    t->started = true;
+    pthread_mutex_unlock(&t->lock);
+    free(v);
+}
+
+/* ---- views ---- */
+static void read_shown(struct copy *c, struct set_view *out)
+{
+    out->role = (enum set_role)c->shown.role;
+    out->generation = c->shown.generation;
+    out->leased = c->shown.confirmed_by_leader;
+    out->checked = c->shown.checked;
+    out->rank = c->shown.rank;
+    out->full = c->shown.full;
+    out->count = c->shown.count;
+    out->stopped = 0;
+    for (uint32_t i = 0; i < out->count; i++) {
+        struct place *p = c->shown.others[i];
+        out->peers[i] = &atomic_load(&p->contact)->peer;
+        out->stopped |= (uint32_t)p->stopped << i;
+    }
+}
+
+static bool view_at_once(struct copies *t, uint32_t volume_id, struct set_view *out)
+{
+    struct copy *c = replica_table_find(t, volume_id);
+    if (c == NULL)
+        return false;
+    uint32_t serial = c->shown.serial;
+    read_shown(c, out);
+    return serial % 2 == 0 && c->shown.decided && c->id == volume_id && c->shown.serial == serial;
+}
+
+/* For an entry that is being changed, and for a volume that has come since the last survey. */
+static void view_with_lock(struct copies *t, uint32_t volume_id, struct set_view *out)
+{
+    struct volume_info v;
+    bool here = store_volume_info(t->store, volume_id, &v);
+    *out = (struct set_view){.role = here && volume_id != 0 ? SET_UNKNOWN : SET_LEGACY};
+    pthread_mutex_lock(&t->lock);
+    struct copy *c = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
+    if (c != NULL)
+        read_shown(c, out);
+    pthread_mutex_unlock(&t->lock);
+}
+
+void replica_table_view(struct copies *t, uint32_t volume_id, struct set_view *out)
+{
+    uint64_t until_ms = t->lease_until_ms; /* first: a newer lease must not count for an older role */
+    if (!view_at_once(t, volume_id, out))
+        view_with_lock(t, volume_id, out);
+    /* Not the time that the loop keeps for its step: the process may have been stopped since. */
+    out->leased = out->leased && out->generation != 0 && clock_mono_ms() < until_ms;
+    if (!out->leased)
+        out->stopped = 0;
+}
+
+/* ---- life ---- */
+void replica_table_init(struct copies *t, struct store *store, void (*changed)(struct copies *t))
+{
+    t->store = store;
+    t->changed = changed;
+    pthread_mutex_init(&t->lock, NULL);
+    for (uint32_t i = 0; i < store_location_count(store); i++) {
+        struct cluster_mark mark;
+        store_cluster(store, i, &mark);
+        t->had_log |= mark.term > 0;
+    }
+}
+
+void replica_table_release(struct copies *t)
+{
+    for (struct copy *c = t->first, *next; c != NULL; c = next) {
+        next = c->next;
+        clear(c);
+        free(c);
+    }
+    member_locations_release(&t->places);
+    pthread_mutex_destroy(&t->lock);
+}

@@ -1,0 +1,350 @@
+/* Waits and polls: see questions.h. */
+#include "volume/sets/set_queries.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define RESPONSE_MS      1000u
+#define ASK_FIRST_MS 10u /* as a rule the leader's news are on their way */
+#define ASK_EVERY_MS 100u
+#define REFRESH_EVERY_MS 1000u
+#define PROBE_FOR_MS 10000u /* after a silent sister was last wanted */
+
+/* One question about one volume, to all other members.  Who comes while it is out waits for the next: an answer says nothing of
+ * the time after it. */
+struct poll {
+    struct poll *next;
+    struct questions *q;
+    uint32_t volume_id, generation;
+    uint32_t open; /* calls */
+    bool newer, doubt;
+    struct set_wait *served, *later;
+};
+
+struct question {
+    struct poll *poll;
+    const struct place *place;
+    struct contact *contact;
+};
+
+static void deliver(struct loop_msg *msg)
+{
+    struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
+    w->done(w, loop_is_current(w->loop) ? w->rc : DFS_ETIMEOUT); /* else the store has stopped meanwhile */
+}
+
+static void end_wait(struct set_wait *w, int rc)
+{
+    w->rc = rc;
+    w->msg.run = deliver;
+    loop_post(w->loop, &w->msg);
+}
+
+static void tick_in(struct questions *q, uint32_t ms)
+{
+    if (!q->stopped && !loop_timer_pending(&q->timer))
+        loop_timer_set(&q->timer, ms);
+}
+
+static int get_sets(struct grpc_channel *channel, uint32_t *ids, size_t count, grpc_unary_cb *done, void *arg)
+{
+    DfsPb__GetSetsRequest m = DFS_PB__GET_SETS_REQUEST__INIT;
+    m.volume_ids = ids;
+    m.n_volume_ids = count;
+    return grpc_unary(channel, GET_SETS_PATH, &m.base, &dfs_pb__set_news__descriptor, RESPONSE_MS, done, arg);
+}
+
+static bool has_newer(struct copies *t, const DfsPb__SetNews *m)
+{
+    bool newer = false;
+    pthread_mutex_lock(&t->lock);
+    for (size_t i = 0; i < m->n_sets; i++) {
+        const struct copy *c = replica_table_find(t, m->sets[i]->volume_id);
+        newer |= c == NULL || m->sets[i]->generation > local_replica_generation(c);
+    }
+    pthread_mutex_unlock(&t->lock);
+    return newer;
+}
+
+/* What fails here is asked for again by those who wait. */
+static void pass_on(struct questions *q, const DfsPb__SetNews *m, enum update_source source)
+{
+    uint8_t *packed = !q->stopped && has_newer(q->set_updates->table, m) ? malloc(dfs_pb__set_news__get_packed_size(m)) : NULL;
+    if (packed == NULL)
+        return;
+    ProtobufCMessage *own = grpc_unpack(&dfs_pb__set_news__descriptor, bytes_of(packed, dfs_pb__set_news__pack(m, packed)));
+    if (own != NULL)
+        (void)set_updates_submit(q->set_updates, (DfsPb__SetNews *)own, source, 0);
+    free(packed);
+}
+
+/* ---- sisters ---- */
+static void poll_step(struct poll *p);
+
+/* Another server may have taken over the address. */
+static bool is_from(const DfsPb__SetNews *m, const struct place *place)
+{
+    for (size_t i = 0; i < m->n_folders; i++)
+        if (strcmp(m->folders[i], place->uuid) == 0)
+            return true;
+    return false;
+}
+
+/* A sister without the set may have forgotten a newer one. */
+static void on_peer_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct question *x = arg;
+    struct poll *p = x->poll;
+    const DfsPb__SetNews *m = (const DfsPb__SetNews *)response;
+    (void)message;
+    x->contact->silent = status != GRPC_OK;
+    if (status == GRPC_OK && is_from(m, x->place) && m->n_sets == 1 && m->sets[0]->volume_id == p->volume_id) {
+        p->newer |= m->sets[0]->generation > p->generation;
+        pass_on(p->q, m, UPDATE_FROM_PEER);
+    } else {
+        p->doubt = true;
+        tick_in(p->q, ASK_EVERY_MS);
+    }
+    free(x);
+    p->open--;
+    poll_step(p);
+}
+
+static bool has_channel(struct questions *q, struct contact *c)
+{
+    if (c->channel != NULL)
+        return true;
+    if (c->peer.at.addr.host[0] == '\0' || grpc_channel_new(q->loop, &c->peer.at.addr, NULL, NULL, &c->channel) != 0)
+        return false;
+    grpc_channel_set_tls(c->channel, TLS_GRPC_VOLUME_CLIENT);
+    return true;
+}
+
+static void ask_peer(struct poll *p, struct place *place)
+{
+    struct contact *c = place->contact;
+    struct question *x = !p->q->stopped && !c->silent && !c->peer.foreign && has_channel(p->q, c) ? malloc(sizeof *x) : NULL;
+    c->wanted_ms = clock_mono_ms();
+    if (x != NULL)
+        *x = (struct question){p, place, c};
+    if (x != NULL && get_sets(c->channel, &p->volume_id, 1, on_peer_response, x) == 0) {
+        p->open++;
+        return;
+    }
+    free(x);
+    p->doubt = true;
+}
+
+static void poll_begin(struct poll *p)
+{
+    struct copies *t = p->q->set_updates->table;
+    p->served = p->later;
+    p->later = NULL;
+    pthread_mutex_lock(&t->lock);
+    const struct copy *c = replica_table_find(t, p->volume_id);
+    const struct members *m = c != NULL ? c->set : NULL;
+    p->generation = m != NULL ? m->generation : 0;
+    p->newer = false;
+    p->doubt = m == NULL;
+    for (uint32_t i = 0; m != NULL && i < m->count; i++)
+        if (m->v[i]->folder == NOT_OURS)
+            ask_peer(p, m->v[i]);
+    pthread_mutex_unlock(&t->lock);
+}
+
+static struct poll **find_poll(struct questions *q, uint32_t volume_id)
+{
+    struct poll **at = &q->polls;
+    while (*at != NULL && (*at)->volume_id != volume_id)
+        at = &(*at)->next;
+    return at;
+}
+
+static void poll_step(struct poll *p)
+{
+    while (p->open == 0) {
+        for (struct set_wait *w = p->served, *next; w != NULL; w = next) {
+            next = w->next;
+            end_wait(w, p->newer || p->generation != w->generation ? DFS_ESTALE : p->doubt ? DFS_EUNAVAILABLE : 0);
+        }
+        if (p->later == NULL) {
+            *find_poll(p->q, p->volume_id) = p->next;
+            free(p);
+            return;
+        }
+        poll_begin(p);
+    }
+}
+
+/* w may be NULL. */
+static void poll_peers(struct questions *q, uint32_t volume_id, struct set_wait *w)
+{
+    struct poll **at = find_poll(q, volume_id), *p = *at != NULL ? *at : calloc(1, sizeof *p);
+    if (w != NULL && p == NULL) {
+        end_wait(w, DFS_EUNAVAILABLE);
+    } else if (w != NULL) {
+        w->next = p->later;
+        p->later = w;
+    }
+    if (p == *at)
+        return;
+    *at = p;
+    p->q = q;
+    p->volume_id = volume_id;
+    poll_begin(p);
+    poll_step(p);
+}
+
+void set_queries_confirm(struct questions *q, struct set_wait *w)
+{
+    poll_peers(q, w->volume_id, w);
+}
+
+static void on_probed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct contact *c = arg;
+    (void)message;
+    (void)response;
+    c->probing = false;
+    if (status == GRPC_OK)
+        c->silent = false;
+}
+
+/* Nobody waits for a silent sister: it is asked on the side until it answers.  Returns whether there is one. */
+static bool probe_silent(struct questions *q)
+{
+    bool any = false;
+    for (struct contact *c = q->set_updates->table->places.contacts; c != NULL; c = c->next) {
+        if (c->silent && clock_mono_ms() > c->wanted_ms + PROBE_FOR_MS)
+            c->silent = false;
+        if (c->silent && !c->probing)
+            c->probing = get_sets(c->channel, NULL, 0, on_probed, c) == 0;
+        any |= c->silent;
+    }
+    return any;
+}
+
+/* ---- waiting for a set ---- */
+static bool is_due(struct questions *q, const struct set_wait *w, int *rc)
+{
+    struct set_view v;
+    replica_table_view(q->set_updates->table, w->volume_id, &v);
+    bool settled = v.role == SET_LEGACY ? v.count == 0 || v.leased : v.role != SET_FULL || (v.checked && (v.count > 0 || v.leased));
+    bool met = v.role != SET_UNKNOWN && v.generation >= w->generation && (settled || !w->for_check);
+    *rc = met && !q->stopped ? 0 : DFS_ETIMEOUT;
+    return met || q->stopped || clock_mono_ms() >= w->until_ms;
+}
+
+void set_queries_wake(struct questions *q)
+{
+    int rc;
+    for (struct set_wait **at = &q->awaiting, *w; (w = *at) != NULL;) {
+        if (!is_due(q, w, &rc)) {
+            at = &w->next;
+            continue;
+        }
+        *at = w->next;
+        end_wait(w, rc);
+    }
+}
+
+void set_queries_await(struct questions *q, struct set_wait *w)
+{
+    int rc;
+    if (is_due(q, w, &rc)) {
+        end_wait(w, rc);
+        return;
+    }
+    if (q->awaiting == NULL)
+        loop_timer_set(&q->timer, ASK_FIRST_MS);
+    w->next = q->awaiting;
+    q->awaiting = w;
+}
+
+/* Only masters of our cluster are asked.  What one has applied stays true when it is deposed, so no term is needed. */
+static void on_master_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    (void)message;
+    if (status == GRPC_OK)
+        pass_on(arg, (const DfsPb__SetNews *)response, UPDATE_FROM_MASTER);
+}
+
+static size_t awaited_ids(const struct questions *q, uint32_t ids[GET_SETS_MAX])
+{
+    size_t count = 0;
+    for (const struct set_wait *w = q->awaiting; w != NULL && count < GET_SETS_MAX; w = w->next) {
+        size_t i = 0;
+        while (i < count && ids[i] != w->volume_id)
+            i++;
+        if (i == count)
+            ids[count++] = w->volume_id;
+    }
+    return count;
+}
+
+static void on_tick(void *arg)
+{
+    struct questions *q = arg;
+    uint32_t ids[GET_SETS_MAX];
+    uint64_t tried = 0;
+    set_queries_wake(q);
+    size_t count = awaited_ids(q, ids);
+    for (struct grpc_channel *ch; count > 0 && (ch = q->master(q->master_arg, &tried)) != NULL;)
+        (void)get_sets(ch, ids, count, on_master_response, q);
+    for (size_t i = 0; i < count; i++)
+        poll_peers(q, ids[i], NULL);
+    if (probe_silent(q) || count > 0)
+        tick_in(q, ASK_EVERY_MS);
+}
+
+/* The leader sends nothing about a copy that was given away, but writes are relayed by its set until that is forgotten. */
+static void on_refresh(void *arg)
+{
+    struct questions *q = arg;
+    struct copies *t = q->set_updates->table;
+    uint32_t ids[GET_SETS_MAX];
+    size_t count = 0;
+    uint64_t tried = 0;
+    pthread_mutex_lock(&t->lock);
+    for (struct copy *c = NULL; count < GET_SETS_MAX && (c = replica_table_next(t, c)) != NULL;)
+        if (c->deleted && c->set != NULL)
+            ids[count++] = c->id;
+    pthread_mutex_unlock(&t->lock);
+    struct grpc_channel *channel = count > 0 && t->in_force ? q->master(q->master_arg, &tried) : NULL;
+    if (channel != NULL)
+        (void)get_sets(channel, ids, count, on_master_response, q);
+    set_queries_start(q);
+}
+
+/* ---- life ---- */
+void set_queries_init(struct questions *q, struct set_updates *set_updates, struct loop *control, volume_lookup_channel_fn *master,
+                      void *arg)
+{
+    q->set_updates = set_updates;
+    q->loop = control;
+    q->master = master;
+    q->master_arg = arg;
+    loop_timer_init(&q->timer, control, on_tick, q);
+    loop_timer_init(&q->refresh, control, on_refresh, q);
+}
+
+void set_queries_start(struct questions *q)
+{
+    loop_timer_set(&q->refresh, REFRESH_EVERY_MS);
+}
+
+void set_queries_stop(struct questions *q)
+{
+    q->stopped = true;
+    loop_timer_release(&q->timer);
+    loop_timer_release(&q->refresh);
+    set_queries_wake(q);
+    for (struct contact *c = q->set_updates->table->places.contacts; c != NULL; c = c->next) {
+        grpc_channel_free(c->channel);
+        c->channel = NULL;
+    }
+}

@@ -1,0 +1,35 @@
+/* Asking masters and sisters for a set (GetSets), and those who wait for the answers.  Internal to volume/sets; control loop. */
+#ifndef DFS_VOLUME_SETS_SET_QUERIES_H
+#define DFS_VOLUME_SETS_SET_QUERIES_H
+
+#include "volume/sets/set_updates.h"
+
+#define GET_SETS_PATH "/dfs_pb.Sets/GetSets"
+#define GET_SETS_MAX 1024u /* volumes in one call */
+
+/* Begins zeroed; all private. */
+struct questions {
+    struct set_updates *set_updates;
+    struct loop *loop;
+    volume_lookup_channel_fn *master;
+    void *master_arg;
+    struct set_wait *awaiting;
+    struct poll *polls;
+    struct loop_timer timer, refresh;
+    bool stopped;
+};
+
+/* Before the loop runs; `master` gives the masters to ask. */
+void set_queries_init(struct questions *q, struct set_updates *set_updates, struct loop *control, volume_lookup_channel_fn *master,
+                      void *arg);
+void set_queries_start(struct questions *q);
+/* Ends all waits.  After the loop has ended. */
+void set_queries_stop(struct questions *q);
+
+/* As sets_await() and sets_confirm(). */
+void set_queries_await(struct questions *q, struct set_wait *w);
+void set_queries_confirm(struct questions *q, struct set_wait *w);
+/* A view has changed. */
+void set_queries_wake(struct questions *q);
+
+#endif

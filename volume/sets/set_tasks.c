@@ -1,0 +1,214 @@
+/* Making and removing copies: see chores.h. */
+#include "volume/sets/set_tasks.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/store_aside.h"
+
+#define PURGE_EVERY_S        600u
+#define PURGES_PER_RETENTION 10u
+/* Ids that were handed out just before a copy left its set still name this server, which relays their writes meanwhile. */
+#define LINGER_MS 5000u
+#define LOOK_AGAIN_MS 250u
+
+/* ---- on the chores' thread ---- */
+static bool has_a_use(struct set_tasks *h)
+{
+    pthread_mutex_lock(&h->table->lock);
+    const struct copy *c = replica_table_get(h->table, h->volume_id);
+    bool usable = c != NULL && c->present && !c->broken && c->folder == h->folder;
+    pthread_mutex_unlock(&h->table->lock);
+    return usable;
+}
+
+static int make(struct set_tasks *h, char why[REPLICA_WHY_MAX])
+{
+    struct store *store = h->table->store;
+    const struct replica_spec *k = h->kind;
+    if (has_a_use(h))
+        return 0;
+    int rc = k != NULL ? store_folder_writable(store, h->folder) : DFS_EPROTO;
+    if (rc == 0)
+        rc = store_set_aside(store, h->volume_id);
+    if (rc == 0 || rc == DFS_ENOVOLUME)
+        rc = store_set_leftovers_aside(store, h->volume_id);
+    if (rc == 0)
+        rc = store_allocate_in(store, h->folder, h->volume_id, bytes_str(k->collection), k->placement, k->ttl, k->version, why);
+    return rc;
+}
+
+static void finish(struct set_tasks *h, int rc, const char *why)
+{
+    struct copies *t = h->table;
+    pthread_mutex_lock(&t->lock);
+    struct copy *c = replica_table_get(t, h->volume_id);
+    if (c != NULL && c->set_task == h->set_task && local_replica_generation(c) == h->generation) {
+        c->set_task = SET_TASK_NONE;
+        if (h->set_task == SET_TASK_CREATE && rc != 0)
+            local_replica_set_state(t, c, DFS_PB__COPY_STATE__COPY_STUCK, why);
+        else if (h->set_task != SET_TASK_CREATE && !c->present && !store_has_unserved(t->store, c->id))
+            local_replica_deleted(t, c);
+        local_replica_refresh(t, c);
+    }
+    pthread_mutex_unlock(&t->lock);
+}
+
+/* What was set aside may be the best that is left, until the copy in its place is whole. */
+static bool is_still_needed(struct copies *t, uint32_t volume_id)
+{
+    pthread_mutex_lock(&t->lock);
+    const struct copy *c = replica_table_find(t, volume_id);
+    bool needed = c != NULL && !c->deleted && members_ours(c->set) != NOT_OURS && (c->partial || c->stepped_down);
+    pthread_mutex_unlock(&t->lock);
+    return needed;
+}
+
+static void sweep(struct set_tasks *h)
+{
+    struct store *store = h->table->store;
+    struct aside *v;
+    uint32_t count;
+    if (store_list_aside(store, &v, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!h->purged) /* a crash may have come between two files */
+            (void)store_set_leftovers_aside(store, v[i].volume_id);
+        if (clock_wall_s() > v[i].since_s + h->quarantine_s && !is_still_needed(h->table, v[i].volume_id))
+            (void)store_remove_aside(store, &v[i]);
+    }
+    h->purged = true;
+    free(v);
+}
+
+static void run_task(struct work *w)
+{
+    struct set_tasks *h = CONTAINER_OF(w, struct set_tasks, work);
+    char why[REPLICA_WHY_MAX] = "";
+    int rc = 0;
+    switch (h->set_task) {
+    case SET_TASK_NONE:
+        sweep(h);
+        return;
+    case SET_TASK_CREATE:
+        rc = make(h, why);
+        break;
+    case SET_TASK_QUARANTINE:
+        rc = store_set_aside(h->table->store, h->volume_id);
+        break;
+    case SET_TASK_DROP:
+        rc = store_drop_volume(h->table->store, h->volume_id);
+        break;
+    }
+    if (why[0] == '\0')
+        snprintf(why, sizeof why, "%s", dfs_err_text(rc));
+    if (rc != 0 && rc != DFS_ENOVOLUME)
+        log_warning("cannot %s copy of volume %" PRIu32 ": %s", h->set_task == SET_TASK_CREATE ? "begin a" : "give up the",
+                    h->volume_id, why);
+    finish(h, rc, why);
+}
+
+/* ---- on the control loop ---- */
+static void done_task(struct work *w)
+{
+    struct set_tasks *h = CONTAINER_OF(w, struct set_tasks, work);
+    free(h->kind);
+    h->kind = NULL;
+    h->busy = false;
+    set_tasks_wake(h);
+}
+
+/* The leader gives an order once, so a removal is kept until the disk can carry it out. */
+static bool waits_for_disk(const struct set_tasks *h, const struct copy *c)
+{
+    struct volume_info v;
+    return c->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, c->id, &v) &&
+           (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0;
+}
+
+static bool has_to_wait(const struct copy *c)
+{
+    bool loading = c->present && !c->open && !c->broken;
+    return loading || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
+}
+
+/* Writes wait for a volume that is to be made, so that comes first. */
+static struct copy *most_urgent_locked(struct set_tasks *h)
+{
+    struct copy *best = NULL;
+    for (struct copy *c = NULL; (c = replica_table_next(h->table, c)) != NULL;) {
+        if (c->set_task == SET_TASK_NONE)
+            continue;
+        if (has_to_wait(c) || waits_for_disk(h, c))
+            loop_timer_set(&h->again, LOOK_AGAIN_MS);
+        else if (best == NULL || c->set_task == SET_TASK_CREATE)
+            best = c;
+    }
+    return best;
+}
+
+void set_tasks_wake(struct set_tasks *h)
+{
+    if (h->busy || h->pool == NULL)
+        return;
+    pthread_mutex_lock(&h->table->lock);
+    struct copy *c = most_urgent_locked(h);
+    h->set_task = c != NULL ? c->set_task : SET_TASK_NONE;
+    if (c != NULL) {
+        h->volume_id = c->id;
+        h->generation = local_replica_generation(c);
+        h->folder = local_replica_dir(c, c->set);
+    }
+    if (c != NULL && c->set_task == SET_TASK_CREATE) {
+        h->kind = c->kind;
+        c->kind = NULL;
+    }
+    pthread_mutex_unlock(&h->table->lock);
+    if (c == NULL && !h->purge_due)
+        return;
+    h->purge_due &= c != NULL;
+    h->busy = true;
+    work_submit(h->pool, &h->work);
+}
+
+static void on_again(void *arg)
+{
+    set_tasks_wake(arg);
+}
+
+static void on_purge(void *arg)
+{
+    struct set_tasks *h = arg;
+    h->purge_due = true;
+    set_tasks_wake(h);
+    loop_timer_set(&h->timer, 1000 * min_u64(PURGE_EVERY_S, 1 + h->quarantine_s / PURGES_PER_RETENTION));
+}
+
+int set_tasks_init(struct set_tasks *h, struct copies *table, struct loop *control, uint64_t quarantine_s)
+{
+    h->table = table;
+    h->quarantine_s = quarantine_s;
+    h->work = (struct work){.loop = control, .run = run_task, .done = done_task};
+    loop_timer_init(&h->timer, control, on_purge, h);
+    loop_timer_init(&h->again, control, on_again, h);
+    return work_pool_new("vs-chores", 1, &h->pool);
+}
+
+void set_tasks_start(struct set_tasks *h)
+{
+    on_purge(h);
+}
+
+void set_tasks_stop(struct set_tasks *h)
+{
+    loop_timer_release(&h->timer);
+    loop_timer_release(&h->again);
+    if (h->pool != NULL)
+        work_pool_free(h->pool);
+    h->pool = NULL;
+}

@@ -1,0 +1,50 @@
+/* Takes news of sets over: onto the disk, then into the table.  All that waits is taken together, so that many sets cost one flush.
+ * It works on a thread of its own.  Internal to volume/sets; control loop. */
+#ifndef DFS_VOLUME_SETS_SET_UPDATES_H
+#define DFS_VOLUME_SETS_SET_UPDATES_H
+
+#include "volume/sets/replica_table.h"
+#include "volume/sets/set_file.h"
+
+enum update_source { UPDATE_FROM_DISK, UPDATE_FROM_PEER, UPDATE_FROM_MASTER, UPDATE_FROM_LEADER };
+
+struct news {
+    struct news *next;
+    DfsPb__SetNews *m;
+    enum update_source source;
+    uint64_t stream; /* the leader's */
+    int rc;          /* 0: all of it is in force */
+};
+
+struct set_updates {
+    struct copies *table;
+    void (*taken)(void *arg, const struct news *n); /* the leader's news, in their order */
+    void *arg;
+    char *uuids[STORE_LOCATIONS_MAX]; /* of the folders */
+
+    /* private */
+    struct work_pool *pool;
+    struct work work;
+    struct loop_timer timer;
+    struct news *waiting, *last, *taking;
+    size_t waiting_bytes;
+    bool busy, tends, tend_due;
+    uint64_t failed; /* a bit for each folder whose file could not be written */
+    struct set_file files[STORE_LOCATIONS_MAX];
+    atomic_bool writing[STORE_LOCATIONS_MAX];
+};
+
+/* Reads the folders' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD. */
+int set_updates_init(struct set_updates *in, struct copies *table, struct loop *control, DfsPb__Place self);
+void set_updates_start(struct set_updates *in);
+/* Finishes what it has begun, and begins nothing more.  After the loop has ended. */
+void set_updates_stop(struct set_updates *in);
+/* After the loop's last messages have been run. */
+void set_updates_release(struct set_updates *in);
+
+/* Takes m, which comes from grpc_unpack(), also when it fails.  DFS_EBUSY: too much waits; DFS_ENOMEM. */
+int set_updates_submit(struct set_updates *in, DfsPb__SetNews *m, enum update_source source, uint64_t stream);
+/* Writes the files that the table wants written. */
+void set_updates_wake(struct set_updates *in);
+
+#endif

@@ -1,0 +1,34 @@
+/* What the server itself does with its sets (sets.h): start and end, whom they follow, what is shown of them. */
+#ifndef DFS_VOLUME_SETS_SETS_LIFECYCLE_H
+#define DFS_VOLUME_SETS_SETS_LIFECYCLE_H
+
+#include "net/text/jsonw.h"
+#include "volume/grpc/rpc.h"
+#include "volume/sets/sets.h"
+
+/* Reads the folders' sets and guards their volumes; before these are loaded.  `master` gives the masters to ask.  Blocks.
+ * DFS_ENOMEM, DFS_ENOTHREAD; *out has to be stopped and freed then, too. */
+int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, void *arg, struct sets **out);
+/* Control loop. */
+void sets_start(struct sets *s);
+/* Ends all waits and threads.  After the loops have ended, before the store stops.  NULL is fine. */
+void sets_stop(struct sets *s);
+/* After the heartbeat was freed.  NULL is fine. */
+void sets_free(struct sets *s);
+
+/* The channel to the leader, good until the next call, or NULL; whether that keeps sets.  Control loop. */
+void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets);
+/* While another server has one of our directories, no volume here is known to be current: reads are marked stale, and writes fail.
+ * Control loop. */
+void sets_mark_duplicate(struct sets *s, bool duplicate);
+/* Gives up the lease for good and tells the leader that the server stops.  `left` is called when the leader knows, or after a
+ * second; never inside.  Control loop. */
+void sets_leave(struct sets *s, void (*left)(void *arg), void *arg);
+/* Whether the copy began to fill and is not whole yet.  Any thread. */
+bool sets_is_partial(struct sets *s, uint32_t volume_id);
+
+/* Puts "Sets" and "SetAside" into an open object (sets_status.c).  Blocks. */
+void sets_status(struct volume_server *server, struct jsonw *w);
+extern const struct rpc_method sets_calls[];
+
+#endif

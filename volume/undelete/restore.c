@@ -1,0 +1,186 @@
+/* See revive.h. */
+#include "volume/undelete/restore.h"
+
+#include <endian.h>
+#include <semaphore.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/pb/attic.pb-c.h"
+#include "net/sys/clock.h"
+#include "volume/engine/attic/attic.h"
+#include "volume/grpc/access.h"
+#include "volume/replica/replicate.h"
+
+/* ---- reading ---- */
+
+static int read_record(struct store *store, uint32_t volume_id, struct past *p, char *record, size_t n)
+{
+    struct attic_span span = {.versions = p, .count = 1, .n = n};
+    int rc = attic_read(store, volume_id, &span, record);
+
+    if (rc != DFS_ESTALE)
+        return rc;
+    rc = attic_find_again(store, volume_id, p);
+    return rc == 0 ? attic_read(store, volume_id, &span, record) : rc;
+}
+
+/* The size comes from the request, so no memory is taken before the disk says the same.  *record: malloc'd; NULL if it does not. */
+static int load_record(struct store *store, uint32_t volume_id, struct past *p, char **record)
+{
+    uint8_t head[NEEDLE_HEADER_BYTES];
+    struct needle_header h;
+    int rc = read_record(store, volume_id, p, (char *)head, sizeof head);
+
+    *record = NULL;
+    if (rc != 0)
+        return rc;
+    needle_header_decode(head, &h);
+    if (h.key != p->key || h.size != p->size)
+        return 0;
+    *record = malloc(past_bytes(p));
+    return *record == NULL ? DFS_ENOMEM : read_record(store, volume_id, p, *record, past_bytes(p));
+}
+
+static bool is_that_version(const struct past *p, const char *record, struct needle *n, struct bytes *data)
+{
+    return needle_decode(NEEDLE_V3, bytes_of(record, past_bytes(p)), n, data) == 0 && needle_verify(n, *data) == 0 &&
+           n->key == p->key && n->cookie == p->cookie && n->append_at_ns == p->written_ns;
+}
+
+int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n, struct bytes data))
+{
+    const DfsPb__AtticRequest *q = c->request;
+    struct bytes data;
+    struct needle n;
+    struct past p;
+    char *record;
+
+    if (q->rows.len != PAST_ROW_BYTES || past_decode(q->rows.data, &p) != 0 || p.key == 0)
+        return rpc_fail(c, DFS_EINVAL, "the request names no version");
+    int rc = load_record(c->s->store, q->volume_id, &p, &record);
+    if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))
+        rc = use(c, &n, data);
+    else if (rc == 0)
+        rc = rpc_fail(c, DFS_ECORRUPT, "the version that was kept is damaged or gone");
+    free(record);
+    return access_failed(c, q->volume_id, rc);
+}
+
+/* ---- writing: on a loop, while the call's thread waits ---- */
+
+struct revival {
+    struct loop_msg msg;
+    struct needle_read live;
+    struct replicated_write write;
+    struct bytes unstaged;
+    uint64_t replaces_ns;
+    bool changed;
+    int rc;
+    sem_t ended;
+};
+
+static void wake_caller(struct loop_msg *msg)
+{
+    sem_post(&CONTAINER_OF(msg, struct revival, msg)->ended);
+}
+
+/* By the mailbox, so that whoever calls this is done with w before it goes. */
+static void end(struct replicated_write *w, int rc)
+{
+    struct revival *r = CONTAINER_OF(w, struct revival, write);
+
+    stage_free(w->stage);
+    r->rc = rc;
+    r->msg.run = wake_caller;
+    loop_post(w->l->loop, &r->msg);
+}
+
+static void on_live(struct needle_read *live, int rc)
+{
+    struct revival *r = CONTAINER_OF(live, struct revival, live);
+
+    /* It may have come back meanwhile, as a chunk of another file. */
+    r->changed = rc == 0 && live->needle.append_at_ns != r->replaces_ns && live->needle.checksum != r->write.meta.checksum;
+    needle_read_release(live);
+    if (r->changed || (rc != 0 && rc != DFS_ENOTFOUND))
+        end(&r->write, r->changed ? DFS_ESTALE : rc);
+    else
+        replicated_write_start(&r->write);
+}
+
+static void look_at_live(struct revival *r)
+{
+    const struct vs_loop *l = r->write.l;
+
+    r->live = (struct needle_read){.store = l->server->store, .loop = l->loop, .fid = r->write.fid, .meta_only = true};
+    r->live.done = on_live;
+    int rc = needle_read_start(&r->live);
+    if (rc != DFS_EAGAIN)
+        on_live(&r->live, rc);
+}
+
+static void stage_more(void *arg)
+{
+    struct revival *r = arg;
+    size_t taken = 0;
+    int rc = r->unstaged.n > 0 ? stage_append(r->write.stage, r->unstaged, &taken) : 0;
+
+    r->unstaged = rc == 0 ? BYTES_NONE : bytes_of(r->unstaged.p + taken, r->unstaged.n - taken);
+    if (rc == 0)
+        rc = stage_finish(r->write.stage);
+    if (rc == 0)
+        look_at_live(r);
+    else if (rc != DFS_EAGAIN)
+        end(&r->write, rc);
+}
+
+static void begin(struct loop_msg *msg)
+{
+    struct revival *r = CONTAINER_OF(msg, struct revival, msg);
+    struct replicated_write *w = &r->write;
+
+    if (r->unstaged.n == 0) {
+        look_at_live(r);
+        return;
+    }
+    int rc = stage_new(w->l->server->store, w->fid.volume_id, w->l->loop, false, UINT64_MAX, stage_more, r, &w->stage);
+    if (rc == 0)
+        stage_more(r);
+    else
+        end(w, rc);
+}
+
+/* gzip ends with the length of its text. */
+static uint64_t text_bytes(const struct needle *n, struct bytes data)
+{
+    uint32_t length;
+
+    if ((n->flags & NEEDLE_COMPRESSED) == 0 || data.n < sizeof length)
+        return data.n;
+    memcpy(&length, data.p + data.n - sizeof length, sizeof length);
+    return le32toh(length);
+}
+
+int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
+{
+    const DfsPb__AtticRequest *q = c->request;
+    struct revival r = {.msg.run = begin, .unstaged = data, .replaces_ns = q->time_ns};
+
+    if (needle_expired(NEEDLE_V3, n, clock_wall_s()))
+        return rpc_fail(c, DFS_ENOTFOUND, "its ttl is over");
+    r.write = (struct replicated_write){.l = &c->s->loops[0], .fid = {q->volume_id, n->cookie, n->key}, .meta = *n, .done = end};
+    r.write.text_bytes = text_bytes(n, data);
+    r.write.asked = (struct replica_params){.durability = DURABILITY_GROUP, .explicit_ts = true};
+    if (q->time_ns != 0) /* caches that ask If-Modified-Since must not keep what it replaces */
+        r.write.meta.last_modified_s = clock_wall_s();
+    sem_init(&r.ended, 0, 0);
+    loop_post(r.write.l->loop, &r.msg);
+    while (sem_wait(&r.ended) != 0) {
+    }
+    sem_destroy(&r.ended);
+    if (r.rc == 0)
+        return rpc_send(c, NULL);
+    return rpc_fail(c, r.rc, "%s", r.changed ? "it has just been written again" : r.write.error);
+}

@@ -1,0 +1,130 @@
+/* See inherit.h. */
+#include "volume/undelete/trash_backfill.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/pb/attic.pb-c.h"
+#include "net/sys/log.h"
+#include "volume/engine/attic/attic.h"
+#include "volume/grpc/calls.h"
+#include "volume/handlers.h"
+
+#define GLANCE_MS 200u
+#define SILENCE_MS 600000u /* a list may take a seek for each version */
+
+struct heir {
+    struct pair *pair;
+    struct past_list lacking;
+    char *out;
+    size_t out_bytes;
+    uint8_t rows[ATTIC_SPAN_VERSIONS * PAST_ROW_BYTES];
+};
+
+/* A source that stands still goes OUT, which ends the wait. */
+static int next_response(struct pair *p, struct grpc_stream *stream, const ProtobufCMessage **answer)
+{
+    int rc = DFS_ETIMEOUT;
+
+    for (uint32_t waited_ms = 0; rc == DFS_ETIMEOUT && waited_ms < SILENCE_MS; waited_ms += GLANCE_MS) {
+        rc = pair_holds(p);
+        if (rc == 0)
+            rc = grpc_stream_next(stream, answer);
+    }
+    return rc;
+}
+
+static int ask(struct heir *h, const char *path, DfsPb__AtticRequest *q, int (*take)(struct heir *h, struct bytes data))
+{
+    struct pair *p = h->pair;
+    struct grpc_ask call = {.to = &p->view.peers[p->peer]->at.addr,
+                            .path = path,
+                            .request = &q->base,
+                            .response_type = &dfs_pb__attic_answer__descriptor,
+                            .silence_ms = GLANCE_MS};
+    const ProtobufCMessage *answer = NULL;
+    struct grpc_stream *stream = NULL;
+
+    q->volume_id = p->id;
+    int rc = grpc_stream_open(p->repairer->server->caller, &call, &stream);
+    while (rc == 0 && (rc = next_response(p, stream, &answer)) == 0 && answer != NULL)
+        rc = take(h, bytes_in(((const DfsPb__AtticAnswer *)answer)->data));
+    grpc_stream_close(stream);
+    bool passes = rc == DFS_EUNAVAILABLE || rc == DFS_ESTALE || rc == DFS_ECANCELLED;
+    return passes ? pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call.why) : rc;
+}
+
+static int add_unless_live(void *list, const struct past *p)
+{
+    return p->kind == PAST_LIVE ? 0 : past_add(list, p);
+}
+
+static int take_rows(struct heir *h, struct bytes data)
+{
+    return past_each_row(data, add_unless_live, &h->lacking);
+}
+
+static int take_records(struct heir *h, struct bytes data)
+{
+    if (data.n == 0 || data.n != h->out_bytes)
+        return DFS_EPROTO;
+    memcpy(h->out, data.p, data.n);
+    h->out_bytes = 0;
+    return 0;
+}
+
+static int fetch(void *arg, const struct attic_span *span, char *out)
+{
+    DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
+    struct heir *h = arg;
+    struct pair *p = h->pair;
+
+    for (size_t i = 0; i < span->count; i++)
+        past_encode(&span->versions[i], h->rows + i * PAST_ROW_BYTES);
+    q.rows = (ProtobufCBinaryData){span->count * PAST_ROW_BYTES, h->rows};
+    q.offset = span->offset;
+    q.length = (uint32_t)span->n;
+    h->out = out;
+    h->out_bytes = span->n;
+    p->done_bytes += span->n; /* the leader gives up a fill that shows no progress */
+    p->total_bytes += span->n;
+    sets_report_progress(p->repairer->server->sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
+    int rc = pair_pace(p, span->n);
+    if (rc == 0)
+        rc = ask(h, ATTIC_SERVICE "Read", &q, take_records);
+    return rc == 0 && h->out_bytes != 0 ? DFS_EPROTO : rc;
+}
+
+static int inherit(struct pair *p, bool *fetched)
+{
+    DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
+    struct heir *h = calloc(1, sizeof *h);
+
+    if (h == NULL)
+        return DFS_ENOMEM;
+    h->pair = p;
+    q.time_ns = p->mine.agreed_ns;
+    int rc = ask(h, ATTIC_SERVICE "ListForSister", &q, take_rows);
+    past_sort(&h->lacking);
+    if (rc == 0)
+        rc = attic_keep_lacking(p->store, p->id, &h->lacking);
+    if (rc == 0)
+        rc = attic_put(p->store, p->id, &h->lacking, fetch, h);
+    *fetched = h->lacking.count > 0;
+    free(h->lacking.v);
+    free(h);
+    return rc;
+}
+
+int trash_backfill(struct pair *p, bool *fetched)
+{
+    *fetched = false;
+    int rc = p->repairer->server->o.undo_days > 0 ? inherit(p, fetched) : 0;
+    if (rc == DFS_EAGAIN || pair_holds(p) != 0)
+        return DFS_EAGAIN;
+    if (rc == 0 || rc == DFS_EUNSUPPORTED)
+        return 0;
+    log_warning("volume %u: what %s keeps for undo is not copied here: %s", p->id, pair_url(p), dfs_err_text(rc));
+    attic_count_loss(p->store, p->id);
+    return 0;
+}

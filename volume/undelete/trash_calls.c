@@ -1,0 +1,302 @@
+/* See trash_calls.h. */
+#include "volume/undelete/trash_calls.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/pb/attic.pb-c.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "volume/engine/attic/attic.h"
+#include "volume/engine/store_aside.h"
+#include "volume/grpc/access.h"
+#include "volume/grpc/calls.h"
+#include "volume/handlers.h"
+#include "volume/maintenance/auto_vacuum.h"
+#include "volume/maintenance/budget.h"
+#include "volume/manifest.h"
+#include "volume/sets/sets.h"
+#include "volume/undelete/restore.h"
+
+#define PAGE_ROWS 256u
+#define REQUEST_BYTES_MAX (8u << 20)
+/* A sister's comparison keeps a vacuum away for a moment. */
+#define VACUUM_TRIES 40
+#define VACUUM_PAUSE_MS 500u
+
+static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows))
+{
+    const DfsPb__AtticRequest *q = c->request;
+    struct past_list rows = {0};
+    int rc = past_each_row(bytes_in(q->rows), past_add, &rows);
+
+    if (rc == 0)
+        rc = use(c, q, &rows);
+    free(rows.v);
+    return access_failed(c, q->volume_id, rc);
+}
+
+/* NULL when the request names none, which means all. */
+static const struct past_list *named(struct past_list *rows)
+{
+    if (rows->count == 0)
+        return NULL;
+    past_sort(rows);
+    return rows;
+}
+
+static int send_data(struct rpc *c, const void *data, size_t n)
+{
+    DfsPb__AtticAnswer m = DFS_PB__ATTIC_ANSWER__INIT;
+
+    m.data = binary_of(bytes_of(data, n));
+    return rpc_send(c, &m.base);
+}
+
+/* ---- volumes ---- */
+
+static int send_kept(void *c, const struct attic_volume *v)
+{
+    DfsPb__AtticVolume m = DFS_PB__ATTIC_VOLUME__INIT;
+
+    m.id = v->id;
+    m.collection = (char *)(uintptr_t)v->collection;
+    m.dropped_ns = v->dropped_ns;
+    m.newest_ns = v->newest_ns;
+    m.digest = v->digest;
+    m.files = v->files;
+    return rpc_send(c, &m.base);
+}
+
+static int send_unserved(struct rpc *c, uint32_t volume_id, const char *file_name)
+{
+    const char *end = strrchr(file_name, '_');
+    struct attic_volume v = {.id = volume_id};
+
+    if (end != NULL)
+        (void)collection_name_text(bytes_of(file_name, (size_t)(end - file_name)), v.collection);
+    return send_kept(c, &v);
+}
+
+static int send_all_unserved(struct rpc *c)
+{
+    struct aside *aside = NULL;
+    struct taken_id *taken = NULL;
+    uint32_t quarantined_count = 0, taken_count = 0;
+    int rc = store_list_aside(c->s->store, &aside, &quarantined_count);
+
+    if (rc == 0)
+        rc = store_taken_ids(c->s->store, &taken, &taken_count);
+    for (uint32_t i = 0; i < quarantined_count && rc == 0; i++)
+        rc = send_unserved(c, aside[i].volume_id, aside[i].prefix);
+    for (uint32_t i = 0; i < taken_count && rc == 0; i++)
+        rc = send_unserved(c, taken[i].id, taken[i].name);
+    free(aside);
+    free(taken);
+    return rc == 0 ? attic_each_volume(c->s->store, send_kept, c) : rc;
+}
+
+static int run_volumes(struct rpc *c)
+{
+    struct volume_info *all = NULL;
+    uint32_t count = 0;
+    int rc = store_snapshot(c->s->store, &all, &count);
+
+    for (uint32_t i = 0; i < count && rc == 0; i++) {
+        DfsPb__AtticVolume m = DFS_PB__ATTIC_VOLUME__INIT;
+        struct set_view set;
+
+        sets_view(c->s->sets, all[i].id, &set);
+        m.id = all[i].id;
+        m.collection = all[i].collection;
+        m.served = true;
+        m.member = set.role != SET_OUTSIDE && set.role != SET_BACKFILLING;
+        rc = rpc_send(c, &m.base);
+    }
+    free(all);
+    return rc == 0 ? send_all_unserved(c) : rc;
+}
+
+static int run_return(struct rpc *c)
+{
+    const DfsPb__AtticRequest *q = c->request;
+    int rc = q->volume_id == 0 ? DFS_EINVAL : attic_return(c->s->store, q->volume_id, q->time_ns);
+
+    if (rc == 0)
+        rc = store_mount(c->s->store, q->volume_id);
+    if (rc != 0)
+        return access_failed(c, q->volume_id, rc);
+    log_info("volume %u, which was dropped, is brought back", q->volume_id);
+    return rpc_send(c, NULL);
+}
+
+/* ---- versions ---- */
+
+struct page {
+    struct rpc *call;
+    size_t used;
+    uint8_t rows[PAGE_ROWS * PAST_ROW_BYTES];
+};
+
+static int add_to_page(void *arg, const struct past *p)
+{
+    struct page *page = arg;
+
+    past_encode(p, page->rows + page->used);
+    page->used = (page->used + PAST_ROW_BYTES) % sizeof page->rows;
+    return page->used == 0 ? send_data(page->call, page->rows, sizeof page->rows) : 0;
+}
+
+static int list(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
+{
+    struct attic_query query = {q->volume_id, q->time_ns, q->any_age, named(rows)};
+    struct page page = {.call = c};
+    uint32_t generation;
+    int rc = access_whole(c, q->volume_id, &generation);
+
+    if (rc == 0)
+        rc = attic_each(c->s->store, &query, add_to_page, &page);
+    return rc == 0 ? send_data(c, page.rows, page.used) : rc;
+}
+
+static int run_list(struct rpc *c)
+{
+    return with_rows(c, list);
+}
+
+static int read_records(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
+{
+    struct attic_span span = {rows->v, rows->count, q->offset, q->length};
+    struct volume_info info;
+
+    if (span.n == 0 || span.n > ATTIC_SPAN_BYTES)
+        return DFS_EINVAL;
+    if (!store_volume_info(c->s->store, q->volume_id, &info))
+        return DFS_ENOVOLUME;
+    char *buf = malloc(span.n);
+    int rc = buf == NULL ? DFS_ENOMEM : budget_spend(c->s->budget, info.location_index, BUDGET_REPAIR, span.n);
+    if (rc == 0)
+        rc = attic_read(c->s->store, q->volume_id, &span, buf);
+    if (rc == 0)
+        rc = send_data(c, buf, span.n);
+    free(buf);
+    return rc;
+}
+
+static int run_read(struct rpc *c)
+{
+    return with_rows(c, read_records);
+}
+
+static int send_chunks(struct rpc *c, const struct needle *n, struct bytes data)
+{
+    DfsPb__AtticAnswer m = DFS_PB__ATTIC_ANSWER__INIT;
+    struct manifest manifest;
+    int rc = n->flags & NEEDLE_CHUNK_MANIFEST ? manifest_parse_stored(data, n->flags & NEEDLE_COMPRESSED, &manifest) : DFS_EPROTO;
+
+    if (rc != 0)
+        return rc == DFS_ENOMEM ? rc : rpc_send(c, NULL);
+    m.chunks = calloc(manifest.count + 1, sizeof *m.chunks + FID_TEXT_MAX);
+    for (; m.chunks != NULL && m.n_chunks < manifest.count; m.n_chunks++) {
+        m.chunks[m.n_chunks] = (char *)(m.chunks + manifest.count) + m.n_chunks * FID_TEXT_MAX;
+        fid_format(&manifest.chunks[m.n_chunks].fid, m.chunks[m.n_chunks]);
+    }
+    rc = m.chunks != NULL ? rpc_send(c, &m.base) : DFS_ENOMEM;
+    free(m.chunks);
+    manifest_release(&manifest);
+    return rc;
+}
+
+static int run_chunks(struct rpc *c)
+{
+    return restore_read(c, send_chunks);
+}
+
+static int run_restore(struct rpc *c)
+{
+    return restore_read(c, restore_write);
+}
+
+/* ---- purge ---- */
+
+static int while_wanted(void *c, uint64_t bytes)
+{
+    (void)bytes;
+    return rpc_gone(c) ? DFS_ECANCELLED : 0;
+}
+
+static int vacuum(struct rpc *c, uint32_t volume_id)
+{
+    struct vacuum_outcome out = {0};
+    int rc = DFS_EBUSY;
+
+    for (int i = 0; i < VACUUM_TRIES && rc == DFS_EBUSY && (i == 0 || rpc_sleep(c, VACUUM_PAUSE_MS) == 0); i++) {
+        uint64_t token = rand_u64() | 1;
+
+        rc = auto_vacuum_compact(c->s->auto_vacuum, volume_id, token, while_wanted, c, &out);
+        if (rc == 0)
+            rc = store_vacuum_commit(c->s->store, volume_id, token, &out);
+    }
+    return rc == 0 ? 0 : rpc_fail(c, rc, "cannot vacuum volume %u: %s", volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
+}
+
+/* A copy that is not whole may have the file alive, or be about to fetch it. */
+static int purge_served(struct rpc *c, uint32_t volume_id)
+{
+    struct volume_info info;
+    uint32_t generation;
+
+    if (!store_volume_info(c->s->store, volume_id, &info))
+        return store_has_unserved(c->s->store, volume_id) ? rpc_fail(c, DFS_EBUSY, "volume %u is not mounted", volume_id) : 0;
+    int rc = access_whole(c, volume_id, &generation);
+    return rc == 0 ? vacuum(c, volume_id) : rc;
+}
+
+static int purge_quarantined(struct store *store, uint32_t volume_id)
+{
+    struct aside *all = NULL;
+    uint32_t count = 0;
+    int rc = store_list_aside(store, &all, &count);
+
+    for (uint32_t i = 0; i < count && rc == 0; i++)
+        if (all[i].volume_id == volume_id)
+            rc = store_remove_aside(store, &all[i]);
+    free(all);
+    return rc;
+}
+
+static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
+{
+    int rc = purge_served(c, q->volume_id);
+
+    if (rc == 0)
+        rc = purge_quarantined(c->s->store, q->volume_id);
+    if (rc == 0)
+        rc = attic_purge(c->s->store, q->volume_id, named(rows));
+    if (rc == DFS_EEXIST)
+        return rpc_fail(c, rc, "volume %u has files that are not in use: remove those that /status names under TakenIds",
+                        q->volume_id);
+    if (rc != 0)
+        return rc;
+    log_info("volume %u: the dead versions of %s files are purged", q->volume_id, q->rows.len > 0 ? "some" : "all");
+    return rpc_send(c, NULL);
+}
+
+static int run_purge(struct rpc *c)
+{
+    return with_rows(c, purge);
+}
+
+#define ASKED &dfs_pb__attic_request__descriptor
+
+const struct rpc_method trash_calls[] = {
+    {ATTIC_SERVICE "Volumes", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_volumes, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "List", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_list, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "ListForSister", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_list, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "Read", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_read, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "Chunks", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_chunks, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "Restore", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_restore, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "Return", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_return, REQUEST_BYTES_MAX},
+    {ATTIC_SERVICE "Purge", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_purge, REQUEST_BYTES_MAX},
+    {0},
+};

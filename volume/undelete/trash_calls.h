@@ -1,0 +1,9 @@
+/* The service dfs_pb.Attic (net/pb/attic.proto). */
+#ifndef DFS_VOLUME_UNDELETE_TRASH_CALLS_H
+#define DFS_VOLUME_UNDELETE_TRASH_CALLS_H
+
+#include "volume/grpc/rpc.h"
+
+extern const struct rpc_method trash_calls[];
+
+#endif
