@@ -15,15 +15,15 @@
 #include "net/addr.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
-#include "net/tls/authority.h"
+#include "net/tls/ca.h"
 
-#define FOLDER "certs"
+#define CERT_DIR       "certs"
 #define OWN "tls"
 #define TOML "security.toml"
 #define TOML_BYTES_MAX ((size_t)1 << 20)
 #define NODE_TEXT_MAX 1000u
-#define NODE_FOLDER_BYTES (sizeof FOLDER + ADDR_HOST_MAX + 1)
-#define AUTHORITY_DAYS 7300u
+#define NODE_DIR_BYTES (sizeof CERT_DIR + ADDR_HOST_MAX + 1)
+#define CA_DAYS        7300u
 #define EXIT_USAGE 2
 
 static bool cannot(const char *verb, const char *what, const char *why)
@@ -53,15 +53,15 @@ static bool check_node(const char *hosts)
 /* ---- keys and certificates ---- */
 
 /* A file that is replaced keeps its owner: root renews what the daemon's user reads. */
-static bool save(const struct identity *id, const char *folder, const char *name)
+static bool save(const struct identity *id, const char *dir, const char *name)
 {
     bool key = strstr(name, ".key") != NULL;
     char path[PATH_MAX];
     struct stat old;
-    int rc = disk_mkdir(folder);
+    int rc = disk_mkdir(dir);
     mode_t before = umask(key ? 077 : 022);
 
-    snprintf(path, sizeof path, "%s/%s", folder, name);
+    snprintf(path, sizeof path, "%s/%s", dir, name);
     bool hand_over = geteuid() == 0 && disk_stat(path, &old) == 0;
     if (rc == 0)
         rc = identity_write(id, key, path);
@@ -71,50 +71,50 @@ static bool save(const struct identity *id, const char *folder, const char *name
     return rc == 0 || cannot("write", path, dfs_err_text(rc));
 }
 
-static bool get_authority(struct identity *ca)
+static bool load_or_create_ca(struct identity *ca)
 {
     struct stat st;
 
-    if (disk_stat(FOLDER "/ca.crt", &st) != DFS_ENOTFOUND || disk_stat(FOLDER "/ca.key", &st) != DFS_ENOTFOUND)
-        return authority_read(ca, FOLDER "/ca.crt", FOLDER "/ca.key") ||
-               cannot("use ca.crt and ca.key in", FOLDER, openssl_reason());
+    if (disk_stat(CERT_DIR "/ca.crt", &st) != DFS_ENOTFOUND || disk_stat(CERT_DIR "/ca.key", &st) != DFS_ENOTFOUND)
+        return ca_read(ca, CERT_DIR "/ca.crt", CERT_DIR "/ca.key") ||
+               cannot("use ca.crt and ca.key in", CERT_DIR, openssl_reason());
     if (disk_stat(OWN "/ca.crt", &st) == 0)
-        return cannot("find", FOLDER "/ca.key", "run this where '" OWN "' was made, or move '" OWN "' away for a new authority");
-    if (!authority_make(ca, AUTHORITY_DAYS))
-        return cannot("make", FOLDER "/ca.crt", openssl_reason());
-    if (!save(ca, FOLDER, "ca.key") || !save(ca, FOLDER, "ca.crt"))
+        return cannot("find", CERT_DIR "/ca.key", "run this where '" OWN "' was made, or move '" OWN "' away for a new authority");
+    if (!ca_create(ca, CA_DAYS))
+        return cannot("make", CERT_DIR "/ca.crt", openssl_reason());
+    if (!save(ca, CERT_DIR, "ca.key") || !save(ca, CERT_DIR, "ca.crt"))
         return false;
-    printf(FOLDER "/ca.key: a new authority; keep this file to yourself, no server needs it\n");
+    printf(CERT_DIR "/ca.key: a new authority; keep this file to yourself, no server needs it\n");
     return true;
 }
 
-static const char *folder_of(const char *hosts, char out[NODE_FOLDER_BYTES])
+static const char *folder_of(const char *hosts, char out[NODE_DIR_BYTES])
 {
-    snprintf(out, NODE_FOLDER_BYTES, FOLDER "/%.*s", (int)strcspn(hosts, ","), hosts);
+    snprintf(out, NODE_DIR_BYTES, CERT_DIR "/%.*s", (int)strcspn(hosts, ","), hosts);
     return out;
 }
 
 static bool make_node(const struct identity *ca, const char *hosts, uint32_t days)
 {
-    char folder[NODE_FOLDER_BYTES];
+    char dir[NODE_DIR_BYTES];
     struct identity node = {0};
-    bool ok = authority_issue(ca, hosts, days, &node) || cannot("make a certificate for", hosts, openssl_reason());
+    bool ok = ca_issue(ca, hosts, days, &node) || cannot("make a certificate for", hosts, openssl_reason());
 
-    folder_of(hosts, folder);
-    ok = ok && save(ca, folder, "ca.crt") && save(&node, folder, "node.key") && save(&node, folder, "node.crt");
+    folder_of(hosts, dir);
+    ok = ok && save(ca, dir, "ca.crt") && save(&node, dir, "node.key") && save(&node, dir, "node.crt");
     if (ok)
-        printf("%s: for %s and loopback, %u days\n", folder, hosts, days);
+        printf("%s: for %s and loopback, %u days\n", dir, hosts, days);
     identity_release(&node);
     return ok;
 }
 
 static bool link_own(const char *hosts)
 {
-    char folder[NODE_FOLDER_BYTES];
+    char dir[NODE_DIR_BYTES];
 
-    if (symlink(folder_of(hosts, folder), OWN) == -1)
+    if (symlink(folder_of(hosts, dir), OWN) == -1)
         return errno == EEXIST || cannot("make", OWN, strerror(errno));
-    printf(OWN ": this machine's, a link to %s\n", folder);
+    printf(OWN ": this machine's, a link to %s\n", dir);
     return true;
 }
 
@@ -186,7 +186,7 @@ int cert_main(uint32_t days, int argc, char **argv)
         fprintf(stderr, "dfs cert: %s\n", why);
         return EXIT_FAILURE;
     }
-    bool ok = get_authority(&ca);
+    bool ok = load_or_create_ca(&ca);
     for (int i = 0; i < argc && ok; i++)
         ok = make_node(&ca, argv[i], days);
     identity_release(&ca);

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "cli/config_meaning.h"
-#include "conf/complaint.h"
+#include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/security.h"
 
@@ -42,39 +42,39 @@ static enum command_id take_daemon(int *argc, char ***argv)
 
 /* A misspelt folder is no error for a daemon: it makes it.  One that no file names may be the default in place of a
  * line that was refused. */
-static int check_folder(const char *where, const char *path)
+static int check_directory(const char *where, const char *path)
 {
     struct stat st;
 
     if (stat(path, &st) == 0)
-        return S_ISDIR(st.st_mode) ? 0 : complain(NULL, where, "'%s' is no folder", path);
+        return S_ISDIR(st.st_mode) ? 0 : config_error(NULL, where, "'%s' is no folder", path);
     if (errno != ENOENT)
-        return complain(NULL, where, "cannot use folder '%s': %s", path, strerror(errno));
+        return config_error(NULL, where, "cannot use folder '%s': %s", path, strerror(errno));
     if (where != NULL)
-        complain(NULL, where, "note: there is no folder '%s'; a start would make an empty one", path);
+        config_error(NULL, where, "note: there is no folder '%s'; a start would make an empty one", path);
     return 0;
 }
 
-static bool is_same_folder(const char *a, const char *b)
+static bool is_same_directory(const char *a, const char *b)
 {
     struct stat x, y;
 
     return strcmp(a, b) == 0 || (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
 }
 
-static int check_folders(const struct config *c)
+static int check_directories(const struct config *c)
 {
     int rc = 0;
 
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
-        rc |= check_folder(config_origin(c, "dir", IN_VOLUME)->where, c->volume.dirs[i]);
+        rc |= check_directory(config_origin(c, "dir", IN_VOLUME)->where, c->volume.dirs[i]);
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
         for (uint32_t k = 0; k < i; k++)
-            if (is_same_folder(c->volume.dirs[k], c->volume.dirs[i]))
-                rc = complain(NULL, config_origin(c, "dir", IN_VOLUME)->where, "'%s' and '%s' are the same folder",
-                              c->volume.dirs[k], c->volume.dirs[i]);
+            if (is_same_directory(c->volume.dirs[k], c->volume.dirs[i]))
+                rc = config_error(NULL, config_origin(c, "dir", IN_VOLUME)->where, "'%s' and '%s' are the same folder",
+                                  c->volume.dirs[k], c->volume.dirs[i]);
     if (c->cmd != CMD_VOLUME && c->master.dir != NULL && c->master.dir[0] != '\0' && c->master.dir != c->volume.dirs[0])
-        rc |= check_folder(config_origin(c, "dir", IN_MASTER)->where, c->master.dir);
+        rc |= check_directory(config_origin(c, "dir", IN_MASTER)->where, c->master.dir);
     return rc;
 }
 
@@ -86,10 +86,10 @@ static int check_log(const struct config *c, const char *name, const char *path)
     struct stat st;
 
     snprintf(copy, sizeof copy, "%s", path);
-    const char *folder = dirname(copy);
-    if (stat(folder, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(folder, of_units) == 0))
+    const char *directory = dirname(copy);
+    if (stat(directory, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(directory, of_units) == 0))
         return 0;
-    return complain(NULL, config_origin(c, name, IN_DAEMONS)->where, "there is no folder '%s' for the %s", folder, name);
+    return config_error(NULL, config_origin(c, name, IN_DAEMONS)->where, "there is no folder '%s' for the %s", directory, name);
 }
 
 static int check_ports(const struct config *c)
@@ -98,8 +98,8 @@ static int check_ports(const struct config *c)
 
     if (c->cmd != CMD_SERVER || !c->common.run_master || !c->common.run_volume || c->master.port != c->volume.port)
         return 0;
-    return complain(NULL, where != NULL ? where : config_origin(c, "port", IN_MASTER)->where,
-                    "master and volume server cannot both have port %u", c->master.port);
+    return config_error(NULL, where != NULL ? where : config_origin(c, "port", IN_MASTER)->where,
+                        "master and volume server cannot both have port %u", c->master.port);
 }
 
 static void show_row(const char *name, const char *value, bool live, const char *from)
@@ -149,7 +149,7 @@ int config_check(struct config *c, int argc, char **argv)
         rc |= option_set(c, cmd, "service", "true", "as in the units");
     rc |= config_finish(c, cmd);
     rc |= security_start(c, cmd);
-    rc |= check_folders(c);
+    rc |= check_directories(c);
     rc |= check_log(c, "logFile", c->common.log_file);
     rc |= check_log(c, "accessLog", c->common.access_log);
     rc |= check_ports(c);

@@ -15,8 +15,8 @@
 #include "cli/help.h"
 #include "cli/undo/undo.h"
 #include "cli/version.h"
-#include "conf/complaint.h"
 #include "conf/config.h"
+#include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/key_file.h"
 #include "conf/option.h"
@@ -246,7 +246,7 @@ static int run(int argc, char **argv)
     if (cmd < 0)
         return no_command("", argv[i]);
     if (global.ignored[0] != '\0' && (cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME))
-        complain(NULL, NULL, "SeaweedFS's logging options are ignored (%s): see -logFile and -logLevel", global.ignored);
+        config_error(NULL, NULL, "SeaweedFS's logging options are ignored (%s): see -logFile and -logLevel", global.ignored);
     return command_main((enum command_id)cmd, argc - i - words, argv + i + words);
 }
 

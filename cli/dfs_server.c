@@ -14,7 +14,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "net/tls/seats.h"
+#include "net/tls/handshake_slots.h"
 #include "net/tls/tls.h"
 
 struct process {
@@ -184,7 +184,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     if (rc == 0 && with_volume)
         rc = start_volume(&p);
     if (rc == 0 && serves_tls())
-        rc = seats_start();
+        rc = handshake_slots_start();
     if (rc == 0)
         rc = daemon_started(p.daemon);
     if (rc == 0) {
@@ -193,7 +193,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     } else if (!log_had_error()) { /* else the line with the cause is to be the last one */
         log_error("cannot start: %s", dfs_err_text(rc));
     }
-    seats_stop();
+    handshake_slots_stop();
     show_metrics_of(&p, NULL);
     volume_server_free(p.volume);
     if (master_started) {

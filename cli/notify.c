@@ -12,11 +12,11 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-#define SIGNS_PER_TIMEOUT 4u
+#define PINGS_PER_TIMEOUT 4u
 
 static void send_to(const char *path, const char *text)
 {
-    static const struct timeval patience = {.tv_sec = 1};
+    static const struct timeval timeout = {.tv_sec = 1};
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     size_t n = strnlen(path, sizeof to.sun_path);
     /* Kept for good: a server that has run out of descriptors is still alive. */
@@ -27,7 +27,7 @@ static void send_to(const char *path, const char *text)
         to.sun_path[0] = '\0';
     if (fd == -1)
         fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd == -1 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience) == -1 ||
+    if (fd == -1 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == -1 ||
         sendto(fd, text, strlen(text), 0, (struct sockaddr *)&to, (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n)) == -1)
         log_warning("cannot notify systemd at '%s': %m", path);
 }
@@ -70,7 +70,7 @@ void watchdog_start(struct watchdog *w, struct loop *loop)
 {
     uint64_t watched = number_of("WATCHDOG_PID");
 
-    w->period_ms = number_of("WATCHDOG_USEC") / 1000 / SIGNS_PER_TIMEOUT;
+    w->period_ms = number_of("WATCHDOG_USEC") / 1000 / PINGS_PER_TIMEOUT;
     if (w->period_ms == 0 || (watched != 0 && watched != (uint64_t)getpid()))
         return;
     loop_timer_init(&w->timer, loop, on_period, w);

@@ -6,21 +6,22 @@
 #include <string.h>
 
 #include "cli/notify.h"
-#include "conf/complaint.h"
+#include "conf/config_error.h"
 #include "conf/ini.h"
 #include "net/sys/log.h"
 
 /* A pipe, or a file that was moved away, would be read as "all defaults". */
 static int check_source(const char *path)
 {
-    return path == NULL || path[0] == '\0' || ini_can_be_read_again(path) ? 0 : complain(NULL, path, "gone, or no regular file");
+    return path == NULL || path[0] == '\0' || ini_can_be_read_again(path) ? 0
+                                                                          : config_error(NULL, path, "gone, or no regular file");
 }
 
-static int read_anew(const struct config *started, struct config *c)
+static int reread_options(const struct config *started, struct config *c)
 {
     int rest;
 
-    complaints_to_log();
+    config_errors_to_log();
     if (config_init(c) != 0 || check_source(started->ini_path) != 0 || check_source(started->common.options_file) != 0)
         return -1;
     c->again = true;
@@ -43,7 +44,7 @@ const struct config *reload_current(const struct reload *r)
     return r->latest.given != NULL ? &r->latest : r->started;
 }
 
-static void tell_changes(const struct reload *r, const struct config *c)
+static void log_changes(const struct reload *r, const struct config *c)
 {
     char name[OPTION_NAME_MAX + 1], waiting[512] = "";
 
@@ -68,7 +69,7 @@ static void tell_changes(const struct reload *r, const struct config *c)
 void reload_options(struct reload *r, void (*tune)(const struct config *c, void *arg), void *arg)
 {
     struct config c;
-    int rc = read_anew(r->started, &c);
+    int rc = reread_options(r->started, &c);
 
     sodium_stackzero(SETTINGS_STACK_BYTES);
     if (rc != 0) {
@@ -79,7 +80,7 @@ void reload_options(struct reload *r, void (*tune)(const struct config *c, void 
     }
     log_threshold = (enum log_level)c.common.log_level;
     tune(&c, arg);
-    tell_changes(r, &c);
+    log_changes(r, &c);
     config_release(&r->latest);
     r->latest = c;
 }

@@ -12,7 +12,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "conf/complaint.h"
+#include "conf/config_error.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
 #include "needle/check.h"
@@ -176,8 +176,10 @@ static void note_comma(const char *where, const char *name, const char *list, in
     size_t before = strspn(list, "0123456789"), behind = list[before] == ',' ? strspn(list + before + 1, "0123456789") : 0;
 
     if (where != NULL && count == 2 && before > 0 && (thousands ? before < 3 && behind == 3 : behind > 0))
-        complain(NULL, where, "note: %s '%s' is read as two values, one for each folder; if that is meant, write a blank "
-                 "behind the comma", name, list);
+        config_error(NULL, where,
+                     "note: %s '%s' is read as two values, one for each folder; if that is meant, write a blank "
+                     "behind the comma",
+                     name, list);
 }
 
 static int finish_max(struct config *c, const char *prefix, int dirs)
@@ -186,8 +188,8 @@ static int finish_max(struct config *c, const char *prefix, int dirs)
     int n = split_list(c, c->common.max, keep_word, words, STORE_LOCATIONS_MAX);
 
     if (n != 1 && n != dirs)
-        return complain(NULL, where, "value '%s' of option '-%smax' must be one number, or one for each folder of -dir (%d)",
-                        c->common.max, prefix, dirs);
+        return config_error(NULL, where, "value '%s' of option '-%smax' must be one number, or one for each folder of -dir (%d)",
+                            c->common.max, prefix, dirs);
     note_comma(where, "max", c->common.max, n, true);
     for (int i = 0; i < dirs; i++) {
         const char *text = words[n == 1 ? 0 : i];
@@ -195,7 +197,7 @@ static int finish_max(struct config *c, const char *prefix, int dirs)
         unsigned long v = strtoul(text, &end, 10);
 
         if (!isdigit((unsigned char)text[0]) || *end != '\0' || v > 10000000)
-            return complain(NULL, where, "value '%s' of option '-%smax' is no number of volumes", text, prefix);
+            return config_error(NULL, where, "value '%s' of option '-%smax' is no number of volumes", text, prefix);
         c->volume.max_volumes[i] = (uint32_t)v;
     }
     return 0;
@@ -207,13 +209,16 @@ static int finish_min_free(struct config *c, const char *prefix, int dirs)
     int n = split_list(c, c->common.min_free, keep_word, words, STORE_LOCATIONS_MAX);
 
     if (n != 1 && n != dirs)
-        return complain(NULL, where, "value '%s' of option '-%sminFreeSpace' must be one, or one for each folder of -dir (%d); "
-                        "a fraction has a decimal point, not a comma", c->common.min_free, prefix, dirs);
+        return config_error(NULL, where,
+                            "value '%s' of option '-%sminFreeSpace' must be one, or one for each folder of -dir (%d); "
+                            "a fraction has a decimal point, not a comma",
+                            c->common.min_free, prefix, dirs);
     note_comma(where, "minFreeSpace", c->common.min_free, n, false);
     for (int i = 0; i < dirs; i++)
         if (parse_min_free(words[i % n], &c->volume.min_free[i]) != 0)
-            return complain(NULL, where, "value '%s' of option '-%sminFreeSpace' is neither a percentage nor a size such as 5GiB",
-                            words[i % n], prefix);
+            return config_error(NULL, where,
+                                "value '%s' of option '-%sminFreeSpace' is neither a percentage nor a size such as 5GiB",
+                                words[i % n], prefix);
     return 0;
 }
 
@@ -227,8 +232,8 @@ static void finish_disk_types(struct config *c, const char *prefix, int dirs)
         count += *p == ',';
     if (count != 1 && count != dirs) {
         if (!c->again)
-            complain(NULL, config_origin(c, "disk", IN_VOLUME)->where,
-                     "option '-%sdisk' is ignored: it names %d disk types for %d directories", prefix, count, dirs);
+            config_error(NULL, config_origin(c, "disk", IN_VOLUME)->where,
+                         "option '-%sdisk' is ignored: it names %d disk types for %d directories", prefix, count, dirs);
         return;
     }
     for (int i = 0; i < dirs; i++) {
@@ -244,8 +249,9 @@ static int finish_folders(struct config *c, const char *prefix)
     int rc, dirs = split_list(c, c->common.dir, keep_folder, c->volume.dirs, STORE_LOCATIONS_MAX);
 
     if (dirs < 0)
-        return complain(NULL, config_origin(c, "dir", IN_VOLUME)->where,
-                        "value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir, STORE_LOCATIONS_MAX);
+        return config_error(NULL, config_origin(c, "dir", IN_VOLUME)->where,
+                            "value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir,
+                            STORE_LOCATIONS_MAX);
     c->volume.dir_count = (uint32_t)dirs;
     finish_disk_types(c, prefix, dirs);
     rc = finish_max(c, prefix, dirs);
@@ -256,9 +262,9 @@ static int check_grpc_port(const struct config *c, enum command_id daemon, const
 {
     if (port_grpc != 0 || port <= UINT16_MAX - ADDR_GRPC_PORT_STEP)
         return 0;
-    return complain(NULL, config_origin(c, "port", command_table[daemon].scopes)->where,
-                    "%s port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", command_table[daemon].name, port,
-                    ADDR_GRPC_PORT_STEP, prefix);
+    return config_error(NULL, config_origin(c, "port", command_table[daemon].scopes)->where,
+                        "%s port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", command_table[daemon].name,
+                        port, ADDR_GRPC_PORT_STEP, prefix);
 }
 
 static const char *keep_label(struct config *c, const char *name)
@@ -278,8 +284,8 @@ static void finish_public_url(struct config *c, const char *prefix)
     if (url[0] == '\0' || (addr_is_public(bytes_str(url)) && !addr_text_is_any(addr_parse(bytes_str(url), &a) == 0 ? a.host : url)))
         return;
     if (!c->again)
-        complain(NULL, config_origin(c, "publicUrl", IN_VOLUME)->where,
-                 "option '-%spublicUrl' is ignored: '%s' is no address, URL or path that clients can use", prefix, url);
+        config_error(NULL, config_origin(c, "publicUrl", IN_VOLUME)->where,
+                     "option '-%spublicUrl' is ignored: '%s' is no address, URL or path that clients can use", prefix, url);
     c->volume.public_url = "";
 }
 
@@ -297,12 +303,12 @@ static int finish_volume(struct config *c, int cmd)
     v->rack = keep_label(c, c->common.rack);
     v->id = keep_label(c, v->id);
     if (v->data_center == NULL || v->rack == NULL || v->id == NULL)
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     v->white_list = c->common.white_list;
     v->idle_timeout_s = c->common.idle_timeout_s;
     v->pulse_s = c->common.pulse_s;
     v->max_connections = c->common.max_connections;
-    v->ration = c->common.client_connections;
+    v->connections_per_ip = c->common.client_connections;
     v->pre_stop_s = c->common.stop_timeout_s;
     /* In `dfs server` the master has that port. */
     v->metrics_port = cmd == CMD_VOLUME || !c->common.run_master ? (uint16_t)c->common.metrics_port : 0;
@@ -315,7 +321,7 @@ static int finish_volume(struct config *c, int cmd)
         v->read_mode = c->common.read_redirect ? VOLUME_READ_REDIRECT : VOLUME_READ_LOCAL;
     finish_public_url(c, prefix);
     if (v->dir_idx[0] != '\0' && (v->dir_idx = keep_folder(c, v->dir_idx, strlen(v->dir_idx))) == NULL)
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     return rc | finish_folders(c, prefix);
 }
 
@@ -331,7 +337,7 @@ static int finish_master(struct config *c, int cmd)
     m->idle_timeout_s = c->common.idle_timeout_s;
     m->pulse_s = c->common.pulse_s;
     m->max_connections = c->common.max_connections;
-    m->ration = c->common.client_connections;
+    m->connections_per_ip = c->common.client_connections;
     m->metrics_port = c->common.metrics_port;
     m->metrics_ip = c->common.metrics_ip;
     if (check_grpc_port(c, CMD_MASTER, prefix_of(cmd, "master."), m->port, m->port_grpc) != 0)
@@ -341,10 +347,10 @@ static int finish_master(struct config *c, int cmd)
     else if (cmd == CMD_MASTER)
         m->dir = c->common.service ? SERVICE_STATE : "./data";
     if (m->dir == NULL)
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     if (c->again || (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m, why, sizeof why) == 0)
         return 0;
-    return complain(NULL, config_origin(c, "peers", IN_MASTER)->where, "%s", why);
+    return config_error(NULL, config_origin(c, "peers", IN_MASTER)->where, "%s", why);
 }
 
 /* A master whose gRPC port cannot be guessed is left to the others to name. */
@@ -367,7 +373,7 @@ static int list_masters(struct config *c)
     FILE *list = open_memstream(&text, &n);
 
     if (list == NULL)
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     addr_join(bytes_str(c->common.ip), m->port, own);
     if (c->common.run_master)
         fprintf(list, ",%s.%u", own, m->port_grpc != 0 ? m->port_grpc : m->port + ADDR_GRPC_PORT_STEP);
@@ -377,13 +383,13 @@ static int list_masters(struct config *c)
     else if (n > 0)
         c->volume.masters = config_keep(c, text + 1, n - 1);
     free(text);
-    return c->volume.masters != NULL ? 0 : complain(NULL, NULL, "out of memory");
+    return c->volume.masters != NULL ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
 static int finish_server(struct config *c)
 {
     if (!c->common.run_master && !c->common.run_volume)
-        return complain(NULL, NULL, "-master=false and -volume=false leave nothing to run");
+        return config_error(NULL, NULL, "-master=false and -volume=false leave nothing to run");
     if (c->master.dir[0] == '\0')
         c->master.dir = c->volume.dirs[0];
     return config_given(c, "master", IN_VOLUME) ? 0 : list_masters(c);
@@ -408,9 +414,10 @@ static int check_not_left(const struct config *c, enum command_id daemon, const 
             return 0;
     if (!holds(usual, mark))
         return 0;
-    return complain(NULL, config_origin(c, "dir", command_table[daemon].scopes)->where,
-                    "'%s' is in use, and the service would start with nothing in '%s': name the former as `dir` under [%s], or "
-                    "move its files", usual, folders[0], daemon == CMD_MASTER ? "master" : "common");
+    return config_error(NULL, config_origin(c, "dir", command_table[daemon].scopes)->where,
+                        "'%s' is in use, and the service would start with nothing in '%s': name the former as `dir` under [%s], or "
+                        "move its files",
+                        usual, folders[0], daemon == CMD_MASTER ? "master" : "common");
 }
 
 static int check_service(const struct config *c, int cmd)

@@ -12,8 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "conf/complaint.h"
 #include "conf/config.h"
+#include "conf/config_error.h"
 #include "conf/security/security_settings.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
@@ -60,10 +60,10 @@ static FILE *open_file(const char *path)
     struct stat st;
 
     if (f == NULL) {
-        complain(NULL, NULL, "cannot read '%s': %m", path);
+        config_error(NULL, NULL, "cannot read '%s': %m", path);
     } else if (fstat(fileno(f), &st) == 0 && S_ISDIR(st.st_mode)) {
-        complain(NULL, NULL, "cannot read '%s': it is a folder (container engines make one where the file to mount is missing)",
-                 path);
+        config_error(NULL, NULL, "cannot read '%s': it is a folder (container engines make one where the file to mount is missing)",
+                     path);
         fclose(f);
         f = NULL;
     }
@@ -74,7 +74,7 @@ static FILE *open_file(const char *path)
 static int close_file(FILE *f, const char *path, int rc)
 {
     if (rc == 0 && ferror(f)) {
-        complain(NULL, NULL, "cannot read '%s' to its end: %s", path, strerror(errno));
+        config_error(NULL, NULL, "cannot read '%s' to its end: %s", path, strerror(errno));
         rc = -1;
     }
     fclose(f);
@@ -148,7 +148,7 @@ static char *next_line(struct text_file *t)
         return NULL;
     wrong = t->line > LINES_MAX ? "too many lines" : what_is_no_text(t->text, feof(t->file));
     if (wrong != NULL) {
-        t->rc = complain(NULL, t->where, "%s", wrong);
+        t->rc = config_error(NULL, t->where, "%s", wrong);
         return NULL;
     }
     p += bytes_skip_bom(bytes_str(p)).p - p; /* in any line: files are put together with cat */
@@ -162,7 +162,7 @@ static char *next_line(struct text_file *t)
     else if (strstr(p, "\u200b") != NULL || strstr(p, "\u202f") != NULL || strstr(p, "\ufeff") != NULL)
         wrong = "an invisible character, as text copied from a web page has: type the line anew";
     if (wrong != NULL) {
-        t->rc = complain(NULL, t->where, "%s", wrong);
+        t->rc = config_error(NULL, t->where, "%s", wrong);
         *p = '\0';
     }
     return trim(p);
@@ -175,9 +175,9 @@ static void enter_section(struct ini_walk *w, char *line)
     int nearest = 0;
 
     if (*end == '\0')
-        w->in.rc = complain(NULL, w->in.where, "the name of a section must end with ']'");
+        w->in.rc = config_error(NULL, w->in.where, "the name of a section must end with ']'");
     else if (end[1 + strcspn(end + 1, "=;#")] == '=')
-        complain(NULL, w->in.where, "note: what follows the name of a section is not read: give it its own line");
+        config_error(NULL, w->in.where, "note: what follows the name of a section is not read: give it its own line");
     *end = '\0';
     name = trim(line + 1);
     for (int i = 1; i < (int)ARRAY_LEN(sections); i++)
@@ -202,7 +202,7 @@ static char *next_pair(struct ini_walk *w)
         else if (strpbrk(line, "=:") != NULL)
             break;
         else if (line[0] != '\0')
-            w->in.rc = complain(NULL, w->in.where, NO_PAIR);
+            w->in.rc = config_error(NULL, w->in.where, NO_PAIR);
     }
     return line;
 }
@@ -227,7 +227,7 @@ static char *read_line(char *buf, int cap, void *stream)
             n--;
     }
     if (n == 0 && w->rest[0] != '\0') {
-        w->in.rc = complain(NULL, w->in.where, "more than %zu bytes without a comma", room);
+        w->in.rc = config_error(NULL, w->in.where, "more than %zu bytes without a comma", room);
         w->rest[0] = '\0';
         w->joining = false;
     }
@@ -261,10 +261,10 @@ static int security_pair(struct ini_walk *w, const char *name, const char *value
     char bare[LINE_MAX_BYTES];
 
     if (!ini_can_be_read_again(w->in.path))
-        return complain(NULL, w->in.where, "[security] is read more than once, so it must be in a regular file");
+        return config_error(NULL, w->in.where, "[security] is read more than once, so it must be in a regular file");
     if (security_settings_set(w->security, name, option_unquote(value, bare, sizeof bare), w->in.line) == 0)
         return 0;
-    return w->config != NULL ? complain(NULL, NULL, "%s", w->security->error) : -1;
+    return w->config != NULL ? config_error(NULL, NULL, "%s", w->security->error) : -1;
 }
 
 static int on_pair(void *user, const char *section, const char *name, const char *value)
@@ -275,7 +275,7 @@ static int on_pair(void *user, const char *section, const char *name, const char
     if (!join(w, &value))
         return 1;
     if (w->section < 0 && w->config != NULL) {
-        w->in.rc = complain(NULL, w->unknown, "there are [common], [master], [volume] and [security]");
+        w->in.rc = config_error(NULL, w->unknown, "there are [common], [master], [volume] and [security]");
         w->section = w->meant;
     }
     if (w->section < 0)
@@ -314,7 +314,7 @@ static int walk_file(struct ini_walk *w)
     bad = ini_parse_stream(read_line, w, on_pair, w);
     rc = close_file(w->in.file, w->in.path, w->in.rc);
     if (rc == 0 && bad != 0)
-        rc = complain(NULL, w->in.path, "in one line " NO_PAIR);
+        rc = config_error(NULL, w->in.path, "in one line " NO_PAIR);
     explicit_bzero(buffer, sizeof buffer);
     explicit_bzero(w, sizeof *w);
     sodium_stackzero(WALK_STACK_BYTES);
@@ -332,7 +332,7 @@ int ini_read(struct config *c, enum command_id cmd, const char *path)
     c->ini_path = w.in.path;
     w.security = unused = sodium_init() != -1 ? sodium_malloc(sizeof *unused) : NULL;
     if (unused == NULL)
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     security_settings_init(unused);
     security_settings_begin(unused, w.in.path);
     rc = walk_file(&w);

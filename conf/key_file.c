@@ -97,20 +97,20 @@ bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX])
 /* The file is there whole or not at all, with mode 0600.  One that is replaced keeps its owner, who is the daemon's user. */
 static int write_secret(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX])
 {
-    char aside[PATH_MAX + 8];
+    char temporary[PATH_MAX + 8];
     struct stat old;
 
-    snprintf(aside, sizeof aside, "%s.XXXXXX", path);
-    int fd = mkostemp(aside, O_CLOEXEC);
+    snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
+    int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd == -1)
         return fail(why, "cannot write '%s': %m", path);
     bool good = dprintf(fd, "%s", text) >= 0 && fsync(fd) == 0;
     if (replace)
-        good = good && stat(path, &old) == 0 && fchown(fd, old.st_uid, (gid_t)-1) == 0 && rename(aside, path) == 0;
+        good = good && stat(path, &old) == 0 && fchown(fd, old.st_uid, (gid_t)-1) == 0 && rename(temporary, path) == 0;
     else
-        good = good && link(aside, path) == 0;
+        good = good && link(temporary, path) == 0;
     int rc = good ? 0 : fail(why, "cannot write '%s': %m", path);
-    unlink(aside);
+    unlink(temporary);
     close(fd);
     return rc;
 }
@@ -159,7 +159,7 @@ static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
     return rc;
 }
 
-static int make_new(const char *path, char why[KEY_FILE_WHY_MAX])
+static int create_key_file(const char *path, char why[KEY_FILE_WHY_MAX])
 {
     struct keyring k = {.count = 1};
 
@@ -176,7 +176,7 @@ static int make_new(const char *path, char why[KEY_FILE_WHY_MAX])
     return rc;
 }
 
-static int exchange(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
+static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
 {
     struct keyring k = {0};
     int rc = key_file_read(path, &k, why);
@@ -211,7 +211,7 @@ int key_command(const char *path, int argc, char **argv)
         fprintf(stderr, "dfs key: say new, add or drop\n");
         return 2;
     }
-    if (rand_init() == 0 && (fresh ? make_new(path, why) : exchange(path, add, why)) == 0)
+    if (rand_init() == 0 && (fresh ? create_key_file(path, why) : rotate(path, add, why)) == 0)
         return 0;
     fprintf(stderr, "dfs key: %s\n", why);
     return 1;

@@ -9,8 +9,8 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "conf/complaint.h"
 #include "conf/config.h"
+#include "conf/config_error.h"
 #include "conf/duration.h"
 #include "conf/ini.h"
 #include "conf/option_lenient.h"
@@ -146,13 +146,13 @@ static int complain_unknown(enum command_id cmd, const char *name, bool twice, c
     char near[OPTION_NAME_MAX + 1];
 
     if (group != NULL)
-        return complain(command, where, "option '-%s': %s", name, group->help);
+        return config_error(command, where, "option '-%s': %s", name, group->help);
     if (twice)
-        return complain(command, where, "option '-%s' is ambiguous here: use -master.%s or -volume.%s", name, name, name);
+        return config_error(command, where, "option '-%s' is ambiguous here: use -master.%s or -volume.%s", name, name, name);
     nearest(cmd, name, near, sizeof near);
     if (near[0] == '\0')
-        return complain(command, where, "unknown option '-%s'; 'dfs %s -h' lists them", name, command);
-    return complain(command, where, "unknown option '-%s'; the nearest is -%s", name, near);
+        return config_error(command, where, "unknown option '-%s'; 'dfs %s -h' lists them", name, command);
+    return config_error(command, where, "unknown option '-%s'; the nearest is -%s", name, near);
 }
 
 void option_type_text(const struct option *o, char *out, size_t cap)
@@ -389,8 +389,8 @@ static int take_value(struct config *c, enum command_id cmd, const struct option
     if (why == NULL)
         return 0;
     if (option_is_secret(o))
-        return complain(command_table[cmd].name, where, "the value of option '-%s' %s", name, why);
-    return complain(command_table[cmd].name, where, "value '%s' of option '-%s' %s%s", value, name, why, hint_for(o, value));
+        return config_error(command_table[cmd].name, where, "the value of option '-%s' %s", name, why);
+    return config_error(command_table[cmd].name, where, "value '%s' of option '-%s' %s%s", value, name, why, hint_for(o, value));
 }
 
 static int note_origin(struct config *c, const struct option *o, const char *value, const char *where)
@@ -398,11 +398,11 @@ static int note_origin(struct config *c, const struct option *o, const char *val
     struct option_origin *g = &c->given[o - option_table];
 
     if (where != NULL && g->where != NULL && strncmp(where, g->where, strcspn(where, ":") + 1) == 0)
-        complain(NULL, where, "note: '%s' is also set at %s, which has no effect now", o->name, g->where);
+        config_error(NULL, where, "note: '%s' is also set at %s, which has no effect now", o->name, g->where);
     g->overridden = g->where;
     g->value = option_is_secret(o) && value[0] != '\0' ? OPTION_HIDDEN : config_keep(c, value, strlen(value));
     g->where = where != NULL ? config_keep(c, where, strlen(where)) : NULL;
-    return g->value != NULL && (where == NULL || g->where != NULL) ? 0 : complain(NULL, NULL, "out of memory");
+    return g->value != NULL && (where == NULL || g->where != NULL) ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
 /* Sets a value that SeaweedFS or an earlier release accepted, and dfs would reject.  False: it remains a mistake. */
@@ -417,8 +417,8 @@ static bool set_tolerated(struct config *c, enum command_id cmd, const struct op
     if (nearest != NULL && (store_value(c, o, nearest, unused, sizeof unused) != NULL || note_origin(c, o, nearest, where) != 0))
         return false;
     if (!c->again)
-        complain(command_table[cmd].name, where, "value '%s' of option '-%s' %s: %s is %s", value, name, why,
-                 nearest != NULL ? nearest : "it", nearest != NULL ? "used" : "ignored");
+        config_error(command_table[cmd].name, where, "value '%s' of option '-%s' %s: %s is %s", value, name, why,
+                     nearest != NULL ? nearest : "it", nearest != NULL ? "used" : "ignored");
     return true;
 }
 
@@ -434,11 +434,11 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
         /* `-filer=false` asks for nothing. */
         if (parse_bool(value, &wanted) && !wanted)
             return 0;
-        return complain(command_table[cmd].name, where, "option '-%s': %s", name, o->help);
+        return config_error(command_table[cmd].name, where, "option '-%s': %s", name, o->help);
     }
     if (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED) {
         if (!c->again)
-            complain(command_table[cmd].name, NULL, "option '-%s' is accepted but does nothing here: %s", name, o->help);
+            config_error(command_table[cmd].name, NULL, "option '-%s' is accepted but does nothing here: %s", name, o->help);
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
@@ -484,7 +484,7 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
     if (!is_daemon_option(name))
         return complain_unknown(cmd, name, twice, where);
     if (!c->again) /* SeaweedFS lets several commands share one -options file */
-        complain(command_table[cmd].name, where, "option '-%s' is ignored: it belongs to another command", name);
+        config_error(command_table[cmd].name, where, "option '-%s' is ignored: it belongs to another command", name);
     return 0;
 }
 
@@ -497,7 +497,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     enum command_id other = section == CMD_MASTER ? CMD_VOLUME : CMD_MASTER;
 
     if (o == NULL && section != CMD_SERVER && find(other, name, &(bool){false}) != NULL)
-        return complain(command_table[section].name, where, "option '-%s' belongs under [%s]", name, command_table[other].name);
+        return config_error(command_table[section].name, where, "option '-%s' belongs under [%s]", name, command_table[other].name);
     if (o == NULL)
         return complain_unknown(section, name, twice, where);
     if (option_applies(o, cmd))
@@ -600,7 +600,7 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             value = i + 1 < end && argv[i + 1][0] != '-' ? argv[++i] : "";
         if (value == NULL) {
             if (++i >= end)
-                return complain(command_table[cmd].name, NULL, "option '-%s' needs a value", name);
+                return config_error(command_table[cmd].name, NULL, "option '-%s' needs a value", name);
             value = argv[i];
         }
         if (only != NULL && strcmp(o->name, only) != 0)
@@ -624,8 +624,8 @@ static int check_no_late_option(enum command_id cmd, int argc, char **argv, int 
         const char *value;
 
         if (split_word(argv[i], name, sizeof name, &value) && access(argv[i], F_OK) != 0)
-            return complain(command_table[cmd].name, NULL, "option '-%s' must stand before '%s'; nothing was done", name,
-                            argv[rest]);
+            return config_error(command_table[cmd].name, NULL, "option '-%s' must stand before '%s'; nothing was done", name,
+                                argv[rest]);
     }
     return 0;
 }
@@ -642,12 +642,12 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return check_no_late_option(cmd, argc, argv, rest);
     near = command_nearest(command, argv[rest]);
     if (near != NULL)
-        return complain(command, NULL, "no mode '%s'; the nearest is %s", argv[rest], near);
+        return config_error(command, NULL, "no mode '%s'; the nearest is %s", argv[rest], near);
     after = argc - rest - 1;
     if (after == 0)
-        return complain(command, NULL, "'%s' is not an option", argv[rest]);
-    return complain(command, NULL, "'%s' is not an option, so the %d word%s behind it %s not read", argv[rest], after,
-                    after == 1 ? "" : "s", after == 1 ? "was" : "were");
+        return config_error(command, NULL, "'%s' is not an option", argv[rest]);
+    return config_error(command, NULL, "'%s' is not an option, so the %d word%s behind it %s not read", argv[rest], after,
+                        after == 1 ? "" : "s", after == 1 ? "was" : "were");
 }
 
 int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "conf/complaint.h"
+#include "conf/config_error.h"
 #include "conf/option.h"
 #include "needle/check.h"
 #include "net/addr.h"
@@ -197,16 +197,16 @@ int own_address_choose(struct config *c, enum command_id cmd)
 
     if (!drop_brackets(c, &o->ip) || !drop_brackets(c, &o->ip_bind) || !drop_brackets(c, &o->ip_bind_cluster) ||
         !drop_brackets(c, &o->metrics_ip))
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     address = configured_address(c);
     if (o->ip_bind[0] == '\0' && addr_text_is_any(o->ip))
         o->ip_bind = o->ip;
     if (address == NULL && !c->again && detect(c, cmd, host) == NOT_DETECTED)
-        return complain(NULL, NULL, "this machine has no address at which the masters could reach it: connect it, or give -ip");
+        return config_error(NULL, NULL, "this machine has no address at which the masters could reach it: connect it, or give -ip");
     if (address == NULL)
         address = config_keep(c, host, strlen(host));
     if (address == NULL)
-        return complain(NULL, NULL, "out of memory");
+        return config_error(NULL, NULL, "out of memory");
     o->ip = address;
     return 0;
 }

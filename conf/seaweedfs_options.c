@@ -7,8 +7,8 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "conf/complaint.h"
 #include "conf/config.h"
+#include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/security/security_settings.h"
 #include "conf/settings_file.h"
@@ -80,7 +80,7 @@ int global_options_parse(int argc, char **argv, struct global_options *out)
         const char *value = strchr(argv[i++], '=');
 
         if (value == NULL && o->has_value && i == argc)
-            return complain(NULL, NULL, "option '-%s' needs a value", o->name);
+            return config_error(NULL, NULL, "option '-%s' needs a value", o->name);
         value = value != NULL ? value + 1 : o->has_value ? argv[i++] : "";
         if (strcmp(o->name, "config_dir") == 0)
             out->config_dir = value;
@@ -128,7 +128,7 @@ static int read_variable(struct config *c, enum command_id cmd, const char *name
     /* A unit may use this name for words that it passes on the command line. */
     if (strcmp(name, "options") == 0 && access(value, F_OK) != 0) {
         if (!c->again)
-            complain(NULL, variable, "is ignored: it names no file");
+            config_error(NULL, variable, "is ignored: it names no file");
         return 0;
     }
     return option_set(c, cmd, name, value[0] != '\0' ? value : "true", variable) != 0 && restricts ? -1 : 0;
@@ -198,7 +198,7 @@ static void take_setting(struct config *c, enum command_id cmd, const struct mas
     if (s->option != NULL)
         (void)option_set(c, cmd, s->option, value, where);
     else if (s->neutral != NULL && value[0] != '\0' && strcasecmp(value, s->neutral) != 0 && !c->again)
-        complain(NULL, where, "%s is ignored: %s", s->name, s->instead);
+        config_error(NULL, where, "%s is ignored: %s", s->name, s->instead);
 }
 
 /* Of a remote tier only the switch is worth a line. */
@@ -247,7 +247,8 @@ static const char *find_master_file(const struct config *c, bool report)
         if (path == NULL && found.list[i].supported)
             path = found.list[i].path;
         else if (report)
-            complain(NULL, found.list[i].path, "is not read: %s", path != NULL ? "another file comes first" : "unsupported format");
+            config_error(NULL, found.list[i].path, "is not read: %s",
+                         path != NULL ? "another file comes first" : "unsupported format");
     }
     return path;
 }
@@ -259,9 +260,9 @@ static void read_master_file(struct config *c, enum command_id cmd)
     char error[SETTINGS_ERROR_MAX];
 
     if (f.path != NULL && settings_file_read(f.path, on_master_entry, &f, error) != 0)
-        complain(NULL, NULL, "%s; the rest of this file is ignored", error);
+        config_error(NULL, NULL, "%s; the rest of this file is ignored", error);
     if (f.unknown[0] != '\0' && !c->again)
-        complain(NULL, f.path, "settings that are ignored: %s", f.unknown);
+        config_error(NULL, f.path, "settings that are ignored: %s", f.unknown);
 }
 
 struct security_reading {

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "conf/complaint.h"
+#include "conf/config_error.h"
 #include "conf/security/gate_setup.h"
 #include "conf/security/security_files.h"
 #include "conf/security/security_settings.h"
@@ -27,7 +27,7 @@ static struct {
     const char *option_list; /* -whiteList alone */
 } started;
 
-static char *white_list; /* in effect, from join_white_lists() */
+static char *white_list;            /* in effect, from join_allowlists() */
 static struct security_files files; /* of the last reading */
 
 /* All that holds a secret on its way, in memory that is not dumped and is wiped at the end. */
@@ -55,10 +55,10 @@ static int check_keys(struct security_settings *s, const struct token_settings *
     if (t->key.text[0] != '\0')
         return check_length(s, &t->key) != 0 ? -1 : check_length(s, &t->other_key);
     if (t->other_key.text[0] != '\0')
-        return security_settings_refuse(s, "%s: %s alone asks for no token: add %s", t->other_key.where, t->other_key.name,
-                                        t->key.name);
+        return security_settings_fail(s, "%s: %s alone asks for no token: add %s", t->other_key.where, t->other_key.name,
+                                      t->key.name);
     /* A file that is half written, or has been moved away, must not open the store. */
-    return tokens_needed(use) ? security_settings_refuse(s, "%s is gone: only a restart switches tokens off", t->key.name) : 0;
+    return tokens_needed(use) ? security_settings_fail(s, "%s is gone: only a restart switches tokens off", t->key.name) : 0;
 }
 
 static int read_all(struct reading *r, const struct config *c)
@@ -107,13 +107,13 @@ static int add_addresses(struct security_settings *s, const struct setting *sett
         fputs("," NO_CLIENT, out);
     if (list.valid != 0 && list.invalid == 0)
         return 0;
-    return (strict ? security_settings_refuse : security_settings_warn)(
+    return (strict ? security_settings_fail : security_settings_warn)(
         s, "%s: %s is no list of addresses and networks such as 10.0.0.7,192.168.0.0/16: other entries match no client",
         setting->where, setting->name);
 }
 
 /* Checks -whiteList and guard.white_list.  *out is their union, with a comma before each entry; the caller frees it in any case. */
-static int join_white_lists(struct security_settings *s, const struct config *c, char **out)
+static int join_allowlists(struct security_settings *s, const struct config *c, char **out)
 {
     const char *where = config_origin(c, "whiteList", IN_DAEMONS)->where;
     const struct setting option = {"-whiteList", started.option_list, where != NULL ? where : "command line", 0};
@@ -122,31 +122,31 @@ static int join_white_lists(struct security_settings *s, const struct config *c,
     FILE *f = open_memstream(out, &n);
 
     if (f == NULL)
-        return security_settings_refuse(s, "out of memory");
+        return security_settings_fail(s, "out of memory");
     int rc = add_addresses(s, &option, from_ini, f) != 0 ? -1 : add_addresses(s, &s->options.white_list, false, f);
-    return fclose(f) == 0 ? rc : security_settings_refuse(s, "out of memory");
+    return fclose(f) == 0 ? rc : security_settings_fail(s, "out of memory");
 }
 
-static int start_white_list(struct security_settings *s, struct config *c)
+static int init_allowlist(struct security_settings *s, struct config *c)
 {
     if (!is_server())
         return 0;
     started.option_list = c->common.white_list;
     free(white_list);
     white_list = NULL;
-    if (join_white_lists(s, c, &white_list) != 0)
+    if (join_allowlists(s, c, &white_list) != 0)
         return -1;
     const char *entries = white_list + (white_list[0] == ',');
     c->common.white_list = c->master.white_list = c->volume.white_list = config_keep(c, entries, strlen(entries));
-    return c->common.white_list != NULL ? 0 : security_settings_refuse(s, "out of memory");
+    return c->common.white_list != NULL ? 0 : security_settings_fail(s, "out of memory");
 }
 
 /* Takes *next if it differs from the list in effect. */
-static void reload_white_list(char **next)
+static void reload_allowlist(char **next)
 {
     if (strcmp(*next, white_list) == 0)
         return;
-    int rc = (*next)[0] != '\0' ? gate_replace_white_list(*next) : DFS_EINVAL;
+    int rc = (*next)[0] != '\0' ? gate_replace_allowlist(*next) : DFS_EINVAL;
     if (rc != 0) {
         log_warning("guard.white_list is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "only a restart empties it");
         return;
@@ -166,7 +166,7 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     if (started.cmd != CMD_CLUSTER && started.cmd != CMD_BACKUP && started.cmd != CMD_UNDO && started.cmd != CMD_PURGE)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
     const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
-    return why == NULL ? 0 : security_settings_refuse(s, "%s", why);
+    return why == NULL ? 0 : security_settings_fail(s, "%s", why);
 }
 
 /* Not 0: s->error says why, or is empty when that has been said. */
@@ -177,7 +177,7 @@ static int apply(struct security_settings *s, const struct config *c, bool again
     if ((again && gate_check_reload(s) != 0) || apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
     if (tokens_configure(o) != 0)
-        return security_settings_refuse(s, "out of memory");
+        return security_settings_fail(s, "out of memory");
     security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
     return 0;
 }
@@ -224,7 +224,7 @@ static void print_info(const char *line)
 static void print_warning(const char *line)
 {
     fflush(stdout); /* both streams may go to one file */
-    complain(NULL, NULL, "warning: %s", line);
+    config_error(NULL, NULL, "warning: %s", line);
 }
 
 static void print_nothing(const char *line)
@@ -256,9 +256,9 @@ int security_start(struct config *c, enum command_id cmd)
         return 0;
     started.cmd = cmd;
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
-    fine = r != NULL && read_all(r, c) == 0 && start_white_list(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
+    fine = r != NULL && read_all(r, c) == 0 && init_allowlist(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
-        complain(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
+        config_error(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
     if (fine && !is_server())
         report(print_nothing, print_warning);
     sodium_free(r);
@@ -280,8 +280,8 @@ void security_reload(const struct config *c)
     struct reading *r = sodium_malloc(sizeof *r);
     char *list = NULL;
 
-    if (r != NULL && read_all(r, c) == 0 && join_white_lists(&r->settings, c, &list) == 0 && apply(&r->settings, c, true) == 0) {
-        reload_white_list(&list);
+    if (r != NULL && read_all(r, c) == 0 && join_allowlists(&r->settings, c, &list) == 0 && apply(&r->settings, c, true) == 0) {
+        reload_allowlist(&list);
         security_log();
         log_info("security settings read anew");
     } else {

@@ -49,7 +49,7 @@ void master_options_init(struct master_options *o)
         .file_size_limit_bytes = 256ull << 20,
         .idle_timeout_s = 30,
         .max_connections = 65536,
-        .ration = CROWD_RATION_DEFAULT,
+        .connections_per_ip = IP_QUOTA_DEFAULT,
         .white_list = "",
         .ip_bind_cluster = "",
         .ip_admin = "127.0.0.1",
@@ -240,7 +240,7 @@ static int start_http(struct master_server *m)
     h.tls = TLS_HTTP_MASTER;
     h.server_header = DFS_NAME_AND_VERSION;
     h.max_connections = o->max_connections;
-    h.ration = o->ration;
+    h.connections_per_ip = o->connections_per_ip;
     h.idle_timeout_ms = o->idle_timeout_s * 1000;
     rc = http_server_new(&h, &m->http);
     if (rc != 0) {
@@ -273,7 +273,7 @@ static int start_http(struct master_server *m)
 static bool admits(struct grpc_call *call)
 {
     struct master_server *m = grpc_call_server_arg(call);
-    bool from_server = cluster_key_equals(group_agreed(m->group)->ids.cluster_key, grpc_call_told_key(call)) ||
+    bool from_server = cluster_key_equals(group_agreed(m->group)->ids.cluster_key, grpc_call_issued_key(call)) ||
                        (grpc_call_is_legacy(call) && proof_legacy_in_use());
 
     return gate_admits_call(&m->gate, call, from_server);

@@ -48,7 +48,7 @@ struct master_options {
     uint32_t idle_timeout_s;
     uint32_t max_connections;
     bool disable_http; /* -disableHttp */
-    uint32_t ration; /* net/crowd.h */
+    uint32_t connections_per_ip; /* net/ip_quota.h */
     const char *white_list;
     const char *ip_bind_cluster; /* of the gRPC and Raft ports; "" = ip_bind */
     const char *ip_admin;

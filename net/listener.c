@@ -75,11 +75,11 @@ static uint32_t load_of(const struct listener *l, uint32_t i)
 }
 
 /* Of loops with the same load, the one whose turn it is. */
-static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_storage *peer, bool in_crowd)
+static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_storage *peer, bool over_quota)
 {
-    uint32_t usual = l->opts.loop_count - l->opts.crowd_loops;
-    bool apart = in_crowd && l->opts.crowd_loops > 0 && !crowd_is_spared(peer);
-    uint32_t first = apart ? usual : 0, count = apart ? l->opts.crowd_loops : usual;
+    uint32_t usual = l->opts.loop_count - l->opts.low_priority_loops;
+    bool apart = over_quota && l->opts.low_priority_loops > 0 && !ip_quota_is_exempt(peer);
+    uint32_t first = apart ? usual : 0, count = apart ? l->opts.low_priority_loops : usual;
     uint32_t turn = l->turn++ % count, best = first + turn;
     if (l->opts.load == NULL || count == 1)
         return best;
@@ -99,8 +99,8 @@ static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_st
 
 static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer)
 {
-    struct crowds *crowds = l->opts.crowds;
-    uint32_t i = choose_loop(l, fd, peer, crowds != NULL && crowds_enter(crowds, crowds_row(crowds, peer)));
+    struct ip_quota *ip_quota = l->opts.ip_quota;
+    uint32_t i = choose_loop(l, fd, peer, ip_quota != NULL && ip_quota_acquire(ip_quota, ip_quota_bucket(ip_quota, peer)));
     struct loop *loop = l->opts.loops[i];
     if (loop_is_current(loop)) {
         l->opts.on_accept(l->opts.arg, loop, fd, peer);
@@ -108,8 +108,8 @@ static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer
     }
     struct handover *h = malloc(sizeof *h);
     if (h == NULL) {
-        if (crowds != NULL)
-            crowds_leave(crowds, crowds_row(crowds, peer));
+        if (ip_quota != NULL)
+            ip_quota_release(ip_quota, ip_quota_bucket(ip_quota, peer));
         sock_drop(fd);
         return;
     }
@@ -243,7 +243,7 @@ bool listener_can_bind(const char *host)
 
 int listener_new(const struct listener_options *opts, struct listener **out)
 {
-    CHECK(opts->loop_count > opts->crowd_loops && opts->on_accept != NULL);
+    CHECK(opts->loop_count > opts->low_priority_loops && opts->on_accept != NULL);
     struct listener *l = calloc(1, sizeof *l);
     if (l == NULL)
         return DFS_ENOMEM;

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-#include "net/crowd.h"
+#include "net/ip_quota.h"
 #include "net/sys/loop.h"
 
 struct listener;
@@ -29,9 +29,9 @@ struct listener_options {
      * the processors themselves, and few connections on many loops cost more changes of threads than they gain.  0: never. */
     uint32_t gather_local;
     /* Each socket that on_accept gets has entered these, and the owner makes it leave.  NULL: nobody counts. */
-    struct crowds *crowds;
+    struct ip_quota *ip_quota;
     /* So many at the end of `loops`, fewer than all, get the sockets that are beyond their ration, and no others. */
-    uint32_t crowd_loops;
+    uint32_t low_priority_loops;
     void *arg;
 };
 

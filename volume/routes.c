@@ -71,7 +71,7 @@ enum {
 
 struct route {
     const char *path;
-    enum need need;
+    enum permission permission;
     unsigned ports, methods;
     void (*run)(struct http_req *r);                          /* for that very path, or */
     void (*run_below)(struct http_req *r, struct bytes path); /* for all that begin so */
@@ -79,25 +79,25 @@ struct route {
 
 /* The first row that fits is taken.  Those for files come last. */
 static const struct route routes[] = {
-    {"/healthz", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_health, NULL},
-    {"/readyz", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_ready, NULL},
-    {"/favicon.ico", NEED_NOTHING, MAIN | PUBLIC, ANY, vs_page_favicon, NULL},
-    {"/metrics", NEED_LOOK, MAIN | METRICS, ANY, vs_page_metrics, NULL},
-    {"/status", NEED_PROBE, MAIN | PUBLIC, ANY, vs_page_status, NULL},
-    {"/health", NEED_LOOK, MAIN, ANY, vs_page_findings, NULL},
-    {"/stats/disk", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_disk_stats, NULL},
-    {"/stats/counter", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_counter_stats, NULL},
-    {"/stats/memory", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_memory_stats, NULL},
-    {"/stats/health", NEED_LOOK, MAIN | PUBLIC, ANY, vs_page_health_stats, NULL},
-    {"/ui/index.html", NEED_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
-    {"/delete", NEED_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), vs_batch_delete_request, NULL},
-    {"/scrub", NEED_ADMIN, MAIN, WRITES, scrub_request, NULL},
-    {"/disk/clear", NEED_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
-    {"/query", NEED_NOTHING, MAIN, ANY, reply_no_query, NULL},
-    {"/admin/", NEED_NOTHING, MAIN, ANY, NULL, reply_no_admin},
-    {"", NEED_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},
-    {"", NEED_WRITE, MAIN, WRITES, NULL, write_file},
-    {"", NEED_WRITE, MAIN, DELETES, NULL, delete_file},
+    {"/healthz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_health, NULL},
+    {"/readyz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_ready, NULL},
+    {"/favicon.ico", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_favicon, NULL},
+    {"/metrics", PERM_STATUS, MAIN | METRICS, ANY, vs_page_metrics, NULL},
+    {"/status", PERM_PROBE, MAIN | PUBLIC, ANY, vs_page_status, NULL},
+    {"/health", PERM_STATUS, MAIN, ANY, vs_page_findings, NULL},
+    {"/stats/disk", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_disk_stats, NULL},
+    {"/stats/counter", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_counter_stats, NULL},
+    {"/stats/memory", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_memory_stats, NULL},
+    {"/stats/health", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_health_stats, NULL},
+    {"/ui/index.html", PERM_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
+    {"/delete", PERM_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), vs_batch_delete_request, NULL},
+    {"/scrub", PERM_ADMIN, MAIN, WRITES, scrub_request, NULL},
+    {"/disk/clear", PERM_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
+    {"/query", PERM_PUBLIC, MAIN, ANY, reply_no_query, NULL},
+    {"/admin/", PERM_PUBLIC, MAIN, ANY, NULL, reply_no_admin},
+    {"", PERM_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},
+    {"", PERM_WRITE, MAIN, WRITES, NULL, write_file},
+    {"", PERM_WRITE, MAIN, DELETES, NULL, delete_file},
 };
 #define FILE_ROUTES 3u
 
@@ -135,24 +135,24 @@ static void reply_no_route(struct http_req *r)
 /* A token may do for what SeaweedFS asks of a replica.  Servers of dfs ask for more, and show a key with it.  Without a key file
  * they have one only from a master of dfs, so there it is demanded just for what happens under no other master: a delete without
  * its cookie. */
-static void ask_as_replica(const struct http_params *params, struct gate_question *q)
+static void ask_as_replica(const struct http_params *params, struct gate_request *q)
 {
     struct replica_params t;
 
     (void)replica_params_parse(params, true, &t); /* the handler refuses what is wrong */
     q->has_dfs_terms = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
-    q->need = t.any_cookie ? NEED_SERVER : NEED_REPLICA;
+    q->permission = t.any_cookie ? PERM_SERVER : PERM_REPLICA;
 }
 
 /* False: the request has been answered. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct volume_server *s = vs_of(r);
-    struct gate_question q = {.need = route->need, .port = vs_door_of(r)->kind, .file = path};
+    struct gate_request q = {.permission = route->permission, .port = vs_door_of(r)->kind, .file = path};
     struct http_params *params = NULL;
     bool query_counts = route->methods == DELETES || keyring_count() != 0 || tokens_needed(TOKEN_WRITE);
     /* Parsed as the handlers do, so no spelling slips by. */
-    if (q.need == NEED_WRITE && query_counts && vs_params(r, &params) != 0)
+    if (q.permission == PERM_WRITE && query_counts && vs_params(r, &params) != 0)
         return false;
     if (params != NULL) {
         if (bytes_eq(http_params_get(params, "type"), BYTES_LIT("replicate")))
@@ -160,8 +160,8 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
-    if (route->need == NEED_WRITE && !keyring_enforced() && (gate_white_list(&s->gate)->n != 0 || q.need == NEED_SERVER))
-        q.has_told_key = cluster_key_allows(&s->cluster_key, &r->head);
+    if (route->permission == PERM_WRITE && !keyring_enforced() && (gate_allowlist(&s->gate)->n != 0 || q.permission == PERM_SERVER))
+        q.has_issued_key = cluster_key_allows(&s->cluster_key, &r->head);
     if (gate_admits(&s->gate, r, &q))
         return true;
     server_metrics_event(&s->metrics, EVENT_DENIED);

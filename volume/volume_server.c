@@ -72,7 +72,7 @@ void volume_options_init(struct volume_options *o)
     o->aside_hours = VOLUME_ASIDE_HOURS_DEFAULT;
     o->slow_ms = VOLUME_SLOW_MS_DEFAULT;
     o->max_connections = VOLUME_MAX_CONNECTIONS_DEFAULT;
-    o->ration = CROWD_RATION_DEFAULT;
+    o->connections_per_ip = IP_QUOTA_DEFAULT;
     o->idle_timeout_s = VOLUME_IDLE_TIMEOUT_S_DEFAULT;
     o->pre_stop_s = VOLUME_PRE_STOP_S_DEFAULT;
 }
@@ -178,7 +178,7 @@ static int open_store(struct volume_server *s)
 
 static int new_loops(struct volume_server *s)
 {
-    uint32_t count = s->o.loops + (s->o.ration != 0 ? s->o.loops : 0);
+    uint32_t count = s->o.loops + (s->o.connections_per_ip != 0 ? s->o.loops : 0);
     s->loops = calloc(count, sizeof *s->loops);
     s->loop_list = calloc(count, sizeof *s->loop_list);
     if (s->loops == NULL || s->loop_list == NULL)
@@ -238,7 +238,7 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = work_pool_new("vs-work", s->o.loops < WORK_THREADS_MIN ? WORK_THREADS_MIN : s->o.loops, &s->pool);
     if (rc == 0)
-        rc = work_pool_new_giving_way("vs-inflate", s->o.loops, &s->inflaters);
+        rc = work_pool_new_low_priority("vs-inflate", s->o.loops, &s->inflaters);
     if (rc == 0)
         rc = work_pool_new("vs-images", image_threads, &s->images);
     if (rc == 0)
@@ -310,7 +310,7 @@ static int new_clients(struct vs_loop *l)
 static int attach_http_loop(struct vs_loop *l)
 {
     if ((uint32_t)loop_index(l->loop) >= l->server->o.loops)
-        thread_give_way();
+        thread_lower_priority();
     int rc = new_clients(l);
     if (rc == 0)
         rc = volume_lookup_new(l->loop, l->server->asker, &l->lookup);
@@ -366,8 +366,8 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     o.accept_loop = s->accept_loop;
     o.loops = s->loop_list;
     o.loop_count = s->loop_count;
-    o.crowd_loops = s->loop_count - s->o.loops;
-    o.ration = s->o.ration;
+    o.low_priority_loops = s->loop_count - s->o.loops;
+    o.connections_per_ip = s->o.connections_per_ip;
     o.host = host;
     o.port = port;
     o.handler = &vs_http_handler;
@@ -423,7 +423,7 @@ int volume_server_start(struct volume_server *s)
     rc = grpc_caller_new(TLS_GRPC_VOLUME_CLIENT, &s->caller);
     if (rc != 0)
         return rc;
-    grpc_caller_set_told_key(s->caller, &s->cluster_key);
+    grpc_caller_set_issued_key(s->caller, &s->cluster_key);
     rc = start_loops(s);
     if (rc == 0)
         rc = rpc_server_start(s->grpc);

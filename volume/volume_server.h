@@ -98,7 +98,7 @@ struct volume_options {
     const char *ip_bind_cluster; /* -ip.bind.cluster: of the gRPC port; "" = ip_bind */
     uint32_t loops;              /* -loops; 0 = min(cores, 8) */
     uint32_t max_connections;    /* -maxConnections */
-    uint32_t ration;             /* -clientConnections: of one address, before it is a crowd (net/crowd.h) */
+    uint32_t connections_per_ip; /* -clientConnections: of one address, before it is a crowd (net/ip_quota.h) */
     uint32_t idle_timeout_s;     /* -idleTimeout: of a connection without progress */
     uint64_t upload_limit_bytes;   /* -concurrentUploadLimitMB: bodies in flight; 0 = unbounded */
     uint64_t download_limit_bytes; /* -concurrentDownloadLimitMB */

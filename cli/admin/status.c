@@ -113,7 +113,7 @@ static void print_finding(const struct finding *f, uint64_t now_s)
 {
     static const char *const heads[] = {"Note", "AT RISK", "UNREADABLE"};
 
-    printf("\n%s %s\n  %s\n", heads[f->severity], phrase_since(&(struct speaker){.now_s = now_s}, f->since_s).text, f->what);
+    printf("\n%s %s\n  %s\n", heads[f->severity], phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text, f->what);
     print_part("Meanwhile: ", f->doing);
     print_part("To do: ", f->advice);
 }

@@ -17,10 +17,10 @@
 
 /* ---- calls ---- */
 
-static int call(struct attics *a, struct grpc_ask ask, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
+static int call(struct attics *a, struct grpc_sync_call ask, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
 {
     char url[ADDR_TEXT_MAX];
-    int rc = take != NULL ? grpc_caller_each(a->caller, &ask, take, arg) : grpc_caller_ask(a->caller, &ask, NULL);
+    int rc = take != NULL ? grpc_caller_each(a->caller, &ask, take, arg) : grpc_caller_call(a->caller, &ask, NULL);
 
     addr_format(ask.to, url);
     if (rc != 0)
@@ -31,8 +31,12 @@ static int call(struct attics *a, struct grpc_ask ask, int (*take)(void *arg, co
 int attics_call(struct attics *a, const struct holding *h, const char *path, DfsPb__AtticRequest q, const struct past_list *rows,
                 int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
 {
-    struct grpc_ask ask = {.to = &h->server->addr, .path = path, .request = &q.base, .silence_ms = WORK_MS,
-                           .response_type = &dfs_pb__attic_answer__descriptor, .message_max = ANSWER_BYTES_MAX};
+    struct grpc_sync_call ask = {.to = &h->server->addr,
+                                 .path = path,
+                                 .request = &q.base,
+                                 .silence_ms = WORK_MS,
+                                 .response_type = &dfs_pb__attic_answer__descriptor,
+                                 .message_max = ANSWER_BYTES_MAX};
     size_t count = rows != NULL ? rows->count : 0;
 
     q.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&dfs_pb__attic_request__descriptor);
@@ -286,8 +290,13 @@ static void ask_server(struct attics *a, const MasterPb__DataNodeInfo *node)
     addr_format(&s->addr, s->url);
     s->next = a->servers;
     a->servers = s;
-    int rc = call(a, (struct grpc_ask){.to = &s->addr, .path = ATTIC_SERVICE "Volumes", .request = &q.base,
-                  .response_type = &dfs_pb__attic_volume__descriptor, .silence_ms = a->o->timeout_ms}, take_volume, a);
+    int rc = call(a,
+                  (struct grpc_sync_call){.to = &s->addr,
+                                          .path = ATTIC_SERVICE "Volumes",
+                                          .request = &q.base,
+                                          .response_type = &dfs_pb__attic_volume__descriptor,
+                                          .silence_ms = a->o->timeout_ms},
+                  take_volume, a);
     if (rc == DFS_EUNSUPPORTED)
         rc = take_foreign(a, node);
     if (rc != 0)
@@ -312,9 +321,12 @@ static int ask_master(struct bytes entry, void *arg)
 {
     MasterPb__VolumeListRequest q = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
     struct attics *a = arg;
-    struct grpc_ask ask = {.to = &a->master, .path = "/master_pb.Seaweed/VolumeList", .request = &q.base,
-                           .response_type = &master_pb__volume_list_response__descriptor, .silence_ms = a->o->timeout_ms,
-                           .message_max = TOPOLOGY_BYTES_MAX};
+    struct grpc_sync_call ask = {.to = &a->master,
+                                 .path = "/master_pb.Seaweed/VolumeList",
+                                 .request = &q.base,
+                                 .response_type = &master_pb__volume_list_response__descriptor,
+                                 .silence_ms = a->o->timeout_ms,
+                                 .message_max = TOPOLOGY_BYTES_MAX};
 
     return addr_parse(entry, &a->master) == 0 && (call(a, ask, take_topology, a) == 0 || a->servers != NULL) ? ANSWERED : 0;
 }

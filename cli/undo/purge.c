@@ -6,7 +6,7 @@
 #include "cli/undo/undo.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 struct purging {
     struct attics attics;

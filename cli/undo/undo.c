@@ -9,7 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 #define NS_PER_S 1000000000ull
 #define SET_LOOKS 300

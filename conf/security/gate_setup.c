@@ -30,7 +30,7 @@ static int read_keys(struct security_settings *s, bool take)
     if (rc == 0 && take)
         rc = keyring_set(&k);
     sodium_memzero(&k, sizeof k);
-    return rc == 0 ? 0 : security_settings_refuse(s, "%s: %s", file->where, why);
+    return rc == 0 ? 0 : security_settings_fail(s, "%s: %s", file->where, why);
 }
 
 static int is_other_master(struct bytes entry, void *arg)
@@ -64,10 +64,10 @@ int gate_check_reload(struct security_settings *s)
     const struct setting *file = &s->options.cluster_key_file;
 
     if (!is_set(file) && keyring_count() != 0)
-        return security_settings_refuse(s, "%s is gone: only a restart switches the key off", file->name);
+        return security_settings_fail(s, "%s is gone: only a restart switches the key off", file->name);
     if (is_set(file) && keyring_count() == 0 && s->options.cluster_optional.number == 0)
-        return security_settings_refuse(s, "%s is new: only a restart switches the key on, unless cluster.optional is set",
-                                        file->name);
+        return security_settings_fail(s, "%s is new: only a restart switches the key on, unless cluster.optional is set",
+                                      file->name);
     return is_set(file) ? read_keys(s, false) : 0;
 }
 

@@ -103,7 +103,7 @@ static void write_error(struct security_settings *s, const char *fmt, va_list ap
             *p = '?';
 }
 
-int security_settings_refuse(struct security_settings *s, const char *fmt, ...)
+int security_settings_fail(struct security_settings *s, const char *fmt, ...)
 {
     va_list ap;
 
@@ -187,14 +187,14 @@ static int store(struct security_settings *s, const struct row *r, const char *v
     if (value[0] == '\0')
         return 0;
     if (r->kind == PATH && is_content_of_file(value))
-        return security_settings_refuse(s, "%s: %s must be the name of a file, not what is in it", where, r->name);
+        return security_settings_fail(s, "%s: %s must be the name of a file, not what is in it", where, r->name);
     if (r->kind == SECONDS && !parse_seconds(value, &number))
         return security_settings_warn(s, "%s: %s must be a number of seconds, or 0 for never", where, r->name);
     if (r->kind == SWITCH && !parse_switch(value, &number))
         return security_settings_warn(s, "%s: %s must be true or false", where, r->name);
     struct setting set = {r->name, keep(s, value), keep(s, where), (uint32_t)number};
     if (set.text == NULL || set.where == NULL)
-        return security_settings_refuse(s, "%s: the settings have more than %zu bytes together", where, sizeof s->kept);
+        return security_settings_fail(s, "%s: the settings have more than %zu bytes together", where, sizeof s->kept);
     *setting_of(s, r) = set;
     return 0;
 }
@@ -266,9 +266,9 @@ int security_settings_set(struct security_settings *s, const char *name, const c
     if (i == ARRAY_LEN(rows))
         return is_of_others(name) || (value[0] == '\0' && is_section(name)) ? 0 : warn_of_name(s, name, where);
     if (s->seen[i] && line == 0)
-        return security_settings_refuse(s, "%s: %s is set twice", where, rows[i].name);
+        return security_settings_fail(s, "%s: %s is set twice", where, rows[i].name);
     if (s->seen[i])
-        return security_settings_refuse(s, "%s: %s is already set in line %u", where, rows[i].name, s->line_of[i]);
+        return security_settings_fail(s, "%s: %s is already set in line %u", where, rows[i].name, s->line_of[i]);
     s->seen[i] = true;
     s->line_of[i] = line;
     int rc = store(s, &rows[i], value, where);
@@ -292,7 +292,7 @@ int security_settings_from_toml(struct security_settings *s, struct bytes text)
 
     if (wrong == NULL)
         return 0;
-    return wrong == s->error ? -1 : security_settings_refuse(s, "%s:%u: %s", s->path, line, wrong);
+    return wrong == s->error ? -1 : security_settings_fail(s, "%s:%u: %s", s->path, line, wrong);
 }
 
 int security_settings_from_file(struct security_settings *s, const char *path)

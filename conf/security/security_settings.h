@@ -47,7 +47,7 @@ typedef void setting_show_fn(const char *name, const char *value, bool live, con
 void security_settings_show(struct security_settings *s, setting_show_fn *show);
 
 /* Writes s->error; returns -1. */
-int security_settings_refuse(struct security_settings *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+int security_settings_fail(struct security_settings *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* For what SeaweedFS runs with: adds to s->notes and returns 0, or refuses if s->strict. */
 int security_settings_warn(struct security_settings *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 

@@ -30,12 +30,12 @@ static const char *server_of(const struct master_req *q)
     return server.n > 0 ? server.p : "";
 }
 
-static struct speaker begin_story(const struct master_req *q, struct jsonw *w)
+static struct reporter begin_story(const struct master_req *q, struct jsonw *w)
 {
     jsonw_init(w, master_req_pretty(q));
     jsonw_object(w);
     jsonw_put_array(w, "Story");
-    return (struct speaker){loop_wall_s(q->master->loop), say_in_json, w};
+    return (struct reporter){loop_wall_s(q->master->loop), report_to_json, w};
 }
 
 static void end_array_and_reply(struct master_req *q, struct jsonw *w)
@@ -53,9 +53,9 @@ static bool give_up_folders(struct master_req *q)
 
     if (count == 0)
         return false;
-    struct speaker s = begin_story(q, &w);
+    struct reporter s = begin_story(q, &w);
 
-    sayf(&s, "%s waited for no longer.", phrase_count(count, "missing folder is", "missing folders are").text);
+    reportf(&s, "%s waited for no longer.", phrase_count(count, "missing folder is", "missing folders are").text);
     end_array_and_reply(q, &w);
     return true;
 }
@@ -67,11 +67,11 @@ void copies_repair(struct master_req *q)
 
     if (r == NULL)
         return;
-    struct speaker s = begin_story(q, &w);
+    struct reporter s = begin_story(q, &w);
 
     r->hurry_ms = planner_now_ms(r);
     planner_stir(r);
-    sayf(&s, "Copies that are away now are waited for no longer; `dfs cluster status` tells how their repair goes.");
+    reportf(&s, "Copies that are away now are waited for no longer; `dfs cluster status` tells how their repair goes.");
     end_array_and_reply(q, &w);
 }
 
@@ -95,23 +95,24 @@ void copies_balance(struct master_req *q)
 
     if (r == NULL)
         return;
-    struct speaker s = begin_story(q, &w);
+    struct reporter s = begin_story(q, &w);
 
     if (asks(q, "cancel")) {
-        sayf(&s, "%s", r->balance.on ? "The balance is called off." : "No balance is under way.");
+        reportf(&s, "%s", r->balance.on ? "The balance is called off." : "No balance is under way.");
         balance_cancel(r);
     } else if (r->balance.on) {
-        sayf(&s, "A balance is under way: `dfs cluster status` tells how far it is, `dfs balance -cancel` ends it.");
+        reportf(&s, "A balance is under way: `dfs cluster status` tells how far it is, `dfs balance -cancel` ends it.");
     } else {
         balance_plan(r, &plan);
         balance_words(&plan, &s);
         if (!census_settled(&r->census))
-            sayf(&s, "Volumes that are being repaired, moved or compared were left out.");
+            reportf(&s, "Volumes that are being repaired, moved or compared were left out.");
         if (asks(q, "apply"))
             balance_apply(r, &plan);
     }
     if (plan.count > 0)
-        sayf(&s, "%s", r->balance.on ? "Begun: `dfs cluster status` tells how far it is." : "A dry run: -apply makes these moves.");
+        reportf(&s, "%s",
+                r->balance.on ? "Begun: `dfs cluster status` tells how far it is." : "A dry run: -apply makes these moves.");
     jsonw_array_end(&w);
     jsonw_put_array(&w, "Moves");
     put_moves(&w, &plan);
@@ -121,11 +122,11 @@ void copies_balance(struct master_req *q)
 static void reply_drain(struct master_req *q, bool on)
 {
     struct jsonw w;
-    struct speaker s = begin_story(q, &w);
+    struct reporter s = begin_story(q, &w);
     bool done = on && drain_say(q->master->repair, server_of(q), &s);
 
     if (!on)
-        sayf(&s, "%s is not being drained.", server_of(q));
+        reportf(&s, "%s is not being drained.", server_of(q));
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Draining", on);
     jsonw_put_bool(&w, "MayBeStopped", done);
@@ -154,7 +155,7 @@ void copies_drain(struct master_req *q)
 
     if (r == NULL)
         return;
-    struct speaker s = planner_speaker(r, &missing);
+    struct reporter s = planner_speaker(r, &missing);
 
     if (drain_is_on(r, url, &on) != 0)
         http_reply_error(q->http, 404, "no volume server '%.100s' is known: name it as /dir/status does", url);
@@ -181,7 +182,7 @@ void copies_accept(struct master_req *q)
         http_reply_error(q->http, 406, "this needs a volumeId and a server");
         return;
     }
-    struct speaker s = planner_speaker(r, &said);
+    struct reporter s = planner_speaker(r, &said);
     int rc = accept_copy(r, (uint32_t)id, server_of(q), asks(q, "apply"), &s);
 
     if (rc == DFS_EAGAIN) {
@@ -191,7 +192,7 @@ void copies_accept(struct master_req *q)
     } else {
         begin_story(q, &w);
         for (uint32_t i = 0; i < said.count; i++)
-            say_in_json(&w, said.first[i]);
+            report_to_json(&w, said.first[i]);
         end_array_and_reply(q, &w);
     }
 }

@@ -126,7 +126,7 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
 
     if (req == NULL)
         return;
-    if (!gate_admits_passed_on(&master_of_call(call)->gate, call, req->http_client)) {
+    if (!gate_admits_forwarded(&master_of_call(call)->gate, call, req->http_client)) {
         grpc_request_free(req);
         return;
     }
@@ -323,32 +323,32 @@ static const struct grpc_call_ops configuration_ops = {.on_message = on_configur
 #define LEADER(ops, by) LEADER_OPS(ops, by, NULL)
 
 const struct grpc_method master_grpc_methods[] = {
-    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, NEED_SERVER},
-    {"/dfs_pb.Sets/Attend", ANY_MASTER(attend_ops), ATTEND_BYTES_MAX, NEED_SERVER},
-    {"/dfs_pb.Sets/GetSets", ANY_MASTER(get_sets_ops), 0, NEED_SERVER},
-    {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/Statistics", LEADER(statistics_ops, BY_LEADER), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/CollectionList", LEADER(collection_list_ops, BY_LEADER), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/CollectionStatistics", LEADER(collection_statistics_ops, BY_LEADER), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/VolumeList", LEADER(volume_list_ops, BY_LEADER), 0, NEED_CLIENT},
-    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0, NEED_ADMIN},
-    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, NEED_LISTED},
-    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, NEED_LISTED},
-    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, NEED_LISTED},
-    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0, NEED_SERVER},
+    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, PERM_SERVER},
+    {"/dfs_pb.Sets/Attend", ANY_MASTER(attend_ops), ATTEND_BYTES_MAX, PERM_SERVER},
+    {"/dfs_pb.Sets/GetSets", ANY_MASTER(get_sets_ops), 0, PERM_SERVER},
+    {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/Statistics", LEADER(statistics_ops, BY_LEADER), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/CollectionList", LEADER(collection_list_ops, BY_LEADER), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/CollectionStatistics", LEADER(collection_statistics_ops, BY_LEADER), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/VolumeList", LEADER(volume_list_ops, BY_LEADER), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, PERM_ADMIN_ALLOWLISTED},
+    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, PERM_ADMIN_ALLOWLISTED},
+    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, PERM_ADMIN_ALLOWLISTED},
+    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0, PERM_SERVER},
 };
 const uint32_t master_grpc_method_count = ARRAY_LEN(master_grpc_methods);

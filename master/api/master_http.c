@@ -381,36 +381,36 @@ static void run_collection_delete(struct master_req *q)
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
-    {"/dir/assign", NEED_UPLOAD, ROUTE_CORS, BY_LEADER, master_assign},
-    {"/dir/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_lookup},
-    {"/vol/lookup", NEED_CLIENT, ROUTE_CORS, BY_ANY, master_batch_lookup},
-    {"/dir/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
-    {"/vol/status", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_status},
-    {"/vol/sets", NEED_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
-    {"/vol/grow", NEED_ADMIN, 0, BY_LEADER_ONCE, run_grow},
-    {"/vol/vacuum", NEED_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
-    {"/vol/repair", NEED_ADMIN, 0, BY_LEADER, copies_repair},
-    {"/vol/balance", NEED_ADMIN, 0, BY_LEADER, copies_balance},
-    {"/vol/drain", NEED_ADMIN, 0, BY_LEADER, copies_drain},
-    {"/vol/accept", NEED_ADMIN, 0, BY_LEADER, copies_accept},
-    {"/col/delete", NEED_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
-    {"/submit", NEED_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
-    {"/delete", NEED_DELETE, 0, BY_LEADER_ONCE, batch_delete},
-    {"/collection/info", NEED_CLIENT, 0, BY_LEADER, run_collection_info},
-    {"/cluster/status", NEED_PROBE, 0, BY_ANY, run_cluster_status},
-    {"/cluster/health", NEED_LOOK, ROUTE_HEALTH, BY_ANY, run_cluster_health},
-    {"/cluster/healthz", NEED_NOTHING, 0, BY_ANY, run_cluster_healthz},
-    {"/healthz", NEED_NOTHING, 0, BY_ANY, run_healthz},
-    {"/readyz", NEED_NOTHING, ROUTE_HEALTH, BY_ANY, run_readyz},
-    {"/stats/counter", NEED_CLIENT, 0, BY_ANY, run_stats_counter},
-    {"/stats/memory", NEED_CLIENT, 0, BY_ANY, run_stats_memory},
-    {"/stats/health", NEED_CLIENT, 0, BY_ANY, run_stats_health},
-    {"/metrics", NEED_LOOK, ROUTE_GET | ROUTE_HEALTH, BY_ANY, run_metrics},
-    {"/", NEED_LOOK, ROUTE_HEALTH, BY_ANY, run_page},
-    {"/ui/index.html", NEED_LOOK, ROUTE_HEALTH, BY_ANY, run_page},
+    {"/dir/assign", PERM_UPLOAD, ROUTE_CORS, BY_LEADER, master_assign},
+    {"/dir/lookup", PERM_CLIENT, ROUTE_CORS, BY_ANY, master_lookup},
+    {"/vol/lookup", PERM_CLIENT, ROUTE_CORS, BY_ANY, master_batch_lookup},
+    {"/dir/status", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
+    {"/vol/status", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_status},
+    {"/vol/sets", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
+    {"/vol/grow", PERM_ADMIN, 0, BY_LEADER_ONCE, run_grow},
+    {"/vol/vacuum", PERM_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
+    {"/vol/repair", PERM_ADMIN, 0, BY_LEADER, copies_repair},
+    {"/vol/balance", PERM_ADMIN, 0, BY_LEADER, copies_balance},
+    {"/vol/drain", PERM_ADMIN, 0, BY_LEADER, copies_drain},
+    {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, copies_accept},
+    {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
+    {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
+    {"/delete", PERM_DELETE, 0, BY_LEADER_ONCE, batch_delete},
+    {"/collection/info", PERM_CLIENT, 0, BY_LEADER, run_collection_info},
+    {"/cluster/status", PERM_PROBE, 0, BY_ANY, run_cluster_status},
+    {"/cluster/health", PERM_STATUS, ROUTE_HEALTH, BY_ANY, run_cluster_health},
+    {"/cluster/healthz", PERM_PUBLIC, 0, BY_ANY, run_cluster_healthz},
+    {"/healthz", PERM_PUBLIC, 0, BY_ANY, run_healthz},
+    {"/readyz", PERM_PUBLIC, ROUTE_HEALTH, BY_ANY, run_readyz},
+    {"/stats/counter", PERM_CLIENT, 0, BY_ANY, run_stats_counter},
+    {"/stats/memory", PERM_CLIENT, 0, BY_ANY, run_stats_memory},
+    {"/stats/health", PERM_CLIENT, 0, BY_ANY, run_stats_health},
+    {"/metrics", PERM_STATUS, ROUTE_GET | ROUTE_HEALTH, BY_ANY, run_metrics},
+    {"/", PERM_STATUS, ROUTE_HEALTH, BY_ANY, run_page},
+    {"/ui/index.html", PERM_STATUS, ROUTE_HEALTH, BY_ANY, run_page},
 };
 
-static const struct master_route file_route = {NULL, NEED_NOTHING, ROUTE_CORS, BY_ANY, master_redirect};
+static const struct master_route file_route = {NULL, PERM_PUBLIC, ROUTE_CORS, BY_ANY, master_redirect};
 
 /* What SeaweedFS's master has and this one does not: these paths and all below them. */
 static const struct {
@@ -470,13 +470,13 @@ static void reply_options(struct http_req *r)
 static bool admitted(struct http_req *r, const struct master_route *route)
 {
     struct master_server *m = r->server_arg;
-    struct gate_question q = {
-        .need = route->need,
+    struct gate_request q = {
+        .permission = route->permission,
         .port = r->server == m->http_admin ? PORT_ADMIN : PORT_MAIN,
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 
-    q.has_told_key = q.client.p != NULL && cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head);
+    q.has_issued_key = q.client.p != NULL && cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head);
     return gate_admits(&m->gate, r, &q);
 }
 
@@ -507,7 +507,7 @@ static bool is_disabled(const struct http_req *r, const struct master_route *rou
     if (!m->options.disable_http || r->server == m->http_admin)
         return false;
     return route == NULL || route->run == run_metrics ||
-           (route->need != NEED_NOTHING && route->need != NEED_PROBE && route->need != NEED_LOOK);
+           (route->permission != PERM_PUBLIC && route->permission != PERM_PROBE && route->permission != PERM_STATUS);
 }
 
 static void on_request(struct http_req *r)

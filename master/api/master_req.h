@@ -8,7 +8,7 @@ struct master_req;
 
 struct master_route {
     const char *path;
-    enum need need;
+    enum permission permission;
     unsigned flags;
     enum answered_by by; /* a lookup is BY_ANY, and passes on what this master does not know */
     void (*run)(struct master_req *q);

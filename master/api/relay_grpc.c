@@ -125,8 +125,8 @@ static int send_errand(struct errand *e, uint32_t deadline_ms)
     g->connected = false;
     if (e->by == BY_LEADER_LONG || e->by == BY_LEADER_ONCE)
         rc = grpc_channel_new(e->relay->loop, &e->relay->leader_at, &own_ops, g, &g->own_channel);
-    if (g->own_channel != NULL) /* all calls that have NEED_LISTED are among these */
-        grpc_channel_set_told_key(g->own_channel, group_agreed(master_of_call(g->request.call)->group)->ids.cluster_key);
+    if (g->own_channel != NULL) /* all calls that have PERM_ADMIN_ALLOWLISTED are among these */
+        grpc_channel_set_issued_key(g->own_channel, group_agreed(master_of_call(g->request.call)->group)->ids.cluster_key);
     call.channel = g->own_channel;
     call.marked = bytes_of(g->marked, RELAY_MARK_BYTES + g->request.message.n);
     if (rc == 0)

@@ -406,7 +406,7 @@ static void found_cluster(struct node *n)
     struct agreed state = {.ids = {.key_ceiling = 1, .open = true}};
 
     uuid_new(state.ids.cluster_id);
-    cluster_key_make(state.ids.cluster_key);
+    cluster_key_generate(state.ids.cluster_key);
     if (n->had_past)
         go_on_with_caution(n, &state.ids);
     if (n->list.count > 1)

@@ -13,7 +13,7 @@ static int write_state(struct folder *f, const char *cluster_id, uint64_t key_ce
     struct folder_write w = {0};
 
     snprintf(ids.cluster_id, sizeof ids.cluster_id, "%s", cluster_id);
-    cluster_key_make(ids.cluster_key);
+    cluster_key_generate(ids.cluster_key);
     caution_apply(&ids);
     ids.servers = 0; /* new volumes need not wait: no server can have a greater id */
     state_file_format(&ids, w.state);

@@ -32,7 +32,7 @@ static enum state_found read_fields(const json_t *root, struct agreed_ids *out)
     if (key != NULL && cluster_key_is_text(key))
         memcpy(ids.cluster_key, key, sizeof ids.cluster_key);
     else
-        cluster_key_make(ids.cluster_key);
+        cluster_key_generate(ids.cluster_key);
     *out = ids;
     return STATE_IDS;
 }

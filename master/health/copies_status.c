@@ -43,7 +43,7 @@ static bool has_loss(const struct findings *all)
     return all->verdict == SEVERITY_UNREADABLE && (all->list->kind == FINDING_FOLDER_GONE || all->list->kind == FINDING_BROKEN);
 }
 
-static void tell_story(const struct master_server *m, const struct speaker *s)
+static void tell_story(const struct master_server *m, const struct reporter *s)
 {
     if (planner_ready(m->repair))
         census_words(&m->repair->census, has_loss(health_findings(m)), s);
@@ -51,7 +51,7 @@ static void tell_story(const struct master_server *m, const struct speaker *s)
         s->say(s->arg, copies_why_not_ready(m));
 }
 
-static void put_census(const struct master_server *m, struct jsonw *w, const struct speaker *s)
+static void put_census(const struct master_server *m, struct jsonw *w, const struct reporter *s)
 {
     const struct census *c = &m->repair->census;
 
@@ -71,7 +71,7 @@ static void put_census(const struct master_server *m, struct jsonw *w, const str
 
 void copies_status_json(const struct master_server *m, struct jsonw *w)
 {
-    struct speaker s = {loop_wall_s(m->loop), say_in_json, w};
+    struct reporter s = {loop_wall_s(m->loop), report_to_json, w};
 
     jsonw_put_object(w, "Copies");
     if (master_leads(m))
@@ -84,7 +84,7 @@ void copies_status_json(const struct master_server *m, struct jsonw *w)
 
 void copies_status_page(const struct master_server *m, struct metric_text *out)
 {
-    struct speaker s = {loop_wall_s(m->loop), say_in_html, out};
+    struct reporter s = {loop_wall_s(m->loop), say_in_html, out};
 
     if (!master_leads(m) || has_lone_server(m))
         return;

@@ -11,7 +11,7 @@ static void say_examples(char *text, const struct census_examples *examples)
 
 static void say_repair(const struct exam *e, struct finding *f)
 {
-    struct speaker doing = finding_speaker(f->doing, e->now_s);
+    struct reporter doing = finding_speaker(f->doing, e->now_s);
 
     census_say_repair(e->census, &doing);
     say_examples(f->advice, &e->census->blocked);
@@ -52,7 +52,7 @@ static void examine_lacking(const struct exam *e)
 static void examine_comparisons(const struct exam *e)
 {
     struct finding f = finding_of(FINDING_BEHIND, e->census->with[TRAIT_DIFFERING] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
-    struct speaker what = finding_speaker(f.what, e->now_s);
+    struct reporter what = finding_speaker(f.what, e->now_s);
 
     census_say_comparisons(e->census, &what);
     if (f.what[0] != '\0')
@@ -66,7 +66,7 @@ static void examine_placement(const struct exam *e)
     bool lacking = c->with[TRAIT_LACKING] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
     bool wrong = blocked || c->with[TRAIT_MISPLACED] > 0 || c->doubled.count > 0;
     struct finding f = finding_of(FINDING_PLACEMENT, wrong ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
-    struct speaker what = finding_speaker(f.what, e->now_s);
+    struct reporter what = finding_speaker(f.what, e->now_s);
 
     census_say_places(c, &what);
     census_say_moves(c, &what);

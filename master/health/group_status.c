@@ -11,7 +11,7 @@
 #include "master/relay.h"
 #include "needle/check.h"
 #include "net/page/html.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */
@@ -40,7 +40,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
 
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
-    group_words(v, loop_wall_s(m->loop), say_in_json, w);
+    group_words(v, loop_wall_s(m->loop), report_to_json, w);
     jsonw_array_end(w);
     jsonw_put_str(w, "Health", group_health(v));
     jsonw_put_str(w, "Self", m->self_grpc);
@@ -56,7 +56,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     jsonw_put_str(w, "Trouble", v->trouble);
     jsonw_put_array(w, "Notices");
     for (uint32_t i = 0; i < v->notice_count; i++)
-        say_in_json(w, v->notices[i]);
+        report_to_json(w, v->notices[i]);
     jsonw_array_end(w);
     jsonw_put_u64(w, "RefusedConnections", v->refused_connections);
     jsonw_put_array(w, "Members");
@@ -74,7 +74,7 @@ static void put_peers(const struct master_server *m, const struct group_view *v,
         const char *address = v->members[i].address;
 
         if (strcmp(address, m->self_grpc) != 0 && member_named(v, address) == &v->members[i])
-            say_in_json(w, master_name(address).text);
+            report_to_json(w, master_name(address).text);
     }
     jsonw_array_end(w);
 }

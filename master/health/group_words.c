@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "net/health/advice.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 /* ---- members ---- */
 
@@ -118,24 +118,24 @@ const char *group_health(const struct group_view *v)
 
 /* ---- sentences ---- */
 
-static void say_member(const struct group_view *v, const struct speaker *s, const struct group_member *m)
+static void say_member(const struct group_view *v, const struct reporter *s, const struct group_member *m)
 {
     struct master_name name = master_name(m->address);
 
     if (!m->up && v->leader[0] != '\0')
-        sayf(s, "%s has been down %s. Start it again or, if it is running, open its Raft port %u; if it is gone for good: %s",
-             name.text, phrase_since(s, m->down_since_s).text, m->raft_port,
-             advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
+        reportf(s, "%s has been down %s. Start it again or, if it is running, open its Raft port %u; if it is gone for good: %s",
+                name.text, phrase_since(s, m->down_since_s).text, m->raft_port,
+                advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
     else if (!m->up)
-        sayf(s, "%s has been down %s.", name.text, phrase_since(s, m->down_since_s).text);
+        reportf(s, "%s has been down %s.", name.text, phrase_since(s, m->down_since_s).text);
     else if (m->cannot_write)
-        sayf(s, "%s cannot write to its -mdir. Make room there or mend the disk; it goes on by itself.", name.text);
+        reportf(s, "%s cannot write to its -mdir. Make room there or mend the disk; it goes on by itself.", name.text);
     else if (entries_behind(v, m) != 0)
-        sayf(s, "%s is %" PRIu64 " entries behind. If that lasts, look at its disk and its network.", name.text,
-             entries_behind(v, m));
+        reportf(s, "%s is %" PRIu64 " entries behind. If that lasts, look at its disk and its network.", name.text,
+                entries_behind(v, m));
 }
 
-static void say_no_majority(const struct group_view *v, const struct speaker *s, struct tally t, bool cause_told)
+static void say_no_majority(const struct group_view *v, const struct reporter *s, struct tally t, bool cause_told)
 {
     const struct group_member *best = foremost(v), *down = NULL;
 
@@ -143,14 +143,18 @@ static void say_no_majority(const struct group_view *v, const struct speaker *s,
         if (v->members[i].voter && !v->members[i].up)
             down = &v->members[i];
     if (!cause_told && down != NULL)
-        sayf(s, "There is no majority: %d of %d voters up, %d needed. Start the others or, if they are running, open their Raft "
-                "ports (%u for %s).", t.up, t.voters, t.majority, down->raft_port, master_name(down->address).text);
+        reportf(s,
+                "There is no majority: %d of %d voters up, %d needed. Start the others or, if they are running, open their Raft "
+                "ports (%u for %s).",
+                t.up, t.voters, t.majority, down->raft_port, master_name(down->address).text);
     if (best != NULL)
-        sayf(s, "Only if the others are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
-                "-master.recover).", master_name(best->address).text);
+        reportf(s,
+                "Only if the others are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
+                "-master.recover).",
+                master_name(best->address).text);
 }
 
-static void say_margin(const struct group_view *v, const struct speaker *s)
+static void say_margin(const struct group_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
     int left = t.able - t.majority;
@@ -158,41 +162,41 @@ static void say_margin(const struct group_view *v, const struct speaker *s)
     if (t.up < t.majority)
         say_no_majority(v, s, t, v->trouble[0] != '\0');
     else if (left < 0)
-        sayf(s, "Too few masters can write: new files are refused once the ids at hand are used up.");
+        reportf(s, "Too few masters can write: new files are refused once the ids at hand are used up.");
     else if (v->member_count == 1)
-        sayf(s, "It is the only master: while it is down, no new file gets an id. Of three (-master.peers) any one may fail.");
+        reportf(s, "It is the only master: while it is down, no new file gets an id. Of three (-master.peers) any one may fail.");
     else if (t.voters == 1)
-        sayf(s, "Only one master votes: while it is down, no new file gets an id; files can still be read.");
+        reportf(s, "Only one master votes: while it is down, no new file gets an id; files can still be read.");
     else if (left == 0)
-        sayf(s, "If one more master fails, no new file gets an id; files can still be read.");
+        reportf(s, "If one more master fails, no new file gets an id; files can still be read.");
     else
-        sayf(s, "%d of %d voters are at work: any %d of them may fail, and writing goes on.", t.able, t.voters, left);
+        reportf(s, "%d of %d voters are at work: any %d of them may fail, and writing goes on.", t.able, t.voters, left);
 }
 
-static void say_size(const struct group_view *v, const struct speaker *s)
+static void say_size(const struct group_view *v, const struct reporter *s)
 {
     if (is_forming(v))
-        sayf(s, "Masters that stand by get their votes when they have caught up.");
+        reportf(s, "Masters that stand by get their votes when they have caught up.");
     else if (v->member_count == 2)
-        sayf(s, "Two masters cannot take over from each other. With a third, any one may fail.");
+        reportf(s, "Two masters cannot take over from each other. With a third, any one may fail.");
     else if (v->member_count == 4)
-        sayf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
+        reportf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
 }
 
-static void say_leader(const struct group_view *v, const struct speaker *s)
+static void say_leader(const struct group_view *v, const struct reporter *s)
 {
     if (v->leader[0] != '\0')
-        sayf(s, "%s leads, %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
+        reportf(s, "%s leads, %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
     else
-        sayf(s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(s, v->since_s).text);
+        reportf(s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(s, v->since_s).text);
 }
 
-static void say_details(const struct group_view *v, const struct speaker *s)
+static void say_details(const struct group_view *v, const struct reporter *s)
 {
     if (v->trouble[0] != '\0')
-        sayf(s, "Trouble: %s", v->trouble);
+        reportf(s, "Trouble: %s", v->trouble);
     if (v->role == GROUP_REMOVED)
-        sayf(s, "The master that says this was removed from the group, and may be stopped.");
+        reportf(s, "The master that says this was removed from the group, and may be stopped.");
     if (takes_part(v)) {
         for (uint32_t i = 0; i < v->member_count; i++)
             say_member(v, s, &v->members[i]);
@@ -200,10 +204,10 @@ static void say_details(const struct group_view *v, const struct speaker *s)
         say_size(v, s);
     }
     for (uint32_t i = 0; i < v->notice_count; i++)
-        sayf(s, "Notice: %s", v->notices[i]);
+        reportf(s, "Notice: %s", v->notices[i]);
 }
 
-void group_say_remedy(const struct group_view *v, const struct speaker *s)
+void group_say_remedy(const struct group_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
 
@@ -215,7 +219,7 @@ void group_say_remedy(const struct group_view *v, const struct speaker *s)
 
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
 {
-    struct speaker s = {now_s, say, arg};
+    struct reporter s = {now_s, say, arg};
 
     say_leader(v, &s);
     say_details(v, &s);

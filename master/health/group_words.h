@@ -4,7 +4,7 @@
 #define DFS_MASTER_HEALTH_GROUP_WORDS_H
 
 #include "master/group/group.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 /* A member's index is as old as its last message, so a few entries less mean nothing. */
 #define GROUP_BEHIND_ENTRIES 100u
@@ -31,6 +31,6 @@ const char *group_health(const struct group_view *v);
 /* Calls say() for each thing to be said, the most important first; the text is borrowed until it returns.  now_s: wall clock. */
 void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
 /* All of that but who leads; only what to do, where all that is wrong is that a majority is down. */
-void group_say_remedy(const struct group_view *v, const struct speaker *s);
+void group_say_remedy(const struct group_view *v, const struct reporter *s);
 
 #endif

@@ -154,7 +154,7 @@ static void examine_masters(const struct exam *e)
 {
     const struct group_view *v = group_view(e->master->group);
     struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
-    struct speaker advice = finding_speaker(f.advice, e->now_s);
+    struct reporter advice = finding_speaker(f.advice, e->now_s);
 
     if (strcmp(group_health(v), "good") == 0)
         return;

@@ -63,7 +63,7 @@ static void on_request(struct http_req *r)
         http_reply_text(r, 404, "404 page not found\n");
         return;
     }
-    if (!gate_admits(&m->gate, r, &(struct gate_question){.need = NEED_LOOK, .port = PORT_METRICS}))
+    if (!gate_admits(&m->gate, r, &(struct gate_request){.permission = PERM_STATUS, .port = PORT_METRICS}))
         return;
     p = http_req_alloc(r, sizeof *p);
     if (p == NULL) {

@@ -35,8 +35,8 @@ void greeting_send(struct master_server *m, struct data_node *n)
     resp.keeps_sets = n->keeps_sets;
     resp.preallocate = m->options.volume_preallocate;
     resp.leader = master_leads(m) ? m->self_grpc : pb_text(view->leader);
-    snprintf(n->told_key, sizeof n->told_key, "%s", sequencer_cluster_key(m->sequencer));
-    resp.cluster_key = n->told_key;
+    snprintf(n->issued_key, sizeof n->issued_key, "%s", sequencer_cluster_key(m->sequencer));
+    resp.cluster_key = n->issued_key;
     if (master_leads(m) && n->told_cluster) {
         resp.cluster_id = pb_text(sequencer_cluster_id(m->sequencer));
         resp.known_volume_id = sequencer_told_volume_id(m->sequencer);

@@ -4,29 +4,29 @@
 
 #include "needle/err.h"
 
-static int say_proposed(int rc, uint32_t volume_id, const struct speaker *s)
+static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
 {
     if (rc != 0 && rc != DFS_EBUSY) {
-        sayf(s, "The set of volume %u cannot be changed: %s.", volume_id, dfs_err_text(rc));
+        reportf(s, "The set of volume %u cannot be changed: %s.", volume_id, dfs_err_text(rc));
         return rc;
     }
-    sayf(s, "The set of volume %u is about to change: try again.", volume_id);
+    reportf(s, "The set of volume %u is about to change: try again.", volume_id);
     return DFS_EAGAIN;
 }
 
-static int write_off(struct repair *r, const struct condition *v, bool apply, const struct speaker *s)
+static int write_off(struct repair *r, const struct condition *v, bool apply, const struct reporter *s)
 {
     uint32_t id = v->survey.set.volume_id;
     int rc;
 
     SURVEY_EACH(c, &v->survey) {
         if (c->replica != NULL) {
-            sayf(s, "Volume %u is not written off: %s has a copy.", id, c->url);
+            reportf(s, "Volume %u is not written off: %s has a copy.", id, c->url);
             return DFS_EDENIED;
         }
     }
     if (!apply) {
-        sayf(s, "All files of volume %u will be missing, also if a copy of it comes back.", id);
+        reportf(s, "All files of volume %u will be missing, also if a copy of it comes back.", id);
         return 0;
     }
     rc = keeper_write_off(r->master->keeper, id);
@@ -35,24 +35,25 @@ static int write_off(struct repair *r, const struct condition *v, bool apply, co
     return say_proposed(rc, id, s);
 }
 
-static void say_risk(const struct condition *v, const struct surveyed_copy *copy, const struct speaker *s)
+static void say_risk(const struct condition *v, const struct surveyed_copy *copy, const struct reporter *s)
 {
     const struct replica *has = copy->replica;
 
-    sayf(s, "The copy of volume %u on %s has %s in %s%s.", v->survey.set.volume_id, copy->url,
-         phrase_count(replica_live_files(has), "file", "files").text,
-         phrase_bytes(has->size_bytes).text, copy->role == ROLE_FILLING ? ", and was not filled to its end" : "");
+    reportf(s, "The copy of volume %u on %s has %s in %s%s.", v->survey.set.volume_id, copy->url,
+            phrase_count(replica_live_files(has), "file", "files").text, phrase_bytes(has->size_bytes).text,
+            copy->role == ROLE_FILLING ? ", and was not filled to its end" : "");
     if (copy->report->agreed_ns != 0 && copy->role != ROLE_FILLING)
-        sayf(s, "It has not been compared with the others %s: files written since may be missing, files deleted since may be back.",
-             phrase_since(s, copy->report->agreed_ns / 1000000000).text);
+        reportf(s,
+                "It has not been compared with the others %s: files written since may be missing, files deleted since may be back.",
+                phrase_since(s, copy->report->agreed_ns / 1000000000).text);
     else
-        sayf(s, "Nobody knows when it last had what the others had: any file may be missing, any deleted file may be back.");
+        reportf(s, "Nobody knows when it last had what the others had: any file may be missing, any deleted file may be back.");
     SURVEY_EACH(c, &v->survey)
         if (c != copy && c->role == ROLE_FULL)
-            sayf(s, "The copy on %s will count no more, whatever it has.", c->url);
+            reportf(s, "The copy on %s will count no more, whatever it has.", c->url);
 }
 
-static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct speaker *s)
+static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct reporter *s)
 {
     const struct agreed_set *set = &v->survey.set;
     const struct surveyed_copy *copy = NULL;
@@ -61,16 +62,16 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
         if (c->replica != NULL && strcmp(c->url, url) == 0)
             copy = c;
     if (copy == NULL) {
-        sayf(s, "%s is not up, or has no copy of volume %u.", url, set->volume_id);
+        reportf(s, "%s is not up, or has no copy of volume %u.", url, set->volume_id);
         return DFS_ENOTFOUND;
     }
     if (copy_serves(copy) && (set->flags & SET_IS_UNSURE) == 0 &&
         (!v->loose || agreed_set_count(set, ROLE_FULL) == 1 || v->foreign)) {
-        sayf(s, "The copy of volume %u on %s counts%s.", set->volume_id, url, apply ? "" : " already");
+        reportf(s, "The copy of volume %u on %s counts%s.", set->volume_id, url, apply ? "" : " already");
         return 0;
     }
     if (copy->role != ROLE_FULL && v->full > 0) {
-        sayf(s, "Volume %u has a current copy on a server that is up; the one on %s is not needed.", set->volume_id, url);
+        reportf(s, "Volume %u has a current copy on a server that is up; the one on %s is not needed.", set->volume_id, url);
         return DFS_EDENIED;
     }
     if (apply)
@@ -79,13 +80,13 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
     return 0;
 }
 
-int accept_copy(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct speaker *s)
+int accept_copy(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s)
 {
     bool none = strcmp(url, ACCEPT_NONE) == 0;
     struct condition v;
 
     if (planner_look(r, volume_id, &v))
         return none ? write_off(r, &v, apply, s) : make_it_count(r, &v, url, apply, s);
-    sayf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
+    reportf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
     return none && apply ? 0 : DFS_ENOTFOUND;
 }

@@ -123,25 +123,25 @@ void balance_plan(struct repair *r, struct balance_plan *out)
     depots_sort(&r->depots, DISK_TYPE_ANY);
 }
 
-void balance_words(const struct balance_plan *p, const struct speaker *s)
+void balance_words(const struct balance_plan *p, const struct reporter *s)
 {
     uint64_t bytes = 0;
 
     for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
-        sayf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,
-             m->from->url, phrase_bytes(m->from->stored_bytes).text, phrase_bytes(m->from->disk_free_bytes).text, m->to->url,
-             phrase_bytes(m->to->stored_bytes).text, phrase_bytes(m->to->disk_free_bytes).text);
+        reportf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,
+                m->from->url, phrase_bytes(m->from->stored_bytes).text, phrase_bytes(m->from->disk_free_bytes).text, m->to->url,
+                phrase_bytes(m->to->stored_bytes).text, phrase_bytes(m->to->disk_free_bytes).text);
         bytes += m->bytes;
     }
     if (p->count > 0)
-        sayf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(bytes).text,
-             p->cut_short ? "; more are planned when these are made" : "");
+        reportf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(bytes).text,
+                p->cut_short ? "; more are planned when these are made" : "");
     else if (p->cut_short)
-        sayf(s, "Nothing can be moved off the fullest servers; the others were not looked at.");
+        reportf(s, "Nothing can be moved off the fullest servers; the others were not looked at.");
     else if (p->unready == NULL)
-        sayf(s, "Nothing to move: the servers are as even as their volumes allow.");
+        reportf(s, "Nothing to move: the servers are as even as their volumes allow.");
     if (p->unready != NULL)
-        sayf(s, "%s has not told of all its volumes yet, and was left out: ask again in a moment.", p->unready->url);
+        reportf(s, "%s has not told of all its volumes yet, and was left out: ask again in a moment.", p->unready->url);
 }
 
 void balance_apply(struct repair *r, const struct balance_plan *p)

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "net/addr.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 #define CENSUS_SERVERS_MAX 6u
 #define CENSUS_EXAMPLES_MAX 3u
@@ -70,14 +70,14 @@ bool census_settled(const struct census *c);
 /* Whether something is wrong that will not mend by itself. */
 bool census_needs_operator(const struct census *c);
 /* The most important first.  has_loss: a server has told of one that its sets do not show. */
-void census_words(const struct census *c, bool has_loss, const struct speaker *s);
+void census_words(const struct census *c, bool has_loss, const struct reporter *s);
 /* Parts of that; each may say nothing. */
-void census_say_places(const struct census *c, const struct speaker *s);
-void census_say_repair(const struct census *c, const struct speaker *s);
-void census_say_comparisons(const struct census *c, const struct speaker *s);
-void census_say_moves(const struct census *c, const struct speaker *s);
+void census_say_places(const struct census *c, const struct reporter *s);
+void census_say_repair(const struct census *c, const struct reporter *s);
+void census_say_comparisons(const struct census *c, const struct reporter *s);
+void census_say_moves(const struct census *c, const struct reporter *s);
 /* The sentence on a server that is being drained. */
-void census_say_drain(const struct census_server *server, const struct speaker *s);
+void census_say_drain(const struct census_server *server, const struct reporter *s);
 /* As `say` of a speaker: keeps the sentence in a struct census_examples, if that has room. */
 void census_keep_example(void *examples, const char *text);
 

@@ -184,7 +184,7 @@ static struct phrase phrase_more(unsigned count, const char *where)
     return out;
 }
 
-void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct speaker *s)
+void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s)
 {
     const struct condition *v = c->volume;
     uint32_t closed = 0, foreign = 0, full = 0, old = 0, elsewhere = 0, other_type = 0;
@@ -214,15 +214,17 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
         snprintf(without_type, sizeof without_type, ", %u without a disk of type '%s'", other_type,
                  disk_types_shown(&r->master->topology.disk_types, disk_type));
     replica_placement_format(v->rp, rp);
-    sayf(s, "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or make "
+    reportf(s,
+            "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or make "
             "room%s.",
-         v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count, phrase_count(v->survey.wanted, "copy", "copies").text,
-         rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
-         phrase_more(v->rp.other_racks, " more in other racks").text,
-         phrase_more(v->rp.other_data_centers, " more in other data centers").text,
-         phrase_count(closed + foreign + full + old + elsewhere + other_type, "other server is", "other servers are").text,
-         without_type, phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
-         phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
-         phrase_more(elsewhere, " in no place that fits").text,
-         foreign + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
+            v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
+            phrase_count(v->survey.wanted, "copy", "copies").text, rp,
+            phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
+            phrase_more(v->rp.other_racks, " more in other racks").text,
+            phrase_more(v->rp.other_data_centers, " more in other data centers").text,
+            phrase_count(closed + foreign + full + old + elsewhere + other_type, "other server is", "other servers are").text,
+            without_type, phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
+            phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
+            phrase_more(elsewhere, " in no place that fits").text,
+            foreign + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

@@ -24,6 +24,6 @@ uint8_t choice_disk_type(const struct condition *v, const struct depot *d);
 /* Whether the server, which may be busy, could take a copy of the volume. */
 bool choice_allows(const struct choice *c, const struct depot *d);
 /* The sentence on what is missing, when `goal` has too few copies. */
-void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct speaker *s);
+void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s);
 
 #endif

@@ -68,7 +68,7 @@ static void count_absent(struct repair *r, const struct condition *v, const stru
 
 static void count_corrupt(struct repair *r, const struct condition *v, const struct surveyed_copy *c)
 {
-    struct speaker s = planner_speaker(r, &r->round.census.corrupt);
+    struct reporter s = planner_speaker(r, &r->round.census.corrupt);
     const uint64_t *keys = c->report->corrupt_keys;
     char text[REPORT_KEYS_MAX * 24] = "";
 
@@ -76,7 +76,7 @@ static void count_corrupt(struct repair *r, const struct condition *v, const str
     r->round.census.corrupt_records += c->report->corrupt;
     for (size_t i = 0, n = 0; keys != NULL && i < REPORT_KEYS_MAX && keys[i] != 0; i++)
         n += (size_t)snprintf(text + n, sizeof text - n, "%s %02" PRIx64, i == 0 ? ": key" : ",", keys[i]);
-    sayf(&s, "Volume %u has %u of them on %s%s.", v->survey.set.volume_id, c->report->corrupt, c->url, text);
+    reportf(&s, "Volume %u has %u of them on %s%s.", v->survey.set.volume_id, c->report->corrupt, c->url, text);
 }
 
 static struct advice_command advice_to_accept(uint32_t volume_id, const char *server, const char *master)
@@ -85,7 +85,7 @@ static struct advice_command advice_to_accept(uint32_t volume_id, const char *se
 }
 
 /* Of full members that are there and do not count.  Each may have files that the others lack, so an operator chooses. */
-static bool say_choice(const struct condition *v, const char *master, const struct speaker *s)
+static bool say_choice(const struct condition *v, const char *master, const struct reporter *s)
 {
     const struct surveyed_copy *best = NULL;
     uint32_t id = v->survey.set.volume_id;
@@ -96,15 +96,15 @@ static bool say_choice(const struct condition *v, const char *master, const stru
             best = c;
     if (best == NULL)
         return false;
-    sayf(s, "Volume %u on %s is %s, or go on with what this copy has: %s", id, best->url,
-         best->restored ? "older than it was, as a backup would be. Start the servers of its other copies"
-                        : "broken, and no sound copy is up. Mend the disks and restart the servers",
-         advice_to_accept(id, best->url, master).text);
+    reportf(s, "Volume %u on %s is %s, or go on with what this copy has: %s", id, best->url,
+            best->restored ? "older than it was, as a backup would be. Start the servers of its other copies"
+                           : "broken, and no sound copy is up. Mend the disks and restart the servers",
+            advice_to_accept(id, best->url, master).text);
     return true;
 }
 
 /* Full members have missed no write, so any of them can serve.  False: at most one is away and may return. */
-static bool say_any_will_do(const struct condition *v, const char *master, const struct speaker *s)
+static bool say_any_will_do(const struct condition *v, const char *master, const struct reporter *s)
 {
     const struct surveyed_copy *first = NULL, *last = NULL;
     uint32_t id = v->survey.set.volume_id;
@@ -117,15 +117,16 @@ static bool say_any_will_do(const struct condition *v, const char *master, const
     }
     if (v->loose || first == last)
         return false;
-    sayf(s, "Volume %u was last on %s, which is away. Start that server. %s has missed no write either, and can serve alone. If "
-            "no replica will return, write the volume off: dfs volume accept %u none -master %s", id, last->url, first->url, id,
-         master);
+    reportf(s,
+            "Volume %u was last on %s, which is away. Start that server. %s has missed no write either, and can serve alone. If "
+            "no replica will return, write the volume off: dfs volume accept %u none -master %s",
+            id, last->url, first->url, id, master);
     return true;
 }
 
 static void say_unavailable(struct repair *r, const struct condition *v)
 {
-    struct speaker s = planner_speaker(r, &r->round.census.unavailable);
+    struct reporter s = planner_speaker(r, &r->round.census.unavailable);
     const struct surveyed_copy *last = v->survey.copies, *old = NULL;
     uint32_t id = v->survey.set.volume_id;
     const char *fate = "which does not serve it", *unless = "If that is for good", *remedy = "write the volume off";
@@ -150,14 +151,14 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     }
     if (collection != NULL && collection[0] != '\0')
         snprintf(of_collection, sizeof of_collection, " of collection '%.80s'", collection);
-    sayf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
-         advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
+    reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
+            advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 
 /* Neither server knows of the other, so neither relays.  A copy that VolumeCopy has brought is part of a move, and soon alone. */
 static void say_doubled(struct repair *r, const struct condition *v)
 {
-    struct speaker s = planner_speaker(r, &r->round.census.doubled);
+    struct reporter s = planner_speaker(r, &r->round.census.doubled);
     const struct surveyed_copy *listed = NULL, *other = NULL;
     uint32_t id = v->survey.set.volume_id;
 
@@ -167,8 +168,10 @@ static void say_doubled(struct repair *r, const struct condition *v)
         if (copy_serves(c))
             *(topo_volume_names(v->survey.volume, c->node) ? &listed : &other) = c;
     if (listed != NULL && other != NULL)
-        sayf(&s, "Volume %u has a second copy on %s: who asks there gets old files, and what is written there is not found. "
-                 "To have it set aside: %s", id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
+        reportf(&s,
+                "Volume %u has a second copy on %s: who asks there gets old files, and what is written there is not found. "
+                "To have it set aside: %s",
+                id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
 }
 
 /* Returns how many of its records were replaced. */

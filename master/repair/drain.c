@@ -74,14 +74,14 @@ int drain_is_on(struct repair *r, const char *url, bool *out)
     return 0;
 }
 
-static bool finds_a_place(struct repair *r, const struct data_node *n, const struct condition *v, const struct speaker *s)
+static bool finds_a_place(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
 {
     struct choice choice = {.volume = v, .concern = &(struct concern){0}, .without = n, .with_fillers = true};
     struct placement goal;
 
     if (v->foreign) {
-        sayf(s, "Volume %u has a copy on a server of SeaweedFS or an older dfs: use volumeServer.evacuate of `weed shell`.",
-             v->survey.set.volume_id);
+        reportf(s, "Volume %u has a copy on a server of SeaweedFS or an older dfs: use volumeServer.evacuate of `weed shell`.",
+                v->survey.set.volume_id);
         return false;
     }
     choice_target(r, &choice, &goal);
@@ -98,7 +98,7 @@ static bool finds_a_place(struct repair *r, const struct data_node *n, const str
     return true;
 }
 
-static bool sums_fit(const struct repair *r, const struct data_node *n, const struct speaker *s)
+static bool sums_fit(const struct repair *r, const struct data_node *n, const struct reporter *s)
 {
     uint64_t bytes = 0, slots = 0;
 
@@ -110,12 +110,13 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, const st
     }
     if (bytes >= n->stored_bytes && slots >= n->volume_count)
         return true;
-    sayf(s, "It has %u copies of %s together; the other servers have %s and %s free. Add a server or make room.", n->volume_count,
-         phrase_bytes(n->stored_bytes).text, phrase_count(slots, "slot", "slots").text, phrase_bytes(bytes).text);
+    reportf(s, "It has %u copies of %s together; the other servers have %s and %s free. Add a server or make room.",
+            n->volume_count, phrase_bytes(n->stored_bytes).text, phrase_count(slots, "slot", "slots").text,
+            phrase_bytes(bytes).text);
     return false;
 }
 
-bool drain_is_possible(struct repair *r, const char *url, const struct speaker *s)
+bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s)
 {
     const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
     uint32_t most = TRIAL_LOOKS_MAX / (r->depots.count + 16);
@@ -144,18 +145,18 @@ int drain_set(struct repair *r, const char *url, bool on, group_done_fn *done, v
     return rc;
 }
 
-bool drain_say(struct repair *r, const char *url, const struct speaker *s)
+bool drain_say(struct repair *r, const char *url, const struct reporter *s)
 {
     const struct depot *d = depots_at(&r->depots, url);
     struct census_server left;
 
     if (d == NULL || !d->last.draining) {
-        sayf(s, "%s gets no new data, and its copies are moved to other servers.", url);
+        reportf(s, "%s gets no new data, and its copies are moved to other servers.", url);
         return false;
     }
     left = drain_left(d);
     census_say_drain(&left, s);
     if (left.volumes > 0 && (r->census.locked || census_needs_operator(&r->census)))
-        sayf(s, "It may be held up: see `dfs cluster status`.");
+        reportf(s, "It may be held up: see `dfs cluster status`.");
     return left.volumes == 0;
 }

@@ -16,10 +16,10 @@ struct census_server drain_left(const struct depot *d);
 int drain_is_on(struct repair *r, const char *url, bool *out);
 /* Whether each of its copies finds another place; else it says what is missing.  Of a large server in a large cluster only the
  * sums and the first volumes are tried. */
-bool drain_is_possible(struct repair *r, const char *url, const struct speaker *s);
+bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s);
 /* Proposes it for the folders of a server that the log knows; errors and `done` as with group_propose(). */
 int drain_set(struct repair *r, const char *url, bool on, group_done_fn *done, void *arg);
 /* Says how far a drain that is on has come; returns whether the server may be stopped. */
-bool drain_say(struct repair *r, const char *url, const struct speaker *s);
+bool drain_say(struct repair *r, const char *url, const struct reporter *s);
 
 #endif

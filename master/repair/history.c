@@ -88,14 +88,14 @@ void history_note(struct history *h, uint64_t now_s, const struct event *e)
     log_info("%s", text);
 }
 
-void history_words(const struct history *h, const struct speaker *s)
+void history_words(const struct history *h, const struct reporter *s)
 {
     for (const struct history_line *l = h->lines; l < h->lines + h->count; l++) {
         bool lasted = l->last_s > l->first_s;
         char text[SENTENCE_MAX];
 
         word(l, text, sizeof text);
-        sayf(s, "%s%s%s: %s.", phrase_time(l->first_s).text, lasted ? ", within " : "",
-             lasted ? phrase_span(l->last_s - l->first_s).text : "", text);
+        reportf(s, "%s%s%s: %s.", phrase_time(l->first_s).text, lasted ? ", within " : "",
+                lasted ? phrase_span(l->last_s - l->first_s).text : "", text);
     }
 }

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 #define HISTORY_LINES_MAX 64u
 
@@ -48,6 +48,6 @@ struct history {
 /* Texts are copied.  What begins a new line is logged, too. */
 void history_note(struct history *h, uint64_t now_s, const struct event *e);
 /* The oldest first; each sentence begins with its time. */
-void history_words(const struct history *h, const struct speaker *s);
+void history_words(const struct history *h, const struct reporter *s);
 
 #endif

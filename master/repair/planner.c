@@ -65,7 +65,7 @@ void planner_book(const struct condition *v, const struct data_node *target, uin
             c->node->depot->now.out++;
 }
 
-struct speaker planner_speaker(const struct repair *r, struct census_examples *e)
+struct reporter planner_speaker(const struct repair *r, struct census_examples *e)
 {
-    return (struct speaker){loop_wall_s(r->master->loop), census_keep_example, e};
+    return (struct reporter){loop_wall_s(r->master->loop), census_keep_example, e};
 }

@@ -107,6 +107,6 @@ void planner_failed(struct repair *r, struct concern *c, struct data_node *n, co
 /* Counts a copy on its way against its target and its sources. */
 void planner_book(const struct condition *v, const struct data_node *target, uint64_t done_bytes);
 /* One whose sentences are kept there. */
-struct speaker planner_speaker(const struct repair *r, struct census_examples *e);
+struct reporter planner_speaker(const struct repair *r, struct census_examples *e);
 
 #endif

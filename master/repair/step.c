@@ -23,7 +23,7 @@ struct step {
     struct concern *concern;
     const struct condition *volume;
     uint32_t id;
-    struct speaker blocked;
+    struct reporter blocked;
 };
 
 static unsigned begin_copy(const struct step *s, struct data_node *target);
@@ -110,8 +110,8 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     if (c->report->disk_failed)
         return 0;
     if (keep != NULL) {
-        sayf(&s->blocked, "Volume %u keeps its copy on %s: %s. Look at it; volume.delete of `weed shell` removes it.", s->id,
-             c->url, keep);
+        reportf(&s->blocked, "Volume %u keeps its copy on %s: %s. Look at it; volume.delete of `weed shell` removes it.", s->id,
+                c->url, keep);
         return TRAIT(BLOCKED);
     }
     if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
@@ -218,8 +218,8 @@ static unsigned forget_absent_member(const struct step *s)
             continue;
         if (s->volume->survey.wanted > 1 || c->draining)
             return keeper_give_up(s->repair->master->keeper, s->id, c->place) == 0 ? TRAIT(CHANGING) : 0;
-        sayf(&s->blocked, "Volume %u has a second copy on %s, which is away and may be the newer: see `dfs volume accept`.", s->id,
-             c->url);
+        reportf(&s->blocked, "Volume %u has a second copy on %s, which is away and may be the newer: see `dfs volume accept`.",
+                s->id, c->url);
         return TRAIT(BLOCKED);
     }
     return TRAIT(WAITING);
@@ -300,11 +300,11 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
     struct data_node *target;
 
     if (why_no_copy(s) != NULL) {
-        sayf(&s->blocked, "Volume %u is left as it is: %s.", s->id, why_no_copy(s));
+        reportf(&s->blocked, "Volume %u is left as it is: %s.", s->id, why_no_copy(s));
         return TRAIT(BLOCKED);
     }
     if (c->failures >= FAILURES_TOLD && c->retry_ms > planner_now_ms(s->repair)) {
-        sayf(&s->blocked, "Volume %u fails to be copied again and again, last to %s.", s->id, c->failed->url);
+        reportf(&s->blocked, "Volume %u fails to be copied again and again, last to %s.", s->id, c->failed->url);
         return TRAIT(BLOCKED);
     }
     if (c->retry_ms > planner_now_ms(s->repair) || s->repair->round.searches >= SEARCHES_MAX || !sources_are_free(s->volume))

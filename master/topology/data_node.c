@@ -153,7 +153,7 @@ int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channe
         rc = grpc_channel_new(loop, &n->reach, NULL, NULL, &n->channel);
     if (rc != 0)
         return rc;
-    grpc_channel_set_told_key(n->channel, n->told_key);
+    grpc_channel_set_issued_key(n->channel, n->issued_key);
     *out = n->channel;
     return 0;
 }

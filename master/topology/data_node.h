@@ -138,7 +138,7 @@ struct data_node {
     struct grpc_channel *channel;  /* made on first use */
     data_node_mandate_fn *mandate; /* NULL: calls show none */
     const void *mandate_arg;
-    char told_key[CLUSTER_KEY_BYTES + 1]; /* of its last greeting; calls show it */
+    char issued_key[CLUSTER_KEY_BYTES + 1]; /* of its last greeting; calls show it */
     bool closed;                   /* the master is ending: no new channel */
     bool ping_fails;               /* the leader cannot call it: master/health/probes.h */
     uint64_t backoff_until_ms;

@@ -20,9 +20,9 @@
 #define LOG_EVERY_MS 10000u
 #define CHALLENGE_TEXT "the proof of the cluster key was made for another address, and has to name this node"
 
-static const char *const refusal_words[GATE_REFUSALS] = {
-    [REFUSED_WHITELIST] = "whitelist", [REFUSED_TOKEN] = "token", [REFUSED_KEY] = "key", [REFUSED_ADMIN] = "admin",
-    [REFUSED_CLOSED] = "closed",       [REFUSED_BROWSER] = "browser",
+static const char *const rejection_names[GATE_REJECTIONS] = {
+    [REJECTED_ALLOWLIST] = "whitelist", [REJECTED_TOKEN] = "token",   [REJECTED_KEY] = "key",
+    [REJECTED_ADMIN] = "admin",         [REJECTED_CLOSED] = "closed", [REJECTED_BROWSER] = "browser",
 };
 
 static struct gate_settings settings;
@@ -34,7 +34,7 @@ struct reloaded_list {
 };
 static _Atomic(struct reloaded_list *) reloaded;
 
-const struct whitelist *gate_white_list(const struct gate *g)
+const struct whitelist *gate_allowlist(const struct gate *g)
 {
     const struct reloaded_list *r = atomic_load(&reloaded);
 
@@ -42,69 +42,70 @@ const struct whitelist *gate_white_list(const struct gate *g)
 }
 
 /* One request at the gate.  The functions that take it say whether it may go on, and note why not. */
-struct visit {
+struct access_check {
     struct gate *gate;
     bool lenient; /* keys that are optional are left out of account */
     enum proof_verdict proof;
     bool misdirected; /* the proof is good, but does not name this node */
-    enum gate_refusal refusal;
+    enum gate_rejection rejection;
     char why[256];
 };
 
-__attribute__((format(printf, 3, 4)))
-static bool refuse(struct visit *v, enum gate_refusal refusal, const char *fmt, ...)
+__attribute__((format(printf, 3, 4))) static bool reject(struct access_check *v, enum gate_rejection rejection, const char *fmt,
+                                                         ...)
 {
     va_list ap;
 
     va_start(ap, fmt);
     vsnprintf(v->why, sizeof v->why, fmt, ap);
     va_end(ap);
-    v->refusal = refusal;
+    v->rejection = rejection;
     return false;
 }
 
-static bool refuse_for_key(struct visit *v)
+static bool reject_for_key(struct access_check *v)
 {
     if (v->proof == PROOF_OBSOLETE)
-        return refuse(v, REFUSED_KEY, "the proof of the cluster key is in the legacy form, which no node needs any more: upgrade "
+        return reject(v, REJECTED_KEY,
+                      "the proof of the cluster key is in the legacy form, which no node needs any more: upgrade "
                       "the caller, or set cluster.legacy_proofs");
     if (v->proof == PROOF_STALE)
-        return refuse(v, REFUSED_KEY, "the proof of the cluster's key is old, or the clocks are over %d s apart", PROOF_GOOD_S);
+        return reject(v, REJECTED_KEY, "the proof of the cluster's key is old, or the clocks are over %d s apart", PROOF_GOOD_S);
     if (v->proof == PROOF_WRONG)
-        return refuse(v, REFUSED_KEY, "the caller has another key than this cluster (cluster.key_file)");
-    return refuse(v, REFUSED_KEY, "this needs the cluster's key (cluster.key_file) or a client certificate");
+        return reject(v, REJECTED_KEY, "the caller has another key than this cluster (cluster.key_file)");
+    return reject(v, REJECTED_KEY, "this needs the cluster's key (cluster.key_file) or a client certificate");
 }
 
-static bool refuse_address(struct visit *v, const char *address)
+static bool reject_address(struct access_check *v, const char *address)
 {
-    return refuse(v, REFUSED_WHITELIST, "%s is not on the -whiteList of this %s", address,
+    return reject(v, REJECTED_ALLOWLIST, "%s is not on the -whiteList of this %s", address,
                   v->gate->o.of_master ? "master" : "server");
 }
 
-static bool refuse_unsaid(struct visit *v)
+static bool reject_unset(struct access_check *v)
 {
-    return refuse(v, REFUSED_CLOSED, "this route does not say who may use it");
+    return reject(v, REJECTED_CLOSED, "this route does not say who may use it");
 }
 
 /* A server that has tried with its key is told of that, not of what a client would need. */
-static void count_refusal(struct visit *v, const char *peer)
+static void count_rejection(struct access_check *v, const char *peer)
 {
     static struct log_gate rate;
     uint64_t before;
 
     if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE || v->proof == PROOF_OBSOLETE)
-        refuse_for_key(v);
-    atomic_fetch_add_explicit(&v->gate->refused[v->refusal], 1, memory_order_relaxed);
-    if (v->refusal == REFUSED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
+        reject_for_key(v);
+    atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
+    if (v->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
         log_warning("refused %s (and %llu requests before): %s", peer, (unsigned long long)before, v->why);
 }
 
-static bool address_is_listed(struct visit *v, struct bytes address)
+static bool address_is_listed(struct access_check *v, struct bytes address)
 {
     char text[INET6_ADDRSTRLEN];
 
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, sizeof text - 1));
-    return whitelist_allows_host(gate_white_list(v->gate), text) || refuse_address(v, text);
+    return whitelist_allows_host(gate_allowlist(v->gate), text) || reject_address(v, text);
 }
 
 static bool has_key_file(void)
@@ -117,17 +118,17 @@ static bool has_any_key(void)
     return has_key_file() || tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ);
 }
 
-static bool demands_key(const struct visit *v)
+static bool demands_key(const struct access_check *v)
 {
     return v->lenient ? keyring_enforced() : has_key_file();
 }
 
-static bool demands_token(const struct visit *v, enum token_use use)
+static bool demands_token(const struct access_check *v, enum token_use use)
 {
     return v->lenient ? tokens_enforced(use) : tokens_needed(use);
 }
 
-static bool demands_any_key(const struct visit *v)
+static bool demands_any_key(const struct access_check *v)
 {
     return demands_key(v) || demands_token(v, TOKEN_WRITE) || demands_token(v, TOKEN_READ);
 }
@@ -139,7 +140,7 @@ bool gate_has_optional_key(void)
 }
 
 /* The count tells the operator when the keys can be made mandatory, and the log who is not ready. */
-static bool tolerate(struct visit *v, const char *peer)
+static bool tolerate(struct access_check *v, const char *peer)
 {
     static struct log_gate rate;
     uint64_t before;
@@ -152,7 +153,7 @@ static bool tolerate(struct visit *v, const char *peer)
 }
 
 /* fd: the request's socket. */
-static bool proves_key(struct visit *v, struct proof_headers shown, const struct proof_request *q, int fd)
+static bool proves_key(struct access_check *v, struct proof_headers shown, const struct proof_request *q, int fd)
 {
     struct proof_destination to;
 
@@ -163,29 +164,29 @@ static bool proves_key(struct visit *v, struct proof_headers shown, const struct
 
 /* ---- HTTP ---- */
 
-static bool told_key_counts(const struct visit *v, const struct gate_question *q)
+static bool issued_key_counts(const struct access_check *v, const struct gate_request *q)
 {
-    return q->has_told_key && !demands_key(v);
+    return q->has_issued_key && !demands_key(v);
 }
 
 /* Of a request that another master has passed on, the client counts, not that master. */
-static bool client_is_listed(struct visit *v, const struct gate_question *q)
+static bool client_is_listed(struct access_check *v, const struct gate_request *q)
 {
     return q->client.p == NULL || address_is_listed(v, q->client);
 }
 
-static bool is_listed(struct visit *v, struct http_req *r, const struct gate_question *q)
+static bool is_listed(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    const struct whitelist *list = gate_white_list(v->gate);
+    const struct whitelist *list = gate_allowlist(v->gate);
 
     if (list->n == 0)
         return true;
-    if (!told_key_counts(v, q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
-        return refuse_address(v, http_req_peer(r));
+    if (!issued_key_counts(v, q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
+        return reject_address(v, http_req_peer(r));
     return client_is_listed(v, q);
 }
 
-static bool has_token(struct visit *v, struct http_req *r, const struct gate_question *q, enum token_use use)
+static bool has_token(struct access_check *v, struct http_req *r, const struct gate_request *q, enum token_use use)
 {
     char why[TOKEN_WHY_MAX];
 
@@ -193,16 +194,16 @@ static bool has_token(struct visit *v, struct http_req *r, const struct gate_que
         return true;
     struct bytes token = token_of_request(&r->head);
     enum jwt_verdict verdict = q->as_manifest ? token_check_manifest(token, q->file, why) : token_check(use, token, q->file, why);
-    return verdict == JWT_GOOD || refuse(v, REFUSED_TOKEN, "wrong jwt: %s", why);
+    return verdict == JWT_GOOD || reject(v, REJECTED_TOKEN, "wrong jwt: %s", why);
 }
 
 /* A master serves only its own pages.  On a volume server any uploaded file is a page of the same origin. */
-static bool is_not_from_page(struct visit *v, struct http_req *r)
+static bool is_not_from_page(struct access_check *v, struct http_req *r)
 {
     enum initiator by = initiator_of(&r->head);
 
     return by == INITIATOR_USER || (by == INITIATOR_SAME_ORIGIN && v->gate->o.of_master) ||
-           refuse(v, REFUSED_BROWSER, "a web page may have caused this request: send it with a program such as curl");
+           reject(v, REJECTED_BROWSER, "a web page may have caused this request: send it with a program such as curl");
 }
 
 bool gate_gives_tokens(const struct http_head *head)
@@ -210,93 +211,94 @@ bool gate_gives_tokens(const struct http_head *head)
     return initiator_of(head) != INITIATOR_ANY_PAGE;
 }
 
-static bool may_write(struct visit *v, struct http_req *r, const struct gate_question *q)
+static bool may_write(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
 }
 
-static bool may_look(struct visit *v, struct http_req *r, const struct gate_question *q)
+static bool may_read_status(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!demands_any_key(v))
         return true;
     if (q->port == PORT_PUBLIC)
-        return refuse(v, REFUSED_CLOSED, "this port only reads files");
+        return reject(v, REJECTED_CLOSED, "this port only reads files");
     /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
     return is_listed(v, r, q) && (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
 /* In a store with keys an empty white list does not make everybody an administrator. */
-static bool may_administrate(struct visit *v, struct http_req *r, const struct gate_question *q)
+static bool may_administrate(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
         return false;
-    if (told_key_counts(v, q))
+    if (issued_key_counts(v, q))
         return true;
     if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
-        return refuse(v, REFUSED_ADMIN, "this is served only at -master.port.admin");
+        return reject(v, REJECTED_ADMIN, "this is served only at -master.port.admin");
     if (!demands_any_key(v))
         return true;
-    return gate_white_list(v->gate)->n != 0 || http_req_certified(r) ||
+    return gate_allowlist(v->gate)->n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
-           refuse(v, REFUSED_ADMIN, "this needs a place on a -whiteList, a client certificate, or -master.port.admin on loopback");
+           reject(v, REJECTED_ADMIN, "this needs a place on a -whiteList, a client certificate, or -master.port.admin on loopback");
 }
 
-static bool request_meets(struct visit *v, struct http_req *r, const struct gate_question *q)
+static bool request_meets(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    switch (q->need) {
-    case NEED_NOTHING:
+    switch (q->permission) {
+    case PERM_PUBLIC:
         return true;
-    case NEED_LOOK:
-    case NEED_PROBE:
-        return may_look(v, r, q);
-    case NEED_UI:
+    case PERM_STATUS:
+    case PERM_PROBE:
+        return may_read_status(v, r, q);
+    case PERM_UI:
         if (demands_token(v, TOKEN_WRITE) && !settings.ui)
-            return refuse(v, REFUSED_CLOSED, "with jwt.signing this page needs access.ui");
-        return may_look(v, r, q);
-    case NEED_CLIENT:
+            return reject(v, REJECTED_CLOSED, "with jwt.signing this page needs access.ui");
+        return may_read_status(v, r, q);
+    case PERM_CLIENT:
         return is_listed(v, r, q);
-    case NEED_UPLOAD:
+    case PERM_UPLOAD:
         return is_listed(v, r, q) && (!demands_token(v, TOKEN_WRITE) || is_not_from_page(v, r));
-    case NEED_DELETE:
+    case PERM_DELETE:
         return is_listed(v, r, q) && is_not_from_page(v, r);
-    case NEED_READ:
+    case PERM_READ:
         return has_token(v, r, q, TOKEN_READ);
-    case NEED_WRITE:
+    case PERM_WRITE:
         return may_write(v, r, q);
-    case NEED_BATCH:
+    case PERM_BATCH:
         if (demands_token(v, TOKEN_WRITE))
-            return refuse(v, REFUSED_TOKEN, "wrong jwt: a token is for one file; use DELETE, or /delete of a master");
+            return reject(v, REJECTED_TOKEN, "wrong jwt: a token is for one file; use DELETE, or /delete of a master");
         return is_listed(v, r, q) && is_not_from_page(v, r);
-    case NEED_REPLICA:
+    case PERM_REPLICA:
         if (demands_key(v) && q->has_dfs_terms)
-            return refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
+            return reject(v, REJECTED_KEY, "only a server of this cluster may ask for that");
         if (demands_key(v) && !settings.replicate_by_token && !http_req_certified(r))
-            return refuse(v, REFUSED_KEY, "type=replicate needs the cluster's key, a client certificate or "
-                                          "cluster.replicate_by_token");
+            return reject(v, REJECTED_KEY,
+                          "type=replicate needs the cluster's key, a client certificate or "
+                          "cluster.replicate_by_token");
         return may_write(v, r, q) && is_not_from_page(v, r);
-    case NEED_ADMIN:
-    case NEED_LISTED:
+    case PERM_ADMIN:
+    case PERM_ADMIN_ALLOWLISTED:
         return may_administrate(v, r, q);
-    case NEED_SERVER:
-        return told_key_counts(v, q) || refuse(v, REFUSED_KEY, "only a server of this cluster may ask for that");
-    case NEED_UNSAID:
+    case PERM_SERVER:
+        return issued_key_counts(v, q) || reject(v, REJECTED_KEY, "only a server of this cluster may ask for that");
+    case PERM_UNSET:
         break;
     }
-    return refuse_unsaid(v);
+    return reject_unset(v);
 }
 
 /* A probe comes from the orchestrator's address and needs only the status code.  A caller that has tried a key is no probe. */
-static bool answered_as_probe(const struct visit *v, struct http_req *r, const struct gate_question *q)
+static bool respond_to_probe(const struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    if (q->need != NEED_PROBE || v->refusal != REFUSED_WHITELIST || v->proof != PROOF_MISSING)
+    if (q->permission != PERM_PROBE || v->rejection != REJECTED_ALLOWLIST || v->proof != PROOF_MISSING)
         return false;
     http_reply_begin(r, 200);
-    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v->refusal]));
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
     http_reply_error_body(r, 200, bytes_str(v->why));
     return true;
 }
 
-static bool request_proves_key(struct visit *v, struct http_req *r)
+static bool request_proves_key(struct access_check *v, struct http_req *r)
 {
     const struct http_head *h = &r->head;
     struct proof_headers shown = {http_header_get(h, PROOF_HEADER), http_header_get(h, PROOF_LEGACY_HEADER)};
@@ -305,11 +307,11 @@ static bool request_proves_key(struct visit *v, struct http_req *r)
     return proves_key(v, shown, &q, http_req_fd(r));
 }
 
-static bool turn_request_away(struct visit *v, struct http_req *r)
+static bool reject_request(struct access_check *v, struct http_req *r)
 {
-    count_refusal(v, http_req_peer(r));
+    count_rejection(v, http_req_peer(r));
     http_reply_begin(r, 401);
-    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[v->refusal]));
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
     http_reply_error_body(r, 401, bytes_str(v->why));
     return false;
 }
@@ -318,57 +320,57 @@ static bool turn_request_away(struct visit *v, struct http_req *r)
 static bool challenge_request(const struct gate *g, struct http_req *r)
 {
     http_reply_begin(r, 401);
-    http_reply_header(r, "X-Dfs-Reason", bytes_str(refusal_words[REFUSED_KEY]));
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[REJECTED_KEY]));
     http_reply_headerf(r, PROOF_NODE_HEADER, "%u", g->o.identity.node_id);
     http_reply_error_body(r, 401, BYTES_LIT(CHALLENGE_TEXT));
     return false;
 }
 
 /* The proof is looked for last, so that it costs clients nothing. */
-bool gate_admits(struct gate *g, struct http_req *r, const struct gate_question *q)
+bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q)
 {
-    struct visit v;
+    struct access_check v;
 
     v.gate = g;
     v.lenient = v.misdirected = false;
     v.proof = PROOF_MISSING;
     if (request_meets(&v, r, q))
         return true;
-    if (q->need != NEED_UNSAID && request_proves_key(&v, r) && client_is_listed(&v, q))
+    if (q->permission != PERM_UNSET && request_proves_key(&v, r) && client_is_listed(&v, q))
         return true;
     if (v.misdirected)
         return challenge_request(g, r);
     v.lenient = true;
     if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
-    return !answered_as_probe(&v, r, q) && turn_request_away(&v, r);
+    return !respond_to_probe(&v, r, q) && reject_request(&v, r);
 }
 
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
 {
     if (proof_fits_body(http_header_get(&r->head, PROOF_HEADER), form))
         return true;
-    struct visit v = {.gate = g, .proof = PROOF_MISSING};
-    refuse(&v, REFUSED_KEY, "the proof of the cluster key was made for another request");
-    return turn_request_away(&v, r);
+    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+    reject(&v, REJECTED_KEY, "the proof of the cluster key was made for another request");
+    return reject_request(&v, r);
 }
 
 /* ---- gRPC ---- */
 
-static bool caller_is_listed(struct visit *v, struct grpc_call *call)
+static bool caller_is_listed(struct access_check *v, struct grpc_call *call)
 {
     struct addr peer;
 
     return address_is_listed(v, bytes_str(addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0 ? peer.host : "the caller"));
 }
 
-static bool call_meets(struct visit *v, struct grpc_call *call, bool from_server)
+static bool call_meets(struct access_check *v, struct grpc_call *call, bool from_server)
 {
     const struct grpc_method *method = grpc_call_method(call);
 
-    if (method->need == NEED_UNSAID)
-        return refuse_unsaid(v);
-    if (!demands_key(v) && method->need == NEED_LISTED)
+    if (method->permission == PERM_UNSET)
+        return reject_unset(v);
+    if (!demands_key(v) && method->permission == PERM_ADMIN_ALLOWLISTED)
         return from_server || caller_is_listed(v, call);
     if (!demands_key(v) || grpc_call_certified(call))
         return true;
@@ -376,20 +378,20 @@ static bool call_meets(struct visit *v, struct grpc_call *call, bool from_server
     if (proves_key(v, grpc_call_proofs(call), &q, grpc_call_fd(call)))
         return true;
     /* Who needs a certificate to get tokens over HTTP does not get them here without one. */
-    bool for_clients = method->need == NEED_CLIENT && !settings.master_http_certified;
-    return for_clients ? caller_is_listed(v, call) : refuse_for_key(v);
+    bool for_clients = method->permission == PERM_CLIENT && !settings.master_http_certified;
+    return for_clients ? caller_is_listed(v, call) : reject_for_key(v);
 }
 
-static bool turn_call_away(struct visit *v, struct grpc_call *call)
+static bool reject_call(struct access_check *v, struct grpc_call *call)
 {
-    count_refusal(v, grpc_call_peer(call));
-    grpc_call_finish(call, v->refusal == REFUSED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
+    count_rejection(v, grpc_call_peer(call));
+    grpc_call_finish(call, v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
     return false;
 }
 
 bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server)
 {
-    struct visit v = {.gate = g, .proof = PROOF_MISSING};
+    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
 
     if (call_meets(&v, call, from_server))
         return true;
@@ -400,15 +402,15 @@ bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server)
     v.lenient = true;
     if (!keyring_enforced() && call_meets(&v, call, from_server))
         return tolerate(&v, grpc_call_peer(call));
-    return turn_call_away(&v, call);
+    return reject_call(&v, call);
 }
 
 /* With a key file the caller has shown its own right to the call, and answers for its clients. */
-bool gate_admits_passed_on(struct gate *g, struct grpc_call *call, const char *client)
+bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *client)
 {
-    struct visit v = {.gate = g, .proof = PROOF_MISSING};
+    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
 
-    return client[0] == '\0' || keyring_enforced() || address_is_listed(&v, bytes_str(client)) || turn_call_away(&v, call);
+    return client[0] == '\0' || keyring_enforced() || address_is_listed(&v, bytes_str(client)) || reject_call(&v, call);
 }
 
 /* ---- what stays open ---- */
@@ -426,7 +428,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
         out[n++] = "no key between the servers: whoever reaches the gRPC port can delete volumes; `dfs key new` makes one";
     else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
         out[n++] = "no key between the servers: whoever may write a file can do so as a replica; `dfs key new` makes one";
-    if (gate_white_list(g)->n != 0)
+    if (gate_allowlist(g)->n != 0)
         return n;
     if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
         out[n++] = "whoever reaches this master gets tokens: name its clients in -whiteList";
@@ -445,14 +447,14 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_u64(w, "ClusterKeys", keyring_count());
     jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
     jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
-    jsonw_put_bool(w, "WhiteList", gate_white_list(g)->n != 0);
+    jsonw_put_bool(w, "WhiteList", gate_allowlist(g)->n != 0);
     jsonw_put_array(w, "Warnings");
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
         jsonw_string(w, bytes_str(texts[i]));
     jsonw_array_end(w);
     jsonw_put_object(w, "Refused");
-    for (size_t i = 0; i < GATE_REFUSALS; i++)
-        jsonw_put_u64(w, refusal_words[i], g->refused[i]);
+    for (size_t i = 0; i < GATE_REJECTIONS; i++)
+        jsonw_put_u64(w, rejection_names[i], g->rejected[i]);
     jsonw_object_end(w);
     jsonw_put_bool(w, "LegacyProofs", has_key_file() && proof_legacy_in_use());
     jsonw_put_u64(w, "Tolerated", g->tolerated);
@@ -461,16 +463,16 @@ void gate_status(const struct gate *g, struct jsonw *w)
 
 void gate_metrics(const struct gate *g, struct metric_text *out)
 {
-    const char *refused = g->o.of_master ? "dfs_master_gate_refused_total" : "dfs_volume_gate_refused_total";
+    const char *rejected = g->o.of_master ? "dfs_master_gate_refused_total" : "dfs_volume_gate_refused_total";
     const char *tolerated = g->o.of_master ? "dfs_master_gate_tolerated_total" : "dfs_volume_gate_tolerated_total";
     const char *warned = g->o.of_master ? "dfs_master_gate_warnings" : "dfs_volume_gate_warnings";
     const char *texts[WARNINGS_MAX];
     char label[32];
 
-    metric_text_head(out, refused, "counter", "requests that were not let in");
-    for (size_t i = 0; i < GATE_REFUSALS; i++) {
-        snprintf(label, sizeof label, "reason=\"%s\"", refusal_words[i]);
-        metric_text_u64(out, refused, label, g->refused[i]);
+    metric_text_head(out, rejected, "counter", "requests that were not let in");
+    for (size_t i = 0; i < GATE_REJECTIONS; i++) {
+        snprintf(label, sizeof label, "reason=\"%s\"", rejection_names[i]);
+        metric_text_u64(out, rejected, label, g->rejected[i]);
     }
     metric_text_head(out, tolerated, "counter", "requests that were admitted only because a key is optional");
     metric_text_u64(out, tolerated, "", g->tolerated);
@@ -485,7 +487,7 @@ void gate_configure(const struct gate_settings *s)
     settings = *s;
 }
 
-int gate_replace_white_list(const char *text)
+int gate_replace_allowlist(const char *text)
 {
     struct reloaded_list *r = calloc(1, sizeof *r);
     int rc = r != NULL ? whitelist_add(&r->list, bytes_str(text), NULL) : DFS_ENOMEM;

@@ -97,7 +97,7 @@ static bool decode(struct bytes text, char *out, size_t *n)
     return all >> 24 == 0 && left != 1 && (bits & 0xffffff) == 0;
 }
 
-static enum jwt_verdict judge_header(struct bytes encoded, char *scratch)
+static enum jwt_verdict check_header(struct bytes encoded, char *scratch)
 {
     enum jwt_verdict verdict = JWT_MALFORMED;
     const char *algorithm;
@@ -207,7 +207,7 @@ enum jwt_verdict jwt_verify(const struct jwt_key *keys, size_t key_count, struct
         return JWT_MISSING;
     if (token.n > sizeof plain || !bytes_split(&rest, '.', &header) || !bytes_split(&rest, '.', &claims) || rest.p == NULL)
         return JWT_MALFORMED;
-    verdict = judge_header(header, plain);
+    verdict = check_header(header, plain);
     if (verdict != JWT_GOOD)
         return verdict;
     if (!decode(rest, plain, &n) || !is_signed(keys, key_count, bytes_of(token.p, header.n + 1 + claims.n), bytes_of(plain, n)))

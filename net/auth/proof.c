@@ -210,7 +210,7 @@ static bool decode(struct bytes hex, size_t tags_at, struct decoded *out)
 }
 
 /* A proof is good when one of its tags is made with one of our keys. */
-static enum proof_verdict judge(const struct decoded *given, const uint8_t *own, size_t own_n)
+static enum proof_verdict verify_tags(const struct decoded *given, const uint8_t *own, size_t own_n)
 {
     uint64_t made_s = be64_get(given->bytes), now_s = clock_wall_s();
     bool right = false;
@@ -230,7 +230,7 @@ static enum proof_verdict check_legacy(struct bytes text, const struct proof_req
 
     if (!decode(text, TIME_BYTES, &given))
         return PROOF_WRONG;
-    enum proof_verdict verdict = judge(&given, own, tag_legacy(given.bytes, q, own));
+    enum proof_verdict verdict = verify_tags(&given, own, tag_legacy(given.bytes, q, own));
     if (verdict != PROOF_GOOD)
         return verdict;
     return proof_legacy_in_use() || is_heartbeat(q) ? PROOF_GOOD_LEGACY : PROOF_OBSOLETE;
@@ -253,7 +253,7 @@ enum proof_verdict proof_check(struct proof_headers shown, const struct proof_re
     if (!bytes_split(&hosts, ' ', &port) || hosts.n == 0 || !bytes_u64(port, &number) || number > UINT16_MAX)
         return PROOF_WRONG;
     *to = (struct proof_destination){hosts, (uint16_t)number};
-    return judge(&given, own, tag_current(given.bytes, destination, q, own));
+    return verify_tags(&given, own, tag_current(given.bytes, destination, q, own));
 }
 
 bool proof_fits_body(struct bytes current, struct bytes body)

@@ -19,7 +19,7 @@
 #include "net/addr.h"
 #include "net/auth/proof.h"
 #include "net/cluster/mandate.h"
-#include "net/need.h"
+#include "net/permission.h"
 #include "net/sys/loop.h"
 #include "net/tls/tls.h"
 
@@ -70,7 +70,7 @@ struct grpc_method {
     const char *path; /* "/master_pb.Seaweed/Assign" */
     const struct grpc_call_ops *ops;
     size_t message_bytes_max; /* 0 = GRPC_MESSAGE_MAX_DEFAULT */
-    enum need need;
+    enum permission permission;
 };
 struct grpc_server_options {
     struct loop *loop; /* accepts and serves */
@@ -114,7 +114,7 @@ void grpc_channel_set_tls(struct grpc_channel *ch, enum tls_use use);
 /* Calls started from now on show it; it is copied. */
 void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m);
 /* The same for the told key (net/http/cluster_key.h); "" for none. */
-void grpc_channel_set_told_key(struct grpc_channel *ch, const char *key);
+void grpc_channel_set_issued_key(struct grpc_channel *ch, const char *key);
 
 /* Starts a call.  deadline_ms 0 = none; sent as grpc-timeout and kept here.  Never calls back before it returns.
  * DFS_EBUSY: GRPC_CHANNEL_CALLS_MAX; DFS_EINVAL: path too long; DFS_ENOMEM; DFS_ECLOSED: the channel is being freed. */
@@ -157,7 +157,7 @@ struct bytes grpc_call_mandate(const struct grpc_call *call);
 /* The same for proof_check(). */
 struct proof_headers grpc_call_proofs(const struct grpc_call *call);
 /* The same for the told key. */
-struct bytes grpc_call_told_key(const struct grpc_call *call);
+struct bytes grpc_call_issued_key(const struct grpc_call *call);
 /* Server: the caller says that it is dfs up to release 184e384, which sends no told key and only legacy proofs. */
 bool grpc_call_is_legacy(const struct grpc_call *call);
 /* Server: finishes the call as UNAUTHENTICATED with the challenge of net/auth/proof.h; node_id is not 0.  A client repeats a call

@@ -9,17 +9,17 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/grpc/grpc_parcel.h"
+#include "net/grpc/grpc_packed.h"
 #include "net/http/cluster_key.h"
 #include "net/sys/thread.h"
 
 #define SILENCE_MS_DEFAULT 60000u
 #define UNREAD_BYTES_MAX (2u << 20)
-#define IDLE_LINES_MAX 256u
+#define IDLE_CONNECTIONS_MAX 256u
 
 /* A channel, and where it leads. */
-struct line {
-    TAILQ_ENTRY(line) entry;
+struct connection {
+    TAILQ_ENTRY(connection) entry;
     struct addr to;
     struct grpc_channel *channel;
     uint32_t calls;
@@ -27,11 +27,11 @@ struct line {
 
 struct grpc_caller {
     enum tls_use tls;
-    struct cluster_key *told_key; /* or NULL */
-    TAILQ_HEAD(, line) lines; /* the loop's; the one that was used last comes first */
+    struct cluster_key *issued_key;       /* or NULL */
+    TAILQ_HEAD(, connection) connections; /* the loop's; the one that was used last comes first */
 
     pthread_mutex_t lock; /* of what follows, and of the shared part of every stream */
-    pthread_cond_t news;
+    pthread_cond_t changed;
     struct loop *loop; /* NULL before the first call */
     bool stopped;
 };
@@ -44,17 +44,17 @@ struct grpc_stream {
     size_t message_max;
 
     /* the reader's */
-    struct grpc_ask *ask;
+    struct grpc_sync_call *sc;
     ProtobufCMessage *current;
 
     /* the loop's */
-    struct grpc_parcel *request; /* NULL once the call is started */
+    struct grpc_packed *request; /* NULL once the call is started */
     struct grpc_call *call;
-    struct line *line;
+    struct connection *connection;
 
     /* shared */
     struct loop_msg poke;
-    struct grpc_parcels unread;
+    struct grpc_packed_queue unread;
     bool poked, paused, ended, abandoned;
     enum grpc_status status;
     char why[GRPC_WHY_MAX];
@@ -62,26 +62,27 @@ struct grpc_stream {
 
 /* ---- on the loop ---- */
 
-static void line_free(struct grpc_caller *c, struct line *l)
+static void connection_free(struct grpc_caller *c, struct connection *l)
 {
-    TAILQ_REMOVE(&c->lines, l, entry);
+    TAILQ_REMOVE(&c->connections, l, entry);
     grpc_channel_free(l->channel);
     free(l);
 }
 
-static int line_for(struct grpc_caller *c, const struct addr *to, struct line **out)
+static int connection_for(struct grpc_caller *c, const struct addr *to, struct connection **out)
 {
-    struct line *l, *idlest = NULL;
+    struct connection *l, *idlest = NULL;
     uint32_t idle = 0;
     char key[CLUSTER_KEY_BYTES + 1];
-    TAILQ_FOREACH(l, &c->lines, entry) {
+    TAILQ_FOREACH(l, &c->connections, entry)
+    {
         if (l->to.grpc_port == to->grpc_port && addr_same_host(l->to.host, to->host) && strcmp(l->to.name, to->name) == 0)
             break;
-        if (l->calls == 0 && ++idle >= IDLE_LINES_MAX)
+        if (l->calls == 0 && ++idle >= IDLE_CONNECTIONS_MAX)
             idlest = l;
     }
     if (l != NULL) {
-        TAILQ_REMOVE(&c->lines, l, entry);
+        TAILQ_REMOVE(&c->connections, l, entry);
     } else {
         l = calloc(1, sizeof *l);
         int rc = l == NULL ? DFS_ENOMEM : grpc_channel_new(c->loop, to, NULL, NULL, &l->channel);
@@ -92,18 +93,18 @@ static int line_for(struct grpc_caller *c, const struct addr *to, struct line **
         l->to = *to;
         grpc_channel_set_tls(l->channel, c->tls);
     }
-    if (c->told_key != NULL)
-        grpc_channel_set_told_key(l->channel, cluster_key_text(c->told_key, key));
-    TAILQ_INSERT_HEAD(&c->lines, l, entry);
+    if (c->issued_key != NULL)
+        grpc_channel_set_issued_key(l->channel, cluster_key_text(c->issued_key, key));
+    TAILQ_INSERT_HEAD(&c->connections, l, entry);
     if (idlest != NULL)
-        line_free(c, idlest);
+        connection_free(c, idlest);
     *out = l;
     return 0;
 }
 
 static void stream_free(struct grpc_stream *st)
 {
-    grpc_parcels_clear(&st->unread);
+    grpc_packed_clear(&st->unread);
     free(st->request);
     free(st);
 }
@@ -115,7 +116,7 @@ static void stream_end(struct grpc_stream *st, enum grpc_status status, struct b
     st->status = status;
     snprintf(st->why, sizeof st->why, "%.*s", (int)why.n, why.n > 0 ? (const char *)why.p : "");
     bool unused = st->abandoned && !st->poked;
-    pthread_cond_broadcast(&st->caller->news);
+    pthread_cond_broadcast(&st->caller->changed);
     pthread_mutex_unlock(&st->caller->lock);
     if (unused)
         stream_free(st);
@@ -124,18 +125,18 @@ static void stream_end(struct grpc_stream *st, enum grpc_status status, struct b
 static void on_message(struct grpc_call *call, struct bytes message)
 {
     struct grpc_stream *st = grpc_call_user(call);
-    struct grpc_parcel *p = grpc_parcel_copy(message);
+    struct grpc_packed *p = grpc_packed_copy(message);
     if (p == NULL) {
         grpc_call_cancel(call);
         return;
     }
     pthread_mutex_lock(&st->caller->lock);
-    grpc_parcels_push(&st->unread, p);
+    grpc_packed_push(&st->unread, p);
     if (st->unread.bytes > UNREAD_BYTES_MAX) {
         st->paused = true;
         grpc_call_pause(call);
     }
-    pthread_cond_broadcast(&st->caller->news);
+    pthread_cond_broadcast(&st->caller->changed);
     pthread_mutex_unlock(&st->caller->lock);
 }
 
@@ -143,25 +144,25 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 {
     struct grpc_stream *st = grpc_call_user(call);
     st->call = NULL;
-    st->line->calls--;
+    st->connection->calls--;
     stream_end(st, status, message);
 }
 
 static void stream_start(struct grpc_stream *st)
 {
     static const struct grpc_call_ops ops = {.on_message = on_message, .on_closed = on_closed};
-    struct grpc_parcel *request = st->request;
+    struct grpc_packed *request = st->request;
     st->request = NULL;
-    int rc = line_for(st->caller, &st->to, &st->line);
+    int rc = connection_for(st->caller, &st->to, &st->connection);
     if (rc == 0) {
-        grpc_channel_set_message_max(st->line->channel, st->message_max);
-        rc = grpc_call_request(st->line->channel, st->path, (struct grpc_request){.raw = bytes_of(request->p, request->n)}, &ops,
-                               st, st->deadline_ms, &st->call);
+        grpc_channel_set_message_max(st->connection->channel, st->message_max);
+        rc = grpc_call_request(st->connection->channel, st->path, (struct grpc_request){.raw = bytes_of(request->p, request->n)},
+                               &ops, st, st->deadline_ms, &st->call);
     }
     if (rc != 0)
         stream_end(st, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)));
     else
-        st->line->calls++;
+        st->connection->calls++;
     free(request);
 }
 
@@ -191,10 +192,10 @@ static void poke_locked(struct grpc_stream *st)
     st->poked = true;
 }
 
-static int fail(struct grpc_ask *ask, int rc)
+static int fail(struct grpc_sync_call *sc, int rc)
 {
-    ask->status = rc == DFS_EUNAVAILABLE ? GRPC_UNAVAILABLE : grpc_status_from_err(rc);
-    snprintf(ask->why, sizeof ask->why, "%s", dfs_err_text(rc));
+    sc->status = rc == DFS_EUNAVAILABLE ? GRPC_UNAVAILABLE : grpc_status_from_err(rc);
+    snprintf(sc->why, sizeof sc->why, "%s", dfs_err_text(rc));
     return rc;
 }
 
@@ -214,18 +215,18 @@ static int need_loop_locked(struct grpc_caller *c)
     return rc;
 }
 
-int grpc_stream_open(struct grpc_caller *c, struct grpc_ask *ask, struct grpc_stream **out)
+int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct grpc_stream **out)
 {
-    CHECK(loop_current() == NULL && strlen(ask->path) <= GRPC_PATH_MAX);
-    ask->status = GRPC_OK;
-    ask->why[0] = '\0';
+    CHECK(loop_current() == NULL && strlen(sc->path) <= GRPC_PATH_MAX);
+    sc->status = GRPC_OK;
+    sc->why[0] = '\0';
     struct grpc_stream *st = malloc(sizeof *st);
     if (st == NULL)
-        return fail(ask, DFS_ENOMEM);
-    *st = (struct grpc_stream){.caller = c, .to = *ask->to, .deadline_ms = ask->deadline_ms, .ask = ask, .poke.run = on_poke};
-    snprintf(st->path, sizeof st->path, "%s", ask->path);
-    st->message_max = ask->message_max != 0 ? ask->message_max : GRPC_RESPONSE_MAX_DEFAULT;
-    st->request = grpc_parcel_pack(ask->request);
+        return fail(sc, DFS_ENOMEM);
+    *st = (struct grpc_stream){.caller = c, .to = *sc->to, .deadline_ms = sc->deadline_ms, .sc = sc, .poke.run = on_poke};
+    snprintf(st->path, sizeof st->path, "%s", sc->path);
+    st->message_max = sc->message_max != 0 ? sc->message_max : GRPC_RESPONSE_MAX_DEFAULT;
+    st->request = grpc_packed_new(sc->request);
     int rc = st->request == NULL ? DFS_ENOMEM : addr_look_up(&st->to) != 0 ? DFS_EUNAVAILABLE : 0;
 
     pthread_mutex_lock(&c->lock);
@@ -236,7 +237,7 @@ int grpc_stream_open(struct grpc_caller *c, struct grpc_ask *ask, struct grpc_st
     pthread_mutex_unlock(&c->lock);
     if (rc != 0) {
         stream_free(st);
-        return fail(ask, rc);
+        return fail(sc, rc);
     }
     *out = st;
     return 0;
@@ -246,8 +247,8 @@ int grpc_stream_open(struct grpc_caller *c, struct grpc_ask *ask, struct grpc_st
 static int wait_locked(struct grpc_stream *st)
 {
     struct grpc_caller *c = st->caller;
-    struct timespec until = thread_deadline(st->ask->silence_ms != 0 ? st->ask->silence_ms : SILENCE_MS_DEFAULT);
-    for (bool late = false; !c->stopped; late = thread_wait(&c->news, &c->lock, &until) != 0) {
+    struct timespec until = thread_deadline(st->sc->silence_ms != 0 ? st->sc->silence_ms : SILENCE_MS_DEFAULT);
+    for (bool late = false; !c->stopped; late = thread_wait(&c->changed, &c->lock, &until) != 0) {
         if (st->unread.first != NULL || st->ended)
             return 0;
         if (late)
@@ -269,22 +270,22 @@ int grpc_stream_next(struct grpc_stream *st, const ProtobufCMessage **message)
     *message = NULL;
     pthread_mutex_lock(&st->caller->lock);
     int rc = wait_locked(st);
-    struct grpc_parcel *p = rc == 0 ? grpc_parcels_pop(&st->unread) : NULL;
+    struct grpc_packed *p = rc == 0 ? grpc_packed_pop(&st->unread) : NULL;
     if (st->paused && st->unread.bytes <= UNREAD_BYTES_MAX / 2) {
         st->paused = false;
         poke_locked(st);
     }
     pthread_mutex_unlock(&st->caller->lock);
     if (rc != 0)
-        return fail(st->ask, rc);
+        return fail(st->sc, rc);
     if (p == NULL) {
-        st->ask->status = st->status;
-        memcpy(st->ask->why, st->why, sizeof st->why);
+        st->sc->status = st->status;
+        memcpy(st->sc->why, st->why, sizeof st->why);
         return grpc_err_from_status(st->status);
     }
-    *message = st->current = grpc_unpack(st->ask->response_type, bytes_of(p->p, p->n));
+    *message = st->current = grpc_unpack(st->sc->response_type, bytes_of(p->p, p->n));
     free(p);
-    return st->current != NULL ? 0 : fail(st->ask, DFS_EPROTO);
+    return st->current != NULL ? 0 : fail(st->sc, DFS_EPROTO);
 }
 
 void grpc_stream_close(struct grpc_stream *st)
@@ -299,11 +300,11 @@ void grpc_stream_close(struct grpc_stream *st)
     pthread_mutex_unlock(&c->lock);
 }
 
-int grpc_caller_each(struct grpc_caller *c, struct grpc_ask *ask, int (*take)(void *arg, const ProtobufCMessage *message),
+int grpc_caller_each(struct grpc_caller *c, struct grpc_sync_call *sc, int (*take)(void *arg, const ProtobufCMessage *message),
                      void *arg)
 {
     struct grpc_stream *st = NULL;
-    int rc = grpc_stream_open(c, ask, &st);
+    int rc = grpc_stream_open(c, sc, &st);
     while (rc == 0) {
         const ProtobufCMessage *m;
         rc = grpc_stream_next(st, &m);
@@ -311,17 +312,17 @@ int grpc_caller_each(struct grpc_caller *c, struct grpc_ask *ask, int (*take)(vo
             break;
         rc = take(arg, m);
         if (rc != 0)
-            fail(ask, rc);
+            fail(sc, rc);
     }
     grpc_stream_close(st);
     return rc;
 }
 
-int grpc_caller_ask(struct grpc_caller *c, struct grpc_ask *ask, ProtobufCMessage **response)
+int grpc_caller_call(struct grpc_caller *c, struct grpc_sync_call *sc, ProtobufCMessage **response)
 {
     struct grpc_stream *st = NULL;
     const ProtobufCMessage *m;
-    int rc = grpc_stream_open(c, ask, &st);
+    int rc = grpc_stream_open(c, sc, &st);
     if (rc != 0)
         return rc;
     rc = grpc_stream_next(st, &m);
@@ -330,7 +331,7 @@ int grpc_caller_ask(struct grpc_caller *c, struct grpc_ask *ask, ProtobufCMessag
     if (rc == 0)
         rc = grpc_stream_next(st, &m);
     if (rc == 0 && (first == NULL || m != NULL))
-        rc = fail(ask, DFS_EPROTO);
+        rc = fail(sc, DFS_EPROTO);
     grpc_stream_close(st);
     if (rc == 0 && response != NULL)
         *response = first;
@@ -347,16 +348,16 @@ int grpc_caller_new(enum tls_use tls, struct grpc_caller **out)
     if (c == NULL)
         return DFS_ENOMEM;
     c->tls = tls;
-    TAILQ_INIT(&c->lines);
+    TAILQ_INIT(&c->connections);
     pthread_mutex_init(&c->lock, NULL);
-    pthread_cond_init(&c->news, NULL);
+    pthread_cond_init(&c->changed, NULL);
     *out = c;
     return 0;
 }
 
-void grpc_caller_set_told_key(struct grpc_caller *c, struct cluster_key *key)
+void grpc_caller_set_issued_key(struct grpc_caller *c, struct cluster_key *key)
 {
-    c->told_key = key;
+    c->issued_key = key;
 }
 
 void grpc_caller_stop(struct grpc_caller *c)
@@ -365,7 +366,7 @@ void grpc_caller_stop(struct grpc_caller *c)
         return;
     pthread_mutex_lock(&c->lock);
     c->stopped = true;
-    pthread_cond_broadcast(&c->news);
+    pthread_cond_broadcast(&c->changed);
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -377,12 +378,12 @@ void grpc_caller_free(struct grpc_caller *c)
         loop_stop(c->loop);
         loop_join(c->loop);
     }
-    for (struct line *l = TAILQ_FIRST(&c->lines), *next; l != NULL; l = next) {
+    for (struct connection *l = TAILQ_FIRST(&c->connections), *next; l != NULL; l = next) {
         next = TAILQ_NEXT(l, entry);
-        line_free(c, l);
+        connection_free(c, l);
     }
     loop_free(c->loop);
-    pthread_cond_destroy(&c->news);
+    pthread_cond_destroy(&c->changed);
     pthread_mutex_destroy(&c->lock);
     free(c);
 }

@@ -14,7 +14,7 @@ struct grpc_caller;
 struct grpc_stream;
 
 /* One call.  It and what it points to are borrowed until the call has ended. */
-struct grpc_ask {
+struct grpc_sync_call {
     const struct addr *to; /* its gRPC port is used; a name is looked up */
     const char *path;
     const ProtobufCMessage *request;
@@ -31,7 +31,7 @@ struct grpc_ask {
 /* tls: whose certificate it shows.  DFS_ENOMEM. */
 int grpc_caller_new(enum tls_use tls, struct grpc_caller **out);
 /* Each call shows the current value of the key, which is borrowed until grpc_caller_free().  Before the first call. */
-void grpc_caller_set_told_key(struct grpc_caller *c, struct cluster_key *key);
+void grpc_caller_set_issued_key(struct grpc_caller *c, struct cluster_key *key);
 /* Every call that waits, and every later one, fails with DFS_ECANCELLED.  NULL is allowed. */
 void grpc_caller_stop(struct grpc_caller *c);
 /* When no thread uses it any more.  NULL is allowed. */
@@ -39,17 +39,17 @@ void grpc_caller_free(struct grpc_caller *c);
 
 /* A unary call.  Free *response with protobuf_c_message_free_unpacked(m, NULL); response may be NULL.  Errors: what
  * grpc_err_from_status() makes of the status, DFS_ETIMEOUT, DFS_EPROTO, DFS_ECANCELLED, DFS_EUNAVAILABLE (unknown name). */
-int grpc_caller_ask(struct grpc_caller *c, struct grpc_ask *ask, ProtobufCMessage **response);
+int grpc_caller_call(struct grpc_caller *c, struct grpc_sync_call *sc, ProtobufCMessage **response);
 
 /* Begins a call whose answer is a stream.  The server is held back while the reader is slow.  Errors as above. */
-int grpc_stream_open(struct grpc_caller *c, struct grpc_ask *ask, struct grpc_stream **out);
+int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct grpc_stream **out);
 /* Waits for the next message, which is valid until the next call on this stream.  0 with NULL: the stream has ended well. */
 int grpc_stream_next(struct grpc_stream *st, const ProtobufCMessage **message);
 /* Cancels the call if it has not ended.  NULL is allowed. */
 void grpc_stream_close(struct grpc_stream *st);
 
 /* The three in one: take() gets each message, and a code other than 0 from it ends the call and is returned. */
-int grpc_caller_each(struct grpc_caller *c, struct grpc_ask *ask, int (*take)(void *arg, const ProtobufCMessage *message),
+int grpc_caller_each(struct grpc_caller *c, struct grpc_sync_call *sc, int (*take)(void *arg, const ProtobufCMessage *message),
                      void *arg);
 
 #endif

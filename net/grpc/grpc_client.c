@@ -26,7 +26,7 @@ struct grpc_channel {
     bool freed;
     char authority[ADDR_TEXT_MAX];
     char mandate[MANDATE_TEXT_MAX]; /* "" = none */
-    char told_key[CLUSTER_KEY_BYTES + 1];
+    char issued_key[CLUSTER_KEY_BYTES + 1];
 };
 
 /* ---- channels ---- */
@@ -85,9 +85,9 @@ bool grpc_channel_is_idle(const struct grpc_channel *ch)
     return true;
 }
 
-void grpc_channel_set_told_key(struct grpc_channel *ch, const char *key)
+void grpc_channel_set_issued_key(struct grpc_channel *ch, const char *key)
 {
-    snprintf(ch->told_key, sizeof ch->told_key, "%s", key);
+    snprintf(ch->issued_key, sizeof ch->issued_key, "%s", key);
 }
 
 static void forget_conn(struct grpc_channel *ch, struct grpc_conn *conn)
@@ -200,8 +200,8 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct 
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("grpc-timeout", timeout, grpc_timeout_format(deadline_ms, timeout));
     if (ch->mandate[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->mandate, strlen(ch->mandate));
-    if (ch->told_key[0] != '\0')
-        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(GRPC_TOLD_KEY_HEADER, ch->told_key, strlen(ch->told_key));
+    if (ch->issued_key[0] != '\0')
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(GRPC_TOLD_KEY_HEADER, ch->issued_key, strlen(ch->issued_key));
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(call->path)};
     size_t proof_n = proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof), legacy_n = proof_make_legacy(&q, legacy);
     if (proof_n != 0)

@@ -88,9 +88,9 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         }
         return;
     case 17:
-        if (bytes_eq(name, BYTES_LIT(GRPC_TOLD_KEY_HEADER)) && value.n == sizeof call->told_key) {
-            memcpy(call->told_key, value.p, value.n);
-            call->told_key_n = (uint8_t)value.n;
+        if (bytes_eq(name, BYTES_LIT(GRPC_TOLD_KEY_HEADER)) && value.n == sizeof call->issued_key) {
+            memcpy(call->issued_key, value.p, value.n);
+            call->issued_key_n = (uint8_t)value.n;
         }
         return;
     default:
@@ -108,9 +108,9 @@ struct proof_headers grpc_call_proofs(const struct grpc_call *call)
     return (struct proof_headers){bytes_of(call->proof, call->proof_n), bytes_of(call->legacy_proof, call->legacy_proof_n)};
 }
 
-struct bytes grpc_call_told_key(const struct grpc_call *call)
+struct bytes grpc_call_issued_key(const struct grpc_call *call)
 {
-    return bytes_of(call->told_key, call->told_key_n);
+    return bytes_of(call->issued_key, call->issued_key_n);
 }
 
 bool grpc_call_is_legacy(const struct grpc_call *call)

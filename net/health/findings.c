@@ -63,9 +63,9 @@ void finding_say(char *text, const char *fmt, ...)
     append(text, sentence);
 }
 
-struct speaker finding_speaker(char *text, uint64_t now_s)
+struct reporter finding_speaker(char *text, uint64_t now_s)
 {
-    return (struct speaker){now_s, append, text};
+    return (struct reporter){now_s, append, text};
 }
 
 /* ---- the list ---- */

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "net/addr.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 #define FINDINGS_MAX 32u
 #define FINDING_TEXT_MAX 640u
@@ -91,7 +91,7 @@ struct finding finding_of(enum finding_kind kind, enum severity severity, const 
 /* Adds a sentence to a text of FINDING_TEXT_MAX bytes.  The first is cut to fit, later ones are left out. */
 void finding_say(char *text, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* One that speaks into such a text. */
-struct speaker finding_speaker(char *text, uint64_t now_s);
+struct reporter finding_speaker(char *text, uint64_t now_s);
 /* Copies it to its place in the order. */
 void findings_add(struct findings *all, const struct finding *f);
 /* The first of that kind and server, or NULL. */

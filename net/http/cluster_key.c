@@ -17,7 +17,7 @@ void cluster_key_release(struct cluster_key *k)
     pthread_mutex_destroy(&k->lock);
 }
 
-void cluster_key_make(char out[CLUSTER_KEY_BYTES + 1])
+void cluster_key_generate(char out[CLUSTER_KEY_BYTES + 1])
 {
     rand_text(out);
 }

@@ -26,7 +26,7 @@ struct cluster_key {
 void cluster_key_init(struct cluster_key *k);
 void cluster_key_release(struct cluster_key *k);
 /* A new one, of random letters and digits. */
-void cluster_key_make(char out[CLUSTER_KEY_BYTES + 1]);
+void cluster_key_generate(char out[CLUSTER_KEY_BYTES + 1]);
 /* Whether the text has the form of a key. */
 bool cluster_key_is_text(const char *text);
 /* The key from now on.  A text that has not the form of one is ignored. */

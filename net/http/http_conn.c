@@ -312,7 +312,7 @@ static enum step step_head(struct http_conn *c)
     int status = 0;
     int rc = http_parse_request(bytes_of(c->buf + c->buf_pos, conn_buffered(c)), &c->scanned, &x->req.head, &status);
     if (rc == 0) {
-        lane_heed_crowds(c->lane);
+        lane_update_preemption(c->lane);
         exchange_start(c, x);
         return STEP_AGAIN;
     }
@@ -430,7 +430,7 @@ static void copy_peer(struct http_conn *c, const struct sockaddr_storage *peer)
 
 void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *peer, bool refuse)
 {
-    uint32_t row = crowds_row(&lane->server->crowds, peer);
+    uint32_t row = ip_quota_bucket(&lane->server->ip_quota, peer);
     struct http_conn *c = calloc(1, sizeof *c);
     if (c == NULL) {
         sock_drop(fd);

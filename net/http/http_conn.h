@@ -35,7 +35,7 @@
 #define LANE_KEPT_BYTES_MAX (4u * 1024u * 1024u) /* body bytes held for handlers that cannot take them now */
 #define LANE_SPARE_BUFFERS 64u
 #define LANE_SPARE_EXCHANGES 64u
-#define LANE_CROWD 256u                        /* with so many connections, large bodies move only in turns */
+#define LANE_CONGESTED_CONNECTIONS 256u                     /* with so many connections, large bodies move only in turns */
 #define RUN_STEPS_MAX 64u                      /* of one connection before the others have their turn */
 #define READ_BYTES_MAX (256u * 1024u)          /* of one connection in one go */
 #define SEND_BYTES_MAX (512u * 1024u)
@@ -112,7 +112,7 @@ struct http_server {
     bool draining;
     uint32_t lane_count;
     struct http_lane *lanes;
-    struct crowds crowds;
+    struct ip_quota ip_quota;
 };
 
 union conn_peer {
@@ -251,9 +251,9 @@ static inline uint32_t conn_buffered(const struct http_conn *c)
     return c->buf_len - c->buf_pos;
 }
 
-static inline bool lane_is_crowded(const struct http_lane *lane)
+static inline bool lane_is_congested(const struct http_lane *lane)
 {
-    return __atomic_load_n(&lane->connections, __ATOMIC_RELAXED) >= LANE_CROWD;
+    return __atomic_load_n(&lane->connections, __ATOMIC_RELAXED) >= LANE_CONGESTED_CONNECTIONS;
 }
 
 /* Whether a body of which so much is left has to wait for a turn (lane_make_ready()).  Otherwise hundreds of transfers that can all
@@ -261,7 +261,7 @@ static inline bool lane_is_crowded(const struct http_lane *lane)
 static inline bool conn_needs_turn(const struct http_conn *c, uint64_t left_bytes)
 {
     return left_bytes > READ_BUFFER_BYTES && c->lane->in_turn != c &&
-           (lane_is_crowded(c->lane) || crowds_has(&c->lane->server->crowds, c->row));
+           (lane_is_congested(c->lane) || ip_quota_exceeded(&c->lane->server->ip_quota, c->row));
 }
 
 static inline bool conn_body_needs_turn(const struct http_conn *c)
@@ -292,7 +292,7 @@ void lane_add(struct http_conn *c);
 void lane_wait(struct http_conn *c, enum wait_queue q);
 void lane_forget(struct http_conn *c);
 /* Before a request. */
-void lane_heed_crowds(struct http_lane *lane);
+void lane_update_preemption(struct http_lane *lane);
 /* Run it again after the others. */
 void lane_make_ready(struct http_conn *c);
 char *lane_get_buffer(struct http_lane *lane);

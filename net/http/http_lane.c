@@ -25,7 +25,7 @@ uint32_t lane_opened(struct http_lane *lane)
 
 void lane_closed(struct http_lane *lane, uint32_t row)
 {
-    crowds_leave(&lane->server->crowds, row);
+    ip_quota_release(&lane->server->ip_quota, row);
     __atomic_sub_fetch(&lane->connections, 1, __ATOMIC_RELAXED);
     __atomic_sub_fetch(&lane->server->connections, 1, __ATOMIC_RELAXED);
 }
@@ -117,12 +117,12 @@ static void choose_sweep(struct http_lane *lane)
 /* ---- taking turns ---- */
 
 /* Crowds also keep threads busy that do not give way.  Without crowds, to interrupt others would only cost changes of threads. */
-void lane_heed_crowds(struct http_lane *lane)
+void lane_update_preemption(struct http_lane *lane)
 {
-    bool wanted = lane->server->opts.crowd_loops > 0 && crowds_surplus(&lane->server->crowds) > 0;
+    bool wanted = lane->server->opts.low_priority_loops > 0 && ip_quota_excess(&lane->server->ip_quota) > 0;
 
     if (wanted != lane->goes_first)
-        thread_go_first(wanted);
+        thread_set_preemptive(wanted);
     lane->goes_first = wanted;
 }
 
@@ -140,7 +140,7 @@ static uint64_t end_of_turns_ns(const struct http_lane *lane)
 {
     uint64_t now_ns = clock_mono_ns(), share_ns = (now_ns - lane->ready_since_ns) / 2;
 
-    return now_ns + (lane_is_crowded(lane) && share_ns > READY_STEP_NS ? share_ns : READY_STEP_NS);
+    return now_ns + (lane_is_congested(lane) && share_ns > READY_STEP_NS ? share_ns : READY_STEP_NS);
 }
 
 /* Those that are ready now, for as long as a step may take: a small request does not wait for a turn of each large answer. */

@@ -14,7 +14,7 @@ void http_server_options_init(struct http_server_options *o)
     *o = (struct http_server_options){
         .server_header = "dfs",
         .max_connections = 65536,
-        .ration = CROWD_RATION_DEFAULT,
+        .connections_per_ip = IP_QUOTA_DEFAULT,
         .idle_timeout_ms = 60000,
         .head_timeout_ms = 20000,
         .body_timeout_ms = 60000,
@@ -34,7 +34,8 @@ static struct http_lane *lane_of(struct http_server *s, const struct loop *loop)
 static uint32_t limit_for(const struct http_server *s, uint32_t row)
 {
     uint32_t most = s->opts.max_connections;
-    return crowds_has(&s->crowds, row) ? most : most + (uint32_t)min_u64(crowds_surplus(&s->crowds), most / RESERVE_PART);
+    return ip_quota_exceeded(&s->ip_quota, row) ? most
+                                                : most + (uint32_t)min_u64(ip_quota_excess(&s->ip_quota), most / RESERVE_PART);
 }
 
 static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
@@ -42,7 +43,7 @@ static void on_accept(void *arg, struct loop *loop, int fd, const struct sockadd
     struct http_server *s = arg;
     struct http_lane *lane = lane_of(s, loop);
     CHECK(lane != NULL);
-    uint32_t row = crowds_row(&s->crowds, peer), open = lane_opened(lane), limit = limit_for(s, row);
+    uint32_t row = ip_quota_bucket(&s->ip_quota, peer), open = lane_opened(lane), limit = limit_for(s, row);
     if (open <= limit) {
         conn_open(lane, fd, peer, false);
         return;
@@ -73,16 +74,24 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
         return DFS_ENOMEM;
     }
     s->opts = *o;
-    crowds_init(&s->crowds, o->ration);
+    ip_quota_init(&s->ip_quota, o->connections_per_ip);
     s->lanes = lanes;
     s->lane_count = o->loop_count;
     for (uint32_t i = 0; i < o->loop_count; i++)
         lane_init(&lanes[i], s, o->loops[i]);
 
     struct listener_options lo = {
-        .accept_loop = o->accept_loop, .loops = o->loops, .loop_count = o->loop_count,
-        .host = o->host, .port = o->port, .on_accept = on_accept, .load = lane_load,
-        .gather_local = o->gather_local, .crowds = &s->crowds, .crowd_loops = o->crowd_loops, .arg = s,
+        .accept_loop = o->accept_loop,
+        .loops = o->loops,
+        .loop_count = o->loop_count,
+        .host = o->host,
+        .port = o->port,
+        .on_accept = on_accept,
+        .load = lane_load,
+        .gather_local = o->gather_local,
+        .ip_quota = &s->ip_quota,
+        .low_priority_loops = o->low_priority_loops,
+        .arg = s,
     };
     int rc = listener_new(&lo, &s->listener);
     if (rc != 0) {

@@ -79,8 +79,8 @@ struct http_server_options {
     struct loop *accept_loop;
     struct loop *const *loops; /* borrowed for the server's life */
     uint32_t loop_count;
-    uint32_t crowd_loops;      /* listener.h */
-    uint32_t ration;           /* crowd.h */
+    uint32_t low_priority_loops; /* listener.h */
+    uint32_t connections_per_ip; /* crowd.h */
     const char *host;
     uint16_t port;
     enum tls_use tls;

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 #define HEIGHT 100
 

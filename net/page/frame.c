@@ -5,7 +5,7 @@
 
 #include "net/page/charts.h"
 #include "net/page/html.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "net/version.h"
 
 /* A file as a string.  The Makefile names these files too, because the compiler does not list them as needed. */
@@ -94,7 +94,7 @@ static void write_finding(const struct finding *f, bool told, uint64_t now_s, st
         html_text(out, "<h3>", f->what, "</h3>");
     metric_text_printf(out, "<dl><dt class='state'>%s</dt><dd>%s</dd>",
                        f->severity == SEVERITY_FINE ? "note" : severity_name(f->severity),
-                       phrase_since(&(struct speaker){.now_s = now_s}, f->since_s).text);
+                       phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text);
     write_remedy("meanwhile", f->doing, out);
     write_remedy("what to do", f->advice, out);
     metric_text_printf(out, "</dl></article>\n");
@@ -150,7 +150,7 @@ void frame_begin(const struct frame *f, struct metric_text *out)
 void frame_end(const struct frame *f, struct metric_text *out)
 {
     metric_text_printf(out, "</div></main>\n<footer id='about' class='note' data-live><span>%s, up %s</span>", DFS_NAME_AND_VERSION,
-                       phrase_since(&(struct speaker){.now_s = f->now_s}, f->start_s).text);
+                       phrase_since(&(struct reporter){.now_s = f->now_s}, f->start_s).text);
     for (const char *const *path = f->documents; *path != NULL; path++)
         metric_text_printf(out, " <a href='%s?pretty=y'>%s</a>", *path, *path);
     metric_text_printf(out, " <a href='/metrics'>/metrics</a></footer><script>%s</script></body></html>\n", page_js);

@@ -9,7 +9,7 @@
 #include "needle/check.h"
 #include "net/page/html.h"
 #include "net/text/ascii.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 /* On a phone a longer one gets a line of its own. */
 #define STATE_SHORT_BYTES 24u

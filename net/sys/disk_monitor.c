@@ -296,7 +296,7 @@ static void publish_and_unlock(struct disk_monitor *m)
     log_change_on_a_thread(m->o.dir, s);
 }
 
-static void *judge_main(void *arg)
+static void *monitor_main(void *arg)
 {
     struct disk_monitor *m = arg;
 
@@ -362,7 +362,7 @@ int disk_monitor_new(const struct disk_monitor_options *o, struct disk_monitor *
 
 int disk_monitor_start(struct disk_monitor *m)
 {
-    m->judge.started = thread_start(&m->judge.id, judge_main, m) == 0;
+    m->judge.started = thread_start(&m->judge.id, monitor_main, m) == 0;
     m->prober.started = m->judge.started && thread_start(&m->prober.id, prober_main, m) == 0;
     return m->prober.started ? 0 : DFS_ENOTHREAD;
 }

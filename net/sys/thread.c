@@ -9,11 +9,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define GIVE_WAY_NICE 10 /* a tenth of a core that one other thread wants */
+#define LOW_PRIORITY_NICE     10 /* a tenth of a core that one other thread wants */
 /* Since Linux 6.12 a thread that wakes up interrupts one with a longer slice than its own, which is 3 ms at most; else it may wait
  * for the end of that slice. */
-#define GIVE_WAY_SLICE_NS 4000000u
-#define GO_FIRST_SLICE_NS 100000u /* the shortest there is */
+#define LOW_PRIORITY_SLICE_NS 4000000u
+#define PREEMPTIVE_SLICE_NS   100000u /* the shortest there is */
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {
@@ -44,15 +44,15 @@ static void schedule_as(uint32_t policy, int nicer, uint64_t slice_ns)
     (void)syscall(SYS_sched_setattr, 0, &attr, 0);
 }
 
-void thread_give_way(void)
+void thread_lower_priority(void)
 {
-    schedule_as(SCHED_BATCH, GIVE_WAY_NICE, GIVE_WAY_SLICE_NS);
+    schedule_as(SCHED_BATCH, LOW_PRIORITY_NICE, LOW_PRIORITY_SLICE_NS);
 }
 
-void thread_go_first(bool on)
+void thread_set_preemptive(bool on)
 {
     if (sched_getscheduler(0) == SCHED_OTHER)
-        schedule_as(SCHED_OTHER, 0, on ? GO_FIRST_SLICE_NS : 0);
+        schedule_as(SCHED_OTHER, 0, on ? PREEMPTIVE_SLICE_NS : 0);
 }
 
 struct timespec thread_deadline(uint64_t ms)

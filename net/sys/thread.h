@@ -11,9 +11,9 @@
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg);
 /* From now on the calling thread has a small share of a core that others want, and interrupts nobody when it wakes up.  It still
  * gets on, so it may take locks that they need.  Where the system refuses, nothing changes. */
-void thread_give_way(void);
+void thread_lower_priority(void);
 /* Whether the calling thread interrupts others when it wakes up; its share stays.  Nothing for one that gives way. */
-void thread_go_first(bool on);
+void thread_set_preemptive(bool on);
 
 /* The moment so many ms from now, for thread_wait(). */
 struct timespec thread_deadline(uint64_t ms);

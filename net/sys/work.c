@@ -31,7 +31,7 @@ struct work_pool {
     pthread_mutex_t lock;
     struct work_queue normal, privileged;
     bool normal_turn; /* which queue a general thread takes from when both have work */
-    bool stop, gives_way;
+    bool stop, low_priority;
     struct worker *idle_general, *idle_privileged;
     uint32_t pending;
     char name[16];
@@ -128,8 +128,8 @@ static void *worker_main(void *arg)
     struct worker *self = arg;
     struct work_pool *pool = self->pool;
     pthread_setname_np(pthread_self(), pool->name);
-    if (pool->gives_way)
-        thread_give_way();
+    if (pool->low_priority)
+        thread_lower_priority();
 
     pthread_mutex_lock(&pool->lock);
     for (;;) {
@@ -148,7 +148,7 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-static int pool_new(const char *name, uint32_t threads, bool gives_way, struct work_pool **out)
+static int pool_new(const char *name, uint32_t threads, bool low_priority, struct work_pool **out)
 {
     CHECK(threads >= 1);
     struct work_pool *pool = calloc(1, sizeof *pool + threads * sizeof pool->worker[0]);
@@ -159,7 +159,7 @@ static int pool_new(const char *name, uint32_t threads, bool gives_way, struct w
     queue_init(&pool->privileged);
     snprintf(pool->name, sizeof pool->name, "%s", name);
     pool->threads = threads;
-    pool->gives_way = gives_way;
+    pool->low_priority = low_priority;
 
     uint32_t share = threads < 2 ? 0 : threads < 4 ? 1 : threads / 4;
     for (uint32_t i = 0; i < threads; i++) {
@@ -184,7 +184,7 @@ int work_pool_new(const char *name, uint32_t threads, struct work_pool **out)
     return pool_new(name, threads, false, out);
 }
 
-int work_pool_new_giving_way(const char *name, uint32_t threads, struct work_pool **out)
+int work_pool_new_low_priority(const char *name, uint32_t threads, struct work_pool **out)
 {
     return pool_new(name, threads, true, out);
 }

@@ -25,8 +25,8 @@ struct work {
 /* name: thread name.  threads >= 1; with two or more, a quarter (at least one) serves privileged items only.
  * DFS_ENOMEM, DFS_ENOTHREAD. */
 int work_pool_new(const char *name, uint32_t threads, struct work_pool **out);
-/* The same with threads that give way to all others: see thread_give_way(). */
-int work_pool_new_giving_way(const char *name, uint32_t threads, struct work_pool **out);
+/* The same with threads that give way to all others: see thread_lower_priority(). */
+int work_pool_new_low_priority(const char *name, uint32_t threads, struct work_pool **out);
 
 /* Any thread; never blocks.  The queue is bounded by what its callers hold; see each caller's own bound. */
 void work_submit(struct work_pool *pool, struct work *w);

@@ -14,7 +14,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
-#include "net/tls/authority.h"
+#include "net/tls/ca.h"
 #include "net/tls/policy.h"
 
 #define WARNING_SHARE 5
@@ -23,7 +23,7 @@
 
 static _Thread_local char refusal[1024];
 
-const char *tls_refusal(void)
+const char *tls_error_text(void)
 {
     return refusal;
 }
@@ -40,7 +40,7 @@ static void describe(const struct setting *s, const char *fmt, va_list args)
             *p = '?';
 }
 
-bool tls_refuse(const struct setting *s, const char *fmt, ...)
+bool tls_fail(const struct setting *s, const char *fmt, ...)
 {
     va_list args;
 
@@ -103,7 +103,7 @@ static bool accepts_host(const struct tls_context *c, X509 *cert, const char *ho
 {
     if ((c->plan.grpc && host[0] == '\0') || names_host(c, cert, host))
         return true;
-    if (!c->plan.grpc || c->plan.strict || (authority_has_issued(cert) && !c->plan.among_misnamed))
+    if (!c->plan.grpc || c->plan.strict || (ca_has_issued(cert) && !c->plan.among_misnamed))
         return false;
     note_misnamed_peer(host);
     return true;
@@ -138,7 +138,7 @@ static bool has_allowed_name(const struct tls_context *c, X509 *cert)
     return allowed;
 }
 
-static int verify_other_end(X509_STORE_CTX *chain, void *context)
+static int verify_peer(X509_STORE_CTX *chain, void *context)
 {
     SSL *ssl = ossl.X509_STORE_CTX_get_ex_data(chain, ossl.SSL_get_ex_data_X509_STORE_CTX_idx());
     const char *host = ossl.SSL_get_ex_data(ssl, HOST_SLOT);
@@ -182,7 +182,7 @@ static bool set_rules(struct tls_context *c, bool server)
     ossl.SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
     ossl.SSL_CTX_set_session_cache_mode(c->ssl, SSL_SESS_CACHE_OFF);
     ossl.SSL_CTX_set_num_tickets(c->ssl, 0);
-    ossl.SSL_CTX_set_cert_verify_callback(c->ssl, verify_other_end, c);
+    ossl.SSL_CTX_set_cert_verify_callback(c->ssl, verify_peer, c);
     ossl.SSL_CTX_set_verify(c->ssl, c->verifies ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, NULL);
     if (server) {
         /* A request says where it ends, so a cut one is noticed without TLS's last word.  An answer may not. */
@@ -201,25 +201,25 @@ static bool check_file(struct tls_context *c, const struct setting *s, bool secr
     struct stat st;
 
     if (disk_system_ops()->stat(s->text, &st) == -1)
-        return tls_refuse(s, "cannot be read: %m");
+        return tls_fail(s, "cannot be read: %m");
     if (!S_ISREG(st.st_mode))
-        return tls_refuse(s, "is not a file");
+        return tls_fail(s, "is not a file");
     if (secret && (st.st_mode & (S_IROTH | S_IWOTH)) != 0)
         return tls_warn(&c->notes, c->plan.strict, s, "is open to others: chmod 600 it, or mount it with that mode");
     return true;
 }
 
-static bool load_authority(struct tls_context *c, const struct setting *ca)
+static bool load_ca(struct tls_context *c, const struct setting *ca)
 {
     if (!c->verifies)
         return true;
     if (ca->text[0] == '\0')
-        return ossl.SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_refuse(ca, "is needed: %s", openssl_reason());
+        return ossl.SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_fail(ca, "is needed: %s", openssl_reason());
     if (!check_file(c, ca, false))
         return false;
     /* As in Go, whatever the file holds is trusted, be it a root or not. */
     ossl.X509_STORE_set_flags(ossl.SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
-    return ossl.SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_refuse(ca, "cannot be used: %s", openssl_reason());
+    return ossl.SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
 }
 
 static int64_t unix_time(const ASN1_TIME *t)
@@ -245,9 +245,9 @@ static bool check_dates(struct tls_context *c, const struct setting *s, X509 *ce
     c->expires_s = unix_time(ossl.X509_get0_notAfter(cert));
     c->warn_s = warning_time(cert);
     if (c->expires_s <= now_s)
-        return tls_refuse(s, "expired %lld hours ago by this machine's clock", (long long)(now_s - c->expires_s) / 3600);
+        return tls_fail(s, "expired %lld hours ago by this machine's clock", (long long)(now_s - c->expires_s) / 3600);
     if (from_s > now_s)
-        return tls_refuse(s, "is not valid for another %lld s: is this machine's clock right?", (long long)(from_s - now_s));
+        return tls_fail(s, "is not valid for another %lld s: is this machine's clock right?", (long long)(from_s - now_s));
     return true;
 }
 
@@ -274,8 +274,8 @@ static bool check_chain(struct tls_context *c, const struct tls_plan *p, X509 *c
     ossl.ERR_clear_error();
     if (err == X509_V_OK || !p->grpc)
         return true;
-    return tls_refuse(p->cert, "does not pass %s as a %s's: %s", p->ca->name, p->server ? "server" : "client",
-                      ossl.X509_verify_cert_error_string(err));
+    return tls_fail(p->cert, "does not pass %s as a %s's: %s", p->ca->name, p->server ? "server" : "client",
+                    ossl.X509_verify_cert_error_string(err));
 }
 
 static bool load_key(struct tls_context *c, const struct tls_plan *p)
@@ -283,14 +283,14 @@ static bool load_key(struct tls_context *c, const struct tls_plan *p)
     int fd, rc = disk_open(p->key->text, O_RDONLY, &fd);
 
     if (rc != 0)
-        return tls_refuse(p->key, "cannot be read: %s", dfs_err_text(rc));
+        return tls_fail(p->key, "cannot be read: %s", dfs_err_text(rc));
     EVP_PKEY *key = openssl_read_key(fd);
     disk_close(&fd);
     if (key == NULL)
-        return tls_refuse(p->key, "is no key in PEM form without a passphrase: %s", openssl_reason());
+        return tls_fail(p->key, "is no key in PEM form without a passphrase: %s", openssl_reason());
     bool fits = ossl.SSL_CTX_use_PrivateKey(c->ssl, key) == 1 && ossl.SSL_CTX_check_private_key(c->ssl) == 1;
     ossl.EVP_PKEY_free(key);
-    return fits || tls_refuse(p->key, "is not the key of '%s': %s", p->cert->text, openssl_reason());
+    return fits || tls_fail(p->key, "is not the key of '%s': %s", p->cert->text, openssl_reason());
 }
 
 static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool may_be_invalid)
@@ -300,7 +300,7 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
     if (!check_file(c, p->cert, false) || !check_file(c, p->key, true))
         return false;
     if (ossl.SSL_CTX_use_certificate_chain_file(c->ssl, p->cert->text) != 1)
-        return tls_refuse(p->cert, "cannot be used as a certificate in PEM form: %s", openssl_reason());
+        return tls_fail(p->cert, "cannot be used as a certificate in PEM form: %s", openssl_reason());
     if (!load_key(c, p))
         return false;
     X509 *cert = ossl.SSL_CTX_get0_certificate(c->ssl);
@@ -312,7 +312,7 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
     c->setting = p->cert->name;
     c->invalid = !check_dates(c, p->cert, cert) || !check_chain(c, p, cert);
     if (c->invalid && may_be_invalid)
-        security_notes_add(&c->notes, tls_refusal());
+        security_notes_add(&c->notes, tls_error_text());
     return !c->invalid || may_be_invalid;
 }
 
@@ -382,8 +382,8 @@ struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_c
         c->ssl = ossl.SSL_CTX_new(ossl.TLS_method());
     }
     if (c == NULL || c->ssl == NULL || !set_rules(c, p->server))
-        tls_refuse(p->cert, "cannot be used: %s", openssl_reason());
-    else if (tls_policy_apply(c) && load_authority(c, p->ca) && load_identity(c, p, !p->strict && !replaces_valid))
+        tls_fail(p->cert, "cannot be used: %s", openssl_reason());
+    else if (tls_policy_apply(c) && load_ca(c, p->ca) && load_identity(c, p, !p->strict && !replaces_valid))
         return c;
     tls_context_free(c);
     return NULL;

@@ -39,7 +39,7 @@ struct tls_context {
 };
 
 /* Reads files.  before: the context that it is to replace, or NULL; an invalid certificate does not replace a valid one.
- * The result has one user.  NULL: see tls_refusal().  Any thread. */
+ * The result has one user.  NULL: see tls_error_text().  Any thread. */
 struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_context *before);
 /* A number that changes when one of the plan's files does.  Blocks on the disk.  Any thread. */
 uint64_t tls_plan_stamp(const struct tls_plan *p);
@@ -48,11 +48,11 @@ void tls_context_free(struct tls_context *c);
 /* A session for the server's side (host NULL) or for a client of host, which must outlive it.  NULL: no memory.  Any thread. */
 SSL *tls_context_session(struct tls_context *c, char *host);
 
-/* Notes what is wrong with a setting, for tls_refusal() of the same thread, and returns false. */
-bool tls_refuse(const struct setting *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* For what SeaweedFS runs with: adds a note and returns true, or if `strict` does what tls_refuse() does. */
+/* Notes what is wrong with a setting, for tls_error_text() of the same thread, and returns false. */
+bool tls_fail(const struct setting *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* For what SeaweedFS runs with: adds a note and returns true, or if `strict` does what tls_fail() does. */
 bool tls_warn(struct security_notes *notes, bool strict, const struct setting *s, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-const char *tls_refusal(void);
+const char *tls_error_text(void);
 
 #endif

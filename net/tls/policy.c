@@ -116,14 +116,14 @@ bool tls_policy_apply(struct tls_context *c)
     if (!read_version(c, p->min_version, &wanted_min) || !read_version(c, p->max_version, &wanted_max))
         return false;
     if (!narrow_ciphers(c->ssl, p->cipher_suites->text, &names))
-        return tls_refuse(p->cert, "cannot be used: %s", openssl_reason());
+        return tls_fail(p->cert, "cannot be used: %s", openssl_reason());
     long lowest = names.tls_1_2[0] != '\0' ? TLS1_2_VERSION : TLS1_3_VERSION;
     long highest = names.tls_1_3[0] != '\0' ? TLS1_3_VERSION : TLS1_2_VERSION;
     min = min > lowest ? min : lowest;
     min = min > wanted_min ? min : wanted_min;
     max = max != 0 && max < highest ? max : highest;
     if (min > max)
-        return tls_refuse(p->cert, "cannot be used: [tls] and openssl.cnf leave no version and cipher suite in common");
+        return tls_fail(p->cert, "cannot be used: [tls] and openssl.cnf leave no version and cipher suite in common");
     if (lowest == TLS1_3_VERSION && wanted_min < lowest && p->cipher_suites->text[0] != '\0' &&
         !tls_warn(&c->notes, p->strict, p->cipher_suites, "allows no ECDHE suite with GCM or ChaCha20, so TLS 1.2 is off"))
         return false;
@@ -132,5 +132,5 @@ bool tls_policy_apply(struct tls_context *c)
     if (wanted_max < max)
         max = wanted_max > min ? wanted_max : min;
     return (ossl.SSL_CTX_set_min_proto_version(c->ssl, min) == 1 && ossl.SSL_CTX_set_max_proto_version(c->ssl, max) == 1) ||
-           tls_refuse(p->cert, "cannot be used: %s", openssl_reason());
+           tls_fail(p->cert, "cannot be used: %s", openssl_reason());
 }

@@ -22,7 +22,7 @@ struct watch {
 /* A failure is retried in every period: a certificate that is not valid yet becomes so without a change on disk. */
 static void renew(enum tls_use use, struct watch *w)
 {
-    struct tls_context *old = tls_context_take(use);
+    struct tls_context *old = tls_context_get(use);
     uint64_t stamp = tls_plan_stamp(&old->plan);
 
     if (stamp != old->stamp && stamp == w->seen) {
@@ -33,11 +33,11 @@ static void renew(enum tls_use use, struct watch *w)
             log_info("%s: reloaded the TLS files, which have changed on disk", old->plan.cert->name);
         } else if (w->reported != stamp) {
             w->reported = stamp;
-            log_warning("the TLS files have changed on disk, but the old ones stay in use: %s", tls_refusal());
+            log_warning("the TLS files have changed on disk, but the old ones stay in use: %s", tls_error_text());
         }
     }
     w->seen = stamp;
-    tls_context_give_back(old);
+    tls_context_put(old);
 }
 
 static void *watch_files(void *unused)

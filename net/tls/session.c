@@ -19,7 +19,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/tls/context.h"
-#include "net/tls/seats.h"
+#include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
 #include "net/tls/wire.h"
 
@@ -33,7 +33,7 @@
 
 enum phase {
     AWAITING_WIRE, /* the client's first byte, or the end of connecting; costs no memory of OpenSSL's */
-    SHAKING_HANDS,
+    HANDSHAKING,
     OPEN,
     BROKEN,
 };
@@ -59,10 +59,10 @@ struct session {
     struct sock *owner; /* NULL: it has closed */
     struct tls_wire wire;
     struct event timer; /* before OPEN the time limit; then it wakes the owner for what the wire does not show */
-    struct seat seat;
+    struct handshake_slot handshake_slot;
     struct work step;
     struct outcome outcome; /* of the step */
-    atomic_bool given_up;   /* a step that has not begun is of no use */
+    atomic_bool cancelled;  /* a step that has not begun is of no use */
     struct tls_context *context;
     SSL *ssl;
     struct held_write *held;
@@ -73,7 +73,7 @@ struct session {
     enum direction handshake_needs, recv_needs, send_needs;
     int error;     /* BROKEN: the errno of every call */
     bool buffered; /* a receive may have a result although the socket is empty */
-    bool server, away, certified, said_goodbye;
+    bool server, step_submitted, certified, sent_close_notify;
     char host[]; /* of a client's server */
 };
 
@@ -102,10 +102,10 @@ static bool waits_for(const struct session *s, enum direction d)
 {
     if (s->phase == OPEN)
         return (s->owner->waits_recv && s->recv_needs == d) || (s->owner->waits_send && s->send_needs == d);
-    return s->phase < OPEN && !s->away && s->handshake_needs == d;
+    return s->phase < OPEN && !s->step_submitted && s->handshake_needs == d;
 }
 
-static bool has_news(const struct session *s)
+static bool has_pending_event(const struct session *s)
 {
     return s->phase == BROKEN ? s->owner->waits_recv || s->owner->waits_send : s->buffered && s->owner->waits_recv;
 }
@@ -115,7 +115,7 @@ static bool set_waits(struct sock_layer *layer)
 {
     struct session *s = session_of(layer);
     return sock_wait_recv(&s->wire.sock, waits_for(s, IN)) && sock_wait_send(&s->wire.sock, waits_for(s, OUT)) &&
-           (!has_news(s) || set_timer(s, 0));
+           (!has_pending_event(s) || set_timer(s, 0));
 }
 
 static void wake_owner(struct session *s, bool recv, bool send)
@@ -133,18 +133,18 @@ static void release_ssl(struct session *s)
     ossl.SSL_free(s->ssl);
     s->ssl = NULL;
     ossl.ERR_clear_error();
-    seat_leave(&s->seat);
+    handshake_slot_release(&s->handshake_slot);
 }
 
 static void set_broken(struct session *s, int err)
 {
-    if (s->phase == SHAKING_HANDS)
+    if (s->phase == HANDSHAKING)
         tls_count_handshake(TLS_FAILED);
     s->phase = BROKEN;
     s->error = err;
-    s->given_up = true;
-    s->away = s->away && !seat_withdraw(&s->seat);
-    if (!s->away)
+    s->cancelled = true;
+    s->step_submitted = s->step_submitted && !handshake_slot_cancel(&s->handshake_slot);
+    if (!s->step_submitted)
         release_ssl(s);
 }
 
@@ -158,7 +158,7 @@ static void release_held(struct session *s)
 
 static void session_free(struct session *s, bool reset)
 {
-    tls_context_give_back(s->context);
+    tls_context_put(s->context);
     tls_wire_close(&s->wire, reset);
     release_held(s);
     free(s);
@@ -200,7 +200,7 @@ static void reject_plain_http(struct session *s)
     (void)sock_send(&s->wire.sock, response, (size_t)bytes);
 }
 
-static void tell_failure(struct session *s, int reason)
+static void log_failure(struct session *s, int reason)
 {
     static struct log_gate gates[TLS_USES];
     char other[SOCK_ADDRESS_TEXT_MAX];
@@ -222,7 +222,7 @@ static struct outcome outcome_of(struct session *s, int rc)
         return (struct outcome){EAGAIN, kind == SSL_ERROR_WANT_READ ? IN : OUT};
     bool refused = kind == SSL_ERROR_SSL && !s->wire.ended;
     if (refused)
-        tell_failure(s, ERR_GET_REASON(ossl.ERR_peek_last_error()));
+        log_failure(s, ERR_GET_REASON(ossl.ERR_peek_last_error()));
     return (struct outcome){.error = refused ? EPROTO : ECONNRESET};
 }
 
@@ -245,7 +245,7 @@ static ssize_t result(struct session *s, size_t n)
 
 static bool make_ssl(struct session *s)
 {
-    s->context = tls_context_take(s->use);
+    s->context = tls_context_get(s->use);
     s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
     return s->ssl != NULL && tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && tls_kernel_has_it());
 }
@@ -256,7 +256,7 @@ static void run_step(struct work *step)
     struct session *s = CONTAINER_OF(step, struct session, step);
 
     s->outcome = (struct outcome){.error = ENOMEM};
-    if (!s->given_up && (s->ssl != NULL || make_ssl(s))) {
+    if (!s->cancelled && (s->ssl != NULL || make_ssl(s))) {
         s->wire.receives_left = SPARE_RECEIVES;
         int rc = ossl.SSL_do_handshake(s->ssl);
         s->outcome = rc == 1 ? (struct outcome){0} : outcome_of(s, rc);
@@ -266,7 +266,7 @@ static void run_step(struct work *step)
 
 static void set_open(struct session *s)
 {
-    seat_leave(&s->seat);
+    handshake_slot_release(&s->handshake_slot);
     event_del(&s->timer);
     s->phase = OPEN;
     s->certified = s->context->verifies && ossl.SSL_get0_peer_certificate(s->ssl) != NULL;
@@ -279,14 +279,14 @@ static void set_open(struct session *s)
 static void watch_time(struct session *s)
 {
     uint64_t now_ms = clock_mono_ms(), left_ms = s->deadline_ms - now_ms;
-    bool sits = s->server && s->phase == SHAKING_HANDS && !s->away;
+    bool has_slot = s->server && s->phase == HANDSHAKING && !s->step_submitted;
     uint64_t took_ms = s->client_took_ms + now_ms - s->client_turn_ms;
     /* Spread, so that clients that came together are not all closed in one step of the loop. */
-    uint64_t look_ms = (took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2) + rand_mix64((uintptr_t)s) % (FAIR_MS / 2);
+    uint64_t check_ms = (took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2) + rand_mix64((uintptr_t)s) % (FAIR_MS / 2);
 
-    if (now_ms >= s->deadline_ms || (sits && took_ms >= FAIR_MS && seat_is_wanted(&s->seat)))
+    if (now_ms >= s->deadline_ms || (has_slot && took_ms >= FAIR_MS && handshake_slot_is_contended(&s->handshake_slot)))
         set_broken(s, ETIMEDOUT);
-    else if (!set_timer(s, sits ? min_u64(look_ms, left_ms) : left_ms))
+    else if (!set_timer(s, has_slot ? min_u64(check_ms, left_ms) : left_ms))
         set_broken(s, ENOMEM);
 }
 
@@ -297,15 +297,15 @@ static void end_step(struct session *s)
         set_open(s);
     else
         wait_or_break(s, s->outcome, &s->handshake_needs);
-    if (s->phase == SHAKING_HANDS)
+    if (s->phase == HANDSHAKING)
         watch_time(s);
 }
 
-static void on_step_back(struct work *step)
+static void on_step_done(struct work *step)
 {
     struct session *s = CONTAINER_OF(step, struct session, step);
 
-    s->away = false;
+    s->step_submitted = false;
     if (s->phase == BROKEN)
         release_ssl(s);
     else
@@ -316,18 +316,18 @@ static void on_step_back(struct work *step)
         session_free(s, false);
 }
 
-static void shake_hands(struct session *s)
+static void continue_handshake(struct session *s)
 {
     s->client_took_ms += clock_mono_ms() - s->client_turn_ms;
-    switch (s->server ? seat_step(&s->seat) : SEAT_RUN_HERE) {
-    case SEAT_SUBMITTED:
-        s->away = true;
+    switch (s->server ? handshake_slot_submit(&s->handshake_slot) : HANDSHAKE_RUN_HERE) {
+    case HANDSHAKE_SUBMITTED:
+        s->step_submitted = true;
         break;
-    case SEAT_RUN_HERE:
+    case HANDSHAKE_RUN_HERE:
         run_step(&s->step);
         end_step(s);
         break;
-    case SEAT_REFUSED:
+    case HANDSHAKE_REJECTED:
         set_broken(s, ECONNREFUSED);
         break;
     }
@@ -344,12 +344,12 @@ static void begin_handshake(struct session *s)
         set_broken(s, err);
         return;
     }
-    s->phase = SHAKING_HANDS;
+    s->phase = HANDSHAKING;
     s->client_turn_ms = clock_mono_ms();
-    s->step = (struct work){.loop = loop_current(), .run = run_step, .done = on_step_back};
+    s->step = (struct work){.loop = loop_current(), .run = run_step, .done = on_step_done};
     if (s->server)
-        seat_init(&s->seat, &client, &s->step);
-    shake_hands(s);
+        handshake_slot_init(&s->handshake_slot, &client, &s->step);
+    continue_handshake(s);
 }
 
 static void on_wire(evutil_socket_t fd, short what, void *arg)
@@ -364,8 +364,8 @@ static void on_wire(evutil_socket_t fd, short what, void *arg)
     }
     if (s->phase == AWAITING_WIRE)
         begin_handshake(s);
-    else if (s->phase == SHAKING_HANDS && !s->away)
-        shake_hands(s);
+    else if (s->phase == HANDSHAKING && !s->step_submitted)
+        continue_handshake(s);
     keep_waiting(s);
 }
 
@@ -376,7 +376,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     (void)fd, (void)what;
     if (s->phase < OPEN)
         watch_time(s);
-    else if (has_news(s))
+    else if (has_pending_event(s))
         wake_owner(s, true, s->phase == BROKEN);
     keep_waiting(s);
 }
@@ -430,7 +430,7 @@ static ssize_t session_recv(struct sock_layer *layer, void *buf, size_t n, int f
 /* ---- sending ---- */
 
 /* n bytes of the pieces, from `skip` on, in one place: where they are if one piece has them all, else in room. */
-static const char *in_one_place(const struct iovec *iov, size_t skip, size_t n, char *room)
+static const char *contiguous(const struct iovec *iov, size_t skip, size_t n, char *room)
 {
     for (; skip >= iov->iov_len; iov++)
         skip -= iov->iov_len;
@@ -527,7 +527,7 @@ static ssize_t session_sendv(struct sock_layer *layer, const struct iovec *iov, 
     total = total < SEND_BYTES_MAX ? total : SEND_BYTES_MAX;
     while (s->phase == OPEN && done < total) {
         size_t n = portion(s, iov, done, total - done);
-        const char *p = in_one_place(iov, done, n, room);
+        const char *p = contiguous(iov, done, n, room);
         if (!(s->held != NULL ? send_held(s, p, n) : send_new(s, p, n, more || done + n < total)))
             break;
         if (s->wire.send_errno != 0)
@@ -540,15 +540,15 @@ static ssize_t session_sendv(struct sock_layer *layer, const struct iovec *iov, 
 /* ---- beginning and ending ---- */
 
 /* Said once and not waited for: with a full socket the other end sees the end of TCP alone. */
-static int say_goodbye(struct sock_layer *layer)
+static int send_close_notify(struct sock_layer *layer)
 {
     struct session *s = session_of(layer);
 
     if (s->phase != OPEN)
         return fail(ENOTCONN);
-    if (!s->said_goodbye && s->held == NULL && ossl.SSL_shutdown(s->ssl) < 0)
+    if (!s->sent_close_notify && s->held == NULL && ossl.SSL_shutdown(s->ssl) < 0)
         ossl.ERR_clear_error();
-    s->said_goodbye = true;
+    s->sent_close_notify = true;
     return 0;
 }
 
@@ -557,17 +557,18 @@ static void session_close(struct sock_layer *layer, bool reset)
     struct session *s = session_of(layer);
 
     if (!reset)
-        (void)say_goodbye(layer);
+        (void)send_close_notify(layer);
     set_broken(s, EBADF);
     event_del(&s->timer);
     s->owner = NULL;
-    if (!s->away)
+    if (!s->step_submitted)
         session_free(s, reset);
 }
 
 static bool session_new(struct sock *owner, enum tls_use use, bool server, const char *host)
 {
-    static const struct sock_layer_ops ops = {set_waits, connect_error, session_recv, session_sendv, say_goodbye, session_close};
+    static const struct sock_layer_ops ops = {set_waits,     connect_error,     session_recv,
+                                              session_sendv, send_close_notify, session_close};
     struct event_base *base = event_get_base(&owner->recv_event);
     size_t host_bytes = strlen(host) + 1;
     struct session *s = malloc(sizeof *s + host_bytes);

@@ -8,7 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "net/tls/context.h"
 
 #define DAY_S 86400
@@ -41,7 +41,7 @@ void tls_count_handshake(enum tls_outcome outcome)
     metric_add(&handshakes[outcome], 1);
 }
 
-struct tls_context *tls_context_take(enum tls_use use)
+struct tls_context *tls_context_get(enum tls_use use)
 {
     pthread_mutex_lock(&lock);
     struct tls_context *c = current[use];
@@ -50,7 +50,7 @@ struct tls_context *tls_context_take(enum tls_use use)
     return c;
 }
 
-void tls_context_give_back(struct tls_context *c)
+void tls_context_put(struct tls_context *c)
 {
     if (c == NULL)
         return;
@@ -80,7 +80,7 @@ void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_c
         publish_notes_locked();
     }
     pthread_mutex_unlock(&lock);
-    tls_context_give_back(still_current ? old : next);
+    tls_context_put(still_current ? old : next);
 }
 
 /* ---- expiry ---- */
@@ -346,23 +346,23 @@ static bool limits_names(const char *names, const char *domain)
 static bool checks_clients_as_before(const struct tls_plan *p, const struct tls_context *before)
 {
     if (is_set(p->ca) != before->verifies)
-        return tls_refuse(p->ca, "is not taken: only a restart switches client certificates on or off");
+        return tls_fail(p->ca, "is not taken: only a restart switches client certificates on or off");
     if (p->grpc && limits_names(before->plan.names, before->plan.domain) && !limits_names(p->names, p->domain))
-        return tls_refuse(p->cert, "is not taken: the allowed names are gone, and only a restart lets every name in");
+        return tls_fail(p->cert, "is not taken: the allowed names are gone, and only a restart lets every name in");
     return true;
 }
 
 static bool make_context(const struct tls_plan *p, const struct tls_context *before, struct tls_context **out)
 {
     if (settled && p->on != (before != NULL))
-        return tls_refuse(p->cert, "is not taken: only a restart switches TLS on or off");
+        return tls_fail(p->cert, "is not taken: only a restart switches TLS on or off");
     if (!p->on)
         return true;
     if (before != NULL && p->server && !checks_clients_as_before(p, before))
         return false;
     const char *why = openssl_load();
     if (why != NULL)
-        return tls_refuse(p->cert, "needs OpenSSL 3: %s", why);
+        return tls_fail(p->cert, "needs OpenSSL 3: %s", why);
     *out = tls_context_new(p, before);
     return *out != NULL;
 }
@@ -419,12 +419,12 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
     bool ok = plan_all(&g, master_host, volume_host), misnamed = false;
 
     for (enum tls_use use = 0; use < TLS_USES && ok; use++) {
-        struct tls_context *before = on[use] ? tls_context_take(use) : NULL;
+        struct tls_context *before = on[use] ? tls_context_get(use) : NULL;
 
         g.plans[use].among_misnamed = misnamed; /* the servers' uses come first */
         ok = make_context(&g.plans[use], before, &contexts[use]);
         misnamed |= contexts[use] != NULL && contexts[use]->misnamed && g.plans[use].grpc;
-        tls_context_give_back(before);
+        tls_context_put(before);
     }
     if (ok) {
         swap_with_current(contexts, &g.notes);
@@ -433,6 +433,6 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
             settle(o, master_host != NULL, g.plans);
     }
     for (int use = 0; use < TLS_USES; use++)
-        tls_context_give_back(contexts[use]);
-    return ok ? NULL : tls_refusal();
+        tls_context_put(contexts[use]);
+    return ok ? NULL : tls_error_text();
 }

@@ -22,8 +22,8 @@ void tls_metrics(struct metric_text *out, void *unused);
 const char *tls_expires_soon(int64_t *at_s);
 
 /* For sessions.  The context of a use that is on; it outlives a reload until it is given back (NULL is allowed there). */
-struct tls_context *tls_context_take(enum tls_use use);
-void tls_context_give_back(struct tls_context *c);
+struct tls_context *tls_context_get(enum tls_use use);
+void tls_context_put(struct tls_context *c);
 /* For the renewal.  Takes `next`, and makes it the current context unless a reload has replaced `old` meanwhile. */
 void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_context *next);
 /* Whether the kernel could encrypt when the process started. */

@@ -26,7 +26,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 }
 
 static const struct grpc_call_ops echo = {.on_open = on_open, .on_message = on_message, .on_closed = on_closed};
-static const struct grpc_method methods[] = {{"/t.T/Echo", &echo, 0, NEED_NOTHING}};
+static const struct grpc_method methods[] = {{"/t.T/Echo", &echo, 0, PERM_PUBLIC}};
 
 /* A server, a channel and a call of n bytes, over a link as it is told for the server's port. */
 static enum grpc_status call_over(struct bad_link link, size_t n, uint32_t deadline_ms)

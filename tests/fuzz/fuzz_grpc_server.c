@@ -61,7 +61,7 @@ static void chat_half_close(struct grpc_call *call)
 static const struct grpc_call_ops echo = {.on_open = on_open, .on_message = echo_message, .on_closed = on_closed};
 static const struct grpc_call_ops chat = {
     .on_open = on_open, .on_message = chat_message, .on_half_close = chat_half_close, .on_closed = on_closed};
-static const struct grpc_method methods[] = {{"/e", &echo, 0, NEED_NOTHING}, {"/c", &chat, 1000, NEED_NOTHING}};
+static const struct grpc_method methods[] = {{"/e", &echo, 0, PERM_PUBLIC}, {"/c", &chat, 1000, PERM_PUBLIC}};
 
 static uint16_t free_port(void)
 {

@@ -3,8 +3,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "conf/complaint.h"
 #include "conf/config.h"
+#include "conf/config_error.h"
 #include "conf/ini.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(fd != -1 && write(fd, data, size) == (ssize_t)size && config_init(&c) == 0);
     snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
     log_threshold = LOG_ERROR;
-    complaints_to_log();
+    config_errors_to_log();
     c.again = true;
     ini_read(&c, CMD_SERVER, path);
     options_file_read(&c, CMD_SERVER, path);

@@ -10,7 +10,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/sock.h"
-#include "net/tls/authority.h"
+#include "net/tls/ca.h"
 #include "net/tls/setup.h"
 
 #define LAST_STEPS_MAX 1000
@@ -27,7 +27,7 @@ static void set_up_certificates(void)
     CHECK(rand_init() == 0 && openssl_load() == NULL && mkdtemp(folder) != NULL);
     snprintf(cert, sizeof cert, "%s/cert", folder);
     snprintf(key, sizeof key, "%s/key", folder);
-    CHECK(authority_make(&ca, 100) && authority_issue(&ca, "node", 100, &node));
+    CHECK(ca_create(&ca, 100) && ca_issue(&ca, "node", 100, &node));
     CHECK(identity_write(&node, false, cert) == 0 && identity_write(&node, true, key) == 0);
     security_settings_init(&settings);
     o->grpc_ca.text = o->https_client.ca.text = o->grpc_master.cert.text = o->https_master.cert.text = cert;

@@ -66,7 +66,8 @@ static int take_piece(void *arg, const ProtobufCMessage *message)
 static int fetch_file(struct copy *k, enum arrival_file file, const char *suffix, uint64_t bytes)
 {
     VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
-    struct grpc_ask ask = {.to = &k->source, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
+    struct grpc_sync_call ask = {
+        .to = &k->source, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
     q.volume_id = k->q->volume_id;
     q.ext = (char *)(uintptr_t)suffix;
     q.compaction_revision = k->status->compaction_revision;
@@ -197,11 +198,13 @@ static int answer(struct copy *k)
 static int copy_from_source(struct copy *k)
 {
     VolumeServerPb__ReadVolumeFileStatusRequest q = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_REQUEST__INIT;
-    struct grpc_ask ask = {.to = &k->source, .path = SERVICE "ReadVolumeFileStatus", .request = &q.base,
-                           .response_type = RESPONSE(read_volume_file_status)};
+    struct grpc_sync_call ask = {.to = &k->source,
+                                 .path = SERVICE "ReadVolumeFileStatus",
+                                 .request = &q.base,
+                                 .response_type = RESPONSE(read_volume_file_status)};
     ProtobufCMessage *status;
     q.volume_id = k->q->volume_id;
-    int rc = grpc_caller_ask(k->call->s->caller, &ask, &status);
+    int rc = grpc_caller_call(k->call->s->caller, &ask, &status);
     if (rc != 0)
         return failed(k, rc, ask.why);
     k->status = (const void *)status;
@@ -230,6 +233,6 @@ static int volume_copy(struct rpc *c)
 }
 
 const struct rpc_method copy_calls[] = {
-    {SERVICE "VolumeCopy", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(volume_copy), volume_copy, 0},
+    {SERVICE "VolumeCopy", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(volume_copy), volume_copy, 0},
     {0},
 };

@@ -57,6 +57,6 @@ static int batch_delete(struct rpc *c)
 }
 
 const struct rpc_method delete_calls[] = {
-    {SERVICE "BatchDelete", NEED_BATCH, RPC_WRITES, RPC_ON_CONTROL, REQUEST(batch_delete), batch_delete, BATCH_MESSAGE_MAX},
+    {SERVICE "BatchDelete", PERM_BATCH, RPC_WRITES, RPC_ON_CONTROL, REQUEST(batch_delete), batch_delete, BATCH_MESSAGE_MAX},
     {0},
 };

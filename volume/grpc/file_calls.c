@@ -172,9 +172,9 @@ static int receive_file(struct rpc *c)
 }
 
 const struct rpc_method file_calls[] = {
-    {SERVICE "VolumeSyncStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_sync_status), sync_status, 0},
-    {SERVICE "ReadVolumeFileStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_volume_file_status), file_status, 0},
-    {SERVICE "CopyFile", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(copy_file), copy_file, 0},
-    {SERVICE "ReceiveFile", NEED_ADMIN, RPC_WRITES, RPC_ON_RECEIVER, REQUEST(receive_file), receive_file, 0},
+    {SERVICE "VolumeSyncStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_sync_status), sync_status, 0},
+    {SERVICE "ReadVolumeFileStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_volume_file_status), file_status, 0},
+    {SERVICE "CopyFile", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(copy_file), copy_file, 0},
+    {SERVICE "ReceiveFile", PERM_ADMIN, RPC_WRITES, RPC_ON_RECEIVER, REQUEST(receive_file), receive_file, 0},
     {0},
 };

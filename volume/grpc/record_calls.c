@@ -297,12 +297,13 @@ static int query(struct rpc *c)
 }
 
 const struct rpc_method record_calls[] = {
-    {SERVICE "ReadNeedleBlob", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_blob), read_blob, 0},
-    {SERVICE "ReadNeedleMeta", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_meta), read_meta, 0},
-    {SERVICE "VolumeNeedleStatus", NEED_LISTED, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_needle_status), needle_status, 0},
-    {SERVICE "WriteNeedleBlob", NEED_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(write_needle_blob), write_blob, RECORD_MESSAGE_MAX},
-    {SERVICE "FetchAndWriteNeedle", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(fetch_and_write_needle), fetch_and_write, 0},
-    {SERVICE "ReadAllNeedles", NEED_LISTED, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_all_needles), read_all, 0},
-    {SERVICE "Query", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(query), query, 0},
+    {SERVICE "ReadNeedleBlob", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_blob), read_blob, 0},
+    {SERVICE "ReadNeedleMeta", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_meta), read_meta, 0},
+    {SERVICE "VolumeNeedleStatus", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_needle_status), needle_status,
+     0},
+    {SERVICE "WriteNeedleBlob", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(write_needle_blob), write_blob, RECORD_MESSAGE_MAX},
+    {SERVICE "FetchAndWriteNeedle", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(fetch_and_write_needle), fetch_and_write, 0},
+    {SERVICE "ReadAllNeedles", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_all_needles), read_all, 0},
+    {SERVICE "Query", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(query), query, 0},
     {0},
 };

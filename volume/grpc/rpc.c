@@ -10,7 +10,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/grpc/grpc_parcel.h"
+#include "net/grpc/grpc_packed.h"
 #include "net/sys/thread.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat/fence.h"
@@ -48,7 +48,7 @@ struct job {
 
     pthread_mutex_t lock;
     pthread_cond_t news;
-    struct grpc_parcels unsent, unread;
+    struct grpc_packed_queue unsent, unread;
     bool flush_posted, half_closed, gone;
 };
 
@@ -69,7 +69,7 @@ static void flush(struct job *j, size_t pending_max)
 {
     pthread_mutex_lock(&j->lock);
     while (j->call != NULL && j->unsent.first != NULL && grpc_call_pending_bytes(j->call) <= pending_max) {
-        struct grpc_parcel *p = grpc_parcels_pop(&j->unsent);
+        struct grpc_packed *p = grpc_packed_pop(&j->unsent);
         if (grpc_call_send_raw(j->call, bytes_of(p->p, p->n)) != 0)
             grpc_call_cancel(j->call); /* a stream with a hole must not end well */
         free(p);
@@ -119,8 +119,8 @@ static void on_ended(struct loop_msg *msg)
     }
     protobuf_c_message_free_unpacked(j->request, NULL);
     protobuf_c_message_free_unpacked(j->received, NULL);
-    grpc_parcels_clear(&j->unsent);
-    grpc_parcels_clear(&j->unread);
+    grpc_packed_clear(&j->unsent);
+    grpc_packed_clear(&j->unread);
     pthread_cond_destroy(&j->news);
     pthread_mutex_destroy(&j->lock);
     free(j);
@@ -150,7 +150,7 @@ static void post_flush_locked(struct job *j)
 int rpc_send(struct rpc *c, const ProtobufCMessage *message)
 {
     struct job *j = job_of(c);
-    struct grpc_parcel *p = message != NULL ? grpc_parcel_pack(message) : grpc_parcel_copy(BYTES_NONE);
+    struct grpc_packed *p = message != NULL ? grpc_packed_new(message) : grpc_packed_copy(BYTES_NONE);
     struct timespec until = thread_deadline(UNREAD_MS_MAX);
     int rc = p == NULL ? DFS_ENOMEM : 0;
     pthread_mutex_lock(&j->lock);
@@ -159,7 +159,7 @@ int rpc_send(struct rpc *c, const ProtobufCMessage *message)
     if (j->gone)
         rc = DFS_ECANCELLED;
     if (rc == 0) {
-        grpc_parcels_push(&j->unsent, p);
+        grpc_packed_push(&j->unsent, p);
         post_flush_locked(j);
     } else {
         free(p);
@@ -179,7 +179,7 @@ int rpc_receive(struct rpc *c, const void **message)
         rc = thread_wait(&j->news, &j->lock, &until);
     if (j->gone)
         rc = DFS_ECANCELLED;
-    struct grpc_parcel *p = rc == 0 ? grpc_parcels_pop(&j->unread) : NULL;
+    struct grpc_packed *p = rc == 0 ? grpc_packed_pop(&j->unread) : NULL;
     post_flush_locked(j);
     pthread_mutex_unlock(&j->lock);
     *message = j->received = p != NULL ? grpc_unpack(j->method->request, bytes_of(p->p, p->n)) : NULL;
@@ -306,14 +306,14 @@ static int job_start(struct job *j)
 /* One at a time: the caller is held back until the method has taken it. */
 static void hand_on(struct job *j, struct bytes message)
 {
-    struct grpc_parcel *p = grpc_parcel_copy(message);
+    struct grpc_packed *p = grpc_packed_copy(message);
     if (p == NULL) {
         grpc_call_cancel(j->call);
         return;
     }
     grpc_call_pause(j->call);
     pthread_mutex_lock(&j->lock);
-    grpc_parcels_push(&j->unread, p);
+    grpc_packed_push(&j->unread, p);
     pthread_cond_broadcast(&j->news);
     pthread_mutex_unlock(&j->lock);
 }
@@ -383,7 +383,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 static bool is_from_server(struct volume_server *s, const struct grpc_call *call)
 {
     char key[CLUSTER_KEY_BYTES + 1];
-    return cluster_key_accepts(&s->cluster_key, grpc_call_told_key(call)) ||
+    return cluster_key_accepts(&s->cluster_key, grpc_call_issued_key(call)) ||
            (grpc_call_is_legacy(call) && proof_legacy_in_use() && cluster_key_text(&s->cluster_key, key)[0] != '\0');
 }
 
@@ -404,8 +404,8 @@ static uint32_t list_methods(struct rpc_server *g, const struct rpc_method *cons
         for (const struct rpc_method *m = *tables; m->path != NULL; m++) {
             CHECK(n < METHODS_MAX);
             g->methods[n] = m;
-            bool changes = m->effect != RPC_LOOKS && m->need != NEED_UNSAID;
-            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, changes ? NEED_LISTED : m->need};
+            bool changes = m->effect != RPC_LOOKS && m->permission != PERM_UNSET;
+            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, changes ? PERM_ADMIN_ALLOWLISTED : m->permission};
         }
     return n;
 }

@@ -42,7 +42,7 @@ enum rpc_executor {
 /* A table ends with a row of zeros. */
 struct rpc_method {
     const char *path; /* "/package.Service/Method" */
-    enum need need;   /* NEED_LISTED applies instead, unless the effect is RPC_LOOKS */
+    enum permission permission; /* PERM_ADMIN_ALLOWLISTED applies instead, unless the effect is RPC_LOOKS */
     enum rpc_effect effect;
     enum rpc_executor place;
     const ProtobufCMessageDescriptor *request;

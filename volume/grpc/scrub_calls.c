@@ -98,6 +98,6 @@ static int scrub_volume(struct rpc *c)
 }
 
 const struct rpc_method scrub_calls[] = {
-    {SERVICE "ScrubVolume", NEED_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(scrub_volume), scrub_volume, 0},
+    {SERVICE "ScrubVolume", PERM_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(scrub_volume), scrub_volume, 0},
     {0},
 };

@@ -117,10 +117,10 @@ static int leave(struct rpc *c)
 }
 
 const struct rpc_method server_calls[] = {
-    {SERVICE "VolumeServerStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_server_status), server_status, 0},
-    {SERVICE "GetState", NEED_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(get_state), get_state, 0},
-    {SERVICE "SetState", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(set_state), set_state, 0},
-    {SERVICE "Ping", NEED_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(ping), ping, 0},
-    {SERVICE "VolumeServerLeave", NEED_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(volume_server_leave), leave, 0},
+    {SERVICE "VolumeServerStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_server_status), server_status, 0},
+    {SERVICE "GetState", PERM_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(get_state), get_state, 0},
+    {SERVICE "SetState", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(set_state), set_state, 0},
+    {SERVICE "Ping", PERM_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(ping), ping, 0},
+    {SERVICE "VolumeServerLeave", PERM_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(volume_server_leave), leave, 0},
     {0},
 };

@@ -237,7 +237,7 @@ static int follow(struct rpc *c, const struct addr *source, uint8_t version)
 {
     const VolumeServerPb__VolumeTailReceiverRequest *q = c->request;
     VolumeServerPb__VolumeTailSenderRequest tail = VOLUME_SERVER_PB__VOLUME_TAIL_SENDER_REQUEST__INIT;
-    struct grpc_ask ask = {
+    struct grpc_sync_call ask = {
         .to = source, .path = SERVICE "VolumeTailSender", .request = &tail.base, .response_type = RESPONSE(volume_tail_sender)};
     struct receiver t = {.call = c, .volume_id = q->volume_id, .version = version};
     tail.volume_id = q->volume_id;
@@ -271,8 +271,8 @@ static int tail_receiver(struct rpc *c)
 }
 
 const struct rpc_method tail_calls[] = {
-    {SERVICE "VolumeIncrementalCopy", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_incremental_copy), incremental_copy, 0},
-    {SERVICE "VolumeTailSender", NEED_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_tail_sender), tail_sender, 0},
-    {SERVICE "VolumeTailReceiver", NEED_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(volume_tail_receiver), tail_receiver, 0},
+    {SERVICE "VolumeIncrementalCopy", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_incremental_copy), incremental_copy, 0},
+    {SERVICE "VolumeTailSender", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_tail_sender), tail_sender, 0},
+    {SERVICE "VolumeTailReceiver", PERM_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(volume_tail_receiver), tail_receiver, 0},
     {0},
 };

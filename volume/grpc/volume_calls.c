@@ -142,15 +142,15 @@ static int consolidate(struct rpc *c)
 }
 
 const struct rpc_method volume_calls[] = {
-    {SERVICE "AllocateVolume", NEED_SERVER, RPC_WRITES, RPC_ON_STORE, REQUEST(allocate_volume), allocate, 0},
-    {SERVICE "DeleteCollection", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(delete_collection), delete_collection, 0},
-    {SERVICE "VolumeMount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mount), mount, 0},
-    {SERVICE "VolumeUnmount", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
-    {SERVICE "VolumeDelete", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
-    {SERVICE "VolumeMarkReadonly", NEED_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
-    {SERVICE "VolumeMarkWritable", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
-    {SERVICE "VolumeConfigure", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
-    {SERVICE "VolumeStatus", NEED_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
-    {SERVICE "VolumeConsolidateIndex", NEED_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate, 0},
+    {SERVICE "AllocateVolume", PERM_SERVER, RPC_WRITES, RPC_ON_STORE, REQUEST(allocate_volume), allocate, 0},
+    {SERVICE "DeleteCollection", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(delete_collection), delete_collection, 0},
+    {SERVICE "VolumeMount", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mount), mount, 0},
+    {SERVICE "VolumeUnmount", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
+    {SERVICE "VolumeDelete", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
+    {SERVICE "VolumeMarkReadonly", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
+    {SERVICE "VolumeMarkWritable", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
+    {SERVICE "VolumeConfigure", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
+    {SERVICE "VolumeStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
+    {SERVICE "VolumeConsolidateIndex", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate, 0},
     {0},
 };

@@ -21,10 +21,14 @@ static int failed(struct legacy_replica *f, int rc, const char *why)
 static void *ask(struct legacy_replica *f, const char *path, const ProtobufCMessage *q, const ProtobufCMessageDescriptor *type,
                  int *rc)
 {
-    struct grpc_ask a = {.to = f->at, .path = path, .request = q, .response_type = type, .silence_ms = SILENCE_MS,
-                         .message_max = RECORD_MESSAGE_MAX};
+    struct grpc_sync_call a = {.to = f->at,
+                               .path = path,
+                               .request = q,
+                               .response_type = type,
+                               .silence_ms = SILENCE_MS,
+                               .message_max = RECORD_MESSAGE_MAX};
     ProtobufCMessage *answer = NULL;
-    *rc = failed(f, grpc_caller_ask(f->caller, &a, &answer), a.why);
+    *rc = failed(f, grpc_caller_call(f->caller, &a, &answer), a.why);
     return answer;
 }
 
@@ -76,7 +80,7 @@ static int take_piece(void *arg, const ProtobufCMessage *message)
 static int fetch_index(struct legacy_replica *f, struct download *d)
 {
     VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
-    struct grpc_ask a = {.to = f->at, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
+    struct grpc_sync_call a = {.to = f->at, .path = SERVICE "CopyFile", .request = &q.base, .response_type = RESPONSE(copy_file)};
     char suffix[] = ".idx";
     q.volume_id = f->volume_id;
     q.ext = suffix;

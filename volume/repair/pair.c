@@ -82,7 +82,7 @@ int pair_pace(struct pair *p, uint64_t bytes)
     p->paced_bytes += bytes;
     if (p->paced_bytes > QUICK_QUEUE_BYTES && p->may_give_way) {
         p->may_give_way = false;
-        thread_give_way();
+        thread_lower_priority();
     }
     if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->lane != p->long_queue &&
         !repair_change_queue(p->repairer, p->repair_volume, p->long_queue))
@@ -97,7 +97,7 @@ static int call_failed(struct pair *p, const struct pair_call *call, int rc)
     return rc == DFS_EPROTO ? pair_garbage(p) : pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call->ask.why);
 }
 
-static int send_request(struct pair *p, struct grpc_ask ask, struct pair_call *call)
+static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_call *call)
 {
     *call = (struct pair_call){.ask = ask, .until_ms = clock_mono_ms() + ask.deadline_ms};
     call->ask.to = &p->view.peers[p->peer]->at.addr;
@@ -129,7 +129,7 @@ static int await_response(struct pair *p, struct pair_call *call, const Protobuf
 
 int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *request, uint32_t deadline_ms, struct pair_call *call)
 {
-    struct grpc_ask ask = {
+    struct grpc_sync_call ask = {
         .path = path, .request = &request->base, .response_type = &dfs_pb__copy_answer__descriptor, .deadline_ms = deadline_ms};
 
     request->member = p->repairer->server->self_url;
@@ -183,10 +183,10 @@ static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uin
 {
     DfsPb__CompareQuestion *list[WIRE_QUESTIONS_MAX];
     DfsPb__CompareRequest request = DFS_PB__COMPARE_REQUEST__INIT;
-    struct grpc_ask ask = {.path = PEER_SERVICE "Compare",
-                           .request = &request.base,
-                           .response_type = &dfs_pb__compare_answer__descriptor,
-                           .deadline_ms = ms};
+    struct grpc_sync_call ask = {.path = PEER_SERVICE "Compare",
+                                 .request = &request.base,
+                                 .response_type = &dfs_pb__compare_answer__descriptor,
+                                 .deadline_ms = ms};
     struct pair_call call;
     const ProtobufCMessage *answer = NULL;
 

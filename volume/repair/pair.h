@@ -56,7 +56,7 @@ int pair_holds(struct pair *p);
 int pair_pace(struct pair *p, uint64_t bytes);
 
 struct pair_call {
-    struct grpc_ask ask;
+    struct grpc_sync_call ask;
     struct grpc_stream *stream;
     uint64_t until_ms;
 };

@@ -173,7 +173,7 @@ static int run_find(struct rpc *c)
 
 static int run_fetch(struct rpc *c)
 {
-    thread_give_way(); /* to clients; the thread ends with this call */
+    thread_lower_priority(); /* to clients; the thread ends with this call */
     return serve(c, read_records);
 }
 
@@ -185,12 +185,12 @@ static int run_take(struct rpc *c)
 #define COPY_REQUEST &dfs_pb__copy_request__descriptor
 
 const struct rpc_method peer_calls[] = {
-    {PEER_SERVICE "Compare", NEED_SERVER, RPC_CHANGES, RPC_ON_THREAD, &dfs_pb__compare_request__descriptor, run_compare,
+    {PEER_SERVICE "Compare", PERM_SERVER, RPC_CHANGES, RPC_ON_THREAD, &dfs_pb__compare_request__descriptor, run_compare,
      WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Buckets", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_buckets, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "List", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_list, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Find", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_find, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Fetch", NEED_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_fetch, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Take", NEED_SERVER, RPC_CHANGES, RPC_ON_THREAD, COPY_REQUEST, run_take, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Buckets", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_buckets, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "List", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_list, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Find", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_find, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Fetch", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_fetch, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Take", PERM_SERVER, RPC_CHANGES, RPC_ON_THREAD, COPY_REQUEST, run_take, WIRE_REQUEST_BYTES_MAX},
     {0},
 };

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/crowd.h"
+#include "net/ip_quota.h"
 
 /* ---- places ---- */
 /* Of a server that is away a master may know the url alone. */
@@ -63,7 +63,7 @@ void member_location_exempt(const struct place *p)
         struct sockaddr_storage peer_ip = {0};
 
         memcpy(&peer_ip, &all.v[i], addr_socket_len(&all.v[i]));
-        crowd_spare(&peer_ip);
+        ip_quota_exempt(&peer_ip);
     }
 }
 

@@ -51,7 +51,7 @@ struct members {
  * DFS_ENOMEM. */
 int member_locations_learn(struct places *all, const DfsPb__Place *m, bool current, struct place **out);
 /* Replica writes come on many connections and have a deadline, which a thread that gives way misses on a busy machine.  So the
- * server of a place that is not ours is spared (net/crowd.h). */
+ * server of a place that is not ours is spared (net/ip_quota.h). */
 void member_location_exempt(const struct place *p);
 /* Looks all names up again. */
 void member_locations_resolve(struct places *all);

@@ -37,11 +37,11 @@ static int next_response(struct pair *p, struct grpc_stream *stream, const Proto
 static int ask(struct heir *h, const char *path, DfsPb__AtticRequest *q, int (*take)(struct heir *h, struct bytes data))
 {
     struct pair *p = h->pair;
-    struct grpc_ask call = {.to = &p->view.peers[p->peer]->at.addr,
-                            .path = path,
-                            .request = &q->base,
-                            .response_type = &dfs_pb__attic_answer__descriptor,
-                            .silence_ms = GLANCE_MS};
+    struct grpc_sync_call call = {.to = &p->view.peers[p->peer]->at.addr,
+                                  .path = path,
+                                  .request = &q->base,
+                                  .response_type = &dfs_pb__attic_answer__descriptor,
+                                  .silence_ms = GLANCE_MS};
     const ProtobufCMessage *answer = NULL;
     struct grpc_stream *stream = NULL;
 

@@ -30,7 +30,7 @@ static void mute_closed(struct grpc_call *call, enum grpc_status status, struct 
 }
 
 static const struct grpc_call_ops mute_ops = {.on_message = mute_message, .on_closed = mute_closed};
-static const struct grpc_method mute = {"/mute", &mute_ops, 0, NEED_NOTHING};
+static const struct grpc_method mute = {"/mute", &mute_ops, 0, PERM_PUBLIC};
 
 static int setup(void **state)
 {

@@ -26,9 +26,9 @@ static void append(void *arg, const char *text)
     snprintf(said + strlen(said), sizeof said - strlen(said), "%s\n", text);
 }
 
-static const struct speaker *listener(void)
+static const struct reporter *listener(void)
 {
-    static const struct speaker s = {600, append, NULL};
+    static const struct reporter s = {600, append, NULL};
 
     said[0] = '\0';
     return &s;

@@ -23,7 +23,7 @@ static void test_keys(void **state)
     char a[3][CLUSTER_KEY_BYTES + 1], line[CLUSTER_KEY_LINE_MAX], wrong[CLUSTER_KEY_BYTES + 1];
     (void)state;
     for (int i = 0; i < 3; i++) {
-        cluster_key_make(a[i]);
+        cluster_key_generate(a[i]);
         assert_true(cluster_key_is_text(a[i]));
     }
     assert_string_not_equal(a[0], a[1]);

@@ -181,11 +181,19 @@ static const struct grpc_call_ops cancel_half = {
 static const struct grpc_call_ops early = {.on_open = early_open, .on_message = srv_ignore, .on_closed = srv_closed};
 
 static const struct grpc_method methods[] = {
-    {"/t.T/Echo", &echo, BIG + 16, NEED_NOTHING}, {"/t.T/Small", &echo, 100, NEED_NOTHING}, {"/t.T/Assign", &assign, 0, NEED_NOTHING},
-    {"/t.T/Fail", &fail_ops, 0, NEED_NOTHING},    {"/t.T/Stream", &stream, 0, NEED_NOTHING}, {"/t.T/Collect", &collect, BIG + 16, NEED_NOTHING},
-    {"/t.T/Chat", &chat, 0, NEED_NOTHING},        {"/t.T/Hang", &hang, 0, NEED_NOTHING},    {"/t.T/Slow", &slow, 0, NEED_NOTHING},
-    {"/t.T/CancelOpen", &cancel_open, 0, NEED_NOTHING}, {"/t.T/CancelMessage", &cancel_message, 0, NEED_NOTHING},
-    {"/t.T/CancelHalf", &cancel_half, 0, NEED_NOTHING}, {"/t.T/Early", &early, 0, NEED_NOTHING},
+    {"/t.T/Echo", &echo, BIG + 16, PERM_PUBLIC},
+    {"/t.T/Small", &echo, 100, PERM_PUBLIC},
+    {"/t.T/Assign", &assign, 0, PERM_PUBLIC},
+    {"/t.T/Fail", &fail_ops, 0, PERM_PUBLIC},
+    {"/t.T/Stream", &stream, 0, PERM_PUBLIC},
+    {"/t.T/Collect", &collect, BIG + 16, PERM_PUBLIC},
+    {"/t.T/Chat", &chat, 0, PERM_PUBLIC},
+    {"/t.T/Hang", &hang, 0, PERM_PUBLIC},
+    {"/t.T/Slow", &slow, 0, PERM_PUBLIC},
+    {"/t.T/CancelOpen", &cancel_open, 0, PERM_PUBLIC},
+    {"/t.T/CancelMessage", &cancel_message, 0, PERM_PUBLIC},
+    {"/t.T/CancelHalf", &cancel_half, 0, PERM_PUBLIC},
+    {"/t.T/Early", &early, 0, PERM_PUBLIC},
 };
 #define METHODS ((uint32_t)(sizeof methods / sizeof methods[0]))
 

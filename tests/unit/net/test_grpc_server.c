@@ -33,7 +33,7 @@ static void srv_closed(struct grpc_call *call, enum grpc_status status, struct b
 
 static const struct grpc_call_ops echo = {.on_message = echo_message, .on_closed = srv_closed};
 static const struct grpc_call_ops hang = {.on_message = hang_message, .on_closed = srv_closed};
-static const struct grpc_method methods[] = {{"/t.T/Echo", &echo, 0, NEED_NOTHING}, {"/t.T/Hang", &hang, 0, NEED_NOTHING}};
+static const struct grpc_method methods[] = {{"/t.T/Echo", &echo, 0, PERM_PUBLIC}, {"/t.T/Hang", &hang, 0, PERM_PUBLIC}};
 
 /* ---- a client made of bytes ---- */
 

@@ -330,8 +330,8 @@ static void test_length_that_never_comes(void **state)
 /* There large bodies are received in turns. */
 static void test_the_same_in_a_crowd(void **state)
 {
-    int idle[LANE_CROWD];
-    for (size_t i = 0; i < LANE_CROWD; i++)
+    int idle[LANE_CONGESTED_CONNECTIONS];
+    for (size_t i = 0; i < LANE_CONGESTED_CONNECTIONS; i++)
         idle[i] = rig_connect(&rig);
     test_small_rest_is_skipped(state); /* first: it counts from the start of the server */
     test_identity_sizes(state);
@@ -340,7 +340,7 @@ static void test_the_same_in_a_crowd(void **state)
     test_large_rest_closes_readably(state);
     test_uploads_side_by_side(state);
     test_length_that_never_comes(state);
-    for (size_t i = 0; i < LANE_CROWD; i++) {
+    for (size_t i = 0; i < LANE_CONGESTED_CONNECTIONS; i++) {
         rig_send(idle[i], "GET /hello" H "\r\n");
         rig_expect(idle[i], 200, "hello");
         rig_close(idle[i]);

@@ -392,12 +392,12 @@ static void test_status_table(void **state)
 /* There large bodies are sent in turns. */
 static void test_the_same_in_a_crowd(void **state)
 {
-    int idle[LANE_CROWD];
-    for (size_t i = 0; i < LANE_CROWD; i++)
+    int idle[LANE_CONGESTED_CONNECTIONS];
+    for (size_t i = 0; i < LANE_CONGESTED_CONNECTIONS; i++)
         idle[i] = rig_connect(&rig);
     test_files_are_given_back(state);
     test_the_end_of_a_file_is_not_held_back(state);
-    for (size_t i = 0; i < LANE_CROWD; i++)
+    for (size_t i = 0; i < LANE_CONGESTED_CONNECTIONS; i++)
         rig_close(idle[i]);
 }
 

@@ -5,7 +5,7 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "volume/engine/tools/catalog.h"
 #include "volume/engine/tools/mirror.h"
 #include "volume/engine/tools/tools.h"

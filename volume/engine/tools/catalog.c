@@ -86,14 +86,14 @@ static json_t *find_leader(struct catalog *k)
     return s.status;
 }
 
-static int call(struct catalog *k, struct grpc_ask ask, ProtobufCMessage **answer)
+static int call(struct catalog *k, struct grpc_sync_call ask, ProtobufCMessage **answer)
 {
     ask.to = &k->leader;
     ask.message_max = LIST_BYTES_MAX;
-    int rc = grpc_caller_ask(k->caller, &ask, answer);
+    int rc = grpc_caller_call(k->caller, &ask, answer);
     if (rc != 0) {
         json_decref(find_leader(k));
-        rc = grpc_caller_ask(k->caller, &ask, answer);
+        rc = grpc_caller_call(k->caller, &ask, answer);
     }
     snprintf(k->why, sizeof k->why, "%s", rc != 0 ? ask.why : "");
     return rc;
@@ -150,8 +150,11 @@ static int list_volumes(struct catalog *k)
 {
     MasterPb__VolumeListRequest q = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
     ProtobufCMessage *answer;
-    int rc = call(k, (struct grpc_ask){.path = "/master_pb.Seaweed/VolumeList", .request = &q.base,
-                                       .response_type = &master_pb__volume_list_response__descriptor}, &answer);
+    int rc = call(k,
+                  (struct grpc_sync_call){.path = "/master_pb.Seaweed/VolumeList",
+                                          .request = &q.base,
+                                          .response_type = &master_pb__volume_list_response__descriptor},
+                  &answer);
 
     if (rc != 0)
         return rc;
@@ -249,8 +252,11 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
     snprintf(id, sizeof id, "%u", volume_id);
     q.volume_or_file_ids = ids;
     q.n_volume_or_file_ids = 1;
-    int rc = call(k, (struct grpc_ask){.path = "/master_pb.Seaweed/LookupVolume", .request = &q.base,
-                                       .response_type = &master_pb__lookup_volume_response__descriptor}, &answer);
+    int rc = call(k,
+                  (struct grpc_sync_call){.path = "/master_pb.Seaweed/LookupVolume",
+                                          .request = &q.base,
+                                          .response_type = &master_pb__lookup_volume_response__descriptor},
+                  &answer);
     if (rc != 0)
         return rc;
     const MasterPb__LookupVolumeResponse *m = (const void *)answer;

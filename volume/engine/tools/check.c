@@ -1,7 +1,7 @@
 /* dfs check and dfs fix: open each volume, without or with the repairs of a start, and verify each live file. */
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/tools/visit.h"

@@ -48,12 +48,14 @@ static int failed(struct update *u, int rc, const char *why)
 static int ask_status(struct update *u)
 {
     VolumeServerPb__ReadVolumeFileStatusRequest q = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_REQUEST__INIT;
-    struct grpc_ask ask = {.to = u->server, .path = SERVICE "ReadVolumeFileStatus", .request = &q.base,
-                           .response_type = &volume_server_pb__read_volume_file_status_response__descriptor};
+    struct grpc_sync_call ask = {.to = u->server,
+                                 .path = SERVICE "ReadVolumeFileStatus",
+                                 .request = &q.base,
+                                 .response_type = &volume_server_pb__read_volume_file_status_response__descriptor};
     ProtobufCMessage *answer;
 
     q.volume_id = u->next.id;
-    int rc = grpc_caller_ask(u->mirror->caller, &ask, &answer);
+    int rc = grpc_caller_call(u->mirror->caller, &ask, &answer);
     if (rc != 0)
         return failed(u, rc, ask.why);
     const VolumeServerPb__ReadVolumeFileStatusResponse *m = (const void *)answer;
@@ -110,8 +112,10 @@ static int fetch(struct range r)
 {
     struct update *u = r.update;
     VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
-    struct grpc_ask ask = {.to = u->server, .path = SERVICE "CopyFile", .request = &q.base,
-                           .response_type = &volume_server_pb__copy_file_response__descriptor};
+    struct grpc_sync_call ask = {.to = u->server,
+                                 .path = SERVICE "CopyFile",
+                                 .request = &q.base,
+                                 .response_type = &volume_server_pb__copy_file_response__descriptor};
     bool is_vif = r.suffix == shelf_suffixes[ARRIVAL_VIF]; /* of any length, or missing */
 
     q.volume_id = u->next.id;

@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/disk.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "volume/engine/store.h"
 #include "volume/engine/tools/choice.h"
 #include "volume/engine/tools/shelf.h"

@@ -8,7 +8,7 @@
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 #include "volume/engine/raw/row_check.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/tools/visit.h"

@@ -1,6 +1,6 @@
 /* A certificate authority, for `dfs cert`: P-256 keys, no intermediates, no revocation.  After openssl_load(); main thread. */
-#ifndef DFS_NET_TLS_AUTHORITY_H
-#define DFS_NET_TLS_AUTHORITY_H
+#ifndef DFS_NET_TLS_CA_H
+#define DFS_NET_TLS_CA_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,13 +15,13 @@ struct identity {
 void identity_release(struct identity *id);
 
 /* A new key, and a certificate that it signs itself. */
-bool authority_make(struct identity *ca, uint32_t days);
+bool ca_create(struct identity *ca, uint32_t days);
 /* From two PEM files that belong together. */
-bool authority_read(struct identity *ca, const char *cert_path, const char *key_path);
+bool ca_read(struct identity *ca, const char *cert_path, const char *key_path);
 /* For a node, as server and as client.  hosts: comma list of its names and addresses; the first is also its common name. */
-bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node);
-/* Whether it has the names that authority_issue() gives.  Checks no signature.  Any thread. */
-bool authority_has_issued(X509 *cert);
+bool ca_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node);
+/* Whether it has the names that ca_issue() gives.  Checks no signature.  Any thread. */
+bool ca_has_issued(X509 *cert);
 
 /* The key or the certificate, as PEM; replaces the file whole, with the mode that the umask leaves.  0 or DFS_E*. */
 int identity_write(const struct identity *id, bool key, const char *path);

@@ -1,4 +1,4 @@
-#include "net/text/speaker.h"
+#include "net/text/reporter.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 #include "net/text/jsonw.h"
 #include "net/text/number_text.h"
 
-void sayf(const struct speaker *s, const char *fmt, ...)
+void reportf(const struct reporter *s, const char *fmt, ...)
 {
     char text[SENTENCE_MAX];
     va_list ap;
@@ -21,7 +21,7 @@ void sayf(const struct speaker *s, const char *fmt, ...)
     s->say(s->arg, text);
 }
 
-void say_in_json(void *jsonw, const char *text)
+void report_to_json(void *jsonw, const char *text)
 {
     jsonw_string(jsonw, bytes_str(text));
 }
@@ -50,7 +50,7 @@ struct phrase phrase_span(uint64_t seconds)
     return phrase_count(seconds / units[unit].s, units[unit].name, units[unit].name);
 }
 
-struct phrase phrase_since(const struct speaker *s, uint64_t then_s)
+struct phrase phrase_since(const struct reporter *s, uint64_t then_s)
 {
     struct phrase out;
 

@@ -5,8 +5,8 @@
  * others.  A seat that becomes free goes to the waiting address that has the fewest.
  *
  * Any loop; a seat belongs to the loop of its connection. */
-#ifndef DFS_NET_TLS_SEATS_H
-#define DFS_NET_TLS_SEATS_H
+#ifndef DFS_NET_TLS_HANDSHAKE_SLOTS_H
+#define DFS_NET_TLS_HANDSHAKE_SLOTS_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,39 +15,39 @@
 
 #include "net/sys/work.h"
 
-#define SEATS 512u
-#define SEATS_FOR_CROWDS 448u /* a crowd sits down only while fewer are taken */
-#define SEATS_RATION 16u      /* of one address: at a time, and in one second */
+#define HANDSHAKE_SLOTS            512u
+#define HANDSHAKE_SLOTS_OVER_QUOTA 448u /* a crowd sits down only while fewer are taken */
+#define HANDSHAKE_QUOTA            16u  /* of one address: at a time, and in one second */
 
 /* Private.  A zeroed one may be left. */
-struct seat {
-    LIST_ENTRY(seat) entry;
-    struct seat_source *source;
+struct handshake_slot {
+    LIST_ENTRY(handshake_slot) entry;
+    struct handshake_source *source;
     struct work *step;
-    enum { SEAT_NONE, SEAT_AWAITED, SEAT_TAKEN } state;
-    bool in_crowd;
+    enum { HANDSHAKE_IDLE, HANDSHAKE_QUEUED, HANDSHAKE_ACTIVE } state;
+    bool over_quota;
 };
 
 /* Starts the threads.  DFS_ENOMEM, DFS_ENOTHREAD.  Main thread. */
-int seats_start(void);
+int handshake_slots_start(void);
 /* Before the loops end; afterwards nothing is posted to them.  Fine without a start.  Main thread. */
-void seats_stop(void);
+void handshake_slots_stop(void);
 
 /* For a client at that address.  step: the next step of its handshake, which outlives the seat. */
-void seat_init(struct seat *s, const struct sockaddr_storage *client, struct work *step);
+void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage *client, struct work *step);
 
-enum seat_turn {
-    SEAT_SUBMITTED, /* the step runs on a thread, now or when there is a seat */
-    SEAT_RUN_HERE,  /* there are no threads: the caller has a seat, and does the step itself */
-    SEAT_REFUSED,   /* there are no threads, and no seat */
+enum handshake_dispatch {
+    HANDSHAKE_SUBMITTED, /* the step runs on a thread, now or when there is a seat */
+    HANDSHAKE_RUN_HERE,  /* there are no threads: the caller has a seat, and does the step itself */
+    HANDSHAKE_REJECTED,  /* there are no threads, and no seat */
 };
 /* Takes a seat unless s has one.  Not again before the step is done. */
-enum seat_turn seat_step(struct seat *s);
+enum handshake_dispatch handshake_slot_submit(struct handshake_slot *s);
 /* Takes back a step that still waits for a seat.  False: it is too late, and its done() will come. */
-bool seat_withdraw(struct seat *s);
+bool handshake_slot_cancel(struct handshake_slot *s);
 /* Whether a client waits that has as good a right to this seat. */
-bool seat_is_wanted(const struct seat *s);
+bool handshake_slot_is_contended(const struct handshake_slot *s);
 /* Not while a step is submitted.  One that was never taken is fine. */
-void seat_leave(struct seat *s);
+void handshake_slot_release(struct handshake_slot *s);
 
 #endif

@@ -1,4 +1,4 @@
-#include "net/tls/authority.h"
+#include "net/tls/ca.h"
 
 #include <string.h>
 
@@ -8,7 +8,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
 
-#define AUTHORITY_NAME "dfs authority"
+#define CA_NAME         "dfs authority"
 #define ALT_NAMES_BYTES 4096
 #define BACKDATED_DAYS 1 /* for clocks that are behind */
 
@@ -53,14 +53,13 @@ static bool sign(X509 *cert, const struct identity *ca)
            ossl.X509_sign(cert, ca->key, ossl.EVP_sha256()) > 0;
 }
 
-bool authority_make(struct identity *ca, uint32_t days)
+bool ca_create(struct identity *ca, uint32_t days)
 {
-    return begin(ca, BYTES_LIT(AUTHORITY_NAME), days) &&
-           extend(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
+    return begin(ca, BYTES_LIT(CA_NAME), days) && extend(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
            extend(ca->cert, ca->cert, NID_key_usage, "critical,keyCertSign") && sign(ca->cert, ca);
 }
 
-bool authority_read(struct identity *ca, const char *cert_path, const char *key_path)
+bool ca_read(struct identity *ca, const char *cert_path, const char *key_path)
 {
     BIO *cert = ossl.BIO_new_file(cert_path, "r"), *key = ossl.BIO_new_file(key_path, "r");
 
@@ -85,7 +84,7 @@ static int add_alt_name(struct bytes name, void *list)
     return (size_t)n < room ? 0 : DFS_ETOOBIG;
 }
 
-bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node)
+bool ca_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node)
 {
     char alt_names[ALT_NAMES_BYTES] = "DNS:localhost,IP:127.0.0.1,IP:::1"; /* for clients on the node itself */
 
@@ -97,12 +96,12 @@ bool authority_issue(const struct identity *ca, const char *hosts, uint32_t days
            extend(node->cert, ca->cert, NID_subject_alt_name, alt_names) && sign(node->cert, ca);
 }
 
-bool authority_has_issued(X509 *cert)
+bool ca_has_issued(X509 *cert)
 {
-    char issuer[sizeof AUTHORITY_NAME + 1];
+    char issuer[sizeof CA_NAME + 1];
 
     return ossl.X509_NAME_get_text_by_NID(ossl.X509_get_issuer_name(cert), NID_commonName, issuer, sizeof issuer) > 0 &&
-           strcmp(issuer, AUTHORITY_NAME) == 0 && ossl.X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
+           strcmp(issuer, CA_NAME) == 0 && ossl.X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
 }
 
 int identity_write(const struct identity *id, bool key, const char *path)

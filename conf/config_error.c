@@ -1,5 +1,5 @@
 /* See complaint.h. */
-#include "conf/complaint.h"
+#include "conf/config_error.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,22 +11,22 @@
 
 #define TEXT_BYTES 10000u
 
-static uint32_t said[100]; /* checksums */
-static size_t said_count;
+static uint32_t printed[100]; /* checksums */
+static size_t printed_count;
 static bool to_log;
 
-static bool is_news(uint32_t sum)
+static bool is_new(uint32_t sum)
 {
-    for (size_t i = 0; i < said_count; i++)
-        if (said[i] == sum)
+    for (size_t i = 0; i < printed_count; i++)
+        if (printed[i] == sum)
             return false;
-    if (said_count == ARRAY_LEN(said))
+    if (printed_count == ARRAY_LEN(printed))
         return false;
-    said[said_count++] = sum;
+    printed[printed_count++] = sum;
     return true;
 }
 
-int complain(const char *command, const char *where, const char *fmt, ...)
+int config_error(const char *command, const char *where, const char *fmt, ...)
 {
     char text[TEXT_BYTES] = "";
     va_list ap;
@@ -36,7 +36,7 @@ int complain(const char *command, const char *where, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(text + strlen(text), sizeof text - strlen(text), fmt, ap);
     va_end(ap);
-    if (!is_news(crc32c(0, text, strlen(text))))
+    if (!is_new(crc32c(0, text, strlen(text))))
         return -1;
     if (to_log)
         log_warning("%s", text);
@@ -45,8 +45,8 @@ int complain(const char *command, const char *where, const char *fmt, ...)
     return -1;
 }
 
-void complaints_to_log(void)
+void config_errors_to_log(void)
 {
-    said_count = 0;
+    printed_count = 0;
     to_log = true;
 }

@@ -1,12 +1,12 @@
 /* Sentences for an operator, one at a time, and the numbers in them.  Pure; any thread. */
-#ifndef DFS_NET_TEXT_SPEAKER_H
-#define DFS_NET_TEXT_SPEAKER_H
+#ifndef DFS_NET_TEXT_REPORTER_H
+#define DFS_NET_TEXT_REPORTER_H
 
 #include <stdint.h>
 
 #define SENTENCE_MAX 2048u
 
-struct speaker {
+struct reporter {
     uint64_t now_s;                           /* wall clock */
     void (*say)(void *arg, const char *text); /* the text is borrowed until it returns */
     void *arg;
@@ -17,14 +17,14 @@ struct phrase {
 };
 
 /* Cut to SENTENCE_MAX. */
-void sayf(const struct speaker *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void reportf(const struct reporter *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* As `say`: adds a text to the open array of a struct jsonw. */
-void say_in_json(void *jsonw, const char *text);
+void report_to_json(void *jsonw, const char *text);
 
 /* "2026-12-25 00:12:17 UTC"; "3 min"; "since 2026-12-25 00:12:17 UTC (3 min)"; "48.0 MB". */
 struct phrase phrase_time(uint64_t wall_s);
 struct phrase phrase_span(uint64_t seconds);
-struct phrase phrase_since(const struct speaker *s, uint64_t then_s);
+struct phrase phrase_since(const struct reporter *s, uint64_t then_s);
 struct phrase phrase_bytes(uint64_t bytes);
 /* The number, and the words that go with it: "1 copy is", "2 copies are". */
 struct phrase phrase_count(uint64_t n, const char *one, const char *many);

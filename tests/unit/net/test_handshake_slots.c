@@ -5,15 +5,15 @@
 #include "tests/unit/net/unit.h"
 
 #include "net/sys/rand.h"
-#include "net/tls/seats.h"
+#include "net/tls/handshake_slots.h"
 
 struct client {
-    struct seat seat;
+    struct handshake_slot handshake_slot;
     struct work step;
     char thread[16]; /* "": its step has not run */
 };
 
-static struct client clients[2 * SEATS];
+static struct client clients[2 * HANDSHAKE_SLOTS];
 static size_t client_count;
 
 static void note_thread(struct work *step)
@@ -32,7 +32,7 @@ static struct client *client_at(const char *address)
         assert_int_equal(inet_pton(AF_INET6, address, &((struct sockaddr_in6 *)&from)->sin6_addr), 1);
     }
     *c = (struct client){.step.run = note_thread};
-    seat_init(&c->seat, &from, &c->step);
+    handshake_slot_init(&c->handshake_slot, &from, &c->step);
     return c;
 }
 
@@ -40,41 +40,41 @@ static struct client *client_at(const char *address)
 static struct client *come(const char *address, size_t n)
 {
     for (size_t i = 0; i < n; i++)
-        assert_int_equal(seat_step(&client_at(address)->seat), SEAT_SUBMITTED);
+        assert_int_equal(handshake_slot_submit(&client_at(address)->handshake_slot), HANDSHAKE_SUBMITTED);
     return &clients[client_count - 1];
 }
 
 static bool sits(const struct client *c)
 {
-    return c->seat.state == SEAT_TAKEN;
+    return c->handshake_slot.state == HANDSHAKE_ACTIVE;
 }
 
 static int start(void **state)
 {
     (void)state;
     client_count = 0;
-    return seats_start();
+    return handshake_slots_start();
 }
 
 static int all_leave(void **state)
 {
     (void)state;
-    seats_stop();
+    handshake_slots_stop();
     for (size_t i = 0; i < client_count; i++)
-        if (!seat_withdraw(&clients[i].seat))
-            seat_leave(&clients[i].seat);
+        if (!handshake_slot_cancel(&clients[i].handshake_slot))
+            handshake_slot_release(&clients[i].handshake_slot);
     return 0;
 }
 
 static void test_a_crowd_leaves_room(void **state)
 {
     (void)state;
-    struct client *last = come("192.0.2.1", SEATS_FOR_CROWDS);
-    assert_false(seat_is_wanted(&last->seat));
+    struct client *last = come("192.0.2.1", HANDSHAKE_SLOTS_OVER_QUOTA);
+    assert_false(handshake_slot_is_contended(&last->handshake_slot));
     struct client *beyond = come("::ffff:192.0.2.1", 1), *other = come("192.0.2.2", 1);
-    assert_true(seat_is_wanted(&last->seat));
-    assert_false(seat_is_wanted(&other->seat));
-    seats_stop();
+    assert_true(handshake_slot_is_contended(&last->handshake_slot));
+    assert_false(handshake_slot_is_contended(&other->handshake_slot));
+    handshake_slots_stop();
     assert_string_equal(last->thread, "tls-crowd");
     assert_string_equal(beyond->thread, "");
     assert_string_equal(other->thread, "tls-hello");
@@ -83,17 +83,17 @@ static void test_a_crowd_leaves_room(void **state)
 static void test_who_is_next(void **state)
 {
     (void)state;
-    come("2001:db8::1", SEATS_FOR_CROWDS);
+    come("2001:db8::1", HANDSHAKE_SLOTS_OVER_QUOTA);
     struct client *older = come("2001:db8::2", 1), *newer = come("2001:db8::3", 1), *gone = come("2001:db8::4", 1);
-    struct client *of_few = come("2001:db8:1::1", SEATS_RATION + 1);
-    assert_true(seat_withdraw(&gone->seat));
+    struct client *of_few = come("2001:db8:1::1", HANDSHAKE_QUOTA + 1);
+    assert_true(handshake_slot_cancel(&gone->handshake_slot));
     assert_false(sits(of_few));
-    for (size_t i = 0; i <= SEATS_RATION; i++)
-        seat_leave(&clients[i].seat);
+    for (size_t i = 0; i <= HANDSHAKE_QUOTA; i++)
+        handshake_slot_release(&clients[i].handshake_slot);
     assert_true(sits(of_few) && !sits(newer));
-    seat_leave(&of_few->seat);
+    handshake_slot_release(&of_few->handshake_slot);
     assert_true(sits(newer) && !sits(older) && !sits(gone));
-    assert_false(seat_withdraw(&newer->seat));
+    assert_false(handshake_slot_cancel(&newer->handshake_slot));
 }
 
 static void test_many_addresses_and_no_threads(void **state)
@@ -101,10 +101,11 @@ static void test_many_addresses_and_no_threads(void **state)
     char address[32];
 
     (void)state;
-    seats_stop();
-    for (unsigned i = 0; i <= SEATS; i++) {
+    handshake_slots_stop();
+    for (unsigned i = 0; i <= HANDSHAKE_SLOTS; i++) {
         snprintf(address, sizeof address, "2001:db8:%x::", i);
-        assert_int_equal(seat_step(&client_at(address)->seat), i < SEATS ? SEAT_RUN_HERE : SEAT_REFUSED);
+        assert_int_equal(handshake_slot_submit(&client_at(address)->handshake_slot),
+                         i < HANDSHAKE_SLOTS ? HANDSHAKE_RUN_HERE : HANDSHAKE_REJECTED);
     }
 }
 
