@@ -139,7 +139,7 @@ $(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
 
 $(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
 
-MISTAKEN := $(B)/tests/copies/mistaken
+MISTAKEN := $(B)/tests/nemesis/mistaken
 $(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(LIBDFS)
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
@@ -250,45 +250,45 @@ deps-soak:
 	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
 
 soak-deploy: dfs deps-soak
-	@DFS_TEST_WHOLE=1 python3 tests/operating/82_deploy.py
+	@DFS_TEST_WHOLE=1 python3 tests/admin/test_deployment.py
 
 soak-array: deps-soak
-	@python3 tests/operating/soak_array.py
+	@python3 tests/admin/soak_array.py
 
 soak-million: dfs
-	@python3 tests/integration/million.py --dfs ./dfs
+	@python3 tests/storage/soak_million.py --dfs ./dfs
 
 soak-models: $(MODEL_BIN)
 	@for model in $^; do $$model long || exit 1; done
 
 soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
-	@python3 tests/cluster/soak_group.py $* --seconds $(SOAK_SECONDS)
+	@python3 tests/nemesis/soak_masters.py $* --seconds $(SOAK_SECONDS)
 
 soak-restarts: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/copies/70_rolling.py
+	@DFS_TEST_WHOLE=1 python3 tests/replication/test_rolling_restart.py
 
 soak-shell: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/copies/75_weed_shell.py
+	@DFS_TEST_WHOLE=1 python3 tests/seaweedfs/test_shell.py
 
 soak-copies: dfs
-	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS)
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS)
 
 soak-copies-weed: dfs
-	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS) --weed
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --weed
 
 soak-copies-asan soak-copies-tsan: soak-copies-%:
 	@$(if $(filter asan,$*),$(ASAN_MAKE),$(TSAN_MAKE)) build/$*/dfs
-	@python3 tests/copies/soak_copies.py --seconds $(SOAK_SECONDS) --stretch --dfs build/$*/dfs
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --stretch --dfs build/$*/dfs
 
 soak-assertions: $(B)/dfs-assertions
-	@python3 tests/cluster/soak_group.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
+	@python3 tests/nemesis/soak_masters.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
 
 $(B)/dfs-assertions: $(B)/cli/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
 
 build/raft-assertions/libraft.a: | deps-soak
-	@tests/cluster/raft_with_assertions.sh $(@D)
+	@tests/nemesis/raft_with_assertions.sh $(@D)
 
 FUZZ_SECONDS ?= 60
 fuzz: ## libFuzzer on each target for FUZZ_SECONDS
@@ -368,7 +368,7 @@ man: $(B)/dfs ## write the options' part of the man pages, and conf/dfs.ini, ane
 	@python3 tests/lint/options.py --dfs $(B)/dfs --write
 
 screenshot: dfs ## take the README's picture of the status page again
-	@python3 tests/operating/screenshot.py --dfs ./dfs
+	@python3 tests/monitoring/screenshot.py --dfs ./dfs
 
 deb: dfs ## a Debian package, left in build/
 	@conf/package/build-deb.sh dfs build

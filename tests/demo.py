@@ -10,8 +10,8 @@ import time
 import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, 'integration'))
-from rig import free_port  # noqa: E402
+sys.path.insert(0, HERE)
+from kit.rig import free_port  # noqa: E402
 
 
 def step(text):

@@ -38,6 +38,10 @@ ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_d
               'test_consensus')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
+# The directories of the scripts, simplest first.
+SUBJECTS = ('http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'security', 'monitoring', 'admin', 'seaweedfs', 'upgrade',
+            'nemesis')
+
 
 def binary_steps(root, build, prefix, env, folder):
     """The C tests of tests/unit or tests/fault."""
@@ -62,7 +66,7 @@ def integration_steps(root, dfs, prefix, env, scale):
     """Scripts that start real processes; each ends with `N passed, N failed`.  Its head may say `it waits` when it takes long and leaves
     the processor idle: those come first, so that none is left over at the end.  It says `tier: quick` if it belongs in `make test`."""
     out, waiting = [], []
-    for path in sorted(glob.glob(os.path.join(root, 'tests/*/[0-9][0-9]_*.py')), key=os.path.basename):
+    for path in [p for subject in SUBJECTS for p in sorted(glob.glob(os.path.join(root, 'tests', subject, 'test_*.py')))]:
         name = os.path.relpath(path, os.path.join(root, 'tests'))[:-3]
         with open(path) as f:
             head = f.read(2000)

@@ -22,9 +22,8 @@ import special
 from bench import KB, MB
 from servers import ROOT, rig
 
-from kit import metric
-
-from cluster.release import BEFORE_SETS, released_program
+from kit.util import metric
+from kit.release import BEFORE_SETS, released_program
 
 CLIENTS = 16
 LEAD_S = 0.5  # the large load begins so much earlier than the small one, and ends as much later

@@ -15,11 +15,11 @@ import report
 from report import Row
 from servers import ROOT, Running, rig
 
-from cluster.benchmark import Benchmark
-from cluster.checker import WRITTEN
-from cluster.nodes import Cluster
-from cluster.release import COMMIT, released_program
-from cluster.witness import Witness
+from kit.benchmark import Benchmark
+from kit.id_checker import WRITTEN
+from kit.cluster import Cluster
+from kit.release import COMMIT, released_program
+from kit.witness import Witness
 from scale import measure as fleet
 
 AGAIN_S = 0.002

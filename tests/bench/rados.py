@@ -7,7 +7,7 @@ import time
 import uuid
 
 import commands
-import rig
+from servers import rig
 from special import Unavailable
 
 POOL = 'bench'

@@ -19,11 +19,10 @@ from masters import ratio_row, spread
 from report import Row
 from servers import ROOT, Running, rig
 
-from kit import Client, Master, metric
-
-from cluster.release import BEFORE_SETS, released_program
-from copies.planted import COOKIE, plant
-from copies.store import Store
+from kit.util import Client, Master, metric
+from kit.release import BEFORE_SETS, released_program
+from kit.legacy_volumes import COOKIE, plant
+from kit.store import Store
 
 MB = 1 << 20
 FILL_MBPS = 50
@@ -223,7 +222,7 @@ def client_p99_ms(s, server, seconds=4):
 
 
 def rolling_rows():
-    said = subprocess.run([sys.executable, f'{ROOT}/tests/copies/70_rolling.py', '--dfs', DFS], capture_output=True, text=True).stdout
+    said = subprocess.run([sys.executable, f'{ROOT}/tests/replication/test_rolling_restart.py', '--dfs', DFS], capture_output=True, text=True).stdout
     failed, of, again = re.search(r'(\d+) of (\d+) requests fail after one retry; (\d+) needed it', said).groups()
     yield Row('rolling restart of everything: requests that fail after one retry', 0, int(failed), digits=0,
               detail=f'of {int(of):,}; {again} needed the retry')

@@ -19,9 +19,9 @@ from masters import ratio_row, spread
 from report import Row
 from servers import ROOT, Running, Setup, ranges, rig, start_nginx
 
-from bad_clients import FULL, BadClients, bound_mb
-from cluster.release import COMMIT, released_program
-from tls_kit import BYTES, Site, exchange
+from kit.bad_clients import FULL, BadClients, bound_mb
+from kit.release import COMMIT, released_program
+from kit.tls import BYTES, Site, exchange
 
 CIPHER = 'TLS_AES_128_GCM_SHA256'
 ROUND_S = 0.17  # wrk looks every 0.1 s whether it is to end

@@ -24,7 +24,7 @@ import iozone
 import published
 import rados
 import report
-import rig
+from servers import rig
 import servers
 from special import Unavailable
 

@@ -9,10 +9,9 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(ROOT, 'tests', 'integration'))
-sys.path.append(os.path.join(ROOT, 'tests', 'security'))
+sys.path.insert(0, os.path.join(ROOT, 'tests'))
 import commands  # noqa: E402
-import rig  # noqa: E402
+from kit import rig  # noqa: E402
 
 VOLUME_LIMIT_MB = 2048
 IP = '127.0.0.1'

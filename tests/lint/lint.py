@@ -25,8 +25,8 @@ import links
 import options
 
 ROOT = options.ROOT
-sys.path.append(os.path.join(ROOT, 'tests', 'integration'))
-from rig import venv_with  # noqa: E402
+sys.path.append(os.path.join(ROOT, 'tests'))
+from kit.rig import venv_with  # noqa: E402
 
 RUFF_VERSION = '0.14.14'
 MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'conf', 'cli')

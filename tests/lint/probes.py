@@ -69,7 +69,7 @@ def add(tree, files):
 def make_sound_tree(tree):
     """Lint itself, the engine's outer headers, and calls that are allowed."""
     shutil.copytree(ROOT / 'tests/lint', tree / 'tests/lint')
-    (tree / 'tests/integration').symlink_to(ROOT / 'tests/integration')
+    (tree / 'tests/kit').symlink_to(ROOT / 'tests/kit')
     add(tree, {name: (ROOT / name).read_text() for name in lint.ENGINE_FACE | lint.ENGINE_VALUES})
     add(tree, {SERVER: function('of_server', 'store_maintain'), ENGINE: function('of_engine') + function('store_maintain'),
                'volume/extra.h': include('volume/engine/store.h'), 'net/sys/clock.c': function('now', 'clock_gettime')})

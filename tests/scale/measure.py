@@ -7,10 +7,10 @@ import sys
 import time
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [TESTS, os.path.join(TESTS, 'integration'), os.path.join(TESTS, 'bench')]
+sys.path += [TESTS, os.path.join(TESTS, 'bench')]
 
-from cluster.nodes import Cluster  # noqa: E402
-from kit import ask  # noqa: E402
+from kit.cluster import Cluster  # noqa: E402
+from kit.util import ask  # noqa: E402
 from report import Row  # noqa: E402
 from scale.remote import Fleet  # noqa: E402
 

@@ -3,8 +3,8 @@ import json
 import os
 import subprocess
 
-from kit import metric
-from rig import free_port
+from kit.util import metric
+from kit.rig import free_port
 
 
 class Fleet:

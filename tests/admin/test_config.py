@@ -1,0 +1,195 @@
+#!/usr/bin/env python3
+"""`dfs config check` on files as people save them, reloading, what systemd is told, and the shells' completion.
+scale: every
+tier: quick"""
+import ctypes
+import os
+import pathlib
+import re
+import select
+import signal
+import socket
+import subprocess
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import run, run_case, thread_names
+from kit.rig import PATIENCE_S, ROOT, Checks, Server, arguments, free_port, get, get_json, temp_folder, wait_for
+
+o = arguments(__doc__)
+c = Checks()
+folder = temp_folder()
+ini = pathlib.Path(folder, 'dfs.ini')
+ini.touch(0o600)
+PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH, ANY_THREAD = 0x4206, 0x4207, 17, 0x40000000
+KEY = 'a-key-that-nobody-may-see'
+CLEAN = f'; B\xfcro\n[common]\ndir = disk\n[master]\ngarbageThreshold = 0.5\nkey = {KEY}\n[volume]\ndirtyMB = 1024\nminFreeSpace = 2.5\n'
+os.mkdir(f'{folder}/disk')
+
+
+def check(text, *words):
+    ini.write_bytes(text if isinstance(text, bytes) else text.encode())
+    return run([o.dfs, 'config', 'check', *words], cwd=folder)
+
+
+def values_and_sources():
+    run([o.dfs, 'key', 'new'], cwd=folder)
+    status, text = check(CLEAN + f'[security]\njwt.signing.key = {KEY}\n', '-dirtyMB=8')
+    c.ok('no key is shown', status == 0 and KEY not in text, text)
+    for row in ('master.garbageThreshold 0.5 reload dfs.ini:5', 'volume.dirtyMB 8 restart command line, which overrides dfs.ini:8',
+                'volume.port 8080 restart default', 'master.dir disk restart follows from others',
+                'jwt.signing.key (hidden) reload dfs.ini:11'):
+        c.ok(row, row in re.sub(' +', ' ', text).splitlines(), text)
+    pathlib.Path(folder, 'security.toml').unlink(missing_ok=True)
+    c.equal('the daemon may be named last', check(CLEAN, '-port', '81', 'volume'), check(CLEAN, 'volume', '-port=81'))
+    c.ok('a second line is no second disk', "dfs.ini:10: note: 'dir' is also set at dfs.ini:3" in check(CLEAN + 'dir = disk2')[1])
+    c.ok('a folder that would be made is named', "no folder 'disk;disk2'" in check('dir = disk;disk2')[1])
+    for line, doubt in (('minFreeSpace = 1,5GiB', True), ('max = 1,000', True), ('minFreeSpace = 2, 5', False), ('max = 100,200', False)):
+        status, text = check('[volume]\ndir = disk,.\n' + line)
+        c.equal(f'two folders, and {line}', (status, 'is read as two values' in text), (0, doubt))
+    status, text = check('dir = disk,./disk\nlogFile = no/log\naccessLog = none/log\n[volume]\nport = 9333')
+    c.equal('what would end a start', (status, re.findall(r'dfs.ini:(\d)', text)), (2, ['1', '2', '3', '5']))
+
+
+def values_that_are_easy_to_misread():
+    for line, meaning in (('defaultReplication = 3', '003: 4 replicas'), ('defaultReplication = 10', '1 in one rack, 1 in other racks'),
+                          ('defaultReplication = 0', 'no redundancy'), ('repairDelay = 5', '5 seconds'), ('repairDelay = 90m', '1.5 hours'),
+                          ('volumeSizeLimitMB = 30', '30 MiB'), ('garbageThreshold = 1', '100 % of a volume'),
+                          ('minFreeSpace = 10', '10 % of the disk'), ('minFreeSpace = 10GiB', '10 GiB kept free'),
+                          ('max = 0', 'as many volumes as fit'), ('backgroundMBps = 2048', '2 GiB per second')):
+        status, text = check(f'dir = disk\n{line}\n')
+        c.ok(line, status == 0 and re.search(f'{line} means .*{meaning}', text), text)
+
+
+def all_mistakes_at_once():
+    lines = [('logLevle = info', 'logLevel'), ('rack r1', 'name = value'), ('rack =\xa0r1', 'no-break'), ('dir = dfs.ini', 'no folder'),
+             ('[mastr]', '[master]'), ('port = 99999', '65535'), ('peers = 127.0.0.1:x', 'peers'), ('[volume', "']'"),
+             ('peers = a:1', '[master]'), ('max = 1,2', 'each folder'), ('minFreeSpace = much', '5GiB'), ('nonsense', 'name = value'),
+             ('[security]', None), ('jwt.singing.key = ' + KEY, 'jwt.signing.key'), ('access.ui = perhaps', 'true or false')]
+    status, text = check('\n'.join(line for line, _ in lines))
+    c.ok('each is told once', status == 2 and len(text.splitlines()) == len(lines) - 1 and KEY not in text, text)
+    for number, (line, meant) in enumerate(lines, 1):
+        if meant:
+            c.ok(line, re.search(f'dfs.ini:{number}: .*{re.escape(meant)}', text), text)
+    c.equal('another kind of file fills no screen for ever', len(check('x\n' * 5000)[1].splitlines()), 100)
+
+
+def as_people_save_it():
+    clean = check(CLEAN)
+    c.equal('the clean file', clean[0], 0)
+    for text in (CLEAN.encode('utf-8-sig'), CLEAN.encode('cp1252'), CLEAN.rstrip(), *(CLEAN.replace(*x) for x in (
+            ('\n', '\r\n'), ('\n', ' \n\t'), (' = ', ': '), ('disk', '"disk"'), ('0.5', "'0.5' # half"), ('[master]', '[ Master ]'),
+            ('[volume]', '\ufeff[volume]')))):
+        c.ok('as the clean file', check(text) == clean, repr(text))
+    for text, cause in ((CLEAN.encode('utf-16'), 'UTF-16'), (CLEAN.encode('utf-16-be'), 'UTF-16'), *((CLEAN.replace(a, b), x) for a, b, x in (
+            ('\n', '\r', 'line ends'), ('0.5', '0,5', 'decimal point'), ('2.5', '2,5', 'decimal point'), ('1024', '1.024', 'separators'),
+            ('1024', '1 GB', 'unit'), ('disk', '\u201cdisk\u201d', 'curly'), ('disk', '"disk", "disk2"', 'quote'), ('disk', '"disk', 'quote'),
+            ('dirtyMB', 'DIRTY_MB', 'nearest is -dirtyMB'), ('disk', 'disk\u200b', 'invisible'), ('[volume]\n', '[volume] ', 'own line')))):
+        said = check(text)[1]
+        c.ok(cause, re.search(rf'dfs.ini:\d+: .*{cause}', said), said)
+
+
+class Service(Server):
+    """With the test in systemd's place."""
+
+    def __init__(self, address, **env):
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(address.replace('@', '\0'))
+        self.socket.settimeout(PATIENCE_S)
+        ini.write_text('')
+        super().__init__(o.dfs, None, [f'-conf={ini}', '-master.key=' + KEY, '-asideHours=1'], {'NOTIFY_SOCKET': address, **env}, wait=False)
+        c.equal('it is ready', self.hear(), 'READY=1')
+
+    def hear(self):
+        return self.socket.recv(2000).decode()
+
+    def reload(self, text):
+        ini.unlink() if text is None else ini.write_text(text)
+        self.p.send_signal(signal.SIGHUP)
+        return self.hear()
+
+    def scrub_days(self):
+        return get_json(f'http://{self.volume}/status')['Scrub']['Days']
+
+
+def reloading():
+    s = Service(f'{folder}/notify')
+    s.wait_ready()
+    changed = 'scrubDays = 2\nbackgroundMBps = 3\ndefaultReplication = 002\nasideHours = 2\ndirtyMB = 8\nrack = r9\n'
+    for _ in range(2):
+        c.equal('what waits is named', s.reload(changed), 'STATUS=options reloaded; a restart is needed for rack, volume.dirtyMB')
+    c.equal('the rest is taken, once', (s.scrub_days(), s.log_text().count("scrubDays is now '2'")), (2, 1))
+    wait_for('a master that wants three copies', lambda: 'fid' not in s.assign())
+    for wrong in ('scrubDays = 5\nscrubDais = 1\n', None):
+        c.ok(f'{wrong!r} changes nothing', 'not reloaded' in s.reload(wrong) and s.scrub_days() == 2)
+    c.ok('the log has the line', s.says('dfs.ini:2: unknown option'))
+    s.reload(f'slowMs = 1\naccessLog = {folder}/access')
+    wait_for('a slow request in the log', lambda: s.put(bytes(4 << 20)) and 'slow' in s.log_text().split("slowMs is now '1'")[1])
+    wait_for('the access log', lambda: s.assign() and '/dir/assign' in pathlib.Path(folder, 'access').read_text())
+    c.equal('a line that is gone is the default again', (s.reload('logLevel = error'), s.scrub_days()), ('STATUS=options reloaded', 14))
+    s.reload('logLevel = error')  # the one before has ended
+    logged = pathlib.Path(folder, 'access').stat().st_size
+    s.assign()
+    c.equal('a quiet end', (s.end(), s.hear(), 'stopped cleanly' in s.log_text()), (0, 'STOPPING=1', False))
+    c.ok('the access log was switched off', pathlib.Path(folder, 'access').stat().st_size == logged)
+
+
+def one_loop_stands_still():
+    s = Service('@' + folder, WATCHDOG_USEC='200000')
+    ptrace = ctypes.CDLL(None).ptrace
+    for name in ('dfs-master', 'vs-control'):
+        c.equal('signs of life', [s.hear(), s.hear()], ['WATCHDOG=1'] * 2)
+        wait_for('the thread', lambda name=name: name in thread_names(s.pid).values())
+        thread = min(int(t) for t, x in thread_names(s.pid).items() if x == name)
+        c.equal(f'{name} is held', [ptrace(x, thread, None, None) for x in (PTRACE_SEIZE, PTRACE_INTERRUPT)], [0, 0])
+        os.waitpid(thread, ANY_THREAD)
+        for _ in range(2):  # the first round takes the signs from before
+            count = s.log_text().count(f"'{name}' does not answer")
+            wait_for('the log', lambda name=name, count=count: s.log_text().count(f"'{name}' does not answer") > count + 1)
+            signs = []
+            while select.select([s.socket], [], [], 0)[0]:
+                signs.append(s.hear())
+        c.equal('none while it is', signs, [])
+        ptrace(PTRACE_DETACH, thread, None, None)
+    s.socket.close()
+    c.equal('a systemd that is gone does no harm', s.end(), 0)
+
+
+def which_store_a_tool_asks():
+    s, here = Server(o.dfs, temp_folder()), temp_folder()
+    fid, nobody = s.put(b'kept')[1:], free_port()
+    host, port = s.master.split(':')
+    pathlib.Path(here, 'dfs.ini').write_text(f'[common]\nip = {host}\n[master]\nport = {port}\n')
+    c.ok('status finds the masters of its node', f'As {s.master} sees it' in run([o.dfs, 'status'], cwd=here)[1])
+    c.ok('unless others are named', f'{host}:{nobody}' in run([o.dfs, 'status', f'-master={host}:{nobody}'], cwd=here)[1])
+    pathlib.Path(here, '-ttl').write_text('a file')
+    for tool, word in (('delete', fid), ('download', fid), ('upload', 'dfs.ini')):
+        status, text = run([o.dfs, tool, '-master', s.master, word, '-master', f'{host}:{nobody}'], cwd=here)
+        c.equal(f'{tool} with an option too late', (status, text),
+                (2, f"dfs {tool}: option '-master' must stand before '{word}'; nothing was done\n"))
+    c.equal('nor with one that is unknown', [run([o.dfs, 'delete', '-master', s.master, fid, x])[0] for x in ('--help', '-mastr')], [2, 2])
+    c.equal('the file is still there', get(f'http://{s.volume}/{fid}')[0], 200)
+    c.equal('a file may be named like an option', run([o.dfs, 'upload', '-master', s.master, 'dfs.ini', '-ttl'], cwd=here)[0], 0)
+    c.equal('the server ends', s.end(), 0)
+
+
+def completion():
+    """Keys are typed into the shells, and a stand-in for the program's other commands shows the line that they made."""
+    lines = {'conf\tch\tvol\t': 'config check volume', 'server -volume.durab\tpa\t': 'server -volume.durability paced',
+             'volume -durability=pa\t-conf dfs.i\t': 'volume -durability=paced -conf dfs.ini', 'cluster tr\t': 'cluster transfer'}
+    stand_in = f'dfs() {{ if [ $1 = help ]; then {o.dfs} "$@"; else echo "$*" >>typed; fi; }}'
+    os.symlink(f'{ROOT}/conf/package/completion.zsh', f'{folder}/_dfs')
+    for shell, load in (('bash --norc', f'. {ROOT}/conf/package/completion.bash'),
+                        ('zsh -f', 'fpath+=($PWD); autoload compinit; compinit -u -D; zstyle "*" insert-tab false')):
+        keys = '\n'.join([load, stand_in, 'echo -n >typed', *('dfs ' + x for x in lines), 'exit\n'])
+        keyboard, terminal = os.openpty()
+        os.write(keyboard, keys.encode())
+        subprocess.run(['setsid', '--ctty', '--wait', *shell.split()], stdin=terminal, stdout=terminal, stderr=terminal, cwd=folder,
+                       env={**os.environ, 'HOME': folder, 'TERM': 'dumb'}, timeout=PATIENCE_S, check=True)
+        c.equal(shell, pathlib.Path(folder, 'typed').read_text().splitlines(), list(lines.values()))
+
+
+for case in (values_and_sources, values_that_are_easy_to_misread, all_mistakes_at_once, as_people_save_it, reloading,
+             one_loop_stands_still, which_store_a_tool_asks, completion):
+    run_case(c, case)
+c.done()

@@ -1,0 +1,227 @@
+#!/usr/bin/env python3
+"""docs/deployment.md, typed into three containers with systemd: the package is installed, reloaded, upgraded under load and purged.
+With DFS_TEST_WHOLE=1 also docs/s3.md, the watchdog, and the way from the units of the last release.
+scale: full
+it waits"""
+import concurrent.futures
+import os
+import random
+import shutil
+import sys
+import threading
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, run_case, seed_of, wait_quiet
+from kit.rig import ROOT, Checks, arguments, temp_folder, wait_for, weed_binary
+from kit.cluster import json_of
+from kit.release import BEFORE_SETS, released_program
+from kit.network import Namespaces
+from kit.container import Container, commands_of, output
+
+o = arguments(__doc__)
+c = Checks()
+if os.geteuid() != 0:
+    c.skip_all('containers with systemd need root')
+seed = seed_of('deploy')
+WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
+WEED, RELEASE = (weed_binary(), released_program(BEFORE_SETS)) if WHOLE else (None, None)
+INI = '/etc/dfs/dfs.ini'
+steps = commands_of('docs/deployment.md')
+upgrading = commands_of('docs/upgrading.md')
+INSTALL = steps.pop('4. Install the package')
+
+
+class Network(Namespaces):
+    NET, hosts = '10.0.0.', 10
+
+
+def bring(node, package):
+    node.type('rm -f dfs_*.deb')
+    shutil.copy(package.result(), node.path('/srv'))
+
+
+def write(master, data):
+    a = json_of(ask(f'{master.host}:9333', '/dir/assign')[2])
+    return 'fid' in a and ask(a['url'], '/' + a['fid'], 'PUT', data)[0] == 201 and a['fid']
+
+
+def read(master, fid, data):
+    places = json_of(ask(f'{master.host}:9333', '/dir/lookup?volumeId=' + fid)[2]).get('locations')
+    return places and ask(places[data[0] % len(places)]['url'], '/' + fid)[2] == data
+
+
+class Load:
+    """Writes and reads.  What fails is tried once more, a second later, by way of a master that was not being upgraded."""
+
+    def __init__(self):
+        self.files, self.failed, self.retries, self.victim, self.over = [], [], 0, None, threading.Event()
+        self.unfinished = set()
+        self.clients = [pool.submit(self.client, random.Random(seed + i)) for i in range(4)]
+
+    def twice(self, rng, request, *what):
+        if done := request(rng.choice(nodes), *what):
+            return done
+        self.retries += 1
+        self.unfinished.add(rng)
+        time.sleep(1)
+        if not (done := request(rng.choice([n for n in nodes if n is not self.victim]), *what)):
+            self.failed.append((request.__name__, time.strftime('%T')))
+        self.unfinished.remove(rng)
+        return done
+
+    def client(self, rng):
+        while not self.over.wait(0.02):
+            data = rng.randbytes(rng.randint(1, 20000))
+            if fid := self.twice(rng, write, data):
+                self.files.append((fid, data))
+                self.twice(rng, read, *rng.choice(self.files))
+
+    def goes_on(self):
+        before = len(self.files)
+        wait_for('more writes', lambda: len(self.files) > before + 20 and not self.unfinished)
+
+    def stop(self):
+        self.over.set()
+        for client in self.clients:
+            client.result()
+
+
+def three_nodes():
+    file_system, options = steps.pop('3. Create the file system'), steps.pop('6. Configure and start')
+    key = first.type(steps.pop("5. Generate the masters' key"))
+
+    def set_up(node):
+        node.add_disk('/dev/md0', '200G')
+        bring(node, packages[0])
+        node.type(file_system + INSTALL)
+        c.equal('nothing runs before it has its options', node.show('ActiveState'), 'inactive')
+        node.type(options.replace('IP=10.0.0.11 KEY=...', f'IP={node.host} KEY={key}'))
+        c.equal('started means listening', [ask(f'{node.host}:{port}', '/healthz')[0] for port in (8080, 9333)], [200, 200])
+    list(pool.map(set_up, nodes))
+    first.type(steps.pop('7. Test the cluster'))
+    c.equal('the key is not for everybody', first.type(f'stat -c "%a %U %G" {INI}'), '640 root dfs')
+    status = first.path(f'/proc/{first.show("MainPID")}/status').read_text()
+    c.ok('the daemon is confined', all(x in status for x in ('Seccomp:\t2', 'CapBnd:\t' + '0' * 16)) and 'Uid:\t0' not in status, status)
+    for path in ('man/man5/dfs.ini.5.gz', 'bash-completion/completions/dfs', 'zsh/vendor-completions/_dfs', 'doc/dfs/docs/upgrading.md'):
+        c.ok(path, first.path('/usr/share/' + path).exists())
+
+
+def reload():
+    pid = first.show('MainPID')
+    first.type(f'printf "[volume]\\nscrubDays = 3,5\\n" >>{INI}')
+    c.ok('a mistake fails the reload', first.attempt('systemctl reload dfs-server')[0] != 0)
+    wait_for('its cause in the journal', lambda: 'decimal point' in first.type('journalctl'))
+    c.ok('and holds an upgrade back', 'old program' in first.type('/var/lib/dpkg/info/dfs.postinst configure 1'))
+    first.type(f'install -d -o dfs /disk2; sed -i "s/3,5/3.5/; s#= /data/dfs#&,/disk2#" {INI}; systemctl reload dfs-server')
+    wait_for('the status', lambda: first.show('StatusText').endswith('a restart is needed for dir'))
+    c.equal('the same process has the new value', (first.show('MainPID'), json_of(ask(f'{first.host}:8080', '/status')[2])['Scrub']['Days']),
+            (pid, 3.5))
+
+
+def upgrade():
+    script, load = upgrading['Upgrade a cluster'], Load()
+    try:
+        for node in nodes if WHOLE else [first]:
+            pid, options = node.show('MainPID'), node.path(INI).read_text()
+            bring(node, packages[1])
+            load.goes_on()
+            load.victim = node
+            node.type(script)
+            c.ok('a new process with the old options', node.show('MainPID') not in (pid, '0') and node.path(INI).read_text() == options)
+        load.goes_on()
+    finally:
+        load.stop()
+    print(f'{len(load.files)} writes and as many reads, {load.retries} tried again')
+    if WHOLE:  # beside other tests a second node may stand still meanwhile
+        c.equal('no request failed twice', load.failed, [])
+    missed = [x for x in load.files if not read(first, *x)]  # a server whose lease has just lapsed says to try again
+    c.ok('every file is there', wait_quiet(lambda: all(read(first, *x) for x in missed)), [fid for fid, _ in missed])
+    c.ok('a second disk needs only dfs.ini', first.path('/disk2/dfs.cluster').exists())
+
+
+def s3():
+    recipe = commands_of('docs/s3.md')
+    rclone = 'export $(grep ^AWS /etc/dfs/s3.keys); rclone --retries 1 --low-level-retries 1 '
+
+    def has_objects():
+        return first.attempt(rclone + 'cat dfs:first/by-s3cmd | cmp - sample')[0] == 0
+    shutil.copy(WEED, first.path('/usr/local/bin/weed'))
+    first.type(recipe.pop('Set up the gateway'))
+    first.type(recipe.pop('Use S3 clients'))
+    c.equal('the list', first.type(rclone + 'lsf dfs:first').split(), ['by-rclone', 'by-s3cmd'])
+    c.equal('nothing without a key', ask(f'{first.host}:8333', '/first/by-s3cmd')[0], 403)
+    c.equal('the filer is not reached from outside', ask(f'{first.host}:8888', '/', timeout=2)[0], 0)
+    copies = [p.name for n in nodes for folder in ('/data/dfs', '/disk2') for p in n.path(folder).glob('first_*.dat')]
+    c.equal('the bucket has two copies', {copies.count(name) for name in copies}, {2})
+    first.type('systemctl kill -s KILL dfs-filer; systemctl restart dfs-filer dfs-s3')
+    wait_for('the names after a kill', has_objects, 180)
+    first.type(recipe.pop('Back up the names'))
+    first.type('systemctl stop dfs-s3 dfs-filer; rm -r /var/lib/dfs-filer; systemctl start dfs-s3')
+    wait_for('an empty gateway', lambda: first.attempt(rclone + 'lsf dfs:') == (0, ''), 180)
+    first.type(recipe.pop('Restore the names'))
+    wait_for('the names from their backup', has_objects, 180)
+    c.equal('all of s3.md was typed', recipe, {})
+
+
+def watchdog():
+    node, folder = nodes[1], '/etc/systemd/system/dfs-server.service.d'
+    node.type(f'mkdir {folder}; printf "[Service]\\nWatchdogSec=8\\nLimitCORE=0\\n" >{folder}/short.conf; systemctl daemon-reload; '
+              'systemctl restart dfs-server; sleep 12')
+    c.equal('a sound daemon is left alone', node.show('NRestarts'), '0')
+    node.type('systemctl kill -s STOP dfs-server')
+    wait_for('a new start', lambda: node.show('NRestarts') == '1' and node.show('ActiveState') == 'active')
+
+
+def purge():
+    first.type(steps.pop('Uninstall'))
+    c.equal('nothing listens', first.type('ss -Hltn'), '')
+    c.equal('nothing is left', first.type(f'find /etc/systemd /lib/systemd /usr/bin -name "dfs*"; test ! -e {INI}'), '')
+    c.ok('but the store', first.path('/data/dfs/dfs.cluster').exists() and first.path('/var/lib/dfs/state').exists())
+    c.equal('all was typed but what soak_array.py types', [heading[0] for heading in steps], ['1', '2'])
+
+
+def from_released_units(units, ignored):
+    """ignored: lines of dfs.ini that these units overrode."""
+    node = Container(world)
+
+    def released(name):
+        return output('git', 'show', f'{BEFORE_SETS}:conf/{name}', cwd=ROOT) + '\n'
+
+    def places():
+        return node.type('ss -Hltn | awk "{print \\$4}" | sort; find / -xdev -name state -o -name dfs.cluster | sort')
+    shutil.copy(RELEASE, node.path('/usr/local/bin/dfs'))
+    node.type('id dfs || useradd --system dfs; install -d -o dfs -g dfs /data/dfs /other; mkdir /etc/dfs')
+    options = released('dfs.ini') + f'ip = {node.host}\nmaster = {node.host}:9333\nport = 8099\nmax = 5\n'
+    node.path(INI).write_text(options + ignored)
+    for unit in units.split():
+        node.path(f'/etc/systemd/system/{unit}.service').write_text(released(unit + '.service'))
+    node.type(f'systemctl daemon-reload; systemctl enable --now {units}')
+    wait_for('a write', lambda: write(node, b'first'))
+    fid, before = write(node, b'old'), places()
+    bring(node, packages[0])
+    c.ok('the package names what hides it', 'hides the unit' in node.type(INSTALL))
+    node.type(f'cp --remove-destination /usr/bin/dfs /usr/local/bin; systemctl restart {units}')
+    wait_for('the file under the old units', lambda: read(node, fid, b'old'))
+    c.equal('old units, new program: the same folders and ports', places(), before)
+    switch = upgrading['From units that were installed by hand'].replace('dfs-server', units)
+    c.ok('a line that had no effect is refused', 'is in use' in node.attempt(switch.replace(units, units.split()[0]))[1])
+    node.path(INI).write_text(options)
+    node.type(switch)
+    wait_for('the file under the new units', lambda: read(node, fid, b'old'))
+    c.equal('new units: the same folders and ports', (places(), set(node.show('Type', units).split())), (before, {'notify'}))
+
+
+def from_the_last_release():
+    from_released_units('dfs-server', 'dir = /other\n')
+    from_released_units('dfs-master dfs-volume', '[master]\ndir = /other\n')
+
+
+with Network() as world:
+    pool = concurrent.futures.ThreadPoolExecutor(4)
+    packages = [pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_folder(), version, cwd=ROOT) for version in '12']
+    first, *_ = nodes = [Container(world) for _ in range(3)]
+    three_nodes()
+    for case in [reload, upgrade, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge]:
+        run_case(c, case)
+c.done()

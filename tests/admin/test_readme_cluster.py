@@ -1,0 +1,46 @@
+#!/usr/bin/env python3
+"""The README's three nodes, command by command, at an address of the loopback network that nobody else uses.
+scale: full
+tier: quick"""
+import contextlib
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.rig import PATIENCE_S, ROOT, Checks, arguments, temp_folder
+
+o = arguments(__doc__)
+c = Checks()
+with open(os.path.join(ROOT, 'README.md')) as f:
+    COMMANDS = re.search(r'^## Three nodes.*?```\n(.*?)```', f.read(), re.S | re.M).group(1)
+
+
+def follow_readme(victim, host):
+    """victim: the state that the status shows for the node that is killed."""
+    folder = temp_folder()
+    for port in (9331, 9332, 9333):
+        socket.create_server((host, port)).close()  # an error when a master of this machine listens at every address
+    os.symlink(o.dfs, folder + '/dfs')
+    with open(folder + '/dfs.ini', 'w') as f:
+        f.write(f'[common]\nip = {host}\n')
+    number = f"$(until ./dfs cluster status -master $M | grep -m1 -oP ':933\\K.(?=  +{victim})'; do sleep 0.1; done)"
+    script = COMMANDS.replace('127.0.0.1', host).replace('node1.pid', f'node{number}.pid')
+    shell = subprocess.Popen(['bash', '-c', script + 'kill $(jobs -p); wait'], cwd=folder, stdout=subprocess.PIPE,
+                             stderr=subprocess.STDOUT, text=True, start_new_session=True)
+    try:
+        text = shell.communicate(timeout=PATIENCE_S)[0]
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+    c.ok(f'one that {victim} is killed: writing goes on', '"fid"' in text and '"error"' not in text, text)
+    c.ok('and reading', os.path.exists(folder + '/h.txt') and open(folder + '/h.txt').read() == 'hello\n', text)
+    c.ok('the status misses it', 'does not answer' in text.rpartition('"fid"')[2], text)
+
+
+for i, state in enumerate(('leads', 'follows')):
+    follow_readme(state, f'127.51.{os.getpid() % 256}.{i + 1}')
+c.done()

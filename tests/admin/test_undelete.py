@@ -1,0 +1,450 @@
+#!/usr/bin/env python3
+"""dfs undo and dfs purge: through vacuum, restart, repair and a move; dropped collections; a disk that runs low.
+scale: every
+it waits
+tier: quick"""
+import fcntl
+import gzip
+import json
+import os
+import pathlib
+import random
+import re
+import shutil
+import struct
+import subprocess
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import Client, ask, metric, nodes_of, preload, run, small_disk, vacuum
+from kit.rig import PATIENCE_S, Checks, Process, arguments, temp_folder, weed_binary
+from kit.tokens import certificates, cluster_key, write_toml
+from kit.cluster import side_by_side
+from kit.network import preloaded
+from kit.dat import volume_of
+from kit.store import BINARY, Store
+
+o = arguments(__doc__)
+checks = Checks()
+MB = 1 << 20
+
+
+def noise(count):
+    return random.Random(count).randbytes(count)
+
+
+def dfs(s, command, *words):
+    return run([o.dfs, *command.split(), '-master=' + s.masters, *words])
+
+
+def expect(c, what, outcome, status, *texts):
+    c.ok(what, outcome[0] == status and all(x in outcome[1] for x in texts), outcome)
+
+
+def first(s, fid):
+    return s.wait('a server', lambda: s.listed(volume_of(fid)))[0]
+
+
+def delete(s, *fids):
+    for fid in fids:
+        s.wait('a delete', lambda fid=fid: first(s, fid).delete(fid) in (202, 404))
+
+
+def write(s, fid, data, headers=BINARY):
+    s.wait('a write', lambda: ask(first(s, fid).volume, '/' + fid, 'PUT', data, headers)[0] in (201, 204))
+
+
+def files_with(s, data, pattern='**/*'):
+    def has(path):
+        try:
+            return data in path.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+    return [p for v in s.volume_nodes for p in pathlib.Path(v.data).glob(pattern) if has(p)]
+
+
+def vacuum_away(s, data):
+    s.wait('the vacuum', lambda: [vacuum(s.leader().master)] and not files_with(s, data, '*.dat'))
+
+
+def boxed(s, data):
+    fid = s.put(data, '000')
+    delete(s, fid)
+    vacuum_away(s, data[:99])
+    return fid
+
+
+def everywhere(s, fid):
+    return s.wait('copies that answer', lambda: 503 not in (got := [v.read(fid) for v in s.calm().listed(volume_of(fid))]) and got)
+
+
+def attic_bytes(v):
+    return sum(x['attic_bytes'] for x in v.get('/status')['DiskStatuses'])
+
+
+def dropped(v):
+    """The files go first."""
+    return not v.dats() and (status := v.status()) and not status.get('Volumes')
+
+
+def put_chunked(s, parts):
+    chunks = [{'fid': s.put(x), 'offset': sum(map(len, parts[:i])), 'size': len(x)} for i, x in enumerate(parts)]
+    fid = s.assign()[0]
+    write(s, fid + '?cm=true', json.dumps({'size': sum(map(len, parts)), 'chunks': chunks}).encode())
+    return fid
+
+
+def it_holds_through_vacuum_restart_repair_and_a_move(c):
+    with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+        files = {s.put(x): x for x in (b'', noise(100), noise(3 * MB), noise(101), noise(102))}
+        empty, small, large, changed, late = files
+        chunked, text = put_chunked(s, [noise(103), noise(104)]), s.assign()[0]
+        write(s, text, gzip.compress(b'text' * 99), {'Content-Type': 'text/x-mine', 'Content-Encoding': 'gzip', 'Seaweed-A': 'b'})
+        files |= {chunked: noise(103) + noise(104), text: b'text' * 99}
+        write(s, changed, b'a mistake')
+        delete(s, empty, large, chunked, text, small)
+        vacuum_away(s, files[small])
+        delete(s, late)
+        a, b = (v.restart() for v in s.volume_nodes)
+        s.calm()
+        s.wait('the space is shown',
+               lambda: 3 * MB < attic_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
+        a.kill()
+        heirs = [s.add_server().start()]
+        s.wait('the repair', lambda: set(s.full(volume_of(small))) == {b, *heirs})
+        heirs.append(s.add_server().start())
+        s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
+        s.wait('its end', lambda: all(set(s.full(x)) == set(heirs) for x in s.sets()))
+        b.end()
+        for fid in empty, small, large, late, chunked:
+            c.ok('readDeleted has it', everywhere(s, fid + '?readDeleted=true') == [files[fid]] * 2)
+        c.equal('but not for another cookie', everywhere(s, small[:-8] + '00000001?readDeleted=true'), [404] * 2)
+        expect(c, 'a dry run says what it would replace', dfs(s, 'undo', '-dry', *files), 0, 'would come back', 'in place of')
+        c.equal('and does nothing', everywhere(s, small), [404] * 2)
+        for box in pathlib.Path(min(heirs, key=lambda v: v.volume).data).glob('dfs.attic/*.box'):
+            box.write_bytes(box.read_bytes().replace(files[small], bytes(100)))
+        expect(c, 'undo, though one box is damaged', dfs(s, 'undo', *files), 0, small + ' is back')
+        c.equal('all is back on both', [f for f, data in files.items() if everywhere(s, f) != [data] * 2], [])
+        c.equal('whose files agree', s.differences(volume_of(small)), {})
+        headers = {k.lower(): v for k, v in ask(heirs[0].volume, '/' + text)[1].items()}
+        c.equal('with type and pairs', (headers['content-type'], headers['a']), ('text/x-mine', 'b'))
+        dfs(s, 'undo', changed)
+        c.equal('an undo can be undone', everywhere(s, changed), [b'a mistake'] * 2)
+
+
+def since_a_time_with_keys_and_tls(c):
+    with Store(o.dfs, servers=1, server_options=['-index=leveldb']).up(0) as s:
+        write_toml(s[0].folder, certificates(s[0].folder) | cluster_key(s[0].folder))  # for the next start
+        keys = f'-security={s[0].folder}/security.toml'
+        early, gone, changed = (s.put(noise(n), '000') for n in (100, 101, 102))
+        other = s.put(b'other', '000', 'collection=other')
+        delete(s, early)
+        time.sleep(1)
+        since = time.strftime('-since=%H:%M:%S', time.localtime(time.time()))  # strftime's own clock lags by a tick
+        write(s, changed, b'second')
+        delete(s, other, gone)
+        vacuum_away(s, noise(101))
+        write(s, changed, b'third')
+        v, = s.volume_nodes
+        c.equal('readDeleted', v.read(gone + '?readDeleted=true'), noise(101))
+        for node in s.everybody():
+            node.options = [*node.options, keys]
+            node.restart()
+        s.wait('a dry run', lambda: '3 single files would' in dfs(s, 'undo', keys, since, '-dry')[1])
+        s.wait('the master says who is away', lambda: 'does not say' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
+        expect(c, 'not without the keys', dfs(s, 'purge', '-all'), 1, '-security')
+        expect(c, 'one collection', dfs(s, 'undo', keys, since, '-collection=other'), 0, '1 single file came')
+        expect(c, 'the rest', dfs(s, 'undo', keys, since), 0, '2 single files came')
+        expect(c, 'again changes nothing', dfs(s, 'undo', keys, since), 0, '0 single files')
+        c.equal('all is as it was then', [v.read(f) for f in (early, gone, changed, other)], [404, noise(101), noise(102), b'other'])
+        for words in [], ['x'], ['-since=25:00'], ['-since=2999-01-01'], ['-since=2020-02-30'], ['-collection=a', gone]:
+            expect(c, f'undo {words}', dfs(s, 'undo', *words), 2)
+        expect(c, 'purge of nothing', dfs(s, 'purge'), 2)
+        for word, text in (early[:-8] + '00000001', 'id is wrong'), ('99,0100000001', 'no server'), ('-collection=x', 'no server'):
+            expect(c, f'undo {word}', dfs(s, 'undo', keys, word), 1, text)
+
+
+def a_vacuum_comes_in_between(c):
+    """The tool is held by its output.  Afterwards the server must not read its whole index for each file."""
+    def bytes_read():
+        return int(re.search(r'rchar: (\d+)', pathlib.Path(f'/proc/{v.process.pid}/io').read_text())[1])
+
+    with Store(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up(0) as s:
+        first_id, v = s.assign('000', 'count=1200')
+        fids = [f'{first_id}_{n}' for n in range(1, 1200)]
+        client = Client(v.volume)
+        c.equal('the writes', {client('PUT', '/' + fid, fid.encode(), BINARY)[0] for fid in fids}, {201})
+        c.equal('the deletes', {client('DELETE', '/' + fid)[0] for fid in fids[:150]}, {202})
+        out, into = os.pipe()
+        fcntl.fcntl(into, fcntl.F_SETPIPE_SZ, 4096)
+        os.write(into, bytes(4096))
+        with subprocess.Popen([o.dfs, 'undo', '-master=' + s.masters, '-since=1h'], stdout=into) as tool, open(out, 'rb') as said:
+            os.close(into)
+            s.wait('its start', lambda: v.read(fids[0]) != 404)
+            s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.log_text())
+            left, before = [fid for fid in fids[:150] if v.read(fid) == 404], bytes_read()
+            c.ok('the rest comes back', left and b'150 single files came' in said.read() and tool.wait() == 0)
+        c.ok('at little cost', bytes_read() - before < len(left) * 17 * len(fids), bytes_read() - before)
+        c.equal('as it was', [fid for fid in fids[:150] if v.read(fid) != fid.encode()], [])
+
+
+def a_refused_write_stays_away(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        s.put(b'there')
+        fid = s.calm().assign()[0]
+        a, b = s.volume_nodes
+        s[0].freeze()  # or b might be out of the set before the write
+        b.kill()
+        c.ok('it is refused, but was stored', a.write(fid, noise(100)) >= 500 and files_with(s, noise(100)))
+        s[0].thaw()
+        a.restart()
+        b.start()
+        expect(c, 'undo', dfs(s.calm(), 'undo', fid), 1, 'no such version')
+        vacuum_away(s, noise(100))
+        c.equal('no box has it', files_with(s, noise(100)), [])
+
+
+def a_sister_is_away_for_a_moment(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        fid = s.put(b'first')
+        write(s, fid, b'second')
+        a, b = s.calm().volume_nodes
+        b.end()
+        s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master) and a.read(fid) == b'second')
+        tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.folder, 'undo')
+        s.wait('a refusal', lambda: tool.log_text() or tool.p.poll() is not None)
+        b.start()
+        expect(c, 'undo waits for it', (tool.p.wait(PATIENCE_S), tool.log_text()), 0, 'trying again', fid + ' is back')
+        c.equal('on both', everywhere(s, fid), [b'first'] * 2)
+
+
+def a_dropped_collection_comes_back(c):
+    with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+        def drop():
+            s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics')[0] < 500 and dropped(a))
+
+        a, b = s.volume_nodes
+        kept, gone = (s.put(noise(n), '001', 'collection=pics') for n in (100, 101))
+        single = s.put(b'single', '000', 'collection=pics')
+        s.calm()
+        drop()
+        s.wait('both', lambda: dropped(b))
+        expect(c, 'a file of it', dfs(s, 'undo', kept), 1, '-collection')
+        expect(c, 'at once', dfs(s, 'undo', '-collection=pics'), 0, 'with 2 files in 2 copies')
+        c.equal('it is read', everywhere(s, kept) + everywhere(s, single), [noise(100)] * 2 + [b'single'])
+        b.end()
+        delete(s, gone)
+        drop()
+        s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master))
+        expect(c, 'while a server is away', dfs(s, 'undo', '-dry', '-collection=pics'), 1, 'waits for ' + b.volume)
+        b.start()
+        s.settled()
+        s.wait('its drop', lambda: dropped(b))
+        expect(c, 'when it is back', dfs(s, 'undo', '-collection=pics'), 0, 'with 1 file in 1 copy')
+        s.wait('the second copy', lambda: dfs(s, 'cluster', '-now', 'repair') and len(s.full(volume_of(kept))) == 2)
+        c.equal('the copy that was behind does not count', everywhere(s, kept) + everywhere(s, gone), [noise(100)] * 2 + [404] * 2)
+        write(s, kept, b'new')
+        drop()
+        s.wait('both', lambda: dropped(b))
+        expect(c, 'purge', dfs(s, 'purge', '-collection=pics'), 0)
+        c.equal('leaves nothing', files_with(s, noise(100)) + files_with(s, noise(101)), [])
+
+
+def a_dropped_collection_has_lost_a_server(c, fate):
+    with Store(o.dfs).up() as s:
+        fid = s.put(b'kept', '001', 'collection=pics')
+        a, b = s.calm().volume_nodes
+        b.kill()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(a))
+        if fate == 'drained':
+            s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', b.volume)[0] == 0)
+        else:
+            b.wipe().start()
+            s.settled()
+        expect(c, 'undo', dfs(s, 'undo', '-collection=pics'), 0, 'in 1 copy')
+        s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
+
+
+def a_drop_is_under_way(c):
+    with Store(o.dfs) as s:
+        slow, quick = s.volume_nodes
+        switch = pathlib.Path(slow.folder, 'slow')
+        slow.env = preloaded(slow, preload('slow_disk'), SLOW_DISK=str(switch))
+        s.up()
+        fids = [s.put(b'x', '000', f'collection=pics&dataNode={v.volume}') for v in s.volume_nodes]
+        second = volume_of(fids[1])
+        s.calm()
+        switch.write_text('for good')
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
+        s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
+        expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is back')
+        switch.unlink()
+        s.wait('its end, and the half that is back', lambda: dropped(slow) and s.full(second) == [quick])
+        expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
+        s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
+
+
+def a_drop_is_as_old_as_its_first_copy(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        s.put(b'x', '001', 'collection=pics')
+        away, stays = sorted(s.calm().volume_nodes, key=lambda v: v.volume)
+        away.end()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(stays))
+        time.sleep(1)
+        since = time.strftime('-since=%H:%M:%S', time.localtime(time.time()))
+        away.start()
+        s.settled()
+        s.wait('its drop', lambda: dropped(away))
+        expect(c, 'it is older', dfs(s, 'undo', since), 0, '0 volumes')
+        expect(c, 'but kept', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
+
+
+def a_volume_that_opens_slowly_stays(c):
+    """Meanwhile its server asks the master for the set of the copy that it has dropped."""
+    with Store(o.dfs, master_options=['-repairDelay=1h']) as s:
+        switch = pathlib.Path(s[0].folder, 'slow')
+        for v in s.volume_nodes:
+            v.env = preloaded(v, preload('slow_disk'), SLOW_OPEN=str(switch))
+        fid = s.up().put(b'x', '001', 'collection=pics')
+        s.calm()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and all(map(dropped, s.volume_nodes)))
+        switch.touch()
+        expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
+        switch.unlink()
+        c.equal('both have it', everywhere(s, fid), [b'x'] * 2)
+        c.equal('none was set aside', [v for v in s.volume_nodes if 'is set aside' in v.log_text()], [])
+
+
+def purge_names_a_second_dat(c):
+    with Store(o.dfs, servers=1).up(0) as s:
+        v, = s.volume_nodes
+        fid, other = s.put(noise(100), '000'), temp_folder()
+        second = shutil.copy(v.dats()[volume_of(fid)], other)
+        delete(s, fid)
+        v.end()
+        v.start(f'-dir={v.data},{other}')
+        s.settled()
+        s.wait('the volume', lambda: v.read(fid) == 404)
+        expect(c, 'it has the file', dfs(s, 'purge', fid), 1, 'TakenIds')
+        os.unlink(second)
+        expect(c, 'without it', dfs(s, 'purge', fid), 0)
+
+
+def purge_reaches_every_copy(c):
+    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+        secret, spared, live = (s.put(noise(n)) for n in (100, 101, 102))
+        chunked = put_chunked(s, [noise(103), noise(104)])
+        a, b = s.volume_nodes
+        former = s.add_server().start()
+        shutil.copy(a.dats()[volume_of(secret)], f'{former.data}/{volume_of(secret)}.aside-{int(time.time())}-dat')
+        write(s, secret, noise(105))
+        delete(s, spared)
+        vacuum_away(s, noise(101))
+        delete(s, secret, chunked)
+        s.settled()
+        b.end()
+        s.wait('it is missed', lambda: s.listed(volume_of(secret)) == [a])
+        expect(c, 'it names who is away', dfs(s, 'purge', secret), 1, b.volume)
+        b.start()
+        expect(c, 'then', dfs(s.calm(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there',
+               'The chunk ')
+        c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
+        expect(c, 'an id that has nothing', dfs(s, 'purge', secret), 0, 'or the id is wrong')
+        expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is back')
+        c.equal('the others are whole', everywhere(s, spared) + everywhere(s, live), [noise(101)] * 2 + [noise(102)] * 2)
+
+
+def the_oldest_make_room(c):
+    with small_disk('64m') as disk, Store(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        v.data = disk
+        s.up(0)
+        reserve, fids = shutil.disk_usage(disk).used, []
+        for n in 14, 13, 2:
+            fids.append(boxed(s, noise(n * MB)))
+            s.wait('the room of the old .dat', lambda: shutil.disk_usage(disk).used < reserve + attic_bytes(v) + MB)
+        s.wait('all three are kept', lambda: attic_bytes(v) // MB == 29)
+        c.equal('no write is refused', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
+        c.equal('the newest is left', [dfs(s, 'undo', f)[0] for f in fids], [1, 1, 0])
+
+
+def a_snapshot_holds_the_room(c):
+    with small_disk('32m') as disk, Store(o.dfs, servers=1, server_options=['-minFreeSpace=8MiB']) as s:
+        v, = s.volume_nodes
+        v.data, attic = disk, pathlib.Path(disk, 'dfs.attic')
+        s.up(0)
+        for n in range(4):
+            boxed(s, noise(MB + n))
+        snapshot = shutil.copytree(attic, f'{disk}/snapshot', copy_function=os.link)
+        v.freeze()  # while the free space changes it cannot tell what a removal has freed
+        pathlib.Path(disk, 'other').write_bytes(bytes(shutil.disk_usage(disk).free - 4 * MB))
+        v.thaw()
+        s.wait('a look at the space', lambda: 'is low on space' in v.log_text() and 'frees no room' in v.log_text())
+        c.equal('two have gone', len(os.listdir(attic)), 2)
+        shutil.rmtree(snapshot)
+        s.wait('that the rest makes room', lambda: not os.listdir(attic))
+
+
+def the_clock_jumps_a_month(c):
+    with Store(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        clock = pathlib.Path(v.folder, 'clock')
+        clock.write_bytes(bytes(8))
+        v.env = preloaded(v, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        fids = [boxed(s.up(0), noise(100)), s.put(noise(101), '000')]
+        delete(s, fids[1])
+        with clock.open('r+b') as f:
+            f.write(struct.pack('q', 30 * 86400))
+        vacuum_away(s, noise(101))
+        for what in 'both are kept', 'also by a start':
+            s.wait('the line', lambda: 'clock has jumped' in v.process.log_text() and v.read(fids[0]) == 404)
+            c.equal(what, [v.read(fid + '?readDeleted=true') for fid in fids], [noise(100), noise(101)])
+            v.restart()
+
+
+def the_attic_cannot_be_written(c):
+    with Store(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        pathlib.Path(v.data, 'dfs.attic').touch()  # which stops root, too
+        boxed(s.up(0), noise(100))
+        c.ok('the vacuum tells what it has cost',
+             'dfs.attic cannot be written' in v.log_text() and metric(v.volume, 'dfs_volume_attic_losses_total'))
+
+
+def a_move_counts_what_it_cannot_take(c):
+    with Store(o.dfs).up() as s:
+        source = first(s, boxed(s, noise(100)))
+        target, = set(s.volume_nodes) - {source}
+        box, = pathlib.Path(source.data).glob('dfs.attic/*.box')
+        box.unlink()
+        box.symlink_to(box)
+        s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', source.volume)[0] == 0)
+        s.wait('its end', lambda: all(s.full(x) == [target] for x in s.sets()))
+        c.ok('it is told', 'is not copied here' in target.log_text() and metric(target.volume, 'dfs_volume_attic_losses_total'))
+
+
+def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
+    with Store(o.dfs, servers=1).up(0) as s:
+        v, = s.volume_nodes
+        kept, gone, options = s.put(b'kept', '000'), s.put(noise(100), '000'), v.options
+        delete(s, gone)
+        vacuum_away(s, noise(100))
+        v.end()
+        expect(c, 'dfs fix', run([o.dfs, 'fix', v.data]), 0)
+        v.become_weed(weed_binary()).start()
+        s.wait('SeaweedFS', lambda: v.read(kept) == b'kept' and 'cannot purge' in dfs(s, 'purge', '-all')[1])
+        c.ok('the box is still there', files_with(s, noise(100)))
+        v.kill().dfs, v.options = o.dfs, [*options, '-undoDays=0.00001']
+        v.start()
+        s.wait('its end', lambda: not files_with(s, noise(100)) and v.read(gone + '?readDeleted=true') == 404)
+
+
+side_by_side(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in ('drained', 'wiped')),
+                      it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
+                      a_dropped_collection_comes_back, purge_reaches_every_copy,
+                      the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
+                      the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
+                      a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
+                      a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
+checks.done()

@@ -1,0 +1,242 @@
+#!/usr/bin/env python3
+"""Pictures in the size that is asked for: all formats, however they are stored; what is no picture, too large or damaged; clients that
+go away; many at once.
+scale: asan
+tier: quick"""
+import contextlib
+import glob
+import gzip
+import json
+import os
+import random
+import re
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+import zlib
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, form, raw
+from kit.rig import Checks, Server, arguments, temp_folder, wait_for
+
+o = arguments(__doc__)
+c = Checks()
+s = Server(o.dfs, options=['-volume.poolMB=64'])
+LEFT, RIGHT = (20, 200, 20), (200, 30, 30)
+
+
+def chunk(name, data):
+    return struct.pack('>I', len(data)) + name + data + struct.pack('>I', zlib.crc32(name + data))
+
+
+def png(width, height, noise=0):
+    """Left half green, right half red; noise: random bytes instead, which no compression makes small."""
+    row = b'\0' + bytes(LEFT) * (width // 2) + bytes(RIGHT) * (width - width // 2)
+    rows = random.Random(noise).randbytes(len(row) * height) if noise else row * height
+    if noise:
+        rows = b''.join(b'\0' + rows[i + 1:i + len(row)] for i in range(0, len(rows), len(row)))
+    return (b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', width, height, 8, 2, 0, 0, 0)) +
+            chunk(b'IDAT', zlib.compress(rows, 1)) + chunk(b'IEND', b''))
+
+
+def size_of(data):
+    """(format, width, height)"""
+    if data[:4] == b'\x89PNG':
+        return ('png', *struct.unpack('>II', data[16:24]))
+    if data[:3] == b'GIF':
+        return ('gif', *struct.unpack('<HH', data[6:10]))
+    if data[:4] == b'RIFF':
+        at = data.find(b'\x9d\x01\x2a')
+        return ('webp', *(x & 0x3fff for x in struct.unpack('<HH', data[at + 3:at + 7])))
+    if data[:2] == b'\xff\xd8':
+        at = 2
+        while data[at + 1] not in (0xc0, 0xc1, 0xc2):
+            at += 2 + struct.unpack('>H', data[at + 2:at + 4])[0]
+        return ('jpeg', *reversed(struct.unpack('>HH', data[at + 5:at + 9])))
+    return data[:20]
+
+
+def store(name, data, query='', headers=None, kind='image/png'):
+    fid = s.assign()['fid']
+    body, more = form(data, name, kind)
+    status, _, answer = ask(s.volume, f'/{fid}{query}', 'POST', body, {**more, **(headers or {})})
+    c.ok(f'{name} is stored', status in (200, 201), (status, answer[:200]))
+    return fid
+
+
+def scaled(fid, query, **kw):
+    return ask(s.volume, f'/{fid}?{query}', **kw)
+
+
+# Each format, made of the one before.
+picture, ends = png(400, 200), {'jpg': 'jpeg', 'gif': 'gif', 'webp': 'webp', 'png': 'png'}
+for ending, kind in ends.items():
+    _, head, made = scaled(store('a.' + ending, picture), 'width=300')
+    c.equal(f'a picture for .{ending}', (head['content-type'], *size_of(made)), ('image/' + kind, kind, 300, 150))
+    fid = store('b.' + ending, made, kind='image/' + kind)
+    for query, want in (('width=100', (100, 50)), ('height=50', (100, 50)), ('width=60&height=60', (60, 60)),
+                        ('width=60&height=60&mode=fit', (60, 30)), ('width=50&height=40&mode=fill', (50, 40)),
+                        ('width=1000', (300, 150)), ('crop_x1=10&crop_y1=20&crop_x2=60&crop_y2=50', (50, 30))):
+        status, head, body = scaled(fid, query)
+        c.equal(f'{ending}: {query}', (status, *size_of(body)), (200, kind, *want))
+        c.equal(f'{ending}: {query}: type', head.get('content-type'), 'image/' + kind)
+    whole = scaled(fid, 'width=100')
+    c.equal(f'{ending}: HEAD', scaled(fid, 'width=100', method='HEAD')[1]['content-length'], str(len(whole[2])))
+    part = scaled(fid, 'width=100', headers={'Range': 'bytes=10-19'})
+    c.equal(f'{ending}: a range of the new picture', (part[0], part[2]), (206, whole[2][10:20]))
+    c.equal(f'{ending}: not modified', scaled(fid, 'width=100', headers={'If-None-Match': whole[1]['etag']})[0], 304)
+
+# It looks like the whole one: each thing where it was, in its colour, and nothing to be seen where nothing was.
+def pixels(data):
+    """The first row of a PNG of 8 bits a channel: [(red, green, blue, opacity)]."""
+    at, rows, channels = 8, b'', 4 if data[25] == 6 else 3
+    while at < len(data):
+        n = struct.unpack('>I', data[at:at + 4])[0]
+        rows += data[at + 8:at + 8 + n] if data[at + 4:at + 8] == b'IDAT' else b''
+        at += 12 + n
+    rows, width = zlib.decompress(rows), struct.unpack('>I', data[16:20])[0]
+    out = bytearray(rows[1:1 + width * channels])
+    left = {0: lambda _: 0, 1: lambda a: a, 2: lambda _: 0, 3: lambda a: a // 2, 4: lambda a: a}[rows[0]]
+    for i in range(channels, len(out)):
+        out[i] = out[i] + left(out[i - channels]) & 255
+    return [(*out[i:i + 3], out[i + 3] if channels == 4 else 255) for i in range(0, len(out), channels)]
+
+
+def halves(left, right, kind, before=b''):
+    """400 x 200, of 8 bits a channel."""
+    return (b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', 400, 200, 8, kind, 0, 0, 0)) + before +
+            chunk(b'IDAT', zlib.compress((b'\0' + bytes(left) * 200 + bytes(right) * 200) * 200)) + chunk(b'IEND', b''))
+
+
+fid = store('c.png', picture)
+for query, want in (('width=100', [LEFT] * 50 + [RIGHT] * 50), ('crop_x1=0&crop_y1=0&crop_x2=190&crop_y2=200&width=10', [LEFT] * 10),
+                    ('crop_x1=210&crop_y1=0&crop_x2=400&crop_y2=200&width=10', [RIGHT] * 10)):
+    got = pixels(scaled(fid, query)[2])
+    c.ok(f'{query}: each colour where it was', len(got) == len(want) and
+         all(abs(a - b) < 3 for g, w in zip(got, want) for a, b in zip(g, (*w, 255))), got)
+half_seen = halves((255, 255, 255, 255), (0, 0, 0, 0), 6)
+got = pixels(scaled(store('c.png', half_seen), 'width=93')[2])
+c.ok('what is transparent does not darken what is beside it', got[0] == (255,) * 4 and got[-1][3] == 0 and
+     all(min(p[:3]) > 250 for p in got if p[3] > 0), got)
+got = pixels(scaled(store('c.png', halves(LEFT, RIGHT, 2, chunk(b'tRNS', struct.pack('>HHH', *RIGHT)))), 'width=100')[2])
+c.equal('a colour that stands for nothing', (got[0][3], got[-1][3]), (255, 0))
+for name, data, seen in (('all of it is seen', picture, 0), ('half of it', half_seen, 1)):
+    gif = scaled(store('c.gif', data), 'width=100')[2]
+    at = gif.find(b'\x21\xf9\x04')
+    c.equal(f'as GIF, {name}', gif[at + 3] & 1 if at != -1 else 0, seen)
+
+# A camera that was held upright says so beside the pixels, as it says which colours it means.
+jpeg = scaled(store('c.jpg', picture), 'width=300')[2]
+exif = b'\xff\xe1\0\x22Exif\0\0II*\0\x08\0\0\0\1\0\x12\1\3\0\1\0\0\0\6\0\0\0\0\0\0\0'
+profile = b'\xff\xe2\0\x20ICC_PROFILE\0\1\1' + b'sixteen bytes...'
+got = scaled(store('c.jpg', jpeg[:20] + exif + profile + jpeg[20:]), 'width=100')[2]
+c.ok('a JPEG keeps both', size_of(got) == ('jpeg', 100, 50) and b'\x01\x12\0\3\0\0\0\1\0\6' in got and profile in got, got[:100])
+
+out = raw(s.volume, f'GET /{fid}?width=100 HTTP/1.1\r\nHost: x\r\n\r\n'.encode(), half_close=True)[0]
+c.equal('who sends no more may still wait for it', out[9:12], b'200')
+
+# However it is stored.
+big = png(1200, 900, noise=1)
+c.equal('large: 3 MB', size_of(scaled(store('d.png', big), 'width=120')[2]), ('png', 120, 90))
+fid = store('e.png', gzip.compress(picture), headers={'Content-Encoding': 'gzip'})
+for headers in ({}, {'Accept-Encoding': 'gzip'}):
+    status, head, body = scaled(fid, 'width=100', headers=headers)
+    c.equal(f'stored as gzip, asked with {headers}', (head.get('content-encoding'), size_of(body)), (None, ('png', 100, 50)))
+parts, chunks = [big[:1000000], big[1000000:2000000], big[2000000:]], []
+for part in parts:
+    chunks.append({'fid': store('part', part, kind='application/octet-stream'), 'offset': sum(x['size'] for x in chunks), 'size': len(part)})
+manifest = json.dumps({'name': 'f.png', 'mime': 'image/png', 'size': len(big), 'chunks': chunks}).encode()
+c.equal('in chunks', size_of(scaled(store('f.png', manifest, '?cm=true'), 'width=120')[2]), ('png', 120, 90))
+
+# What cannot be scaled comes as it is.
+for name, data in (('no picture', b'<svg width="400"/>'), ('empty', b''), ('damaged', picture[:60] + b'xxxx' + picture[64:]),
+                   ('cut', big[:5000]), ('only a head', picture[:40])):
+    status, _, body = scaled(store('g.png', data), 'width=100')
+    c.ok(f'{name}: as it is', (status, body) == (200, data), (status, body[:100]))
+bomb = (b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', 60000, 60000, 1, 0, 0, 0, 0)) +
+        chunk(b'IDAT', zlib.compress(bytes(7501 * 60000), 9)) + chunk(b'IEND', b''))
+status, head, body = scaled(store('h.png', bomb), 'width=100')
+c.equal('450 million bytes in a small file', (status, head.get('x-dfs-reason'), body == bomb), (200, 'pixels', True))
+fid = store('h.png', picture + bytes(65 << 20))
+for query, want in (('width=100', 'size'), ('', None)):
+    status, head, body = scaled(fid, query)
+    c.equal(f'65 MB behind a picture: ?{query}', (status, head.get('x-dfs-reason'), len(body)), (200, want, len(picture) + (65 << 20)))
+fid = store('i.txt', picture, kind='text/plain')
+c.equal('another ending: as it is', scaled(fid, 'width=100')[2], picture)
+for wish in ('width=abc', 'width=-5', 'width=0&height=0', 'width=99999999999999999999', 'mode=fill'):
+    c.equal(f'{wish}: as it is', scaled(store('j.png', picture), wish)[2], picture)
+
+# Many at once, and clients that go away: the server stays small, and all others are answered.
+fid, answers = store('k.png', big), []
+
+
+def client(n):
+    if n % 4 == 0:
+        with socket.create_connection(s.volume.split(':')) as gone:
+            gone.sendall(f'GET /{fid}?width=50 HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+            time.sleep(n / 100)
+        return
+    for _ in range(100):
+        status, _, body = scaled(fid, 'width=50', timeout=120)
+        if status != 503:  # no memory for it now: ask again
+            break
+        time.sleep(0.2)
+    answers.append((status, size_of(body)))
+
+
+threads = [threading.Thread(target=client, args=(n,)) for n in range(40)]
+for t in threads:
+    t.start()
+for t in threads:
+    t.join()
+c.equal('many at once', set(answers), {(200, ('png', 50, 38))})
+c.equal('all of them', len(answers), 30)
+c.ok('the server itself stays small', o.scale != 'full' or s.rss_mb() < 300, f'{s.rss_mb():.0f} MB')
+
+# Nobody works for clients that have gone: others would wait for that.
+def worked():
+    """Processor time of the processes that have ended, in ticks."""
+    with open(f'/proc/{s.pid}/stat') as f:
+        return sum(map(int, f.read().rsplit(')', 1)[1].split()[13:15]))
+
+
+def children():
+    """Each thread has its own."""
+    out = ''
+    for path in glob.glob(f'/proc/{s.pid}/task/*/children'):
+        with contextlib.suppress(OSError), open(path) as f:
+            out += f.read()
+    return out.split()
+
+
+wait_for('the processes to end', lambda: not children())
+fid, before = store('l.png', png(4500, 4500)), worked()
+c.equal('a picture that takes time', scaled(fid, 'width=50', timeout=120)[0], 200)
+one = worked() - before
+gone = [socket.create_connection(s.volume.split(':')) for _ in range(30)]
+for x in gone:
+    x.sendall(f'GET /{fid}?width=50 HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+wait_for('the first of many', children)
+for x in gone:
+    x.close()
+c.equal('who comes after those who left', scaled(fid, 'width=51', timeout=120)[0], 200)
+c.ok('what they asked for is not made', worked() - before - one < 15 * one, (one, worked() - before))
+c.equal('SIGTERM ends the server', s.end(), 0)
+
+# A server without the library, which a wrapper hides from it: pages go on to show their pictures.
+library = re.search(r'libgd\.so\.3 .*=> (\S+)', subprocess.run(['/sbin/ldconfig', '-p'], capture_output=True, text=True).stdout).group(1)
+wrapper = os.path.join(temp_folder(), 'dfs')
+with open(wrapper, 'w') as f:
+    f.write(f"""#!/bin/sh
+exec unshare -m sh -c 'mount --bind /dev/null {library} && exec {o.dfs} "$@"' dfs "$@"
+""")
+os.chmod(wrapper, 0o755)
+s = Server(wrapper)
+status, head, body = scaled(store('m.png', picture), 'width=100')
+c.equal('without libgd', (status, head.get('x-dfs-reason'), body == picture), (200, 'image', True))
+c.ok('the log says so', s.says('libgd'))
+c.equal('SIGTERM ends that server', s.end(), 0)
+c.done()

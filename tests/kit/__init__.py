@@ -1,0 +1,1 @@
+"""The modules that the test scripts share.  tests/README.md describes them."""

@@ -1,0 +1,98 @@
+"""The end of a run: collects what every server has for the checker, and tells of violations so that their cause can be found."""
+import collections
+import contextlib
+import os
+import re
+import time
+
+from kit.rig import PATIENCE_S
+from kit import checker, dat
+from kit.checker import DONE, GONE, Copy, Volume
+from kit.workload import version_in
+
+FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'vol_dir.uuid'}
+VOLUME_FILE = re.compile(r'(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
+FINDINGS_TOLD, LINES_TOLD = 3, 20
+
+
+def leftovers(server):
+    volumes = server.dats()
+    return [f'{server}: {name}' for name in os.listdir(server.data)
+            if name not in FOLDER_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and int(m[1]) in volumes)]
+
+
+def copies_of(s, server):
+    """A copy is a .dat, whatever the masters say.  SeaweedFS sets none aside: a replaced one is unmounted, and its files stay."""
+    if server.dfs == s.dfs:
+        return server.made_dats()
+    mounted = {x['Id'] for x in server.status(PATIENCE_S)['Volumes'] or []}
+    return {volume_id: path for volume_id, path in server.dats().items() if volume_id in mounted}
+
+
+def look_at_disks(s, h):
+    """The masters must name the servers that have copies."""
+    h.unrest, h.volumes = s.unrest(), []
+    h.leftovers = [x for v in s.servers() if v.dfs == s.dfs for x in leftovers(v)]
+    dats, said, sets = {v: copies_of(s, v) for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
+    for volume_id in sorted(set(sets).union(*dats.values())):
+        holders, copies = [v for v in dats if volume_id in dats[v]], []
+        for v in holders:
+            digest = said[v].get(volume_id, {}).get('Digest')
+            copies.append(Copy(v.name, v.center, v.rack, dat.content(dats[v][volume_id]), int(digest, 16) if digest else None))
+        replication = dat.replication(dats[holders[0]][volume_id]) if holders else sets[volume_id]['Replication']
+        h.volumes.append(Volume(volume_id, replication, copies, any(v.dfs != s.dfs for v in holders)))
+        if set(listed := s.listed(volume_id)) != set(holders):
+            h.unrest += f' volume {volume_id} lies on {holders}, and a look-up names {listed};'
+
+
+def read_everything(caller):
+    h, servers, fids = caller.history, {v.name: v for v in caller.s.volume_nodes}, collections.defaultdict(set)
+    for r in h.requests:
+        if r.kind == 'write':
+            fids[dat.volume_of(r.fid)].add(r.fid)
+    h.last_reads = []
+    for volume in h.volumes:
+        for copy in volume.copies:
+            for fid in fids[volume.id]:
+                served, record = caller.peek(servers[copy.server], fid), copy.content.get(dat.key_of(fid))
+                stored = served._replace(outcome=DONE, version=version_in(fid, record.data) if record else GONE, said='on its disk')
+                h.last_reads += [served, stored]
+
+
+def audit(caller, seconds=checker.SETTLE_S):
+    """With the clients at rest: gives the store so long to put all in order, then reads every file; the violations."""
+    h, began = caller.history, time.monotonic()
+    rules = [rule for rule in checker.END_RULES if rule is not checker.wrong_at_the_end]
+    while True:
+        late = time.monotonic() > began + seconds * h.stretch
+        with contextlib.suppress(FileNotFoundError):  # a copy was set aside just now
+            look_at_disks(caller.s, h)
+            if late or not checker.violations(h, rules):
+                break
+        time.sleep(1)
+    read_everything(caller)
+    return checker.violations(h)
+
+
+def story(s, h, finding):
+    """The requests for its file, the records of that on each disk, and what the logs say of its volume."""
+    lines, volume_id = [finding.text], dat.volume_of(finding.fid) if finding.fid else finding.volume
+    until = (finding.at or time.monotonic()) + 0.5
+    if finding.fid:
+        lines += sorted(str(r) for r in h.requests if r.fid == finding.fid and r.kind != 'lookup' and r.began < until)[-LINES_TOLD:]
+        for v in s.volume_nodes:
+            with contextlib.suppress(KeyError, FileNotFoundError):
+                lines += [f'{v} has {r}' for r in dat.records(v.dats()[volume_id]) if r.key == dat.key_of(finding.fid)]
+    if volume_id:
+        about = re.compile(rf'volume {volume_id}\b|\b{volume_id}(\.dat|,[0-9a-f]{{9}})')
+        said = sorted(f'{x.partition(" ")[2]} ({n})' for n in s.everybody() for x in n.log_text().splitlines() if about.search(x))
+        lines += [x for x in said if x < checker.clock(until)][-LINES_TOLD:]
+    return '\n      '.join(lines)
+
+
+def judge(c, caller, found):
+    """A check for each rule."""
+    for rule in checker.RULES:
+        findings = found.get(rule, [])
+        told = [story(caller.s, caller.history, x) for x in findings[:1]] + [x.text for x in findings[1:][-FINDINGS_TOLD:]]
+        c.ok(rule.__doc__, not findings, '\n    '.join([f'({len(findings)} times)', *told]))

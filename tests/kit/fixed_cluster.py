@@ -1,0 +1,59 @@
+"""Three `dfs server` nodes with a cluster key, at addresses that never change, because the Raft log of a fixture names them."""
+import os
+
+from kit.util import ask, run
+from kit.tokens import write_toml
+from kit.cluster import Cluster, Node, json_of
+from kit.store import BINARY
+
+OPTIONS = ['-master.volumeSizeLimitMB=64', '-master.growth=1', '-volume.max=50', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
+MASTER_PORT, VOLUME_PORT, GRPC_OFFSET = 7333, 7080, 100
+
+
+class FixedCluster(Cluster):
+    """`root` has cluster.key and the directories n1, n2 and n3; each of those has `m` for the master and `data` for the volumes."""
+
+    def __init__(self, dfs, root, env=None):
+        super().__init__(dfs, 0, 'server', env=env)
+        os.chmod(root / 'cluster.key', 0o600)  # git does not keep the mode
+        security = {'cluster': {'key_file': str(root / 'cluster.key')}, 'guard': {'white_list': '127.0.0.0/8'}}
+        for i in (1, 2, 3):
+            node = Node(dfs, f'n{i}', 'server', OPTIONS, env, f'127.184.0.{i}')
+            self.security = '-security=' + write_toml(node.folder, security)
+            node.options.append(self.security)
+            node.mdir, node.data = str(root / node.name / 'm'), str(root / node.name / 'data')
+            node.port, node.raft, node.grpc = MASTER_PORT, MASTER_PORT + 1, MASTER_PORT + GRPC_OFFSET
+            node.vport, node.vgrpc = VOLUME_PORT, VOLUME_PORT + GRPC_OFFSET
+            node.master, node.volume = f'{node.host}:{node.port}', f'{node.host}:{node.vport}'
+            node.full = f'{node.master}.{node.grpc}'
+            self.nodes.append(node)
+        self.write_lists()
+
+    def tool(self, name, *words):
+        """(exit status, output)."""
+        return run([self.dfs, name, '-master=' + self.masters, self.security, *words], env=self.env)
+
+    def healthy(self):
+        self.settled()
+        self.wait('a status of 0', lambda: self.tool('status')[0] == 0)
+        return self
+
+    def sets(self):
+        return self.wait('the replica sets', lambda: self.leader().get('/vol/sets').get('Sets'))
+
+    def replicas(self, fid):
+        found = json_of(ask(self[0].master, '/dir/lookup?volumeId=' + fid.split(',')[0])[2])
+        return sorted(x['url'] for x in found.get('locations') or [])
+
+    def read(self, fid):
+        """The text or the status of each replica."""
+        responses = (ask(url, '/' + fid) for url in self.replicas(fid))
+        return [body.decode() if status == 200 else status for status, _, body in responses]
+
+    def change(self, fid, text):
+        """Writes the text, or deletes the file for None."""
+        request = ('DELETE',) if text is None else ('PUT', text.encode(), BINARY)
+        self.wait(f'a change of {fid}', lambda: any(ask(url, '/' + fid, *request)[0] in (201, 202, 204) for url in self.replicas(fid)[:1]))
+
+    def new_fid(self, query):
+        return self.wait('an id', lambda: self[0].assign(query).get('fid'))

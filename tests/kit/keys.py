@@ -1,0 +1,55 @@
+"""What `dfs key` writes, and proofs of the cluster's key as net/auth/proof.h describes them."""
+import hashlib
+import os
+import re
+import time
+
+from kit.util import run
+from kit.rig import temp_folder
+
+
+def write_private(path, text, mode=0o600):
+    with open(path + '.new', 'w') as f:
+        f.write(text)
+    os.chmod(path + '.new', mode)
+    os.rename(path + '.new', path)
+
+
+def keys_in(path):
+    with open(path) as f:
+        return re.findall('[0-9a-f]{64}', f.read())
+
+
+def proof(key, addr, method, target, age_s=0, body=b'', covered=False):
+    """The header for the server at addr, as a dict."""
+    fixed = int(time.time() - age_s).to_bytes(8, 'big') + (hashlib.blake2b(body, digest_size=16).digest() if covered else bytes(16))
+    host, port = addr.rsplit(':', 1)
+    path, _, query = target.partition('?')
+    length = (0 if method == 'gRPC' else len(body)).to_bytes(8, 'big')
+    text = b'\n'.join([b'dfsproof', fixed, length, f'{port} {host}\n{method}\n{path}\n{query}\n'.encode()])
+    tag = hashlib.blake2b(hashlib.blake2b(text, digest_size=32).digest(), key=bytes.fromhex(key), digest_size=16)
+    return {'x-dfs-proof2': f'{fixed.hex()}{tag.hexdigest()} {port} {host}'}
+
+
+def legacy_proof(key, method, target):
+    """The header of release 184e384."""
+    stamp = int(time.time()).to_bytes(8, 'big')
+    path, _, query = target.partition('?')
+    digest = hashlib.blake2b(stamp + f'\n{method}\n{path}\n{query}\n'.encode(), digest_size=32).digest()
+    return {'x-dfs-proof': stamp.hex() + hashlib.blake2b(digest, key=bytes.fromhex(key), digest_size=16).hexdigest()}
+
+
+class Keys:
+    """A folder in which `dfs key new` has run; `env` lets tokens outlast a slow machine."""
+
+    def __init__(self, dfs):
+        self.dfs, self.folder = dfs, temp_folder()
+        self.file, self.toml = self.folder + '/cluster.key', self.folder + '/security.toml'
+        self.option = '-security=' + self.toml
+        self.env = {f'WEED_JWT_SIGNING{use}_EXPIRES_AFTER_SECONDS': '600' for use in ('', '_READ')}
+        status, self.said = self.command('new')
+        assert status == 0, self.said
+        self.key = keys_in(self.file)[0]
+
+    def command(self, verb):
+        return run([self.dfs, 'key', verb], cwd=self.folder)

@@ -1,0 +1,85 @@
+"""A light, steady load on a group, which goes on whatever happens to the nodes: files, ranges of keys that move the log, growths."""
+import collections
+import itertools
+import random
+import threading
+import time
+
+from kit.util import ask
+from kit.id_checker import WRITTEN, Write
+from kit.witness import KEY_BLOCK, RETRY_AFTER_S
+
+ASK_S = 5  # a master that is frozen or cut off holds a client up no longer
+WRITERS, WRITE_EVERY_S, GROW_EVERY_S = 3, 0.1, 0.4
+COLLECTIONS_MAX = 20  # between two calls of tidy()
+
+
+class Load:
+    """It ends with its witness."""
+
+    def __init__(self, witness, seed):
+        self.w, self.g, self.rng = witness, witness.g, random.Random(seed)
+        self.numbers, self.collections, self.growing = itertools.count(), [], threading.Lock()
+        self.put_off = collections.deque()
+        self.calm_since = time.monotonic()
+        for _ in range(WRITERS):
+            witness.every(WRITE_EVERY_S, self.write)
+        witness.every(GROW_EVERY_S, self.grow)
+
+    def any_node(self):
+        """Frozen ones too: what waits in their sockets is what they answer first."""
+        return self.rng.choice(self.g.nodes[:])
+
+    def write(self, collection=''):
+        calm_since = self.calm_since
+        a = self.w.assign(self.any_node(), self.rng.choice([1, 7, KEY_BLOCK, KEY_BLOCK, 3 * KEY_BLOCK]), collection, ASK_S)
+        if 'fid' not in a:
+            return
+        server = next(n for n in self.g.nodes[:] if n.kind == 'server' and n.volume == a['url'])
+        statuses = []
+        while not statuses or (len(statuses) == 1 and statuses[0] not in WRITTEN):
+            time.sleep(RETRY_AFTER_S if statuses else 0)
+            statuses.append(self.w.put(a, keep=not collection))
+            if statuses[-1] not in WRITTEN and (not server.process or server.started > calm_since):
+                self.put_off.append((a, statuses[0], not collection))  # its server was killed: the retry is made when that is back
+                return
+        self.w.history.writes.append(Write(a['fid'], statuses))
+
+    def grow(self):
+        """Each growth has a collection of its own, by which a volume id that comes twice shows."""
+        with self.growing:
+            if len(self.collections) >= COLLECTIONS_MAX:
+                return
+            name = f'grown{next(self.numbers)}'
+            self.collections.append(name)
+            if self.rng.random() < 0.5:
+                self.write(name)
+            else:
+                ask(self.any_node().master, f'/vol/grow?count=2&replication=001&collection={name}', timeout=ASK_S)
+
+    def half_made(self):
+        copies = self.w.copies()
+        servers = collections.Counter(c.volume for c in copies)
+        return [c for c in copies if servers[c.volume] < c.copies]
+
+    def delete_grown(self):
+        """Whether there was nothing left to delete."""
+        names = {c.collection for c in self.w.copies() if c.collection.startswith('grown')}
+        for name in names:
+            ask(self.any_node().master, f'/col/delete?collection={name}')
+        return not names
+
+    def tidy(self):
+        """With all nodes back: the retries that were put off, a look at every growth, and room for more."""
+        with self.growing:
+            self.g.settled()
+            self.calm_since = time.monotonic()
+            while self.put_off:
+                a, first, keep = self.put_off.popleft()
+                self.w.history.writes.append(Write(a['fid'], [first, self.w.put(a, keep)]))
+            try:
+                self.g.wait('the end of every growth', lambda: self.g.leader().group().get('OpenPlans') == 0 and not self.half_made())
+            except RuntimeError as e:
+                raise RuntimeError(f'{e}\nhalf made: {self.half_made()}') from None
+            self.g.wait('the deletion of what was grown', self.delete_grown)
+            self.collections.clear()

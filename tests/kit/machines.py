@@ -1,0 +1,102 @@
+"""Gives each node of a Store a machine of its own in a world (cluster/world.py): an address, a disk and a clock that can fail."""
+import contextlib
+import fcntl
+import os
+import pathlib
+import shutil
+import struct
+
+from kit.util import preload, run, small_disk
+from kit.rig import temp_folder
+from kit.network import Namespaces, preloaded, sh
+
+DISK_MB = 128
+EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
+
+
+class Machines(contextlib.ExitStack):
+    """Loop devices are mounted in the world's own namespace, and the kernel detaches each with its mount, however the test ends."""
+
+    def __init__(self, world):
+        super().__init__()
+        self.world, self.images = world, {}
+        self.shims = preload('node_faults') + ' ' + preload('shift_clock')
+        self.mounts = isinstance(world, Namespaces)
+        self.faults = pathlib.Path(temp_folder()) if self.mounts else world.faults
+
+    def populate(self, store, masters, places):
+        for _ in range(masters):
+            self.equip(store.add(self.world.new_host()))
+        for place in places:
+            self.equip(store.add_server(place, self.world.new_host()))
+
+    def equip(self, node):
+        self.world.connect(node)
+        node.data = node.mdir = self.new_disk(node) if self.mounts else temp_folder()
+        clock = pathlib.Path(node.folder, 'clock')
+        clock.write_bytes(bytes(8))
+        node.env = {**(node.env or {}), **preloaded(node, self.shims, FAULTS=str(self.faults), NODE_HOST=node.host, SHIFT_CLOCK=str(clock))}
+
+    def new_disk(self, node):
+        """ext4 on an image in memory; without a loop device, that memory itself."""
+        memory = self.enter_context(small_disk(f'{DISK_MB + 1}m'))
+        image, folder = pathlib.Path(memory, 'image'), os.path.join(memory, 'disk')
+        os.mkdir(folder)
+        if (shutil.which('mkfs.ext4') and run(['mkfs.ext4', '-q', '-m0', '-b4096', '-N2000', image, f'{DISK_MB}M'])[0] == 0 and
+                run(['mount', '-o', 'loop', image, folder])[0] == 0):
+            os.rmdir(os.path.join(folder, 'lost+found'))
+            self.images[node] = image
+        else:
+            image.unlink(missing_ok=True)
+        return folder
+
+    def cut_power(self, nodes):
+        """Each disk stops at once, and its image is mounted again as it stands.  How many lost a file that was not flushed."""
+        for node in nodes:
+            node.freeze()
+        return sum(self.stop_disk(node) for node in nodes if node.kill() in self.images)
+
+    def stop_disk(self, node):
+        unflushed = pathlib.Path(node.data, 'unflushed')
+        unflushed.write_text('lost')
+        self.shut_down_file_system(node)
+        self.remount(node)
+        kept = unflushed.exists() and unflushed.read_text() == 'lost'
+        unflushed.unlink(missing_ok=True)
+        return not kept
+
+    @staticmethod
+    def shut_down_file_system(node):
+        """From now on it returns EIO, and what was not flushed is lost."""
+        directory = os.open(node.data, os.O_RDONLY)
+        fcntl.ioctl(directory, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
+        os.close(directory)
+
+    def remount(self, node):
+        sh('umount', node.data)
+        sh('mount', '-o', 'loop', self.images[node], node.data)
+
+    @contextlib.contextmanager
+    def dead_disk(self, node):
+        """The disk returns errors while its server runs on; without a loop device only its flushes do.  Afterwards the disk works
+        again, and the server has been killed."""
+        if node in self.images:
+            self.shut_down_file_system(node)
+        with self.flushes(node, 'failing'):
+            yield
+            node.kill()
+        if node in self.images:
+            self.remount(node)
+
+    @contextlib.contextmanager
+    def flushes(self, node, how):
+        """'slow', 'failing' or 'hanging'; with the last, writes hang too."""
+        flag = self.faults / f'{node.host}-{how}'
+        flag.touch()
+        yield
+        flag.unlink(missing_ok=True)
+
+    @staticmethod
+    def set_clock(node, ahead_s):
+        with open(node.env['SHIFT_CLOCK'], 'r+b') as f:
+            f.write(struct.pack('q', ahead_s))

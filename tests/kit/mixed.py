@@ -1,0 +1,101 @@
+"""Stores of dfs and the real weed in any mix, and calls of SeaweedFS's VolumeServer service.
+
+weed fetches no volume from a loopback address.  So a script that imports this moves into a network of its own, where the volume servers
+have another.  Where it may not, WEED_FETCHES is false."""
+import atexit
+import subprocess
+
+from kit.util import nodes_of
+from kit.grpc_client import VOLUME, fields_of, grpc, message, raw
+from kit.rig import PATIENCE_S, weed_binary
+from kit.network import Namespaces
+from kit.store import Store
+
+ANY_REVISION = (1 << 32) - 1
+WEED_MASTER = ['-volumeSizeLimitMB=64', '-telemetry=false', '-peers=none']
+WEED = weed_binary()  # while it can be installed
+WEED_FETCHES = Namespaces.possible()
+HOST = Namespaces.NET + '1' if WEED_FETCHES else '127.0.0.1'
+if WEED_FETCHES:
+    atexit.register(Namespaces().close)
+else:
+    print('SKIP copies to weed: no network namespace can be made')
+
+
+class Refusal(Exception):
+    pass
+
+
+def call(server, method, *requests):
+    """The fields of each answer."""
+    options = [('grpc.max_receive_message_length', 64 << 20), ('grpc.use_local_subchannel_pool', 1)]
+    with grpc.insecure_channel(f'{server.host}:{server.grpc}', options) as channel:
+        try:
+            return [fields_of(x) for x in channel.stream_stream(VOLUME + method, raw, raw)(map(message, requests), timeout=PATIENCE_S)]
+        except grpc.RpcError as e:
+            raise Refusal(f'{e.code().name}: {e.details()}') from None
+
+
+def refusal(server, method, *requests):
+    """Its text, or ''."""
+    try:
+        call(server, method, *requests)
+        return ''
+    except Refusal as e:
+        return str(e)
+
+
+def content_of(answers):
+    return b''.join(a.get(1, [b''])[0] for a in answers)
+
+
+def file_of(server, volume_id, suffix):
+    return content_of(call(server, 'CopyFile', {1: volume_id, 2: suffix, 3: ANY_REVISION, 4: 1 << 40}))
+
+
+class Mixed(Store):
+    """One master and some servers, each 'dfs' or 'weed'."""
+
+    def __init__(self, dfs, master, servers, **more):
+        super().__init__(dfs, 1, len(servers), **more)
+        if master == 'weed':
+            self[0].dfs, self[0].options = WEED, WEED_MASTER
+        elif 'weed' in servers:
+            self[0].options.append('-pulseSeconds=5')  # as its servers beat
+        for v, kind in zip(self.volume_nodes, servers):
+            if kind == 'weed':
+                v.become_weed(WEED)
+
+    def add_server(self, place='r1', host=HOST):
+        return super().add_server(place, host)
+
+    def leader(self, among=None):
+        return self[0]
+
+    def up(self, level=2):
+        """The master first: a SeaweedFS server that finds none waits for seconds."""
+        self[0].start()
+        self.wait('the master', lambda: self[0].status().get('IsLeader'))
+        self.bring_up(*self.volume_nodes)
+        if self[0].dfs == self.dfs and len(self.volume_nodes) > 1:
+            self.wait(f'level {level}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= level)
+        return self
+
+    def bring_up(self, *servers):
+        for v in servers:
+            v.start()
+        for v in servers:
+            sign = 'index rows applied' if v.dfs == self.dfs else 'Heartbeat to'
+            self.wait(f'{v}', lambda v=v, sign=sign: sign in v.process.log_text() and v.status() and v.volume in nodes_of(self[0].master))
+
+    def end_ours(self):
+        """The exit statuses of the servers of dfs."""
+        return {v.end() for v in self.servers() if v.dfs == self.dfs}
+
+    def weed(self, *words, text=''):
+        done = subprocess.run([WEED, *words], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              timeout=4 * PATIENCE_S, cwd=self[0].folder, check=False)
+        return done.stdout
+
+    def shell(self, *commands, options=()):
+        return self.weed('shell', '-master=' + self.masters, *options, text='\n'.join(['lock', *commands, 'unlock', '']))

@@ -1,0 +1,133 @@
+"""Where nodes run whose links can be cut and whose disks can be filled.  Both kinds have the same calls:
+
+    add(cluster, kind)     one more node, with an address and a master's disk of its own
+    new_host()             an address for a node that the caller makes, and then hands to connect(node)
+    cut(a, b, ports)       what a sends to b is lost; with ports, only on connections that have one of them
+    fill(node)             its master's disk is full; to be repeated, for a master gives up its reserve
+    heal()                 all is well again
+
+The test itself reaches every node all the time."""
+import contextlib
+import ctypes
+import errno
+import os
+import pathlib
+import subprocess
+
+from kit.util import preload, run, small_disk
+from kit.rig import temp_folder
+
+CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
+os.environ['PATH'] += ':/usr/sbin'
+os.environ['no_proxy'] = '*'
+
+
+def sh(*argv, script=None):
+    subprocess.run(argv, input=script, text=True, check=True)
+
+
+def preloaded(node, shim, **more):
+    """The environment of a node that runs with node_faults.c."""
+    return {'LD_PRELOAD': shim, 'NODE_FOLDER': os.path.realpath(node.mdir),
+            'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0', **more}
+
+
+class World(contextlib.ExitStack):
+    hosts = 1
+
+    def new_host(self):
+        self.hosts += 1
+        return f'{self.NET}{self.hosts}'
+
+    def add(self, cluster, kind=None):
+        node = cluster.add(self.new_host(), kind)
+        self.connect(node)
+        return node
+
+
+class Namespaces(World):
+    """A network namespace for each node, on a bridge.  This process first moves into a network and a mount namespace of its own, so
+    nothing of the machine's is touched and nothing outlives it."""
+    NET = '192.0.2.'
+
+    def __init__(self):
+        super().__init__()
+        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), 'unshare')
+        sh('mount', '--make-rprivate', '/')
+        sh('ip', '-batch', '-', script=f'link set lo up\nlink add name hub address 02:00:00:00:00:01 type bridge\n'
+           f'address add {self.NET}1/24 dev hub\nlink set hub up\n')
+        self.handles = self.enter_context(small_disk('1m'))
+        self.deaf, self.fillers = set(), set()
+
+    @staticmethod
+    def possible():
+        probe = 'ip link add name hub type bridge && ip link add name v1 type veth peer name v2 && nft add table ip cuts'
+        return run(['unshare', '--net', '--mount', 'sh', '-c', probe])[0] == 0
+
+    def add(self, cluster, kind=None):
+        node = super().add(cluster, kind)
+        node.mdir = self.enter_context(small_disk('72m'))  # on a smaller one a master keeps no reserve
+        return node
+
+    def connect(self, node):
+        link = 'to' + node.host.removeprefix(self.NET)
+        handle = pathlib.Path(self.handles, link)
+        handle.touch()
+        sh('unshare', f'--net={handle}', 'ip', 'link', 'add', 'name', 'eth0', 'type', 'veth', 'peer', 'name', link, 'netns', str(os.getpid()))
+        sh('ip', 'link', 'set', link, 'master', 'hub', 'up')
+        node.wrap = ['nsenter', f'--net={handle}']
+        sh(*node.wrap, 'ip', '-batch', '-', script=f'link set lo up\naddress add {node.host}/24 dev eth0\nlink set eth0 up\n')
+        sh(*node.wrap, 'nft', 'add table ip cuts; add chain ip cuts arriving { type filter hook input priority 0; }')
+
+    def cut(self, a, b, ports=()):
+        matches = [f'tcp {end} {port}' for port in ports for end in ('sport', 'dport')] or ['']
+        sh(*b.wrap, 'nft', '; '.join(f'add rule ip cuts arriving ip saddr {a.host} {x} drop' for x in matches))
+        self.deaf.add(b)
+
+    def fill(self, node):
+        path = pathlib.Path(node.mdir, 'filler')
+        self.fillers.add(path)
+        with open(path, 'ab', buffering=0) as f:
+            try:
+                while True:
+                    f.write(bytes(1 << 20))
+            except OSError as e:
+                if e.errno != errno.ENOSPC:
+                    raise
+
+    def heal(self):
+        while self.deaf:
+            sh(*self.deaf.pop().wrap, 'nft', 'flush chain ip cuts arriving')
+        while self.fillers:
+            self.fillers.pop().unlink(missing_ok=True)
+
+
+class Preload(World):
+    """The same without root: a loopback address for each node, and a library that is loaded into it."""
+    NET = '127.0.0.'
+
+    def __init__(self):
+        super().__init__()
+        self.shim, self.faults = preload('node_faults'), pathlib.Path(temp_folder())
+
+    def connect(self, node):
+        node.env = {**(node.env or {}), **preloaded(node, self.shim, FAULTS=str(self.faults), NODE_HOST=node.host)}
+
+    def cut(self, a, b, ports=()):
+        for port in ports or [0]:
+            (self.faults / f'{a.host}-{b.host}-{port}').touch()
+
+    def fill(self, node):
+        (self.faults / f'{node.host}-full').touch()
+
+    def heal(self):
+        for path in self.faults.iterdir():
+            path.unlink()
+
+
+def make_world():
+    """Before any thread is started.  WORLD=preload in the environment has root do without namespaces, too."""
+    kind = Namespaces if os.environ.get('WORLD') != 'preload' and Namespaces.possible() else Preload
+    print(f'# faults by {kind.__name__.lower()}', flush=True)
+    return kind()

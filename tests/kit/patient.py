@@ -1,0 +1,16 @@
+"""For checks of who may do what, at volumes with two copies.  While a sister stands still for a second, as on a busy machine, a server
+refuses a request and says to try again."""
+import time
+
+from kit.rig import PATIENCE_S
+
+
+def patient(ask):
+    """The same function, which gives (status, ..., body), but doing as the server says.  What an earlier try has done counts as done."""
+    def again(*words, **more):
+        end, done = time.monotonic() + PATIENCE_S, {}
+        while (answer := ask(*words, **more))[0] >= 500 and b'try again' in answer[-1] and time.monotonic() < end:
+            done = {404: 202} if 'DELETE' in words else {204: 201}
+            time.sleep(0.1)
+        return done.get(answer[0], answer[0]), *answer[1:]
+    return again

@@ -1,0 +1,212 @@
+"""Three `dfs server` under load meet one fault after the other.  While a majority lives it must hand out ids; after each fault the group
+must become whole by itself; at the end the checker reads all answers.  A seed fixes the faults and their lengths, not the timing."""
+import collections
+import random
+import time
+
+from kit.util import run
+from kit.load import Load
+from kit.cluster import Cluster
+from kit.witness import KEY_BLOCK, Witness
+
+OPTIONS = ['-volume.max=200', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
+SNAPSHOT_GAP = 1600  # more entries than a master keeps
+
+
+class Nemesis:
+    """A fault is given the leader and the two followers, and may leave nodes dead, frozen, cut off or full."""
+
+    def __init__(self, world, witness, seed):
+        self.world, self.w, self.g, self.rng = world, witness, witness.g, random.Random(seed)
+        self.spares = []
+
+    def pause(self, most_s=1.0):
+        time.sleep(self.rng.uniform(0, most_s))
+
+    def go_on(self, *nodes):
+        """These must hand out more keys than a leader has in hand."""
+        for n in nodes:
+            self.g.wait(f'an id from {n}', lambda: 'fid' in self.w.assign(n, 2 * KEY_BLOCK, timeout=5))
+        self.pause()
+
+    def part(self, node, others, raft_only=False):
+        for n in others:
+            ports = (node.raft, n.raft) if raft_only else ()
+            self.world.cut(node, n, ports)
+            self.world.cut(n, node, ports)
+
+    def steps_down(self, node):
+        self.g.wait(f'{node} to lead no more', lambda: node.group().get('Role') == 'follower')
+
+    def kill_leader(self, leader, a, b):
+        leader.kill()
+        self.go_on(a, b)
+
+    def kill_follower(self, leader, a, b):
+        a.kill()
+        self.go_on(leader, b)
+
+    def kill_all(self, *nodes):
+        for n in nodes:
+            n.freeze()
+        for n in nodes:
+            n.kill()
+
+    def kill_and_start(self, *nodes):
+        """Any of them, at any moment of the election or the start that the one before has caused."""
+        for n in self.rng.choices(nodes, k=self.rng.randint(1, 3)):
+            self.pause(0.7)
+            n.restart()
+
+    def stop_leader(self, leader, a, b):
+        assert leader.end() == 0, leader.log_text()[-3000:]
+        self.go_on(a, b)
+
+    def freeze_leader(self, leader, a, b):
+        leader.freeze()
+        self.g.leader()
+        self.go_on(a, b)
+
+    def freeze_follower(self, leader, a, b):
+        a.freeze()
+        self.go_on(leader, b)
+        self.pause()
+
+    def freeze_all(self, *nodes):
+        for n in nodes:
+            n.freeze()
+        time.sleep(1)
+        for n in self.rng.sample(nodes, len(nodes)):
+            self.pause(0.5)
+            n.thaw()
+
+    def wipe_follower(self, leader, a, b):
+        a.wipe().start()
+        self.go_on(leader, b)
+
+    def cut_off_leader(self, leader, a, b, raft_only=False):
+        self.part(leader, (a, b), raft_only)
+        self.g.leader([a, b])
+        self.steps_down(leader)
+        self.go_on(a, b)
+
+    def cut_leader_from_masters(self, *nodes):
+        """It still reaches every volume server."""
+        self.cut_off_leader(*nodes, raft_only=True)
+
+    def cut_one_link(self, leader, a, b):
+        self.part(leader, [a])
+        time.sleep(1)
+        self.go_on(b)
+
+    def cut_one_way(self, links, leader, a, b):
+        for link in links:
+            self.world.cut(*link)
+        self.g.leader([a, b])
+        self.steps_down(leader)
+        self.go_on(a, b)
+
+    def deafen_leader(self, leader, a, b):
+        self.cut_one_way([(a, leader), (b, leader)], leader, a, b)
+
+    def mute_leader(self, leader, a, b):
+        self.cut_one_way([(leader, a), (leader, b)], leader, a, b)
+
+    def fill_disk_of_leader(self, full, a, b):
+        fill_until_felt(self.world, self.w, [full])
+        self.go_on(a, b)
+
+    def fill_disk_of_follower(self, leader, a, b):
+        self.fill_disk_of_leader(a, leader, b)
+
+    def leave_follower_behind(self, leader, a, b):
+        """So far that it needs a snapshot."""
+        last = self.g.wait('a status', leader.group)['LastIndex']
+        self.part(a, (leader, b), raft_only=True)
+        for index in range(last, last + SNAPSHOT_GAP + 1, 100):  # in steps, so that a slow machine only takes longer
+            self.g.wait('a longer log', lambda: move_log(self.w, leader, 50) and leader.group().get('LastIndex', 0) > index)
+
+    def several_at_once(self, *nodes):
+        """Nothing is waited for, and there may be no majority."""
+        def start(n, _):
+            return n.thaw() if n.process else n.start()
+        blows = [self.world.cut, lambda n, other: self.part(n, [other], raft_only=True), lambda *_: self.world.heal(), start, start,
+                 lambda n, _: n.kill(), lambda n, _: n.restart(), lambda n, _: n.process and n.freeze(), lambda n, _: self.world.fill(n),
+                 lambda n, other: run([n.dfs, 'cluster', 'transfer', '-master=' + n.full, other.master], timeout=0.3)]
+        for blow in self.rng.choices(blows, k=12):
+            blow(*self.rng.sample(nodes, 2))
+            self.pause(0.6)
+
+    def five_and_back(self, leader, a, b):
+        """Five bear the loss of two."""
+        g = self.g
+        g.nodes += self.spares
+        self.spares = self.spares or [self.world.add(g, 'master') for _ in range(2)]
+        g.write_lists()
+        for n in self.spares:
+            n.options = []
+        g.start().settled()
+        leader.kill()
+        a.kill()
+        self.go_on(b, *self.spares)
+        g.start().settled()
+        for n in self.spares:
+            g.remove(n)
+            n.wipe()
+        for n in (leader, a):  # for the short list
+            g.settled()
+            n.restart()
+
+    FAULTS = (kill_leader, kill_follower, kill_all, kill_and_start, stop_leader, freeze_leader, freeze_follower, freeze_all, wipe_follower,
+              cut_off_leader, cut_leader_from_masters, cut_one_link, deafen_leader, mute_leader, fill_disk_of_leader,
+              fill_disk_of_follower, leave_follower_behind, several_at_once, five_and_back)
+
+    def strike(self, fault):
+        leader = self.g.leader()
+        followers = self.rng.sample(self.g.others(leader), 2)
+        print(f"# {time.strftime('%H:%M:%S')} {fault.__name__}: {leader} leads {followers}", flush=True)
+        fault(self, leader, *followers)
+        self.world.heal()
+        for n in self.g.start().nodes:
+            n.thaw()
+
+
+def move_log(witness, node, assigns):
+    """By about an entry for each; whether all were served."""
+    return all('fid' in witness.assign(node, 3 * KEY_BLOCK, timeout=1) for _ in range(assigns))
+
+
+def fill_until_felt(world, witness, nodes):
+    """Fills their disks and moves the log until one of them says so: it has room of its own to use up first."""
+    def felt():
+        for n in nodes:
+            world.fill(n)
+        move_log(witness, nodes[0], 20)
+        return any('space' in n.told() for n in nodes)
+    witness.g.wait('word of the full disk', felt)
+
+
+def run_nemesis(c, dfs, world, seed, seconds=0, faults=Nemesis.FAULTS):
+    """Each of the faults once, however long that takes, and more of them until the time is over."""
+    with Cluster(dfs, 0, 'server', OPTIONS) as g, Witness(g).watch() as w:
+        for _ in range(3):
+            world.add(g)
+        g.start().settled()
+        w.use()
+        nemesis, load, began = Nemesis(world, w, seed), Load(w, seed), time.monotonic()
+        done, deck = [], []
+        while len(done) < len(faults) or time.monotonic() < began + seconds:
+            deck = deck or nemesis.rng.sample(faults, len(faults))
+            done.append(deck[-1].__name__)
+            nemesis.strike(deck.pop())
+            load.tidy()
+            w.call_as_deposed(nemesis.rng.choice(g.nodes))
+        w.stop()
+        load.tidy()
+        w.judge(c)
+        h = w.history
+        c.ok('the logs tell of the leaders', h.logged_leaders)
+        c.ok('volumes were made, and calls of old terms refused', {x.carried_out for x in h.calls} == {True, False})
+        print(f'# seed {seed}, {time.monotonic() - began:.0f} s, {len(done)} faults, term {max(s.term for s in h.statuses)}, '
+              f'{max(s.last for s in h.statuses)} entries, {len({x.volume for x in h.copies})} volumes, '
+              f'{sum(len(x.statuses) > 1 for x in h.writes)} writes retried: {dict(collections.Counter(done))}', flush=True)

@@ -1,0 +1,30 @@
+"""The programs of releases, built from the history of this repository."""
+import fcntl
+import os
+import subprocess
+
+from kit.rig import ROOT
+
+COMMIT = 'b64e86f'
+BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
+
+
+def released_program(commit=COMMIT, measured=False):
+    """Its path; a variable of the environment names one that is there already.  The first release, and one that is to be measured, is
+    optimised as this program is; any other is built quickly."""
+    quickly = commit != COMMIT and not measured
+    variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
+    folder = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
+    program = os.environ.get(variable) or os.path.join(folder, 'dfs')
+    os.makedirs(folder, exist_ok=True)
+    with open(folder + '.lock', 'w') as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # scripts and cases that run side by side want the same release
+        if not os.path.exists(program):
+            sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
+            if sources.returncode != 0:
+                raise LookupError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
+            subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
+            level = ['OPT=-Og'] if quickly else []
+            subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},
+                           stdout=subprocess.DEVNULL, check=True)
+    return os.path.abspath(program)

@@ -1,0 +1,104 @@
+"""A site with certificates from `dfs cert`, and clients that trust them."""
+import contextlib
+import http.client
+import json
+import os
+import socket
+import ssl
+import struct
+import subprocess
+
+from kit.util import preload
+from kit.rig import PATIENCE_S, Server, temp_folder, wait_for
+
+BYTES = {'Content-Type': 'application/octet-stream'}
+H2_PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
+
+
+def dial(addr, source=None):
+    host, port = addr.rsplit(':', 1)
+    return socket.create_connection((host, int(port)), PATIENCE_S, source and (source, 0))
+
+
+class Site:
+    """A folder with security.toml: what is started in it has TLS, with the certificate of the first node."""
+
+    def __init__(self, dfs, *nodes):
+        self.dfs, self.folder = dfs, temp_folder()
+        self.cert(*nodes or ['127.0.0.1'])
+        self.trust = self.context()
+
+    def path(self, *names):
+        return os.path.join(self.folder, *names)
+
+    def cert(self, *words, days_ago=0):
+        env = None
+        if days_ago:
+            with open(self.path('shift'), 'wb') as f:
+                f.write(struct.pack('q', -days_ago * 86400))
+            env = {**os.environ, 'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': self.path('shift')}
+        subprocess.run([self.dfs, 'cert', *words], cwd=self.folder, env=env, check=True, stdout=subprocess.DEVNULL)
+
+    def context(self, shows=None, protocols=None):
+        """shows: the folder of the client's certificate."""
+        context = ssl.create_default_context(cafile=self.path('certs/ca.crt'))
+        if shows:
+            context.load_cert_chain(self.path(shows, 'node.crt'), self.path(shows, 'node.key'))
+        if protocols:
+            context.set_alpn_protocols(protocols)
+        return context
+
+    def connect(self, addr, context=None):
+        return (context or self.trust).wrap_socket(dial(addr), server_hostname='127.0.0.1', suppress_ragged_eofs=False)
+
+    def hello(self):
+        """The first bytes that a client sends."""
+        out = ssl.MemoryBIO()
+        with contextlib.suppress(ssl.SSLWantReadError):
+            self.trust.wrap_bio(ssl.MemoryBIO(), out, server_hostname='localhost').do_handshake()
+        return out.read()
+
+    def client(self, addr, context=None):
+        return http.client.HTTPSConnection(addr, timeout=PATIENCE_S, context=context or self.trust)
+
+    def ask(self, addr, path, method='GET', body=None, headers=None, context=None):
+        """(status, body) on a connection of its own; status 0 when nothing answered."""
+        with contextlib.closing(self.client(addr, context)) as client:
+            return exchange(client, path, method, body, headers)
+
+    def assign(self, master, query=''):
+        got = {}
+        wait_for('an id', lambda: got.update(json.loads(self.ask(master, f'/dir/assign?{query}')[1] or '{}')) or 'fid' in got)
+        return got
+
+    def put(self, master, data, headers=None):
+        a = self.assign(master)
+        status, body = self.ask(a['url'], '/' + a['fid'], 'PUT', data, {**BYTES, **(headers or {})})
+        if status != 201:
+            raise RuntimeError(f'PUT: {status} {body!r}')
+        return '/' + a['fid']
+
+    def server(self, *options, env=None):
+        s = Server(self.dfs, self.folder, options, env, wait=False)
+        wait_for('the server', lambda: s.p.poll() is not None or 'connected to master' in s.log_text())
+        if s.p.poll() is not None:
+            raise RuntimeError(s.log_text())
+        return s
+
+
+def speaks_grpc(site, port, shows, protocol='h2'):
+    try:
+        with site.connect(f'127.0.0.1:{port}', site.context(shows, [protocol])) as t:
+            t.sendall(H2_PREFACE)
+            return t.recv(9) != b'' and t.selected_alpn_protocol() == 'h2'
+    except OSError:
+        return False
+
+
+def exchange(client, path, method='GET', body=None, headers=None):
+    try:
+        client.request(method, path, body, headers or {})
+        r = client.getresponse()
+        return r.status, r.read()
+    except (OSError, http.client.HTTPException):
+        return 0, b''

@@ -1,0 +1,244 @@
+"""Clients that note every request for the checker.  A file names its fid and version, and the rest of its bytes follow from these."""
+import contextlib
+import itertools
+import os
+import random
+import re
+import threading
+import time
+
+from kit.util import Client, Refused, run
+from kit.rig import PATIENCE_S
+from kit.cluster import json_of
+from kit import dat
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Green, History, Request
+from kit.store import BINARY
+
+LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
+STRETCH_MAX = 5
+ASSIGNS_MAX = 5
+STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
+
+
+def bytes_of(fid, version):
+    rng = random.Random(f'{fid} {version}')
+    return f'{fid} {version} '.encode() + rng.randbytes(rng.randrange(64, LARGE_BYTES if rng.random() < 0.03 else 4000))
+
+
+def version_in(fid, data):
+    m = re.match(rb'\S+ (\d+) ', data)
+    return int(m[1]) if m and data == bytes_of(fid, int(m[1])) else GARBAGE
+
+
+class Caller:
+    """One request at a time, on a connection of its own.  Each call returns its Request.  Any thread."""
+
+    def __init__(self, store, timeout=PATIENCE_S):
+        self.s, self.timeout, self.history, self.versions = store, timeout, History(), itertools.count(1)
+
+    def ask(self, kind, fid, node, *request):
+        """(the Request as a failure, status, headers, body)."""
+        began, outcome = time.monotonic(), FAILED
+        with contextlib.closing(Client(f'{node.host}:{node.port}', self.timeout * self.history.stretch)) as client:
+            try:
+                status, headers, body = client(*request)
+            except Refused as e:
+                status, headers, body = 0, {}, repr(e.__cause__).encode()
+                outcome = FAILED if isinstance(e.__cause__, ConnectionRefusedError) else UNANSWERED
+        said = f"{status} {'' if 200 <= status < 300 else body[:300].decode(errors='replace').strip()}"
+        return Request(kind, fid, node.name, began, time.monotonic(), outcome, None, said), status, headers, body
+
+    def note(self, request):
+        self.history.requests.append(request)
+        return request
+
+    def try_assign(self, master, replication):
+        """(the Request, the server or None)."""
+        r, _, _, body = self.ask('assign', None, master, 'GET', f'/dir/assign?replication={replication}&dataSize=5000')
+        a = json_of(body)
+        return (self.note(r._replace(fid=a['fid'], outcome=DONE)), self.s.at(a['url'])) if 'fid' in a else (self.note(r), None)
+
+    def assign(self, master, replication):
+        """(fid, server), or None."""
+        r, server = self.try_assign(master, replication)
+        return server and (r.fid, server)
+
+    def try_lookup(self, master, fid):
+        """(the Request, the servers)."""
+        r, _, _, body = self.ask('lookup', fid, master, 'GET', f'/dir/lookup?volumeId={dat.volume_of(fid)}')
+        servers = [self.s.at(x['url']) for x in json_of(body).get('locations') or []]
+        return self.note(r._replace(outcome=DONE, said=str(servers)) if servers else r), servers
+
+    def lookup(self, master, fid):
+        """The servers."""
+        return self.try_lookup(master, fid)[1]
+
+    def note_write(self, r, reason, done, listed):
+        declined = reason == 'full' or (reason == 'volume' and not listed)
+        return self.note(r._replace(outcome=DONE if done else DECLINED if declined else r.outcome))
+
+    def put(self, server, fid, listed=True):
+        version = next(self.versions)
+        r, status, headers, _ = self.ask('write', fid, server, 'PUT', '/' + fid, bytes_of(fid, version), BINARY)
+        return self.note_write(r._replace(version=version), headers.get('x-dfs-reason'), status == 201, listed)
+
+    def delete(self, server, fid, listed=True):
+        r, status, headers, _ = self.ask('write', fid, server, 'DELETE', '/' + fid)
+        if status == 404 and server.dfs == server.weed:  # it has only looked at its own copy, and told no other
+            return self.note(r._replace(kind='read', outcome=DONE, version=GONE, said='404 to a delete'))
+        reason = headers.get('x-dfs-reason')
+        return self.note_write(r._replace(version=GONE), reason, status == 202 or (status == 404 and reason != 'volume'), listed)
+
+    def peek(self, server, fid):
+        """A read that is not noted."""
+        r, status, headers, body = self.ask('read', fid, server, 'GET', '/' + fid)
+        if status not in (200, 404):
+            return r
+        return r._replace(outcome=STALE if 'x-dfs-stale' in headers else DONE, version=version_in(fid, body) if status == 200 else GONE)
+
+    def read(self, server, fid):
+        return self.note(self.peek(server, fid))
+
+    def onset(self):
+        """Notes that a fault begins now, and returns the time."""
+        self.history.onsets.append(now := time.monotonic())
+        return now
+
+    @contextlib.contextmanager
+    def fault(self):
+        """Requests may fail meanwhile."""
+        began = self.onset()
+        try:
+            yield
+        finally:
+            self.history.faults.append((began, time.monotonic()))
+
+
+class Crowd:
+    """Threads that each repeat a step, with pauses, until the `with` ends."""
+
+    def __init__(self, step, count, pause_s, seed):
+        self.step, self.pause_s, self.over, self.errors = step, pause_s, False, []
+        self.woken, self.rush_until, self.step_locks = threading.Condition(), 0, [threading.Lock() for _ in range(count)]
+        self.threads = [threading.Thread(target=self.run, args=(random.Random(f'{seed} {i}'), lock), daemon=True)
+                        for i, lock in enumerate(self.step_locks)]
+
+    def rush(self, seconds):
+        """No pauses for so long."""
+        with self.woken:
+            self.rush_until = time.monotonic() + seconds
+            self.woken.notify_all()
+
+    @contextlib.contextmanager
+    def suspended(self):
+        """Waits for the steps that are running, and lets no other begin."""
+        with contextlib.ExitStack() as held:
+            for lock in self.step_locks:
+                held.enter_context(lock)
+            yield
+
+    def goes_on_after_pause(self, rng):
+        with self.woken:
+            self.woken.wait_for(lambda: self.over or time.monotonic() < self.rush_until, rng.uniform(0, 2 * self.pause_s))
+        return not self.over
+
+    def run(self, rng, lock):
+        try:
+            while self.goes_on_after_pause(rng):
+                with lock:
+                    self.step(rng)
+        except Exception as e:  # raised again where it fails the test
+            self.errors.append(e)
+
+    def __enter__(self):
+        for t in self.threads:
+            t.start()
+        return self
+
+    def __exit__(self, *_):
+        self.over = True
+        self.rush(0)
+        for t in self.threads:
+            t.join()
+        if self.errors:
+            raise self.errors[0]
+
+
+def watch_machine(history, stretches):
+    """A Crowd that notes standstills as faults, and may stretch the time limits by the load of a processor."""
+    last = time.monotonic()
+
+    def look(_):
+        nonlocal last
+        before, last = last, time.monotonic()
+        if last - before > STANDSTILL_S:
+            history.standstills += 1
+            history.faults.append((before, last))
+            history.onsets += [before, last]
+        if stretches:
+            history.stretch = max(history.stretch, min(STRETCH_MAX, os.getloadavg()[0] / len(os.sched_getaffinity(0))))
+    return Crowd(look, 1, 0.05, 0)
+
+
+class StatusCheck:
+    """A step for a Crowd: runs `dfs status`.  When that exits 0, it writes a new file with each placement and reads it back."""
+
+    def __init__(self, caller, placements):
+        self.caller, self.s, self.placements = caller, caller.s, placements
+
+    def __call__(self, rng):
+        began = time.monotonic()
+        if run([self.s.dfs, 'status', '-master=' + self.s.masters])[0] == 0:
+            failure = next(filter(None, (self.write_and_read(rng, placement) for placement in self.placements)), None)
+            self.caller.history.greens.append(Green(began, time.monotonic(), failure, self.caller.history.stretch))
+
+    def write_and_read(self, rng, placement):
+        """The request that failed, or None.  A volume may fill up between the assign and the write; then the client asks for another id."""
+        for _ in range(ASSIGNS_MAX):
+            r, server = self.caller.try_assign(rng.choice(self.s.nodes), placement)
+            if server is None or (r := self.caller.put(server, r.fid)).outcome != DECLINED:
+                break
+        if r.outcome == DONE:
+            r, servers = self.caller.try_lookup(rng.choice(self.s.nodes), r.fid)
+            if servers:
+                r = self.caller.read(rng.choice([v for v in servers if v.dfs == self.s.dfs] or servers), r.fid)
+        return None if r.outcome == DONE else r
+
+
+class Mix:
+    """A step for a Crowd: a new file, an overwrite, a delete or a read.  All share the files, and like those that changed lately."""
+
+    def __init__(self, caller, placements):
+        self.caller, self.s, self.placements, self.changed = caller, caller.s, placements, []
+
+    def __call__(self, rng):
+        dice = rng.random()
+        if dice < 0.15 or not self.changed:
+            self.create(rng)
+            return
+        fid = rng.choice(self.changed[-rng.choice([3, 30, 100, len(self.changed)]):])
+        if dice < 0.4:
+            self.change(rng, fid, self.caller.put if dice < 0.32 else self.caller.delete)
+        else:
+            self.read(rng, fid)
+
+    def create(self, rng):
+        if a := self.caller.assign(rng.choice(self.s.nodes), rng.choice(self.placements)):
+            fid, server = a
+            self.caller.put(server, fid)
+            self.changed.append(fid)
+
+    def ours(self):
+        """Other programs answer 404 when they cannot tell."""
+        return [v for v in self.s.volume_nodes if v.dfs == self.s.dfs]
+
+    def change(self, rng, fid, how):
+        listed = rng.random() < 0.7
+        if servers := self.caller.lookup(rng.choice(self.s.nodes), fid) if listed else self.ours():
+            self.changed.append(fid)
+            how(rng.choice(servers), fid, listed)
+            self.read(rng, fid)
+
+    def read(self, rng, fid):
+        if self.ours() and all(n.dfs == self.s.dfs for n in self.s.nodes):
+            self.caller.read(rng.choice(self.ours()), fid)

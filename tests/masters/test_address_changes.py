@@ -1,0 +1,359 @@
+#!/usr/bin/env python3
+"""Nodes that listen on all addresses, have no -ip, get their names late, or return at other addresses; a closed Raft port.
+Everything runs in network namespaces, with a hosts file in place of DNS.
+scale: asan
+it waits"""
+import contextlib
+import itertools
+import os
+import pathlib
+import shutil
+import socket
+import sys
+import threading
+import types
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, form, nodes_of, preload, run
+from kit.rig import Checks, Process, arguments, free_port, temp_folder, wait_for
+from kit.cluster import Cluster, json_of, side_by_side
+from kit.release import released_program
+from kit.network import Namespaces, sh
+
+o = arguments(__doc__)
+checks = Checks()
+if not Namespaces.possible():
+    checks.skip_all('network namespaces cannot be created')
+world, lock, records = Namespaces(), threading.Lock(), {}
+etc = pathlib.Path(temp_folder())
+OLD = released_program('184e384')
+HUB, HUB_V6 = world.NET + '1', '2001:db8::1'
+
+
+def dns(changes):
+    """The file is overwritten in one write of the same length, so that no reader finds it empty."""
+    with lock, open(etc / 'hosts', 'r+b', buffering=0) as f:
+        records.update(changes)
+        f.write(''.join(f'{address} {name}\n' for name, address in records.items()).ljust(4000).encode())
+
+
+(etc / 'hosts').touch()
+(etc / 'nsswitch.conf').write_text('hosts: files\n')
+dns({'localhost': '127.0.0.1'})
+for file in ('hosts', 'nsswitch.conf'):
+    sh('mount', '--bind', str(etc / file), '/etc/' + file)
+sh('ip', 'address', 'add', HUB_V6 + '/64', 'dev', 'hub', 'nodad')
+
+
+def new_host():
+    with lock:
+        return world.new_host()
+
+
+def machine(ipv4=True):
+    """A namespace on the bridge with an IPv6 address, and usually an IPv4 address."""
+    m = types.SimpleNamespace(host=new_host())
+    m.v6 = '2001:db8::' + m.host.removeprefix(world.NET)
+    world.connect(m)
+    sh(*m.wrap, 'ip', 'address', 'add', m.v6 + '/64', 'dev', 'eth0', 'nodad')
+    if not ipv4:
+        sh(*m.wrap, 'ip', '-4', 'address', 'flush', 'dev', 'eth0')
+    return m
+
+
+@contextlib.contextmanager
+def daemon(m, *words, env=None, dfs=o.dfs, directory=None):
+    p = Process([*m.wrap, dfs, *words], directory or temp_folder(), words[0], env)
+    try:
+        yield p
+    finally:
+        p.kill()
+
+
+def upload(master, query=''):
+    """Tries until an upload succeeds; returns the file's id."""
+    reply = {}
+    wait_for(f'an upload at {master}',
+             lambda: reply.update(json_of(ask(master, '/submit?' + query, 'POST', *form(b'data'))[2])) or 'fid' in reply)
+    return reply['fid']
+
+
+def accepts(host, port):
+    with contextlib.suppress(OSError), socket.create_connection((host, port), 5):
+        return True
+    return False
+
+
+def a_wildcard_covers_both_families(c, wildcard):
+    m = machine()
+    sh(*m.wrap, 'sh', '-c', 'echo 1 >/proc/sys/net/ipv6/bindv6only')
+    log = pathlib.Path(temp_folder(), 'access.log')
+    with daemon(m, 'server', f'-ip={m.host}', f'-ip.bind={wildcard}', f'-master.ip.admin={wildcard}', '-master.port.admin=9334',
+                '-volume.port.public=8081', '-metricsPort=9100', f'-master.peers={m.host}:9333,{m.host}:9433', '-master.found=1',
+                f'-whiteList={HUB}', f'-accessLog={log}'):
+        upload(f'{m.host}:9333')
+        ports = (9333, 19333, 29333, 9334, 8080, 18080, 8081, 9100)
+        c.equal('closed ports', [(host, port) for host in (m.host, m.v6) for port in ports if not accepts(host, port)], [])
+        c.equal('the allowlist tells the clients apart', [ask(a, '/dir/assign')[0] for a in (f'{m.host}:9333', f'[{m.v6}]:9333')], [200, 401])
+        wait_for('the access log', lambda: HUB_V6 in log.read_text())
+        text = log.read_text()
+        c.ok('IPv4 clients are logged as such', HUB in text and '::ffff:' not in text, text)
+
+
+def a_kernel_without_ipv6(c, wildcard):
+    m = machine()
+    with daemon(m, 'server', f'-ip={wildcard}', env={
+            'LD_PRELOAD': preload('no_ipv6'), 'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0'}):
+        upload(f'{m.host}:9333')
+        c.ok('it serves IPv4 alone', not accepts(m.v6, 9333))
+
+
+def a_server_announces_its_address(c, option, family='IPv4'):
+    m = machine(family == 'IPv4')
+    host = m.host if family == 'IPv4' else f'[{m.v6}]'
+    with daemon(m, 'server', option.replace('OWN', m.host)):
+        upload(f'{host}:9333')
+        c.equal('the volume server', list(nodes_of(f'{host}:9333')), [f'{host}:8080'])
+        c.equal('the master', json_of(ask(f'{host}:9333', '/cluster/status')[2])['Leader'], f'{host}:9333.19333')
+
+
+def without_options_it_stays_on_loopback(c):
+    m = machine()
+    with daemon(m, 'server'):
+        wait_for('the server', lambda: run([*m.wrap, o.dfs, 'cluster', 'status'])[1].startswith('127.0.0.1:9333 leads'))
+        c.ok('no other machine reaches it', not any(accepts(host, port) for host in (m.host, m.v6) for port in (9333, 8080)))
+
+
+def an_upgrade_without_ip(c, layout):
+    """Release 184e384 announced 127.0.0.1 in all these cases.  The same command lines keep the cluster and its replicas."""
+    m, ports = machine(), (9333, 9334, 9335)
+    bind = ['-ip.bind=0.0.0.0'] if layout != 'gRPC on loopback' else [f'-ip.bind={m.host}', '-ip.bind.cluster=127.0.0.1']
+    lines = [['server', *bind]]
+    if layout == 'two volume servers':
+        lines.append(['volume', *bind, '-port=8081'])
+    elif layout.startswith('peers'):
+        lines = [['server', *bind, f'-master.port={port}', f'-volume.port={port - 1253}', '-master.peers=' + ','.join(
+            f'127.0.0.1:{x}' for x in ports if x != port or layout == 'peers list all')] for port in ports]
+    elif layout == 'gRPC on loopback':
+        lines = [['master', *bind], ['volume', '-master=127.0.0.1:9333']]
+    master, directories, seen = f'{m.host}:9333', [temp_folder() for _ in lines], []
+    servers = [f'{m.host}:{8080 + i}' for i in range(len(lines))] * (layout != 'gRPC on loopback')
+    replication = f'00{max(len(servers) - 1, 0)}'
+    for dfs in (OLD, o.dfs):
+        with contextlib.ExitStack() as stack:
+            for line, directory in zip(lines, directories, strict=True):
+                stack.enter_context(daemon(m, *line, dfs=dfs, directory=directory))
+            fid = upload(master, 'replication=' + replication)
+            seen.append((fid, json_of(ask(master, '/cluster/status')[2])['TopologyId']))
+            lookup = '/dir/lookup?volumeId=' + seen[0][0].split(',')[0]
+            wait_for('all replicas', lambda lookup=lookup: len(json_of(ask(master, lookup)[2]).get('locations', [])) == int(replication) + 1)
+            wait_for('the first file', lambda: all(ask(x, '/' + seen[0][0])[2] == b'data' for x in servers))
+            wait_for('a healthy status', lambda: run([o.dfs, 'status', '-master=' + master])[0] == 0)
+            if layout == 'gRPC on loopback':
+                c.ok('the master is announced where its gRPC port is', ask(master, '/cluster/status')[2].count(b'"Leader":"127.0.0.1:'))
+    c.equal('it is the same cluster', seen[1][1], seen[0][1])
+
+
+def only_loopback_clients_may_write(c):
+    m, path = machine(), pathlib.Path(temp_folder(), 'file')
+    path.write_text('data')
+    with daemon(m, 'server', '-ip.bind=0.0.0.0', '-whiteList=127.0.0.0/8,::1'):
+        c.ok('they can', wait_for('an upload', lambda: run([*m.wrap, o.dfs, 'upload', str(path)])[0] == 0))
+
+
+def a_volume_server_announces_the_address_that_faces_its_master(c):
+    a, b = machine(), machine()
+    sh(*b.wrap, 'ip', 'address', 'add', '198.51.100.7/24', 'dev', 'eth0')
+    with daemon(a, 'master', '-ip=::'), daemon(b, 'volume', '-ip.bind=0.0.0.0', f'-master=[{a.v6}]:9333'):
+        upload(f'{a.host}:9333')
+        c.equal('its address', list(nodes_of(f'{a.host}:9333')), [f'[{b.v6}]:8080'])
+
+
+def masters_find_themselves_in_the_peer_list(c):
+    machines = {f'listed-{i}': machine() for i in range(3)}
+    peers = ','.join(f'{name}:9333' for name in machines)
+    with contextlib.ExitStack() as stack:
+        for p in [stack.enter_context(daemon(m, 'server', '-ip.bind=0.0.0.0', f'-master.peers={peers}')) for m in machines.values()]:
+            wait_for('the wait', lambda p=p: 'waiting up to' in p.log_text())
+        dns({name: m.host for name, m in machines.items()})
+        for name in machines:
+            upload(f'{name}:9333', 'replication=002')
+        c.equal('they go by their names', sorted(nodes_of('listed-0:9333')), [f'{name}:8080' for name in machines])
+
+
+def its_own_name_comes_late(c, kind, before):
+    m, name = machine(), f'late-{kind}'
+    if before == 'stale':
+        dns({name: new_host()})
+    with daemon(m, kind, f'-ip={name}') as p, daemon(m, kind, '-ip=never') as never:
+        wait_for('the wait', lambda: all('waiting up to' in x.log_text() for x in (p, never)))
+        c.equal('SIGTERM ends the wait', never.end(), 0)
+        dns({name: m.host})
+        c.ok('it starts', wait_for('its port', lambda: accepts(m.host, 8080 if kind == 'volume' else 9333)))
+
+
+def named_cluster(prefix, kind):
+    """Three nodes with the same ports, each on a machine of its own and known by name."""
+    g = Cluster(o.dfs, 0, kind, ['-ip.bind=0.0.0.0', '-pulseSeconds=1'])
+    for i in range(3):
+        n, m = g.add(f'{prefix}-{i}'), machine()
+        n.wrap, n.port, n.grpc, n.raft = m.wrap, 9333, 19333, 29333
+        n.master, n.full = f'{n.host}:9333', f'{n.host}:9333.19333'
+        n.vport, n.vgrpc, n.volume = 8080, 18080, f'{n.host}:8080'
+        dns({n.host: m.host})
+    g.write_lists()
+    return g
+
+
+def two_nodes_exchange_addresses(c, when):
+    """With late DNS, each of the two starts while its name still leads to the other."""
+    with named_cluster(f'swap-{when}', 'server').start() as g:
+        g.settled()
+        old = upload(g[2].master, 'replication=002')
+        a, b = g[0].kill(), g[1].kill()
+        a.wrap, b.wrap = b.wrap, a.wrap
+        exchanged = {a.host: records[b.host], b.host: records[a.host]}
+        if when == 'early':
+            dns(exchanged)
+        elif when == 'partly':
+            dns({a.host: exchanged[a.host]})
+        g.start()
+        if when != 'early':
+            g.wait('the mix-up', lambda: 'by another name' in a.log_text() and
+                   len(nodes_of(exchanged[a.host] + ':9333', '?local=true')) == 3)
+            dns(exchanged)
+        g.settled()
+        for n in g.nodes:
+            g.wait(f'{n} as the leader', lambda n=n: g.command('transfer', n.master)[0] == 0)
+            new = upload(n.master, f'replication=002&collection={n}')
+            c.ok(f'with {n} as the leader, each node has both files',
+                 g.wait('the files', lambda new=new: all(ask(x.volume, '/' + fid)[2] == b'data' for x in g.nodes for fid in (old, new))))
+
+
+def a_stale_name_leads_a_heartbeat_stream_to_another_master(c):
+    with named_cluster('crossed', 'master').start() as g:
+        g.settled()
+        a, b, m = g[0], g[1], machine()
+        right = {n.host: records[n.host] for n in (a, b)}
+        dns({a.host: right[b.host], b.host: machine().host})
+        with daemon(m, 'volume', f'-ip={m.host}', '-pulseSeconds=1', f'-master={g.masters}'):
+            g.wait('the crossed stream', lambda: nodes_of(right[b.host] + ':9333', '?local=true'))
+            dns(right)
+            c.ok('every master gets a stream', g.wait('the streams', lambda: all(nodes_of(n.master, '?local=true') for n in g.nodes)))
+
+
+def volume_servers_exchange_their_ip_options(c):
+    m, *machines = (machine() for _ in range(3))
+    master, directories, files = f'{m.host}:9333', [temp_folder(), temp_folder()], []
+    with daemon(m, 'master', f'-ip={m.host}'):
+        for order in (directories, directories[::-1]):
+            with contextlib.ExitStack() as stack:
+                for x, directory in zip(machines, order, strict=True):
+                    stack.enter_context(daemon(x, 'volume', f'-ip={x.host}', f'-dir={directory}', '-max=30', f'-master={master}'))
+                files += [upload(master, f'replication={replication}') for replication in ('001', '000')]
+                c.ok(f'each server gives {len(files)} files',
+                     wait_for('the files', lambda: all(ask(f'{x.host}:8080', '/' + f)[2] == b'data' for x in machines for f in files)))
+
+
+def a_master_follows_the_name_of_a_volume_server(c):
+    a, b = machine(), machine()
+    dns({'moved-volume': machine().host})
+    with daemon(a, 'master', f'-ip={a.host}'), daemon(b, 'volume', '-ip=moved-volume', '-ip.bind=0.0.0.0', f'-master={a.host}:9333'):
+        wait_for('the server', lambda: nodes_of(f'{a.host}:9333'))
+        c.ok('no volume is created at the stale address', ask(f'{a.host}:9333', '/vol/grow?count=1')[0] != 200)
+        dns({'moved-volume': b.host})
+        c.ok('then the name is looked up again', upload(f'{a.host}:9333'))
+
+
+def a_stale_name_leads_a_replica_write_to_its_sender(c):
+    """The sender must not count its own replica twice."""
+    m, a, b = machine(), machine(), machine()
+    master = f'{m.host}:9333'
+    dns({'sender': a.host, 'peer': b.host})
+    with (daemon(m, 'master', f'-ip={m.host}'), daemon(a, 'volume', '-ip=sender', f'-master={master}'),
+          daemon(b, 'volume', '-ip=peer', f'-master={master}')):
+        volume = upload(master, 'replication=001').split(',')[0]
+        wait_for('a replica set', lambda: json_of(ask(master, '/vol/sets')[2]).get('Level') == 2)
+        dns({'peer': a.host})
+        keys, missing = itertools.count(1 << 20), []
+
+        def write():
+            path = f'/{volume},{next(keys):08x}12345678'
+            status, _, body = ask(f'{a.host}:8080', path, 'POST', *form(b'data'))
+            if status == 201 and ask(f'{b.host}:8080', path)[0] == 404:
+                missing.append(path)
+            return status, body
+        wait_for('the stale address', lambda: b'not meant for sender:8080' in write()[1] or missing or
+                 b'peer:8080' not in ask(master, f'/dir/lookup?volumeId={volume}')[2])
+        dns({'peer': b.host})
+        wait_for('a write', lambda: write()[0] == 201)
+        c.equal('acknowledged files that the peer denies', missing, [])
+
+
+def the_raft_port_is_closed(c, when):
+    with Cluster(o.dfs, 0) as g:
+        for _ in range(3):
+            m = machine()
+            g.add(m.host).wrap = m.wrap
+        if when == 'later':
+            g.start().settled()
+        for a in g.nodes:
+            for b in g.nodes:
+                world.cut(a, b, [b.raft])
+        g.start()
+        for n in g.nodes:
+            for words in (f'Raft port {x.raft}' for x in g.others(n)):
+                g.wait(words, lambda n=n, words=words: words in n.told() and words in n.log_text())
+        for tool in (['cluster', 'status'], ['status']):
+            c.ok(f'dfs {" ".join(tool)} names one',
+                 g.wait('its advice', lambda tool=tool: 'Raft port' in (text := run([o.dfs, *tool, f'-master={g.masters}'])[1]) and
+                        any(str(n.raft) in text for n in g.nodes)))
+
+
+def all_addresses_change(c, recover):
+    with Cluster(o.dfs, 3, 'server').start() as g:
+        g.settled()
+        old = upload(g[0].master, 'replication=002')
+        g.settled()
+        g.end()
+        for n in g.nodes:
+            n.host, n.port = '127.0.9.1', free_port()
+            n.raft, n.master, n.full, n.volume = n.port + 1, f'{n.host}:{n.port}', f'{n.host}:{n.port}.{n.grpc}', f'{n.host}:{n.vport}'
+        g.write_lists()
+        status, text = run(g[0].argv(), cwd=g[0].folder)
+        c.ok('the advice is for one master', status == 1 and 'only one of the masters' in text and '-master.recover' in text, text)
+        if recover != 'all at once':
+            g.leader([g[0].start('-recover')])
+        for n in g.nodes[recover != 'all at once':]:
+            if recover == 'one':
+                shutil.rmtree(os.path.join(n.mdir, 'raft'))
+                os.unlink(os.path.join(n.mdir, 'state'))
+            n.start(*['-recover'] * (recover != 'one'))
+        cluster = g.settled().status()['TopologyId']
+        if recover != 'one':
+            g.end()
+            g[2].start('-recover')
+            g.wait('the option to be ignored', lambda: 'no leader' in g[2].told())
+        g.end()
+        c.equal('restarts keep the cluster', g.start().settled().status()['TopologyId'], cluster)
+        c.ok('files can be stored', all(upload(n.master, 'replication=002') for n in g.nodes))
+        c.ok('the old one is there', g.wait('the file', lambda: all(ask(n.volume, '/' + old)[2] == b'data' for n in g.nodes)))
+
+
+with world:
+    side_by_side(checks, [
+        *((all_addresses_change, x) for x in ('one', 'all at once', 'all in turn')),
+        *((two_nodes_exchange_addresses, x) for x in ('early', 'partly', 'late')),
+        *((the_raft_port_is_closed, x) for x in ('from the start', 'later')),
+        *((case, x) for case in (a_wildcard_covers_both_families, a_kernel_without_ipv6) for x in ('0.0.0.0', '::')),
+        *((a_server_announces_its_address, x) for x in ('-ip.bind=0.0.0.0', '-ip=0.0.0.0', '-ip=[::]', '-ip.bind=OWN')),
+        (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
+        *((an_upgrade_without_ip, x) for x in ('two volume servers', 'peers list all', 'peers list the others', 'gRPC on loopback')),
+        only_loopback_clients_may_write, without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
+        masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
+        a_stale_name_leads_a_replica_write_to_its_sender, a_stale_name_leads_a_heartbeat_stream_to_another_master,
+        volume_servers_exchange_their_ip_options,
+        (its_own_name_comes_late, 'master', 'unknown'), (its_own_name_comes_late, 'volume', 'unknown'),
+        (its_own_name_comes_late, 'server', 'stale'),
+    ] if o.scale == 'full' else [masters_find_themselves_in_the_peer_list, (two_nodes_exchange_addresses, 'late')])
+checks.done()

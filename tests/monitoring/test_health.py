@@ -1,0 +1,423 @@
+#!/usr/bin/env python3
+"""Things go wrong and are mended: `dfs status`, the pages, the metrics and /readyz tell the same story, and end it.  The times of disks
+and of slow requests; the access log; the dashboard and the alert rules in Prometheus.  SHOW=1 prints what `dfs status` says.
+scale: full
+it waits
+tier: quick"""
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import random
+import re
+import signal
+import statistics
+import struct
+import sys
+import time
+import urllib.parse
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, metric, preload, raw, run, small_disk
+from kit.rig import ROOT, Checks, Process, arguments, free_port, temp_folder
+from kit.cluster import Cluster, json_of, side_by_side
+from kit import dat
+from kit.store import BINARY, Store
+from kit.health import AT_RISK, UNREADABLE, Story
+from kit.tls import Site
+
+o = arguments(__doc__)
+CONF = pathlib.Path(__file__).resolve().parents[2] / 'conf' / 'package'
+SLOW_DISK, SHIFT_CLOCK = preload('slow_disk'), preload('shift_clock')
+USUAL_PULSE = '-pulseSeconds=5'
+
+
+def store(masters=1, servers=2, *options):
+    return Store(o.dfs, masters, servers, [USUAL_PULSE, '-repairDelay=1h'], [USUAL_PULSE, *options])
+
+
+def fill(s, count=5, replication='001'):
+    """Its first file and the volume of all.  One assign: while a server stands still, the next one might get a new volume."""
+    fid, server = s.assign(replication, f'count={count}')
+    for one in [fid, *(f'{fid}_{n}' for n in range(1, count))]:
+        s.wait('a write', lambda one=one: server.write(one, one.encode()) in (201, 204))
+    return fid, dat.volume_of(fid)
+
+
+def fill_two_of_three(s):
+    """The volume.  The third server comes later, so that it has nothing even if the master has made a spare volume."""
+    _, volume = fill(s)
+    s.add_server().start()
+    s.settled()
+    return volume
+
+
+@contextlib.contextmanager
+def lone(c, *options, data=None, env=None):
+    """(story, node, a file) of one `dfs server`."""
+    with Cluster(o.dfs, 1, 'server', ['-volume.minFreeSpace=4MiB', '-volume.zeroAheadMB=0', '-master.growth.copy1=1', *options], env) as g:
+        node = g[0]
+        node.data = data or node.data
+        g.start().settled()
+        fid = g.wait('an id', lambda: node.assign().get('fid'))
+        c.equal('a write', write(node, fid), 201)
+        yield Story(c, g), node, fid
+
+
+def write(node, fid):
+    return ask(node.volume, '/' + fid, 'PUT', os.urandom(1000), BINARY)[0]
+
+
+def marked(addr):
+    """The states of the rows that its page shows as being in trouble."""
+    return re.findall(r"<tr class='(?:risk|grave)'>.*?class='state.*?>(.*?)<", ask(addr, '/ui/index.html')[2].decode())
+
+
+def dat_of(node, fid):
+    return pathlib.Path(node.data, f'{dat.volume_of(fid)}.dat')
+
+
+# ---- servers and copies ----
+
+def a_server_is_down(c, which):
+    """The first has the only copy of some files, the second a second copy, the third nothing."""
+    with store(3).up() as s:
+        story, volume = Story(c, s), fill_two_of_three(s)
+        first, second = s.calm().full(volume)
+        s.put_many(2, random.Random(80), '000', f'dataNode={first.volume}')
+        story.fine(f'Of 7 files, 5 have 2 checked copies. If {first.volume} dies now, 2 files have none left: they were written with '
+                   'replication 000.')
+        victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
+        said = story.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
+                              (AT_RISK, 'server_down few_copies', '7 files have none left', 'begins in 5', 'dfs cluster repair -now'),
+                              (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
+        if which == 1:  # a second look may fall into the change of the replica set, during which no repair is scheduled
+            c.ok('the delay is the hour that was set', re.search(r'begins in 5\d min', said), said)
+        c.equal('each command names a master', [x for x in re.findall(': dfs .*', story.status()[1]) if ' -master ' not in x], [])
+        story.fine('5 have 2 checked copies', server=victim.start().volume)
+
+
+def a_server_stands_still_and_is_given_up(c):
+    with store().up() as s:
+        story, volume = Story(c, s), fill_two_of_three(s)
+        victim = s.calm().full(volume)[0].freeze()
+        said = story.expect(AT_RISK, 'server_down few_copies', victim.volume)
+        victim.kill()
+        c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (volume drain .*)', said)[1].split()])[0], 0)
+        story.fine('All 5 files have 2 checked copies.')
+
+
+def a_copy_is_missing(c):
+    with store().up() as s:
+        story, _ = Story(c, s), fill(s)
+        emptied = s.calm().servers()[0].wipe().start('-rack=r2')
+        story.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has come back without',
+                     '1 volume with 5 files has too few')
+        story.fine('All 5 files have 2 checked copies.', server=emptied.restart().volume)
+
+
+def an_old_copy_returns(c):
+    with store().up() as s:
+        story, (fid, volume) = Story(c, s), fill(s)
+        old, new = s.calm().servers()
+        old.kill()
+        s.wait('the delete', lambda: new.delete(fid) in (202, 404))
+        new.kill()
+        old.start()
+        story.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'out of date',
+                     server=(old.volume, AT_RISK, 'behind', 200))
+        new.start()
+        story.fine('All 4 files have 2 checked copies.', server=old.volume)
+
+
+def the_last_copy_goes_under_its_server(c, kind):
+    with store().up() as s:
+        story, (fid, volume) = Story(c, s), fill(s)
+        first, second = s.calm().servers()
+        whole = kind == 'folder_gone'
+        os.rename(first.data, first.data + '.away') if whole else first.kill()
+        s.wait('the set', lambda: second.delete(fid) and s.full(volume) == [second])
+        os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
+        story.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current copy',
+                     server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
+        c.ok('the part on copies does not deny it', 'Nothing is lost' not in story.get(s[0].master, '/')[1])
+
+
+def masters_go(c):
+    with store(3).up() as s:
+        story, server = Story(c, s), s.servers()[0].volume
+        first = s.leader().kill()
+        story.expect(AT_RISK, 'masters', f'The master {first.master} is down', 'If one more master fails')
+        s.leader().kill()
+        story.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503,
+                     server=(server, AT_RISK, 'no_leader', 200))
+        s.wait('their rows', lambda: marked(s.awake()[0].master) == ['down'] * 2)
+        s.awake()[0].kill()
+        story.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
+        s.start()
+        story.fine(server=server)
+
+
+def a_master_is_given_up(c):
+    with store(3, 1).up(0) as s:
+        story, victim = Story(c, s), s.followers()[0].kill()
+        said = story.expect(AT_RISK, 'masters', f'The master {victim.master} is down')
+        s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0] == 0)
+        story.fine('There are two masters')
+
+
+# ---- one `dfs server` and its disk ----
+
+def a_record_is_corrupt(c):
+    with lone(c) as (story, node, fid):
+        dat.flip_bit(dat_of(node, fid), dat.last_records(dat_of(node, fid))[dat.key_of(fid)])
+        c.equal('a read', ask(node.volume, '/' + fid)[0], 500)
+        said = story.expect(UNREADABLE, 'corrupt', f'begins with {fid[:-8]} ', server=(node.volume, UNREADABLE, 'corrupt', 200))
+        c.ok('its row', 'corrupt records' in marked(node.volume))
+        c.equal('what it says to do', (write(node, fid), run([o.dfs, *re.search('dfs (cluster scrub .*)', said)[1].split()])[0]),
+                (201, 0))
+        story.fine(f'The one file has one copy. If {node.volume} dies now', server=node.volume)
+
+
+def a_folder_is_gone(c):
+    with lone(c) as (story, node, _):
+        os.rename(node.data, node.data + '.away')
+        story.expect(UNREADABLE, 'folder_gone no_writes', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
+        story.cluster.wait("the volume's row", lambda: 'may be lost: see its server' in marked(node.master))
+        os.rename(node.data + '.away', node.data)
+        story.fine(server=node.volume)
+
+
+def a_disk_is_not_mounted(c):
+    with lone(c) as (story, node, _):
+        os.rename(node.kill().data, node.data + '.away')
+        node.start()
+        for verdict in (UNREADABLE, AT_RISK, UNREADABLE):  # the empty one and the old one in turn: each misses the other
+            said = story.expect(verdict, 'folder_gone', 'has come back without a folder')
+            c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster repair .*)', said)[1].split()])[0], 0)
+            story.fine(server=node.volume)
+            for old, new in (('', '.x'), ('.away', ''), ('.x', '.away')):
+                os.rename(node.kill().data + old, node.data + new)
+            node.start()
+
+
+def a_volume_is_broken(c):
+    with lone(c) as (story, node, fid):
+        node.end()
+        whole = dat_of(node, fid).read_bytes()
+        dat_of(node, fid).write_bytes(b'\xff' * len(whole))
+        story.expect(UNREADABLE, 'broken', 'no other current copy', server=(node.start().volume, UNREADABLE, 'broken', 200))
+        c.equal('it is counted', metric(node.volume, 'dfs_volume_unreadable_volumes'), 1)
+        dat_of(node.kill(), fid).unlink()
+        story.expect(AT_RISK, 'broken', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
+        dat_of(node.kill(), fid).write_bytes(whole)
+        story.fine(server=node.start().volume)
+
+
+def a_disk_is_full(c):
+    with small_disk('32m') as disk, lone(c, data=disk) as (story, node, _):
+        with contextlib.suppress(OSError):
+            pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
+        story.expect(AT_RISK, 'disk_full no_writes', f"'{disk}' on {node.volume} is full",
+                     server=(node.volume, AT_RISK, 'disk_full', 200))
+        pathlib.Path(disk, 'other').unlink()
+        story.fine(server=node.volume)
+
+
+def a_disk_fills_up(c):
+    ahead = pathlib.Path(temp_folder(), 'ahead')
+    ahead.write_bytes(bytes(8))
+    with small_disk() as disk, lone(c, data=disk, env={'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}) as (story, node, _):
+        story.cluster.wait('its reserve', lambda: 0 < metric(node.volume, 'dfs_volume_space_free_bytes') < 55 << 20)
+        with ahead.open('r+b') as f:
+            f.write(struct.pack('q', 86400))
+        pathlib.Path(disk, 'other').write_bytes(bytes(10 << 20))
+        story.expect(AT_RISK, 'space', 'MB a day that lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
+        c.equal('the days left', int(metric(node.master, 'dfs_cluster_space_days_left')), 4)
+        pathlib.Path(disk, 'other').unlink()
+        story.fine(server=node.volume)
+
+
+def a_volume_is_read_only(c):
+    with lone(c) as (story, node, fid):
+        watch = Process([o.dfs, 'status', f'-master={node.master}', '-watch', '-json'], node.folder, 'watch')
+        dat_of(node, fid).chmod(0o444)
+        story.expect(AT_RISK, 'read_only', 'no write permission', server=(node.volume, AT_RISK, 'read_only', 200))
+        story.cluster.wait('-watch', lambda: 'read_only' in watch.log_text())
+        dat_of(node, fid).chmod(0o644)
+        story.fine(server=node.volume)
+        story.cluster.wait('-watch', lambda: json_of(watch.log_text().splitlines()[-1]).get('Verdict') == 'fine')
+        watch.kill()
+
+
+def an_empty_folder_is_read_only(c):
+    with store(1, 1) as s:
+        story, server = Story(c, s), s.volume_nodes[0]
+        os.makedirs(server.data, exist_ok=True)
+        os.chmod(server.data, 0o555)
+        s.start()
+        story.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} cannot be written",
+                     server=(server.volume, AT_RISK, 'read_only', 200))
+        os.chmod(server.data, 0o755)
+        story.fine(server=server.restart().volume)
+
+
+# ---- why it is slow ----
+
+def with_slow_disk(server):
+    """The file that makes it so."""
+    switch = pathlib.Path(server.folder, 'slow')
+    server.env = {'LD_PRELOAD': SLOW_DISK, 'SLOW_DISK': str(switch)}
+    return switch
+
+
+def waited(server, method, phase):
+    """Whether its log and its metrics have a request that waited 100 ms or more for that."""
+    return (re.search(rf'slow request \w+: {method} \d+,\w{{1,7}} .* {phase} \d{{3}}', server.log_text()) and
+            metric(server.volume, 'dfs_volume_slow_requests_total', {'phase': phase, 'name': server.data}))
+
+
+def a_disk_is_slow(c, mode):
+    with store(1, 2, f'-durability={mode}', '-slowMs=200') as s:
+        slow, sister = s.volume_nodes
+        switch, story, (fid, _) = with_slow_disk(slow), Story(c, s), fill(s.up())
+        s.calm()
+        switch.touch()
+        story.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. A flush takes", server=(slow.volume, AT_RISK, 'slow', 200),
+                     meanwhile=lambda: s.put(b'x'))
+        c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
+        s.wait('a slow read', lambda: slow.read(fid) and waited(slow, 'GET', 'read'))
+        s.wait('a slow write', lambda: write(sister, s.assign()[0] + '?fsync=true') and waited(sister, 'PUT', 'replicas'))
+        s.wait('its cause', lambda: write(slow, s.assign()[0] + '?fsync=true') and waited(slow, 'PUT', 'flush'))
+        s.wait('the times of the folder', lambda: (times := slow.get('/health')['Folders'][0])['Queue']['Count'] > 0 and
+               min(times[x]['P99Ms'] for x in ('Flushes', 'Reads')) >= 250)
+        switch.unlink()
+        story.fine(server=slow.volume)
+
+
+def a_disk_hangs(c):
+    with store(1, 1) as s:
+        server, = s.volume_nodes
+        switch, story, _ = with_slow_disk(server), Story(c, s), fill(s.up(0), 1, '000')
+        fid, _ = s.assign('000')
+        switch.write_text('for good')
+        with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
+            client.request('PUT', '/' + fid, b'x')
+            story.expect(AT_RISK, 'disk_failed no_writes', 'flushes do not return',
+                         server=(server.volume, AT_RISK, 'disk_failed', 200))
+        c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
+        switch.unlink()
+        story.fine(server=server.volume)
+
+
+def a_volume_is_being_made(c):
+    with store(1, 1) as s:
+        server, = s.volume_nodes
+        switch = with_slow_disk(server)
+        fill(s.up(0), 1, '000')
+        s.wait('its first checkup', lambda: server.status().get('ClusterId') and server.get('/health').get('Verdict') == 'fine')
+        s.assign('000', 'collection=other')  # with that the term is on its disk, which a new volume waits for
+        switch.write_text('for good')
+        began = time.monotonic()
+        with contextlib.closing(http.client.HTTPConnection(s[0].master)) as client:
+            client.request('GET', '/dir/assign?replication=000&collection=new')
+            s.wait('a finding', lambda: 'unknown' in server.get('/health')['Kinds'])
+        c.ok('it is no risk until it takes seconds', time.monotonic() - began > 4.9)
+        switch.unlink()
+
+
+def requests_are_logged(c):
+    log = pathlib.Path(temp_folder(), 'access')
+    with lone(c, f'-accessLog={log}') as (story, node, fid):
+        raw(node.volume, b'GET /a"b\xff?jwt=secret HTTP/1.0\r\n\r\n')
+        raw(node.volume, b'GET /9%2C01637037D6_1.jpg HTTP/1.0\r\n\r\n')
+        raw(node.volume, b'GET /b%3Fjwt%3Dsecret HTTP/1.0\r\n\r\n')
+        raw(node.volume, b'GET /c&jwt=secret HTTP/1.0\r\n\r\n')
+        for line in (rf'PUT /{fid[:-8]}xxxxxxxx HTTP/1.1" 201 \d+ 1000 [\d.]+ \w+ volume', r'GET /dir/assign HTTP/1.1" 200 .* master',
+                     r'GET /a%22b%FF HTTP/1.0" 400 .*', r'GET /9%2C01xxxxxxxx_1.jpg .*', r'GET /b%3Fjwt HTTP.*', r'GET /c&jwt HTTP.*'):
+            story.cluster.wait(line, lambda line=line: re.search(rf'^127.0.0.1 - - \[\S+ \+0000\] "{line}$', log.read_text(), re.M))
+        log.unlink()
+        node.process.p.send_signal(signal.SIGHUP)
+        story.cluster.wait('a new file', lambda: node.status() and log.exists() and log.read_text())
+        status, said = run([*node.kill().argv(), f'-accessLog={log}/x'])
+        c.ok('a file that cannot be opened', status != 0 and 'cannot open -accessLog' in said, said)
+
+
+def old_knowledge_is_called_old(c):
+    with Store(o.dfs, 1, 1, ['-pulseSeconds=60'], ['-pulseSeconds=60']).up(0) as s:
+        s.volume_nodes[0].freeze()  # or a heartbeat might come between the wait and the check
+        s.wait('age', lambda: s[0].get('/cluster/health')['AgeSeconds'] > 16)  # old from 16 on, and rounding may take a second back
+        c.ok('it says so', 'This may be out of date' in Story(c, s).status()[1])
+
+
+# ---- certificates, Prometheus ----
+
+def with_tls(s, days):
+    site = Site(o.dfs)
+    site.cert('-days=90', '127.0.0.1', days_ago=90 - days)
+    for n in s.everybody():
+        n.folder = site.folder
+    s.start()
+    return site
+
+
+def a_certificate_ends(c):
+    with Store(o.dfs, 3, 1, [USUAL_PULSE, '-key=' + 'k' * 32], [USUAL_PULSE]) as s:
+        site, server = with_tls(s, 10), s.volume_nodes[0].volume
+        story = Story(c, s, site)
+        site.assign(s[0].master)
+        story.expect(AT_RISK, 'certificate', 'expires in 9 days', *(f'certificate of {n.master}' for n in s.everybody()),
+                     server=(server, AT_RISK, 'certificate', 200))
+        site.cert('127.0.0.1')
+        for n in s.everybody():
+            n.process.p.send_signal(signal.SIGHUP)
+        story.fine(server=server)
+
+
+def prometheus_answers(c):
+    with Store(o.dfs) as s, contextlib.ExitStack() as stack:
+        site, at = with_tls(s, 10), f'127.0.0.1:{free_port()}'
+        pathlib.Path(site.path('prometheus.yml')).write_text(json.dumps({
+            'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
+            'scrape_configs': [{'job_name': 'dfs', 'scheme': 'https', 'tls_config': {'ca_file': 'certs/ca.crt'},
+                                'static_configs': [{'targets': [n.master for n in s.everybody()]}]}]}))
+        stack.callback(Process([PROMETHEUS, f'--web.listen-address={at}', '--config.file=prometheus.yml', '--storage.tsdb.path=tsdb'],
+                               site.folder, 'prometheus').kill)
+
+        def api(path):
+            return json_of(ask(at, '/api/v1/' + path)[2]).get('data', {})
+
+        def alerts():
+            return {a['labels']['alertname'] for a in api('alerts').get('alerts', []) if 'Slow' not in a['labels']['alertname']}
+
+        def stored(replication):
+            a = site.assign(s[0].master, f'replication={replication}')
+            return site.ask(a['url'], '/' + a['fid'], 'PUT', b'x', BINARY)[0] == 201 and s.at(a['url'])
+        s.wait('a write', lambda: stored('001'))
+        victim = s.wait('a write', lambda: stored('000'))
+        queries = [t['expr'] for p in json.loads((CONF / 'dfs-dashboard.json').read_text())['panels'] for t in p['targets']]
+        queries += [r['query'] for r in s.wait('the rules', lambda: api('rules').get('groups'))[0]['rules']]
+        for query in queries:  # with `bool` a comparison has an answer while all is well, unless a name or a label is wrong
+            asked = re.sub(' ([<>]) ', r' \1 bool ', query).replace('$job', 'dfs').replace('$__rate_interval', '1m')
+            s.wait(asked, lambda asked=asked: api('query?query=' + urllib.parse.quote(asked)).get('result'))
+        calm = {'DfsCertificateExpires', 'DfsAtRisk'}
+        s.wait('no other alert', lambda: alerts() - {'DfsSpaceRunsOut'} == calm)
+        victim.kill()
+        s.wait('the alerts', lambda: alerts() >= calm | {'DfsUnreadable', 'DfsServerDown', 'DfsTooFewCopies', 'DfsNotScraped'})
+        c.ok(f'{len(queries)} queries are answered, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
+
+
+checks = Checks()
+PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpacks it
+CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_copy_is_missing, an_old_copy_returns,
+         masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
+         *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
+         *((the_last_copy_goes_under_its_server, kind) for kind in ('folder_gone', 'broken')),
+         a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
+CASES += [a_master_is_given_up, an_empty_folder_is_read_only, a_volume_is_being_made]
+side_by_side(checks, CASES, at_once=len(CASES))
+if Story.seconds:  # one of them may be late because the machine was
+    print(f'{len(Story.seconds)} changes were told after {max(Story.seconds):.1f} s at most')
+    checks.ok('most changes are told within 10 s', statistics.median(Story.seconds) < 10, Story.seconds)
+checks.done()

@@ -1,0 +1,74 @@
+#!/usr/bin/env python3
+"""The nemesis of copies for a long time, in rounds: each is a process with a new store and the next seed.  A round that finds something
+leaves its logs, disks and requests behind, and the next one begins.  The first seed is new unless SEED in the environment names it."""
+import argparse
+import collections
+import json
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import seed_of
+from kit.rig import ROOT, Checks, temp_folder, weed_binary
+from kit.release import BEFORE_SETS, released_program
+from kit.network import make_world
+from kit.nemesis import FAULTS, LAYOUTS, Nemesis, run_nemesis
+from steps import ASAN_ENV, TSAN_ENV
+
+
+def one_round(folder):
+    """Two in three begin with an upgrade."""
+    weed = weed_binary() if o.weed else None
+    release = released_program((BEFORE_SETS, '184e384')[SEED % 3]) if SEED % 3 < 2 and not weed else None
+    faults = [f for f in FAULTS if any(word in f.__name__ for word in o.faults.split(','))]
+    if weed:  # a copy in a set with SeaweedFS answers before it is compared, and SeaweedFS is not kept away for long
+        faults = [f for f in faults if f not in (Nemesis.restore_backup, Nemesis.stop_all_and_one_stays_away)]
+    with make_world() as world:
+        counts = run_nemesis(checks, o.dfs, world, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, weed, release, folder)
+    (folder / 'counts').write_text(json.dumps(counts))
+
+
+def rounds():
+    program = shutil.copy(o.dfs, os.path.join(temp_folder(), 'dfs'))  # a build in the meantime does not change what is tested
+    began, seed, counts = time.monotonic(), SEED, collections.Counter()
+    while seed == SEED or time.monotonic() < began + o.seconds:
+        folder = o.keep / str(seed)
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(parents=True)
+        with open(folder / 'output', 'w') as output:
+            status = subprocess.run([sys.executable, *sys.argv, '--dfs', program, '--only-round', folder], stdout=output, stderr=output,
+                                    env={**ASAN_ENV, **TSAN_ENV, **os.environ, 'SEED': str(seed)}).returncode
+        if (folder / 'counts').exists():
+            counts.update(json.loads((folder / 'counts').read_text()))
+        failures = [x[:200] for x in (folder / 'output').read_text().splitlines() if x.startswith('FAIL')]
+        if checks.ok(f'the round of seed {seed}', status == 0, '\n    '.join([f'see {folder}', *failures])):
+            shutil.rmtree(folder)
+        seed += 1
+    print(f'# {seed - SEED} rounds in {time.monotonic() - began:.0f} s')
+    for what, count in sorted(counts.items()):
+        print(f'# {count:9,} {what}')
+
+
+a = argparse.ArgumentParser(description=__doc__)
+a.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'), type=os.path.abspath)
+a.add_argument('--seconds', default=3600, type=int)
+a.add_argument('--round', default=280, type=int, help='seconds of faults in each')
+a.add_argument('--faults', default='', help='only those with one of these words in their names, as in kill,power')
+a.add_argument('--weed', action='store_true', help='SeaweedFS is one of the volume servers')
+a.add_argument('--stretch', action='store_true', help='time limits grow with the load of the machine')
+a.add_argument('--keep', default=os.path.join(ROOT, 'build', 'soak'), type=pathlib.Path, help='where a round leaves what it has found')
+a.add_argument('--only-round', type=pathlib.Path, help=argparse.SUPPRESS)
+o = a.parse_args()
+os.environ.setdefault('SEED', str(random.randrange(1 << 31)))
+SEED = seed_of('copies')
+checks = Checks()
+if o.only_round:
+    one_round(o.only_round)
+else:
+    rounds()
+checks.done()

@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+"""Six known mistakes (volume/engine/mistakes.h).  Each has a small story that dfs comes through, and in which the checker catches a
+program with that mistake.
+scale: full
+it waits"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import wait_quiet
+from kit.grpc_client import VOLUME, Peer, message
+from kit.rig import ROOT, Checks, arguments
+from kit.cluster import side_by_side
+from kit.network import Preload
+from kit import checker, dat
+from kit.audit import audit, judge
+from kit.checker import DONE
+from kit.workload import Caller, Crowd
+from kit.machines import Machines
+from kit.store import Store
+
+o = arguments(__doc__)
+checks = Checks()
+BUILD = os.path.dirname(o.dfs) if os.path.dirname(o.dfs) != ROOT else os.path.join(ROOT, 'build', 'release')
+MISTAKEN = os.path.join(BUILD, 'tests', 'nemesis', 'mistaken')
+OPTIONS = ['-repairDelay=1h'], ['-asideHours=0.001']
+MEND_S = 30  # what a dead first server has left is mended by then
+TRIES = 3  # a machine that stands still may let the moment pass at which a mistake shows
+
+
+class Story:
+    """It begins with files in one volume, on which the servers `a` and `b` have agreed; `spare` has nothing."""
+
+    def __init__(self, machines, s):
+        self.m, self.world, self.s, self.caller, self.master = machines, machines.world, s, Caller(s), s[0]
+        fids = [s.assign()[0] for _ in range(5)]
+        self.volume = dat.volume_of(fids[0])
+        self.fids = [fid for fid in fids if dat.volume_of(fid) == self.volume]
+        self.a, self.b = s.calm().full(self.volume)
+        self.spare, = set(s.volume_nodes) - {self.a, self.b}
+
+    def insist(self, how, server, fid):
+        self.s.wait('a write', lambda: how(server, fid).outcome == DONE)
+
+    def begin(self):
+        for fid in self.fids:
+            self.insist(self.caller.put, self.a, fid)
+        newest = max(r.time_ns for r in self.a.content(self.volume).values())
+        self.s.wait('an agreed cut', lambda: all(int(self.said(v).get('AgreedNs', 0)) >= newest for v in (self.a, self.b)))
+
+    def said(self, server):
+        return server.sets().get(self.volume, {})
+
+    def wait_for_members(self, *members):
+        self.s.wait(f'the set {members}', lambda: set(self.s.full(self.volume)) == set(members) and
+                    all(self.said(v).get('Role') == 'full' for v in members))
+
+    def part(self, node, *others):
+        for other in others:
+            self.world.cut(node, other)
+            self.world.cut(other, node)
+
+    def no_generation_check(self):
+        """A server that has not heard that it was replaced takes a write for the old set."""
+        self.part(self.a, self.master)
+        self.wait_for_members(self.b)
+        self.s.wait('a repair', lambda: self.s.command('repair', '-now')[0] == 0)
+        self.wait_for_members(self.b, self.spare)
+        self.caller.put(self.a, self.fids[0])
+        self.caller.read(self.spare, self.fids[0])
+
+    def no_spool(self):
+        """A write comes between the last comparison of a copy and its IN, which a slow master delays."""
+        self.miss_a_delete()
+        with self.m.flushes(self.master, 'slow'):
+            self.b.start()
+            self.s.wait('the last comparison', lambda: f'volume {self.volume} is filled' in self.b.process.log_text())
+            self.master.freeze()
+        self.caller.put(self.a, self.fids[0])
+        self.part(self.a, self.b)  # so that nothing is mended before the read
+        self.master.thaw()
+        wait_quiet(lambda: self.said(self.b).get('Role') == 'full', MEND_S)
+        wait_quiet(lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE, MEND_S)
+
+    def miss_a_delete(self):
+        self.b.end()
+        self.insist(self.caller.delete, self.a, self.fids[0])
+
+    def returned_copy_serves(self):
+        """A server that has missed a delete is asked before it has heard the master."""
+        self.miss_a_delete()
+        self.part(self.b, self.master)
+        self.b.start().process.says('index rows applied')
+        self.caller.read(self.b, self.fids[0])
+
+    def vacuum_drops_tombstones(self):
+        """The only record of a delete meets a vacuum before the copy returns that has missed it."""
+        self.miss_a_delete()
+        with Peer(f'{self.a.host}:{self.a.grpc}') as a:  # a master would not ask for it while a copy is away
+            request = message({1: self.volume})
+            list(a.channel.unary_stream(VOLUME + 'VacuumVolumeCompact')(request))
+            a.unary(VOLUME + 'VacuumVolumeCommit', request)
+        self.b.start()
+        self.wait_for_members(self.a, self.b)
+        self.caller.read(self.b, self.fids[0])
+
+    def undos_forgotten(self):
+        """A first server dies with a write that only it has.  The master is away, so both stay full members."""
+        size = self.a.dats()[self.volume].stat
+        before = size().st_size
+        self.master.kill()
+        self.part(self.a, self.b)
+        with Crowd(lambda _: self.caller.put(self.a, self.fids[0]), 1, 0.01, 0):
+            self.s.wait('half a write', lambda: size().st_size > before)
+            self.a.kill()
+        self.world.heal()
+        self.a.start().process.says('index rows applied')
+        self.master.start()
+
+    def digest_blind(self):
+        self.insist(self.caller.put, self.a, self.fids[0])
+
+
+CAUGHT_BY = {'undos_forgotten': checker.unequal_records, 'digest_blind': checker.wrong_digests, 'no_generation_check': checker.wrong_reads,
+             'no_spool': checker.wrong_reads, 'returned_copy_serves': checker.wrong_reads, 'vacuum_drops_tombstones': checker.wrong_reads}
+
+
+def play(program, name, verdict):
+    with Preload() as world, Machines(world) as machines, Store(program, 0, 0, *OPTIONS, env={'MISTAKE': name}) as s:
+        machines.populate(s, 1, ['r1'] * 3)
+        story = Story(machines, s.up())
+        with story.caller.fault():
+            story.begin()
+            getattr(story, name)()
+            world.heal()
+        return verdict(story.caller)
+
+
+def without(c, name):
+    play(o.dfs, name, lambda caller: judge(c, caller, audit(caller)))
+
+
+def mistake(c, name):
+    rule = CAUGHT_BY[name]
+
+    def caught(caller):
+        findings = (audit(caller, MEND_S) if rule in checker.END_RULES else checker.violations(caller.history)).get(rule)
+        print(f'# {name}: {findings[0].text if findings else "did not show"}', flush=True)
+        return findings
+    c.ok(f'breaks "{rule.__doc__}"', any(play(MISTAKEN, name, caught) for _ in range(TRIES)))
+
+
+side_by_side(checks, [(case, name) for name in CAUGHT_BY for case in (mistake, without)], at_once=12)
+checks.done()

@@ -1,0 +1,26 @@
+#!/usr/bin/env python3
+"""A minute of faults against three nodes under load (cluster/nemesis.py); a few of them under the sanitizers.
+scale: every
+it waits"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import seed_of
+from kit.rig import Checks, arguments
+from kit.raft_nemesis import Nemesis, run_nemesis
+from kit.cluster import side_by_side
+from kit.network import make_world
+
+o = arguments(__doc__)
+checks = Checks()
+FEW = (Nemesis.kill_leader, Nemesis.stop_leader, Nemesis.cut_leader_from_masters, Nemesis.wipe_follower, Nemesis.fill_disk_of_leader)
+
+
+def nemesis(c):
+    run_nemesis(c, o.dfs, world, seed_of('nemesis'), *((60, Nemesis.FAULTS) if o.scale == 'full' else (0, FEW)))
+
+
+with make_world() as world:
+    side_by_side(checks, [nemesis])
+checks.done()

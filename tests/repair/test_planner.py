@@ -1,0 +1,362 @@
+#!/usr/bin/env python3
+"""Copies that are made again, moved and set aside without an operator; drain, balance and accept; what the status tells of it.
+scale: every
+it waits
+tier: quick"""
+import json
+import os
+import pathlib
+import random
+import re
+import subprocess
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, metric, preload, run, seed_of
+from kit.rig import Checks, arguments, weed_binary
+from kit.cluster import side_by_side
+from kit.network import preloaded
+from kit import dat
+from kit.dat import volume_of
+from kit.store import Store
+
+o = arguments(__doc__)
+SEED = seed_of('repair/test_planner')
+WEED = weed_binary()
+SOON, NEVER = ['-repairDelay=1s'], ['-repairDelay=1h']
+
+
+def fill(s, volumes, replication='001', query='', count=4, most_bytes=2000):
+    """{fid: data} in so many volumes, each of a collection of its own."""
+    rng, first = random.Random(SEED), len(s.sets())
+    return {fid: data for i in range(volumes)
+            for fid, data in s.put_many(count, rng, replication, f'collection=c{first + i}&{query}', most_bytes).items()}
+
+
+def one_volume(s, replication='001', query=''):
+    """(its files, its id)."""
+    files = fill(s, 1, replication, query)
+    s.calm()
+    return files, volume_of(next(iter(files)))
+
+
+def dfs(s, command, *words):
+    return run([o.dfs, *command.split(), '-master=' + s.masters, *map(str, words)])
+
+
+def told(s, text):
+    """Waits until `dfs cluster status` says it; (exit status, all that it says)."""
+    return s.wait(repr(text), lambda: text in (said := s.command('status'))[1] and said)
+
+
+def check_files(c, s, files, copies):
+    sets = s.calm().sets()
+    c.equal('copies of each volume', {len(sets[volume_of(fid)]['Full']) for fid in files}, {copies})
+    c.equal('files that a member gets wrong', [(fid, url) for fid, data in files.items() for url in sets[volume_of(fid)]['Full']
+                                               if s.wait('a read', lambda f=fid, u=url: (r := s.at(u).read(f)) != 503 and r) != data], [])
+    c.equal('volumes whose copies differ', [v for v in sets if not sets[v]['Loose'] and s.differences(v)], [])
+
+
+def five_servers_and_nobody_looks(c):
+    with Store(o.dfs, servers=5, master_options=SOON, server_options=['-scrubDays=0.00002']).up() as s:
+        killed, wiped, rotten, *sound = s.volume_nodes
+        files = fill(s, 2, '002', f'dataNode={killed.volume}') | fill(s, 2, '002', f'dataNode={wiped.volume}')
+
+        def volume_with_a_sound_sister():
+            files.update(new := fill(s, 1, '002', f'dataNode={rotten.volume}'))
+            volume = volume_of(next(iter(new)))
+            return set(s.calm().full(volume)) & set(sound) and volume
+        volume = s.wait('a volume that outlives all three', volume_with_a_sound_sister)
+        killed.kill()
+        wiped.wipe().start()
+        for record in list(dat.records(rotten.dats()[volume]))[:2]:
+            dat.flip_bit(rotten.dats()[volume], record)
+        told(s, f'{rotten.volume} replaced 2 corrupt records')
+        check_files(c, s, files, 3)
+        status, said = told(s, 'volumes have all their copies')
+        for text in f'{killed.volume} went', f'{wiped.volume} lost a folder', 'missing cop', 'Nothing is lost':
+            c.ok(f'the status says {text}', status == 0 and text in said, said)
+        c.ok('and so does the page', b'lost a folder' in ask(s.leader().master, '/')[2])
+        had = len(killed.dats())
+        killed.start()
+        s.wait('its copies to be set aside', lambda: not killed.dats())
+        told(s, f'{killed.volume} was told to set {had} copies aside')
+        s.wait('and kept', lambda: len(killed.status()['SetAside']) == had)
+
+
+def a_server_is_waited_for_but_not_a_lost_folder(c):
+    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+        files, volume = one_volume(s)
+        s.full(volume)[0].wipe().start()
+        told(s, 'missing cop')
+        check_files(c, s, files, 2)
+        away = s.full(volume)[0].kill()
+        status, said = told(s, 'dfs cluster repair -now')
+        c.ok('it needs nobody', status == 0 and f'when {away.volume} went' in said, said)
+        c.ok('the metric', metric(s.leader().master, 'SeaweedFS_master_under_replicated_volumes', {'rp': '001'}))
+        c.ok('nothing is copied', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 1, 1))
+        c.equal('repair, and repair -now', [s.command('repair')[0], s.command('repair', '-now')[0]], [2, 0])
+        check_files(c, s, files, 2)
+
+
+def the_last_copies_go_first_and_two_at_a_time(c):
+    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+        away = s.volume_nodes[0]
+        three, two = fill(s, 4, '002', count=1), fill(s, 1, '001', f'dataNode={away.volume}')
+        s.calm().add_server().start()
+        s.settled()
+        away.end()
+        s.wait('it to be out', lambda: not any(away.volume in x['Full'] for x in s.sets().values()))
+        before, at_once = len(s[0].log_text()), set()
+        s.command('repair', '-now')
+
+        def all_made():
+            at_once.add(sum(len(x['Filling']) for x in s.sets().values() if x['Replication'] == '002'))
+            return s.copies()['Settled']
+        s.wait('the repair', all_made)
+        first = re.search(r'volume (\d+) at \S+ is being filled', s[0].log_text()[before:])
+        c.equal('the first', s.sets()[int(first[1])]['Replication'], '001')
+        c.ok('two at a time', max(at_once) <= 2, at_once)
+        check_files(c, s, three, 3)
+        check_files(c, s, two, 2)
+
+
+def a_rack_loses_power(c):
+    with Store(o.dfs, servers=['r1', 'r1', 'r2', 'r3'], master_options=['-repairDelay=4s']).up() as s:
+        rack = s.volume_nodes[:2]
+        two, urgent = one_volume(s, '010', f'dataNode={rack[0].volume}')
+        three, patient = one_volume(s, '020', f'dataNode={rack[1].volume}')
+        spare = s.add_server('r4').start()
+        s.settled()
+        for v in rack:
+            v.kill()
+        s.wait('the last copy to get a sister', lambda: len(set(s.full(urgent)) - set(rack)) == 2)
+        c.equal('the brake needs an operator', told(s, '2 servers went together')[0], 3)
+        c.ok('the other volume waits', patient not in spare.dats())
+        s.command('repair', '-now')
+        check_files(c, s, two, 2)
+        check_files(c, s, three, 3)
+
+
+def copies_go_where_they_belong(c):
+    with Store(o.dfs, servers=['r1', 'r2'], master_options=SOON).up() as s:
+        files, volume = one_volume(s, '010')
+        s.volume_nodes[1].rack = 'r1'
+        s.volume_nodes[1].restart()
+        c.equal('without a second rack', told(s, 'replication 010 needs 1 server, 1 more in other racks')[0], 3)
+        s.add_server('r3').start()
+        check_files(c, s, files, 2)
+        c.equal('racks', sorted(v.rack for v in s.full(volume)), ['r1', 'r3'])
+        other_host = s.add_server('r3', '127.0.0.2').start()
+        s.wait('a copy on another host', lambda: other_host in s.full(volume))
+        check_files(c, s, files, 2)
+        c.ok('which stays', other_host in s.full(volume))
+
+
+def a_drain_outlives_its_leader(c):
+    with Store(o.dfs, masters=3, servers=2, master_options=NEVER).up() as s:
+        leaves = s.volume_nodes[0]
+        pairs, singles = fill(s, 3), fill(s, 1, '000', f'dataNode={leaves.volume}')
+        status, said = dfs(s.calm(), 'volume drain', leaves.volume)
+        c.ok('refused with what is missing', status == 1 and 'needs 2 servers in one rack' in said, said)
+        c.equal('no such server, and no address', [dfs(s, 'volume drain', x)[0] for x in (s[0].master, 'a b')], [1, 2])
+        s.add_server().start()
+        s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', leaves.volume)[0] == 0)
+        s.leader().kill()
+        pairs |= fill(s, 1)
+        told(s, f'{leaves.volume} is drained and may be stopped')
+        status, said = dfs(s, 'volume drain', leaves.volume)
+        c.ok('the command says so, and it is empty', status == 0 and 'may be stopped' in said and not leaves.dats(), said)
+        check_files(c, s, pairs, 2)
+        check_files(c, s, singles, 1)
+        c.equal('cancel', dfs(s, 'volume drain', leaves.volume, '-cancel')[0], 0)
+        c.equal('it takes data again', s.assign('000', f'dataNode={leaves.volume}')[1], leaves)
+
+
+def a_balance_goes_by_bytes(c):
+    """A move is given up when its server is missed, so a slow one must not be."""
+    with Store(o.dfs, servers=2, master_options=['-pulseSeconds=60']).up() as s:
+        heavy, light = s.volume_nodes
+        files = {s.put(data, '000', f'collection=big{i}&dataNode={heavy.volume}'): data for i, data in enumerate([b'x' * 500000] * 2)}
+        files |= fill(s, 4, '000', f'dataNode={light.volume}', 1)
+
+        def moves():
+            return [(m['From'], m['To']) for m in json.loads(dfs(s, 'balance', '-json')[1])['Moves']]
+        s.wait('one move, to the server with more volumes', lambda: moves() == [(heavy.volume, light.volume)])
+        before = set(heavy.dats())
+        c.ok('a dry run moves nothing', s.holds(lambda: not before & set(light.dats()), 0.5))
+        s.wait('the balance', lambda: 'Begun' in dfs(s, 'balance', '-apply')[1])
+        check_files(c, s, files, 1)
+        c.equal('volumes moved', len(before - set(heavy.dats())), 1)
+        s.wait('nothing more to move', lambda: not moves())
+
+
+def an_old_copy_is_accepted(c):
+    with Store(o.dfs, servers=2, master_options=NEVER).up() as s:
+        old, lost = s.volume_nodes
+        files, volume = one_volume(s)
+        single = one_volume(s, '000', f'dataNode={lost.volume}')[1]
+        c.equal('a volume that is there is not written off', dfs(s, 'volume accept', single, 'none')[0], 1)
+        old.end()
+        s.wait('a delete that it misses', lambda: lost.delete(f'{volume},10000badc0de') == 404)
+        s.wait('one member', lambda: s.full(volume) == [lost])
+        lost.end()
+        told(s, 'which is away. Start that server.')
+        lost.wipe().start()
+        old.start()
+        told(s, 'which has lost the folder')
+        status, said = told(s, f'go on with an older copy: dfs volume accept {volume} {old.volume}')
+        c.ok('the status promises nothing', status == 3 and 'Nothing is lost' not in said, said)
+        status, said = dfs(s, 'volume accept', volume, old.volume, '-dryRun')
+        c.ok('a dry run warns', status == 0 and 'may be back' in said and s.full(volume) == [lost], said)
+        c.equal('what is not there', [dfs(s, 'volume accept', *x)[0] for x in ((999, old.volume), (volume, lost.volume), ('x', 'none'))],
+                [1, 1, 2])
+        c.equal('accept, write off', [dfs(s, 'volume accept', *x)[0] for x in ((volume, old.volume), (single, 'none'))], [0, 0])
+        s.wait('a second copy', lambda: len(s.full(volume)) == 2)
+        c.equal('the files', {fid: s.wait('a read', lambda f=fid: (r := lost.read(f)) != 503 and r) for fid in files}, files)
+        c.ok('the history', 'accepted by an operator' in told(s, 'wrote off')[1])
+
+
+def a_target_that_fails_is_given_up(c):
+    with Store(o.dfs, servers=2, master_options=SOON).up() as s:
+        files, volume = one_volume(s)
+        bad = s.add_server().start()
+        s.settled()
+        os.mkdir(os.path.join(bad.data, s.volume_nodes[0].dats()[volume].name))
+        s.volume_nodes[0].end()
+        told(s, f'{bad.volume} failed')
+        good = s.add_server().start()
+        check_files(c, s, files, 2)
+        c.ok('the other one has it', good in s.full(volume))
+
+
+def an_operator_has_the_lock(c):
+    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+        files, volume = one_volume(s)
+        with subprocess.Popen([WEED, 'shell', '-master=' + s.masters], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True,
+                              bufsize=1, cwd=s[0].folder) as shell:
+            shell.stdin.write(f'lock\nvolume.configure.replication -volumeId {volume} -replication 002\n')
+            told(s, 'too few copies')
+            c.ok('nothing is copied', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 2, 1))
+            told(s, 'has the lock')
+            shell.stdin.write('unlock\n')
+            check_files(c, s, files, 3)
+            shell.stdin.write(f'lock\nvolume.configure.replication -volumeId {volume} -replication 001\nunlock\n')
+            s.wait('one copy less', lambda: len(s.full(volume)) == 2)
+            check_files(c, s, files, 2)
+            shell.stdin.write(f'lock\nvolume.unmount -volumeId {volume} -node {s.full(volume)[0].full}\nunlock\n')
+            told(s, 'dfs cluster repair -now')
+            c.ok('an unmounted copy is waited for', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 2, 1))
+
+
+def a_mixed_set_loses(c, which):
+    with Store(o.dfs, servers=2, master_options=[*SOON, '-pulseSeconds=5']) as s:
+        servers = {'dfs': s.volume_nodes[0], 'weed': s.volume_nodes[1].become_weed(WEED)}
+        files, volume = one_volume(s.up())
+        spare = s.add_server().start()
+        servers[which].kill()
+        s.wait('a new copy', lambda: spare in s.full(volume))
+        check_files(c, s, files, 2)
+
+
+def a_mixed_set_waits_for_seaweedfs(c):
+    """Nothing can bring its copy up to date, and there is no other place."""
+    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        stays, emptied, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        files, volume = one_volume(s.up(), '002')
+        weed.kill()
+        s.wait('its absence', lambda: weed not in s.listed(volume))
+        emptied.wipe().start()
+        s.wait('the second copy', lambda: all(emptied.read(fid) == data for fid, data in files.items()) and volume in emptied.dats())
+        s.wait('that it counts', lambda: s.copies().get('Filling') == 0 and emptied in s.full(volume))
+        gone = next(iter(files))
+        c.ok('no delete is acknowledged meanwhile', stays.delete(gone) >= 500)
+        c.ok('it stays a member', weed in s.full(volume))
+        weed.start()
+        s.wait('the third copy', lambda: len(s.listed(volume)) == 3)
+        s.wait('a delete', lambda: stays.delete(gone) in (202, 404))
+        check_files(c, s, files | {gone: 404}, 3)
+
+
+def a_broken_member_of_a_mixed_set_stays_out(c):
+    """A new leader hears SeaweedFS last, and must not take the three that it has for the set."""
+    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        stays, broken, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        broken.mdir = broken.data  # where its flushes fail
+        broken.env = preloaded(broken, preload('node_faults'), FAULTS=broken.folder, NODE_HOST=broken.host)
+        files, volume = one_volume(s.up(), '002')
+        spare, failing = s.add_server().start(), pathlib.Path(broken.folder, broken.host + '-failing')
+        s.settled()
+        failing.touch()
+        s.wait('the new copy', lambda: broken.write(f'{volume},10000badc0de', b'x') and spare in s.full(volume))
+        failing.unlink()
+        for node in s[0], broken, weed:
+            node.kill()
+        s[0].start()
+        broken.start()
+        s.settled()
+        s.wait('the old copy', lambda: volume in broken.sets())
+        c.ok('it is not listed', s.holds(lambda: broken not in s.listed(volume), 1))
+        c.ok('no write goes past SeaweedFS', stays.write(f'{volume},10010badc0de', b'x') >= 500)
+        weed.start()
+        s.wait('SeaweedFS', lambda: weed in s.listed(volume))  # else the repair replaces it
+        s.wait('its end', lambda: s.command('repair', '-now') and volume not in broken.dats())
+        c.equal('the members', set(s.full(volume)), {stays, weed, spare})
+        c.equal('wrong files', [f for v in (stays, weed, spare) for f, data in files.items()
+                                if s.wait('a read', lambda f=f, v=v: (r := v.read(f)) != 503 and r) != data], [])
+
+
+def a_corrupt_record_on_seaweedfs_bars_no_copy(c):
+    with Store(o.dfs, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        emptied, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        files, volume = one_volume(s.up())
+        rotten = min(files, key=lambda fid: int(fid.split(',')[1][:-8], 16))
+        records = dat.last_records(weed.dats()[volume])
+        dat.flip_bit(weed.dats()[volume], records[min(records)])
+        emptied.wipe().start()
+        s.wait('the new copy', lambda: volume in emptied.dats())
+        check_files(c, s, files | {rotten: 500}, 2)
+
+
+def a_mixed_set_is_mended_in_place(c):
+    """The only server that fits has lost the files, has broken ones, has old ones."""
+    def goes_to(server):
+        s.wait('the new copy', lambda: s.command('repair', '-now') and set(s.full(volume)) == {stays, weed, server})
+        check_files(c, s, files, 3)
+
+    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+        stays, hit, weed = s.volume_nodes
+        weed.become_weed(WEED)
+        files, volume = one_volume(s.up(), '002')
+        path, fid = hit.dats()[volume], next(iter(files))
+        for harm in lambda: [p.unlink() for p in path.parent.glob(path.stem + '.*')], lambda: path.write_bytes(b'\xff' * 64):
+            hit.kill()
+            harm()
+            hit.start()
+            s.wait('the copy', lambda: f'volume {volume} is copied from' in hit.process.log_text())
+            check_files(c, s, files, 3)
+        s.wait('a write', lambda: stays.write(fid, b'looked up') in (201, 204))
+        files[fid] = b'looked up'
+        spare = s.add_server().start()
+        hit.kill()
+        goes_to(spare)
+        s.wait('the news', lambda: {v.sets()[volume]['Generation'] for v in (stays, spare)} == {s.sets()[volume]['Generation']})
+        c.equal('no write is sent to the replaced copy', stays.write(fid, b'new'), 201)
+        files[fid] = b'new'
+        spare.kill()
+        s.wait('its absence', lambda: spare not in s.listed(volume))
+        hit.start()
+        goes_to(hit)
+
+
+checks = Checks()
+side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
+                      copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
+                      a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
+                      (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
+                      a_corrupt_record_on_seaweedfs_bars_no_copy, a_broken_member_of_a_mixed_set_stays_out,
+                      the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
+checks.done()

@@ -1,0 +1,222 @@
+#!/usr/bin/env python3
+"""Scrub: damage of each kind is found and mended in its place, what no copy has sound is named and kept, and progress lasts.
+scale: every
+it waits
+tier: quick"""
+import os
+import random
+import shutil
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, form, seed_of
+from kit.rig import Checks, arguments, weed_binary
+from kit.cluster import side_by_side
+from kit import dat
+from kit.dat import key_of, volume_of
+from kit.store import Store
+
+o = arguments(__doc__)
+checks = Checks()
+seed = seed_of('scrub')
+# Where a byte of each field stands in a record.
+FIELDS = {
+    'cookie': lambda r: 1, 'key': lambda r: 11, 'size': lambda r: 13, 'data size': lambda r: 17, 'data': lambda r: 20 + len(r.data) // 2,
+    'flags': lambda r: 20 + len(r.data), 'name': lambda r: 23 + len(r.data), 'checksum': lambda r: 17 + len(r.body),
+    'year': lambda r: 20 + len(r.body), 'microsecond': lambda r: 26 + len(r.body),
+}
+
+
+class Copy:
+    """One server's copy of a volume, as it was when this was made."""
+
+    def __init__(self, server, volume_id):
+        self.server, self.id, self.path = server, volume_id, server.dats()[volume_id]
+        self.sound, self.records = self.path.read_bytes(), dat.last_records(self.path)
+
+    def write(self, at, data):
+        with open(self.path, 'r+b') as f:
+            f.seek(at)
+            f.write(data)
+
+    def flip(self, fid, field='data'):
+        record = self.records[key_of(fid)]
+        at = record.offset + FIELDS[field](record)
+        self.write(at, bytes([self.sound[at] ^ 0x41]))
+
+    def is_sound(self):
+        return self.path.read_bytes()[:len(self.sound)] == self.sound
+
+    def said(self):
+        return next((x for x in self.server.status().get('Scrub', {}).get('Copies', []) if x['Id'] == self.id), {})
+
+    def scrub(self):
+        return ask(self.server.volume, f'/scrub?volumeId={self.id}', 'POST', b'')[0]
+
+
+def fill(s, count=30, replication='001'):
+    """({fid: data}, a Copy for each member) of one volume, whose files have names."""
+    rng, (first, server) = random.Random(seed), s.assign(replication, f'count={count}')
+    files = {f'{volume_of(first)},{key_of(first) + i:x}{first[-8:]}': rng.randbytes(1_500_000 if i == 4 else 700) for i in range(count)}
+    for fid, data in files.items():
+        s.wait('a write', lambda fid=fid, data=data: ask(server.volume, '/' + fid, 'POST', *form(data))[0] in (201, 204))
+    return files, [Copy(v, volume_of(first)) for v in s.calm().listed(volume_of(first))]
+
+
+def flipped_bytes_are_mended_with_nobody_asking(c):
+    """With default options, in a volume that the server goes on writing to."""
+    with Store(o.dfs).up() as s:
+        files, (a, b) = fill(s)
+        fids = list(files)
+        for i, field in enumerate(FIELDS):
+            a.flip(fids[i], field)
+        for i, field in enumerate(('cookie', 'name', 'microsecond', 'data')):
+            b.flip(fids[10 + i], field)
+        a.write(a.records[key_of(fids[20])].offset + 100, bytes(2000))
+        a.write(5, b'\x02')
+        s.wait('both copies to be as they were', lambda: s.put(b'more') and a.is_sound() and b.is_sound())
+        s.wait('them to say so', lambda: [(x.said().get('Mended'), x.said().get('Corrupt')) for x in (a, b)] == [(14, 0), (4, 0)])
+        s.wait('the leader to hear it', lambda: s.copies().get('MendedRecords') == 18)
+        c.ok('a metric counts them', b'dfs_volume_scrub_mended_total 14\n' in ask(a.server.volume, '/metrics')[2])
+        c.equal('no digest gave way', [x.server for x in (a, b) if 'computed anew' in x.server.log_text()], [])
+
+
+def what_a_reader_finds_is_mended(c):
+    with Store(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        files, (a, _) = fill(s)
+        fid = list(files)[7]
+        a.flip(fid)
+        s.wait('the record', lambda: a.server.read(fid) == files[fid] and a.is_sound())
+        c.equal('without a pass over all', a.server.get('/status')['Scrub']['Passes'], 0)
+
+
+def what_is_corrupt_everywhere_is_named_and_kept(c):
+    with Store(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        files, (a, b) = fill(s)
+        fid = list(files)[7]
+        a.flip(fid)
+        b.flip(fid)
+        corrupt = a.path.read_bytes()
+        c.equal('an operator asks for a pass', a.scrub(), 202)
+        s.wait('its key', lambda: a.said().get('CorruptKeys') == [f'{key_of(fid):x}'])
+        s.wait('the leader to hear it', lambda: s.copies().get('CorruptRecords'))
+        c.ok('the log names it', f'the record of key {key_of(fid):x} at' in a.server.log_text())
+        c.ok('no byte is changed', a.path.read_bytes() == corrupt)
+        b.write(0, b.sound)
+        s.wait('the next try', lambda: a.is_sound() and a.said().get('Corrupt') == 0)
+        for query, want in (('', 202), ('?volumeId=999', 404), ('?volumeId=x', 400), ('?volumeId=4294967297', 400)):
+            c.equal(f'/scrub{query}', ask(a.server.volume, '/scrub' + query, 'POST', b'')[0], want)
+
+
+def a_replaced_copy_gives_what_rotted_meanwhile(c):
+    with Store(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
+        files, (away, rotten) = fill(s, 3)
+        fid = next(iter(files))
+        away.server.kill()
+        rotten.flip(fid)
+        s.add_server().start()  # only now, or it might get the file while that is sound
+        s.wait('a new copy with the same rot', lambda: s.copies().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
+        away.server.start()
+        s.wait('the mending', lambda: s.copies().get('CorruptRecords') == 0)
+        c.equal('two copies have the file', [v.read(fid) for v in s.calm().full(away.id)], [files[fid]] * 2)
+
+
+def progress_outlasts_a_restart(c):
+    with Store(o.dfs).up() as s:
+        files, (a, b) = fill(s)
+        c.equal('both are asked', [a.scrub(), b.scrub()], [202, 202])
+        when = [s.wait('a pass', lambda x=x: x.said().get('ScrubbedAtSecond')) for x in (a, b)]
+        b.server.end()
+        b.server.start()
+        said = s.wait('its status', lambda: (said := b.said()).get('ScrubbedAtSecond') and said)
+        c.equal('a volume that nobody touched is not read again', (said['ScrubbedAtSecond'], said['Due']), (when[1], False))
+        s.calm()
+        a.server.end()
+        for fid, field in zip(files, ('data', 'cookie', 'name', 'year'), strict=False):
+            a.flip(fid, field)
+        a.server.start()
+        s.wait('what was changed meanwhile to be mended', lambda: a.server.content(a.id) == b.server.content(b.id))
+        c.ok('the sister has not followed it', b.is_sound())
+
+
+def a_sister_may_be_seaweedfs(c):
+    with Store(o.dfs, master_options=['-pulseSeconds=5'], server_options=['-scrubDays=0']) as s:
+        s.volume_nodes[1].become_weed(weed_binary())
+        files, copies = fill(s.up())
+        ours, = (x for x in copies if x.server is s.volume_nodes[0])
+        for fid, field in zip(files, ('data', 'checksum', 'key', 'cookie', 'data'), strict=False):
+            ours.flip(fid, field)
+        c.equal('a pass is asked for', ours.scrub(), 202)
+        s.wait('the records, with the times that they had here', lambda: dat.last_records(ours.path) == ours.records)
+
+
+def passes_under_writes_find_nothing(c):
+    with Store(o.dfs, server_options=['-scrubDays=0.00000001']).up() as s:
+        files, (a, _) = fill(s)
+        rng = random.Random(seed)
+
+        def churn():
+            for fid in rng.sample(list(files), 10):
+                _ = a.server.delete(fid) if rng.random() < 0.3 else a.server.write(fid, rng.randbytes(rng.randrange(300)))
+            return a.server.status().get('Scrub', {}).get('Passes', 0)
+        s.wait('some passes', lambda: churn() >= 30)
+        s.ask_leader('/vol/vacuum?garbageThreshold=0.01')
+        passes = churn()
+        s.wait('some more after a vacuum', lambda: churn() >= passes + 10)
+        c.equal('nothing is reported', [line for v in s.servers() for line in v.log_text().splitlines() if 'scrub' in line], [])
+
+
+def what_was_appended_from_outside_is_removed(c, suffix):
+    """The only replica.  The next start would believe an appended tombstone or record."""
+    with Store(o.dfs, servers=1).up(0) as s:
+        fid = s.put(b'stays', '000')
+        server, = s.volume_nodes
+        a = Copy(server, volume_of(fid))
+        path = a.path.with_suffix(suffix)
+        before = path.read_bytes()
+        with open(path, 'ab') as f:
+            f.write(before[:-4] + b'\xff' * 4 if suffix == '.idx' else before[8:])
+        s.wait('a pass that nobody asked for', lambda: a.said().get('Mended') == 1)
+        c.equal('the file is as it was', (path.read_bytes(), a.said()['Corrupt']), (before, 0))
+        c.equal('what was cut from the .dat is saved', [x.read_bytes() for x in a.path.parent.glob('*.cut-*')],
+                [before[8:]] if suffix == '.dat' else [])
+        server.kill().start()
+        s.wait('the stored file', lambda: server.read(fid) == b'stays')
+
+
+def more_than_can_be_saved_stays(c):
+    with Store(o.dfs, servers=1).up(0) as s:
+        server, = s.volume_nodes
+        a = Copy(server, volume_of(s.put(b'stays', '000')))
+        with open(a.path, 'r+b') as f:
+            f.seek(64 << 20, os.SEEK_END)
+            f.write(b'appended')
+            size = f.tell()
+        s.wait('a pass that reports it', lambda: a.said().get('Corrupt') == 1)
+        c.equal('nothing is truncated', a.path.stat().st_size, size)
+
+
+INDEX_CHANGES = {
+    'replaced': lambda idx: shutil.copy(idx, idx.with_suffix('.new')).rename(idx),
+    'removed': lambda idx: idx.unlink(),
+    'truncated': lambda idx: idx.write_bytes(idx.read_bytes()[:20]),
+    'overwritten': lambda idx: idx.write_bytes(idx.read_bytes()[::-1]),
+}
+
+
+def a_replica_with_a_changed_index_is_rebuilt(c, how):
+    with Store(o.dfs).up() as s:
+        files, (a, _) = fill(s, 3)
+        INDEX_CHANGES[how](a.path.with_suffix('.idx'))
+        s.wait('the old files to be retired', lambda: a.server.status().get('SetAside'))
+        s.calm()
+        c.equal('both replicas are whole', (len(s.full(a.id)), s.differences(a.id)), (2, {}))
+        c.equal('the new one serves', {fid: a.server.read(fid) for fid in files}, files)
+
+
+side_by_side(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')), more_than_can_be_saved_stays,
+                      *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
+                      flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
+                      what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,
+                      a_replaced_copy_gives_what_rotted_meanwhile], at_once=7)
+checks.done()

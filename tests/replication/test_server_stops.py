@@ -1,0 +1,251 @@
+#!/usr/bin/env python3
+"""Servers that stop one after the other, return without their directories, or are suspended: which replicas still count.
+it waits"""
+import concurrent.futures
+import os
+import pathlib
+import select
+import socket
+import struct
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, preload
+from kit.grpc_client import VOLUME, Peer, message
+from kit.rig import Checks, arguments
+from kit.cluster import Cluster, empty_folder, json_of, side_by_side
+from kit.release import released_program
+from kit.network import preloaded
+from kit.dat import records, volume_of
+from kit.store import BINARY, Store, current
+
+o = arguments(__doc__)
+checks = Checks()
+RELEASE = released_program('184e384')
+SHIFT_CLOCK = preload('shift_clock')
+NO_REPAIR = ['-repairDelay=1h']
+
+
+def read(s, server, fid):
+    return s.wait(f'a current response of {server}', lambda: current(server.volume, fid))
+
+
+def stop(s, server, fid, how):
+    """Waits until the leader has acted on it."""
+    getattr(server, how)()
+    s.wait(f'that {server} is awaited', lambda: server.volume in s.sets()[volume_of(fid)]['Awaited'])
+
+
+def in_sync(s, fid):
+    x = s.sets()[volume_of(fid)]
+    return set(map(s.at, x.get('InSync') or x['Full']))
+
+
+def only_the_first_to_stop_returns(c, replicas, how):
+    with Store(o.dfs, 1, replicas, NO_REPAIR).up() as s:
+        fid = s.put(b'x', f'00{replicas - 1}')
+        *earlier, last = s.calm().volume_nodes
+        for server in earlier:
+            stop(s, server, fid, how)
+            c.equal('an overwrite is refused', last.write(fid, b'y'), 500)
+        c.equal('none has missed a write', in_sync(s, fid), set(s.volume_nodes))
+        getattr(last, how)()
+        s.wait('advice to start any of them', lambda: 'has missed no write either' in s.command('status')[1])
+        s[0].restart()
+        first = earlier[0].start()
+        c.equal('it serves', read(s, first, fid), b'x')
+        s.wait('a lookup', lambda: s.listed(volume_of(fid)) == [first])
+        s.wait('a delete', lambda: first.delete(fid) in (202, 404))
+        s.start().calm()
+        c.equal('the others catch up', [read(s, v, fid) for v in s.volume_nodes], [404] * replicas)
+
+
+def a_replica_that_missed_a_delete_does_not_count(c, how, old):
+    """`old`: the process that is still of the previous release."""
+    with Store(o.dfs, 1, 3, NO_REPAIR) as s:
+        first, second, last = s.volume_nodes
+        if old:
+            {'master': s[0], 'first': first, 'last': last}[old].dfs = RELEASE
+        fid = s.up().put(b'x', '002')
+        stop(s.calm(), first, fid, how)
+        s.wait('the delete', lambda: last.delete(fid) in (202, 404))
+        stop(s, second, fid, how)
+        eager = old in ('master', 'last')
+        c.equal('who counts', in_sync(s, fid), {last} if eager else {second, last})
+        getattr(last, how)()
+        first.start()
+        s.settled()
+        c.ok('alone it has no current response', s.holds(lambda: not current(first.volume, fid) and not s.listed(volume_of(fid)), 4))
+        back = (last if eager else second).start()
+        c.equal('the delete holds', [read(s, v, fid) for v in (back, first)], [404, 404])
+
+
+def a_deleted_volume_does_not_return_with_a_stopped_replica(c):
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x')
+        first, last = s.calm().volume_nodes
+        stop(s, first, fid, 'end')
+        with Peer(f'{last.host}:{last.grpc}') as peer:
+            peer.unary(VOLUME + 'VolumeDelete', message({1: volume_of(fid)}))
+        s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
+        first.start()
+        c.ok('its replica is set aside', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
+
+
+def a_replica_that_missed_an_admin_request_does_not_count(c, method, how):
+    """After a kill the request comes before the leader has noticed."""
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x')
+        first, last = s.calm().volume_nodes
+        path = last.dats()[volume_of(fid)]
+        record, = records(path)
+        blob = path.read_bytes()[record.offset:]
+        fields = {'WriteNeedleBlob': {2: record.key + 1, 3: len(record.body), 4: blob}, 'VolumeConfigure': {2: '010'},
+                  'VolumeMarkReadonly': {2: 1}}[method]
+        with Peer(f'{last.host}:{last.grpc}') as peer:
+            getattr(first, how)()
+            peer.unary(VOLUME + method, message({1: volume_of(fid), **fields}))
+        c.ok('it is no longer in sync', s.wait('its OUT', lambda: in_sync(s, fid) == {last}))
+
+
+def deletes_do_not_call_a_stopped_server(c):
+    """Its host may be switched off, and each call would time out.  Here a socket at its address accepts nothing."""
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(12)]
+        first, last = s.calm().volume_nodes
+        stop(s, first, fids[0], 'end')
+        s.wait('that the peer knows', lambda: b'is less than' in ask(last.volume, '/' + fids[0], 'PUT', b'y', BINARY)[2])
+        with socket.create_server((first.host, first.port)) as silent, concurrent.futures.ThreadPoolExecutor(len(fids)) as pool:
+            c.equal('all succeed at once', list(pool.map(last.delete, fids)), [202] * len(fids))
+            c.equal('connections to the stopped server', select.select([silent], [], [], 0)[0], [])
+        first.start()
+        c.equal('it catches up', [read(s, first, fid) for fid in fids], [404] * len(fids))
+
+
+def a_volume_expires_while_a_replica_is_stopped(c, replicas):
+    with Store(o.dfs, 1, replicas, NO_REPAIR) as s:
+        ahead_s = pathlib.Path(s[0].folder, 'clock')
+        ahead_s.write_bytes(bytes(8))
+        for node in s.everybody():
+            node.env = preloaded(node, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
+        fid = s.up().put(b'x', f'00{replicas - 1}', 'ttl=1m')
+        first = s.calm().volume_nodes[0]
+        stop(s, first, fid, 'end')
+        with ahead_s.open('r+b') as f:
+            f.write(struct.pack('q', 3600))
+        s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
+        first.start()
+        c.ok('its replica goes too', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
+        s.calm()
+
+
+def a_dropped_collection_does_not_return_with_a_stopped_replica(c):
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x', '001', 'collection=dropped')
+        first, last = s.calm().volume_nodes
+        stop(s, first, fid, 'end')
+        c.equal('it is dropped', ask(s[0].master, '/col/delete?collection=dropped')[0], 204)
+        last.end()
+        s[0].restart()
+        first.start()
+        s.wait('its removal', lambda: current(first.volume, fid) == b'x' or volume_of(fid) not in first.dats())
+        c.ok('the file is not served', current(first.volume, fid) != b'x')
+
+
+def no_delete_passes_a_stopped_replica_without_the_masters(c):
+    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+        fid = s.put(b'x')
+        first, last = s.calm().volume_nodes
+        stop(s, first, fid, 'end')
+        s[0].kill()
+        c.equal('the delete is refused', last.delete(fid), 500)
+        s.wait('stale reads, since the other may have gone on', lambda: not current(last.volume, fid))
+        last.kill()
+        s[0].start()
+        c.equal('the other counts', read(s, first.start(), fid), b'x')
+
+
+def nodes_stop_in_turn(c, replication, away):
+    """`dfs server`: the masters stop with the volume servers."""
+    with Cluster(o.dfs, 3, 'server', NO_REPAIR) as s:
+        s.start().settled()
+
+        def put(collection):
+            a = json_of(ask(s[0].master, f'/dir/assign?replication={replication}&collection={collection}')[2])
+            return 'fid' in a and ask(a['url'], '/' + a['fid'], 'PUT', b'x', BINARY)[0] == 201 and a['fid']
+
+        def served(fid):
+            locations = s.awake()[0].get(f'/dir/lookup?volumeId={volume_of(fid)}').get('locations') or []
+            return any(current(x['url'], fid) == b'x' for x in locations)
+        fids = [s.wait('a write', lambda i=i: put(f'c{i}')) for i in range(3)]
+        s.wait('calm', lambda: s.leader().get('/cluster/status').get('Copies', {}).get('Settled'))
+        s[0].end()
+        s.wait('that it is awaited', lambda: all(s[0].volume not in x['Full'] for x in s.leader().get('/vol/sets')['Sets']))
+        c.equal('the others stop', [s[1].end(), s[2].end()], [0, 0])
+        for node in set(s.nodes) - {s[away]}:
+            node.start()
+        c.ok('every file is served', s.wait('the files', lambda: all(map(served, fids))))
+
+
+def a_wiped_server_is_not_waited_for(c, wiped, recover):
+    with Store(o.dfs, 1, 3, NO_REPAIR).up() as s:
+        fid = s.put(b'x', '002')
+        for server in s.calm().volume_nodes[:wiped]:
+            server.wipe()
+        if recover:
+            s[0].restart('-recover')
+            s.wait('an unsure set', lambda: s.sets()[volume_of(fid)].get('Unsure'))
+        s.start().wait('three replicas', lambda: all(volume_of(fid) in v.made_dats() for v in s.volume_nodes))
+        c.equal('all have the file', [v.read(fid) for v in s.calm().full(volume_of(fid))], [b'x'] * 3)
+
+
+def a_wiped_disk_is_not_waited_for(c, recover):
+    with Store(o.dfs, 1, 2, NO_REPAIR) as s:
+        server, second = s.volume_nodes[0], pathlib.Path(s.volume_nodes[0].data + '.2')
+        second.mkdir()
+        server.options.append(f'-dir={server.data},{second}')
+        s.up()
+        fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(4)]
+        s.calm()
+        c.ok('both disks have volumes', server.dats() and list(second.glob('*.dat')))
+        empty_folder(server.kill().data)
+        if recover:
+            s[0].restart('-recover')
+        server.start()
+        s.wait('all replicas', lambda: len(server.made_dats()) + len(list(second.glob('*.dat'))) == len(fids))
+        c.equal('all have the files', [v.read(f) for f in fids for v in s.calm().full(volume_of(f))], [b'x'] * 8)
+
+
+def a_lease_ends_during_a_suspend(c):
+    with Store(o.dfs, 1, 2, NO_REPAIR) as s:
+        sleeper, awake = s.volume_nodes
+        seconds = pathlib.Path(sleeper.data + '.suspended')
+        seconds.write_bytes(bytes(8))
+        sleeper.env = preloaded(sleeper, SHIFT_CLOCK, SUSPENDED_FOR=str(seconds))
+        fid = s.up().put(b'x')
+        s.calm()
+        began = time.monotonic()
+        sleeper.freeze()
+        s.wait('the delete', lambda: awake.delete(fid) in (202, 404))
+        s[0].kill()
+        with seconds.open('r+b') as f:
+            f.write(struct.pack('q', int(time.monotonic() - began) + 1))
+        sleeper.thaw()
+        c.ok('the deleted file is not served as current', current(sleeper.volume, fid) != b'x')
+
+
+side_by_side(checks, [
+    *((only_the_first_to_stop_returns, replicas, how) for replicas in (2, 3) for how in ('end', 'kill')),
+    (a_replica_that_missed_a_delete_does_not_count, 'kill', ''),
+    *((a_replica_that_missed_a_delete_does_not_count, 'end', old) for old in ('', 'master', 'first', 'last')),
+    no_delete_passes_a_stopped_replica_without_the_masters, a_deleted_volume_does_not_return_with_a_stopped_replica,
+    *((a_replica_that_missed_an_admin_request_does_not_count, method, how)
+      for method, how in (('WriteNeedleBlob', 'end'), ('VolumeConfigure', 'end'), ('VolumeMarkReadonly', 'kill'))),
+    deletes_do_not_call_a_stopped_server, a_dropped_collection_does_not_return_with_a_stopped_replica,
+    *((a_volume_expires_while_a_replica_is_stopped, replicas) for replicas in (2, 3)),
+    (nodes_stop_in_turn, '002', 2), (nodes_stop_in_turn, '001', 2), (nodes_stop_in_turn, '001', 1),
+    (a_wiped_server_is_not_waited_for, 2, True), (a_wiped_server_is_not_waited_for, 1, False),
+    (a_wiped_disk_is_not_waited_for, True), (a_wiped_disk_is_not_waited_for, False),
+    a_lease_ends_during_a_suspend], 9)
+checks.done()

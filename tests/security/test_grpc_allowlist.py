@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+"""Without a key file the white list guards the gRPC calls that it guards in SeaweedFS, and the cluster's own servers pass it."""
+import contextlib
+import http.client
+import os
+import pathlib
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, run, run_case, wait_quiet
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.rig import PATIENCE_S, Checks, Server, arguments, wait_for
+from kit.cluster import Cluster, json_of
+from kit.release import released_program
+
+o = arguments(__doc__)
+c = Checks()
+CLIENT = '127.0.0.2'  # the servers and the stranger all call from 127.0.0.1
+# What SeaweedFS 4.48 guards, and then what only dfs does.
+AT_VOLUME = [VOLUME + x for x in '''
+    AllocateVolume BatchDelete DeleteCollection FetchAndWriteNeedle ReadAllNeedles ScrubVolume SetState VacuumVolumeCleanup
+    VacuumVolumeCommit VacuumVolumeCompact VolumeConfigure VolumeConsolidateIndex VolumeCopy VolumeDelete VolumeMarkReadonly
+    VolumeMarkWritable VolumeMount VolumeNeedleStatus VolumeServerLeave VolumeTailReceiver VolumeUnmount
+    ReceiveFile WriteNeedleBlob'''.split()] + ['/dfs_pb.Attic/Purge', '/dfs_pb.Attic/Restore', '/dfs_pb.Sister/Take']
+AT_MASTER = [MASTER + x for x in ('RaftAddServer', 'RaftRemoveServer', 'RaftLeadershipTransfer')]
+
+
+def as_client(addr, target, method='GET', body=None):
+    with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(addr, None, PATIENCE_S, (CLIENT, 0))) as conn:
+        conn.request(method, target, body)
+        r = conn.getresponse()
+        return r.status, r.read()
+    return 0, b''
+
+
+def denied(port, paths, **more):
+    """The message cannot be parsed, so a call that gets in changes nothing."""
+    with Peer(f'127.0.0.1:{port}') as peer:
+        return [p for p in paths if peer.code(p, b'\xff', **more) == Code.PERMISSION_DENIED]
+
+
+def strangers():
+    for listed, refused in ((CLIENT, True), ('localhost', True), ('127.0.0.1', False), ('', False)):
+        s = Server(o.dfs, options=['-whiteList=' + listed], wait=False)
+        wait_for('the server', lambda s=s: ask(s.volume, '/readyz')[0] == 200)
+        for port, paths in ((s.vgrpc, AT_VOLUME), (s.mgrpc, AT_MASTER)):
+            for shown in ([], [('x-dfs-cluster-key', 32 * '0')]):
+                c.equal(f'-whiteList={listed} {shown}', denied(port, paths, metadata=shown), paths if refused else [])
+        c.equal('what SeaweedFS leaves open stays so', denied(s.vgrpc, [VOLUME + 'CopyFile', VOLUME + 'Ping']) +
+                denied(s.mgrpc, [MASTER + 'Assign', MASTER + 'VolumeList', MASTER + 'CollectionDelete']), [])
+        c.equal('it ends', s.end(), 0)
+
+
+def store(g, collection):
+    """Writes a file into new volumes on all three servers, and returns its path."""
+    def attempt():
+        a = json_of(as_client(g.leader().master, f'/dir/assign?replication=002&collection={collection}')[1])
+        return 'fid' in a and as_client(a['url'], '/' + a['fid'], 'PUT', b'kept')[0] == 201 and '/' + a['fid']
+    return g.wait(f'a file in {collection}', attempt)
+
+
+def rebuild(g, node, path):
+    """The node loses the replica, and its peers restore it."""
+    def files():
+        return list(pathlib.Path(node.data).glob(f'*_{path[1:].split(",")[0]}.*'))
+
+    node.end()
+    for file in files():
+        file.unlink()
+    node.start()
+    g.wait(f'the replica on {node}', lambda: any(x.suffix == '.dat' and b'kept' in x.read_bytes() for x in files()))
+
+
+def rolling_upgrade():
+    with Cluster(released_program('184e384'), 3, 'server', ['-whiteList=' + CLIENT, '-volume.max=100']) as g:
+        g.start().leader()
+        for i, n in enumerate(g.nodes):
+            n.end()
+            n.dfs = o.dfs
+            n.start()
+            g.leader()
+            path = store(g, f'step{i}')
+            if i != 1:
+                rebuild(g, n, path)
+            c.equal(f'{i + 1} upgraded: a stranger is refused', denied(n.vgrpc, AT_VOLUME), AT_VOLUME)
+        c.equal('a collection is dropped', as_client(g.leader().master, '/col/delete?collection=step2')[0], 204)
+        c.ok('on every server', wait_quiet(lambda: not any('step2' in x for n in g.nodes for x in os.listdir(n.data))))
+        c.ok('an older tool is no server any more', wait_quiet(lambda: all('-whiteList' in run(
+            [released_program('184e384'), 'cluster', 'transfer', '-master=' + n.full])[1] for n in g.nodes)))
+        c.equal('all end', g.end(), {})
+
+
+def forwarded_by_a_follower():
+    with Cluster(o.dfs, 3) as g:
+        for n in g.nodes:
+            n.start('-whiteList=' + ('127.0.0.1' if n is g[0] else CLIENT))
+        if g.settled() is g[0]:
+            g[0].kill()
+            g.leader()
+            g[0].start('-whiteList=127.0.0.1')
+            g.settled()
+        with Peer(f'127.0.0.1:{g[0].grpc}') as peer:
+            c.ok("the leader trusts the follower's list",
+                 wait_quiet(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
+
+
+for case in (strangers, rolling_upgrade, forwarded_by_a_follower):
+    run_case(c, case)
+c.done()

@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""What servers ask of each other over HTTP is not done for a client, and the tools that call them show the cluster's key.
+scale: every
+tier: quick"""
+import json
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.keys import keys_in, proof
+from kit.util import Master, VolumeServer, ask, run, wrong_cookie
+from kit.grpc_client import VOLUME, Peer, message
+from kit.rig import Checks, Server, arguments, temp_folder, wait_for
+from kit.tokens import KEYS, ask_signed, cluster_key, write_toml
+from kit.cluster import side_by_side
+
+o = arguments(__doc__)
+
+
+def stored(master, query=''):
+    def put():
+        a = json.loads(ask(master, '/dir/assign?' + query)[2] or '{}')
+        if 'fid' in a and ask_signed(a['url'], a['fid'], 'PUT', b'kept')[0] == 201:
+            fids.append(a['fid'])
+        return fids
+    fids = []
+    wait_for('a file', put)
+    return fids[0]
+
+
+def deletes_without_a_cookie(c, sections):
+    """A trusted batch needs no cookie on any copy.  A token can be had for any cookie."""
+    folder = temp_folder()
+    write_toml(folder, sections)
+    m = Master(o.dfs, folder, ['-growth=1'])
+    servers = [VolumeServer(o.dfs, m.full, folder, name=f'v{i}') for i in range(2)]
+    fid = stored(m.master, 'replication=001')
+    guess = wrong_cookie('/' + fid)[1:]
+    for query in ('any_cookie=true', 'relayed=true&%61ny_cookie=T'):
+        status, headers, _ = ask_signed(servers[0].volume, guess, 'DELETE', query='?type=replicate&' + query)
+        c.equal(f'a client with {query}', (status, headers.get('x-dfs-reason')), (401, 'key'))
+    c.equal('the file stays', [ask_signed(v.volume, fid)[0] for v in servers], [200, 200])
+    wait_for('a strict set', lambda: [x for x in json.loads(ask(m.master, '/vol/sets')[2])['Sets']
+                                      if x['Id'] == int(fid.split(',')[0]) and not x['Loose']])
+    with Peer(f'127.0.0.1:{servers[0].grpc}') as peer:
+        shown = proof(keys_in(sections['cluster']['key_file'])[0], peer.addr, 'gRPC', VOLUME + 'BatchDelete') if sections else {}
+        wait_for('the batch', lambda: peer.code(VOLUME + 'BatchDelete', message({1: guess, 2: 1}), metadata=list(shown.items())) and
+                 [ask_signed(v.volume, fid)[0] for v in servers] == [404, 404])
+    c.equal('all end', [x.end() for x in (*servers, m)], [0, 0, 0])
+
+
+def by_token():
+    return KEYS | {'cluster': cluster_key(temp_folder())['cluster'] | {'replicate_by_token': True}}
+
+
+def in_an_open_store(c):
+    deletes_without_a_cookie(c, {})
+
+
+def with_replicas_by_token(c):
+    deletes_without_a_cookie(c, by_token())
+
+
+def a_token_gives_what_seaweedfs_sends(c):
+    """A time from a client would set the clock of all later versions."""
+    write_toml(folder := temp_folder(), by_token())
+    s = Server(o.dfs, folder, ['-master.growth=1'])
+    fid = stored(s.master)
+    for query, want in ((f'ts_ns={(1 << 62) - 1}', 401), ('gen=1', 401), ('undo_ns=1', 401), ('relayed=true', 401),
+                        ('ts=1&ttl=&fsync=true', 201)):
+        c.equal(query, ask_signed(s.volume, fid, 'PUT', b'anew', query='?type=replicate&' + query)[0], want)
+    c.equal('it ends', s.end(), 0)
+
+
+def tools_without_certificates(c):
+    def dfs(*words, cwd):
+        return run([o.dfs, words[0], '-master=' + s.master_full, *words[1:]], cwd=cwd)
+    write_toml(folder := temp_folder(), KEYS | cluster_key(folder))
+    s = Server(o.dfs, folder, ['-master.growth=1'])
+    fid = stored(s.master)
+    c.equal('a file is deleted', ask_signed(s.volume, fid, 'DELETE')[0], 202)
+    for tool in ('undo', 'purge'):
+        status, said = dfs(tool, fid, cwd=temp_folder())
+        c.ok(f'dfs {tool} without the key', status == 1 and 'cluster.key_file' in said, said)
+    wait_for('dfs undo', lambda: dfs('undo', fid, cwd=folder)[0] == 0)
+    c.equal('it is back', ask_signed(s.volume, fid)[::2], (200, b'kept'))
+    wait_for('dfs purge', lambda: dfs('purge', fid, cwd=folder)[0] == 0)
+    c.equal('it ends', s.end(), 0)
+
+
+checks = Checks()
+side_by_side(checks, [in_an_open_store, with_replicas_by_token, a_token_gives_what_seaweedfs_sends, tools_without_certificates])
+checks.done()

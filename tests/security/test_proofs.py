@@ -1,0 +1,130 @@
+#!/usr/bin/env python3
+"""A proof of the cluster key is good for one host and one request.  The legacy form works while the cluster has a node of release
+184e384, in a rolling upgrade under load, and not after.
+scale: every"""
+import http.server
+import os
+import sys
+import threading
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.keys import Keys, legacy_proof, proof
+from kit.util import VolumeServer, ask, form, nodes_of, run, run_case
+from kit.grpc_client import MASTER, Code, Peer, message
+from kit.rig import Checks, Server, arguments, wait_for
+from kit.traffic import Traffic
+from kit.cluster import Cluster, json_of
+from kit.release import released_program
+
+o = arguments(__doc__)
+c = Checks()
+k = Keys(o.dfs)
+OLD = released_program('184e384')
+FORM = {'Content-Type': 'application/x-www-form-urlencoded'}
+GUARDED = {'master': '/vol/repair', 'volume': '/ui/index.html'}  # with keys and no white list, for the key alone
+
+
+def takes_legacy(n):
+    return [ask(getattr(n, kind), path, headers=legacy_proof(k.key, 'GET', path))[0] != 401 for kind, path in GUARDED.items()]
+
+
+class Recorder(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.server.seen = (self.command, self.path, dict(self.headers))
+        self.send_error(400)
+
+    do_POST = do_GET
+
+    def log_message(self, *_):
+        pass
+
+
+def one_host():
+    s = Server(o.dfs, options=[k.option], env=k.env)
+    port = s.volume.split(':')[1]
+    node, master = (ask(getattr(s, kind), path, headers=proof(k.key, 'store.test:1', 'GET', path))[1]['x-dfs-node']
+                    for kind, path in reversed(GUARDED.items()))
+    for named, want in ((s.volume, 200), (f'name.test,127.0.0.1:{port}', 200), (f'0.0.0.0:{port}', 200), (f'store.test,#{node}:1', 200),
+                        (f'store.test,#{master}:1', 401), (s.master, 401), (f'127.0.0.2:{port}', 401), (f'other.test:{port}', 401)):
+        shown = proof(k.key, named, 'GET', '/ui/index.html') | {'Host': named.split(',')[-1]}
+        c.equal(f'a proof for {named}', ask(s.volume, '/ui/index.html', headers=shown)[0], want)
+    with http.server.HTTPServer(('127.0.0.1', 0), Recorder) as other:
+        threading.Thread(target=other.serve_forever, daemon=True).start()
+        run([o.dfs, 'cluster', 'status', f'-master=127.0.0.1:{other.server_port}', k.option])
+        other.shutdown()
+    method, target, headers = other.seen
+    c.ok('a tool sends both forms', {'x-dfs-proof', 'x-dfs-proof2'} <= set(headers), headers)
+    c.equal('the server ends', s.end(), 0)
+    s = Server(o.dfs, options=[k.option, '-whiteList=127.0.0.1'], env=k.env)
+    for what, shown, said in (('as it was', headers, b'another address'),
+                              ('in the legacy form', {'x-dfs-proof': headers['x-dfs-proof']}, b'legacy')):
+        status, _, body = ask(s.master, target, method, headers=shown | {'X-Dfs-Passed-For': '127.0.0.9'})
+        c.ok(f'its request to another host, replayed {what}', status == 401 and said in body, body)
+    c.equal('it ends', s.end(), 0)
+
+
+def one_request():
+    s = Server(o.dfs, options=[k.option], env=k.env)
+    for name in 'ab':
+        s.assign('collection=' + name)
+    shown = proof(k.key, s.master, 'POST', '/col/delete', body=b'collection=a', covered=True)
+    c.equal('another form, and none', [ask(s.master, '/col/delete', 'POST', b'collection=b', shown | x)[0] for x in (FORM, {})], [401, 401])
+    c.equal('a form where there was none', ask(s.master, '/col/delete', 'POST', b'collection=b',
+                                               proof(k.key, s.master, 'POST', '/col/delete') | FORM)[0], 401)
+    with Peer(f'127.0.0.1:{s.mgrpc}') as peer:
+        path = MASTER + 'CollectionDelete'
+        metadata = list(proof(k.key, peer.addr, 'gRPC', path, body=message({1: 'c'}), covered=True).items())
+        c.equal('another message', [peer.code(path, message({1: x}), metadata=metadata) == Code.UNAUTHENTICATED for x in 'bc'], [True, False])
+        c.equal('the legacy form', peer.code(path, message({1: 'b'}), metadata=list(legacy_proof(k.key, 'gRPC', path).items())),
+                Code.UNAUTHENTICATED)
+    c.equal('its own form', ask(s.master, '/col/delete', 'POST', b'collection=a', shown | FORM)[0], 204)
+    fid = s.assign()['fid']
+    target = f'/{fid}?type=replicate&ts_ns={time.time_ns()}'
+    for content in (b'first', b'other'):
+        ask(s.volume, target, 'PUT', content, proof(k.key, s.volume, 'PUT', target, body=b'first'))
+    c.equal('a replica write with other content', ask(s.volume, '/' + fid, headers=proof(k.key, s.volume, 'GET', '/' + fid))[2], b'first')
+    c.equal('b is still there', (ask(s.master, '/collection/info?collection=b')[0], s.end()), (200, 0))
+
+
+def older_volume_server_joins():
+    s = Server(o.dfs, options=[k.option], env=k.env)
+    c.equal('alone, a server takes no legacy proof', takes_legacy(s), [False, False])
+    old = VolumeServer(OLD, f'{s.master}.{s.mgrpc}', options=[k.option], env=k.env)
+    c.equal('beside an older volume server it does', takes_legacy(s), [True, True])
+    c.ok('and they replicate', wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
+    c.equal('both end', (old.end(), s.end()), (0, 0))
+    s = Server(o.dfs, options=[k.option], env=k.env | {'WEED_CLUSTER_LEGACY_PROOFS': 'true'})
+    c.equal('cluster.legacy_proofs', (takes_legacy(s), s.end()), ([True, True], 0))
+    s = Server(OLD, options=[k.option], env=k.env)
+    new = VolumeServer(o.dfs, f'{s.master}.{s.mgrpc}', options=[k.option], env=k.env)
+    c.ok('a volume server joins an older master', new.volume in nodes_of(s.master) and
+         wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
+    c.equal('both end', (new.end(), s.end()), (0, 0))
+
+
+def rolling_upgrade():
+    with Cluster(OLD, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.max=100', '-master.growth=2', '-pulseSeconds=2'], k.env) as g:
+        g.start().settled()
+        with Traffic(g) as load:
+            for n in g.nodes:
+                load.goes_on()
+                c.equal(f'before {n} is upgraded, all take the legacy form', [takes_legacy(x) for x in g.nodes], 3 * [[True, True]])
+                c.equal(f'{n} ends', n.end(), 0)
+                n.dfs = o.dfs
+                n.start()
+                g.settled()
+            g.wait('the end of the legacy form', lambda: not any(any(takes_legacy(n)) for n in g.nodes), 120)
+            load.goes_on()
+        c.equal('nobody was refused, and the files are there', (load.denied(), load.lost()), ([], []))
+        for n in g.followers():
+            body = b'count=1&collection=by-form'
+            shown = proof(k.key, n.master, 'POST', '/vol/grow', body=body, covered=True) | FORM
+            c.ok(f'{n} relays a form', g.wait('a growth', lambda n=n, body=body, shown=shown: json_of(
+                ask(n.master, '/vol/grow', 'POST', body, shown)[2]).get('count')))
+        c.equal('all end', g.end(), {})
+
+
+for case in (one_host, one_request, older_volume_server_joins, rolling_upgrade):
+    run_case(c, case)
+c.done()

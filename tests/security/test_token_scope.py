@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+"""Which tokens reach other files through a chunk manifest or an _N, at every node of a replicated cluster.
+scale: every
+tier: quick"""
+import json
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import util as kit
+from kit.util import run_case
+from kit.patient import patient
+from kit.grpc_client import MASTER, Peer, message
+from kit.rig import Checks, arguments, temp_folder
+from kit.tokens import WRITE_KEY, bearer, cluster_key, token, token_in, write_toml
+from kit.cluster import Cluster
+
+o = arguments(__doc__)
+c = Checks()
+ask = patient(kit.ask)
+SECRET = b'not yours'
+
+
+def issued(n, target):
+    return g.wait('a token', lambda: token_in(ask(n.master, target)[1]))
+
+
+def assign(n, query=''):
+    """(file id, its token)"""
+    body = json.loads(g.wait('an id', lambda: (a := ask(n.master, '/dir/assign?replication=001' + query))[0] == 200 and a[2]))
+    return body['fid'], body['auth']
+
+
+def assign_by_grpc(n):
+    with Peer(f'127.0.0.1:{n.grpc}') as peer:
+        fields = peer.unary(MASTER + 'Assign', message({1: 1, 2: '001'}))
+    return fields[1][0].decode(), fields[6][0].decode()
+
+
+def holders(fid):
+    found = g.wait('its servers', lambda: json.loads(ask(g[0].master, '/dir/lookup?volumeId=' + fid)[2]).get('locations'))
+    return [x['url'] for x in found]
+
+
+def put(fid, text, data, query=''):
+    return ask(holders(fid)[0], f'/{fid}{query}', 'PUT', data, bearer(text))[0]
+
+
+def exists(fid):
+    return {ask(url, f'/{fid}?cm=false', headers=bearer(token(WRITE_KEY, fid)))[0] for url in holders(fid)} == {200}
+
+
+def stored(data, query='', assigned=None):
+    fid, text = assigned or assign(g[0])
+    assert put(fid, text, data, query) == 201
+    return fid, text
+
+
+def manifest_of(fid, assigned=None):
+    return stored(json.dumps({'chunks': [{'fid': fid, 'offset': 0, 'size': len(SECRET)}]}).encode(), '?cm=true', assigned)
+
+
+def tokens_of_assigns():
+    other = stored(SECRET)[0]
+    for n, how in [*((n, assign) for n in g.nodes), (g.leader(), assign_by_grpc)]:
+        for replica, query in enumerate(('', '?cm=true&chunks=true')):
+            own, text = manifest_of(other, how(n))
+            reads = [ask(x.volume, '/' + own, method, headers=bearer(text))[0] for x in g.nodes for method in ('GET', 'HEAD')]
+            c.equal(f'{n}, {how.__name__}: no node lets it read the chunks', set(reads), {401})
+            status = ask(holders(own)[replica], f'/{own}{query}', 'DELETE', headers=bearer(text))[0]
+            c.equal(f'and DELETE {query} takes the manifest alone', (status, exists(own), exists(other)), (202, False, True))
+    own, text = manifest_of(other)
+    relayed = ask(holders(own)[0], f'/{own}?type=replicate&relayed=true&chunks=true', 'DELETE', headers=bearer(text))[0]
+    c.equal('nor as a relayed delete', (relayed, exists(other)), (401, True))
+    c.equal('nor by an overwrite', (put(own, text, b'plain'), exists(other)), (201, True))
+
+
+def other_tokens():
+    for what, make, reaches in (('a lookup', lambda fid: issued(g[1], '/dir/lookup?fileId=' + fid), True),
+                                ('self-signed', lambda fid: token(WRITE_KEY, fid), True),
+                                ('self-signed with a count', lambda fid: token(WRITE_KEY, fid, count=1), True),
+                                ('self-signed with chunks false', lambda fid: token(WRITE_KEY, fid, chunks=False), False),
+                                ('a lookup with cm=false', lambda fid: issued(g[1], '/dir/lookup?cm=false&fileId=' + fid), False)):
+        chunk = stored(SECRET)[0]
+        fid = manifest_of(chunk)[0]
+        status = ask(holders(fid)[0], '/' + fid, 'DELETE', headers=bearer(make(fid)))[0]
+        c.equal(f'{what}: the chunks go: {reaches}', (status, exists(fid), exists(chunk)), (202, False, not reaches))
+    fid = manifest_of(stored(SECRET)[0])[0]
+    for query in ('', '&cm=false'):
+        text = issued(g[2], f'/dir/lookup?read=yes&fileId={fid}{query}')
+        c.equal(f'read=yes{query} reads a chunked file', {ask(n.volume, '/' + fid, headers=bearer(text))[2] for n in g.nodes}, {SECRET})
+
+
+def one_id():
+    first = assign(g[0], '&count=3')[0]
+    ids = [first, first + '_1', first + '_2']
+    for n, fid in zip(g.nodes, ids):
+        text = issued(n, '/dir/lookup?cm=false&fileId=' + fid)
+        c.equal(f'{n}: cm=false covers {fid} alone', [x for x in ids if put(x, text, os.urandom(8)) == 201], [fid])
+    for fid in ids:
+        text = issued(g[0], '/dir/lookup?read=yes&cm=false&fileId=' + fid)
+        c.equal('for reads too', [x for x in ids if ask(holders(x)[0], '/' + x, headers=bearer(text))[0] == 200], [fid])
+    text = issued(g[0], '/dir/lookup?fileId=' + first)
+    c.equal('a plain lookup covers them all', [put(x, text, os.urandom(8)) for x in ids], 3 * [201])
+
+
+folder = temp_folder()
+same_key = {'key': WRITE_KEY, 'expires_after_seconds': 600}
+write_toml(folder, {'jwt.signing': same_key, 'jwt.signing.read': same_key} | cluster_key(folder))
+with Cluster(o.dfs, 3, 'server', [f'-security={folder}/security.toml', '-volume.readMode=proxy', '-volume.max=40', '-master.growth=1']) as g:
+    g.start().settled()
+    for case in (tokens_of_assigns, other_tokens, one_id):
+        run_case(c, case)
+    c.equal('all end', g.end(), {})
+c.done()

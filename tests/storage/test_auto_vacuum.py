@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+"""Vacuum and ttl by each server itself, and vacuums that are asked for beside them.
+scale: every
+it waits
+tier: quick"""
+import concurrent.futures
+import os
+import pathlib
+import random
+import re
+import struct
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import ask, preload, seed_of
+from kit.grpc_client import MASTER, Peer
+from kit.rig import Checks, arguments, temp_folder, weed_binary
+from kit.cluster import side_by_side
+from kit import dat
+from kit.dat import key_of, volume_of
+from kit.store import Store
+
+o = arguments(__doc__)
+checks = Checks()
+seed = seed_of('vacuum')
+EACH_SECOND, SLOW = ['-vacuumIntervalSeconds=1'], ['-backgroundMBps=1']
+
+
+def revision(server, volume_id):
+    with open(server.dats()[volume_id], 'rb') as f:
+        return int.from_bytes(f.read(6)[4:], 'big')
+
+
+def delete(s, fid):
+    s.wait('a delete', lambda: any(v.delete(fid) in (202, 404) for v in s.listed(volume_of(fid))))
+
+
+def spoil(s, live_bytes, dead_bytes, replication='001', query=''):
+    """(fid, data) of what stays in a volume with garbage."""
+    data = random.Random(seed).randbytes(live_bytes)
+    fid = s.put(data, replication, query)
+    delete(s, s.put(bytes(dead_bytes), replication, query))
+    return fid, data
+
+
+def own(server):
+    return server.status().get('Vacuum', {})
+
+
+def tell_master(s, method):
+    with Peer(f'{s[0].host}:{s[0].grpc}') as peer:
+        peer.unary(MASTER + method)
+
+
+def servers_go_on_without_a_leader_and_under_writes(c):
+    with Store(o.dfs, master_options=EACH_SECOND, server_options=SLOW).up() as s:
+        fid, data = spoil(s, 2_000_000, 2_000_000, '000')
+        (server,), volume_id, files = s.listed(volume_of(fid)), volume_of(fid), {fid: data}
+        s.wait('the policy', lambda: own(server).get('IntervalSeconds') == 1)
+        s[0].kill()
+
+        def write():
+            new = f'{volume_id},{key_of(fid) + 100 + len(files):x}{fid[-8:]}'
+            files[new] = new.encode()
+            assert server.write(new, files[new]) == 201
+            return own(server).get('Vacuumed')
+        s.wait('a vacuum', write)
+        c.equal('all files are there', [f for f, want in files.items() if server.read(f) != want], [])
+        c.ok('the garbage is gone', server.dats()[volume_id].stat().st_size < 3_000_000)
+        c.ok('it kept to the budget', int(re.search(r'bytes copied in (\d+) ms', server.log_text())[1]) >= 1500)
+
+
+def the_leader_says_whether_and_the_worst_goes_first(c):
+    with Store(o.dfs, master_options=EACH_SECOND).up() as s:
+        s.wait('the policy', lambda: all(own(v).get('IntervalSeconds') == 1 for v in s.servers()))
+        tell_master(s, 'DisableVacuum')
+        s.wait('the word', lambda: all(own(v).get('IntervalSeconds') == 0 for v in s.servers()))
+        server = s.servers()[0]
+        ids = [volume_of(spoil(s, 1000, dead, '000', f'collection=c{dead}&dataNode={server.volume}')[0]) for dead in (1000, 9000, 50)]
+        time.sleep(2)
+        c.equal('none is begun', [revision(server, i) for i in ids], [0, 0, 0])
+        tell_master(s, 'EnableVacuum')
+        s.wait('the leader to hear of two', lambda: len(s.ask_leader('/dir/status').get('Vacuum', {}).get('Results', [])) == 2)
+        c.equal('their order', re.findall(r"_(\d+)' committed", server.log_text()), [str(ids[1]), str(ids[0])])
+        c.ok('the master drove none', 'VacuumVolume' not in server.log_text())
+
+
+def kept_tombstones_are_no_garbage(c):
+    with Store(o.dfs, master_options=[*EACH_SECOND, '-garbageThreshold=0', '-repairDelay=1h']).up() as s:
+        fid = s.put(b'x' * 1000)
+        away, stays = s.calm().full(volume_of(fid))
+        away.kill()
+        delete(s, fid)
+        s.wait('a vacuum', lambda: revision(stays, volume_of(fid)))
+        time.sleep(2.5)
+        c.equal('there is no second one', revision(stays, volume_of(fid)), 1)
+        c.equal('the tombstone is all that is left', {r.deletes for r in dat.records(stays.dats()[volume_of(fid)])}, {True})
+        away.start()
+        s.calm()
+        c.equal('the file stays deleted', [away.read(fid), stays.read(fid)], [404, 404])
+
+
+def one_that_is_asked_for_does_not_wait_for_another_server(c):
+    with Store(o.dfs, master_options=['-pulseSeconds=60']).up() as s, concurrent.futures.ThreadPoolExecutor() as pool:
+        for stopped, other in (s.servers(), s.servers()[::-1]):
+            ids = {v: volume_of(spoil(s, 10, 9000, '000', f'collection={v.name}&dataNode={v.volume}')[0]) for v in s.servers()}
+            before = {v: revision(v, i) for v, i in ids.items()}
+            stopped.freeze()
+            asked = pool.submit(ask, s[0].master, '/vol/vacuum')
+            s.wait('the other', lambda v=other, i=ids[other], was=before[other]: revision(v, i) > was)
+            stopped.thaw()
+            c.equal('then both are done', (asked.result()[0], revision(stopped, ids[stopped])), (200, before[stopped] + 1))
+
+
+def one_of_the_server_gives_way_to_it(c):
+    with Store(o.dfs, master_options=EACH_SECOND, server_options=SLOW).up() as s:
+        fid, data = spoil(s, 2_000_000, 2_000_000, '000')
+        server, = s.listed(volume_of(fid))
+        s.wait('its own', lambda: own(server).get('Running') or revision(server, volume_of(fid)))
+        c.equal('it is done when the answer comes', (ask(s[0].master, '/vol/vacuum')[0], revision(server, volume_of(fid)) > 0), (200, True))
+        c.equal('nothing has failed', [s[0].get('/dir/status')['Vacuum']['Failing'], server.get('/status')['Vacuum']['Failing']], [[], []])
+        c.ok('the file is there', server.read(fid) == data)
+
+
+def the_clock_drives_seaweedfs_alone(c):
+    with Store(o.dfs, master_options=[*EACH_SECOND, '-pulseSeconds=5']) as s:
+        ours, theirs = s.volume_nodes
+        theirs.become_weed(weed_binary())
+        fid, data = spoil(s.up(), 1000, 9000)
+        s.wait('both', lambda: revision(ours, volume_of(fid)) and revision(theirs, volume_of(fid)))
+        c.ok('ours did it by itself', 'VacuumVolume' not in ours.log_text())
+        c.ok('the file is there', ours.read(fid) == theirs.read(fid) == data)
+
+
+def a_volume_whose_ttl_is_over_is_not_made_again(c):
+    ahead = pathlib.Path(temp_folder(), 'ahead')
+    ahead.write_bytes(bytes(8))
+    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}
+
+    def shift_minutes(minutes):
+        with open(ahead, 'r+b') as f:
+            f.write(struct.pack('=q', 60 * minutes))
+    with Store(o.dfs, servers=3, master_options=['-repairDelay=3s'], env=env).up() as s:
+        fid = s.put(b'short', query='ttl=100m')
+        volume_id = volume_of(fid)
+        s.calm()
+        made = sum(v.log_text().count(' created in ') for v in s.servers())
+        shift_minutes(105)
+        s.wait('it to be named no more', lambda: not s.listed(volume_id))
+        time.sleep(3)
+        s.wait('it not to count as lost', lambda: s.copies().get('Unavailable') == 0)
+        s.wait('its file to be gone', lambda: [v.read(fid) for v in s.servers()] == [404] * 3)
+        shift_minutes(115)
+        s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
+        c.equal('nothing counts as lost', s.calm().copies()['Unavailable'], 0)
+        c.equal('no copy was made', sum(v.log_text().count(' created in ') for v in s.servers()), made)
+
+
+side_by_side(checks, [kept_tombstones_are_no_garbage, servers_go_on_without_a_leader_and_under_writes,
+                      the_leader_says_whether_and_the_worst_goes_first, one_that_is_asked_for_does_not_wait_for_another_server,
+                      one_of_the_server_gives_way_to_it, the_clock_drives_seaweedfs_alone, a_volume_whose_ttl_is_over_is_not_made_again], 7)
+checks.done()

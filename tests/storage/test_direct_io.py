@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+"""Direct writes on real file systems: files of mixed sizes go into one volume while the kernel reads ahead into its end.  They are right
+from the cache, from the disk, after a kill, on a full disk, and for the real weed.
+scale: full
+tier: quick"""
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import random
+import shutil
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.util import Ledger, ask, run, run_case, seed_of, small_disk, volumes_of
+from kit.rig import FIXTURES, Checks, Server, arguments, free_port, get_json, temp_folder, wait_for, weed_binary
+
+o = arguments(__doc__)
+c = Checks()
+SEED = seed_of('storage/test_direct_io')
+MB = 1 << 20
+NOISE = memoryview(random.Random(SEED).randbytes(6 * MB))
+SIZES = (100, 3000, 3000, 70_000, 262_000, 400_000, MB, 2 * MB + 500_000)  # the last waits in a staging file
+POOL_MB, BESIDE_POOL_MB = 16, 12  # each connection that waits holds what it has read
+OPTIONS = ['-master.growth=1', '-master.volumeSizeLimitMB=1000', '-volume.max=2', '-volume.minFreeSpace=0', '-volume.stageMB=2',
+           f'-volume.poolMB={POOL_MB}', '-volume.loops=2']
+
+
+class OneVolume(contextlib.AbstractContextManager):
+    def __init__(self, title, disk, mode='off'):
+        self.title, self.mode, self.ledger, self.folder, self.keys = title, mode, Ledger(), temp_folder(), 0
+        self.rng = random.Random(f'{SEED} {title}')
+        os.symlink(disk, os.path.join(self.folder, 'data'))
+        self.start()
+        self.id = int(self.s.assign()['fid'].split(',')[0])
+        self.dat = pathlib.Path(disk, f'{self.id}.dat')
+
+    def __exit__(self, *_):
+        self.s.kill()
+
+    def start(self):
+        self.s = Server(o.dfs, self.folder, [*OPTIONS, f'-volume.writeCache={self.mode}', f'-master.dir={self.folder}/master'])
+
+    def direct_bytes(self):
+        return get_json(f'http://{self.s.volume}/status')['DiskStatuses'][0]['pacing']['direct_bytes']
+
+    def put(self, key, data):
+        path = f'/{self.id},{0x1000 + key:x}1234abcd'
+        status = ask(self.s.volume, path, 'PUT', data, {'Content-Type': 'application/octet-stream'})[0]
+        (self.ledger.wrote if status == 201 else self.ledger.maybe_wrote)(path, data)
+        return status
+
+    def write(self, sizes, meanwhile=lambda: None, at_once=8):
+        """The set of statuses."""
+        first, self.keys = self.keys + 1, self.keys + len(sizes)
+        with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
+            puts = [pool.submit(self.put, key, NOISE[self.rng.randrange(MB):][:n + self.rng.randrange(4096)])
+                    for key, n in enumerate(self.rng.sample(sizes, len(sizes)), first)]
+            while not all(p.done() for p in puts):
+                meanwhile()
+                time.sleep(0.0005)
+        return {p.result() for p in puts}
+
+    def write_beside_readers(self, sizes):
+        """The newest file is read, and the end of the .dat, where pieces are landing."""
+        def read():
+            os.pread(f.fileno(), 3 * MB, max(0, self.dat.stat().st_size - 3 * MB))
+            wrong.extend(self.ledger.wrong(self.s.volume, 1, self.ledger.live()[-1:]))
+        wrong = []
+        with open(self.dat, 'rb') as f:
+            c.equal(f'{self.title}: written beside readers', (self.write(sizes, read), wrong), ({201}, []))
+        self.verify('after that')
+
+    def verify(self, when):
+        c.equal(f'{self.title}: right {when}', self.ledger.wrong(self.s.volume, 2), [])
+        with open(self.dat, 'rb') as f:
+            os.fsync(f.fileno())
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        c.equal(f'{self.title}: and without the cache', self.ledger.wrong(self.s.volume, 2), [])
+
+    def kill_under_load(self):
+        size = self.dat.stat().st_size + self.rng.randrange(3 * MB, 6 * MB)
+        self.write(SIZES * 5, lambda: self.dat.stat().st_size > size and self.s.kill())
+        self.s.kill()
+        self.start()
+        wait_for('the volume', lambda: not volumes_of(self.s.volume).get(self.id, {}).get('Loading', True))
+        c.equal(f'{self.title}: takes writes after a kill', self.write(SIZES), {201})
+        self.verify('after a kill')
+
+    def fill_disk(self):
+        filler = self.dat.with_name('filler')
+        with open(filler, 'wb') as f:
+            os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(filler).free - 8 * MB)
+        statuses = self.write([3 * MB // 2] * 24)
+        c.ok(f'{self.title}: a full disk refuses', statuses - {201} and all(x == 201 or x >= 500 for x in statuses), statuses)
+        filler.unlink()
+        wait_for('room', lambda: self.write([MB]) == {201})
+        self.verify('after a full disk')
+
+    def show_to_weed(self):
+        self.ledger.settle(self.s.volume)
+        c.equal(f'{self.title}: ends with', self.s.end(), 0)
+        manifest = os.path.join(self.folder, 'manifest.json')
+        self.ledger.manifest(manifest)
+        c.add_runner('weed', [sys.executable, os.path.join(FIXTURES, 'crosscheck.py'), '--weed', weed_binary(), '--data', self.s.data,
+                              '--manifest', manifest, '--port', str(free_port()), '--port2', str(free_port())], 300)
+
+
+@contextlib.contextmanager
+def loop_disk(kind, *options):
+    """A folder on a new file system; None where this machine cannot make one."""
+    image, folder = pathlib.Path(temp_folder(), 'image'), temp_folder()
+    image.touch()
+    os.truncate(image, 320 * MB)
+    if not shutil.which(f'mkfs.{kind}') or run([f'mkfs.{kind}', '-q', *options, image])[0] or run(['mount', '-o', 'loop', image, folder])[0]:
+        print(f'SKIP no {kind} on a loop device')
+        yield None
+        return
+    try:
+        yield folder
+    finally:
+        run(['umount', '-l', folder])
+
+
+def write_and_kill(v):
+    v.write_beside_readers(SIZES * 6)
+    c.ok(f'{v.title}: most went past the cache', 0.8 < v.direct_bytes() / sum(SIZES * 6) < 1.01, v.direct_bytes())
+    v.kill_under_load()
+
+
+def this_disk():
+    with OneVolume('this disk', temp_folder()) as v:
+        write_and_kill(v)
+        v.show_to_weed()
+
+
+def on_loop_disk(kind, *options):
+    with loop_disk(kind, *options) as disk:
+        if disk:
+            with OneVolume(kind, disk) as v:
+                write_and_kill(v)
+                v.fill_disk()
+
+
+def xfs():
+    on_loop_disk('xfs')
+
+
+def ext4_with_small_blocks():
+    on_loop_disk('ext4', '-m0', '-b1024')
+
+
+def through_the_cache():
+    with small_disk() as memory:
+        for title, disk, mode in (('tmpfs', memory, 'off'), ('-writeCache=on', temp_folder(), 'on')):
+            with OneVolume(title, disk, mode) as v:
+                v.write_beside_readers(SIZES)
+                c.equal(f'{title}: direct bytes', v.direct_bytes(), 0)
+                c.equal(f'{title}: said so often', v.s.log_text().count('takes no direct writes'), int(mode == 'off'))
+
+
+def memory():
+    with OneVolume('memory', temp_folder()) as v:
+        before = v.s.rss_mb()
+        c.equal('three times the pool at once', v.write([3 * MB // 2] * 2 * POOL_MB, at_once=2 * POOL_MB), {201})
+        grown = v.s.rss_mb() - before
+        c.ok(f'takes {grown:.0f} MB with a pool of {POOL_MB}', grown <= POOL_MB + BESIDE_POOL_MB)
+
+
+with concurrent.futures.ThreadPoolExecutor(5) as cases:
+    for case in (this_disk, xfs, ext4_with_small_blocks, through_the_cache, memory):
+        cases.submit(run_case, c, case)
+c.done()
