@@ -14,7 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 #include "volume/grpc/maintenance.h"
 #include "volume/grpc/volume_grpc.h"
 #include "volume/handlers.h"
@@ -170,8 +170,8 @@ static int open_store(struct volume_server *s)
     so.pool_bytes = o->pool_bytes;
     memcpy(so.min_free, o->min_free, sizeof so.min_free);
     so.read_check_always = o->read_check_always;
-    so.tends_attic = true;
-    so.attic_ns = (uint64_t)(o->undo_days * 86400e9);
+    so.manages_trash = true;
+    so.trash_ns = (uint64_t)(o->undo_days * 86400e9);
     so.vacuum_bytes_per_s = o->vacuum_bytes_per_s;
     return store_open(&so, &s->store);
 }

@@ -17,7 +17,7 @@
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/append/volume_append.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 
 #define DAT "3.dat"
 #define MIB ((size_t)1 << 20)
@@ -37,7 +37,7 @@
 
 struct write {
     struct engine_op op;
-    atomic_bool answered;
+    atomic_bool completed;
     bool seen; /* by a reader */
 };
 
@@ -92,19 +92,19 @@ static void begin(unsigned holds)
     open_store(holds);
 }
 
-static uint32_t unanswered(void)
+static uint32_t pending(void)
 {
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < s.count; i++)
-        n += !atomic_load(&s.writes[i].answered);
+        n += !atomic_load(&s.writes[i].completed);
     return n;
 }
 
 static void let_all_go(void)
 {
     held_disk_hold(0);
-    AWAIT(unanswered() == 0);
+    AWAIT(pending() == 0);
 }
 
 static void kill_store(void)
@@ -146,7 +146,7 @@ static void end(void)
 
 static void on_answer(struct engine_op *op)
 {
-    atomic_store(&CONTAINER_OF(op, struct write, op)->answered, true);
+    atomic_store(&CONTAINER_OF(op, struct write, op)->completed, true);
 }
 
 /* Of 0 bytes: a delete.  No two puts have the same content. */
@@ -173,7 +173,7 @@ static struct write *put(uint64_t key, size_t n)
 
 static int answer_to(const struct write *w)
 {
-    AWAIT(atomic_load(&w->answered));
+    AWAIT(atomic_load(&w->completed));
     return w->op.rc;
 }
 
@@ -247,7 +247,7 @@ static void assert_published(uint32_t n)
     linger();
     for (uint32_t i = 0; i < s.count; i++)
         assert_int_equal(read_back(&s.writes[i]), i < n ? 0 : DFS_ENOTFOUND);
-    assert_int_equal(unanswered(), s.count - n);
+    assert_int_equal(pending(), s.count - n);
     assert_int_equal(vrig_file_bytes(s.dir, "3.idx"), n * idx_row_bytes(s.o.offset_width));
 }
 
@@ -613,8 +613,8 @@ static void the_scrub_writes_between_runs(void **state)
     (void)state;
     begin(0);
     assert_int_equal(answer_to(put(1, ONE_PIECE)), 0);
-    char *sound = vrig_read_file(s.dir, DAT, &n);
-    struct bytes record = bytes_of(sound + SUPERBLOCK_BYTES, n - SUPERBLOCK_BYTES);
+    char *intact = vrig_read_file(s.dir, DAT, &n);
+    struct bytes record = bytes_of(intact + SUPERBLOCK_BYTES, n - SUPERBLOCK_BYTES);
     vrig_overwrite(s.dir, DAT, n - 100, "damage", 6);
     held_disk_hold(HELD_PIECE);
     CHECK(pthread_create(&thread, NULL, scrub_main, &record) == 0);
@@ -622,7 +622,7 @@ static void the_scrub_writes_between_runs(void **state)
     AWAIT(look().commands_waiting > 0);
     let_all_go();
     CHECK(pthread_join(thread, NULL) == 0);
-    free(sound);
+    free(intact);
 
     struct volume *v = store_get(s.e.store, VOLUME);
     direct_pause(v);
@@ -660,7 +660,7 @@ static void start_any(void)
     size_t n = least[draw(ARRAY_LEN(least))];
 
     for (const struct write *w = s.writes; w < s.writes + s.count; w++)
-        if (w->op.fid.key == key && !atomic_load(&w->answered))
+        if (w->op.fid.key == key && !atomic_load(&w->completed))
             return;
     struct write *w = new_write(key, n + draw(n + 1));
     if (draw(3) == 0)
@@ -681,7 +681,7 @@ static bool is_promised(const struct write *w, bool power_was_cut)
     bool flushed = s.o.durability == DURABILITY_GROUP || w->op.write.durability == DURABILITY_GROUP ||
                    (s.o.durability == DURABILITY_PACED && w->op.n > APPEND_WHOLE_MAX);
 
-    return (w->seen || (atomic_load(&w->answered) && w->op.rc == 0)) && (flushed || !power_was_cut);
+    return (w->seen || (atomic_load(&w->completed) && w->op.rc == 0)) && (flushed || !power_was_cut);
 }
 
 /* A key has what the newest promised write made of it, or a later one. */
@@ -758,9 +758,9 @@ static void pile_up(void)
 static void load(uint32_t steps)
 {
     for (; steps > 0; steps--) {
-        for (uint32_t n = draw(3); n > 0 && unanswered() < 7; n--)
+        for (uint32_t n = draw(3); n > 0 && pending() < 7; n--)
             start_any();
-        AWAIT(held_disk_count(HELD_ANY) > 0 || unanswered() == 0);
+        AWAIT(held_disk_count(HELD_ANY) > 0 || pending() == 0);
         judge(1 + draw(KEYS), false, "under load");
         usleep(300);
         end_any(draw(3) == 0 ? HELD_ANY : HELD_PIECE | HELD_EXTEND, WELL);
@@ -769,7 +769,7 @@ static void load(uint32_t steps)
     }
     /* Most runs end with several pieces under way, of which some have landed in part. */
     for (uint32_t tries = draw(4) * 10; tries > 0 && held_disk_count(HELD_PIECE) < 2; tries--) {
-        if (unanswered() < 7)
+        if (pending() < 7)
             start_any();
         usleep(300);
         end_any(draw(4) == 0 ? HELD_ANY : HELD_EXTEND, WELL);
@@ -778,7 +778,7 @@ static void load(uint32_t steps)
     for (uint32_t n = draw(3); n > 0; n--)
         end_any(HELD_PIECE, (struct held_fate){.bytes = (size_t)BLOCK * draw(400)});
     assert_int_equal(held_disk_counts().misaligned, 0);
-    totals.acks += s.count - unanswered();
+    totals.acks += s.count - pending();
 }
 
 static uint64_t setting(const char *name, uint64_t otherwise)

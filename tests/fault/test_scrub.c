@@ -5,7 +5,7 @@
 #include "tests/support/simdisk.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 
 #define DAT "3.dat"
 #define KEYS 6u
@@ -18,7 +18,7 @@ struct scene {
     char *dir;
     struct engine e;
     size_t data_bytes, dat_bytes;
-    char *sound, *sister;
+    char *intact, *sister;
     struct place {
         size_t pos, used, end; /* used: where its padding begins */
     } live[KEYS + 1];
@@ -70,7 +70,7 @@ static void set_up(struct scene *s, size_t data_bytes)
             assert_int_equal(engine_delete(&s->e, fid_of(key)), 0);
     }
     s->live[DELETED] = (struct place){0};
-    s->sound = vrig_read_file(s->dir, DAT, &s->dat_bytes);
+    s->intact = vrig_read_file(s->dir, DAT, &s->dat_bytes);
     s->sister = vrig_read_file(s->dir, DAT, &s->dat_bytes);
 }
 
@@ -78,7 +78,7 @@ static void tear_down(struct scene *s)
 {
     engine_close(&s->e);
     tmpdir_free(s->dir);
-    free(s->sound);
+    free(s->intact);
     free(s->sister);
     vrig_without_flushes();
 }
@@ -118,12 +118,12 @@ static void scrub_leaves_nothing(struct scene *s)
 {
     assert_int_equal(scrub(s), 0);
     assert_int_equal(s->left, 0);
-    assert_false(s->pass.needs_sum || s->pass.hopeless);
+    assert_false(s->pass.needs_sum || s->pass.irreparable);
 }
 
 static void flip(const struct scene *s, size_t at)
 {
-    vrig_overwrite(s->dir, DAT, at, &(char){(char)(s->sound[at] ^ 1 << at % 7)}, 1);
+    vrig_overwrite(s->dir, DAT, at, &(char){(char)(s->intact[at] ^ 1 << at % 7)}, 1);
 }
 
 static void check_live_bytes(const struct scene *s, const char *dir)
@@ -133,7 +133,7 @@ static void check_live_bytes(const struct scene *s, const char *dir)
 
     assert_int_equal(n, s->dat_bytes);
     for (const struct place *p = s->live; p <= s->live + KEYS; p++)
-        assert_memory_equal(now + p->pos, s->sound + p->pos, p->used - p->pos);
+        assert_memory_equal(now + p->pos, s->intact + p->pos, p->used - p->pos);
     free(now);
 }
 
@@ -194,7 +194,7 @@ static void another_version_is_not_taken(void **state)
 
     (void)state;
     set_up(&s, 9);
-    memcpy(s.sister + p->pos, s.sound + SUPERBLOCK_BYTES, p->end - p->pos);
+    memcpy(s.sister + p->pos, s.intact + SUPERBLOCK_BYTES, p->end - p->pos);
     flip(&s, p->pos + 22);
     assert_int_equal(scrub(&s), 0);
     assert_true(s.left == 1 && s.mended == 0);
@@ -211,7 +211,7 @@ static void names_are_guarded_again_after_a_vacuum(void **state)
     assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
     assert_int_equal(store_vacuum_commit(s.e.store, VOLUME, 0, NULL), 0);
     scrub_leaves_nothing(&s);
-    assert_false(s.mended > 0 || s.pass.relabelled);
+    assert_false(s.mended > 0 || s.pass.meta_changed);
     engine_close(&s.e);
     vrig_overwrite(s.dir, DAT, SUPERBLOCK_BYTES + 32, "?", 1);
     open_store(&s, s.dir);
@@ -260,7 +260,7 @@ static void a_changed_index_is_named_and_not_believed(void **state)
     set_up(&s, 9);
     vrig_overwrite(s.dir, "3.idx", vrig_file_bytes(s.dir, "3.idx") / (KEYS + 2) + 7, "\x04", 1);
     assert_int_equal(scrub(&s), 0);
-    assert_true(s.left == 1 && s.pass.hopeless && !s.pass.needs_sum);
+    assert_true(s.left == 1 && s.pass.irreparable && !s.pass.needs_sum);
     check_live_bytes(&s, s.dir);
     tear_down(&s);
 }

@@ -9,18 +9,19 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_records(uint8_t version, uint64_t offset, const struct copy_row *rows, uint32_t count, ProtobufCBinaryData all)
+static void check_records(uint8_t version, uint64_t offset, const struct replica_entry *rows, uint32_t count,
+                          ProtobufCBinaryData all)
 {
     enum wire_records are = wire_records_are(version, rows, count, offset, all.len);
     size_t at = 0;
 
     if (are == RECORDS_PIECE)
-        CHECK(rows[0].kind == ROW_LIVE && offset + all.len <= needle_record_bytes(version, rows[0].size));
+        CHECK(rows[0].kind == ENTRY_LIVE && offset + all.len <= needle_record_bytes(version, rows[0].size));
     for (uint32_t i = 0; i < count && are == RECORDS_WHOLE; i++) {
         size_t n = needle_record_bytes(version, rows[i].size);
         struct needle needle;
 
-        if (rows[i].kind != ROW_LIVE)
+        if (rows[i].kind != ENTRY_LIVE)
             continue;
         CHECK(at + n <= all.len);
         if (fetch_is_intact(version, &rows[i], bytes_of(all.data + at, n), &needle))
@@ -33,8 +34,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     ProtobufCMessage *message = size > 0 ? grpc_unpack(&dfs_pb__copy_answer__descriptor, bytes_of(data + 1, size - 1)) : NULL;
     const DfsPb__CopyAnswer *answer = (const DfsPb__CopyAnswer *)message;
-    struct copy_row rows[ROWS_MAX];
-    struct row_walk walk;
+    struct replica_entry rows[ROWS_MAX];
+    struct entry_walk walk;
     ProtobufCBinaryData again;
     uint32_t count;
 

@@ -44,17 +44,17 @@ MAY_INCLUDE = {
 SERVER = {'volume', *(f'volume/{part}' for part in (
     'grpc', 'health', 'heartbeat', 'legacy', 'maintenance', 'read', 'repair', 'replica', 'sets', 'undelete', 'write'))}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
-    'append', 'attic', 'care', 'location', 'copy', 'map', 'open', 'raw', 'read', 'vacuum'))}
+    'append', 'location', 'map', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
-    'store_care',
-    'attic/attic',
-    'store_aside',
-    'store_copy',
+    'store_health',
+    'trash/trash',
+    'store_quarantine',
+    'store_replica',
     'store_raw',
-    'store_rows',
+    'store_entries',
     'tools/tools',
-    'mistakes',
+    'injected_bugs',
 )}
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}

@@ -2,22 +2,22 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "volume/engine/mistakes.h"
+#include "volume/engine/injected_bugs.h"
 
 __attribute__((constructor)) static void choose_mistake(void)
 {
     static const char *const names[] = {
-        [MISTAKE_NONE] = "none",
-        [MISTAKE_NO_GENERATION_CHECK] = "no_generation_check",
-        [MISTAKE_NO_SPOOL] = "no_spool",
-        [MISTAKE_RETURNED_COPY_SERVES] = "returned_copy_serves",
-        [MISTAKE_VACUUM_DROPS_TOMBSTONES] = "vacuum_drops_tombstones",
-        [MISTAKE_UNDOS_FORGOTTEN] = "undos_forgotten",
-        [MISTAKE_DIGEST_BLIND] = "digest_blind",
+        [BUG_NONE] = "none",
+        [BUG_NO_GENERATION_CHECK] = "no_generation_check",
+        [BUG_NO_SPOOL] = "no_spool",
+        [BUG_RETURNED_REPLICA_SERVES] = "returned_copy_serves",
+        [BUG_VACUUM_DROPS_TOMBSTONES] = "vacuum_drops_tombstones",
+        [BUG_ROLLBACKS_FORGOTTEN] = "undos_forgotten",
+        [BUG_DIGEST_BLIND] = "digest_blind",
     };
     const char *name = getenv("MISTAKE");
 
     for (size_t i = 0; name != NULL && i < sizeof names / sizeof *names; i++)
         if (strcmp(name, names[i]) == 0)
-            mistake_for_tests = (enum mistake)i;
+            injected_bug = (enum injected_bug_kind)i;
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Six known mistakes (volume/engine/mistakes.h).  Each has a small story that dfs comes through, and in which the checker catches a
+"""Six known mistakes (volume/engine/injected_bugs.h).  Each has a small story that dfs comes through, and in which the checker catches a
 program with that mistake.
 scale: full
 it waits"""

@@ -22,7 +22,7 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
     return rc == 0 && version != g->version;
 }
 
-static int mark_cut(struct volume *v, uint64_t end, uint64_t bytes)
+static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 {
     volume_set_no_write(v, VOLUME_OFFLINE, "'%s.dat' was cut or overwritten by somebody else: it had %" PRIu64 " bytes and has %"
                         PRIu64, v->base, end, bytes);
@@ -43,7 +43,8 @@ int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_
     if (disk_fstat(g->fd, &st) != 0)
         return 0; /* that says nothing of the file */
     note_mode(v, &st, ".dat");
-    return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_cut(v, end, (uint64_t)st.st_size) : 0;
+    return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size)
+                                                                                    : 0;
 }
 
 int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end)
@@ -57,7 +58,7 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     (void)snprintf(path, sizeof path, "%s.dat", v->base);
     rc = disk_stat(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
-        return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_cut(v, end, (uint64_t)st.st_size) : 0;
+        return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
     /* A vacuum may have begun to exchange the file meanwhile, or be done with it. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);

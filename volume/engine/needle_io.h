@@ -152,7 +152,7 @@ struct needle_write {
  * Only the last record may pass a volume's size limit: it has to begin below it.  The first server has decided that for its
  * replicas: their volumes, whose lengths may differ a little, take a replica write up to a sixteenth of the limit beyond.
  *
- * In a strict set (store_copy.h) a write that names an older generation, or none, is DFS_EVERSION.  Times count for each needle:
+ * In a strict set (store_replica.h) a write that names an older generation, or none, is DFS_EVERSION.  Times count for each needle:
  * DFS_ESTALE when the time is closed or the needle has a later version, and last_ns is then a time to pass.  A delete that finds
  * nothing leaves a tombstone all the same, and is DFS_ENOTFOUND when that is stored. */
 int needle_write_start(struct needle_write *w);

@@ -60,8 +60,8 @@ struct store_options {
     bool read_check_always;
     bool look_only;               /* for tools: nothing in the folders is made or changed */
     uint64_t vacuum_bytes_per_s;  /* 0 = unbounded */
-    bool tends_attic;             /* else it stays as it is: tools do not know -undoDays */
-    uint64_t attic_ns;            /* -undoDays; 0 = nothing is kept */
+    bool manages_trash;           /* else it stays as it is: tools do not know -undoDays */
+    uint64_t trash_ns;            /* -undoDays; 0 = nothing is kept */
 };
 void store_options_init(struct store_options *o);
 /* The same for all folders. */
@@ -144,8 +144,8 @@ struct location_info {
     const char *uuid;
     uint32_t volumes, max_volumes, free_slots;
     uint64_t total_bytes, free_bytes;
-    uint64_t attic_bytes;  /* kept for undo; they are given back when the room is needed */
-    uint64_t attic_losses; /* how often something was given up before its time */
+    uint64_t trash_bytes;  /* kept for undo; they are given back when the room is needed */
+    uint64_t trash_losses; /* how often something was given up before its time */
     bool low_space, offline, loading;
     bool read_only; /* it could not be written at the start */
     struct disk_status disk;

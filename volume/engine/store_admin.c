@@ -9,10 +9,10 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
-#include "volume/engine/attic/intake.h"
 #include "volume/engine/read/gen_read.h"
-#include "volume/engine/store_aside.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_quarantine.h"
+#include "volume/engine/trash/intake.h"
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
 
@@ -382,7 +382,7 @@ static int delete_closed(struct volume *v, bool to_attic)
     int rc = set_copies_aside(v);
 
     if (rc == 0 && to_attic)
-        attic_take_volume(v);
+        trash_take_volume(v);
     if (rc == 0)
         rc = volume_remove_files(v);
     if (rc != 0) {

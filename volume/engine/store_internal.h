@@ -9,8 +9,8 @@
 
 #include "needle/bytes.h"
 #include "net/metrics.h"
-#include "volume/engine/copy/key_table.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/replica/key_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_shared.h"
 #include "volume/engine/taken_ids.h"
@@ -43,7 +43,7 @@ struct store {
     bool load_started, stopped;
     struct taken_id *taken; /* taken_ids.h */
     uint32_t taken_count;
-    struct key_table guards; /* volume id to its packed guard: store_copy.h */
+    struct key_table guards; /* volume id to its packed guard: store_replica.h */
     _Atomic uint64_t map_rebuilds; /* since start */
     struct vacuum_metrics compactions, commits;
     void (*on_delete)(void *arg, uint32_t volume_id);

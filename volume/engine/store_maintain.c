@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/copy/ledger.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
 
@@ -64,10 +64,10 @@ static bool checkpoint_wanted(struct volume *v, uint64_t now_ms)
     uint64_t now_bytes = atomic_load_explicit(&v->dat_bytes, memory_order_relaxed);
     uint64_t covered = atomic_load_explicit(&v->ckp_dat_bytes, memory_order_relaxed);
     uint64_t tried_ms = atomic_load_explicit(&v->ckp_at_ms, memory_order_relaxed);
-    const unsigned hopeless = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_FLUSH_FAILED | VOLUME_OFFLINE |
-                              VOLUME_DAMAGED | VOLUME_PROTECTED;
+    const unsigned irreparable =
+        VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_FLUSH_FAILED | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_PROTECTED;
 
-    if ((now_bytes == covered && !atomic_load(&v->ledger->unsaved)) || (atomic_load(&v->no_write) & hopeless) != 0)
+    if ((now_bytes == covered && !atomic_load(&v->digest_state->unsaved)) || (atomic_load(&v->no_write) & irreparable) != 0)
         return false;
     if (tried_ms == 0) { /* its time runs from when it was first seen behind; one that has none is made at once */
         atomic_store_explicit(&v->ckp_at_ms, now_ms | 1, memory_order_relaxed);

@@ -1,6 +1,6 @@
 /* Volumes as files: SeaweedFS's tools and servers read them by offsets, and copy them whole.
  *
- * All calls block, and may bring the errors of store_copy.h.  One thread at a time for each object. */
+ * All calls block, and may bring the errors of store_replica.h.  One thread at a time for each object. */
 #ifndef DFS_VOLUME_ENGINE_STORE_RAW_H
 #define DFS_VOLUME_ENGINE_STORE_RAW_H
 
@@ -26,9 +26,9 @@ int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out);
 /* The row of a key's live record, as it is now.  DFS_ENOTFOUND. */
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out);
 /* Calls fn for the rows from that one on.  What it returns other than 0 ends the walk, and is returned. */
-int raw_each_row(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
+int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
 /* The first row that a reader may lack whose last record has that time; r->rows if there is none. */
-int raw_row_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
+int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
 
 #define RAW_PIECE_BYTES (1u << 20)
 /* Gives the bytes [from, to) of the volume's file with that suffix to fn, in pieces and at least once.  DFS_ENOTFOUND; DFS_EINVAL:
@@ -38,9 +38,9 @@ int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint
 
 /* A file that is made up as it is read, in whole marks: for each row, what tells its record from other versions of that key, or
  * zeros.  By these a backup knows the records that it has, wherever a vacuum or another copy has put them. */
-#define RAW_MARKS_SUFFIX ".marks"
-#define RAW_MARK_BYTES 16u
-void raw_mark(const struct needle *n, uint8_t out[RAW_MARK_BYTES]);
+#define RAW_FINGERPRINTS_SUFFIX ".marks"
+#define RAW_FINGERPRINT_BYTES   16u
+void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES]);
 
 /* Stores a file beside a volume, whole or not at all; next() gives the pieces, and an empty one at the end.  DFS_EINVAL as above;
  * DFS_EDENIED: the suffix is that of one of the volume's own files; DFS_EEXIST: another is arriving; DFS_ENOSPC. */
@@ -63,7 +63,7 @@ struct arrival {
     void *arg;
 
     /* out */
-    uint32_t folder;
+    uint32_t dir_index;
     uint64_t bytes[ARRIVAL_FILES];
     uint64_t last_ns; /* of the last record, once it is verified */
     char why[256];    /* of a failure, or "" */

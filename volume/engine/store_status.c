@@ -137,8 +137,8 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .free_slots = disk_location_free_slots(loc),
         .total_bytes = space.total_bytes,
         .free_bytes = space.free_bytes,
-        .attic_bytes = atomic_load(&loc->attic_bytes),
-        .attic_losses = atomic_load(&loc->attic_losses),
+        .trash_bytes = atomic_load(&loc->trash_bytes),
+        .trash_losses = atomic_load(&loc->trash_losses),
         .low_space = atomic_load_explicit(&loc->low_space, memory_order_relaxed),
         .offline = atomic_load_explicit(&loc->offline, memory_order_relaxed),
         .loading = atomic_load(&loc->loaded) < atomic_load(&loc->to_load),
@@ -237,14 +237,14 @@ static void collection_metrics(struct metric_text *out, const struct collection_
 static void disk_health_metrics(struct store *s, struct metric_text *out)
 {
     static const char name[] = "dfs_volume_disk_health";
-    char dir[VOLUME_PATH_MAX], labels[VOLUME_PATH_MAX + 16];
+    char dir[VOLUME_PATH_MAX], meta_sums[VOLUME_PATH_MAX + 16];
 
     head(out, name, "State of the disk of each data directory: 0 healthy, 1 stalled, 2 failed.");
     for (uint32_t i = 0; i < s->location_count; i++) {
         const struct disk_location *loc = s->locations[i];
 
-        snprintf(labels, sizeof labels, "name=\"%s\"", metric_label_escape(bytes_str(loc->dir_as_given), dir, sizeof dir));
-        metric_text_u64(out, name, labels, disk_monitor_state(loc->monitor));
+        snprintf(meta_sums, sizeof meta_sums, "name=\"%s\"", metric_label_escape(bytes_str(loc->dir_as_given), dir, sizeof dir));
+        metric_text_u64(out, name, meta_sums, disk_monitor_state(loc->monitor));
     }
 }
 
@@ -255,15 +255,15 @@ static void location_metrics(struct store *s, struct metric_text *out)
     static const char rebuilds[] = "SeaweedFS_volumeServer_index_rebuilds_total";
     char name[2 * VOLUME_PATH_MAX];
     struct location_info l;
-    uint64_t max_volumes = 0, attic_bytes = 0, attic_losses = 0;
+    uint64_t max_volumes = 0, trash_bytes = 0, trash_losses = 0;
 
     head(out, resource, "Bytes of the file systems of the data folders.");
     for (uint32_t i = 0; i < s->location_count; i++) {
         store_location_info(s, i, &l);
         (void)metric_label_escape(bytes_str(l.dir_as_given), name, sizeof name);
         max_volumes += l.max_volumes;
-        attic_bytes += l.attic_bytes;
-        attic_losses += l.attic_losses;
+        trash_bytes += l.trash_bytes;
+        trash_losses += l.trash_losses;
         /* used is what is not free to us, so that free + used = all. */
         sample(out, resource, "name", name, "all", l.total_bytes);
         sample(out, resource, "name", name, "avail", l.free_bytes);
@@ -271,9 +271,9 @@ static void location_metrics(struct store *s, struct metric_text *out)
         sample(out, resource, "name", name, "used", l.total_bytes - l.free_bytes);
     }
     head(out, "dfs_volume_attic_bytes", "Bytes outside the volumes that are kept for dfs undo.");
-    metric_text_u64(out, "dfs_volume_attic_bytes", "", attic_bytes);
+    metric_text_u64(out, "dfs_volume_attic_bytes", "", trash_bytes);
     metric_text_head(out, "dfs_volume_attic_losses_total", "counter", "How often some were given up before -undoDays were over.");
-    metric_text_u64(out, "dfs_volume_attic_losses_total", "", attic_losses);
+    metric_text_u64(out, "dfs_volume_attic_losses_total", "", trash_losses);
     head(out, max, "Number of volumes that there are slots for.");
     metric_text_printf(out, "%s %" PRIu64 "\n", max, max_volumes);
     metric_text_printf(out, "# HELP %s Damaged leveldb indexes that were built anew.\n# TYPE %s counter\n%s %" PRIu64 "\n",
@@ -320,36 +320,36 @@ enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS
 
 static void pacing_sample(struct metric_text *out, const char *name, enum pacing_family family, const struct location_info *l)
 {
-    char dir[VOLUME_PATH_MAX], labels[VOLUME_PATH_MAX + 16];
+    char dir[VOLUME_PATH_MAX], meta_sums[VOLUME_PATH_MAX + 16];
 
-    snprintf(labels, sizeof labels, "name=\"%s\"", metric_label_escape(bytes_str(l->dir_as_given), dir, sizeof dir));
+    snprintf(meta_sums, sizeof meta_sums, "name=\"%s\"", metric_label_escape(bytes_str(l->dir_as_given), dir, sizeof dir));
     switch (family) {
     case DIRTY:
-        metric_text_u64(out, name, labels, l->dirty_bytes);
+        metric_text_u64(out, name, meta_sums, l->dirty_bytes);
         break;
     case WINDOW:
-        metric_text_u64(out, name, labels, l->window_bytes);
+        metric_text_u64(out, name, meta_sums, l->window_bytes);
         break;
     case WAITING:
-        metric_text_u64(out, name, labels, l->waiting);
+        metric_text_u64(out, name, meta_sums, l->waiting);
         break;
     case PACED:
-        metric_text_seconds(out, name, labels, l->paced_ns);
+        metric_text_seconds(out, name, meta_sums, l->paced_ns);
         break;
     case FLUSH_ERRORS:
-        metric_text_u64(out, name, labels, l->flush_errors);
+        metric_text_u64(out, name, meta_sums, l->flush_errors);
         break;
     case FLUSHES:
-        metric_text_histogram(out, name, labels, l->flush_seconds);
+        metric_text_histogram(out, name, meta_sums, l->flush_seconds);
         break;
     case READS:
-        metric_text_histogram(out, name, labels, l->read_seconds);
+        metric_text_histogram(out, name, meta_sums, l->read_seconds);
         break;
     case QUEUES:
-        metric_text_histogram(out, name, labels, l->queue_seconds);
+        metric_text_histogram(out, name, meta_sums, l->queue_seconds);
         break;
     case DIRECT:
-        metric_text_u64(out, name, labels, l->direct_bytes);
+        metric_text_u64(out, name, meta_sums, l->direct_bytes);
         break;
     case PACING_FAMILIES:
         break;

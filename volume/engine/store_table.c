@@ -7,7 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/engine/copy/ledger.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"
 
 #define TABLE_SLOTS_MIN 64u
@@ -127,7 +127,7 @@ int store_table_add(struct store *s, struct volume *v)
     pthread_mutex_lock(&s->lock);
     rc = table_get(table_of(s), v->id, NULL) != NULL ? DFS_EEXIST : make_room_locked(s);
     if (rc == 0) {
-        ledger_set_guard(v->ledger, key_table_get(&s->guards, v->id));
+        digest_state_set_guard(v->digest_state, key_table_get(&s->guards, v->id));
         table_put(table_of(s), v);
         atomic_fetch_add_explicit(&v->location->volume_count, 1, memory_order_relaxed);
     }

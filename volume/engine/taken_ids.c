@@ -9,12 +9,12 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/store_aside.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/volume_vif.h"
 
 /* Lines in the log for one folder. */
-#define TOLD_MAX 10u
+#define LOGGED_MAX 10u
 
 /* What tells least comes first. */
 enum kind { LEFTOVER, REMOTE, NOT_OPEN, SECOND, SHARDS };
@@ -128,19 +128,19 @@ static bool was_known_locked(const struct store *s, const struct taken_id *t)
 static void remember(struct store *s, struct look *l)
 {
     struct taken_id *all = malloc(((size_t)s->taken_count + l->count + 1) * sizeof *all);
-    uint32_t n = 0, told = 0;
+    uint32_t n = 0, logged = 0;
 
     for (uint32_t i = 0; all != NULL && i < s->taken_count; i++)
         if (!is_about(l, &s->taken[i]))
             all[n++] = s->taken[i];
     for (uint32_t i = 0; all != NULL && i < l->count; i++) {
-        if (!was_known_locked(s, &l->found[i]) && told++ < TOLD_MAX)
+        if (!was_known_locked(s, &l->found[i]) && logged++ < LOGGED_MAX)
             log_warning("volume id %" PRIu32 " is taken by '%s/%s': %s; left alone", l->found[i].id, l->loc->dir, l->found[i].name,
                         l->found[i].what);
         all[n++] = l->found[i];
     }
-    if (told > TOLD_MAX)
-        log_warning("%" PRIu32 " more ids are taken by files in '%s': /status names them", told - TOLD_MAX, l->loc->dir);
+    if (logged > LOGGED_MAX)
+        log_warning("%" PRIu32 " more ids are taken by files in '%s': /status names them", logged - LOGGED_MAX, l->loc->dir);
     if (all == NULL)
         return;
     free(s->taken);

@@ -10,9 +10,9 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/replica/digest_state.h"
 
 /* ---- generations ---- */
 
@@ -180,8 +180,8 @@ int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, 
         free(v);
         return DFS_ETOOBIG;
     }
-    v->ledger = ledger_new();
-    if (v->ledger == NULL) {
+    v->digest_state = digest_state_new();
+    if (v->digest_state == NULL) {
         free(v);
         return DFS_ENOMEM;
     }
@@ -227,7 +227,7 @@ void volume_unref(struct volume *v)
     disk_close(&v->idx_fd);
     free(v->idx_pending);
     free(v->recent_deletes);
-    ledger_free(v->ledger);
+    digest_state_free(v->digest_state);
     pthread_mutex_destroy(&v->lock);
     free(v);
 }
@@ -293,7 +293,7 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
 
 void volume_suspect(struct volume *v, uint64_t key)
 {
-    uint32_t bucket = copy_bucket_of(key);
+    uint32_t bucket = digest_bucket_of(key);
 
     atomic_fetch_or(&v->suspects[bucket / 64], 1ull << bucket % 64);
     atomic_fetch_add(&v->location->suspicions, 1);
@@ -356,10 +356,11 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     out->last_modified_s = atomic_load_explicit(&v->last_modified_s, memory_order_relaxed);
     out->last_append_ns = atomic_load_explicit(&v->last_append_seen_ns, memory_order_relaxed);
     /* A fill brings the oldest files first. */
-    bool ages_known = atomic_load(&v->ages_unknown) == 0 && !ledger_guard(v->ledger).filling;
+    bool ages_known = atomic_load(&v->ages_unknown) == 0 && !digest_state_guard(v->digest_state).backfilling;
     out->alive_until_s = ages_known ? atomic_load(&v->alive_until_s) : 0;
     out->no_write = atomic_load_explicit(&v->no_write, memory_order_acquire) | disk_location_no_write(v->location);
-    if (ledger_guard(v->ledger).generation != 0 && !ledger_time_may_be(atomic_load(&v->ledger->closed_ns), clock_wall_ns()))
+    if (digest_state_guard(v->digest_state).generation != 0 &&
+        !append_time_is_plausible(atomic_load(&v->digest_state->closed_ns), clock_wall_ns()))
         out->no_write |= VOLUME_TIME_AHEAD;
     out->corrupt_count = atomic_load_explicit(&v->corrupt_count, memory_order_relaxed);
     out->cut_bytes = atomic_load_explicit(&v->cut_bytes, memory_order_relaxed);

@@ -39,13 +39,13 @@
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/read/known_records.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/store_replica.h"
 #include "volume/engine/store_shared.h"
 #include "volume/engine/volume_info.h"
 
 struct disk_location;
-struct ledger_file;
-struct ledger_heir;
+struct digest_file;
+struct digest_successor;
 
 #define VOLUME_PATH_MAX 4096
 /* Room kept behind a base path for ".cut-18446744073709551615.tmp" and its like. */
@@ -96,7 +96,7 @@ struct volume {
     char collection[COLLECTION_NAME_MAX + 1]; /* as text: needle/collection.h */
     struct disk_location *location;
     struct store_shared *shared;
-    struct ledger *ledger; /* copy/ledger.h */
+    struct digest_state *digest_state; /* replica/digest_state.h */
     uint64_t allocated_ms; /* see struct volume_info */
     char base[VOLUME_PATH_MAX]; /* "<dir>/<collection>_<id>", the name as its bytes are: add ".dat" and so on */
     bool index_in_dir_idx;      /* its .idx could not be moved beside it, so it is only read; set before it enters the table */
@@ -134,7 +134,7 @@ struct volume {
     _Atomic uint64_t last_modified_s; /* newest write */
     _Atomic uint64_t last_append_seen_ns;
     _Atomic uint64_t corrupt_count;   /* records that failed verification since start */
-    _Atomic uint64_t suspects[COPY_BUCKETS / 64]; /* where those are, until scrub asks: volume_suspect() */
+    _Atomic uint64_t suspects[DIGEST_BUCKETS / 64]; /* where those are, until scrub asks: volume_suspect() */
     _Atomic uint64_t expire_at_s;     /* ttl volumes: 0 = never */
     _Atomic uint64_t alive_until_s;   /* ttl volumes: when the life of its youngest file ends, of those that are known */
     _Atomic uint64_t ages_unknown;    /* the files of so many bytes of the .idx are not: store_expiry.h */
@@ -245,13 +245,13 @@ void volume_index_flush(struct volume *v);
 /* fsync of .idx, then a side file with its length and the .dat position covered: rows before it need no check when loading. */
 int volume_index_checkpoint(struct volume *v);
 /* The same for the sake of the ledger, also beside a vacuum that is not exchanging the files.  heir may be NULL. */
-int volume_index_save_ledger(struct volume *v, const struct ledger_heir *heir);
+int volume_index_save_digest(struct volume *v, const struct digest_successor *successor);
 /* What binds a stored ledger to the .dat: the CRC of the bytes just before dat_bytes.  Any thread that may block. */
 int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out);
 /* Reads B.ckp.  DFS_ENOTFOUND; DFS_ECORRUPT when it is not one. */
 int volume_checkpoint_read(const char *base, struct volume_checkpoint *out);
 /* The same with the ledger behind it; DFS_ECORRUPT also when there is none. */
-int volume_checkpoint_read_ledger(const char *base, struct volume_checkpoint *out, struct ledger_file *ledger);
+int volume_checkpoint_read_digest(const char *base, struct volume_checkpoint *out, struct digest_file *digest_state);
 /* Writes one without a ledger. */
 int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp);
 /* The .idx is another file now (loading, vacuum): rows go on at its end; crc is that of its bytes. */

@@ -9,11 +9,11 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
@@ -168,7 +168,7 @@ int volume_create(struct volume *v, const struct superblock *sb, uint64_t preall
         return rc;
     }
     volume_index_attach(v, idx_fd, 0, 0);
-    ledger_begin(v->ledger, &(struct ledger_kept){.summed = true}, 0);
+    digest_state_begin(v->digest_state, &(struct digest_persistent){.summed = true}, 0);
     v->append_pos = SUPERBLOCK_BYTES;
     v->appends.synced_pos = SUPERBLOCK_BYTES;
     atomic_store(&v->dat_bytes, SUPERBLOCK_BYTES);

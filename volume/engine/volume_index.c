@@ -13,7 +13,7 @@
  *       40    4 flags: 1 = damage in front was left as it was
  *       44   16 zero
  *       60    4 CRC-32C of bytes 0..59
- *       64      the ledger as of these rows (copy/ledger_file.c); absent for a new volume and in the files of older programs
+ *       64      the ledger as of these rows (copy/digest_file.c); absent for a new volume and in the files of older programs
  * Nothing depends on it: one that does not fit the files is ignored, and the rows are checked like any others. */
 #include <errno.h>
 #include <inttypes.h>
@@ -24,13 +24,13 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/digest_state.h"
 
 #define CHECKPOINT_BYTES 64u
-#define CHECKPOINT_FILE_MAX (CHECKPOINT_BYTES + LEDGER_FILE_BYTES)
+#define CHECKPOINT_FILE_MAX (CHECKPOINT_BYTES + DIGEST_FILE_BYTES)
 #define CHECKPOINT_DAMAGED 1u
 #define PENDING_MIN 64u
 #define CRC_PIECE (1u << 20)
@@ -163,7 +163,7 @@ static int checkpoint_decode(struct bytes in, struct volume_checkpoint *out)
     return out->offset_width == 4 || out->offset_width == 5 ? 0 : DFS_ECORRUPT;
 }
 
-int volume_checkpoint_read_ledger(const char *base, struct volume_checkpoint *out, struct ledger_file *ledger)
+int volume_checkpoint_read_digest(const char *base, struct volume_checkpoint *out, struct digest_file *digest_state)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     char *text = NULL;
@@ -176,28 +176,28 @@ int volume_checkpoint_read_ledger(const char *base, struct volume_checkpoint *ou
         rc = DFS_ECORRUPT;
     if (rc == 0)
         rc = checkpoint_decode(bytes_of(text, n), out);
-    if (rc == 0 && ledger != NULL)
-        rc = ledger_file_decode(bytes_of(text + CHECKPOINT_BYTES, n - CHECKPOINT_BYTES),
-                                out->idx_bytes / idx_row_bytes(out->offset_width), ledger);
+    if (rc == 0 && digest_state != NULL)
+        rc = digest_file_decode(bytes_of(text + CHECKPOINT_BYTES, n - CHECKPOINT_BYTES),
+                                out->idx_bytes / idx_row_bytes(out->offset_width), digest_state);
     free(text);
     return rc;
 }
 
 int volume_checkpoint_read(const char *base, struct volume_checkpoint *out)
 {
-    return volume_checkpoint_read_ledger(base, out, NULL);
+    return volume_checkpoint_read_digest(base, out, NULL);
 }
 
-static int write_file(const char *base, const struct volume_checkpoint *ckp, const struct ledger_file *ledger)
+static int write_file(const char *base, const struct volume_checkpoint *ckp, const struct digest_file *digest_state)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     uint8_t buf[CHECKPOINT_FILE_MAX];
 
     (void)snprintf(path, sizeof path, "%s" VOLUME_CHECKPOINT_SUFFIX, base);
     checkpoint_encode(ckp, buf);
-    if (ledger != NULL)
-        ledger_file_encode(ledger, buf + CHECKPOINT_BYTES);
-    return disk_replace_file(path, buf, ledger != NULL ? sizeof buf : CHECKPOINT_BYTES);
+    if (digest_state != NULL)
+        digest_file_encode(digest_state, buf + CHECKPOINT_BYTES);
+    return disk_replace_file(path, buf, digest_state != NULL ? sizeof buf : CHECKPOINT_BYTES);
 }
 
 int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp)
@@ -216,17 +216,18 @@ int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out
     return rc;
 }
 
-static int write_with_ledger(const struct volume_gen *g, const struct volume_checkpoint *ckp, const struct ledger_heir *heir)
+static int write_with_ledger(const struct volume_gen *g, const struct volume_checkpoint *ckp,
+                             const struct digest_successor *successor)
 {
-    const struct ledger *l = g->volume->ledger;
-    struct ledger_file f = {.kept = l->kept, .closed_ns = atomic_load(&l->closed_ns)};
+    const struct digest_state *l = g->volume->digest_state;
+    struct digest_file f = {.kept = l->kept, .closed_ns = atomic_load(&l->closed_ns)};
     struct needle_map_stats stats;
 
-    ledger_check(l);
+    digest_state_check(l);
     needle_map_stats(g->map, &stats);
     f.live_count = stats.live_count;
-    if (heir != NULL)
-        f.heir = *heir;
+    if (successor != NULL)
+        f.successor = *successor;
     (void)volume_end_crc(g, ckp->dat_bytes, &f.end_crc); /* a wrong one costs the ledger, not the checkpoint */
     return write_file(g->volume->base, ckp, &f);
 }
@@ -262,7 +263,7 @@ static int learn_idx_crc(struct volume *v)
 /* Was something appended, or has the ledger changed, since the last one? */
 static bool checkpoint_due(const struct volume *v)
 {
-    if (atomic_load(&v->ledger->unsaved) && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0)
+    if (atomic_load(&v->digest_state->unsaved) && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0)
         return true;
     return v->idx_bytes != v->ckp.idx_bytes || v->append_pos != v->ckp.dat_bytes || v->sb.compact_revision != v->ckp.revision;
 }
@@ -281,7 +282,7 @@ static struct volume_checkpoint checkpoint_now(const struct volume *v, uint16_t 
     };
 }
 
-static int checkpoint(struct volume *v, bool beside_vacuum, const struct ledger_heir *heir)
+static int checkpoint(struct volume *v, bool beside_vacuum, const struct digest_successor *successor)
 {
     struct volume_gen *g = volume_gen_peek(v); /* the writer is the one that exchanges it */
     struct volume_checkpoint now;
@@ -318,13 +319,13 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct ledger_
     if (rc != 0)
         volume_flush_failed(v, "cannot sync '%s.idx': %s", v->base, dfs_err_text(rc));
     else
-        rc = write_with_ledger(g, &now, heir);
+        rc = write_with_ledger(g, &now, successor);
     if (rc != 0) {
         log_error("cannot checkpoint '%s.idx': %s", v->base, strerror(errno));
         return rc;
     }
     v->ckp = now;
-    atomic_store(&v->ledger->unsaved, false);
+    atomic_store(&v->digest_state->unsaved, false);
     atomic_store_explicit(&v->ckp_dat_bytes, now.dat_bytes, memory_order_relaxed);
     return 0;
 }
@@ -334,11 +335,11 @@ int volume_index_checkpoint(struct volume *v)
     return checkpoint(v, false, NULL);
 }
 
-int volume_index_save_ledger(struct volume *v, const struct ledger_heir *heir)
+int volume_index_save_digest(struct volume *v, const struct digest_successor *successor)
 {
     int rc;
 
-    atomic_store(&v->ledger->unsaved, true);
-    rc = checkpoint(v, true, heir);
-    return rc == 0 && atomic_load(&v->ledger->unsaved) ? DFS_EREADONLY : rc;
+    atomic_store(&v->digest_state->unsaved, true);
+    rc = checkpoint(v, true, successor);
+    return rc == 0 && atomic_load(&v->digest_state->unsaved) ? DFS_EREADONLY : rc;
 }

@@ -79,23 +79,23 @@ int access_read(struct rpc *c, uint32_t volume_id, int (*use)(struct rpc *c, str
     return access_failed(c, volume_id, rc);
 }
 
-static int merge(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool overrides)
+static int merge(struct rpc *c, uint32_t volume_id, struct replica_version *v, bool overrides)
 {
-    struct copy_terms terms = {.yields_ns = overrides ? UINT64_MAX : 0};
-    struct copy_facts facts;
+    struct merge_terms terms = {.yields_ns = overrides ? UINT64_MAX : 0};
+    struct replica_facts facts;
     struct volume_info info;
     int rc = access_whole(c, volume_id, &terms.generation);
     if (rc == 0)
-        rc = store_volume_info(c->s->store, volume_id, &info) ? store_copy_facts(c->s->store, volume_id, &facts) : DFS_ENOVOLUME;
+        rc = store_volume_info(c->s->store, volume_id, &info) ? store_replica_facts(c->s->store, volume_id, &facts) : DFS_ENOVOLUME;
     if (rc != 0)
         return rc;
     if ((info.no_write & (VOLUME_READS_ONLY | (v->record.n > 0 ? VOLUME_MARKED_PUTS : 0))) != 0)
         return rpc_fail(c, DFS_EREADONLY, "volume %u is read only", volume_id);
     terms.agreed_ns = facts.agreed_ns;
-    return store_copy_merge(c->s->store, volume_id, &terms, v, 1);
+    return store_replica_merge(c->s->store, volume_id, &terms, v, 1);
 }
 
-int access_write(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool overrides)
+int access_write(struct rpc *c, uint32_t volume_id, struct replica_version *v, bool overrides)
 {
     int rc = DFS_ESTALE;
     for (int i = 0; i < MERGE_TRIES && rc == DFS_ESTALE && c->error[0] == '\0'; i++)

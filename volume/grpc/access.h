@@ -3,8 +3,8 @@
 #ifndef DFS_VOLUME_GRPC_ACCESS_H
 #define DFS_VOLUME_GRPC_ACCESS_H
 
-#include "volume/engine/store_copy.h"
 #include "volume/engine/store_raw.h"
+#include "volume/engine/store_replica.h"
 #include "volume/grpc/rpc.h"
 
 /* Passes rc on, and words it as a failure of that volume unless the call has a text.  Any thread. */
@@ -16,7 +16,7 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation);
 /* Opens a whole copy for the time of use(), and returns what that does. */
 int access_read(struct rpc *c, uint32_t volume_id, int (*use)(struct rpc *c, struct raw_volume *r, void *arg), void *arg);
 /* Stores a version in a whole copy that takes writes.  Without `overrides` the later one stays: DFS_EEXIST, with no text. */
-int access_write(struct rpc *c, uint32_t volume_id, struct copy_version *v, bool overrides);
+int access_write(struct rpc *c, uint32_t volume_id, struct replica_version *v, bool overrides);
 
 /* Waits so long for the master to list "host:port" for the volume.  *out is the address that the master gives, gRPC port included:
  * nothing of a request is ever dialled.  DFS_EINVAL, DFS_ENOTFOUND, DFS_EUNAVAILABLE. */

@@ -5,7 +5,7 @@
 #include "net/grpc/grpc_caller.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/store_aside.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
@@ -47,7 +47,7 @@ static int pace(struct copy *k, size_t n)
     m.processed_bytes = (int64_t)k->bytes;
     int rc = k->bytes % PROGRESS_BYTES < n ? rpc_send(k->call, &m.base) : 0;
     if (rc == 0)
-        rc = budget_spend(k->call->s->budget, k->arrival.folder, BUDGET_REPAIR, n);
+        rc = budget_spend(k->call->s->budget, k->arrival.dir_index, BUDGET_REPAIR, n);
     uint64_t due_ms = k->q->io_byte_per_second > 0 ? k->bytes * 1000 / (uint64_t)k->q->io_byte_per_second : 0;
     uint64_t early_ms = due_ms - min_u64(due_ms, clock_mono_ms() - k->began_ms);
     return rc != 0 ? rc : rpc_sleep(k->call, (uint32_t)min_u64(early_ms, UINT32_MAX));
@@ -124,7 +124,7 @@ static int install(struct copy *k)
     if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* with it the volume may have taken writes again */
         rc = failed(k, DFS_EEXIST, "the copy on this server has come back meanwhile");
     if (rc == 0)
-        rc = store_set_aside(s->store, k->q->volume_id);
+        rc = store_quarantine(s->store, k->q->volume_id);
     if (rc != 0 && rc != DFS_ENOVOLUME)
         return rc;
     sets_report_arriving(s->sets, k->q->volume_id);

@@ -39,9 +39,9 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     VolumeServerPb__ReadVolumeFileStatusResponse m = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_RESPONSE__INIT;
     VolumeServerPb__VolumeInfo vif = VOLUME_SERVER_PB__VOLUME_INFO__INIT;
     struct volume_files files;
-    struct copy_facts facts;
+    struct replica_facts facts;
     (void)arg;
-    if (!store_volume_files(c->s->store, r->info.id, &files) || store_copy_facts(c->s->store, r->info.id, &facts) != 0)
+    if (!store_volume_files(c->s->store, r->info.id, &files) || store_replica_facts(c->s->store, r->info.id, &facts) != 0)
         return DFS_EUNAVAILABLE;
     m.volume_id = r->info.id;
     m.idx_file_timestamp_seconds = files.idx_modified_s;

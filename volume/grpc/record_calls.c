@@ -153,7 +153,7 @@ static bool is_here(struct raw_volume *r, uint64_t key, struct bytes record, uin
 static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
 {
     const VolumeServerPb__WriteNeedleBlobRequest *q = c->request;
-    struct copy_version v = {.key = q->needle_id, .record = bytes_in(q->needle_blob)};
+    struct replica_version v = {.key = q->needle_id, .record = bytes_in(q->needle_blob)};
     uint32_t size = (uint32_t)q->size;
     struct bytes data;
     struct needle n;
@@ -232,7 +232,7 @@ static int send_if_live(void *arg, const struct idx_row *row)
 static int send_all(struct rpc *c, struct raw_volume *r, void *arg)
 {
     (void)arg;
-    return raw_each_row(r, 0, send_if_live, &(struct walk){c, r});
+    return raw_each_entry(r, 0, send_if_live, &(struct walk){c, r});
 }
 
 static int read_all(struct rpc *c)

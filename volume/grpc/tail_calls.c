@@ -91,9 +91,9 @@ static int send_increment(struct rpc *c, struct raw_volume *r, void *arg)
     const VolumeServerPb__VolumeIncrementalCopyRequest *q = c->request;
     struct sender s = {.call = c, .volume = r};
     (void)arg;
-    int rc = raw_row_since(r, q->since_ns, &s.row);
+    int rc = raw_entry_since(r, q->since_ns, &s.row);
     if (rc == 0)
-        rc = raw_each_row(r, s.row, add_to_run, &s);
+        rc = raw_each_entry(r, s.row, add_to_run, &s);
     return rc != 0 ? rc : send_run(&s);
 }
 
@@ -140,9 +140,9 @@ static int send_round(struct rpc *c, struct raw_volume *r, void *arg)
     s->volume = r;
     if (s->begun && (s->revision != r->info.compact_revision || s->row > r->rows)) /* deletes may have gone unseen */
         return rpc_fail(c, DFS_ESTALE, "volume %u is compacted", r->info.id);
-    int rc = s->begun ? 0 : raw_row_since(r, s->since_ns, &s->row);
+    int rc = s->begun ? 0 : raw_entry_since(r, s->since_ns, &s->row);
     if (rc == 0)
-        rc = s->row < r->rows ? raw_each_row(r, s->row, send_record, s) : send_chunk(s, BYTES_NONE, BYTES_NONE, true);
+        rc = s->row < r->rows ? raw_each_entry(r, s->row, send_record, s) : send_chunk(s, BYTES_NONE, BYTES_NONE, true);
     s->idle_rounds = s->row < r->rows ? 0 : s->idle_rounds + 1;
     s->begun = true;
     s->revision = r->info.compact_revision;
@@ -201,7 +201,7 @@ static int store_record(struct rpc *c, struct raw_volume *r, void *arg)
         return DFS_ECORRUPT;
     if (n.key == 0)
         return 0;
-    struct copy_version v = {.key = n.key, .record = bytes_of(t->record, t->n), .time_ns = n.append_at_ns};
+    struct replica_version v = {.key = n.key, .record = bytes_of(t->record, t->n), .time_ns = n.append_at_ns};
     bool live = n.body_bytes == 0 && raw_find(r, n.key, &row) == 0 && raw_read_meta(r, needle_offset_bytes(row.offset), &old) == 0;
     if (needle_looks_deleted(&n, live, old.cookie, live && old.body_bytes == 0))
         v.record = BYTES_NONE;

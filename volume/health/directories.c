@@ -6,7 +6,7 @@
 
 #include "net/health/advice.h"
 #include "net/sys/disk_monitor.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 #include "volume/handlers.h"
 
 #define SPACE_WARNING_DAYS 14
@@ -114,7 +114,7 @@ static void tell_full(const struct visit *v)
 static void examine_space(const struct visit *v, struct min_free keep)
 {
     const struct location_info *l = &v->folder;
-    uint64_t room = l->free_bytes + l->attic_bytes;
+    uint64_t room = l->free_bytes + l->trash_bytes;
     uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
     struct capacity c = {
         .total_bytes = l->total_bytes,

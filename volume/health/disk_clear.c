@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "net/sys/disk_monitor.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 #include "volume/handlers.h"
 
 void disk_clear_request(struct http_req *r)

@@ -86,11 +86,18 @@ static void offer_dir(const struct findings *all, const struct location_info *l,
     bool bad_disk = l->disk.state != DISK_HEALTHY;
     const char *state = l->offline ? "gone" : l->low_space ? "full" : l->loading ? "loading" : usable;
     struct table_row row = {
-        .severity = f != NULL ? f->severity : bad_disk || l->offline || l->low_space ? SEVERITY_AT_RISK : SEVERITY_FINE,
+        .severity = f != NULL                                ? f->severity
+                    : bad_disk || l->offline || l->low_space ? SEVERITY_AT_RISK
+                                                             : SEVERITY_FINE,
         .unmeasured = l->offline,
-        .cells = {{.text = l->dir_as_given}, {.text = bad_disk ? disk_state_name(l->disk.state) : state}, {.number = l->volumes},
-                  {.number = l->free_slots}, {.number = l->total_bytes}, {.number = l->free_bytes},
-                  {.number = percent_used(l->free_bytes, l->total_bytes)}, {.number = l->attic_bytes}},
+        .cells = {{.text = l->dir_as_given},
+                  {.text = bad_disk ? disk_state_name(l->disk.state) : state},
+                  {.number = l->volumes},
+                  {.number = l->free_slots},
+                  {.number = l->total_bytes},
+                  {.number = l->free_bytes},
+                  {.number = percent_used(l->free_bytes, l->total_bytes)},
+                  {.number = l->trash_bytes}},
     };
 
     table_offer(table, &row);

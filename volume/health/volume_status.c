@@ -138,7 +138,7 @@ static void put_disks(struct jsonw *w, struct volume_server *s, bool old_names)
             jsonw_put_str(w, "disk_type", disk_type_shown(store_disk_type(s->store, i)));
             jsonw_put_u64(w, "max_volumes", loc.max_volumes);
             jsonw_put_u64(w, "free_slots", loc.free_slots);
-            jsonw_put_u64(w, "attic_bytes", loc.attic_bytes);
+            jsonw_put_u64(w, "attic_bytes", loc.trash_bytes);
             jsonw_put_bool(w, "low_space", loc.low_space);
             jsonw_put_bool(w, "offline", loc.offline);
             jsonw_put_bool(w, "loading", loc.loading);

@@ -247,7 +247,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
         store_location_info(s->store, i, &loc);
-        loc.free_bytes += loc.attic_bytes; /* no volume or repair is to be refused for them */
+        loc.free_bytes += loc.trash_bytes; /* no volume or repair is to be refused for them */
         if (loc.uuid != NULL) {
             newest_ns[m.n_location_uuids] = newest_ns[i];
             uuids[m.n_location_uuids++] = pb_text(loc.uuid);

@@ -14,7 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 #include "volume/handlers.h"
 #include "volume/maintenance/budget.h"
 #include "volume/maintenance/disk_threads.h"

@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/store.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 
 #define NS_PER_MS 1000000ull
 #define NS_PER_S 1000000000ull
@@ -27,7 +27,7 @@ struct disk_budget {
     uint64_t bytes_per_s;
     uint64_t booked_until_ns;
     uint32_t waiting[BUDGET_SCRUB + 1];
-    uint64_t judged_ns, hold_ups; /* when the rate was last set, and store_disk_hold_ups() then */
+    uint64_t judged_ns, hold_ups; /* when the rate was last set, and store_disk_contention() then */
     uint64_t spent_bytes;         /* since then */
 };
 
@@ -94,7 +94,7 @@ static void judge_locked(struct budget *b, uint32_t disk, uint64_t now_ns)
 
     if (!b->automatic || now_ns - d->judged_ns < NS_PER_S)
         return;
-    hold_ups = store_disk_hold_ups(b->store, disk);
+    hold_ups = store_disk_contention(b->store, disk);
     d->bytes_per_s = next_rate(d, now_ns - d->judged_ns, hold_ups != d->hold_ups);
     d->judged_ns = now_ns;
     d->hold_ups = hold_ups;

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "volume/engine/store.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 
 #define READ_BYTES 4096u
 #define READS_MAX 256u

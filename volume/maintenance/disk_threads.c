@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/thread.h"
 #include "volume/engine/store.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 
 struct disk_threads {
     const char *name;

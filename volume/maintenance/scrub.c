@@ -152,7 +152,7 @@ static void on_touched(void *arg, uint32_t volume_id, bool written)
 static void take_suspects(struct scrub *s, uint32_t folder)
 {
     struct folder *f = &s->folders[folder];
-    uint64_t suspicions = store_suspicions(s->store, folder);
+    uint64_t suspicions = store_bad_read_count(s->store, folder);
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; suspicions != f->suspicions && i < f->ledger.count; i++) {

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 #include "volume/sets/sets.h"
 
 #define SCRUB_STATE_NAME      "dfs.scrub"

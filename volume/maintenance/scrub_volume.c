@@ -97,7 +97,7 @@ static int recompute_sum(struct visit *v)
         j->pass.needs_all = true;
         return 0;
     }
-    rc = store_copy_sum(j->server->store, j->volume.id, pace, v, &differed);
+    rc = store_replica_compute_digest(j->server->store, j->volume.id, pace, v, &differed);
     if (rc == 0 && differed)
         log_error("scrub of volume %" PRIu32 ": its digest was not that of its files, and is computed anew.  The cookie or "
                   "time of a record had changed, and no other copy has it otherwise", j->volume.id);
@@ -124,13 +124,13 @@ int scrub_volume(struct scrub_job *j)
     j->order->rows = pass->rows;
     if (rc == 0 && pass->needs_sum)
         rc = recompute_sum(&v);
-    if (pass->relabelled)
+    if (pass->meta_changed)
         log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It may be a dead one; no other "
                     "copy tells which, so it stays", j->volume.id);
     if (j->order->mended > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
         log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->mended,
                     j->order->corrupt);
-    if (pass->hopeless && v.set.role == SET_FULL && v.set.full > 0)
+    if (pass->irreparable && v.set.role == SET_FULL && v.set.full > 0)
         sets_report(j->server->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
                     "scrub found damage that cannot be mended in its place");
     return rc;

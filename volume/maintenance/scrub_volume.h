@@ -3,7 +3,7 @@
 #define DFS_VOLUME_MAINTENANCE_SCRUB_VOLUME_H
 
 #include "volume/engine/store.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/sets/sets.h"
 

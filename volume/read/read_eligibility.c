@@ -3,7 +3,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/engine/mistakes.h"
+#include "volume/engine/injected_bugs.h"
 #include "volume/sets/sets_read.h"
 
 #define POLLS_MAX 3u
@@ -22,14 +22,14 @@ bool read_eligible_at_once(struct sets *sets, uint32_t volume_id)
 {
     struct set_view v;
     sets_view(sets, volume_id, &v);
-    return responses(&v, 0) || mistake_for_tests == MISTAKE_RETURNED_COPY_SERVES;
+    return responses(&v, 0) || injected_bug == BUG_RETURNED_REPLICA_SERVES;
 }
 
 bool read_still_eligible(struct sets *sets, uint32_t volume_id)
 {
     struct set_view v;
     sets_view(sets, volume_id, &v);
-    return (v.role != SET_BACKFILLING && v.role != SET_UNKNOWN) || mistake_for_tests == MISTAKE_RETURNED_COPY_SERVES;
+    return (v.role != SET_BACKFILLING && v.role != SET_UNKNOWN) || injected_bug == BUG_RETURNED_REPLICA_SERVES;
 }
 
 static void on_waited(struct set_wait *w, int rc)

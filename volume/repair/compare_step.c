@@ -50,7 +50,7 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStandin
     out->live_bytes = info.file_bytes - min_u64(info.deleted_bytes, info.file_bytes);
     if ((info.no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0) {
         out->mark = (info.no_write & VOLUME_MARKED) != 0 ? VOLUME_MARK_READONLY : VOLUME_MARK_DELETES_ONLY;
-        out->mark_kept = store_mark_is_kept(store, volume_id);
+        out->mark_kept = store_read_only_is_persistent(store, volume_id);
     }
     return true;
 }
@@ -63,11 +63,12 @@ static int take_step(struct volume_server *s, struct repair_volume *t, const Dfs
     switch (q->step) {
     case STEP(LOOK):
         /* It waits for the writer, too: a write of an older generation goes to no filling member, so newest_ns has to cover it. */
-        return store_copy_inherit(s->store, t->id, q->inherited_ns);
+        return store_replica_inherit(s->store, t->id, q->inherited_ns);
     case STEP(CLOSE):
-        return vs_oldest_write_ns(s, t->id) <= q->cut_ns ? DFS_EBUSY : store_copy_close(s->store, t->id, q->cut_ns, &out->digest);
+        return vs_oldest_write_ns(s, t->id) <= q->cut_ns ? DFS_EBUSY
+                                                         : store_replica_close(s->store, t->id, q->cut_ns, &out->digest);
     case STEP(AGREE):
-        return store_copy_agree(s->store, t->id, q->generation, q->cut_ns);
+        return store_replica_agree(s->store, t->id, q->generation, q->cut_ns);
     case STEP(SUM):
         atomic_store(&t->sum_unverified, true);
         return 0;
@@ -79,11 +80,11 @@ static int take_step(struct volume_server *s, struct repair_volume *t, const Dfs
 static DfsPb__CompareOutcome outcome_of(struct volume_server *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
                                         DfsPb__CopyStanding *out)
 {
-    struct copy_facts facts;
+    struct replica_facts facts;
 
     out->mending = atomic_load(&t->repairing_threads) > 0; /* before the digest is taken */
     int rc = take_step(s, t, q, out);
-    if (store_copy_facts(s->store, t->id, &facts) != 0 || !describe(s->store, t->id, out))
+    if (store_replica_facts(s->store, t->id, &facts) != 0 || !describe(s->store, t->id, out))
         return OUTCOME(NOT_OPEN);
     out->newest_ns = facts.newest_ns;
     out->agreed_ns = facts.agreed_ns;

@@ -91,7 +91,7 @@ static int close_both(struct pair *p, uint64_t cut_ns)
 /* A volume under writes knows its digest only as of whole steps. */
 static uint64_t await_next_step(uint64_t now_ns)
 {
-    uint64_t left_ns = COPY_CUT_STEP_NS - now_ns % COPY_CUT_STEP_NS;
+    uint64_t left_ns = WATERMARK_STEP_NS - now_ns % WATERMARK_STEP_NS;
 
     clock_sleep_ms((left_ns + RIPE_NS) / REPAIR_NS_PER_MS);
     return now_ns + left_ns;

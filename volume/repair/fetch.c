@@ -11,15 +11,15 @@
 
 struct fetch {
     struct pair *pair;
-    const struct copy_row *wanted;
+    const struct replica_entry *wanted;
     uint32_t count, next;
     fetch_fn *got;
     void *arg;
     DfsPb__CopyRequest request; /* the last one */
-    struct copy_row *rows;      /* of the last answer */
+    struct replica_entry *rows; /* of the last answer */
     char *large;                /* the pieces of a record so far */
     size_t large_bytes;
-    struct copy_row large_row;
+    struct replica_entry large_row;
 };
 
 static int ask_next(struct fetch *f, struct pair_call *call)
@@ -106,7 +106,7 @@ static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *n
     return rc;
 }
 
-int fetch_records(struct pair *p, const struct copy_row *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg)
+int fetch_records(struct pair *p, const struct replica_entry *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg)
 {
     struct fetch f = {.pair = p, .wanted = wanted, .count = count, .got = got, .arg = arg, .request = DFS_PB__COPY_REQUEST__INIT};
     struct pair_call calls[2] = {0};
@@ -131,11 +131,11 @@ int fetch_records(struct pair *p, const struct copy_row *wanted, uint32_t count,
 
 /* ---- one sound record ---- */
 
-bool fetch_is_intact(uint8_t version, const struct copy_row *row, struct bytes record, struct needle *out)
+bool fetch_is_intact(uint8_t version, const struct replica_entry *row, struct bytes record, struct needle *out)
 {
     struct bytes data;
 
-    return row->kind == ROW_LIVE && needle_decode(version, record, out, &data) == 0 && out->key == row->key &&
+    return row->kind == ENTRY_LIVE && needle_decode(version, record, out, &data) == 0 && out->key == row->key &&
            out->body_bytes == row->size && needle_verify(out, data) == 0 && stamp_is_credible(out->append_at_ns);
 }
 
@@ -146,7 +146,7 @@ struct search {
     bool used;
 };
 
-static int offer(void *arg, const struct copy_row *rows, uint32_t count, struct bytes record)
+static int offer(void *arg, const struct replica_entry *rows, uint32_t count, struct bytes record)
 {
     struct search *s = arg;
     struct needle n;
@@ -158,7 +158,7 @@ static int offer(void *arg, const struct copy_row *rows, uint32_t count, struct 
 int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
 {
     struct search search = {.version = p->version, .use = use, .arg = arg};
-    struct copy_row wanted = {.key = key};
+    struct replica_entry wanted = {.key = key};
     struct pair other = *p;
     int outcome = DFS_ENOTFOUND;
 

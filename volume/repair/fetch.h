@@ -5,13 +5,13 @@
 #include "needle/needle.h"
 #include "volume/repair/pair.h"
 
-/* What the sister has of some keys by now.  `records` has one for each ROW_LIVE, whole and not verified. */
-typedef int fetch_fn(void *arg, const struct copy_row *rows, uint32_t count, struct bytes records);
-/* Fetches the keys of up to WIRE_ROWS_MAX rows; their sizes are only a hint.  now_s: store_rows.h.  An error of got() ends it. */
-int fetch_records(struct pair *p, const struct copy_row *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg);
+/* What the sister has of some keys by now.  `records` has one for each ENTRY_LIVE, whole and not verified. */
+typedef int fetch_fn(void *arg, const struct replica_entry *rows, uint32_t count, struct bytes records);
+/* Fetches the keys of up to WIRE_ROWS_MAX rows; their sizes are only a hint.  now_s: store_entries.h.  An error of got() ends it. */
+int fetch_records(struct pair *p, const struct replica_entry *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg);
 
 /* Whether the record is the one that the row names, and verifies.  *out points into it. */
-bool fetch_is_intact(uint8_t version, const struct copy_row *row, struct bytes record, struct needle *out);
+bool fetch_is_intact(uint8_t version, const struct replica_entry *row, struct bytes record, struct needle *out);
 /* Fetches the live record of a key from one full sister after the other.  Each that verifies is shown to use(), whole, as it stands
  * in the sister's .dat, until that returns 0; it may be another version than the one here.  Blocks; any thread but a loop.
  * DFS_ENOTFOUND: all have answered, and none had a record that was used; else why one could not be asked. */

@@ -6,7 +6,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/attic/attic.h"
+#include "volume/engine/trash/trash.h"
 #include "volume/repair/pull.h"
 
 /* Of the records of one Take, unless a single one is larger. */
@@ -22,14 +22,14 @@
 struct sweep {
     struct pair *pair;
     struct verdict_rules *rules;
-    struct row_walk walk;
+    struct entry_walk walk;
     uint32_t count; /* of this page */
-    struct copy_row mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
+    struct replica_entry mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
     uint64_t keys[WIRE_ROWS_MAX];
     struct past_list past; /* this copy's versions of the keys whose verdicts depend on them */
 };
 
-static int after_reading(struct pair *p, struct row_page *page, int rc)
+static int after_reading(struct pair *p, struct entry_page *page, int rc)
 {
     if (rc != 0)
         return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : DFS_EIO, "cannot read this copy: %s", dfs_err_text(rc));
@@ -60,7 +60,7 @@ static enum verdict verdict_at(const struct sweep *s, uint32_t i)
 static int recall_past(struct sweep *s)
 {
     struct past_list keys = {0};
-    struct attic_query q = {.volume_id = s->pair->id, .any_age = true, .keys = &keys};
+    struct trash_query q = {.volume_id = s->pair->id, .any_age = true, .keys = &keys};
     int rc = 0;
 
     s->past.count = 0;
@@ -69,7 +69,7 @@ static int recall_past(struct sweep *s)
             rc = past_add(&keys, &(struct past){.key = s->mine[i].key, .kind = PAST_LIVE});
     past_sort(&keys);
     if (rc == 0 && keys.count > 0)
-        rc = attic_each(s->pair->store, &q, past_add, &s->past);
+        rc = trash_each(s->pair->store, &q, past_add, &s->past);
     past_sort(&s->past);
     free(keys.v);
     return rc;
@@ -89,7 +89,7 @@ static int count_twins(struct sweep *s)
         return 0;
     log_info("volume %u: %s has the same files with other append times, as SeaweedFS leaves them; they stay so", p->id,
              pair_url(p));
-    int rc = store_copy_inherit(p->store, p->id, s->rules->cut_ns + 1);
+    int rc = store_replica_inherit(p->store, p->id, s->rules->cut_ns + 1);
     return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are computed anew");
 }
 
@@ -103,7 +103,7 @@ static int pull_winners(struct sweep *s, enum merge_side side)
 
     for (uint32_t i = 0; i < s->count && rc == 0; i++) {
         enum verdict verdict = verdict_at(s, i);
-        bool yields = verdict == VERDICT_YIELD && (side == MERGE_LOCAL || s->theirs[i].kind == ROW_TOMBSTONE);
+        bool yields = verdict == VERDICT_YIELD && (side == MERGE_LOCAL || s->theirs[i].kind == ENTRY_TOMBSTONE);
 
         if (verdict == VERDICT_PULL || yields)
             s->chosen[count++] = s->theirs[i];
@@ -125,7 +125,7 @@ static int pull_winners(struct sweep *s, enum merge_side side)
 /* A walk that does not go forward would never end. */
 static int take_page(struct sweep *s, const DfsPb__CopyAnswer *answer)
 {
-    struct row_walk now;
+    struct entry_walk now;
 
     if (wire_walk_unpack(answer->walk, &now) != 0 || wire_rows_unpack(answer->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
         now.files == 0 || (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
@@ -156,7 +156,7 @@ static int list_theirs(struct sweep *s)
 static bool only_missed_deletes(const struct sweep *s)
 {
     for (uint32_t i = 0; i < s->count; i++)
-        if (s->theirs[i].kind != ROW_TOMBSTONE || s->theirs[i].time_ns <= s->pair->mine.agreed_ns)
+        if (s->theirs[i].kind != ENTRY_TOMBSTONE || s->theirs[i].time_ns <= s->pair->mine.agreed_ns)
             return false;
     return s->rules->filling;
 }
@@ -167,7 +167,7 @@ static bool may_have_outdated_deletes(const struct sweep *s)
     uint64_t before_ns = min_u64(s->pair->theirs.opened_ns, s->pair->mine.newest_ns);
 
     for (uint32_t i = 0; i < s->count && !s->rules->timeless; i++)
-        if (s->theirs[i].kind == ROW_TOMBSTONE && s->theirs[i].time_ns < before_ns)
+        if (s->theirs[i].kind == ENTRY_TOMBSTONE && s->theirs[i].time_ns < before_ns)
             return true;
     return false;
 }
@@ -179,12 +179,12 @@ static int their_page(struct sweep *s)
 
     if (rc != 0)
         return rc;
-    struct row_page page = {.volume_id = p->id, .count = s->count, .rows = s->mine};
+    struct entry_page page = {.volume_id = p->id, .count = s->count, .rows = s->mine};
     for (uint32_t i = 0; i < s->count; i++)
-        s->mine[i] = (struct copy_row){.key = s->theirs[i].key};
+        s->mine[i] = (struct replica_entry){.key = s->theirs[i].key};
     bool needs_times = may_have_outdated_deletes(s);
     if (needs_times || !only_missed_deletes(s))
-        rc = store_rows_find(p->store, s->walk.keys_only && !needs_times, &page);
+        rc = store_entries_find(p->store, s->walk.keys_only && !needs_times, &page);
     rc = after_reading(p, &page, rc);
     if (rc == 0)
         rc = count_twins(s);
@@ -288,8 +288,8 @@ static int give(struct sweep *s)
 static int list_mine(struct sweep *s, uint32_t most)
 {
     struct pair *p = s->pair;
-    struct row_page page = {.volume_id = p->id, .count = most, .rows = s->mine};
-    int rc = after_reading(p, &page, store_rows_list(p->store, &s->walk, &page));
+    struct entry_page page = {.volume_id = p->id, .count = most, .rows = s->mine};
+    int rc = after_reading(p, &page, store_entries_list(p->store, &s->walk, &page));
 
     s->count = page.count;
     return rc == 0 && s->count > 0 ? find_theirs(s) : rc;
@@ -312,7 +312,7 @@ static int my_page(struct sweep *s)
     return rc == 0 ? pull_winners(s, MERGE_LOCAL) : rc;
 }
 
-int sweep(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct row_walk walk)
+int sweep(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct entry_walk walk)
 {
     struct sweep *s = malloc(sizeof *s); /* not zeroed: most walks touch little of it */
     int rc;
@@ -334,19 +334,19 @@ int sweep(struct pair *p, struct verdict_rules *rules, enum merge_side side, str
 /* ---- whether the two are one volume ---- */
 
 /* Rot may leave any cookie, but hardly a likely time with it. */
-static bool is_known_good(const struct copy_row *row)
+static bool is_known_good(const struct replica_entry *row)
 {
-    return row->kind == ROW_LIVE && repair_time_likely(row->time_ns);
+    return row->kind == ENTRY_LIVE && repair_time_likely(row->time_ns);
 }
 
 static bool page_shares_a_file(const struct sweep *s, uint32_t *clashes)
 {
     for (uint32_t i = 0; i < s->count; i++) {
-        const struct copy_row *mine = &s->mine[i], *theirs = &s->theirs[i];
+        const struct replica_entry *mine = &s->mine[i], *theirs = &s->theirs[i];
 
         if (!is_known_good(mine) || !is_known_good(theirs))
             continue;
-        if (mine->time_ns == theirs->time_ns || copy_row_has_cookie(theirs, mine->cookie, s->pair->theirs.inherited_ns))
+        if (mine->time_ns == theirs->time_ns || replica_entry_has_cookie(theirs, mine->cookie, s->pair->theirs.inherited_ns))
             return true;
         ++*clashes;
     }
@@ -363,7 +363,7 @@ int merge_walk_probe(struct pair *p, bool *unrelated)
     if (s == NULL)
         return DFS_ENOMEM;
     s->pair = p;
-    s->walk = (struct row_walk){0};
+    s->walk = (struct entry_walk){0};
     memset(s->walk.buckets, 0xff, sizeof s->walk.buckets);
     do {
         rc = list_mine(s, PROBE_ROWS);

@@ -19,12 +19,12 @@
 
 int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p)
 {
-    struct copy_facts facts;
+    struct replica_facts facts;
     struct volume_info info;
 
     *p = (struct pair){.repairer = m, .store = m->server->store, .id = volume_id};
     sets_view(m->server->sets, volume_id, &p->view);
-    if (store_copy_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
+    if (store_replica_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
         return pair_fail(p, DFS_EAGAIN, "the volume is not open");
     p->opening = facts.opening;
     p->inherited_ns = facts.inherited_ns;
@@ -65,14 +65,14 @@ int pair_garbage(struct pair *p)
 int pair_holds(struct pair *p)
 {
     struct set_view now;
-    struct copy_facts facts;
+    struct replica_facts facts;
 
     if (atomic_load(&p->repairer->stopping))
         return pair_fail(p, DFS_EAGAIN, "the server stops");
     sets_view(p->repairer->server->sets, p->id, &now);
     if (now.generation != p->view.generation || now.role != p->view.role)
         return pair_fail(p, DFS_EAGAIN, "the set has changed");
-    if (store_copy_facts(p->store, p->id, &facts) != 0 || facts.opening != p->opening)
+    if (store_replica_facts(p->store, p->id, &facts) != 0 || facts.opening != p->opening)
         return pair_fail(p, DFS_EAGAIN, "the volume was closed");
     return 0;
 }

@@ -41,19 +41,19 @@ struct visit {
     const DfsPb__CopyRequest *request;
     DfsPb__CopyAnswer answer;
     struct pair pair;     /* with the caller */
-    struct row_page page; /* the keys of the request, then the rows of the answer */
+    struct entry_page page; /* the keys of the request, then the rows of the answer */
 
     /* what the answer points to */
-    struct row_walk walk;
+    struct entry_walk walk;
     DfsPb__RowWalk packed_walk;
-    uint64_t buckets[COPY_BUCKETS];
+    uint64_t buckets[DIGEST_BUCKETS];
 };
 
 static int tell_buckets(struct visit *v)
 {
     v->answer.buckets = v->buckets;
-    v->answer.n_buckets = COPY_BUCKETS;
-    return store_copy_buckets(v->pair.store, v->pair.id, v->buckets);
+    v->answer.n_buckets = DIGEST_BUCKETS;
+    return store_replica_buckets(v->pair.store, v->pair.id, v->buckets);
 }
 
 static int list_rows(struct visit *v)
@@ -62,7 +62,7 @@ static int list_rows(struct visit *v)
 
     v->page.count = WIRE_ROWS_MAX;
     if (rc == 0)
-        rc = store_rows_list(v->pair.store, &v->walk, &v->page);
+        rc = store_entries_list(v->pair.store, &v->walk, &v->page);
     v->packed_walk = wire_walk_pack(&v->walk);
     v->answer.walk = &v->packed_walk;
     return rc;
@@ -70,7 +70,7 @@ static int list_rows(struct visit *v)
 
 static int find_rows(struct visit *v)
 {
-    return store_rows_find(v->pair.store, false, &v->page);
+    return store_entries_find(v->pair.store, false, &v->page);
 }
 
 static int read_records(struct visit *v)
@@ -84,7 +84,7 @@ static int read_records(struct visit *v)
     if (read.room == 0)
         return DFS_EINVAL;
     read.buf = malloc(read.room);
-    int rc = read.buf == NULL ? DFS_ENOMEM : store_rows_read(v->pair.store, &read, &v->page);
+    int rc = read.buf == NULL ? DFS_ENOMEM : store_entries_read(v->pair.store, &read, &v->page);
     v->answer.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};
     return rc;
 }
@@ -92,17 +92,18 @@ static int read_records(struct visit *v)
 static int take_versions(struct visit *v)
 {
     struct pair *p = &v->pair;
-    struct copy_row *rows = v->page.rows;
-    struct copy_facts facts;
+    struct replica_entry *rows = v->page.rows;
+    struct replica_facts facts;
     uint32_t count;
 
     p->cut_ns = v->request->cut_ns;
-    if (p->view.role != SET_FULL || store_copy_facts(p->store, p->id, &facts) != 0 || p->cut_ns == 0 || p->cut_ns > facts.closed_ns)
+    if (p->view.role != SET_FULL || store_replica_facts(p->store, p->id, &facts) != 0 || p->cut_ns == 0 ||
+        p->cut_ns > facts.closed_ns)
         return pair_fail(p, DFS_ESTALE, "this copy was not compared at that cut");
     if (wire_rows_unpack(v->request->rows, WIRE_ROWS_MAX, rows, &count) != 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < count; i++)
-        if (rows[i].kind == ROW_NONE || rows[i].time_ns > p->cut_ns)
+        if (rows[i].kind == ENTRY_ABSENT || rows[i].time_ns > p->cut_ns)
             return DFS_EPROTO;
     int rc = pull_versions(p, rows, count);
     v->page.count = 0;
@@ -127,11 +128,11 @@ static int admit(struct repairer *m, struct visit *v)
     if (r->n_keys > WIRE_ROWS_MAX)
         return pair_fail(p, DFS_EINVAL, "more than %u keys in one call", WIRE_ROWS_MAX);
     pair_with(p, caller);
-    v->page = (struct row_page){.volume_id = p->id, .rows = malloc(WIRE_ROWS_MAX * sizeof *v->page.rows)};
+    v->page = (struct entry_page){.volume_id = p->id, .rows = malloc(WIRE_ROWS_MAX * sizeof *v->page.rows)};
     if (v->page.rows == NULL)
         return DFS_ENOMEM;
     for (; v->page.count < r->n_keys; v->page.count++)
-        v->page.rows[v->page.count] = (struct copy_row){.key = r->keys[v->page.count]};
+        v->page.rows[v->page.count] = (struct replica_entry){.key = r->keys[v->page.count]};
     return 0;
 }
 

@@ -14,19 +14,19 @@
 
 struct pull {
     struct pair *pair;
-    struct copy_terms terms;
+    struct merge_terms terms;
     uint64_t now_s; /* what has expired by then is dropped; 0 for a filling copy, which becomes what its source is */
-    struct copy_version *versions;
+    struct replica_version *versions;
 };
 
-static int merge(struct pull *u, struct copy_version *versions, uint32_t count)
+static int merge(struct pull *u, struct replica_version *versions, uint32_t count)
 {
     struct pair *p = u->pair;
     uint64_t before = p->stored;
 
     if (count == 0)
         return 0;
-    int rc = store_copy_merge(p->store, p->id, &u->terms, versions, count);
+    int rc = store_replica_merge(p->store, p->id, &u->terms, versions, count);
     if (rc == DFS_ESTALE)
         return pair_fail(p, DFS_EAGAIN, "the set or its agreed cut has changed");
     if (rc != 0)
@@ -49,7 +49,7 @@ static int merge(struct pull *u, struct copy_version *versions, uint32_t count)
 
 struct rescue {
     struct pull *pull;
-    const struct copy_row *row;
+    const struct replica_entry *row;
     uint32_t checksum; /* these two as they stand in the corrupt record */
     uint64_t time_ns;
     int rc;
@@ -73,7 +73,7 @@ static bool is_that_version(const struct rescue *r, uint32_t size, uint32_t chec
 static int use_intact(void *arg, struct bytes record)
 {
     struct rescue *r = arg;
-    struct copy_version version = {.key = r->row->key, .record = record};
+    struct replica_version version = {.key = r->row->key, .record = record};
     uint32_t checksum;
     uint64_t time_ns;
 
@@ -87,11 +87,11 @@ static int use_intact(void *arg, struct bytes record)
 }
 
 /* Key and Size become those of the row, or nobody could find the records behind this one. */
-static int merge_as_it_is(struct pull *u, const struct copy_row *row, struct bytes record)
+static int merge_as_it_is(struct pull *u, const struct replica_entry *row, struct bytes record)
 {
     struct needle_header header = {.cookie = be32_get(record.p), .key = row->key, .size = row->size};
     uint8_t *copy = malloc(record.n);
-    struct copy_version version = {.key = row->key, .record = {(const char *)copy, record.n}, .as_it_is = true};
+    struct replica_version version = {.key = row->key, .record = {(const char *)copy, record.n}, .as_it_is = true};
 
     if (copy == NULL)
         return DFS_ENOMEM;
@@ -105,11 +105,11 @@ static int merge_as_it_is(struct pull *u, const struct copy_row *row, struct byt
 static int keep_corrupt(struct rescue *r, struct bytes record)
 {
     struct pair *p = r->pull->pair;
-    struct copy_row mine = {.key = r->row->key};
-    struct row_page page = {.volume_id = p->id, .count = 1, .rows = &mine};
-    int rc = store_rows_find(p->store, false, &page);
+    struct replica_entry mine = {.key = r->row->key};
+    struct entry_page page = {.volume_id = p->id, .count = 1, .rows = &mine};
+    int rc = store_entries_find(p->store, false, &page);
 
-    if (rc != 0 || (mine.kind == ROW_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
+    if (rc != 0 || (mine.kind == ENTRY_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
         return rc; /* the one here may be the last sound one */
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no sister has it sound; it is copied as it is", p->id,
               mine.key, pair_url(p));
@@ -118,7 +118,7 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
     return rc;
 }
 
-static int rescue(struct pull *u, const struct copy_row *row, struct bytes record)
+static int rescue(struct pull *u, const struct replica_entry *row, struct bytes record)
 {
     struct pair *p = u->pair;
     struct rescue r = {.pull = u, .row = row};
@@ -137,13 +137,13 @@ static int rescue(struct pull *u, const struct copy_row *row, struct bytes recor
 /* ---- all the others ---- */
 
 /* The tombstone goes to the sister with the next pass.  So only the sister says what has expired, by the earlier of both clocks. */
-static struct copy_version end_of_life(struct pair *p, uint64_t key, uint64_t time_ns)
+static struct replica_version end_of_life(struct pair *p, uint64_t key, uint64_t time_ns)
 {
     p->expired++;
-    return (struct copy_version){.key = key, .time_ns = time_ns + 1};
+    return (struct replica_version){.key = key, .time_ns = time_ns + 1};
 }
 
-static int store_fetched(void *arg, const struct copy_row *rows, uint32_t count, struct bytes records)
+static int store_fetched(void *arg, const struct replica_entry *rows, uint32_t count, struct bytes records)
 {
     struct pull *u = arg;
     struct pair *p = u->pair;
@@ -151,33 +151,34 @@ static int store_fetched(void *arg, const struct copy_row *rows, uint32_t count,
     size_t at = 0;
     int rc = 0;
 
-    for (const struct copy_row *row = rows; row < rows + count && rc == 0; row++) {
+    for (const struct replica_entry *row = rows; row < rows + count && rc == 0; row++) {
         struct bytes record = BYTES_NONE;
         struct needle n;
 
-        if (row->kind == ROW_NONE) /* deleted meanwhile, here as well */
+        if (row->kind == ENTRY_ABSENT) /* deleted meanwhile, here as well */
             continue;
-        if (row->kind == ROW_LIVE)
+        if (row->kind == ENTRY_LIVE)
             record = bytes_of(records.p + at, needle_record_bytes(p->version, row->size));
         at += record.n;
-        if (row->kind == ROW_EXPIRED && u->now_s != 0 && stamp_is_credible(row->time_ns))
+        if (row->kind == ENTRY_EXPIRED && u->now_s != 0 && stamp_is_credible(row->time_ns))
             u->versions[ready++] = end_of_life(p, row->key, row->time_ns);
         else if (!fetch_is_intact(p->version, row, record, &n))
             rc = rescue(u, row, record);
         else
-            u->versions[ready++] = (struct copy_version){.key = row->key, .record = record};
+            u->versions[ready++] = (struct replica_version){.key = row->key, .record = record};
     }
     return rc == 0 ? merge(u, u->versions, ready) : rc;
 }
 
-static int pull_on_terms(struct pull *u, struct copy_row *rows, uint32_t count)
+static int pull_on_terms(struct pull *u, struct replica_entry *rows, uint32_t count)
 {
     uint32_t live = 0, dead = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        CHECK(rows[i].kind != ROW_NONE || u->pair->view.role == SET_BACKFILLING); /* a full member keeps what a sister only lacks */
-        if (rows[i].kind == ROW_NONE || rows[i].kind == ROW_TOMBSTONE)
-            u->versions[dead++] = (struct copy_version){.key = rows[i].key, .time_ns = rows[i].time_ns};
+        CHECK(rows[i].kind != ENTRY_ABSENT ||
+              u->pair->view.role == SET_BACKFILLING); /* a full member keeps what a sister only lacks */
+        if (rows[i].kind == ENTRY_ABSENT || rows[i].kind == ENTRY_TOMBSTONE)
+            u->versions[dead++] = (struct replica_version){.key = rows[i].key, .time_ns = rows[i].time_ns};
         else
             rows[live++] = rows[i];
     }
@@ -185,20 +186,20 @@ static int pull_on_terms(struct pull *u, struct copy_row *rows, uint32_t count)
     return rc == 0 ? fetch_records(u->pair, rows, live, u->now_s, store_fetched, u) : rc;
 }
 
-static int pull(struct pair *p, struct copy_row *rows, uint32_t count, uint64_t yields_ns)
+static int pull(struct pair *p, struct replica_entry *rows, uint32_t count, uint64_t yields_ns)
 {
     bool filling = p->view.role == SET_BACKFILLING, timeless = p->version != NEEDLE_V3;
     struct pull u = {.pair = p, .now_s = filling || timeless ? 0 : clock_wall_s()};
-    struct copy_facts facts;
+    struct replica_facts facts;
 
     if (count == 0)
         return 0;
     CHECK(p->cut_ns != 0);
     atomic_fetch_add(&p->repair_volume->repairing_threads, 1);
     u.versions = calloc(count, sizeof *u.versions);
-    int rc = u.versions == NULL ? DFS_ENOMEM : store_copy_facts(p->store, p->id, &facts);
+    int rc = u.versions == NULL ? DFS_ENOMEM : store_replica_facts(p->store, p->id, &facts);
     if (rc == 0) {
-        u.terms = (struct copy_terms){p->view.generation, facts.agreed_ns, yields_ns};
+        u.terms = (struct merge_terms){p->view.generation, facts.agreed_ns, yields_ns};
         rc = pull_on_terms(&u, rows, count);
     }
     free(u.versions);
@@ -206,12 +207,12 @@ static int pull(struct pair *p, struct copy_row *rows, uint32_t count, uint64_t 
     return rc;
 }
 
-int pull_versions(struct pair *p, struct copy_row *rows, uint32_t count)
+int pull_versions(struct pair *p, struct replica_entry *rows, uint32_t count)
 {
     return pull(p, rows, count, p->view.role == SET_BACKFILLING || p->version != NEEDLE_V3 ? p->cut_ns : 0);
 }
 
-int pull_over_torn(struct pair *p, struct copy_row row)
+int pull_over_torn(struct pair *p, struct replica_entry row)
 {
     log_warning("volume %u: key %" PRIx64 " has another cookie than on %s, as a power cut may leave it; that one is taken", p->id,
                 row.key, pair_url(p));

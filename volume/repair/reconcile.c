@@ -33,7 +33,7 @@ static void follow_statuses(const struct pair *p, struct verdict_rules *rules)
 }
 
 /* An unchecked copy gives nothing if a vacuum may have come before it has read the sister's tombstones. */
-static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_side side, const struct row_walk *walk)
+static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_side side, const struct entry_walk *walk)
 {
     if (side == MERGE_LOCAL && !rules->filling && !p->view.checked) {
         int rc = digest_compare_step(p, STEP(LOOK), 0);
@@ -50,7 +50,7 @@ static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_si
  * to the buckets. */
 static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t since_ns)
 {
-    struct row_walk walk = {.since_ns = since_ns, .keys_only = since_ns == 0};
+    struct entry_walk walk = {.since_ns = since_ns, .keys_only = since_ns == 0};
     int rc = 0;
 
     memset(walk.buckets, 0xff, sizeof walk.buckets);
@@ -66,26 +66,26 @@ static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t 
 }
 
 /* Takes the buckets that are equal now out of the walk. */
-static int drop_equal_buckets(struct pair *p, struct row_walk *walk)
+static int drop_equal_buckets(struct pair *p, struct entry_walk *walk)
 {
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
     const DfsPb__CopyAnswer *answer;
     struct pair_call call;
-    uint64_t mine[COPY_BUCKETS];
+    uint64_t mine[DIGEST_BUCKETS];
     int rc = pair_call(p, PEER_SERVICE "Buckets", &request, &call, &answer);
 
     if (rc == 0)
-        rc = store_copy_buckets(p->store, p->id, mine);
-    if (rc == 0 && answer->n_buckets != COPY_BUCKETS)
+        rc = store_replica_buckets(p->store, p->id, mine);
+    if (rc == 0 && answer->n_buckets != DIGEST_BUCKETS)
         rc = pair_garbage(p);
-    for (uint32_t i = 0; i < COPY_BUCKETS && rc == 0; i++)
+    for (uint32_t i = 0; i < DIGEST_BUCKETS && rc == 0; i++)
         if (mine[i] == answer->buckets[i])
             walk->buckets[i / 8] &= (uint8_t) ~(1u << (i % 8));
     pair_call_end(&call);
     return rc;
 }
 
-static int merge_buckets(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct row_walk *walk)
+static int merge_buckets(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct entry_walk *walk)
 {
     static const uint8_t none[sizeof walk->buckets];
     int rc = drop_equal_buckets(p, walk);
@@ -97,7 +97,7 @@ static int merge_buckets(struct pair *p, struct verdict_rules *rules, enum merge
 static int reconcile_buckets(struct pair *p, struct verdict_rules *rules)
 {
     bool mine_first = rules->filling || (rules->timeless && !rules->peer_first);
-    struct row_walk walk = {0};
+    struct entry_walk walk = {0};
 
     memset(walk.buckets, 0xff, sizeof walk.buckets);
     int rc = drop_equal_buckets(p, &walk); /* once more than needed: writes on their way make buckets differ for a moment */

@@ -25,7 +25,7 @@ struct survey {
     bool found;
 };
 
-static enum task task_for(struct repair_volume *t, const struct set_view *view, const struct copy_facts *facts,
+static enum task task_for(struct repair_volume *t, const struct set_view *view, const struct replica_facts *facts,
                           const struct survey *s)
 {
     bool unchecked = view->role == SET_FULL && !view->checked;
@@ -42,7 +42,7 @@ static enum task task_for(struct repair_volume *t, const struct set_view *view, 
     return t->task == TASK_ROUND || (s->rounds && round_due(&t->notes, view, facts, s->now_ms)) ? TASK_ROUND : TASK_NONE;
 }
 
-static void plan_locked(struct repair_volume *t, const struct set_view *view, const struct copy_facts *facts, struct survey *s)
+static void plan_locked(struct repair_volume *t, const struct set_view *view, const struct replica_facts *facts, struct survey *s)
 {
     if (t->notes.generation != view->generation || t->notes.opening != facts->opening) {
         t->notes = (struct repair_notes){.generation = view->generation, .opening = facts->opening};
@@ -62,12 +62,12 @@ static void plan_locked(struct repair_volume *t, const struct set_view *view, co
 static void survey_volume(struct repairer *m, uint32_t volume_id, struct survey *s)
 {
     struct set_view view;
-    struct copy_facts facts;
+    struct replica_facts facts;
 
     sets_view(m->server->sets, volume_id, &view);
     if (view.role != SET_FULL && view.role != SET_BACKFILLING)
         return;
-    int rc = store_copy_facts(m->server->store, volume_id, &facts);
+    int rc = store_replica_facts(m->server->store, volume_id, &facts);
     if (rc == DFS_ELOADING || (rc == DFS_ENOVOLUME && view.role == SET_BACKFILLING))
         s->again_ms = min_u64(s->again_ms, s->now_ms + LOADING_PAUSE_MS);
 

@@ -19,7 +19,7 @@ static bool may_agree(const struct set_view *view)
     return view->leased && view->full == view->count;
 }
 
-bool round_due(struct repair_notes *notes, const struct set_view *view, const struct copy_facts *facts, uint64_t now_ms)
+bool round_due(struct repair_notes *notes, const struct set_view *view, const struct replica_facts *facts, uint64_t now_ms)
 {
     uint64_t changed_ns = max_u64(facts->newest_ns, facts->forgot_ns);
     uint64_t reached_ns = may_agree(view) ? facts->agreed_ns : max_u64(facts->agreed_ns, notes->round_ns);
@@ -73,7 +73,7 @@ static void enter(struct round *r, struct repair_volume *t)
     if (view.role != SET_FULL || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
         return;
     uint64_t cut_ns = min_u64(vs_stamp(s) - WATERMARK_LAG_NS, vs_oldest_write_ns(s, t->id) - 1);
-    r->questions[r->count] = compare_step_request(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % COPY_CUT_STEP_NS);
+    r->questions[r->count] = compare_step_request(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % WATERMARK_STEP_NS);
     compare_step_run(r->pair->repairer, NULL, &r->questions[r->count], &mine);
     vs_stamp_seen(s, mine.newest_ns);
 

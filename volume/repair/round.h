@@ -7,7 +7,7 @@
 #define ROUND_EVERY_MS 2000u
 
 /* Whether this member should begin one; asked every ROUND_EVERY_MS.  Does not block. */
-bool round_due(struct repair_notes *notes, const struct set_view *view, const struct copy_facts *facts, uint64_t now_ms);
+bool round_due(struct repair_notes *notes, const struct set_view *view, const struct replica_facts *facts, uint64_t now_ms);
 /* One round for up to WIRE_QUESTIONS_MAX running volumes that have the full sisters of p.  The outcome goes into their notes.
  * Blocks.  Errors: pair.h. */
 int round_run(struct pair *p, struct repair_volume *const *volumes, uint32_t count);

@@ -101,7 +101,7 @@ int repair_pace(struct repairer *m, uint32_t folder, uint64_t bytes)
 }
 
 /* The index is not booked: it is small beside the records, read in order, and mostly in memory. */
-uint64_t repair_count_read(struct repairer *m, struct row_page *page)
+uint64_t repair_count_read(struct repairer *m, struct entry_page *page)
 {
     uint64_t bytes = page->dat_bytes;
 

@@ -9,7 +9,7 @@
 
 #include "net/metrics.h"
 #include "volume/engine/store.h"
-#include "volume/engine/store_rows.h"
+#include "volume/engine/store_entries.h"
 #include "volume/replica/stamps.h"
 #include "volume/sets/sets.h"
 
@@ -90,7 +90,7 @@ bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum lane 
 /* Books bytes with the budget of that folder's disk, and may sleep.  DFS_EUNAVAILABLE: the server stops. */
 int repair_pace(struct repairer *m, uint32_t folder, uint64_t bytes);
 /* Counts what was read for the page since the last call; returns how much of it is to be booked. */
-uint64_t repair_count_read(struct repairer *m, struct row_page *page);
+uint64_t repair_count_read(struct repairer *m, struct entry_page *page);
 /* How many bytes of records may move in one step on that folder's disk. */
 uint32_t repair_step_bytes(struct repairer *m, uint32_t folder);
 /* Whether stamp_is_credible(), and it is not from before 2017, when no program wrote times. */

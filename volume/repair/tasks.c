@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/mistakes.h"
+#include "volume/engine/injected_bugs.h"
 #include "volume/handlers.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/digest_compare.h"
@@ -26,11 +26,11 @@ static int take_over_past(struct pair *p, uint64_t forgot_ns)
 {
     bool lacks = forgot_ns > p->mine.agreed_ns;
     /* Each forget saves both.  The agreed cut comes between two: alone it would hide the lack from the next attempt. */
-    int rc = lacks ? store_copy_forget(p->store, p->id, forgot_ns - 1) : 0;
+    int rc = lacks ? store_replica_forget(p->store, p->id, forgot_ns - 1) : 0;
 
     if (rc == 0)
-        rc = store_copy_agree(p->store, p->id, p->view.generation, p->theirs.agreed_ns);
-    return rc == 0 && lacks ? store_copy_forget(p->store, p->id, forgot_ns) : rc;
+        rc = store_replica_agree(p->store, p->id, p->view.generation, p->theirs.agreed_ns);
+    return rc == 0 && lacks ? store_replica_forget(p->store, p->id, forgot_ns) : rc;
 }
 
 /* The sentence goes on with "on SISTER". */
@@ -98,7 +98,7 @@ int task_sum(struct pair *p)
         rc = repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM) ? scrub_now(p->repairer->server->scrub, &order)
                                                                            : DFS_EAGAIN;
     if (rc == 0)
-        rc = store_copy_sum(p->store, p->id, pace_sum, p, &differed);
+        rc = store_replica_compute_digest(p->store, p->id, pace_sum, p, &differed);
     if (doubted && !dfs_err_retryable(rc))
         atomic_store(&p->repair_volume->sum_unverified, false);
     if (differed)
@@ -113,7 +113,7 @@ static int reconcile_full(struct pair *p)
     uint64_t stored = p->stored, given = p->given, began_ms = clock_mono_ms();
 
     CHECK(p->view.role == SET_FULL && p->peer < p->view.full);
-    if (mistake_for_tests == MISTAKE_UNDOS_FORGOTTEN)
+    if (injected_bug == BUG_ROLLBACKS_FORGOTTEN)
         return 0;
     p->long_queue = QUEUE_CATCH_UP;
     int rc = reconcile_replicas(p, false);

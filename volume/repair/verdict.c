@@ -1,34 +1,34 @@
 /* See verdict.h. */
 #include "volume/repair/verdict.h"
 
-static bool lives(const struct copy_row *row)
+static bool lives(const struct replica_entry *row)
 {
-    return row->kind != ROW_NONE && row->kind != ROW_TOMBSTONE;
+    return row->kind != ENTRY_ABSENT && row->kind != ENTRY_TOMBSTONE;
 }
 
-static bool same_upload(const struct copy_row *a, const struct copy_row *b)
+static bool same_upload(const struct replica_entry *a, const struct replica_entry *b)
 {
-    return a->kind == ROW_LIVE && b->kind == ROW_LIVE && a->checksum == b->checksum &&
-           copy_rough_time(a->time_ns) == copy_rough_time(b->time_ns);
+    return a->kind == ENTRY_LIVE && b->kind == ENTRY_LIVE && a->checksum == b->checksum &&
+           digest_coarse_time(a->time_ns) == digest_coarse_time(b->time_ns);
 }
 
-static bool same_record(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b)
+static bool same_record(const struct verdict_rules *rules, const struct replica_entry *a, const struct replica_entry *b)
 {
     bool inherited = a->time_ns < rules->inherited_ns && b->time_ns < rules->inherited_ns;
 
     return same_upload(a, b) && (inherited || (a->time_ns == b->time_ns && a->size == b->size));
 }
 
-bool verdict_are_variants(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b)
+bool verdict_are_variants(const struct verdict_rules *rules, const struct replica_entry *a, const struct replica_entry *b)
 {
     return !rules->timeless && a->time_ns <= rules->cut_ns && b->time_ns <= rules->cut_ns && same_upload(a, b) &&
            !same_record(rules, a, b);
 }
 
-static bool heartbeats(const struct copy_row *a, const struct copy_row *b)
+static bool heartbeats(const struct replica_entry *a, const struct replica_entry *b)
 {
-    if (a->kind == ROW_NONE || b->kind == ROW_NONE)
-        return b->kind == ROW_NONE;
+    if (a->kind == ENTRY_ABSENT || b->kind == ENTRY_ABSENT)
+        return b->kind == ENTRY_ABSENT;
     if (a->time_ns != b->time_ns)
         return a->time_ns > b->time_ns;
     return lives(a) != lives(b) ? lives(a) : a->checksum > b->checksum;
@@ -36,11 +36,12 @@ static bool heartbeats(const struct copy_row *a, const struct copy_row *b)
 
 /* Of a version that is later than the source's.  One from behind the agreed cut was never acknowledged if the source has been open
  * since.  Else nobody knows, and it is kept, unless it would replace what the source may have taken while this copy was out. */
-static bool source_may_have_lost(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+static bool source_may_have_lost(const struct verdict_rules *rules, const struct replica_entry *mine,
+                                 const struct replica_entry *theirs)
 {
     uint64_t agreed_ns = rules->mine.agreed_ns, forgot_ns = rules->theirs.forgot_ns;
 
-    if (rules->timeless || (theirs->kind == ROW_NONE && forgot_ns > agreed_ns && forgot_ns >= mine->time_ns))
+    if (rules->timeless || (theirs->kind == ENTRY_ABSENT && forgot_ns > agreed_ns && forgot_ns >= mine->time_ns))
         return false;
     if (rules->source_lost || (agreed_ns != 0 && mine->time_ns <= agreed_ns))
         return true;
@@ -58,11 +59,12 @@ static bool is_torn_here(const struct verdict_rules *rules, uint64_t time_ns)
 }
 
 /* Before copies have agreed on anything, a vacuum has kept no tombstone for the other. */
-static bool may_be_vacuumed_away(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+static bool may_be_vacuumed_away(const struct verdict_rules *rules, const struct replica_entry *mine,
+                                 const struct replica_entry *theirs)
 {
-    const struct replica_history *lacking = mine->kind == ROW_NONE     ? &rules->mine
-                                            : theirs->kind == ROW_NONE ? &rules->theirs
-                                                                       : NULL;
+    const struct replica_history *lacking = mine->kind == ENTRY_ABSENT     ? &rules->mine
+                                            : theirs->kind == ENTRY_ABSENT ? &rules->theirs
+                                                                           : NULL;
 
     return lacking != NULL && lacking->vacuumed && rules->mine.agreed_ns == 0 && rules->theirs.agreed_ns == 0 &&
            mine->time_ns <= lacking->forgot_ns && theirs->time_ns <= lacking->forgot_ns;
@@ -73,31 +75,32 @@ static enum verdict between_cookies(const struct verdict_rules *rules, uint64_t 
     return rules->filling ? VERDICT_PULL : is_torn_here(rules, time_ns) ? VERDICT_TORN : VERDICT_LEAVE;
 }
 
-static enum verdict against_source(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+static enum verdict against_source(const struct verdict_rules *rules, const struct replica_entry *mine,
+                                   const struct replica_entry *theirs)
 {
-    if (mine->kind == ROW_NONE || (theirs->kind != ROW_NONE && theirs->time_ns >= mine->time_ns))
+    if (mine->kind == ENTRY_ABSENT || (theirs->kind != ENTRY_ABSENT && theirs->time_ns >= mine->time_ns))
         return VERDICT_PULL;
     return source_may_have_lost(rules, mine, theirs) ? VERDICT_GIVE : VERDICT_YIELD;
 }
 
-enum verdict verdict_of(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs)
+enum verdict verdict_of(const struct verdict_rules *rules, const struct replica_entry *mine, const struct replica_entry *theirs)
 {
     if (mine->time_ns > rules->cut_ns || theirs->time_ns > rules->cut_ns)
         return VERDICT_LEAVE;
     /* Digests do not show a tombstone, but a third member may still have what it deletes. */
     if (!lives(mine) && !lives(theirs))
         return rules->filling && theirs->time_ns != 0 ? VERDICT_PULL : VERDICT_LEAVE;
-    if (theirs->kind == ROW_UNREAD)
-        return mine->kind == ROW_NONE ? VERDICT_PULL : VERDICT_LEAVE;
-    if (mine->kind == ROW_UNREAD)
-        return rules->filling && theirs->kind != ROW_NONE ? VERDICT_PULL : VERDICT_LEAVE;
+    if (theirs->kind == ENTRY_UNREAD)
+        return mine->kind == ENTRY_ABSENT ? VERDICT_PULL : VERDICT_LEAVE;
+    if (mine->kind == ENTRY_UNREAD)
+        return rules->filling && theirs->kind != ENTRY_ABSENT ? VERDICT_PULL : VERDICT_LEAVE;
     if (same_record(rules, mine, theirs))
         return rules->by_hash && mine->hash != theirs->hash ? between_cookies(rules, mine->time_ns) : VERDICT_LEAVE;
     if (rules->filling)
         return against_source(rules, mine, theirs);
     if (may_be_vacuumed_away(rules, mine, theirs))
         return VERDICT_UNDECIDED;
-    if (rules->timeless && mine->kind != ROW_NONE && theirs->kind != ROW_NONE)
+    if (rules->timeless && mine->kind != ENTRY_ABSENT && theirs->kind != ENTRY_ABSENT)
         return rules->peer_first ? VERDICT_PULL : VERDICT_GIVE;
     return heartbeats(theirs, mine) ? VERDICT_PULL : VERDICT_GIVE;
 }

@@ -3,9 +3,9 @@
 #ifndef DFS_VOLUME_REPAIR_VERDICT_H
 #define DFS_VOLUME_REPAIR_VERDICT_H
 
-#include "volume/engine/store_rows.h"
+#include "volume/engine/store_entries.h"
 
-/* What a copy tells of its past.  The times are those of struct copy_facts. */
+/* What a copy tells of its past.  The times are those of struct replica_facts. */
 struct replica_history {
     uint64_t agreed_ns, forgot_ns, opened_ns;
     bool vacuumed;
@@ -33,8 +33,8 @@ enum verdict {
 };
 
 /* One of the two comes from a walk, the other was looked up by its key. */
-enum verdict verdict_of(const struct verdict_rules *rules, const struct copy_row *mine, const struct copy_row *theirs);
+enum verdict verdict_of(const struct verdict_rules *rules, const struct replica_entry *mine, const struct replica_entry *theirs);
 /* Whether the two are one upload that each server has stored in its own way, and are not inherited yet. */
-bool verdict_are_variants(const struct verdict_rules *rules, const struct copy_row *a, const struct copy_row *b);
+bool verdict_are_variants(const struct verdict_rules *rules, const struct replica_entry *a, const struct replica_entry *b);
 
 #endif

@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "needle/needle.h"
 
-int wire_rows_pack(const struct copy_row *rows, uint32_t count, ProtobufCBinaryData *out)
+int wire_rows_pack(const struct replica_entry *rows, uint32_t count, ProtobufCBinaryData *out)
 {
     out->len = (size_t)count * WIRE_ROW_BYTES;
     out->data = malloc(out->len + 1);
@@ -26,7 +26,7 @@ int wire_rows_pack(const struct copy_row *rows, uint32_t count, ProtobufCBinaryD
     return 0;
 }
 
-int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct copy_row *rows, uint32_t *count)
+int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct replica_entry *rows, uint32_t *count)
 {
     size_t n = in.len / WIRE_ROW_BYTES;
 
@@ -35,15 +35,16 @@ int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct copy_row *row
     for (size_t i = 0; i < n; i++) {
         const uint8_t *p = in.data + i * WIRE_ROW_BYTES;
 
-        if (p[32] >= ROW_KINDS || be32_get(p + 24) > NEEDLE_BODY_MAX)
+        if (p[32] >= ENTRY_KIND_COUNT || be32_get(p + 24) > NEEDLE_BODY_MAX)
             return DFS_EPROTO;
-        rows[i] = (struct copy_row){be64_get(p), be64_get(p + 8), be64_get(p + 16), be32_get(p + 24), be32_get(p + 28), p[32], 0};
+        rows[i] =
+            (struct replica_entry){be64_get(p), be64_get(p + 8), be64_get(p + 16), be32_get(p + 24), be32_get(p + 28), p[32], 0};
     }
     *count = (uint32_t)n;
     return 0;
 }
 
-DfsPb__RowWalk wire_walk_pack(struct row_walk *walk)
+DfsPb__RowWalk wire_walk_pack(struct entry_walk *walk)
 {
     DfsPb__RowWalk out = DFS_PB__ROW_WALK__INIT;
 
@@ -56,11 +57,11 @@ DfsPb__RowWalk wire_walk_pack(struct row_walk *walk)
     return out;
 }
 
-int wire_walk_unpack(const DfsPb__RowWalk *in, struct row_walk *out)
+int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out)
 {
     if (in == NULL || in->buckets.len != sizeof out->buckets || in->next > in->end)
         return DFS_EPROTO;
-    *out = (struct row_walk){
+    *out = (struct entry_walk){
         .since_ns = in->since_ns, .keys_only = in->keys_only, .files = in->files, .next = in->next, .end = in->end};
     memcpy(out->buckets, in->buckets.data, sizeof out->buckets);
     return 0;
@@ -71,22 +72,23 @@ uint32_t wire_response_crc(const DfsPb__CopyAnswer *answer)
     return crc32c(crc32c(0, answer->rows.data, answer->rows.len), answer->records.data, answer->records.len);
 }
 
-int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct copy_row *rows, uint32_t *count)
+int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct replica_entry *rows,
+                      uint32_t *count)
 {
     if (wire_rows_unpack(answer->rows, (uint32_t)request->n_keys, rows, count) != 0 || *count == 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < *count; i++)
-        if (rows[i].key != request->keys[i] || rows[i].kind == ROW_TOMBSTONE)
+        if (rows[i].key != request->keys[i] || rows[i].kind == ENTRY_TOMBSTONE)
             return DFS_EPROTO;
     return 0;
 }
 
-enum wire_records wire_records_are(uint8_t version, const struct copy_row *rows, uint32_t count, uint64_t offset, size_t bytes)
+enum wire_records wire_records_are(uint8_t version, const struct replica_entry *rows, uint32_t count, uint64_t offset, size_t bytes)
 {
     uint64_t whole = 0;
 
     for (uint32_t i = 0; i < count; i++)
-        if (rows[i].kind == ROW_LIVE)
+        if (rows[i].kind == ENTRY_LIVE)
             whole += needle_record_bytes(version, rows[i].size);
     if (bytes == whole && (offset == 0 || whole == 0))
         return RECORDS_WHOLE;

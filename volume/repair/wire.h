@@ -1,11 +1,11 @@
 /* Rows, walks and records in the messages of sister.proto, and their bounds.  Nothing that a sister sends is trusted.  Pure.
  *
- * A row, big endian: key 8, time 8, hash 8, Size 4, checksum 4, enum row_kind 1. */
+ * A row, big endian: key 8, time 8, hash 8, Size 4, checksum 4, enum entry_kind 1. */
 #ifndef DFS_VOLUME_REPAIR_WIRE_H
 #define DFS_VOLUME_REPAIR_WIRE_H
 
 #include "net/pb/sister.pb-c.h"
-#include "volume/engine/store_rows.h"
+#include "volume/engine/store_entries.h"
 
 #define PEER_SERVICE            "/dfs_pb.Sister/"
 #define WIRE_ROW_BYTES 33u
@@ -17,26 +17,28 @@
 #define WIRE_RESPONSE_BYTES_MAX (WIRE_REQUEST_BYTES_MAX + WIRE_RECORD_BYTES_MAX)
 
 /* out->data is malloc'd.  DFS_ENOMEM. */
-int wire_rows_pack(const struct copy_row *rows, uint32_t count, ProtobufCBinaryData *out);
+int wire_rows_pack(const struct replica_entry *rows, uint32_t count, ProtobufCBinaryData *out);
 /* DFS_EPROTO: these are no rows, or more than there is room for. */
-int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct copy_row *rows, uint32_t *count);
+int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct replica_entry *rows, uint32_t *count);
 
 /* The message points into the walk. */
-DfsPb__RowWalk wire_walk_pack(struct row_walk *walk);
+DfsPb__RowWalk wire_walk_pack(struct entry_walk *walk);
 /* DFS_EPROTO, also for NULL. */
-int wire_walk_unpack(const DfsPb__RowWalk *in, struct row_walk *out);
+int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out);
 
 /* What belongs into its field `crc`. */
 uint32_t wire_response_crc(const DfsPb__CopyAnswer *answer);
 /* The rows of an answer to Find or Fetch: one at least, and of the first keys of the request.  DFS_EPROTO. */
-int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct copy_row *rows, uint32_t *count);
+int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct replica_entry *rows,
+                      uint32_t *count);
 
 enum wire_records {
     RECORDS_WRONG,
-    RECORDS_WHOLE, /* one for each ROW_LIVE */
+    RECORDS_WHOLE, /* one for each ENTRY_LIVE */
     RECORDS_PIECE, /* of the only row's */
 };
 /* What so many bytes beside these rows are, in an answer to a Fetch from that offset. */
-enum wire_records wire_records_are(uint8_t version, const struct copy_row *rows, uint32_t count, uint64_t offset, size_t bytes);
+enum wire_records wire_records_are(uint8_t version, const struct replica_entry *rows, uint32_t count, uint64_t offset,
+                                   size_t bytes);
 
 #endif

@@ -10,7 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/mistakes.h"
+#include "volume/engine/injected_bugs.h"
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replica_call.h"
 #include "volume/replica/rollback.h"
@@ -493,7 +493,7 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 /* ---- a strict set ---- */
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
-    uint32_t count = mistake_for_tests == MISTAKE_NO_SPOOL ? set->full : set->count;
+    uint32_t count = injected_bug == BUG_NO_SPOOL ? set->full : set->count;
     uint32_t up = set->count + 1 - (uint32_t)__builtin_popcount(set->stopped);
     if (!w->is_delete && up < replicas_wanted(w)) {
         fail_too_few(w, up);

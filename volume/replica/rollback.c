@@ -9,7 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/store_replica.h"
 #include "volume/replica/replica_call.h"
 
 /* ---- the bound on bodies that were read back ---- */
@@ -290,7 +290,7 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
     }
     /* The write may yet reach a sister, and win there.  An older one must not be acknowledged after it has failed. */
     if (w->generation != 0 && w->local_rc != 0)
-        store_copy_shut(w->l->server->store, w->fid.volume_id, w->stamp_ns);
+        store_replica_close_async(w->l->server->store, w->fid.volume_id, w->stamp_ns);
     /* SeaweedFS carries out an undo whatever it has by then.  In a set, the comparison would bring it one that was done here. */
     if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
         give_up_before(w, "on SeaweedFS that could remove another write");

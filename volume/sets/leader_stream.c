@@ -8,7 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/store_replica.h"
 #include "volume/handlers.h"
 #include "volume/heartbeat/fence.h"
 #include "volume/maintenance/budget.h"
@@ -287,10 +287,10 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 static void mark_untold(struct leader_stream *a, bool all)
 {
     struct copies *t = a->table;
-    struct copy_facts facts;
+    struct replica_facts facts;
     pthread_mutex_lock(&t->lock);
     for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        bool agreed = c->set != NULL && store_copy_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
+        bool agreed = c->set != NULL && store_replica_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
         if (agreed)
             c->agreed_ns = facts.agreed_ns;
         bool wait_ended = c->needs_out_until_ms != 0 && clock_mono_ms() >= c->needs_out_until_ms;

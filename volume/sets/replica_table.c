@@ -13,8 +13,8 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/store_care.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/store_health.h"
+#include "volume/engine/store_replica.h"
 
 #define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
 #define STATE(name) DFS_PB__COPY_STATE__COPY_##name
@@ -116,13 +116,13 @@ static enum set_role role_of(const struct copies *t, const struct copy *c)
 
 static int set_guard(struct copies *t, const struct copy *c, enum set_role role)
 {
-    struct copy_guard g = {.generation = 0};
+    struct replica_guard g = {.generation = 0};
     if (c->set == NULL)
         return 0;
     bool awaits = c->set->awaits || c->set->count > c->set->full; /* one that is back needs the tombstones until its IN */
     if (role != SET_LEGACY)
-        g = (struct copy_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
-    return store_copy_guard(t->store, c->id, g);
+        g = (struct replica_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
+    return store_replica_guard(t->store, c->id, g);
 }
 
 /* Returns whether the view is another.  One that stays is not written: readers keep its cache line. */
@@ -304,7 +304,7 @@ static void came(struct copies *t, struct copy *c, uint32_t folder)
     needs_vouching(c);
 }
 
-static void opened(struct copy *c, const struct volume_info *v, const struct copy_facts *facts)
+static void opened(struct copy *c, const struct volume_info *v, const struct replica_facts *facts)
 {
     c->checked &= !c->open && v->file_count == 0;
     c->open = true;
@@ -332,14 +332,14 @@ static void note_disk(const struct copies *t, struct copy *c, unsigned faults)
 static void look(struct copies *t, struct copy *c)
 {
     struct volume_info v;
-    struct copy_facts facts;
+    struct replica_facts facts;
     if (!store_volume_info(t->store, c->id, &v)) {
         if (c->present)
             went(c);
     } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* else it is not known yet what becomes of it */
         if (!c->present || c->folder != v.location_index)
             came(t, c, v.location_index);
-        if ((v.no_write & VOLUME_LOADING) == 0 && store_copy_facts(t->store, c->id, &facts) == 0 &&
+        if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
         c->replicated = replica_placement_copies(v.placement) > 1;

@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/store_aside.h"
+#include "volume/engine/store_quarantine.h"
 
 #define PURGE_EVERY_S        600u
 #define PURGES_PER_RETENTION 10u
@@ -33,11 +33,11 @@ static int make(struct set_tasks *h, char why[REPLICA_WHY_MAX])
     const struct replica_spec *k = h->kind;
     if (has_a_use(h))
         return 0;
-    int rc = k != NULL ? store_folder_writable(store, h->folder) : DFS_EPROTO;
+    int rc = k != NULL ? store_dir_writable(store, h->folder) : DFS_EPROTO;
     if (rc == 0)
-        rc = store_set_aside(store, h->volume_id);
+        rc = store_quarantine(store, h->volume_id);
     if (rc == 0 || rc == DFS_ENOVOLUME)
-        rc = store_set_leftovers_aside(store, h->volume_id);
+        rc = store_quarantine_leftovers(store, h->volume_id);
     if (rc == 0)
         rc = store_allocate_in(store, h->folder, h->volume_id, bytes_str(k->collection), k->placement, k->ttl, k->version, why);
     return rc;
@@ -72,15 +72,15 @@ static bool is_still_needed(struct copies *t, uint32_t volume_id)
 static void sweep(struct set_tasks *h)
 {
     struct store *store = h->table->store;
-    struct aside *v;
+    struct quarantined *v;
     uint32_t count;
-    if (store_list_aside(store, &v, &count) != 0)
+    if (store_list_quarantined(store, &v, &count) != 0)
         return;
     for (uint32_t i = 0; i < count; i++) {
         if (!h->purged) /* a crash may have come between two files */
-            (void)store_set_leftovers_aside(store, v[i].volume_id);
+            (void)store_quarantine_leftovers(store, v[i].volume_id);
         if (clock_wall_s() > v[i].since_s + h->quarantine_s && !is_still_needed(h->table, v[i].volume_id))
-            (void)store_remove_aside(store, &v[i]);
+            (void)store_remove_quarantined(store, &v[i]);
     }
     h->purged = true;
     free(v);
@@ -99,7 +99,7 @@ static void run_task(struct work *w)
         rc = make(h, why);
         break;
     case SET_TASK_QUARANTINE:
-        rc = store_set_aside(h->table->store, h->volume_id);
+        rc = store_quarantine(h->table->store, h->volume_id);
         break;
     case SET_TASK_DROP:
         rc = store_drop_volume(h->table->store, h->volume_id);

@@ -8,8 +8,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/store_aside.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
+#include "volume/engine/store_quarantine.h"
 
 #define WAITING_BYTES_MAX (64u << 20)
 #define TEND_EVERY_MS 5000u
@@ -106,10 +106,10 @@ static void run_write(void *arg)
     struct store *store = w->in->table->store;
     struct set_file *file = &w->in->files[w->folder];
     struct bytes body = bytes_of(w->packed, w->bytes);
-    w->rc = store_folder_writable(store, w->folder);
+    w->rc = store_dir_writable(store, w->folder);
     if (w->rc == 0)
         w->rc = set_file_write(file, body);
-    if (w->rc == DFS_ENOSPC && store_folder_make_room(store, w->folder))
+    if (w->rc == DFS_ENOSPC && store_dir_release_reserve(store, w->folder))
         w->rc = set_file_write(file, body);
 }
 

@@ -7,7 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/store_aside.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/handlers.h"
 #include "volume/sets/leader_stream.h"
 #include "volume/sets/set_queries.h"

@@ -1,7 +1,7 @@
 /* The replica sets of this server's volumes, as it has them on its disks, and what it may do as a member.
  *
  * A set is taken over whole, from a master or from the answer of a sister, never from a request: first onto the disk, then into the
- * volume's guard (store_copy.h), then it is shown here.  A call that names a newer generation waits for that.  So the generation
+ * volume's guard (store_replica.h), then it is shown here.  A call that names a newer generation waits for that.  So the generation
  * below which a server refuses is always one whose members it knows.
  *
  * Any thread, unless said otherwise. */
@@ -78,7 +78,7 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
  * store deletes is reported without a call. */
 void sets_report_arriving(struct sets *s, uint32_t volume_id);
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted);
-/* The copy, as of that opening (copy_facts), has all that the other full members of that generation have. */
+/* The copy, as of that opening (replica_facts), has all that the other full members of that generation have. */
 void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
 /* Of any volume, in a set or not. */
 #define SCRUB_KEYS_TOLD 8u

@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "volume/engine/store_aside.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/store_quarantine.h"
+#include "volume/engine/store_replica.h"
 #include "volume/handlers.h"
 #include "volume/sets/sets_lifecycle.h"
 
@@ -13,7 +13,7 @@ static void put_set(struct volume_server *server, uint32_t volume_id, struct jso
         [SET_LEGACY] = "loose",        [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside",
         [SET_BACKFILLING] = "filling", [SET_FULL] = "full",
     };
-    struct copy_facts facts = {.summed = false};
+    struct replica_facts facts = {.summed = false};
     struct set_view v;
     sets_view(server->sets, volume_id, &v);
     jsonw_object(w);
@@ -22,7 +22,7 @@ static void put_set(struct volume_server *server, uint32_t volume_id, struct jso
     jsonw_put_str(w, "Role", roles[v.role]);
     jsonw_put_bool(w, "Leased", v.leased);
     jsonw_put_bool(w, "Checked", v.checked);
-    if (store_copy_facts(server->store, volume_id, &facts) == 0 && facts.summed)
+    if (store_replica_facts(server->store, volume_id, &facts) == 0 && facts.summed)
         jsonw_put_printf(w, "Digest", "%016" PRIx64, facts.digest);
     else
         jsonw_put_str(w, "Digest", "");
@@ -30,10 +30,10 @@ static void put_set(struct volume_server *server, uint32_t volume_id, struct jso
     jsonw_object_end(w);
 }
 
-static void quarantine(struct volume_server *server, const struct aside *a, struct jsonw *w)
+static void quarantine(struct volume_server *server, const struct quarantined *a, struct jsonw *w)
 {
     struct location_info folder;
-    store_location_info(server->store, a->folder, &folder);
+    store_location_info(server->store, a->dir_index, &folder);
     jsonw_object(w);
     jsonw_put_u64(w, "Id", a->volume_id);
     jsonw_put_str(w, "Dir", folder.dir_as_given);
@@ -45,7 +45,7 @@ static void quarantine(struct volume_server *server, const struct aside *a, stru
 
 void sets_status(struct volume_server *server, struct jsonw *w)
 {
-    struct aside *aside;
+    struct quarantined *aside;
     uint32_t *ids, count;
     if (sets_list(server->sets, &ids, &count) == 0) {
         jsonw_put_array(w, "Sets");
@@ -54,7 +54,7 @@ void sets_status(struct volume_server *server, struct jsonw *w)
         jsonw_array_end(w);
         free(ids);
     }
-    if (store_list_aside(server->store, &aside, &count) == 0) {
+    if (store_list_quarantined(server->store, &aside, &count) == 0) {
         jsonw_put_array(w, "SetAside");
         for (uint32_t i = 0; i < count; i++)
             quarantine(server, &aside[i], w);

@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/pb/attic.pb-c.h"
 #include "net/sys/clock.h"
-#include "volume/engine/attic/attic.h"
+#include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/replica/replicate.h"
 
@@ -17,13 +17,13 @@
 
 static int read_record(struct store *store, uint32_t volume_id, struct past *p, char *record, size_t n)
 {
-    struct attic_span span = {.versions = p, .count = 1, .n = n};
-    int rc = attic_read(store, volume_id, &span, record);
+    struct trash_span span = {.versions = p, .count = 1, .n = n};
+    int rc = trash_read(store, volume_id, &span, record);
 
     if (rc != DFS_ESTALE)
         return rc;
-    rc = attic_find_again(store, volume_id, p);
-    return rc == 0 ? attic_read(store, volume_id, &span, record) : rc;
+    rc = trash_relocate(store, volume_id, p);
+    return rc == 0 ? trash_read(store, volume_id, &span, record) : rc;
 }
 
 /* The size comes from the request, so no memory is taken before the disk says the same.  *record: malloc'd; NULL if it does not. */

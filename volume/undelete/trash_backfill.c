@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "net/pb/attic.pb-c.h"
 #include "net/sys/log.h"
-#include "volume/engine/attic/attic.h"
+#include "volume/engine/trash/trash.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
 
@@ -18,7 +18,7 @@ struct heir {
     struct past_list lacking;
     char *out;
     size_t out_bytes;
-    uint8_t rows[ATTIC_SPAN_VERSIONS * PAST_ROW_BYTES];
+    uint8_t rows[TRASH_SPAN_VERSIONS * PAST_ROW_BYTES];
 };
 
 /* A source that stands still goes OUT, which ends the wait. */
@@ -73,7 +73,7 @@ static int take_records(struct heir *h, struct bytes data)
     return 0;
 }
 
-static int fetch(void *arg, const struct attic_span *span, char *out)
+static int fetch(void *arg, const struct trash_span *span, char *out)
 {
     DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
     struct heir *h = arg;
@@ -107,9 +107,9 @@ static int inherit(struct pair *p, bool *fetched)
     int rc = ask(h, ATTIC_SERVICE "ListForSister", &q, take_rows);
     past_sort(&h->lacking);
     if (rc == 0)
-        rc = attic_keep_lacking(p->store, p->id, &h->lacking);
+        rc = trash_keep_missing(p->store, p->id, &h->lacking);
     if (rc == 0)
-        rc = attic_put(p->store, p->id, &h->lacking, fetch, h);
+        rc = trash_put(p->store, p->id, &h->lacking, fetch, h);
     *fetched = h->lacking.count > 0;
     free(h->lacking.v);
     free(h);
@@ -125,6 +125,6 @@ int trash_backfill(struct pair *p, bool *fetched)
     if (rc == 0 || rc == DFS_EUNSUPPORTED)
         return 0;
     log_warning("volume %u: what %s keeps for undo is not copied here: %s", p->id, pair_url(p), dfs_err_text(rc));
-    attic_count_loss(p->store, p->id);
+    trash_count_loss(p->store, p->id);
     return 0;
 }

@@ -7,8 +7,8 @@
 #include "net/pb/attic.pb-c.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
-#include "volume/engine/attic/attic.h"
-#include "volume/engine/store_aside.h"
+#include "volume/engine/store_quarantine.h"
+#include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/handlers.h"
@@ -55,7 +55,7 @@ static int send_data(struct rpc *c, const void *data, size_t n)
 
 /* ---- volumes ---- */
 
-static int send_kept(void *c, const struct attic_volume *v)
+static int send_kept(void *c, const struct trash_volume *v)
 {
     DfsPb__AtticVolume m = DFS_PB__ATTIC_VOLUME__INIT;
 
@@ -71,7 +71,7 @@ static int send_kept(void *c, const struct attic_volume *v)
 static int send_unserved(struct rpc *c, uint32_t volume_id, const char *file_name)
 {
     const char *end = strrchr(file_name, '_');
-    struct attic_volume v = {.id = volume_id};
+    struct trash_volume v = {.id = volume_id};
 
     if (end != NULL)
         (void)collection_name_text(bytes_of(file_name, (size_t)(end - file_name)), v.collection);
@@ -80,10 +80,10 @@ static int send_unserved(struct rpc *c, uint32_t volume_id, const char *file_nam
 
 static int send_all_unserved(struct rpc *c)
 {
-    struct aside *aside = NULL;
+    struct quarantined *aside = NULL;
     struct taken_id *taken = NULL;
     uint32_t quarantined_count = 0, taken_count = 0;
-    int rc = store_list_aside(c->s->store, &aside, &quarantined_count);
+    int rc = store_list_quarantined(c->s->store, &aside, &quarantined_count);
 
     if (rc == 0)
         rc = store_taken_ids(c->s->store, &taken, &taken_count);
@@ -93,7 +93,7 @@ static int send_all_unserved(struct rpc *c)
         rc = send_unserved(c, taken[i].id, taken[i].name);
     free(aside);
     free(taken);
-    return rc == 0 ? attic_each_volume(c->s->store, send_kept, c) : rc;
+    return rc == 0 ? trash_each_volume(c->s->store, send_kept, c) : rc;
 }
 
 static int run_volumes(struct rpc *c)
@@ -120,7 +120,7 @@ static int run_volumes(struct rpc *c)
 static int run_return(struct rpc *c)
 {
     const DfsPb__AtticRequest *q = c->request;
-    int rc = q->volume_id == 0 ? DFS_EINVAL : attic_return(c->s->store, q->volume_id, q->time_ns);
+    int rc = q->volume_id == 0 ? DFS_EINVAL : trash_restore_volume(c->s->store, q->volume_id, q->time_ns);
 
     if (rc == 0)
         rc = store_mount(c->s->store, q->volume_id);
@@ -149,13 +149,13 @@ static int add_to_page(void *arg, const struct past *p)
 
 static int list(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
 {
-    struct attic_query query = {q->volume_id, q->time_ns, q->any_age, named(rows)};
+    struct trash_query query = {q->volume_id, q->time_ns, q->any_age, named(rows)};
     struct page page = {.call = c};
     uint32_t generation;
     int rc = access_whole(c, q->volume_id, &generation);
 
     if (rc == 0)
-        rc = attic_each(c->s->store, &query, add_to_page, &page);
+        rc = trash_each(c->s->store, &query, add_to_page, &page);
     return rc == 0 ? send_data(c, page.rows, page.used) : rc;
 }
 
@@ -166,17 +166,17 @@ static int run_list(struct rpc *c)
 
 static int read_records(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
 {
-    struct attic_span span = {rows->v, rows->count, q->offset, q->length};
+    struct trash_span span = {rows->v, rows->count, q->offset, q->length};
     struct volume_info info;
 
-    if (span.n == 0 || span.n > ATTIC_SPAN_BYTES)
+    if (span.n == 0 || span.n > TRASH_SPAN_BYTES)
         return DFS_EINVAL;
     if (!store_volume_info(c->s->store, q->volume_id, &info))
         return DFS_ENOVOLUME;
     char *buf = malloc(span.n);
     int rc = buf == NULL ? DFS_ENOMEM : budget_spend(c->s->budget, info.location_index, BUDGET_REPAIR, span.n);
     if (rc == 0)
-        rc = attic_read(c->s->store, q->volume_id, &span, buf);
+        rc = trash_read(c->s->store, q->volume_id, &span, buf);
     if (rc == 0)
         rc = send_data(c, buf, span.n);
     free(buf);
@@ -254,13 +254,13 @@ static int purge_served(struct rpc *c, uint32_t volume_id)
 
 static int purge_quarantined(struct store *store, uint32_t volume_id)
 {
-    struct aside *all = NULL;
+    struct quarantined *all = NULL;
     uint32_t count = 0;
-    int rc = store_list_aside(store, &all, &count);
+    int rc = store_list_quarantined(store, &all, &count);
 
     for (uint32_t i = 0; i < count && rc == 0; i++)
         if (all[i].volume_id == volume_id)
-            rc = store_remove_aside(store, &all[i]);
+            rc = store_remove_quarantined(store, &all[i]);
     free(all);
     return rc;
 }
@@ -272,7 +272,7 @@ static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *
     if (rc == 0)
         rc = purge_quarantined(c->s->store, q->volume_id);
     if (rc == 0)
-        rc = attic_purge(c->s->store, q->volume_id, named(rows));
+        rc = trash_purge(c->s->store, q->volume_id, named(rows));
     if (rc == DFS_EEXIST)
         return rpc_fail(c, rc, "volume %u has files that are not in use: remove those that /status names under TakenIds",
                         q->volume_id);

@@ -24,7 +24,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/store_replica.h"
 
 #define VOLUME 7u
 #define MINUTE_NS 60000000000ull
@@ -126,11 +126,11 @@ static void a_half_filled_copy_stays(void **state)
     make(f, NEEDLE_V3, 300, 30, time(NULL));
     engine_open(&f->e, &f->o, 1);
     for (uint32_t generation = 1; generation <= 2; generation++) {
-        struct copy_guard guard = {.generation = generation, .filling = generation == 1};
+        struct replica_guard guard = {.generation = generation, .backfilling = generation == 1};
 
-        assert_int_equal(store_copy_guard(f->e.store, VOLUME, guard), 0);
+        assert_int_equal(store_replica_guard(f->e.store, VOLUME, guard), 0);
         store_maintain(f->e.store);
-        assert_int_equal(served(f), guard.filling);
+        assert_int_equal(served(f), guard.backfilling);
     }
     engine_close(&f->e);
 }

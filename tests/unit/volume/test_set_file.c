@@ -16,7 +16,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/store_aside.h"
+#include "volume/engine/store_quarantine.h"
 
 #define STEP_BYTES 3000u
 #define VERSIONS 4u
@@ -137,11 +137,11 @@ static void open_engine(struct engine *e, const char *dir)
 static void expect_whole_or_aside(const char *dir, bool must_be_aside)
 {
     struct engine e;
-    struct aside *v;
+    struct quarantined *v;
     uint32_t count;
     open_engine(&e, dir);
-    assert_int_equal(store_set_leftovers_aside(e.store, 7), 0);
-    assert_int_equal(store_list_aside(e.store, &v, &count), 0);
+    assert_int_equal(store_quarantine_leftovers(e.store, 7), 0);
+    assert_int_equal(store_list_quarantined(e.store, &v, &count), 0);
     assert_true(count > 0 || !must_be_aside);
     assert_int_equal(engine_check(&e, kept, "data", 4), count > 0 ? DFS_ENOVOLUME : 0);
     assert_int_equal(engine_allocate(&e, 7), count > 0 ? 0 : DFS_EEXIST);
@@ -161,7 +161,7 @@ static void test_power_cuts_while_a_copy_is_set_aside(void **state)
         assert_int_equal(engine_allocate(&e, 7), 0);
         assert_int_equal(engine_put(&e, kept, "data", 4), 0);
         simdisk_crash_after(sim, step);
-        int rc = store_set_aside(e.store, 7);
+        int rc = store_quarantine(e.store, 7);
         cut = simdisk_dead(sim);
         simdisk_crash(sim, step, SIMDISK_RANDOM, new_path(into));
         engine_close(&e);

@@ -9,16 +9,16 @@
 #include "volume/repair/verdict.h"
 
 /* Between full members each wins over those before it. */
-static const struct copy_row rising[] = {
-    {.kind = ROW_NONE},
-    {.kind = ROW_LIVE, .time_ns = 10, .checksum = 9},
-    {.kind = ROW_TOMBSTONE, .time_ns = 20},
-    {.kind = ROW_LIVE, .time_ns = 20, .checksum = 1},
-    {.kind = ROW_LIVE, .time_ns = 20, .checksum = 2},
-    {.kind = ROW_TOMBSTONE, .time_ns = 30},
+static const struct replica_entry rising[] = {
+    {.kind = ENTRY_ABSENT},
+    {.kind = ENTRY_LIVE, .time_ns = 10, .checksum = 9},
+    {.kind = ENTRY_TOMBSTONE, .time_ns = 20},
+    {.kind = ENTRY_LIVE, .time_ns = 20, .checksum = 1},
+    {.kind = ENTRY_LIVE, .time_ns = 20, .checksum = 2},
+    {.kind = ENTRY_TOMBSTONE, .time_ns = 30},
 };
-static const struct copy_row *const none = &rising[0], *const older = &rising[1], *const tombstone = &rising[2];
-static const struct copy_row *const newer = &rising[3];
+static const struct replica_entry *const none = &rising[0], *const older = &rising[1], *const tombstone = &rising[2];
+static const struct replica_entry *const newer = &rising[3];
 
 static void test_full_members_judge_alike(void **state)
 {
@@ -27,7 +27,7 @@ static void test_full_members_judge_alike(void **state)
     (void)state;
     for (size_t a = 0; a < ARRAY_LEN(rising); a++)
         for (size_t b = 0; b < ARRAY_LEN(rising); b++) {
-            bool same = a == b || (rising[a].kind != ROW_LIVE && rising[b].kind != ROW_LIVE);
+            bool same = a == b || (rising[a].kind != ENTRY_LIVE && rising[b].kind != ENTRY_LIVE);
 
             assert_int_equal(verdict_of(&rules, &rising[a], &rising[b]), same ? VERDICT_LEAVE : a < b ? VERDICT_PULL : VERDICT_GIVE);
             assert_int_equal(verdict_of(&early, &rising[a], &rising[b]), VERDICT_LEAVE);
@@ -48,7 +48,7 @@ static void test_a_filling_copy_yields_all_but_what_was_lost(void **state)
         assert_int_equal(verdict_of(&rules, older, tombstone), VERDICT_PULL);
         assert_int_equal(verdict_of(&rules, none, tombstone), VERDICT_PULL);
         assert_int_equal(verdict_of(&rules, &rising[4], newer), VERDICT_PULL);
-        assert_int_equal(verdict_of(&rules, newer, &(struct copy_row){.kind = ROW_UNREAD}), VERDICT_LEAVE);
+        assert_int_equal(verdict_of(&rules, newer, &(struct replica_entry){.kind = ENTRY_UNREAD}), VERDICT_LEAVE);
     }
 }
 
@@ -71,7 +71,7 @@ static void test_a_source_vouches_only_for_the_time_since_its_opening(void **sta
 static void test_of_two_cookies_at_most_one_gives_way(void **state)
 {
     const struct replica_history pasts[] = {{.opened_ns = 30}, {.opened_ns = 5}, {.opened_ns = 40, .agreed_ns = 20}};
-    struct copy_row other = *newer;
+    struct replica_entry other = *newer;
 
     (void)state;
     other.hash++;
@@ -87,7 +87,7 @@ static void test_of_two_cookies_at_most_one_gives_way(void **state)
 
 static void test_without_times_the_first_member_wins(void **state)
 {
-    const struct copy_row one = {.kind = ROW_LIVE, .checksum = 1}, two = {.kind = ROW_LIVE, .checksum = 2};
+    const struct replica_entry one = {.kind = ENTRY_LIVE, .checksum = 1}, two = {.kind = ENTRY_LIVE, .checksum = 2};
     struct verdict_rules rules = {.cut_ns = 30, .timeless = true};
 
     (void)state;

@@ -15,30 +15,30 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
-#include "volume/engine/attic/box.h"
-#include "volume/engine/copy/copy_rules.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/read/volume_read.h"
+#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/replica/replica_rules.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/trash/segment.h"
 
 /* Heads, trails and small records of one batch. */
 #define BUF_BYTES ((1u << 20) + APPEND_COPY_MAX + NEEDLE_TRAILER_MAX)
 
 bool append_publish_early_for_tests;
 
-int append_batch_new(struct append_queue *q, struct undo_log *undos, struct direct *direct, struct append_batch **out)
+int append_batch_new(struct append_queue *q, struct rollback_log *rollbacks, struct direct *direct, struct append_batch **out)
 {
     struct append_batch *b = calloc(1, sizeof *b);
 
     if (b == NULL)
         return DFS_ENOMEM;
     b->queue = q;
-    b->undos = undos;
+    b->rollbacks = rollbacks;
     b->direct = direct;
     b->records = malloc(APPEND_BATCH_RECORDS_MAX * sizeof *b->records);
     b->iov = malloc(APPEND_IOV_MAX * sizeof *b->iov);
@@ -106,7 +106,7 @@ static void seal(struct volume *v, uint64_t pos)
 /* A copy that fills has the garbage of its past beside all that the others have. */
 static bool may_pass_limit(const struct needle_write *w)
 {
-    return w->undo.count > 0 || w->is_delete || w->merged != NULL || ledger_guard(w->volume->ledger).filling;
+    return w->undo.count > 0 || w->is_delete || w->merged != NULL || digest_state_guard(w->volume->digest_state).backfilling;
 }
 
 /* A put of n bytes: begun before the volume's end, so that it goes at most one record past that, and leaving room in the
@@ -175,7 +175,7 @@ static int check_order(const struct append_batch *b, struct needle_write *w)
         return DFS_ESTALE;
     if (!w->late && w->append_at_ns != 0 && w->append_at_ns <= b->end_ns)
         return DFS_ESTALE;
-    if (w->late && old_ns != 0 && old_ns >= w->append_at_ns && ledger_time_may_be(old_ns, w->append_at_ns))
+    if (w->late && old_ns != 0 && old_ns >= w->append_at_ns && append_time_is_plausible(old_ns, w->append_at_ns))
         return DFS_ESTALE;
     if (!w->is_delete && !w->old.live && w->append_at_ns != 0 &&
         recent_deletes_after(b->volume->recent_deletes, w->fid.key, w->append_at_ns))
@@ -337,17 +337,17 @@ static int take_loose(struct append_batch *b, struct needle_write *w, uint64_t n
 
 static int take_strict(struct append_batch *b, struct needle_write *w, uint64_t now_ns)
 {
-    int rc = copy_rules_admit(w);
+    int rc = replica_rules_admit(w);
 
     if (rc == 0)
         rc = settle_old(b, w);
     if (rc == 0)
-        rc = copy_rules_judge(w, b->undos);
+        rc = replica_rules_decide(w, b->rollbacks);
     if (rc == DFS_EEXIST && w->merged == NULL) {
         take_unchanged(b, w, w->append_at_ns != 0 ? w->append_at_ns : w->old.append_at_ns);
         return 0;
     }
-    return rc != 0 ? rc : place(b, w, max_u64(now_ns, copy_rules_time_to_pass(b->volume) + 1));
+    return rc != 0 ? rc : place(b, w, max_u64(now_ns, replica_rules_time_to_pass(b->volume) + 1));
 }
 
 /* Into the batch, or answered. */
@@ -356,7 +356,7 @@ static void take(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     int rc = needle_write_refusal(w, true);
 
     if (rc == 0)
-        rc = copy_rules_apply(w) ? take_strict(b, w, now_ns) : take_loose(b, w, now_ns);
+        rc = replica_rules_apply(w) ? take_strict(b, w, now_ns) : take_loose(b, w, now_ns);
     if (rc != 0)
         append_queue_answer(b->queue, w, rc);
 }
@@ -376,8 +376,16 @@ static void answer_all(struct append_batch *b, struct volume_appends *a, int rc)
 static void begin_batch(struct append_batch *b, struct volume *v)
 {
     *b = (struct append_batch){
-        .queue = b->queue, .undos = b->undos, .direct = b->direct, .records = b->records, .buf = b->buf, .iov = b->iov,
-        .volume = v, .gen = volume_gen_peek(v), .end_pos = v->append_pos, .end_ns = v->last_append_ns,
+        .queue = b->queue,
+        .rollbacks = b->rollbacks,
+        .direct = b->direct,
+        .records = b->records,
+        .buf = b->buf,
+        .iov = b->iov,
+        .volume = v,
+        .gen = volume_gen_peek(v),
+        .end_pos = v->append_pos,
+        .end_ns = v->last_append_ns,
     };
     append_queue_clear_keys(b->queue);
     for (uint32_t i = 0; i < v->appends.flight_count; i++) {
@@ -509,7 +517,7 @@ static int settle_map(const struct append_batch *b, int rc)
 /* What went past the cache will come from the disk, and has to be checked then. */
 static void publish_large(const struct append_batch *b, const struct append_record *r)
 {
-    if (b->route == APPEND_CACHED && (r->w->merged == NULL || r->w->merged->sound))
+    if (b->route == APPEND_CACHED && (r->w->merged == NULL || r->w->merged->intact))
         known_records_add(&b->gen->known, r->pos, r->record_bytes);
     write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key);
 }
@@ -522,9 +530,9 @@ static int publish_record(struct append_batch *b, struct append_record *r)
     bool had = false;
     int rc;
 
-    copy_rules_stored(w, &r->n, b->undos);
+    replica_rules_stored(w, &r->n, b->rollbacks);
     for (uint32_t i = 0; i < w->undo.count && !w->undo.of_delete; i++)
-        box_note_refused(b->volume, row.key, w->undo.stamps_ns[i]);
+        segment_record_rollback(b->volume, row.key, w->undo.stamps_ns[i]);
     if (w->is_delete) {
         row.size = IDX_SIZE_TOMBSTONE;
         rc = w->old.live ? needle_map_delete(b->gen->map, row.key, &old) : outcome_of(w);
@@ -536,7 +544,7 @@ static int publish_record(struct append_batch *b, struct append_record *r)
             publish_large(b, r);
     }
     if (rc == DFS_ENOMEM) /* the map and the ledger have parted */
-        b->volume->ledger->kept.summed = false;
+        b->volume->digest_state->kept.summed = false;
     /* A row in any case: the record is on the disk, and the index has to cover it.  There is room, see begin_writing(). */
     CHECK(volume_index_add(b->volume, &row) == 0);
     return settle_map(b, rc);
@@ -578,7 +586,7 @@ void append_batch_publish(struct append_batch *b)
     rc = settle_map(b, needle_map_commit(map, &ckp));
     if (rc != 0)
         volume_set_no_write(v, VOLUME_DAMAGED, "cannot write the needle map of '%s': %s", v->base, dfs_err_text(rc));
-    ledger_show(v->ledger);
+    digest_state_publish(v->digest_state);
     volume_index_flush(v);
 }
 

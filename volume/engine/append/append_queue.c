@@ -14,7 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
 #include "volume/engine/append/volume_append.h"
-#include "volume/engine/copy/copy_rules.h"
+#include "volume/engine/replica/replica_rules.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
 #define BATCHES_MAX 32u
@@ -71,7 +71,7 @@ struct append_queue {
     struct key_slot keys[KEY_SLOTS];
     uint64_t key_round;
     uint32_t rounds;
-    struct undo_log undos;
+    struct rollback_log rollbacks;
 
     /* what other threads write */
     _Alignas(64) struct writer_cmd cleaner_cmd; /* "less is dirty" */
@@ -151,13 +151,13 @@ void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc)
 
     w->rc = rc;
     w->next = NULL;
-    w->last_ns = copy_rules_apply(w) ? copy_rules_time_to_pass(w->volume) : w->volume->last_append_ns;
+    w->last_ns = replica_rules_apply(w) ? replica_rules_time_to_pass(w->volume) : w->volume->last_append_ns;
     if (last_flight(w->volume) != NULL)
         w->last_ns = max_u64(w->last_ns, last_flight(w->volume)->end_ns);
     volume_unref(w->volume);
     if (w->merged != NULL) {
-        if (--w->merged->call->unanswered == 0)
-            sem_post(&w->merged->call->answered);
+        if (--w->merged->call->pending == 0)
+            sem_post(&w->merged->call->completed);
         return;
     }
     while (c < q->chains + q->chain_count && c->loop != w->loop)
@@ -318,7 +318,7 @@ static struct append_batch *get_batch(struct append_queue *q)
     if (b != NULL) {
         q->free = b->next_free;
         q->kept--;
-    } else if (q->batches == BATCHES_MAX || append_batch_new(q, &q->undos, q->direct, &b) != 0) {
+    } else if (q->batches == BATCHES_MAX || append_batch_new(q, &q->rollbacks, q->direct, &b) != 0) {
         return NULL;
     } else {
         q->batches++;
@@ -736,7 +736,7 @@ void append_queue_free(struct append_queue *q)
         append_batch_free(b);
     }
     direct_free(q->direct);
-    undo_log_release(&q->undos);
+    rollback_log_release(&q->rollbacks);
     free(q->bounce);
     free(q);
 }

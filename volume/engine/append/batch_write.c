@@ -137,7 +137,7 @@ static bool is_mostly_large(const struct append_batch *b)
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
 }
 
-static int write_cached_and_tell_cost(struct append_batch *b)
+static int write_cached_and_report_cost(struct append_batch *b)
 {
     uint64_t from = b->written_pos, began_ns = clock_thread_cpu_ns();
     int rc = write_cached(b, b->end_pos);
@@ -241,7 +241,7 @@ static int write_turn(struct append_batch *b, bool *waits)
         return rc;
     if (b->route == APPEND_DIRECT)
         return write_direct(b, waits);
-    return b->route == APPEND_CACHED && is_mostly_large(b) ? write_cached_and_tell_cost(b) : write_cached(b, b->end_pos);
+    return b->route == APPEND_CACHED && is_mostly_large(b) ? write_cached_and_report_cost(b) : write_cached(b, b->end_pos);
 }
 
 bool append_batch_write(struct append_batch *b)

@@ -35,7 +35,7 @@ struct direct {
     char *memory; /* of all pieces */
     uint32_t depth;
     uint32_t block_bytes; /* 0: not asked yet */
-    bool refused;         /* not tried again */
+    bool unsupported;     /* not tried again */
     uint64_t bytes_under_way;
     struct direct_piece *free, pieces[PIECES_MAX];
 };
@@ -86,11 +86,11 @@ uint64_t direct_bytes_under_way(const struct direct *d)
 
 /* ---- runs ---- */
 
-static void note_refusal(struct direct *d, int rc)
+static void note_unsupported(struct direct *d, int rc)
 {
-    if (d->refused || (rc != DFS_EINVAL && rc != DFS_EUNSUPPORTED))
+    if (d->unsupported || (rc != DFS_EINVAL && rc != DFS_EUNSUPPORTED))
         return;
-    d->refused = true;
+    d->unsupported = true;
     log_info("'%s' takes no direct writes: large files go through the page cache", d->loc->dir_as_given);
 }
 
@@ -125,12 +125,12 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
 {
     int rc = 0;
 
-    if (d->depth == 0 && !d->refused) {
+    if (d->depth == 0 && !d->unsupported) {
         log_warning("-poolMB leaves no memory for direct writes to '%s': give it %u for each folder", d->loc->dir_as_given,
                     PIECES_MAX * PIECES_PART);
-        d->refused = true;
+        d->unsupported = true;
     }
-    if (d->refused || atomic_load(&g->volume->appends.direct_pauses) > 0)
+    if (d->unsupported || atomic_load(&g->volume->appends.direct_pauses) > 0)
         return false;
     *run = (struct direct_run){.fd = -1};
     if (d->block_bytes == 0)
@@ -139,7 +139,7 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
         rc = start_threads(d);
     if (rc == 0)
         rc = open_again(g, &run->fd);
-    note_refusal(d, rc);
+    note_unsupported(d, rc);
     if (rc != 0)
         return false;
     run->start_pos = run->landed_pos = run->sent_pos = (from + d->block_bytes - 1) / d->block_bytes * d->block_bytes;
@@ -152,7 +152,7 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
 void direct_end(struct direct *d, struct direct_run *run)
 {
     CHECK(!direct_under_way(run));
-    note_refusal(d, run->rc);
+    note_unsupported(d, run->rc);
     disk_close(&run->fd);
 }
 

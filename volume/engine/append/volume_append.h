@@ -70,7 +70,7 @@ enum append_route {
 struct append_batch {
     struct append_batch *next_free;
     struct append_queue *queue;
-    struct undo_log *undos; /* the queue's */
+    struct rollback_log *rollbacks; /* the queue's */
     struct direct *direct;  /* the same */
     struct volume *volume;
     struct volume_gen *gen; /* the writer's own: it is the only one that could exchange it */
@@ -105,7 +105,7 @@ struct append_batch {
 };
 
 /* ---- append_batch.c; writer thread ---- */
-int append_batch_new(struct append_queue *q, struct undo_log *undos, struct direct *direct, struct append_batch **out);
+int append_batch_new(struct append_queue *q, struct rollback_log *rollbacks, struct direct *direct, struct append_batch **out);
 void append_batch_free(struct append_batch *b);
 /* Takes from the volume's waiting writes as many as fit and may go together, assigns places and times; those that are refused
  * are answered.  False when nothing is left to do for it. */

@@ -83,7 +83,7 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
     if (!loc->max_volumes_auto)
         return loc->max_volumes;
     disk_location_space(loc, &space);
-    space.free_bytes += atomic_load(&loc->attic_bytes);
+    space.free_bytes += atomic_load(&loc->trash_bytes);
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
     slots = count + (limit == 0 ? 0 : space.free_bytes / limit);
     some = space.free_bytes / LOCATION_SLOT_BYTES;

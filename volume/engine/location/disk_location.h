@@ -14,10 +14,10 @@
 #include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/append/writer_inbox.h"
-#include "volume/engine/attic/brakes.h"
 #include "volume/engine/cluster_mark.h"
 #include "volume/engine/epoch.h"
-#include "volume/engine/store_care.h"
+#include "volume/engine/store_health.h"
+#include "volume/engine/trash/trash_guard.h"
 #include "volume/engine/volume.h"
 
 #define LOCATION_READERS 4
@@ -84,11 +84,11 @@ struct disk_location {
     _Atomic uint64_t slow_reads;    /* of clients, since start: background work gives way to them */
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     struct metric_histogram read_seconds, queue_seconds;
-    _Atomic uint64_t suspicions;    /* store_suspicions() */
-    atomic_bool has_attic;          /* these five: attic/loft.h */
-    _Atomic uint64_t attic_bytes, attic_losses;
-    struct disk_location *next_attic;
-    struct attic_brakes attic_brakes;
+    _Atomic uint64_t suspicions; /* store_bad_read_count() */
+    atomic_bool has_trash;       /* these five: trash/trash_dir.h */
+    _Atomic uint64_t trash_bytes, trash_losses;
+    struct disk_location *next_trash;
+    struct trash_guard trash_guard;
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 

@@ -2,11 +2,11 @@
 #include <inttypes.h>
 
 #include "net/sys/log.h"
-#include "volume/engine/attic/loft.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/trash/trash_dir.h"
 
 /* Volumes whose files are looked at in one check. */
 #define IDENTITY_CHECKS 512u
@@ -96,7 +96,7 @@ static bool judge_space(struct disk_location *loc)
     bool was = atomic_load(&loc->low_space), low;
 
     free_idle_room(loc);
-    loft_tidy(loc, 0);
+    trash_dir_evict(loc, 0);
     if (disk_location_ask_space(loc, &space) != 0)
         return was;
     low = is_low(loc, &space);

@@ -99,7 +99,7 @@ static bool is_news(const struct cluster_mark *m, const struct cluster_mark *had
     return had->volume_id != m->volume_id || had->term != m->term;
 }
 
-int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers)
+int store_join_cluster(struct store *s, const struct cluster_mark *m, bool claim_unowned)
 {
     static const struct disk_job job = {.run = run_cluster_write, .arg_bytes = sizeof(struct cluster_write)};
     int rc = 0;
@@ -112,7 +112,7 @@ int store_join_cluster(struct store *s, const struct cluster_mark *m, bool stran
         struct cluster_mark had;
 
         store_cluster(s, i, &had);
-        if (s->locations[i]->read_only || !(had.id[0] == '\0' ? strangers : is_news(m, &had)))
+        if (s->locations[i]->read_only || !(had.id[0] == '\0' ? claim_unowned : is_news(m, &had)))
             continue;
         (void)disk_location_run(w.loc, &job, &w);
         rc = rc != 0 ? rc : w.rc;

@@ -8,10 +8,10 @@
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
 #include "net/sys/log.h"
-#include "volume/engine/attic/loft.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/trash/trash_dir.h"
 
 #define UUID_FILE_MAX 4096u
 #define PACED_WINDOW_MS 1000u
@@ -229,7 +229,7 @@ int disk_location_open(struct store *store, uint32_t index, const char *dir, uin
         return rc;
     }
     location_ballast_adopt(loc);
-    loft_attach(loc);
+    trash_dir_attach(loc);
     disk_location_check(loc);
     *out = loc;
     return 0;
@@ -259,7 +259,7 @@ void disk_location_free(struct disk_location *loc)
 {
     if (loc == NULL)
         return;
-    loft_detach(loc);
+    trash_dir_detach(loc);
     free_pool(&loc->maintenance);
     free_pool(&loc->readers);
     free_pool(&loc->syncers);

@@ -34,7 +34,7 @@ struct comparison {
     int fd;            /* through memory */
     int direct_fd;     /* past it; -1: all differs */
     uint8_t *memory, *disk;
-    bool mend;
+    bool rewrite;
     uint64_t differing_bytes;
 };
 
@@ -75,7 +75,7 @@ static int compare_piece(struct comparison *c, uint64_t pos, size_t n)
     read_disk(c, pos, n);
     for (size_t at = 0; rc == 0 && next_difference(c, n, &at, &end); at = end) {
         c->differing_bytes += end - at;
-        if (c->mend)
+        if (c->rewrite)
             rc = disk_write(c->fd, c->memory + at, end - at, pos + at);
     }
     return rc;
@@ -93,18 +93,18 @@ static int compare(struct comparison *c, uint64_t from, uint64_t to)
 }
 
 /* [from, to) of a file is on the disk, or DFS_EIO.  *mended: bytes that were not. */
-static int settle_range(struct comparison *c, uint64_t from, uint64_t to, uint64_t *mended)
+static int settle_range(struct comparison *c, uint64_t from, uint64_t to, uint64_t *rewritten)
 {
     /* An error is one that nobody was told of yet.  What it cost shows in the comparison. */
-    bool told = disk_datasync(c->fd) != 0;
+    bool sync_failed = disk_datasync(c->fd) != 0;
     int rc;
 
-    c->mend = true;
+    c->rewrite = true;
     rc = compare(c, from, to);
-    *mended = c->differing_bytes;
-    if (rc != 0 || (!told && *mended == 0))
+    *rewritten = c->differing_bytes;
+    if (rc != 0 || (!sync_failed && *rewritten == 0))
         return rc;
-    c->mend = false;
+    c->rewrite = false;
     rc = disk_datasync(c->fd);
     if (rc == 0 && c->direct_fd != -1)
         rc = compare(c, from, to);
@@ -128,7 +128,7 @@ static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct comparison c = {.fd = fd, .direct_fd = -1};
-    uint64_t mended = 0;
+    uint64_t rewritten = 0;
     int rc = DFS_ENOMEM;
 
     (void)snprintf(path, sizeof path, "%s%s", l->v->base, suffix);
@@ -142,13 +142,13 @@ static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from
     c.disk = aligned_alloc(DIRECT_ALIGN, PIECE_BYTES);
     if (c.memory != NULL && c.disk != NULL) {
         open_direct(&c, path);
-        rc = c.direct_fd == -1 && !marked ? disk_datasync(fd) : settle_range(&c, from, to, &mended);
+        rc = c.direct_fd == -1 && !marked ? disk_datasync(fd) : settle_range(&c, from, to, &rewritten);
     }
     free(c.memory);
     free(c.disk);
     disk_close(&c.direct_fd);
-    if (mended != 0)
-        log_warning("%" PRIu64 " bytes of '%s' were in memory alone: %s", mended, path,
+    if (rewritten != 0)
+        log_warning("%" PRIu64 " bytes of '%s' were in memory alone: %s", rewritten, path,
                     rc == 0 ? "written anew, and on the disk" : "the disk does not take them");
     if (rc != 0)
         disk_drop_cache(fd, from, to - from);

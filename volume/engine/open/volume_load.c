@@ -302,7 +302,7 @@ static int publish(struct load *l)
         return rc;
     l->fd = -1; /* the generation's now */
     l->map = NULL;
-    load_ledger(l, g);
+    load_digest_state(l, g);
     volume_index_attach(v, l->idx_fd, l->idx_bytes, l->idx_crc);
     l->idx_fd = -1;
     v->ckp = load_has_ckp(l) ? l->ckp : l->lost;

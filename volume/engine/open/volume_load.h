@@ -100,9 +100,9 @@ int load_row_at(struct load *l, unsigned width, uint64_t i, struct idx_row *row)
 /* What was found is on the disk, or it is not written to (unflushed).  Before anything of it is read.  DFS_ENOMEM. */
 int load_flush_found(struct load *l);
 
-/* ---- load_ledger.c ---- */
+/* ---- load_digest_state.c ---- */
 /* Sets up the volume's ledger; g is about to be published.  What cannot be read leaves the digest unknown. */
-void load_ledger(struct load *l, const struct volume_gen *g);
+void load_digest_state(struct load *l, const struct volume_gen *g);
 
 /* ---- volume_straight.c ---- */
 /* Nobody deletes with a size: what is left of the row of an empty file would delete it.  Only the record tells what it was. */

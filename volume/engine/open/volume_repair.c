@@ -18,10 +18,10 @@
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/repair_rows.h"
 #include "volume/engine/open/volume_load.h"
+#include "volume/engine/replica/digest_state.h"
 
 /* From which offset on a record of a deleted id would count again. */
 struct deleted_id {
@@ -577,7 +577,7 @@ static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TO
     if (needle_map_get(l->map, key, &victim) != 0 || !victim.deleted)
         return 0;
     uint64_t pos = needle_offset_bytes(victim.offset), time_ns = dat_scan_time(&l->scan, pos, victim.size);
-    if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != key || !ledger_time_may_be(time_ns, clock_wall_ns()) ||
+    if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != key || !append_time_is_plausible(time_ns, clock_wall_ns()) ||
         disk_read(l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + victim.size, NULL) != 0)
         return 0;
     return needle_encode_tombstone(l->sb.version, &h, be32_get(checksum), time_ns + 1, out);

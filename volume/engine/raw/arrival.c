@@ -5,7 +5,7 @@
 
 #include "needle/err.h"
 #include "volume/engine/raw/arrival_files.h"
-#include "volume/engine/raw/row_check.h"
+#include "volume/engine/raw/index_check.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_vif.h"
 
@@ -15,7 +15,7 @@
 /* No second arrival of a volume begins between the renames of the first. */
 static pthread_mutex_t naming = PTHREAD_MUTEX_INITIALIZER;
 
-static int refuse(struct arrival *a, int rc, const char *why)
+static int reject(struct arrival *a, int rc, const char *why)
 {
     (void)snprintf(a->why, sizeof a->why, "%s", why);
     return rc;
@@ -40,7 +40,7 @@ static struct disk_location *choose_location(const struct arrival *a)
             continue;
         if (!has_slot || disk_location_verify(loc) != 0 || disk_location_ask_space(loc, &space) != 0)
             continue;
-        space.free_bytes += atomic_load(&loc->attic_bytes);
+        space.free_bytes += atomic_load(&loc->trash_bytes);
         if (space.free_bytes > most) {
             best = loc;
             most = space.free_bytes;
@@ -60,8 +60,8 @@ int arrival_begin(struct arrival *a)
         return rc;
     struct disk_location *loc = choose_location(a);
     if (loc == NULL)
-        return refuse(a, DFS_ENOSPC, "no space left: no data folder has a slot and room for it");
-    a->folder = loc->index;
+        return reject(a, DFS_ENOSPC, "no space left: no data folder has a slot and room for it");
+    a->dir_index = loc->index;
     rc = volume_new(loc, a->volume_id, bytes_str(a->collection), &a->volume);
     pthread_mutex_lock(&naming);
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
@@ -70,7 +70,7 @@ int arrival_begin(struct arrival *a)
             rc = disk_sync_folder(loc->dir);
     }
     pthread_mutex_unlock(&naming);
-    return rc == DFS_EEXIST ? refuse(a, rc, "another copy of it is arriving") : rc;
+    return rc == DFS_EEXIST ? reject(a, rc, "another copy of it is arriving") : rc;
 }
 
 int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece)
@@ -90,25 +90,25 @@ int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece
 
 /* ---- verifying ---- */
 
-static bool lacks_a_copy(const struct arrival *a, const struct volume_vif *vif)
+static bool is_under_replicated(const struct arrival *a, const struct volume_vif *vif)
 {
     return a->copies > 0 && a->copies < replica_placement_copies(volume_vif_placement(vif, a->volume->sb.placement));
 }
 
 static int check_records(struct arrival *a, const struct volume_vif *vif)
 {
-    struct row_check k = {
+    struct index_check k = {
         .dat_fd = a->fd[ARRIVAL_DAT],
         .idx_fd = a->fd[ARRIVAL_IDX],
         .version = a->volume->sb.version,
         .width = vif->offset_width,
         .dat_bytes = a->bytes[ARRIVAL_DAT],
         .idx_bytes = a->bytes[ARRIVAL_IDX],
-        .lenient = lacks_a_copy(a, vif),
+        .lenient = is_under_replicated(a, vif),
         .cancelled = a->cancelled,
         .arg = a->arg,
     };
-    int rc = row_check_run(&k);
+    int rc = index_check_run(&k);
 
     a->last_ns = k.last_ns;
     if (rc == DFS_ECORRUPT && k.bad_count > 0)
@@ -129,9 +129,9 @@ int arrival_verify(struct arrival *a)
         return rc;
     if (disk_read(a->fd[ARRIVAL_DAT], head, sizeof head, 0, NULL) != 0 ||
         superblock_decode(bytes_of(head, sizeof head), &a->volume->sb) != 0)
-        return refuse(a, DFS_ECORRUPT, "its .dat does not begin as a volume does");
+        return reject(a, DFS_ECORRUPT, "its .dat does not begin as a volume does");
     if (volume_vif_read(volume_path(a->volume, arriving_suffixes[ARRIVAL_VIF], path), &vif) != 0)
-        return refuse(a, DFS_ECORRUPT, "its .vif cannot be read");
+        return reject(a, DFS_ECORRUPT, "its .vif cannot be read");
     return check_records(a, &vif);
 }
 

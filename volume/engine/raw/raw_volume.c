@@ -5,19 +5,19 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/engine/copy/copy_view.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/replica_view.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define FOUND 1
-#define MARKS_AT_ONCE 512u
+#define FINGERPRINTS_AT_ONCE 512u
 
 struct reader {
     struct raw_volume shown;
-    struct copy_view view;
+    struct replica_view view;
     char *buf;
     size_t cap;
 };
@@ -30,7 +30,7 @@ static struct reader *reader_of(struct raw_volume *r)
 static int measure(struct volume *v, void *arg)
 {
     struct reader *d = arg;
-    int rc = copy_view_advance(&d->view);
+    int rc = replica_view_advance(&d->view);
 
     volume_info_get(v, &d->shown.info);
     d->shown.offset_width = v->offset_width;
@@ -42,7 +42,7 @@ static int measure(struct volume *v, void *arg)
 int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out)
 {
     struct reader *d = calloc(1, sizeof *d);
-    int rc = d == NULL ? DFS_ENOMEM : copy_view_open(s, volume_id, &d->view);
+    int rc = d == NULL ? DFS_ENOMEM : replica_view_open(s, volume_id, &d->view);
 
     if (rc != 0) {
         free(d);
@@ -60,7 +60,7 @@ void raw_close(struct raw_volume *r)
 {
     if (r == NULL)
         return;
-    copy_view_close(&reader_of(r)->view);
+    replica_view_close(&reader_of(r)->view);
     free(reader_of(r)->buf);
     free(reader_of(r));
 }
@@ -114,12 +114,12 @@ int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out)
 
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out)
 {
-    return copy_view_find(&reader_of(r)->view, key, out);
+    return replica_view_find(&reader_of(r)->view, key, out);
 }
 
-int raw_each_row(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
+int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
 {
-    return copy_view_each_row(&reader_of(r)->view, from, r->rows, fn, arg);
+    return replica_view_each_entry(&reader_of(r)->view, from, r->rows, fn, arg);
 }
 
 struct search {
@@ -144,16 +144,16 @@ static int search_row(void *arg, const struct idx_row *row)
 
 /* Times do not always rise: what stands behind the reader's last record is new to it, however old.  If a vacuum may have taken
  * that record away, nothing tells where it stood, and the reader gets all. */
-int raw_row_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
+int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
 {
-    struct copy_view *view = &reader_of(r)->view;
+    struct replica_view *view = &reader_of(r)->view;
 
     if (since_ns == 0 || r->info.version != NEEDLE_V3) {
         *row = since_ns == 0 ? 0 : r->rows;
         return 0;
     }
-    struct search s = {&view->reader, since_ns, copy_view_row_after(view, since_ns - 1), r->rows};
-    int rc = raw_each_row(r, s.row, search_row, &s);
+    struct search s = {&view->reader, since_ns, replica_view_entry_after(view, since_ns - 1), r->rows};
+    int rc = raw_each_entry(r, s.row, search_row, &s);
     *row = rc != FOUND && r->info.compact_revision != 0 && since_ns <= r->info.last_append_ns ? 0 : s.first;
     return rc == FOUND ? 0 : rc;
 }
@@ -192,41 +192,41 @@ static int each_piece(struct reader *d, int fd, uint64_t from, uint64_t to, raw_
     return rc;
 }
 
-void raw_mark(const struct needle *n, uint8_t out[RAW_MARK_BYTES])
+void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES])
 {
     be64_put(out, n->append_at_ns);
     be32_put(out + 8, n->cookie);
     be32_put(out + 12, n->checksum);
 }
 
-struct marks {
+struct fingerprints {
     struct raw_volume *volume;
     size_t count;
-    uint8_t of_row[MARKS_AT_ONCE][RAW_MARK_BYTES];
+    uint8_t of_row[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
 };
 
-static int add_mark(void *arg, const struct idx_row *row)
+static int add_fingerprint(void *arg, const struct idx_row *row)
 {
-    struct marks *m = arg;
+    struct fingerprints *m = arg;
     struct needle n;
 
     if (idx_row_deletes(row) || raw_read_meta(m->volume, needle_offset_bytes(row->offset), &n) != 0)
         n = (struct needle){0};
-    raw_mark(&n, m->of_row[m->count++]);
+    raw_fingerprint(&n, m->of_row[m->count++]);
     return 0;
 }
 
-static int each_mark(struct raw_volume *r, uint64_t row, uint64_t end, raw_piece_fn *fn, void *arg)
+static int each_fingerprint(struct raw_volume *r, uint64_t row, uint64_t end, raw_piece_fn *fn, void *arg)
 {
     int rc;
 
     do {
-        struct marks m = {.volume = r};
+        struct fingerprints m = {.volume = r};
 
-        rc = copy_view_each_row(&reader_of(r)->view, row, min_u64(end, row + MARKS_AT_ONCE), add_mark, &m);
+        rc = replica_view_each_entry(&reader_of(r)->view, row, min_u64(end, row + FINGERPRINTS_AT_ONCE), add_fingerprint, &m);
         if (rc == 0)
-            rc = fn(arg, bytes_of(m.of_row, m.count * RAW_MARK_BYTES), 0);
-        row += MARKS_AT_ONCE;
+            rc = fn(arg, bytes_of(m.of_row, m.count * RAW_FINGERPRINT_BYTES), 0);
+        row += FINGERPRINTS_AT_ONCE;
     } while (rc == 0 && row < end);
     return rc;
 }
@@ -237,8 +237,8 @@ int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint
     char path[PATH_BYTES];
     int fd = -1;
 
-    if (strcmp(suffix, RAW_MARKS_SUFFIX) == 0)
-        return each_mark(r, from / RAW_MARK_BYTES, min_u64(r->rows, to / RAW_MARK_BYTES), fn, arg);
+    if (strcmp(suffix, RAW_FINGERPRINTS_SUFFIX) == 0)
+        return each_fingerprint(r, from / RAW_FINGERPRINT_BYTES, min_u64(r->rows, to / RAW_FINGERPRINT_BYTES), fn, arg);
     if (strcmp(suffix, ".dat") == 0)
         return each_piece(d, d->view.gen->fd, from, to, fn, arg);
     if (strcmp(suffix, ".idx") == 0)

@@ -13,10 +13,10 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/attic/box.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
+#include "volume/engine/trash/segment.h"
 
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */
 #define META_WHOLE_MAX (64u * 1024u)
@@ -189,7 +189,7 @@ static int locate_in_attic(struct needle_read *r)
 {
     struct volume_gen *box;
     struct past found;
-    int rc = box_find(r->volume, r->fid.key, &found, &box);
+    int rc = segment_find(r->volume, r->fid.key, &found, &box);
 
     if (rc != 0)
         return rc;

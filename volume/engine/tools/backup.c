@@ -16,119 +16,123 @@
 struct backup {
     const struct file_tool_options *options;
     struct console console;
-    struct shelf shelf;
+    struct backup_dir backup_dir;
     struct catalog catalog;
     uint64_t volumes, bytes, fetched_bytes; /* that are up to date */
 };
 
-static const struct shelf_note *find(const struct shelf_note *like, const struct shelf_note *notes, size_t count)
+static const struct backup_volume *find(const struct backup_volume *like, const struct backup_volume *volumes, size_t count)
 {
-    return count > 0 ? bsearch(like, notes, count, sizeof *notes, shelf_note_compare) : NULL;
+    return count > 0 ? bsearch(like, volumes, count, sizeof *volumes, backup_volume_compare) : NULL;
 }
 
 /* A guess at the work, for the progress bar. */
-static uint64_t due_bytes(const struct backup *b, const struct shelf_note *listed)
+static uint64_t due_bytes(const struct backup *b, const struct backup_volume *listed)
 {
-    const struct shelf_note *had = b->options->verify ? NULL : find(listed, b->shelf.notes, b->shelf.count);
+    const struct backup_volume *had = b->options->verify ? NULL : find(listed, b->backup_dir.volumes, b->backup_dir.count);
     uint64_t bytes = listed->bytes[ARRIVAL_DAT];
 
     return 1 + (had != NULL && had->bytes[ARRIVAL_DAT] <= bytes ? bytes - had->bytes[ARRIVAL_DAT] : bytes);
 }
 
 /* The copy of the last run goes first: that costs least.  `asked` names who has failed. */
-static int try_copies(struct backup *b, struct mirror *m, char asked[ADDR_TEXT_MAX])
+static int try_replicas(struct backup *b, struct mirror *m, char asked[ADDR_TEXT_MAX])
 {
-    struct addr copies[CATALOG_COPIES_MAX];
+    struct addr replicas[CATALOG_REPLICAS_MAX];
     size_t count = 0, first = 0;
     bool corrupt = false;
-    int rc = catalog_locate(&b->catalog, m->note.id, copies, &count);
+    int rc = catalog_locate(&b->catalog, m->volume.id, replicas, &count);
 
     addr_format(&b->catalog.leader, asked);
     snprintf(m->why, sizeof m->why, "%.200s", b->catalog.why);
     for (size_t i = 0; i < count; i++) {
-        addr_format(&copies[i], asked);
-        first = strcmp(asked, m->note.server) == 0 ? i : first;
+        addr_format(&replicas[i], asked);
+        first = strcmp(asked, m->volume.server) == 0 ? i : first;
     }
     for (size_t i = 0; i < count && (i == 0 || rc != 0); i++) {
-        addr_format(&copies[(first + i) % count], asked);
-        rc = mirror_update(m, &copies[(first + i) % count]);
+        addr_format(&replicas[(first + i) % count], asked);
+        rc = mirror_update(m, &replicas[(first + i) % count]);
         corrupt |= rc == DFS_ECORRUPT;
     }
     m->takes_corrupt = corrupt;
     return rc;
 }
 
-static void back_up_volume(struct backup *b, const struct shelf_note *listed)
+static void back_up_volume(struct backup *b, const struct backup_volume *listed)
 {
-    struct mirror m = {.shelf = &b->shelf, .console = &b->console, .caller = b->catalog.caller, .anew = b->options->verify,
-                       .due_bytes = due_bytes(b, listed), .note = *listed};
+    struct mirror m = {.backup_dir = &b->backup_dir,
+                       .console = &b->console,
+                       .caller = b->catalog.caller,
+                       .rebuilds = b->options->verify,
+                       .due_bytes = due_bytes(b, listed),
+                       .volume = *listed};
     char asked[ADDR_TEXT_MAX] = "this folder";
     int rc = DFS_EAGAIN;
 
     for (unsigned i = 0; i < TRIES && rc != 0 && rc != DFS_ENOSPC && rc != DFS_EDENIED; i++) {
         clock_sleep_ms((uint64_t)i * RETRY_MS);
-        rc = shelf_settle(&b->shelf, &m.note);
+        rc = backup_dir_recover(&b->backup_dir, &m.volume);
         if (rc == 0)
-            rc = try_copies(b, &m, asked);
+            rc = try_replicas(b, &m, asked);
     }
     b->console.done_bytes += m.due_bytes;
     b->fetched_bytes += m.fetched_bytes;
     if (rc != 0) {
-        console_complain(&b->console, "volume %u is not up to date: %s: %s", listed->id, rc == DFS_ENOSPC ? b->shelf.dir : asked,
-                         m.why[0] != '\0' ? m.why : dfs_err_text(rc));
+        console_error(&b->console, "volume %u is not up to date: %s: %s", listed->id, rc == DFS_ENOSPC ? b->backup_dir.dir : asked,
+                      m.why[0] != '\0' ? m.why : dfs_err_text(rc));
         return;
     }
-    if (m.note.corrupt != 0)
-        console_complain(&b->console, "volume %u has no sound copy: %s corrupt in the backup, too; `%s` says which",
-                         listed->id, phrase_count(m.note.corrupt, "file is", "files are").text,
-                         advice_command("dfs check %s", b->shelf.dir).text);
-    b->shelf.label.volumes += find(listed, b->shelf.notes, b->shelf.count) == NULL;
+    if (m.volume.corrupt != 0)
+        console_error(&b->console, "volume %u has no sound copy: %s corrupt in the backup, too; `%s` says which", listed->id,
+                      phrase_count(m.volume.corrupt, "file is", "files are").text,
+                      advice_command("dfs check %s", b->backup_dir.dir).text);
+    b->backup_dir.info.volumes += find(listed, b->backup_dir.volumes, b->backup_dir.count) == NULL;
     b->volumes++;
-    b->bytes += m.note.bytes[ARRIVAL_DAT];
+    b->bytes += m.volume.bytes[ARRIVAL_DAT];
 }
 
 /* Without replica sets, look-ups do not tell a lost volume from a deleted one. */
-static void judge_unlisted(struct backup *b, struct shelf_note *n)
+static void handle_unlisted(struct backup *b, struct backup_volume *n)
 {
-    int rc = shelf_settle(&b->shelf, n);
+    int rc = backup_dir_recover(&b->backup_dir, n);
 
     if (b->options->prune && b->console.status == 0)
-        catalog_doubt(&b->catalog);
+        catalog_recheck_loss(&b->catalog);
     if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
-        console_complain(&b->console, "volume %u is not up to date: no server offers it; see `dfs status`", n->id);
+        console_error(&b->console, "volume %u is not up to date: no server offers it; see `dfs status`", n->id);
     } else if (!b->options->prune || b->console.status != 0) {
         console_say(&b->console, "The store no longer has volume %u. It is kept until a run with -prune goes well.", n->id);
-    } else if (rc == 0 && (rc = shelf_remove(&b->shelf, n)) == 0) {
+    } else if (rc == 0 && (rc = backup_dir_remove(&b->backup_dir, n)) == 0) {
         console_say(&b->console, "The store no longer has volume %u. It is removed.", n->id);
-        b->shelf.label.volumes--;
+        b->backup_dir.info.volumes--;
     }
     if (rc != 0)
-        console_complain(&b->console, "cannot change volume %u in '%s': %s", n->id, b->shelf.dir, dfs_err_text(rc));
+        console_error(&b->console, "cannot change volume %u in '%s': %s", n->id, b->backup_dir.dir, dfs_err_text(rc));
 }
 
-static int write_label(struct backup *b)
+static int write_info(struct backup *b)
 {
-    int rc = shelf_write_label(&b->shelf);
+    int rc = backup_dir_write_info(&b->backup_dir);
 
-    return rc == 0 ? 0 : console_complain(&b->console, "cannot write in '%s': %s", b->shelf.dir, dfs_err_text(rc));
+    return rc == 0 ? 0 : console_error(&b->console, "cannot write in '%s': %s", b->backup_dir.dir, dfs_err_text(rc));
 }
 
 /* Before any volume, so that the label's ids cover all that is here. */
-static int claim_shelf(struct backup *b)
+static int claim_backup_dir(struct backup *b)
 {
-    const struct shelf_label *now = &b->catalog.ids;
-    struct shelf_label *l = &b->shelf.label;
+    const struct backup_info *now = &b->catalog.ids;
+    struct backup_info *l = &b->backup_dir.info;
 
-    if (l->heir_id[0] == '\0')
-        uuid_new(l->heir_id);
+    if (l->restored_id[0] == '\0')
+        uuid_new(l->restored_id);
     else if (strcmp(now->cluster_id, l->cluster_id) != 0 && !uuid_succeeds(now->cluster_id, l->cluster_id))
-        return console_complain(&b->console, "'%s' is the backup of another cluster (%s): take a new folder for this one (%s)",
-                                b->shelf.dir, l->cluster_id, now->cluster_id);
+        return console_error(&b->console, "'%s' is the backup of another cluster (%s): take a new folder for this one (%s)",
+                             b->backup_dir.dir, l->cluster_id, now->cluster_id);
     memcpy(l->cluster_id, now->cluster_id, sizeof l->cluster_id);
     l->key_ceiling = now->key_ceiling > l->key_ceiling ? now->key_ceiling : l->key_ceiling;
     l->max_volume_id = now->max_volume_id > l->max_volume_id ? now->max_volume_id : l->max_volume_id;
-    l->volumes = b->shelf.count;
-    return write_label(b);
+    l->volumes = b->backup_dir.count;
+    return write_info(b);
 }
 
 static void back_up_all(struct backup *b, uint64_t began_s)
@@ -137,23 +141,23 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     struct console *c = &b->console;
 
     if (k->unavailable > 0)
-        console_complain(c, "%s no current copy that is up", phrase_count(k->unavailable, "volume has", "volumes have").text);
+        console_error(c, "%s no current copy that is up", phrase_count(k->unavailable, "volume has", "volumes have").text);
     else if (k->has_loss)
-        console_complain(c, "a volume or a data folder of the store cannot be read: see `dfs status`");
+        console_error(c, "a volume or a data folder of the store cannot be read: see `dfs status`");
     if (k->starting)
-        console_complain(c, "servers are still starting: volumes may be left out");
+        console_error(c, "servers are still starting: volumes may be left out");
     if (k->has_shards)
-        console_complain(c, "erasure-coded volumes are left out");
+        console_error(c, "erasure-coded volumes are left out");
     for (size_t i = 0; i < k->count; i++)
         c->total_bytes += due_bytes(b, &k->volumes[i]);
     for (size_t i = 0; i < k->count; i++)
         back_up_volume(b, &k->volumes[i]);
-    for (size_t i = 0; i < b->shelf.count; i++)
-        if (find(&b->shelf.notes[i], k->volumes, k->count) == NULL)
-            judge_unlisted(b, &b->shelf.notes[i]);
+    for (size_t i = 0; i < b->backup_dir.count; i++)
+        if (find(&b->backup_dir.volumes[i], k->volumes, k->count) == NULL)
+            handle_unlisted(b, &b->backup_dir.volumes[i]);
     if (c->status == 0)
-        b->shelf.label.complete_s = began_s;
-    write_label(b);
+        b->backup_dir.info.complete_s = began_s;
+    write_info(b);
     console_say(c, "The backup is %s: %s up to date, with %s. Fetched and checked: %" PRIu64 " bytes.",
                 c->status == 0 ? "complete" : "NOT complete", phrase_count(b->volumes, "volume is", "volumes are").text,
                 phrase_bytes(b->bytes).text, b->fetched_bytes);
@@ -161,7 +165,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
 
 int backup_main(const struct file_tool_options *o, int argc, char **argv)
 {
-    struct backup b = {.options = o, .shelf.lock_fd = -1};
+    struct backup b = {.options = o, .backup_dir.lock_fd = -1};
     uint64_t began_s = clock_wall_s();
 
     if (argc != 1)
@@ -170,12 +174,12 @@ int backup_main(const struct file_tool_options *o, int argc, char **argv)
         return 1;
     int rc = catalog_open(&b.catalog, o->masters);
     if (rc != 0)
-        console_complain(&b.console, "cannot ask the masters: %s", b.catalog.why[0] != '\0' ? b.catalog.why : dfs_err_text(rc));
+        console_error(&b.console, "cannot ask the masters: %s", b.catalog.why[0] != '\0' ? b.catalog.why : dfs_err_text(rc));
     else if (b.catalog.servers == 0)
-        console_complain(&b.console, "no volume server is up");
-    else if (shelf_open(&b.shelf, argv[0], true, &b.console) == 0 && claim_shelf(&b) == 0)
+        console_error(&b.console, "no volume server is up");
+    else if (backup_dir_open(&b.backup_dir, argv[0], true, &b.console) == 0 && claim_backup_dir(&b) == 0)
         back_up_all(&b, began_s);
-    shelf_close(&b.shelf);
+    backup_dir_close(&b.backup_dir);
     catalog_close(&b.catalog);
     return b.console.status;
 }

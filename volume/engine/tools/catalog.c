@@ -103,7 +103,7 @@ static int call(struct catalog *k, struct grpc_sync_call ask, ProtobufCMessage *
 
 static int take_disk(struct catalog *k, const MasterPb__DiskInfo *disk)
 {
-    struct shelf_note *more = reallocarray(k->volumes, k->count + disk->n_volume_infos + 1, sizeof *more);
+    struct backup_volume *more = reallocarray(k->volumes, k->count + disk->n_volume_infos + 1, sizeof *more);
 
     if (more == NULL)
         return DFS_ENOMEM;
@@ -112,7 +112,7 @@ static int take_disk(struct catalog *k, const MasterPb__DiskInfo *disk)
     for (size_t i = 0; i < disk->n_volume_infos; i++) {
         const MasterPb__VolumeInformationMessage *v = disk->volume_infos[i];
 
-        more[k->count] = (struct shelf_note){.id = v->id, .bytes[ARRIVAL_DAT] = v->size};
+        more[k->count] = (struct backup_volume){.id = v->id, .bytes[ARRIVAL_DAT] = v->size};
         if (v->id == 0 || collection_name_text(bytes_str(v->collection), more[k->count++].collection) != 0)
             return DFS_EPROTO;
         if (v->id > k->ids.max_volume_id)
@@ -139,7 +139,7 @@ static void fold_copies(struct catalog *k)
 {
     size_t copies = k->count;
 
-    qsort(k->volumes, copies, sizeof *k->volumes, shelf_note_compare);
+    qsort(k->volumes, copies, sizeof *k->volumes, backup_volume_compare);
     k->count = 1;
     for (size_t i = 1; i < copies; i++)
         if (k->volumes[i].id != k->volumes[k->count - 1].id)
@@ -204,11 +204,11 @@ static void ask_health(struct catalog *k)
     json_decref(health);
 }
 
-void catalog_doubt(struct catalog *k)
+void catalog_recheck_loss(struct catalog *k)
 {
-    if (k->doubted || k->has_sets)
+    if (k->rechecked || k->has_sets)
         return;
-    k->doubted = true;
+    k->rechecked = true;
     clock_sleep_ms(FINDINGS_LAG_MS);
     ask_health(k);
 }
@@ -243,7 +243,7 @@ void catalog_close(struct catalog *k)
     free(k->volumes);
 }
 
-int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_COPIES_MAX], size_t *count)
+int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count)
 {
     MasterPb__LookupVolumeRequest q = MASTER_PB__LOOKUP_VOLUME_REQUEST__INIT;
     char id[16], *ids[] = {id};
@@ -262,7 +262,8 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
     const MasterPb__LookupVolumeResponse *m = (const void *)answer;
     bool gone = m->n_volume_id_locations > 0 && strstr(m->volume_id_locations[0]->error, "not found") != NULL;
     *count = 0;
-    for (size_t i = 0; m->n_volume_id_locations > 0 && i < m->volume_id_locations[0]->n_locations && i < CATALOG_COPIES_MAX; i++) {
+    for (size_t i = 0; m->n_volume_id_locations > 0 && i < m->volume_id_locations[0]->n_locations && i < CATALOG_REPLICAS_MAX;
+         i++) {
         const MasterPb__Location *at = m->volume_id_locations[0]->locations[i];
 
         if (addr_parse(bytes_str(at->url), &out[*count]) != 0)
@@ -277,7 +278,7 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
 
 int catalog_look_up(struct catalog *k, uint32_t volume_id)
 {
-    struct addr copies[CATALOG_COPIES_MAX];
+    struct addr copies[CATALOG_REPLICAS_MAX];
     size_t count;
 
     return catalog_locate(k, volume_id, copies, &count);

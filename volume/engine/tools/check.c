@@ -9,7 +9,7 @@
 struct checking {
     struct visit visit;
     struct dat_scan scan;
-    uint64_t volumes, sound, corrupt;
+    uint64_t volumes, intact, corrupt;
 };
 
 static int check_file(struct visit *v, const struct idx_row *row)
@@ -20,24 +20,24 @@ static int check_file(struct visit *v, const struct idx_row *row)
     int rc = pos < end ? dat_scan_step(&k->scan, pos, end, &item) : DFS_ECORRUPT;
 
     if (rc == 0 && item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header)) {
-        k->sound++;
+        k->intact++;
         return 0;
     }
     k->corrupt++;
-    visit_complain_of(v, row, rc != 0 ? rc : DFS_ECORRUPT);
+    visit_report_unreadable(v, row, rc != 0 ? rc : DFS_ECORRUPT);
     return 0;
 }
 
 static int check_volume(struct visit *v)
 {
     struct checking *k = CONTAINER_OF(v, struct checking, visit);
-    const char *remark = visit_remark(v);
+    const char *warning = visit_load_warning(v);
     uint64_t bytes;
 
-    if (remark[0] != '\0' && !v->mends)
-        console_complain(&v->console, "volume %u needs `dfs fix`: %s", v->info.id, remark);
-    else if (remark[0] != '\0' && v->info.no_write != 0)
-        console_complain(&v->console, "volume %u cannot be mended, and is served for reading only: %s", v->info.id, remark);
+    if (warning[0] != '\0' && !v->repairs)
+        console_error(&v->console, "volume %u needs `dfs fix`: %s", v->info.id, warning);
+    else if (warning[0] != '\0' && v->info.no_write != 0)
+        console_error(&v->console, "volume %u cannot be mended, and is served for reading only: %s", v->info.id, warning);
     int rc = disk_size(v->gen->fd, &bytes);
     if (rc != 0)
         return rc;
@@ -52,7 +52,7 @@ static int check_volume(struct visit *v)
 
 int check_main(const struct file_tool_options *o, bool fix, int argc, char **argv)
 {
-    struct checking k = {.visit = {.volumes = o->volumes, .mends = fix, .use = check_volume}};
+    struct checking k = {.visit = {.volumes = o->volumes, .repairs = fix, .use = check_volume}};
     struct console *c = &k.visit.console;
 
     if (console_start(c, fix ? "fix" : "check") != 0)
@@ -63,7 +63,7 @@ int check_main(const struct file_tool_options *o, bool fix, int argc, char **arg
         visit_path(&k.visit, argv[i]);
     if (k.volumes > 0)
         console_say(c, "In %s, %s sound.", phrase_count(k.volumes, "volume", "volumes").text,
-                    phrase_count(k.sound, "file is", "files are").text);
+                    phrase_count(k.intact, "file is", "files are").text);
     if (k.corrupt > 0)
         console_say(c, "%s not. A running server mends such files from other copies; without one, write them anew.",
                     phrase_count(k.corrupt, "file is", "files are").text);

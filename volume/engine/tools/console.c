@@ -13,7 +13,7 @@ int console_start(struct console *c, const char *tool)
     *c = (struct console){.tool = tool, .began_ms = clock_mono_ms()};
     progress_init(&c->bar, stderr);
     log_threshold = LOG_ERROR;
-    return rand_init() == 0 ? 0 : console_complain(c, "cannot start the random number generator");
+    return rand_init() == 0 ? 0 : console_error(c, "cannot start the random number generator");
 }
 
 void console_progress(struct console *c, uint64_t bytes)
@@ -49,7 +49,7 @@ void console_say(struct console *c, const char *fmt, ...)
     fflush(stdout);
 }
 
-int console_complain(struct console *c, const char *fmt, ...)
+int console_error(struct console *c, const char *fmt, ...)
 {
     va_list ap;
 
@@ -64,6 +64,6 @@ int console_complain(struct console *c, const char *fmt, ...)
 
 int console_usage(const char *tool, const char *why)
 {
-    console_complain(&(struct console){.tool = tool}, "%s; see `dfs help %s`", why, tool);
+    console_error(&(struct console){.tool = tool}, "%s; see `dfs help %s`", why, tool);
     return EXIT_USAGE;
 }

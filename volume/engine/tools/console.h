@@ -25,7 +25,7 @@ int console_clear(struct console *c);
 /* A line on standard output. */
 void console_say(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* A line on standard error; returns 1. */
-int console_complain(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+int console_error(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* The same about the command line; returns EXIT_USAGE. */
 int console_usage(const char *tool, const char *why);
 

@@ -99,15 +99,15 @@ static int export_file(struct visit *v, const struct idx_row *row)
     if (rc == 0 && !needle_expired(v->info.version, &r.needle, clock_wall_s()))
         rc = put_file(v->info.id, &r.needle, r.data);
     if (rc != 0)
-        visit_complain_of(v, row, rc);
+        visit_report_unreadable(v, row, rc);
     free(r.bytes);
     return ferror(stdout) != 0 ? DFS_ECANCELLED : 0;
 }
 
 static int export_volume(struct visit *v)
 {
-    if (visit_remark(v)[0] != '\0')
-        console_complain(&v->console, "files of volume %u may be missing: %s", v->info.id, visit_remark(v));
+    if (visit_load_warning(v)[0] != '\0')
+        console_error(&v->console, "files of volume %u may be missing: %s", v->info.id, visit_load_warning(v));
     return visit_each_file(v, export_file);
 }
 
@@ -123,6 +123,6 @@ int export_main(const struct file_tool_options *o, int argc, char **argv)
         visit_path(&v, argv[i]);
     put(zeros, sizeof zeros);
     if (fflush(stdout) != 0 || ferror(stdout) != 0)
-        console_complain(&v.console, "cannot write all of the archive: %s", strerror(write_errno != 0 ? write_errno : errno));
+        console_error(&v.console, "cannot write all of the archive: %s", strerror(write_errno != 0 ? write_errno : errno));
     return console_clear(&v.console);
 }

@@ -8,29 +8,29 @@
 #include "net/sys/disk.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/open/dat_scan.h"
-#include "volume/engine/raw/row_check.h"
+#include "volume/engine/raw/index_check.h"
 #include "volume/engine/volume_vif.h"
 
 #define SERVICE "/volume_server_pb.VolumeServer/"
 #define COMPARED_BYTES 256u /* at the end of a file: they hold the time of the last record, to the nanosecond */
-#define MARKS_AT_ONCE 4096u
+#define FINGERPRINTS_AT_ONCE 4096u
 #define COPIED_AT_ONCE 65536u
 
 struct update {
     struct mirror *mirror;
     const struct addr *server;
-    struct shelf_note next;
+    struct backup_volume next;
     uint32_t version;
     bool copies_parts;
     bool appends;
     int fd[ARRIVAL_FILES];
-    struct row_check check;
+    struct index_check check;
 };
 
 /* Writing is the first half of the work, and reading back the second. */
 static void show_progress(const struct update *u, unsigned half, uint64_t pos)
 {
-    uint64_t from = u->appends ? u->mirror->note.bytes[ARRIVAL_DAT] : 0;
+    uint64_t from = u->appends ? u->mirror->volume.bytes[ARRIVAL_DAT] : 0;
     double share = (double)(pos - min_u64(pos, from)) / (double)(u->next.bytes[ARRIVAL_DAT] - from + 1);
 
     console_progress(u->mirror->console, (uint64_t)((half + share) / 2 * (double)u->mirror->due_bytes));
@@ -116,7 +116,7 @@ static int fetch(struct range r)
                                  .path = SERVICE "CopyFile",
                                  .request = &q.base,
                                  .response_type = &volume_server_pb__copy_file_response__descriptor};
-    bool is_vif = r.suffix == shelf_suffixes[ARRIVAL_VIF]; /* of any length, or missing */
+    bool is_vif = r.suffix == backup_suffixes[ARRIVAL_VIF]; /* of any length, or missing */
 
     q.volume_id = u->next.id;
     q.collection = u->next.collection;
@@ -131,7 +131,7 @@ static int fetch(struct range r)
 
 static int fetch_to_file(struct update *u, enum arrival_file file, uint64_t from, uint64_t to)
 {
-    return fetch((struct range){u, shelf_suffixes[file], from, to, NULL, file});
+    return fetch((struct range){u, backup_suffixes[file], from, to, NULL, file});
 }
 
 /* ---- a copy that has only grown ---- */
@@ -141,7 +141,7 @@ static int open_file(struct update *u, enum arrival_file file, bool next)
     char path[PATH_MAX];
 
     disk_close(&u->fd[file]);
-    shelf_path(u->mirror->shelf, &u->next, (next ? shelf_next_suffixes : shelf_suffixes)[file], path);
+    backup_dir_path(u->mirror->backup_dir, &u->next, (next ? backup_next_suffixes : backup_suffixes)[file], path);
     return disk_open(path, next ? O_RDWR | O_CREAT | O_TRUNC : O_RDWR, &u->fd[file]);
 }
 
@@ -153,13 +153,13 @@ static bool is_same_before(struct update *u, enum arrival_file file, uint64_t en
     if (disk_read(u->fd[file], ours, n, end - n, NULL) != 0)
         return false;
     if (!u->copies_parts) /* SeaweedFS: all or nothing */
-        return u->next.bytes[file] == u->mirror->note.bytes[file];
-    return fetch((struct range){u, shelf_suffixes[file], end - n, end, theirs, file}) == 0 && memcmp(ours, theirs, n) == 0;
+        return u->next.bytes[file] == u->mirror->volume.bytes[file];
+    return fetch((struct range){u, backup_suffixes[file], end - n, end, theirs, file}) == 0 && memcmp(ours, theirs, n) == 0;
 }
 
 static bool has_only_grown(struct update *u)
 {
-    const struct shelf_note *old = &u->mirror->note;
+    const struct backup_volume *old = &u->mirror->volume;
 
     if (old->bytes[ARRIVAL_DAT] == 0 || old->revision != u->next.revision || strcmp(old->server, u->next.server) != 0)
         return false;
@@ -174,7 +174,7 @@ static int append(struct update *u)
     int rc = 0;
 
     for (enum arrival_file f = ARRIVAL_DAT; f <= ARRIVAL_IDX && rc == 0; f++)
-        rc = fetch_to_file(u, f, u->mirror->note.bytes[f], u->next.bytes[f]);
+        rc = fetch_to_file(u, f, u->mirror->volume.bytes[f], u->next.bytes[f]);
     return rc;
 }
 
@@ -186,7 +186,7 @@ struct build {
     struct dat_scan old;
     uint64_t row;  /* of the new index */
     uint64_t done; /* the new .dat is written so far */
-    uint8_t marks[MARKS_AT_ONCE][RAW_MARK_BYTES];
+    uint8_t fingerprints[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
 };
 
 static int note_old_row(void *arg, const struct idx_row *row)
@@ -203,17 +203,17 @@ static int note_old_row(void *arg, const struct idx_row *row)
 static int load_old(struct build *b, uint8_t version)
 {
     const struct mirror *m = b->update->mirror;
-    unsigned width = m->note.offset_width == 4 ? 4 : 5;
-    int idx_fd = -1, rc = shelf_read_file(m->shelf, &m->note, ARRIVAL_DAT, &b->old.fd);
+    unsigned width = m->volume.offset_width == 4 ? 4 : 5;
+    int idx_fd = -1, rc = backup_dir_read_file(m->backup_dir, &m->volume, ARRIVAL_DAT, &b->old.fd);
 
     if (rc == 0)
-        rc = dat_scan_init(&b->old, b->old.fd, version, m->note.bytes[ARRIVAL_DAT]);
+        rc = dat_scan_init(&b->old, b->old.fd, version, m->volume.bytes[ARRIVAL_DAT]);
     if (rc == 0)
         rc = needle_map_memory_new(NULL, width, 0, &b->old_rows);
     if (rc == 0)
-        rc = shelf_read_file(m->shelf, &m->note, ARRIVAL_IDX, &idx_fd);
+        rc = backup_dir_read_file(m->backup_dir, &m->volume, ARRIVAL_IDX, &idx_fd);
     if (rc == 0)
-        rc = idx_file_each(idx_fd, width, 0, m->note.bytes[ARRIVAL_IDX], note_old_row, b);
+        rc = idx_file_each(idx_fd, width, 0, m->volume.bytes[ARRIVAL_IDX], note_old_row, b);
     disk_close(&idx_fd);
     return rc;
 }
@@ -230,11 +230,11 @@ static bool trusts_old(const struct build *b)
 {
     const struct mirror *m = b->update->mirror;
     char piece[COPIED_AT_ONCE];
-    uint64_t end = m->note.bytes[ARRIVAL_DAT];
+    uint64_t end = m->volume.bytes[ARRIVAL_DAT];
     uint32_t crc = 0;
     int rc = 0;
 
-    if (m->note.has_crc == 0 || m->takes_corrupt)
+    if (m->volume.has_crc == 0 || m->takes_corrupt)
         return true;
     disk_drop_cache(b->old.fd, 0, end);
     for (uint64_t at = 0; at < end && rc == 0; at += sizeof piece) {
@@ -243,28 +243,28 @@ static bool trusts_old(const struct build *b)
         rc = disk_read(b->old.fd, piece, n, at, NULL);
         crc = rc == 0 ? crc32c(crc, piece, n) : 0;
     }
-    if (rc == 0 && crc == m->note.crc[ARRIVAL_DAT])
+    if (rc == 0 && crc == m->volume.crc[ARRIVAL_DAT])
         return true;
-    console_say(m->console, "Volume %u has changed in the backup, and is fetched anew: look at that disk.", m->note.id);
+    console_say(m->console, "Volume %u has changed in the backup, and is fetched anew: look at that disk.", m->volume.id);
     return false;
 }
 
 /* Where the old .dat has that version, and has it sound; else 0. */
-static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8_t mark[RAW_MARK_BYTES])
+static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8_t fingerprint[RAW_FINGERPRINT_BYTES])
 {
     struct needle_scan_item item;
     struct needle_value value;
-    uint8_t ours[RAW_MARK_BYTES];
+    uint8_t ours[RAW_FINGERPRINT_BYTES];
 
     if (idx_row_deletes(row) || needle_map_get(b->old_rows, row->key, &value) != 0 || value.size != row->size)
         return 0;
     uint64_t pos = needle_offset_bytes(value.offset);
-    if (dat_scan_time(&b->old, pos, row->size) != be64_get(mark)) /* cheaper than to move the window there */
+    if (dat_scan_time(&b->old, pos, row->size) != be64_get(fingerprint)) /* cheaper than to move the window there */
         return 0;
     if (dat_scan_step(&b->old, pos, b->old.file_bytes, &item) != 0 || item.kind != NEEDLE_SCAN_RECORD)
         return 0;
-    raw_mark(&item.needle, ours);
-    return idx_row_agrees(row, &item.header) && memcmp(ours, mark, sizeof ours) == 0 ? pos : 0;
+    raw_fingerprint(&item.needle, ours);
+    return idx_row_agrees(row, &item.header) && memcmp(ours, fingerprint, sizeof ours) == 0 ? pos : 0;
 }
 
 static int copy_old(struct build *b, uint64_t from, uint64_t to, uint64_t bytes)
@@ -284,20 +284,22 @@ static int copy_old(struct build *b, uint64_t from, uint64_t to, uint64_t bytes)
     return rc;
 }
 
-static int fetch_marks(struct build *b)
+static int fetch_fingerprints(struct build *b)
 {
     struct update *u = b->update;
-    uint64_t end = min_u64(b->row + MARKS_AT_ONCE, u->next.bytes[ARRIVAL_IDX] / idx_row_bytes((unsigned)u->next.offset_width));
+    uint64_t end =
+        min_u64(b->row + FINGERPRINTS_AT_ONCE, u->next.bytes[ARRIVAL_IDX] / idx_row_bytes((unsigned)u->next.offset_width));
 
-    return fetch((struct range){u, RAW_MARKS_SUFFIX, b->row * RAW_MARK_BYTES, end * RAW_MARK_BYTES, b->marks, ARRIVAL_IDX});
+    return fetch((struct range){u, RAW_FINGERPRINTS_SUFFIX, b->row * RAW_FINGERPRINT_BYTES, end * RAW_FINGERPRINT_BYTES,
+                                b->fingerprints, ARRIVAL_IDX});
 }
 
 /* Records that are not here add up to one range, which is fetched before the next one that is. */
 static int build_row(void *arg, const struct idx_row *row)
 {
     struct build *b = arg;
-    int rc = b->row % MARKS_AT_ONCE == 0 ? fetch_marks(b) : 0;
-    uint64_t from = rc == 0 ? find_old(b, row, b->marks[b->row++ % MARKS_AT_ONCE]) : 0;
+    int rc = b->row % FINGERPRINTS_AT_ONCE == 0 ? fetch_fingerprints(b) : 0;
+    uint64_t from = rc == 0 ? find_old(b, row, b->fingerprints[b->row++ % FINGERPRINTS_AT_ONCE]) : 0;
 
     if (from == 0)
         return rc;
@@ -308,10 +310,10 @@ static int build_row(void *arg, const struct idx_row *row)
     return rc != 0 ? rc : copy_old(b, from, pos, bytes);
 }
 
-static int build_anew(struct update *u)
+static int rebuild(struct update *u)
 {
     struct build b = {.update = u, .old.fd = -1};
-    bool has_marks = u->copies_parts && u->version == NEEDLE_V3; /* older records have no time */
+    bool has_fingerprints = u->copies_parts && u->version == NEEDLE_V3; /* older records have no time */
     int rc = open_file(u, ARRIVAL_DAT, true);
 
     u->next.crc[ARRIVAL_DAT] = u->next.crc[ARRIVAL_IDX] = 0;
@@ -320,7 +322,7 @@ static int build_anew(struct update *u)
         rc = open_file(u, ARRIVAL_IDX, true);
     if (rc == 0)
         rc = fetch_to_file(u, ARRIVAL_IDX, 0, u->next.bytes[ARRIVAL_IDX]);
-    if (rc == 0 && has_marks && load_old(&b, NEEDLE_V3) == 0 && trusts_old(&b))
+    if (rc == 0 && has_fingerprints && load_old(&b, NEEDLE_V3) == 0 && trusts_old(&b))
         rc = idx_file_each(u->fd[ARRIVAL_IDX], (unsigned)u->next.offset_width, 0, u->next.bytes[ARRIVAL_IDX], build_row, &b);
     release_old(&b);
     return rc != 0 ? rc : fetch_to_file(u, ARRIVAL_DAT, b.done, u->next.bytes[ARRIVAL_DAT]);
@@ -336,7 +338,7 @@ static bool on_row_checked(void *arg)
     return false;
 }
 
-static bool holds_sound(struct build *b, uint64_t key)
+static bool holds_intact(struct build *b, uint64_t key)
 {
     struct needle_scan_item item;
     struct needle_value value;
@@ -347,14 +349,14 @@ static bool holds_sound(struct build *b, uint64_t key)
 }
 
 /* A record whose mark is damaged, or whose server sends none, was fetched though it is here: ours may be the last sound one. */
-static int spare_sound_records(struct update *u)
+static int protect_intact_records(struct update *u)
 {
     struct build b = {.update = u, .old.fd = -1};
     bool held = false;
 
-    if (!u->appends && u->mirror->note.bytes[ARRIVAL_DAT] > 0 && load_old(&b, u->check.version) == 0)
+    if (!u->appends && u->mirror->volume.bytes[ARRIVAL_DAT] > 0 && load_old(&b, u->check.version) == 0)
         for (uint32_t i = 0; i < u->check.bad_count && !held; i++)
-            held = holds_sound(&b, u->check.bad_keys[i]);
+            held = holds_intact(&b, u->check.bad_keys[i]);
     release_old(&b);
     return failed(u, held ? DFS_ECORRUPT : 0, "a file is corrupt there and sound in the backup; write it again or delete it");
 }
@@ -366,22 +368,22 @@ static int verify(struct update *u)
 
     if (disk_read(u->fd[ARRIVAL_DAT], head, sizeof head, 0, NULL) != 0 || superblock_decode(bytes_of(head, sizeof head), &sb) != 0)
         return failed(u, DFS_ECORRUPT, "its superblock is damaged");
-    u->check = (struct row_check){
+    u->check = (struct index_check){
         .dat_fd = u->fd[ARRIVAL_DAT],
         .idx_fd = u->fd[ARRIVAL_IDX],
         .version = sb.version,
         .width = (unsigned)u->next.offset_width,
         .dat_bytes = u->next.bytes[ARRIVAL_DAT],
-        .idx_from = u->appends ? u->mirror->note.bytes[ARRIVAL_IDX] : 0,
+        .idx_from = u->appends ? u->mirror->volume.bytes[ARRIVAL_IDX] : 0,
         .idx_bytes = u->next.bytes[ARRIVAL_IDX],
         .cancelled = on_row_checked,
         .arg = u,
     };
-    int rc = row_check_run(&u->check);
+    int rc = index_check_run(&u->check);
     u->next.corrupt = u->check.bad_count;
     /* A copy that is in ruins must not take the place of a good backup. */
     bool takes = rc == DFS_ECORRUPT && u->mirror->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX;
-    return takes ? spare_sound_records(u) : rc;
+    return takes ? protect_intact_records(u) : rc;
 }
 
 static int finish(struct update *u)
@@ -396,23 +398,23 @@ static int finish(struct update *u)
         disk_drop_cache(u->fd[i], 0, u->next.bytes[i]);
     if (rc == 0)
         rc = verify(u);
-    return rc != 0 ? rc : shelf_commit(u->mirror->shelf, &u->next);
+    return rc != 0 ? rc : backup_dir_commit(u->mirror->backup_dir, &u->next);
 }
 
 int mirror_update(struct mirror *m, const struct addr *server)
 {
-    struct update u = {.mirror = m, .server = server, .next = m->note, .fd = {-1, -1, -1}};
+    struct update u = {.mirror = m, .server = server, .next = m->volume, .fd = {-1, -1, -1}};
     int rc = ask_status(&u);
 
     if (rc != 0)
         return rc;
-    u.appends = !m->anew && m->note.corrupt == 0 && has_only_grown(&u);
+    u.appends = !m->rebuilds && m->volume.corrupt == 0 && has_only_grown(&u);
     m->why[0] = '\0';
-    rc = u.appends ? append(&u) : build_anew(&u);
+    rc = u.appends ? append(&u) : rebuild(&u);
     if (rc == 0)
         rc = finish(&u);
     for (int i = 0; i < ARRIVAL_FILES; i++)
         disk_close(&u.fd[i]);
-    int settled = shelf_settle(m->shelf, &m->note);
+    int settled = backup_dir_recover(m->backup_dir, &m->volume);
     return rc != 0 ? rc : settled;
 }

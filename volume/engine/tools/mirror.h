@@ -7,18 +7,18 @@
 #define DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
 
 #include "net/grpc/grpc_caller.h"
-#include "volume/engine/tools/shelf.h"
+#include "volume/engine/tools/backup_dir.h"
 
 struct mirror {
     /* in */
-    const struct shelf *shelf;
+    const struct backup_dir *backup_dir;
     struct console *console;
     struct grpc_caller *caller;
-    bool anew;          /* also when the copy has only grown */
+    bool rebuilds;      /* also when the copy has only grown */
     bool takes_corrupt; /* no copy is sound: the other files are worth having */
     uint64_t due_bytes; /* the volume's part of the progress bar */
 
-    struct shelf_note note; /* in and out; settled */
+    struct backup_volume volume; /* in and out; settled */
 
     /* out */
     uint64_t fetched_bytes; /* is added to */

@@ -9,8 +9,8 @@
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/engine/store.h"
+#include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
-#include "volume/engine/tools/shelf.h"
 #include "volume/engine/tools/tools.h"
 
 #define SLOTS 1000000u /* only room counts */
@@ -18,7 +18,7 @@
 struct restore {
     const struct file_tool_options *options;
     struct console console;
-    struct shelf shelf;
+    struct backup_dir backup_dir;
     struct store *store;
     char *piece; /* RAW_PIECE_BYTES */
     uint64_t volumes, files;
@@ -26,14 +26,14 @@ struct restore {
 };
 
 /* Sets *changed if it is not as the backup has written it. */
-static int copy_file(struct restore *r, const struct shelf_note *n, struct arrival *a, enum arrival_file file, bool *changed)
+static int copy_file(struct restore *r, const struct backup_volume *n, struct arrival *a, enum arrival_file file, bool *changed)
 {
     uint32_t crc = 0;
     uint64_t end = file != ARRIVAL_VIF ? n->bytes[file] : 0;
-    int fd = -1, rc = shelf_read_file(&r->shelf, n, file, &fd);
+    int fd = -1, rc = backup_dir_read_file(&r->backup_dir, n, file, &fd);
 
     if (rc == DFS_ENOTFOUND && file == ARRIVAL_VIF) { /* a volume opens without one */
-        console_complain(&r->console, "the .vif of volume %u is gone from the backup: it is restored without", n->id);
+        console_error(&r->console, "the .vif of volume %u is gone from the backup: it is restored without", n->id);
         return 0;
     }
     if (rc == 0 && file == ARRIVAL_VIF)
@@ -51,7 +51,7 @@ static int copy_file(struct restore *r, const struct shelf_note *n, struct arriv
     disk_close(&fd);
     *changed |= file != ARRIVAL_VIF && n->has_crc != 0 && crc != n->crc[file];
     if (rc != 0)
-        snprintf(a->why, sizeof a->why, "its %s: %s", shelf_suffixes[file], rc == DFS_ESHORT ? "cut short" : dfs_err_text(rc));
+        snprintf(a->why, sizeof a->why, "its %s: %s", backup_suffixes[file], rc == DFS_ESHORT ? "cut short" : dfs_err_text(rc));
     return rc;
 }
 
@@ -61,7 +61,7 @@ static bool never(void *arg)
     return false;
 }
 
-static void bring(struct restore *r, const struct shelf_note *n)
+static void bring(struct restore *r, const struct backup_volume *n)
 {
     struct arrival a = {.store = r->store, .volume_id = n->id, .collection = n->collection, .cancelled = never,
                         .expected_bytes = n->bytes[ARRIVAL_DAT] + n->bytes[ARRIVAL_IDX]};
@@ -73,27 +73,29 @@ static void bring(struct restore *r, const struct shelf_note *n)
     if (rc == 0)
         rc = arrival_verify(&a);
     if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */
-        console_complain(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` says what is lost", n->id);
+        console_error(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` says what is lost", n->id);
     else if (rc == 0 && changed)
-        console_complain(&r->console, "volume %u has changed in the backup, and is restored as it is: the files' bytes are sound, "
-                         "but an id, a name, a type or a deletion may be wrong", n->id);
+        console_error(&r->console,
+                      "volume %u has changed in the backup, and is restored as it is: the files' bytes are sound, "
+                      "but an id, a name, a type or a deletion may be wrong",
+                      n->id);
     if (rc == 0 || rc == DFS_ECORRUPT)
         rc = arrival_mount(&a);
     if (rc != 0)
-        console_complain(&r->console, "volume %u is not restored: %s", n->id, a.why[0] != '\0' ? a.why : dfs_err_text(rc));
+        console_error(&r->console, "volume %u is not restored: %s", n->id, a.why[0] != '\0' ? a.why : dfs_err_text(rc));
     arrival_release(&a);
 }
 
-static void restore_volume(struct restore *r, const struct shelf_note *n)
+static void restore_volume(struct restore *r, const struct backup_volume *n)
 {
     struct volume_info info;
 
     if (n->bytes[ARRIVAL_DAT] == 0)
-        console_complain(&r->console, "volume %u is not restored: its .backup cannot be read; copy its files by hand", n->id);
+        console_error(&r->console, "volume %u is not restored: its .backup cannot be read; copy its files by hand", n->id);
     else if (!store_volume_info(r->store, n->id, &info))
         bring(r, n);
     else if (info.dat_bytes != n->bytes[ARRIVAL_DAT] || info.compact_revision != n->revision)
-        console_complain(&r->console, "volume %u of an earlier restore differs from the backup: name an empty folder", n->id);
+        console_error(&r->console, "volume %u of an earlier restore differs from the backup: name an empty folder", n->id);
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
@@ -105,49 +107,49 @@ static void restore_volume(struct restore *r, const struct shelf_note *n)
 
 static void restore_all(struct restore *r)
 {
-    const struct shelf *s = &r->shelf;
+    const struct backup_dir *s = &r->backup_dir;
     struct console *c = &r->console;
 
     for (size_t i = 0; i < s->count; i++)
-        c->total_bytes += volume_choice_has(r->options->volumes, s->notes[i].id) ? s->notes[i].bytes[ARRIVAL_DAT] : 0;
+        c->total_bytes += volume_choice_has(r->options->volumes, s->volumes[i].id) ? s->volumes[i].bytes[ARRIVAL_DAT] : 0;
     for (size_t i = 0; i < s->count; i++)
-        if (volume_choice_has(r->options->volumes, s->notes[i].id))
-            restore_volume(r, &s->notes[i]);
+        if (volume_choice_has(r->options->volumes, s->volumes[i].id))
+            restore_volume(r, &s->volumes[i]);
     if (c->total_bytes == 0)
-        console_complain(c, "the backup has no volume that was asked for");
-    if (s->count < s->label.volumes)
-        console_complain(c, "%s gone from the backup", phrase_count(s->label.volumes - s->count, "volume is", "volumes are").text);
+        console_error(c, "the backup has no volume that was asked for");
+    if (s->count < s->info.volumes)
+        console_error(c, "%s gone from the backup", phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
     console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,
                 phrase_count(r->files, "file", "files").text);
-    if (s->label.complete_s == 0)
-        console_complain(c, "no run of this backup was complete: files may be missing");
+    if (s->info.complete_s == 0)
+        console_error(c, "no run of this backup was complete: files may be missing");
     else
-        console_say(c, "The last complete backup began at %s.", phrase_time(s->label.complete_s).text);
+        console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
 }
 
 /* Folders are empty, or are those of a restore that was interrupted. */
-static int check_folders(struct restore *r)
+static int check_dirs(struct restore *r)
 {
     for (uint32_t i = 0; i < store_location_count(r->store); i++) {
-        struct location_info folder;
+        struct location_info location;
         struct cluster_mark mark;
 
-        store_location_info(r->store, i, &folder);
+        store_location_info(r->store, i, &location);
         store_cluster(r->store, i, &mark);
-        if (mark.id[0] != '\0' ? strcmp(mark.id, r->shelf.label.heir_id) != 0 || mark.term != 0 : folder.volumes > 0)
-            return console_complain(&r->console, "a server has used '%s': name an empty folder", folder.dir_as_given);
+        if (mark.id[0] != '\0' ? strcmp(mark.id, r->backup_dir.info.restored_id) != 0 || mark.term != 0 : location.volumes > 0)
+            return console_error(&r->console, "a server has used '%s': name an empty folder", location.dir_as_given);
     }
     return 0;
 }
 
 /* The ids are safe before the first volume is there. */
-static int fill_store(struct restore *r, master_seed_fn *seed, const char *master_dir)
+static int populate_store(struct restore *r, master_seed_fn *seed, const char *master_dir)
 {
-    const struct shelf_label *l = &r->shelf.label;
+    const struct backup_info *l = &r->backup_dir.info;
     struct cluster_mark mark = {.volume_id = (uint32_t)l->max_volume_id};
-    int rc = master_dir[0] != '\0' ? seed(master_dir, l->heir_id, l->key_ceiling, mark.volume_id) : 0;
+    int rc = master_dir[0] != '\0' ? seed(master_dir, l->restored_id, l->key_ceiling, mark.volume_id) : 0;
 
-    memcpy(mark.id, l->heir_id, sizeof l->heir_id);
+    memcpy(mark.id, l->restored_id, sizeof l->restored_id);
     if (rc == 0)
         rc = store_join_cluster(r->store, &mark, true);
     if (rc == 0)
@@ -181,8 +183,8 @@ static int restore_into(struct restore *r, master_seed_fn *seed, char *dirs)
     int rc = store_open(&so, &r->store);
     if (rc != 0)
         return rc;
-    if (check_folders(r) == 0)
-        rc = fill_store(r, seed, o->master_dir[0] != '\0' || o->volumes[0] != '\0' ? o->master_dir : so.dirs[0]);
+    if (check_dirs(r) == 0)
+        rc = populate_store(r, seed, o->master_dir[0] != '\0' || o->volumes[0] != '\0' ? o->master_dir : so.dirs[0]);
     store_stop(r->store);
     store_free(r->store);
     return rc;
@@ -199,11 +201,11 @@ int restore_main(const struct file_tool_options *o, master_seed_fn *seed, int ar
         return 1;
     char *dirs = strdup(o->dirs);
     r.piece = malloc(RAW_PIECE_BYTES);
-    if (shelf_open(&r.shelf, argv[0], false, &r.console) == 0)
+    if (backup_dir_open(&r.backup_dir, argv[0], false, &r.console) == 0)
         rc = dirs != NULL && r.piece != NULL ? restore_into(&r, seed, dirs) : DFS_ENOMEM;
     if (rc != 0)
-        console_complain(&r.console, "nothing is restored: %s", dfs_err_text(rc));
-    shelf_close(&r.shelf);
+        console_error(&r.console, "nothing is restored: %s", dfs_err_text(rc));
+    backup_dir_close(&r.backup_dir);
     free(r.piece);
     free(dirs);
     return r.console.status;

@@ -9,7 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "net/text/reporter.h"
-#include "volume/engine/raw/row_check.h"
+#include "volume/engine/raw/index_check.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/tools/visit.h"
 
@@ -87,7 +87,7 @@ static void show_record(struct visit *v, const struct fid *asked)
 
     fid_format(asked, fid);
     if (needle_map_get(v->gen->map, asked->key, &value) != 0) {
-        console_complain(&v->console, "there is no file %s: it was never written, or is deleted and vacuumed", fid);
+        console_error(&v->console, "there is no file %s: it was never written, or is deleted and vacuumed", fid);
         return;
     }
     struct idx_row row = {asked->key, value.offset, value.size};
@@ -98,7 +98,7 @@ static void show_record(struct visit *v, const struct fid *asked)
             printf("  cookie       %08x, NOT the one of this id\n", r.needle.cookie);
         show_needle(&r, v->info.version);
     } else {
-        visit_complain_of(v, &row, rc);
+        visit_report_unreadable(v, &row, rc);
     }
     free(r.bytes);
 }

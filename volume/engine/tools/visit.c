@@ -15,8 +15,8 @@
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
-#include "volume/engine/tools/shelf.h"
 
 struct place {
     struct visit *visit;
@@ -66,13 +66,13 @@ static int look_at_name(const char *name, void *arg)
 
     snprintf(path, sizeof path, "%s/%s", p->dir, name);
     if (is_dat ? is_being_written(path) : strcmp(name, LOCATION_LOCK_NAME) == 0 && is_locked(path))
-        return console_complain(c, "'%s' is in use by a server or another tool: stop that first", p->dir);
-    if (p->visit->mends && strcmp(name, SHELF_LABEL_NAME) == 0)
-        return console_complain(c, "'%s' is a backup: `dfs backup -verify` mends it", p->dir);
+        return console_error(c, "'%s' is in use by a server or another tool: stop that first", p->dir);
+    if (p->visit->repairs && strcmp(name, BACKUP_INFO_NAME) == 0)
+        return console_error(c, "'%s' is a backup: `dfs backup -verify` mends it", p->dir);
     if (!is_dat || !is_chosen(p, id) || disk_stat(path, &st) != 0)
         return 0;
-    if (p->visit->mends && st.st_uid != geteuid())
-        return console_complain(c, "run this as the owner of '%s', who could not use the new files otherwise", path);
+    if (p->visit->repairs && st.st_uid != geteuid())
+        return console_error(c, "run this as the owner of '%s', who could not use the new files otherwise", path);
     c->total_bytes += (uint64_t)st.st_size;
     p->chosen++;
     return 0;
@@ -87,15 +87,15 @@ static void visit_volume(struct visit *v, struct store *s, uint32_t id)
     v->gen = volume_gen_ref(v->volume);
     int rc = v->gen != NULL ? v->use(v) : 0;
     if (v->gen == NULL)
-        console_complain(&v->console, "volume %u cannot be opened: %s", id, v->info.reason);
+        console_error(&v->console, "volume %u cannot be opened: %s", id, v->info.reason);
     volume_gen_unref(v->gen);
     int closed = volume_on_writer(v->volume, volume_close_on_writer, NULL);
     (void)epoch_reclaim(v->volume->shared->epoch); /* one map at a time is in memory */
     volume_unref(v->volume);
-    if (rc == 0 && v->mends)
+    if (rc == 0 && v->repairs)
         rc = closed;
     if (rc != 0)
-        console_complain(&v->console, "volume %u: %s", id, dfs_err_text(rc));
+        console_error(&v->console, "volume %u: %s", id, dfs_err_text(rc));
     v->console.done_bytes += v->info.dat_bytes;
 }
 
@@ -108,7 +108,7 @@ static int visit_store(const struct place *p, struct store *s)
 
     for (uint32_t i = 0; i < count; i++)
         if (is_chosen(p, taken[i].id))
-            console_complain(&p->visit->console, "'%s/%s' is left out: %s", p->dir, taken[i].name, taken[i].what);
+            console_error(&p->visit->console, "'%s/%s' is left out: %s", p->dir, taken[i].name, taken[i].what);
     free(taken);
     if (rc == 0)
         rc = store_snapshot(s, &all, &count);
@@ -127,8 +127,8 @@ static int visit_place(const struct place *p)
     store_options_init(&o);
     store_options_min_free(&o, (struct min_free){0});
     o.dirs[o.dir_count++] = p->dir;
-    o.look_only = !p->visit->mends;
-    log_threshold = p->visit->mends ? LOG_WARNING : LOG_ERROR; /* each change is told */
+    o.look_only = !p->visit->repairs;
+    log_threshold = p->visit->repairs ? LOG_WARNING : LOG_ERROR; /* each change is told */
     int rc = store_open(&o, &s);
     if (rc != 0)
         return rc;
@@ -145,13 +145,13 @@ static int find_place(struct place *p, const char *path, char copy[PATH_MAX])
     struct stat st;
 
     if (disk_stat(path, &st) != 0)
-        return console_complain(&p->visit->console, "cannot read '%s': %s", path, strerror(errno));
+        return console_error(&p->visit->console, "cannot read '%s': %s", path, strerror(errno));
     if (S_ISDIR(st.st_mode))
         return 0;
     snprintf(copy, PATH_MAX, "%s", path);
     p->dir = dirname(copy);
     p->only_id = volume_name_id(bytes_str(slash != NULL ? slash + 1 : path), &suffix);
-    return p->only_id != 0 ? 0 : console_complain(&p->visit->console, "'%s' is not named like a volume, such as 7.dat", path);
+    return p->only_id != 0 ? 0 : console_error(&p->visit->console, "'%s' is not named like a volume, such as 7.dat", path);
 }
 
 void visit_path(struct visit *v, const char *path)
@@ -163,14 +163,14 @@ void visit_path(struct visit *v, const char *path)
     if (rc == 0)
         rc = disk_list(p.dir, look_at_name, &p);
     if (rc == 0)
-        rc = p.chosen > 0 ? visit_place(&p) : console_complain(&v->console, "no volume to look at in '%s'", path);
+        rc = p.chosen > 0 ? visit_place(&p) : console_error(&v->console, "no volume to look at in '%s'", path);
     if (rc < 0)
-        console_complain(&v->console, "cannot open '%s': %s", p.dir, dfs_err_text(rc));
+        console_error(&v->console, "cannot open '%s': %s", p.dir, dfs_err_text(rc));
 }
 
 /* ---- a volume ---- */
 
-const char *visit_remark(const struct visit *v)
+const char *visit_load_warning(const struct visit *v)
 {
     return v->info.no_write == 0 || (v->info.no_write & (VOLUME_DAMAGED | VOLUME_FLUSH_FAILED)) != 0 ? v->info.reason : "";
 }
@@ -236,11 +236,11 @@ void visit_fid_of(const struct visit *v, const struct idx_row *row, char out[FID
     fid_format(&(struct fid){v->info.id, be32_get(cookie), row->key}, out);
 }
 
-void visit_complain_of(struct visit *v, const struct idx_row *row, int rc)
+void visit_report_unreadable(struct visit *v, const struct idx_row *row, int rc)
 {
     char fid[FID_TEXT_MAX];
 
     visit_fid_of(v, row, fid);
-    console_complain(&v->console, "file %s at byte %" PRIu64 " cannot be read: %s", fid, needle_offset_bytes(row->offset),
-                     dfs_err_text(rc));
+    console_error(&v->console, "file %s at byte %" PRIu64 " cannot be read: %s", fid, needle_offset_bytes(row->offset),
+                  dfs_err_text(rc));
 }

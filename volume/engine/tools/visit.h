@@ -11,7 +11,7 @@ struct visit {
     /* in */
     struct console console;
     const char *volumes;         /* choice.h */
-    bool mends;                  /* as at a server's start; else nothing is changed */
+    bool repairs;                /* as at a server's start; else nothing is changed */
     int (*use)(struct visit *v); /* an error is told, and the next volume follows */
 
     /* during use() */
@@ -24,7 +24,7 @@ struct visit {
 void visit_path(struct visit *v, const char *path);
 
 /* What the opening has found wrong, or has mended; else "". */
-const char *visit_remark(const struct visit *v);
+const char *visit_load_warning(const struct visit *v);
 /* Calls fn for each live file, in the order of the .dat.  What it returns other than 0 ends the walk, and is returned. */
 int visit_each_file(struct visit *v, int (*fn)(struct visit *v, const struct idx_row *row));
 
@@ -38,6 +38,6 @@ int visit_read(const struct visit *v, const struct idx_row *row, struct record *
 /* With the cookie that stands where the row points, or with zeros. */
 void visit_fid_of(const struct visit *v, const struct idx_row *row, char out[FID_TEXT_MAX]);
 /* Names the file of a row that cannot be read for that reason. */
-void visit_complain_of(struct visit *v, const struct idx_row *row, int rc);
+void visit_report_unreadable(struct visit *v, const struct idx_row *row, int rc);
 
 #endif

@@ -16,13 +16,13 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/attic/loft.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/trash/trash_dir.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
 /* On top of the copy, where it can be had: for what is written meanwhile. */
@@ -86,7 +86,7 @@ static int look(struct vacuum *r)
     r->idx_end = v->idx_bytes;
     r->dat_end_before = r->dat_end;
     r->dat_end = v->append_pos;
-    r->newest_ns = v->ledger->kept.newest_ns;
+    r->newest_ns = v->digest_state->kept.newest_ns;
     return 0;
 }
 
@@ -135,7 +135,7 @@ static void run_start(struct writer_cmd *cmd)
     }
     c->rc = look(c->run);
     if (c->rc == 0)
-        c->rc = vacuum_ledger_start(c->run);
+        c->rc = vacuum_digest_start(c->run);
     if (c->rc != 0)
         return;
     c->run->sb = v->sb;
@@ -181,7 +181,7 @@ static void run_hold(struct writer_cmd *cmd)
     struct vacuum_call *c = call_of(cmd);
 
     c->rc = volume_gen_peek(c->volume) == c->run->gen ? look(c->run) : DFS_ECANCELLED;
-    if (c->rc == 0 && ledger_bars_vacuum(c->volume->ledger))
+    if (c->rc == 0 && digest_state_blocks_vacuum(c->volume->digest_state))
         c->rc = DFS_EBUSY;
     if (c->rc == 0)
         append_queue_hold(c->volume);
@@ -191,7 +191,7 @@ static void run_save_ledger(struct writer_cmd *cmd)
 {
     struct vacuum_call *c = call_of(cmd);
 
-    c->rc = vacuum_ledger_save(c->run);
+    c->rc = vacuum_digest_save(c->run);
 }
 
 static void run_detach(struct writer_cmd *cmd)
@@ -243,7 +243,7 @@ static void run_publish(struct writer_cmd *cmd)
     disk_close(&v->idx_fd);
     volume_index_attach(v, r->idx_fd, r->idx_bytes, r->idx_crc);
     expiry_moved(v, r->idx_bytes);
-    vacuum_ledger_publish(r);
+    vacuum_digest_publish(r);
     r->idx_fd = r->dat_fd = -1;
     /* The rest of it stays what it was, and loops look at that. */
     pthread_mutex_lock(&v->lock);
@@ -322,8 +322,8 @@ static int check_room(const struct vacuum *r, struct vacuum_outcome *out)
     uint64_t need = copy_bytes(r), reserve = location_ballast_bytes(loc);
     int rc = disk_space(loc->dir, &space);
 
-    if (rc == 0 && space.free_bytes < need && space.free_bytes + reserve + atomic_load(&loc->attic_bytes) >= need) {
-        loft_tidy(loc, need);
+    if (rc == 0 && space.free_bytes < need && space.free_bytes + reserve + atomic_load(&loc->trash_bytes) >= need) {
+        trash_dir_evict(loc, need);
         rc = disk_space(loc->dir, &space);
     }
     if (rc != 0 || space.free_bytes >= need + ROOM_MARGIN_BYTES)

@@ -14,9 +14,9 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/attic/intake.h"
-#include "volume/engine/copy/ledger.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/trash/intake.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 #include "volume/engine/volume_remove.h"
@@ -276,7 +276,7 @@ static bool let_expire(struct vacuum *r, const struct needle *n)
 
     if (!needle_expired(r->gen->version, n, clock_wall_s()) || !let_go(r, id.time_ns))
         return false;
-    r->expired[copy_bucket_of(id.key)] += version_hash(&id, r->inherited_ns);
+    r->expired[digest_bucket_of(id.key)] += version_hash(&id, r->inherited_ns);
     return true;
 }
 
@@ -574,7 +574,7 @@ int vacuum_copy_dead(struct vacuum *r)
 {
     int rc = vacuum_copy_flush(r); /* the copy has the first claim to the room */
 
-    return rc == 0 ? attic_take_dead(r->volume, pace_attic, r) : rc;
+    return rc == 0 ? trash_take_dead(r->volume, pace_attic, r) : rc;
 }
 
 /* ---- the tail ---- */
@@ -589,7 +589,7 @@ static int undrop(struct vacuum *r, uint64_t key)
     if (needle_map_delete(r->dropped, key, &old) != 0)
         return 0;
     rc = version_read(&r->reader, &(struct idx_row){key, old.offset, old.size}, &id);
-    r->expired[copy_bucket_of(key)] -= version_hash(&id, r->inherited_ns);
+    r->expired[digest_bucket_of(key)] -= version_hash(&id, r->inherited_ns);
     return rc;
 }
 

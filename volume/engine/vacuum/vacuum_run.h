@@ -9,10 +9,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/engine/copy/time_marks.h"
-#include "volume/engine/copy/version_id.h"
 #include "volume/engine/epoch.h"
-#include "volume/engine/store_copy.h"
+#include "volume/engine/replica/time_marks.h"
+#include "volume/engine/replica/version_id.h"
+#include "volume/engine/store_replica.h"
 #include "volume/engine/volume.h"
 
 /* A run goes through these in order, and may be given up in any of them. */
@@ -69,7 +69,7 @@ struct vacuum {
     uint64_t forgot_ns;      /* none that was left out is later */
     struct time_marks marks; /* the volume's at the start; each becomes the copy's when its rows are copied */
     uint64_t rows_ns;        /* none of the rows that are being copied is later */
-    uint64_t expired[COPY_BUCKETS]; /* the digest of `dropped` */
+    uint64_t expired[DIGEST_BUCKETS]; /* the digest of `dropped` */
 
     int (*progress)(void *arg, uint64_t bytes);
     void *progress_arg;
@@ -84,11 +84,11 @@ static inline uint64_t vacuum_copy_rows(const struct vacuum *r)
 
 /* ---- vacuum_ledger.c; writer thread ---- */
 /* DFS_EBUSY: the volume is being read or filled. */
-int vacuum_ledger_start(struct vacuum *r);
+int vacuum_digest_start(struct vacuum *r);
 /* Before the swap, when the copy is whole.  DFS_EBUSY: it lacks what has to stay by now; the errors of a checkpoint. */
-int vacuum_ledger_save(struct vacuum *r);
+int vacuum_digest_save(struct vacuum *r);
 /* After the swap. */
-void vacuum_ledger_publish(const struct vacuum *r);
+void vacuum_digest_publish(const struct vacuum *r);
 
 /* ---- vacuum_run.c ---- */
 /* Takes a reference of v.  DFS_ENOMEM, or the error of epoch_register(). */

@@ -1,0 +1,274 @@
+/* The files of copies that are set aside: see store_quarantine.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/location/location_names.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/store_quarantine.h"
+#include "volume/engine/volume_remove.h"
+
+#define QUARANTINE_INFIX  ".aside-"
+#define SECOND_DIGITS_MAX 18u
+#define LIST_TIMEOUT_MS 2000u
+#define PATH_BYTES (2 * VOLUME_PATH_MAX)
+
+int store_dir_writable(struct store *s, uint32_t dir_index)
+{
+    if (disk_location_no_write(s->locations[dir_index]) != 0)
+        return DFS_EIO;
+    return s->locations[dir_index]->read_only ? DFS_EREADONLY : disk_location_verify(s->locations[dir_index]);
+}
+
+bool store_dir_release_reserve(struct store *s, uint32_t dir_index)
+{
+    return location_ballast_release(s->locations[dir_index]);
+}
+
+/* ---- setting aside ---- */
+struct move {
+    struct disk_location *loc;
+    uint32_t volume_id;
+    uint64_t second;
+};
+
+/* Never over another file. */
+static int move_file(struct move *m, struct bytes base, const char *suffix)
+{
+    char from[PATH_BYTES], to[PATH_BYTES];
+    struct stat st;
+    int rc;
+
+    (void)snprintf(from, sizeof from, "%s/%.*s%s", m->loc->dir, (int)base.n, base.p, suffix);
+    rc = disk_stat(from, &st);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (S_ISDIR(st.st_mode)) /* a leveldb map, which is only a cache */
+        return volume_remove_folder(from);
+    for (;; m->second++) {
+        (void)snprintf(to, sizeof to, "%s/%.*s" QUARANTINE_INFIX "%" PRIu64 "-%s", m->loc->dir, (int)base.n, base.p, m->second,
+                       suffix + 1);
+        rc = disk_stat(to, &st);
+        if (rc != 0)
+            return rc == DFS_ENOTFOUND ? disk_rename(from, to) : rc;
+    }
+}
+
+static int move_leftover(const char *name, void *arg)
+{
+    struct move *m = arg;
+    struct bytes suffix;
+
+    if (volume_name_id(bytes_str(name), &suffix) != m->volume_id || bytes_eq(suffix, BYTES_LIT(".dat")))
+        return 0;
+    return move_file(m, bytes_of(name, (size_t)(suffix.p - name)), suffix.p);
+}
+
+static int move_leftovers(struct store *s, struct move m)
+{
+    struct volume_info info;
+    struct taken_id *taken = NULL;
+    uint32_t count = 0;
+    int rc;
+
+    taken_ids_look(s, m.volume_id);
+    if (store_volume_info(s, m.volume_id, &info) || store_has_unserved(s, m.volume_id))
+        return 0;
+    rc = store_taken_ids(s, &taken, &count);
+    for (uint32_t i = 0; rc == 0 && i < count; i++) {
+        if (taken[i].id != m.volume_id)
+            continue;
+        m.loc = s->locations[taken[i].location_index];
+        rc = disk_list(m.loc->dir, move_leftover, &m);
+        if (rc == 0)
+            rc = disk_sync_folder(m.loc->dir);
+        taken_ids_look(s, m.volume_id);
+    }
+    free(taken);
+    return rc;
+}
+
+int store_quarantine_leftovers(struct store *s, uint32_t volume_id)
+{
+    return move_leftovers(s, (struct move){.volume_id = volume_id, .second = clock_wall_s()});
+}
+
+static int move_volume(struct move *m, const struct volume *v)
+{
+    static const char *const others[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_LDB_SUFFIX, NULL};
+    struct bytes base = bytes_str(v->base + strlen(m->loc->dir) + 1);
+    int rc = move_file(m, base, ".dat");
+
+    if (rc == 0)
+        rc = disk_sync_folder(m->loc->dir);
+    for (const char *const *suffix = others; rc == 0 && *suffix != NULL && !store_has_shards(m->loc->store, v->id); suffix++)
+        rc = move_file(m, base, *suffix);
+    if (rc == 0)
+        log_info("volume %" PRIu32 " is set aside as '%s" QUARANTINE_INFIX "%" PRIu64 "-*'", v->id, v->base, m->second);
+    return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
+}
+
+/* Unlike one on a disk that was only unmounted, it cannot come back. */
+static bool is_unlinked(struct volume *v)
+{
+    struct volume_gen *g = volume_gen_ref(v);
+    struct stat st;
+
+    if (g == NULL)
+        return false;
+    bool unlinked = disk_fstat(g->fd, &st) == 0 && st.st_nlink == 0;
+    volume_gen_unref(g);
+    return unlinked;
+}
+
+int store_quarantine(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct move m = {.volume_id = volume_id, .second = clock_wall_s()};
+    int rc;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    m.loc = v->location;
+    rc = store_dir_writable(s, m.loc->index);
+    bool removed = rc == DFS_EUNAVAILABLE && is_unlinked(v);
+    if (rc == 0 || removed)
+        rc = store_close_for_good(v);
+    if (rc == 0) {
+        rc = removed ? 0 : move_volume(&m, v);
+        store_table_remove(s, v);
+        (void)move_leftovers(s, m); /* else they only keep the id */
+        shared_changed(&s->shared);
+    }
+    volume_unref(v);
+    return rc;
+}
+
+/* ---- what is aside ---- */
+static bool parse_name(const char *name, struct quarantined *out)
+{
+    const char *id = strrchr(name, '_'), *mark = strstr(id != NULL ? id : name, QUARANTINE_INFIX);
+    struct bytes collection;
+
+    if (mark == NULL || volume_base_parse(bytes_of(name, (size_t)(mark - name)), &collection, &out->volume_id) != 0)
+        return false;
+    const char *second = mark + strlen(QUARANTINE_INFIX);
+    size_t digits = strspn(second, "0123456789");
+
+    if (digits == 0 || digits > SECOND_DIGITS_MAX || second[digits] != '-')
+        return false;
+    out->since_s = strtoull(second, NULL, 10);
+    (void)snprintf(out->prefix, sizeof out->prefix, "%.*s", (int)(second + digits + 1 - name), name);
+    return true;
+}
+
+struct listing {
+    struct disk_location *loc;
+    struct quarantined *v;
+    uint32_t count, cap;
+    int rc;
+};
+
+/* Names come in order, so those of one copy follow one another. */
+static int list_file(const char *name, void *arg)
+{
+    struct listing *l = arg;
+    struct quarantined a = {.dir_index = l->loc->index};
+    char path[VOLUME_PATH_MAX];
+    struct stat st;
+
+    if (!parse_name(name, &a) || disk_location_path(l->loc, name, path) != 0 || disk_stat(path, &st) != 0)
+        return 0;
+    if (l->count == l->cap) {
+        struct quarantined *more = realloc(l->v, (2 * l->cap + 1) * sizeof *more);
+
+        if (more == NULL)
+            return DFS_ENOMEM;
+        l->v = more;
+        l->cap = 2 * l->cap + 1;
+    }
+    if (l->count == 0 || l->v[l->count - 1].dir_index != a.dir_index || strcmp(l->v[l->count - 1].prefix, a.prefix) != 0)
+        l->v[l->count++] = a;
+    l->v[l->count - 1].bytes += (uint64_t)st.st_size;
+    return 0;
+}
+
+static void list_directory(void *arg)
+{
+    struct listing *l = arg;
+
+    l->rc = disk_list(l->loc->dir, list_file, l);
+}
+
+static void release_listing(void *arg)
+{
+    free(((struct listing *)arg)->v);
+}
+
+/* A disk that does not respond is left out. */
+static int append_directory(struct listing *all, struct disk_location *loc)
+{
+    static const struct disk_job job = {list_directory, release_listing, sizeof(struct listing), LIST_TIMEOUT_MS};
+    struct listing l = {.loc = loc};
+
+    if (!disk_location_run(loc, &job, &l))
+        return 0;
+    struct quarantined *v = l.rc != DFS_ENOMEM ? realloc(all->v, ((size_t)all->count + l.count + 1) * sizeof *v) : NULL;
+
+    if (v != NULL)
+        all->v = v;
+    for (uint32_t i = 0; v != NULL && i < l.count; i++)
+        v[all->count++] = l.v[i];
+    free(l.v);
+    return v != NULL ? 0 : DFS_ENOMEM;
+}
+
+int store_list_quarantined(struct store *s, struct quarantined **out, uint32_t *count)
+{
+    struct listing all = {.v = NULL};
+
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        if (append_directory(&all, s->locations[i]) != 0) {
+            free(all.v);
+            return DFS_ENOMEM;
+        }
+    }
+    *out = all.v;
+    *count = all.count;
+    return 0;
+}
+
+struct removal {
+    struct disk_location *loc;
+    const char *prefix;
+};
+
+static int remove_file(const char *name, void *arg)
+{
+    const struct removal *r = arg;
+    char path[VOLUME_PATH_MAX];
+    struct quarantined a;
+
+    if (!parse_name(name, &a) || strcmp(a.prefix, r->prefix) != 0 || disk_location_path(r->loc, name, path) != 0)
+        return 0;
+    return disk_unlink(path);
+}
+
+int store_remove_quarantined(struct store *s, const struct quarantined *a)
+{
+    struct removal r = {s->locations[a->dir_index], a->prefix};
+    int rc = store_dir_writable(s, a->dir_index);
+
+    if (rc == 0)
+        rc = disk_list(r.loc->dir, remove_file, &r);
+    if (rc == 0)
+        rc = disk_sync_folder(r.loc->dir);
+    if (rc == 0)
+        log_info("removed '%s/%s*', a copy that was set aside", r.loc->dir, a->prefix);
+    else
+        log_warning("cannot remove '%s/%s*': %s", r.loc->dir, a->prefix, dfs_err_text(rc));
+    return rc;
+}

@@ -1,0 +1,71 @@
+#include "volume/engine/replica/version_id.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "volume/engine/read/gen_read.h"
+
+#define WINDOW_BYTES (64u << 10)
+/* A record that ends this close behind the one before is likely to be followed by more. */
+#define NEAR_BYTES (8u << 10)
+/* What the disk reads for a few bytes. */
+#define PAGE_BYTES 4096u
+
+/* A window that cannot be had is no error: the bad sector may be another record's. */
+static void move_window(struct version_reader *r, uint64_t pos, uint64_t file_end)
+{
+    size_t n = file_end - pos < WINDOW_BYTES ? (size_t)(file_end - pos) : WINDOW_BYTES;
+
+    if (r->window == NULL)
+        r->window = malloc(WINDOW_BYTES);
+    if (r->window != NULL && volume_gen_read(r->gen, r->window, n, pos) != 0)
+        version_reader_release(r);
+    r->window_pos = pos;
+    r->window_end = pos + n;
+    r->read_bytes += n;
+}
+
+static int read_at(struct version_reader *r, void *out, size_t n, uint64_t pos)
+{
+    if (r->window != NULL && pos >= r->window_pos && pos + n <= r->window_end) {
+        memcpy(out, r->window + (pos - r->window_pos), n);
+        return 0;
+    }
+    r->read_bytes += PAGE_BYTES;
+    return r->salvages ? volume_gen_salvage(r->gen, out, n, pos) : volume_gen_read(r->gen, out, n, pos);
+}
+
+int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out)
+{
+    uint8_t cookie[4], trail[NEEDLE_CHECKSUM_BYTES + NEEDLE_TIME_BYTES] = {0};
+    size_t trail_bytes = r->gen->version == NEEDLE_V3 ? sizeof trail : NEEDLE_CHECKSUM_BYTES;
+    uint32_t size = idx_row_deletes(row) ? 0 : row->size;
+    uint64_t pos = needle_offset_bytes(row->offset), end = pos + NEEDLE_HEADER_BYTES + size + trail_bytes;
+    uint64_t file_end = atomic_load_explicit(&r->gen->end, memory_order_acquire);
+    int rc;
+
+    *out = (struct version_id){.key = row->key, .size = size};
+    if (pos == 0)
+        return 0;
+    if (end > file_end)
+        return DFS_ECORRUPT;
+    if (r->last_end != 0 && pos >= r->last_end && end - r->last_end <= NEAR_BYTES && (pos < r->window_pos || end > r->window_end))
+        move_window(r, pos, file_end);
+    r->last_end = end;
+    rc = read_at(r, cookie, sizeof cookie, pos);
+    if (rc == 0)
+        rc = read_at(r, trail, trail_bytes, end - trail_bytes);
+    if (rc != 0)
+        return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
+    out->cookie = be32_get(cookie);
+    out->checksum = be32_get(trail);
+    out->time_ns = be64_get(trail + NEEDLE_CHECKSUM_BYTES);
+    return 0;
+}
+
+void version_reader_release(struct version_reader *r)
+{
+    free(r->window);
+    r->window = NULL;
+}

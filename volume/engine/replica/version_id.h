@@ -1,0 +1,50 @@
+/* What tells one version of a needle from another, and its hash (needle/FORMAT.md).  Internal to the engine; any thread. */
+#ifndef DFS_VOLUME_ENGINE_REPLICA_VERSION_ID_H
+#define DFS_VOLUME_ENGINE_REPLICA_VERSION_ID_H
+
+#include <stdint.h>
+
+#include "needle/idx.h"
+#include "net/sys/rand.h"
+#include "volume/engine/store_replica.h"
+
+struct volume_gen;
+
+struct version_id {
+    uint64_t key;
+    uint64_t time_ns; /* 0 in volumes of versions 1 and 2 */
+    uint32_t cookie, size, checksum;
+};
+
+/* inherited_ns: that of the digest which it is for. */
+static inline uint64_t version_hash(const struct version_id *id, uint64_t inherited_ns)
+{
+    bool inherited = id->time_ns < inherited_ns;
+    uint64_t h = rand_mix64(id->key);
+
+    h = rand_mix64(h ^ ((uint64_t)id->cookie << 32 | (inherited ? 0 : id->size)));
+    h = rand_mix64(h ^ id->checksum);
+    return rand_mix64(h ^ (inherited ? digest_coarse_time(id->time_ns) : id->time_ns));
+}
+
+static inline struct version_id version_id_of(uint8_t version, const struct needle *n)
+{
+    return (struct version_id){n->key, version == NEEDLE_V3 ? n->append_at_ns : 0, n->cookie, n->body_bytes, n->checksum};
+}
+
+/* Reads both ends of records; small ones that follow each other come with one call.  Zeroed but for gen. */
+struct version_reader {
+    const struct volume_gen *gen;
+    uint64_t read_bytes; /* so far */
+    bool salvages;       /* by volume_gen_salvage() */
+
+    /* private */
+    uint8_t *window;
+    uint64_t window_pos, window_end, last_end;
+};
+/* Key and size are the row's, the rest is what stands at its place, unverified.  A tombstone has size 0, and time 0 if it has no
+ * place.  Blocks.  DFS_EIO; DFS_ECORRUPT: the place is outside the file. */
+int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out);
+void version_reader_release(struct version_reader *r);
+
+#endif

@@ -1,0 +1,53 @@
+/* Folders by their disks: see store_health.h. */
+#include "volume/engine/store_health.h"
+
+#include "needle/check.h"
+#include "volume/engine/store_internal.h"
+
+uint32_t store_disk_of(const struct store *s, uint32_t dir_index)
+{
+    uint32_t first = 0;
+
+    CHECK(dir_index < s->location_count);
+    while (s->locations[first]->dev != s->locations[dir_index]->dev)
+        first++;
+    return first;
+}
+
+uint64_t store_disk_contention(struct store *s, uint32_t disk)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = disk; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
+        struct writeback_stats wb;
+
+        if (loc->dev != s->locations[disk]->dev || loc->writeback == NULL)
+            continue;
+        writeback_stats(loc->writeback, &wb);
+        sum += wb.paced_ns + atomic_load_explicit(&loc->slow_reads, memory_order_relaxed);
+    }
+    return sum;
+}
+
+int store_monitor_disks(struct store *s)
+{
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        int rc = disk_monitor_start(s->locations[i]->monitor);
+
+        if (rc != 0)
+            return rc;
+        atomic_store(&s->locations[i]->monitored, true);
+    }
+    return 0;
+}
+
+int store_disk_error(struct store *s, uint32_t index)
+{
+    return disk_monitor_status(s->locations[index]->monitor).error;
+}
+
+void store_clear_disk(struct store *s, uint32_t index)
+{
+    disk_monitor_clear(s->locations[index]->monitor);
+}

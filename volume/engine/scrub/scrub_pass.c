@@ -1,0 +1,307 @@
+/* A pass of scrub: read all, choose, write, and say what is left. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "volume/engine/append/writer_inbox.h"
+#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/scrub/scrub_run.h"
+#include "volume/engine/volume_vif.h"
+
+static const char *const state_words[] = {
+    [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
+    [RECORD_BAD_FRAME] = "has a wrong header or wrong lengths", [RECORD_UNREADABLE] = "cannot be read",
+    [RECORD_MISSING] = "would pass the end of the data",
+};
+
+static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, uint64_t key, bool repaired, const char *fmt, ...)
+{
+    char what[256];
+    va_list args;
+
+    va_start(args, fmt);
+    (void)vsnprintf(what, sizeof what, fmt, args);
+    va_end(args);
+    r->pass->found(r->pass->arg, key, repaired, what);
+}
+
+/* ---- reading ---- */
+
+/* Nobody needs the data of a dead record, but a scan of the .dat needs its lengths, and a tombstone's time decides what wins.  Some
+ * other writers' rows of deletions point at the record that they delete; those do not tile. */
+static bool dead_needs_repair(const struct scrub_run *r, const struct inspection *seen)
+{
+    uint64_t time_ns = seen->id.time_ns;
+    bool bad_time = seen->id.size == 0 && (time_ns == 0 || time_ns > r->newest_ns) && !scrub_time_is_possible(r, time_ns);
+
+    return r->contiguous && (seen->state > RECORD_BAD_DATA || bad_time);
+}
+
+static int read_row(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
+{
+    struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
+    int rc = scrub_inspect(r, row, &d->seen);
+
+    if (rc != 0)
+        return rc;
+    if (d->live && d->seen.state != RECORD_INTACT) {
+        known_records_forget(&r->gen->known, needle_offset_bytes(row->offset));
+        return scrub_add_suspect(r, d);
+    }
+    r->intact_count += d->seen.state == RECORD_INTACT;
+    *scrub_meta_sum_for(r, d) += d->seen.meta_sum;
+    b->found += d->live ? d->seen.hash : 0;
+    if (d->live || !dead_needs_repair(r, &d->seen))
+        return 0;
+    b->meta_unread = true;
+    return scrub_add_suspect(r, d);
+}
+
+/* ---- mending ---- */
+
+static int replace(struct scrub_run *r, const struct suspect *d)
+{
+    uint8_t *record;
+    int rc;
+
+    if (!suspect_is_repairable(d))
+        return DFS_ENOTFOUND;
+    if (!r->contiguous && !d->seen.header_agrees)
+        return DFS_ECORRUPT; /* it may be the row that is wrong */
+    rc = scrub_fetch_chosen(r, d, &record);
+    if (rc != 0)
+        return rc;
+    rc = scrub_write(r, needle_offset_bytes(d->seen.row.offset), record, scrub_record_bytes(r, &d->seen.row));
+    free(record);
+    return rc;
+}
+
+/* Somebody may have copied another file over this one.  Then nothing is written that no sister vouches for. */
+static bool is_same_file(const struct scrub_run *r)
+{
+    uint64_t speak_for = r->intact_count, against = 0;
+
+    for (uint32_t i = 0; i < r->suspect_count; i++) {
+        speak_for += r->suspects[i].live && suspect_is_repairable(&r->suspects[i]);
+        against += !suspect_is_repairable(&r->suspects[i]);
+    }
+    return speak_for > against;
+}
+
+static const char *outcome_words(const struct suspect *d, int rc)
+{
+    if (rc == 0)
+        return "mended";
+    if (rc == DFS_ENOTFOUND)
+        return d->peer_unreachable ? "kept: not every other copy can be asked" : "kept: no copy is sound";
+    return rc == DFS_ECORRUPT ? "kept: writing there might harm another record" : "kept: it cannot be written";
+}
+
+static int repair_record(struct scrub_run *r, const struct suspect *d, bool same_file)
+{
+    const struct idx_row *row = &d->seen.row;
+    int rc, end_rc;
+
+    if (d->seen.state == RECORD_INTACT && !suspect_is_repairable(d))
+        return 0;
+    if (!d->live && r->pass->part != NULL) {
+        r->pass->needs_all = true;
+        return 0;
+    }
+    rc = d->live ? replace(r, d) : same_file ? scrub_reframe(r, &d->seen) : DFS_ECORRUPT;
+    end_rc = rc == DFS_ESTALE ? rc : r->pass->pace(r->pass->arg, 0);
+    if (rc != 0 && end_rc != 0)
+        return end_rc;
+    report(r, d->live ? row->key : 0, rc == 0, "the %srecord of key %" PRIx64 " at %" PRIu64 " %s; %s", d->live ? "" : "dead ",
+           row->key, needle_offset_bytes(row->offset), state_words[d->seen.state], outcome_words(d, rc));
+    if (rc != 0)
+        scrub_part_add(&r->pass->left, digest_bucket_of(row->key));
+    r->pass->needs_all |= rc == DFS_ECORRUPT;
+    r->pass->irreparable |= rc == DFS_EIO;
+    return 0;
+}
+
+/* The .vif overrules the placement, and version 1 ignores the last two bytes. */
+static bool superblock_is_intact(const struct scrub_run *r, const uint8_t *there, const uint8_t *right)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    uint8_t meant[SUPERBLOCK_BYTES];
+    struct volume_vif vif;
+    struct superblock sb;
+
+    if (superblock_decode(bytes_of(there, SUPERBLOCK_BYTES), &sb) != 0)
+        return false;
+    if (volume_vif_read(volume_path(r->volume, ".vif", path), &vif) == 0 && vif.replication[0] != '\0')
+        sb.placement = r->sb.placement;
+    superblock_encode(&sb, meant);
+    return memcmp(meant, right, sizeof meant) == 0;
+}
+
+static int see_superblock(struct volume *v, void *arg)
+{
+    struct scrub_run *r = arg;
+
+    r->sb = v->sb;
+    return volume_gen_peek(v) == r->gen ? 0 : DFS_ESTALE;
+}
+
+/* The writer is asked after the disk: it may have configured the volume anew. */
+static int repair_superblock(struct scrub_run *r, bool same_file)
+{
+    uint8_t right[SUPERBLOCK_BYTES];
+    const uint8_t *there;
+    bool lost = false;
+    int rc;
+
+    direct_reader_invalidate(&r->dat);
+    rc = direct_reader_read(&r->dat, 0, sizeof right, &there, &lost);
+    if (rc == 0)
+        rc = volume_on_writer(r->volume, see_superblock, r);
+    superblock_encode(&r->sb, right);
+    if (rc != 0 || superblock_is_intact(r, there, right))
+        return rc;
+    rc = same_file ? scrub_write(r, 0, right, sizeof right) : DFS_ECORRUPT;
+    report(r, 0, rc == 0, "the superblock is not the one that was opened; %s", rc == 0 ? "mended" : "kept");
+    r->pass->needs_all |= rc != 0;
+    return 0;
+}
+
+/* A bucket that does not add up though no sister disputes a record: one that had changed was overwritten or deleted since, or
+ * there is no other copy to tell which it is. */
+static void check_digest(struct scrub_run *r)
+{
+    struct scrub_pass *pass = r->pass;
+
+    pass->needs_sum = !r->summed && r->index_intact;
+    for (uint32_t i = 0; r->summed && !r->overflows && i < DIGEST_BUCKETS; i++) {
+        struct scrub_bucket *b = &r->buckets[i];
+
+        if (b->meta_adds_up || scrub_part_has(&pass->left, i))
+            continue;
+        if (!b->peer_unreachable && (b->adds_up || !b->disputed)) {
+            pass->needs_sum |= !b->adds_up;
+            pass->needs_all |= b->meta_unread;
+            b->meta_accepted = !b->meta_unread;
+            continue;
+        }
+        report(r, 0, false, "a record in bucket %" PRIu32 " %s; kept: no other copy tells which", i, state_words[RECORD_INTACT]);
+        scrub_part_add(&pass->left, i);
+    }
+}
+
+/* On the writer.  The gap is closed by a pass that has read all of it. */
+static int update_meta_sums(struct volume *v, void *arg)
+{
+    struct scrub_run *r = arg;
+    struct meta_sums *l = &v->digest_state->kept.meta_sums;
+    bool closes = r->pass->part == NULL && l->gap_from < l->gap_to;
+
+    if (volume_gen_peek(v) != r->gen)
+        return DFS_ESTALE;
+    for (uint32_t i = 0; i < r->suspect_count; i++)
+        *scrub_meta_sum_for(r, &r->suspects[i]) += r->suspects[i].candidates[r->suspects[i].chosen].meta_sum;
+    for (uint32_t i = 0; i < DIGEST_BUCKETS; i++) {
+        const struct scrub_bucket *b = &r->buckets[i];
+        uint16_t error = b->meta_accepted ? (uint16_t)(b->meta_sums - r->meta_sums.sums[i]) : 0;
+
+        l->sums[i] += (uint16_t)(error + (closes ? b->gap_meta_sums : 0));
+        r->pass->meta_changed |= error != 0;
+    }
+    if (closes)
+        l->gap_from = l->gap_to = 0;
+    if (closes || r->pass->meta_changed)
+        atomic_store(&v->digest_state->unsaved, true);
+    return 0;
+}
+
+/* A vacuum that is under way may have copied a record before it was mended. */
+static int check_repairs_persist(struct volume *v, void *arg)
+{
+    return volume_gen_peek(v) == arg && v->vacuum == NULL ? 0 : DFS_ESTALE;
+}
+
+static int repair_all(struct scrub_run *r)
+{
+    bool same_file = is_same_file(r);
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i < r->suspect_count; i++)
+        rc = repair_record(r, &r->suspects[i], same_file);
+    if (rc == 0 && r->pass->part == NULL)
+        rc = repair_superblock(r, same_file);
+    return rc == 0 && r->suspect_count > 0 ? volume_on_writer(r->volume, check_repairs_persist, r->gen) : rc;
+}
+
+static void report_index_changed(struct scrub_run *r)
+{
+    report(r, 0, false, "the .idx is not the one that was written: unmount the volume, remove that file, and mount it again");
+    r->pass->irreparable = true;
+    r->summed = r->contiguous = false;
+}
+
+static void remove_appended(struct scrub_run *r, const struct file_changes *c)
+{
+    int rc = c->idx_appended > 0 || c->dat_appended > 0 ? scrub_remove_appended(r) : DFS_ESTALE;
+
+    if (rc == DFS_ESTALE)
+        return;
+    report(r, 0, rc == 0, "another process has appended %" PRIu64 " bytes to the .idx and %" PRIu64 " to the .dat; %s%s",
+           c->idx_appended, c->dat_appended, rc == 0 ? "removed" : "not removed: ", rc == 0 ? "" : dfs_err_text(rc));
+    r->pass->needs_all |= rc != 0;
+}
+
+static int run(struct scrub_run *r)
+{
+    struct file_changes changes = {0};
+    int rc = scrub_index_open(r);
+
+    if (rc == 0 || rc == DFS_ENOTFOUND)
+        (void)scrub_find_changes(r->volume, &changes);
+    if (rc == DFS_ENOTFOUND && changes.idx_replaced) {
+        report_index_changed(r);
+        return 0;
+    }
+    if (rc != 0)
+        return rc;
+    r->pass->rows = r->rows;
+    r->index_intact &= !changes.idx_replaced;
+    if (r->index_intact)
+        remove_appended(r, &changes);
+    else
+        report_index_changed(r);
+    rc = scrub_each_entry(r, read_row);
+    if (rc == 0)
+        rc = scrub_choose(r);
+    if (rc == 0)
+        rc = repair_all(r);
+    if (rc == 0)
+        check_digest(r);
+    if (rc == 0 && r->index_intact && !r->overflows)
+        rc = volume_on_writer(r->volume, update_meta_sums, r);
+    if (r->overflows)
+        report(r, 0, false, "more than %u records are corrupt; the others are left for the next pass", SCRUB_SUSPECTS_MAX);
+    r->pass->needs_all |= r->overflows;
+    return rc;
+}
+
+int store_scrub(struct store *s, struct scrub_pass *pass)
+{
+    struct scrub_run r = {.pass = pass, .volume = store_get(s, pass->volume_id)};
+    int rc;
+
+    if (r.volume == NULL)
+        return DFS_ENOVOLUME;
+    rc = run(&r);
+    if (direct_reader_has_failed(&r.dat) || direct_reader_has_failed(&r.idx)) {
+        report(&r, 0, false, "more than %u pages cannot be read; the rest was not looked at", DIRECT_READER_FAILED_READS_MAX);
+        pass->irreparable = pass->needs_all = true;
+        rc = 0;
+    }
+    scrub_index_close(&r);
+    free(r.suspects);
+    volume_unref(r.volume);
+    return rc;
+}

@@ -1,0 +1,103 @@
+/* See deaths.h. */
+#include "volume/engine/trash/dead_versions.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+
+/* Rows that are not live, in one share of the keys.  Neighbours stay together, because they do in the file. */
+#define PARTITION_ENTRIES    (1u << 18)
+#define NEIGHBOUR_BITS 10
+#define CANCEL_CHECK_ENTRIES 1024u
+
+struct scan {
+    struct replica_view *view;
+    const struct past_list *keys;
+    uint64_t since_ns, partition, partitions;
+    uint64_t recent_pos; /* no record in front of it is as late as since_ns */
+    uint64_t row, recent_row;
+    struct version_reader successors; /* they lie elsewhere in the file */
+    struct past_list list;
+};
+
+/* Until the records are read, their places stand in for their times. */
+static int add_row(struct scan *s, const struct idx_row *row)
+{
+    uint64_t pos = needle_offset_bytes(row->offset);
+
+    return past_add(&s->list, &(struct past){.key = row->key, .written_ns = pos, .pos = pos, .size = row->size, .kind = PAST_DEAD});
+}
+
+static int collect(void *arg, const struct idx_row *row)
+{
+    struct scan *s = arg;
+    struct idx_row live;
+
+    if (s->row++ >= s->recent_row)
+        s->recent_pos = min_u64(s->recent_pos, needle_offset_bytes(row->offset));
+    if (row->key == 0 || row->offset.units8 == 0 || rand_mix64(row->key >> NEIGHBOUR_BITS) % s->partitions != s->partition ||
+        (s->keys != NULL && past_of_key(s->keys, row->key).count == 0))
+        return 0;
+    int rc = replica_view_find(s->view, row->key, &live);
+    if (rc == 0 && live.offset.units8 == row->offset.units8)
+        return 0;
+    if (rc == 0)
+        rc = add_row(s, &live);
+    return rc == 0 || rc == DFS_ENOTFOUND ? add_row(s, row) : rc;
+}
+
+static struct idx_row row_of(const struct past *p)
+{
+    return (struct idx_row){p->key, needle_offset_of(p->pos), p->size};
+}
+
+/* One that gave way to an older version was never acknowledged; one that gave way to its own time was damaged. */
+static bool read_dead_version(struct scan *s, struct past *p, const struct past *next)
+{
+    struct idx_row row = row_of(p), next_row = row_of(next);
+    struct version_id id, successor;
+
+    if (p->key != next->key || p->pos == next->pos || next->pos < s->recent_pos || idx_row_deletes(&row))
+        return false;
+    if (version_read(&s->successors, &next_row, &successor) != 0 || successor.time_ns < s->since_ns ||
+        version_read(&s->view->reader, &row, &id) != 0)
+        return false;
+    *p = (struct past){p->key,  id.time_ns,  successor.time_ns, s->view->gen->revision, p->pos, id.cookie,
+                       id.size, id.checksum, PAST_DEAD};
+    return id.time_ns < successor.time_ns;
+}
+
+static int scan_partition(struct scan *s, int (*fn)(void *arg, struct past_list *dead), void *arg)
+{
+    struct past_list *l = &s->list;
+
+    s->row = l->count = 0;
+    int rc = replica_view_each_entry(s->view, 0, s->view->rows, collect, s);
+    past_sort(l);
+    for (size_t i = 0; i < l->count && rc == 0; i++) {
+        if (i + 1 == l->count || !read_dead_version(s, &l->v[i], &l->v[i + 1]))
+            l->v[i].kind = PAST_NONE;
+        rc = (i + 1) % CANCEL_CHECK_ENTRIES == 0 ? fn(arg, &(struct past_list){0}) : replica_access_error(s->view->volume);
+    }
+    past_sort(l);
+    return rc == 0 ? fn(arg, l) : rc;
+}
+
+int dead_versions_each(struct replica_view *view, uint64_t since_ns, const struct past_list *keys,
+                       int (*fn)(void *arg, struct past_list *dead), void *arg)
+{
+    struct scan s = {.view = view, .keys = keys, .since_ns = since_ns, .recent_pos = UINT64_MAX, .successors.gen = view->gen};
+    struct needle_map_stats stats;
+    int rc = 0;
+
+    s.recent_row = since_ns == 0 ? 0 : replica_view_entry_after(view, since_ns - 1);
+    if (view->gen->version != NEEDLE_V3 || s.recent_row >= view->rows)
+        return 0;
+    needle_map_stats(view->gen->map, &stats);
+    s.partitions = keys != NULL ? 1 : 1 + (view->rows - min_u64(view->rows, stats.live_count)) / PARTITION_ENTRIES;
+    for (; s.partition < s.partitions && rc == 0; s.partition++)
+        rc = scan_partition(&s, fn, arg);
+    version_reader_release(&s.successors);
+    free(s.list.v);
+    return rc;
+}

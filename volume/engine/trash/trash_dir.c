@@ -1,0 +1,291 @@
+/* See loft.h. */
+#include "volume/engine/trash/trash_dir.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/epoch.h"
+#include "volume/engine/location/location_names.h"
+
+#define NAME "dfs.attic"
+#define TIME_DIGITS 20
+#define STOP 1
+/* Kept free above -minFreeSpace for what is written between two looks: this part of the disk, or so many bytes if that is less. */
+#define HEADROOM_PARTS 20u
+#define HEADROOM_BYTES (1ull << 30)
+
+/* All folders of the process, because several may share a disk.  Read-locked while files go, so that a slow disk holds up no
+ * other.  Only the lock of the brakes is taken under it. */
+static pthread_rwlock_t attached_lock = PTHREAD_RWLOCK_INITIALIZER;
+static struct disk_location *attached;
+
+/* ---- names ---- */
+
+static const char *trash_dir_of(const struct disk_location *loc, char out[TRASH_PATH_MAX])
+{
+    (void)snprintf(out, TRASH_PATH_MAX, "%s/" NAME, loc->dir);
+    return out;
+}
+
+const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX])
+{
+    const char *dir = v->location->dir;
+
+    (void)snprintf(out, TRASH_PATH_MAX, "%s/" NAME "/%0*" PRIu64 "-%.255s%s", dir, TIME_DIGITS, time_ns, v->base + strlen(dir) + 1,
+                   suffix);
+    return out;
+}
+
+uint64_t trash_dir_horizon_ns(const struct disk_location *loc)
+{
+    uint64_t span_ns = loc->shared->options.trash_ns, now_ns = trash_guard_time_ns(&loc->trash_guard, span_ns);
+
+    return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, span_ns);
+}
+
+int trash_dir_create(struct disk_location *loc)
+{
+    char dir[TRASH_PATH_MAX];
+    int rc = disk_location_verify(loc);
+
+    if (rc == 0)
+        rc = disk_mkdir(trash_dir_of(loc, dir));
+    if (rc == 0)
+        atomic_store(&loc->has_trash, true);
+    return rc == DFS_EEXIST ? DFS_EREADONLY : rc;
+}
+
+int trash_dir_sync(const struct disk_location *loc)
+{
+    char dir[TRASH_PATH_MAX];
+    int rc = disk_sync_folder(trash_dir_of(loc, dir));
+
+    return rc == 0 ? disk_sync_folder(loc->dir) : rc;
+}
+
+struct walk {
+    struct disk_location *loc;
+    uint32_t volume_id;
+    trash_file_fn *fn;
+    void *arg;
+};
+
+static int visit(const char *name, void *arg)
+{
+    const struct walk *w = arg;
+    char path[TRASH_PATH_MAX];
+    struct trash_file f = {.loc = w->loc, .suffix = strrchr(name, '.'), .path = path};
+
+    if (strspn(name, "0123456789") != TIME_DIGITS || name[TIME_DIGITS] != '-' || f.suffix == NULL)
+        return 0;
+    f.time_ns = strtoull(name, NULL, 10);
+    f.base = bytes_of(name + TIME_DIGITS + 1, (size_t)(f.suffix - name) - TIME_DIGITS - 1);
+    if (volume_base_parse(f.base, &f.collection, &f.volume_id) != 0 || (w->volume_id != 0 && f.volume_id != w->volume_id))
+        return 0;
+    (void)snprintf(path, sizeof path, "%s/" NAME "/%s", w->loc->dir, name);
+    return w->fn(w->arg, &f);
+}
+
+int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn *fn, void *arg)
+{
+    char dir[TRASH_PATH_MAX];
+    struct stat st;
+    int rc = atomic_load(&loc->has_trash) ? disk_stat(trash_dir_of(loc, dir), &st) : DFS_ENOTFOUND;
+
+    if (rc == DFS_ENOTFOUND || (rc == 0 && !S_ISDIR(st.st_mode)))
+        return 0;
+    return disk_list(dir, visit, &(struct walk){loc, volume_id, fn, arg});
+}
+
+/* ---- room ---- */
+
+struct oldest {
+    struct disk_location *loc;
+    uint64_t time_ns;
+    char path[TRASH_PATH_MAX];
+};
+
+/* Notes of refused writes stay: they are tiny, and the writes may still be in a .dat. */
+static int note_oldest(void *arg, const struct trash_file *f)
+{
+    struct oldest *o = arg;
+
+    if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) == 0)
+        return 0;
+    if (o->loc == NULL || f->time_ns < o->time_ns) {
+        o->loc = f->loc;
+        o->time_ns = f->time_ns;
+        (void)snprintf(o->path, sizeof o->path, "%s", f->path);
+    }
+    return STOP;
+}
+
+static uint64_t free_bytes_of(const struct disk_location *loc)
+{
+    struct disk_space space;
+
+    return disk_space(loc->dir, &space) == 0 ? space.free_bytes : 0;
+}
+
+/* `first` has the brakes of all folders on its disk. */
+static bool remove_oldest_locked(struct disk_location *first)
+{
+    struct oldest o = {.loc = NULL};
+    struct stat st;
+
+    for (struct disk_location *loc = first; loc != NULL; loc = loc->next_trash)
+        if (loc->dev == first->dev && !loc->read_only)
+            (void)trash_dir_each(loc, 0, note_oldest, &o);
+    if (o.loc == NULL || disk_stat(o.path, &st) != 0)
+        return false;
+    uint64_t before = free_bytes_of(o.loc);
+    if (!trash_guard_allow_removal(&first->trash_guard, before) || disk_unlink(o.path) != 0)
+        return false;
+    uint64_t after = free_bytes_of(o.loc);
+    (void)trash_dir_sync(o.loc); /* some file systems free the blocks only then */
+    after = max_u64(after, free_bytes_of(o.loc));
+    trash_guard_note_removal(&first->trash_guard, (uint64_t)st.st_blocks * S_BLKSIZE, before, after);
+    atomic_fetch_add(&o.loc->trash_losses, 1);
+    log_warning("'%s' is removed before -undoDays are over: its disk needs the room", o.path);
+    if (!trash_guard_allow_removal(&first->trash_guard, after))
+        log_warning("removing files from '%s/" NAME "' frees no room, as under a snapshot: the others stay for now", o.loc->dir);
+    return true;
+}
+
+static bool remove_oldest(dev_t dev)
+{
+    bool removed = false;
+
+    pthread_rwlock_rdlock(&attached_lock);
+    struct disk_location *first = attached;
+    while (first != NULL && first->dev != dev)
+        first = first->next_trash;
+    if (first != NULL) {
+        pthread_mutex_lock(&first->trash_guard.lock);
+        removed = remove_oldest_locked(first);
+        pthread_mutex_unlock(&first->trash_guard.lock);
+    }
+    pthread_rwlock_unlock(&attached_lock);
+    return removed;
+}
+
+/* A folder that was low is well again a quarter above its mark. */
+static uint64_t kept_free(const struct disk_location *loc, const struct disk_space *space)
+{
+    const struct min_free *keep = &loc->shared->options.min_free[loc->index];
+    uint64_t mark = keep->bytes + (uint64_t)((double)space->total_bytes * keep->percent / 100);
+
+    return mark + mark / 4 + min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
+}
+
+uint64_t trash_dir_capacity(struct disk_location *loc)
+{
+    struct disk_space space;
+
+    if (disk_space(loc->dir, &space) != 0)
+        return UINT64_MAX; /* the write will tell */
+    uint64_t all = space.free_bytes + atomic_load(&loc->trash_bytes);
+    return all - min_u64(all, kept_free(loc, &space));
+}
+
+static int count_or_remove(void *bytes, const struct trash_file *f)
+{
+    bool over = f->time_ns < trash_dir_horizon_ns(f->loc) && !f->loc->read_only;
+    struct stat st;
+
+    if (!(over && disk_unlink(f->path) == 0) && disk_stat(f->path, &st) == 0)
+        *(uint64_t *)bytes += (uint64_t)st.st_size;
+    return 0;
+}
+
+static void expire_and_count(struct disk_location *loc)
+{
+    uint64_t bytes = 0;
+
+    if (trash_dir_each(loc, 0, count_or_remove, &bytes) == 0)
+        atomic_store(&loc->trash_bytes, bytes);
+}
+
+void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
+{
+    struct disk_space space;
+    uint64_t span_ns = loc->shared->options.trash_ns;
+    bool removed = false;
+
+    if (span_ns != 0 && trash_guard_follow_clock(&loc->trash_guard, span_ns))
+        log_warning("the clock has jumped ahead, or the server was down for long: '%s' keeps what it has for undo", loc->dir);
+    (void)epoch_reclaim(loc->shared->epoch); /* the old .dat of a vacuum may still take room that nobody needs */
+    expire_and_count(loc);
+    while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&
+           remove_oldest(loc->dev))
+        removed = true;
+    if (removed)
+        expire_and_count(loc);
+}
+
+/* ---- life ---- */
+
+static int remove_unfinished(void *arg, const struct trash_file *f)
+{
+    (void)arg;
+    return strcmp(f->suffix, TRASH_TEMP_SUFFIX) == 0 && !f->loc->read_only ? disk_unlink(f->path) : 0;
+}
+
+struct ages {
+    uint64_t oldest_ns, newest_ns;
+};
+
+static int note_age(void *arg, const struct trash_file *f)
+{
+    struct ages *a = arg;
+
+    if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) != 0)
+        *a = (struct ages){min_u64(a->oldest_ns, f->time_ns), f->time_ns};
+    return 0;
+}
+
+/* A file that should have gone long ago shows a jump since the server last ran.  Then only the newest one tells the time. */
+static uint64_t time_at_start(struct disk_location *loc)
+{
+    uint64_t now_ns = clock_wall_ns(), span_ns = loc->shared->options.trash_ns;
+    struct ages a = {now_ns, now_ns};
+
+    (void)trash_dir_each(loc, 0, note_age, &a);
+    return now_ns - a.oldest_ns > span_ns + trash_guard_jump_ns(span_ns) ? a.newest_ns : now_ns;
+}
+
+void trash_dir_attach(struct disk_location *loc)
+{
+    char dir[TRASH_PATH_MAX];
+    struct stat st;
+
+    if (!loc->shared->options.manages_trash)
+        return;
+    atomic_store(&loc->has_trash, disk_stat(trash_dir_of(loc, dir), &st) != DFS_ENOTFOUND);
+    (void)trash_dir_each(loc, 0, remove_unfinished, NULL);
+    trash_guard_set_time(&loc->trash_guard, time_at_start(loc));
+    pthread_mutex_init(&loc->trash_guard.lock, NULL);
+    pthread_rwlock_wrlock(&attached_lock);
+    loc->next_trash = attached;
+    attached = loc;
+    pthread_rwlock_unlock(&attached_lock);
+    disk_on_full(remove_oldest);
+}
+
+void trash_dir_detach(struct disk_location *loc)
+{
+    struct disk_location **link = &attached;
+
+    pthread_rwlock_wrlock(&attached_lock);
+    while (*link != NULL && *link != loc)
+        link = &(*link)->next_trash;
+    if (*link != NULL) {
+        *link = loc->next_trash;
+        pthread_mutex_destroy(&loc->trash_guard.lock);
+    }
+    pthread_rwlock_unlock(&attached_lock);
+}

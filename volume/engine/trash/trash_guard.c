@@ -1,0 +1,67 @@
+/* See brakes.h. */
+#include "volume/engine/trash/trash_guard.h"
+
+#include "needle/bytes.h"
+#include "net/sys/clock.h"
+
+/* Writers may have taken what one removal has freed, and small files do not show at all. */
+#define FUTILE_COUNT_MIN 2u
+#define FUTILE_BYTES_MIN (1u << 20)
+/* Then one more is tried after a pause, which doubles. */
+#define PAUSE_MS 3600000ull
+#define PAUSE_DOUBLINGS 8u
+
+/* ---- time ---- */
+
+void trash_guard_set_time(struct trash_guard *b, uint64_t time_ns)
+{
+    atomic_store(&b->clock_offset_ns, time_ns - clock_mono_ns());
+    atomic_store(&b->jumped_ns, 0);
+}
+
+static uint64_t without_jump(const struct trash_guard *b, uint64_t span_ns, uint64_t wall_ns)
+{
+    uint64_t offset_ns = atomic_load(&b->clock_offset_ns), steady_ns = clock_mono_ns() + offset_ns;
+
+    return offset_ns != 0 && wall_ns > steady_ns && wall_ns - steady_ns > trash_guard_jump_ns(span_ns) ? steady_ns : wall_ns;
+}
+
+uint64_t trash_guard_time_ns(const struct trash_guard *b, uint64_t span_ns)
+{
+    return without_jump(b, span_ns, clock_wall_ns());
+}
+
+bool trash_guard_follow_clock(struct trash_guard *b, uint64_t span_ns)
+{
+    uint64_t wall_ns = clock_wall_ns(), jumped_ns = atomic_load(&b->jumped_ns);
+
+    if (without_jump(b, span_ns, wall_ns) == wall_ns || (jumped_ns != 0 && clock_mono_ns() - jumped_ns >= span_ns)) {
+        trash_guard_set_time(b, wall_ns);
+        return false;
+    }
+    return jumped_ns == 0 && atomic_compare_exchange_strong(&b->jumped_ns, &jumped_ns, clock_mono_ns());
+}
+
+/* ---- room ---- */
+
+bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes)
+{
+    /* The room has come late; or so much is being written that nobody can tell. */
+    if (free_bytes >= b->free_bytes + b->futile_bytes / 2 || free_bytes + b->futile_bytes <= b->free_bytes)
+        b->futile_bytes = b->futile_count = 0;
+    return b->futile_count < FUTILE_COUNT_MIN ||
+           clock_mono_ms() - b->futile_ms >= PAUSE_MS << min_u64(b->futile_count - FUTILE_COUNT_MIN, PAUSE_DOUBLINGS);
+}
+
+void trash_guard_note_removal(struct trash_guard *b, uint64_t bytes, uint64_t free_before, uint64_t free_after)
+{
+    if (free_after > free_before + bytes / 2) {
+        b->futile_bytes = b->futile_count = 0;
+        return;
+    }
+    if (b->futile_bytes == 0)
+        b->free_bytes = free_before;
+    b->futile_bytes += bytes;
+    b->futile_count += b->futile_bytes >= FUTILE_BYTES_MIN;
+    b->futile_ms = clock_mono_ms();
+}

@@ -1,0 +1,309 @@
+/* The past versions of a volume, in its .dat and in its boxes: see attic.h. */
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/trash/dead_versions.h"
+#include "volume/engine/trash/intake.h"
+#include "volume/engine/trash/segment.h"
+#include "volume/engine/trash/trash_dir.h"
+
+/* ---- listing ---- */
+
+struct listing {
+    struct replica_view view;
+    uint64_t last_key;
+    past_fn *fn;
+    void *arg;
+};
+
+static int show_live(struct listing *l, uint64_t key)
+{
+    struct version_id id;
+    struct idx_row row;
+    int rc = replica_view_find(&l->view, key, &row);
+
+    l->last_key = key;
+    if (rc == 0)
+        rc = version_read(&l->view.reader, &row, &id);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    return l->fn(l->arg, &(struct past){key, id.time_ns, 0, 0, 0, id.cookie, id.size, id.checksum, PAST_LIVE});
+}
+
+static int show(void *arg, const struct past *p)
+{
+    struct listing *l = arg;
+    int rc = p->kind == PAST_DEAD && p->key != l->last_key ? show_live(l, p->key) : 0;
+
+    return rc == 0 ? l->fn(l->arg, p) : rc;
+}
+
+static int show_all(void *arg, struct past_list *dead)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < dead->count && rc == 0; i++)
+        rc = show(arg, &dead->v[i]);
+    return rc;
+}
+
+int trash_each(struct store *s, const struct trash_query *q, past_fn *fn, void *arg)
+{
+    struct listing l = {.fn = fn, .arg = arg};
+    int rc = replica_view_open(s, q->volume_id, &l.view);
+
+    if (rc != 0)
+        return rc;
+    uint64_t since_ns = q->any_age ? q->since_ns : max_u64(q->since_ns, trash_dir_horizon_ns(l.view.volume->location));
+    for (size_t i = 0; q->keys != NULL && i < q->keys->count && rc == 0; i++)
+        rc = show_live(&l, q->keys->v[i].key);
+    if (rc == 0)
+        rc = dead_versions_each(&l.view, since_ns, q->keys, show_all, &l);
+    if (rc == 0)
+        rc = segment_each(l.view.volume, since_ns, q->keys, show, &l);
+    replica_view_close(&l.view);
+    return rc;
+}
+
+static bool same_write(const struct past *a, const struct past *b)
+{
+    return a->key == b->key && a->written_ns == b->written_ns;
+}
+
+static int take_new_place(void *arg, const struct past *p)
+{
+    struct past *wanted = arg;
+
+    if (p->kind == PAST_DEAD && same_write(p, wanted) && p->size == wanted->size)
+        *wanted = *p;
+    return 0;
+}
+
+/* The boxes come first: they are searched, while the .dat costs a walk over its whole index for each file of an undo. */
+int trash_relocate(struct store *s, uint32_t volume_id, struct past *p)
+{
+    struct trash_query q = {.volume_id = volume_id, .keys = &(struct past_list){.v = p, .count = 1}};
+    struct volume *v = store_get(s, volume_id);
+    int rc = v != NULL ? segment_each(v, p->died_ns, q.keys, take_new_place, p) : DFS_ENOVOLUME;
+
+    volume_unref(v);
+    return rc != 0 || past_is_in_segment(p) ? rc : trash_each(s, &q, take_new_place, p);
+}
+
+/* A refused write strikes its dead version, too. */
+static int drop_if_present(void *list, const struct past *had)
+{
+    struct past_list *l = list;
+
+    for (size_t i = past_seek(l, had->key, had->written_ns); i < l->count && same_write(&l->v[i], had); i++)
+        if (l->v[i].kind == had->kind || had->kind == PAST_REFUSED)
+            l->v[i].kind = PAST_NONE;
+    return 0;
+}
+
+static uint64_t earliest_died_ns(const struct past_list *list)
+{
+    uint64_t time_ns = UINT64_MAX;
+
+    for (size_t i = 0; i < list->count; i++)
+        if (list->v[i].kind == PAST_DEAD)
+            time_ns = min_u64(time_ns, list->v[i].died_ns);
+    return time_ns;
+}
+
+int trash_keep_missing(struct store *s, uint32_t volume_id, struct past_list *list)
+{
+    struct trash_query q = {.volume_id = volume_id, .since_ns = earliest_died_ns(list)};
+
+    for (size_t i = list->count; i-- > 1;)
+        if (same_write(&list->v[i], &list->v[i - 1]))
+            list->v[i].kind = PAST_NONE;
+    int rc = list->count > 0 ? trash_each(s, &q, drop_if_present, list) : 0;
+    past_sort(list);
+    return rc;
+}
+
+/* ---- reading ---- */
+
+struct reader {
+    struct volume_gen *gen;
+    uint64_t segment; /* that fd is of */
+    int fd;
+};
+
+static int read_part(struct reader *r, const struct past *p, uint64_t offset, size_t n, char *out)
+{
+    char path[TRASH_PATH_MAX];
+    int rc = 0;
+
+    if (!past_is_in_segment(p) && p->file != r->gen->revision)
+        return DFS_ESTALE;
+    if (past_is_in_segment(p) && (p->file != r->segment || r->fd == -1)) {
+        disk_close(&r->fd);
+        r->segment = p->file;
+        rc = disk_open(trash_dir_path(r->gen->volume, p->file, TRASH_SEGMENT_SUFFIX, path), O_RDONLY, &r->fd);
+    }
+    if (rc == 0)
+        rc = past_is_in_segment(p) ? disk_read(r->fd, out, n, p->pos + offset, NULL)
+                                   : volume_gen_read(r->gen, out, n, p->pos + offset);
+    if (rc != DFS_EIO && rc != DFS_ESHORT && rc != DFS_ENOTFOUND)
+        return rc;
+    memset(out, 0, n);
+    return 0;
+}
+
+static int read_span(struct volume_gen *g, const struct trash_span *span, char *out)
+{
+    struct reader r = {.gen = g, .fd = -1};
+    uint64_t offset = span->offset;
+    size_t done = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < span->count && offset < past_bytes(&span->versions[i]) && rc == 0; i++, offset = 0) {
+        size_t n = min_u64(past_bytes(&span->versions[i]) - offset, span->n - done);
+
+        rc = read_part(&r, &span->versions[i], offset, n, out + done);
+        done += n;
+    }
+    disk_close(&r.fd);
+    return rc == 0 && done < span->n ? DFS_EINVAL : rc;
+}
+
+int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *span, char *out)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct volume_gen *g = v != NULL ? volume_gen_ref(v) : NULL;
+    int rc = g != NULL ? read_span(g, span, out) : DFS_ENOVOLUME;
+
+    volume_gen_unref(g);
+    volume_unref(v);
+    return rc;
+}
+
+/* ---- keeping ---- */
+
+static int by_died_ns_descending(const void *a, const void *b)
+{
+    const struct past *x = a, *y = b;
+
+    return (x->died_ns < y->died_ns) - (x->died_ns > y->died_ns);
+}
+
+/* Returns the bytes of those that stay. */
+static uint64_t keep_what_fits(struct past_list *list, uint64_t room)
+{
+    uint64_t bytes = 0;
+
+    qsort(list->v, list->count, sizeof *list->v, by_died_ns_descending);
+    for (struct past *p = list->v; p < list->v + list->count; p++) {
+        if (PAST_ROW_BYTES + past_bytes(p) <= room - bytes)
+            bytes += PAST_ROW_BYTES + past_bytes(p);
+        else
+            p->kind = PAST_NONE;
+    }
+    past_sort(list);
+    return bytes;
+}
+
+static bool name_fits(const struct volume *v)
+{
+    char path[TRASH_PATH_MAX];
+
+    return strlen(strrchr(trash_dir_path(v, 0, TRASH_SEGMENT_SUFFIX, path), '/') + 1) <= NAME_MAX;
+}
+
+static int put(struct volume *v, struct past_list *list, trash_source_fn *source, void *arg)
+{
+    past_sort(list);
+    size_t wanted = list->count;
+    if (wanted == 0)
+        return 0;
+    trash_dir_evict(v->location, keep_what_fits(list, name_fits(v) ? trash_dir_capacity(v->location) : 0));
+    int rc = list->count > 0 ? segment_write(v, list, source, arg) : 0;
+    bool lasts = rc == DFS_ENOSPC || rc == DFS_EREADONLY; /* to wait for its end would stop every vacuum and repair */
+    size_t lost = lasts ? wanted : wanted - list->count;
+    if (lost > 0) {
+        const char *why = rc == DFS_EREADONLY ? "dfs.attic cannot be written" : "there is no room";
+
+        atomic_fetch_add(&v->location->trash_losses, 1);
+        log_warning("%zu deleted or overwritten files of '%s' are not kept for undo: %s", lost, v->base,
+                    name_fits(v) ? why : "its name is too long");
+    }
+    trash_dir_evict(v->location, 0);
+    return lasts ? 0 : rc;
+}
+
+int trash_put(struct store *s, uint32_t volume_id, struct past_list *list, trash_source_fn *source, void *arg)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    uint64_t horizon_ns = trash_dir_horizon_ns(v->location);
+    for (size_t i = 0; i < list->count; i++) {
+        struct past *p = &list->v[i];
+
+        if (p->kind == PAST_REFUSED)
+            segment_record_rollback(v, p->key, p->written_ns);
+        if (p->kind != PAST_DEAD || p->died_ns < horizon_ns)
+            p->kind = PAST_NONE;
+    }
+    int rc = put(v, list, source, arg);
+    volume_unref(v);
+    return rc;
+}
+
+void trash_count_loss(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v != NULL)
+        atomic_fetch_add(&v->location->trash_losses, 1);
+    volume_unref(v);
+}
+
+struct taking {
+    struct replica_view view;
+    int (*pace)(void *arg, uint64_t bytes);
+    void *arg;
+};
+
+static int read_paced(void *arg, const struct trash_span *span, char *out)
+{
+    struct taking *t = arg;
+    int rc = t->pace(t->arg, span->n);
+
+    return rc == 0 ? read_span(t->view.gen, span, out) : rc;
+}
+
+/* A vacuum that was not committed has left its box.  Where that may not be read, its versions are boxed twice. */
+static int take(void *arg, struct past_list *dead)
+{
+    struct taking *t = arg;
+    int rc =
+        dead->count == 0 ? t->pace(t->arg, 0) : segment_each(t->view.volume, earliest_died_ns(dead), NULL, drop_if_present, dead);
+
+    return rc == 0 || rc == DFS_EREADONLY ? put(t->view.volume, dead, read_paced, t) : rc;
+}
+
+int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), void *arg)
+{
+    struct taking t = {.pace = pace, .arg = arg};
+
+    if (v->shared->options.trash_ns == 0)
+        return 0;
+    int rc = replica_view_open(v->location->store, v->id, &t.view);
+    if (rc != 0)
+        return rc;
+    rc = dead_versions_each(&t.view, trash_dir_horizon_ns(v->location), NULL, take, &t);
+    replica_view_close(&t.view);
+    if (rc != DFS_ETOOBIG)
+        return rc;
+    log_warning("a few files of '%s' have too many versions: not all are kept for undo", v->base);
+    return 0;
+}

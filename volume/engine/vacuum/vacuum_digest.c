@@ -1,0 +1,54 @@
+/* What a vacuum owes the volume's ledger (replica/digest_state.h).  Writer thread.
+ *
+ * INVARIANT: no tombstone and no expired needle leaves the files unless its time is up to digest_state_keep_after() and up to
+ * forgot_ns, and in a strict set both are on the disk before that. */
+#include "needle/err.h"
+#include "volume/engine/injected_bugs.h"
+#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/vacuum/vacuum_run.h"
+
+int vacuum_digest_start(struct vacuum *r)
+{
+    struct digest_state *l = r->volume->digest_state;
+
+    if (digest_state_blocks_vacuum(l))
+        return DFS_EBUSY;
+    r->reader.gen = r->gen;
+    r->inherited_ns = l->kept.inherited_ns;
+    r->keep_after_ns = digest_state_keep_after(l);
+    digest_state_marks(l, &r->marks);
+    return 0;
+}
+
+int vacuum_digest_save(struct vacuum *r)
+{
+    struct volume *v = r->volume;
+    struct digest_state *l = v->digest_state;
+    struct digest_successor successor = {.named = true, .idx_bytes = r->idx_bytes, .idx_crc = r->idx_crc};
+
+    if (digest_state_guard(l).backfilling || r->forgot_ns > digest_state_keep_after(l))
+        return DFS_EBUSY; /* its set has changed meanwhile */
+    if (injected_bug != BUG_VACUUM_DROPS_TOMBSTONES)
+        l->kept.forgot_ns = max_u64(l->kept.forgot_ns, r->forgot_ns);
+    digest_state_publish(l);
+    return digest_state_guard(l).generation != 0 ? volume_index_save_digest(v, &successor) : 0;
+}
+
+void vacuum_digest_publish(const struct vacuum *r)
+{
+    struct digest_state *l = r->volume->digest_state;
+    uint64_t before = l->digest;
+
+    for (uint32_t i = 0; i < DIGEST_BUCKETS; i++)
+        digest_state_adjust(l, i, -r->expired[i]);
+    if (l->digest != before) {
+        l->kept.summed &= r->inherited_ns == l->kept.inherited_ns;
+        l->changes++;
+        l->steps_from_ns = max_u64(l->steps_from_ns, r->forgot_ns);
+    }
+    digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that no sister can be given must not beat her record */
+    l->kept.marks = r->marks;
+    l->rows = vacuum_copy_rows(r);
+    l->kept.meta_sums = (struct meta_sums){.rows = l->rows, .gap_to = l->rows};
+    digest_state_publish(l);
+}
