@@ -6,10 +6,10 @@
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
-#include "volume/handlers.h"
 #include "volume/health/disk_clear.h"
-#include "volume/health/phases.h"
 #include "volume/health/volume_status.h"
+#include "volume/http/handlers.h"
+#include "volume/http/phases.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/replica/replica_params.h"
 

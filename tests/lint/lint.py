@@ -42,7 +42,7 @@ MAY_INCLUDE = {
 }
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = {'volume', *(f'volume/{part}' for part in (
-    'grpc', 'health', 'heartbeat', 'legacy', 'maintenance', 'read', 'repair', 'replica', 'sets', 'undelete', 'write'))}
+    'base', 'grpc', 'health', 'heartbeat', 'http', 'legacy', 'maintenance', 'read', 'repair', 'replica', 'sets', 'undelete', 'write'))}
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
     'append', 'location', 'map', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (

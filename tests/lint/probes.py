@@ -32,8 +32,8 @@ def ring(folders):
 
 def probes():
     """(what is broken, {file: lines to add}, what lint has to say)"""
-    yield 'the engine includes the server', {'volume/engine/extra.h': include('volume/handlers.h')}, 'includes "volume/handlers.h"'
-    yield 'the same by a detour', {'volume/engine/extra.h': include('net/../volume/handlers.h')}, 'not written from the root'
+    yield 'the engine includes the server', {'volume/engine/extra.h': include('volume/http/handlers.h')}, 'includes "volume/http/handlers.h"'
+    yield 'the same by a detour', {'volume/engine/extra.h': include('net/../volume/http/handlers.h')}, 'not written from the root'
     yield 'the engine calls the server', {ENGINE: function('probe', 'of_server')}, f'uses of_server of {SERVER}'
     yield 'the server calls into the engine', {SERVER: function('probe', 'of_engine')}, 'of_engine is inside the engine'
     for path in ('volume/extra.h', 'volume/read/extra.h', 'conf/extra.h', *sorted(lint.ENGINE_FACE), 'volume/engine/volume_info.h'):

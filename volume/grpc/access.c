@@ -6,7 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 #define POLL_MS 100u

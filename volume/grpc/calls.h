@@ -3,7 +3,7 @@
 #define DFS_VOLUME_GRPC_CALLS_H
 
 #include "net/pb/volume.pb-c.h"
-#include "volume/grpc/rpc.h"
+#include "volume/base/rpc.h"
 
 #define SERVICE "/volume_server_pb.VolumeServer/"
 #define REQUEST(name) &volume_server_pb__##name##_request__descriptor

@@ -5,11 +5,11 @@
 #include "net/grpc/grpc_caller.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/base/budget.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
-#include "volume/maintenance/budget.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 #define PROGRESS_BYTES (128u << 20)

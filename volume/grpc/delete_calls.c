@@ -3,7 +3,7 @@
 
 #include "needle/err.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/write/batch_delete.h"
 
 #define BATCH_MESSAGE_MAX (8u << 20)

@@ -3,10 +3,10 @@
 
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
+#include "volume/base/budget.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
-#include "volume/maintenance/budget.h"
+#include "volume/http/handlers.h"
 
 #define ANY_REVISION UINT32_MAX
 

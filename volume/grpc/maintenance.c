@@ -7,7 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define FILE_BYTES_MAX 256u
 

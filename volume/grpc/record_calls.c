@@ -9,7 +9,7 @@
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/json_query.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 static int read_record(struct rpc *c, struct raw_volume *r, uint64_t pos, uint32_t size, struct bytes *record)

@@ -5,7 +5,7 @@
 #include "needle/err.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 
 #define DETAILS_MAX 1000u

@@ -8,9 +8,9 @@
 #include "net/sys/log.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
-#include "volume/handlers.h"
 #include "volume/health/volume_status.h"
 #include "volume/heartbeat/heartbeat.h"
+#include "volume/http/handlers.h"
 
 static int server_status(struct rpc *c)
 {

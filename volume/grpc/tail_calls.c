@@ -5,10 +5,10 @@
 
 #include "needle/err.h"
 #include "net/grpc/grpc_caller.h"
+#include "volume/base/budget.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
-#include "volume/maintenance/budget.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 #define TAIL_PIECE_BYTES (2u << 20)

@@ -3,7 +3,7 @@
 #include "net/sys/log.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 
 #define PROGRESS_BYTES (64u << 20)

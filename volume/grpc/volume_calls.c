@@ -5,7 +5,7 @@
 #include "net/sys/log.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 static int allocate(struct rpc *c)

@@ -7,7 +7,7 @@
 #include "net/health/advice.h"
 #include "net/sys/disk_monitor.h"
 #include "volume/engine/store_health.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u

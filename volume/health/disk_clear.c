@@ -5,7 +5,7 @@
 
 #include "net/sys/disk_monitor.h"
 #include "volume/engine/store_health.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 void disk_clear_request(struct http_req *r)
 {

@@ -7,10 +7,10 @@
 #include "net/health/certificate.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
-#include "volume/handlers.h"
 #include "volume/health/peers.h"
 #include "volume/health/volumes.h"
 #include "volume/heartbeat/heartbeat.h"
+#include "volume/http/handlers.h"
 
 #define EVERY_MS 1000u
 /* Masters hear of a new kind of finding at once, and of new figures after so many rounds. */

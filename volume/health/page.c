@@ -6,9 +6,9 @@
 #include "needle/err.h"
 #include "net/page/html.h"
 #include "net/sys/clock.h"
-#include "volume/handlers.h"
 #include "volume/health/health_check.h"
 #include "volume/health/volumes.h"
+#include "volume/http/handlers.h"
 
 /* ---- history ---- */
 

@@ -11,7 +11,7 @@
 #include "net/health/peer_probe.h"
 #include "net/http/http_client.h"
 #include "net/sys/work.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define EVERY_MS 3000u
 #define DEADLINE_MS 3000u

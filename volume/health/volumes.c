@@ -5,7 +5,7 @@
 
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/sets/sets.h"
 

@@ -10,11 +10,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/handlers.h"
+#include "volume/base/fence.h"
 #include "volume/health/health_check.h"
-#include "volume/heartbeat/fence.h"
 #include "volume/heartbeat/heartbeat_message.h"
 #include "volume/heartbeat/master_link.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"

@@ -10,7 +10,7 @@
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets_lifecycle.h"
 
 /* A volume whose superblock has not been read yet cannot be told: the master would file it under the wrong replication and ttl, and

@@ -9,9 +9,9 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
-#include "volume/handlers.h"
+#include "volume/base/budget.h"
+#include "volume/http/handlers.h"
 #include "volume/legacy/legacy_replica.h"
-#include "volume/maintenance/budget.h"
 
 #define CLOCKS_APART_NS_MAX 1000000000u
 #define CALL_COST_BYTES 4096u

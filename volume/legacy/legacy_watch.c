@@ -8,7 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/legacy/legacy_compare.h"
 
 #define TICK_MS 1000u

@@ -14,9 +14,9 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "volume/base/budget.h"
 #include "volume/engine/store_health.h"
-#include "volume/handlers.h"
-#include "volume/maintenance/budget.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/disk_threads.h"
 #include "volume/sets/sets.h"
 

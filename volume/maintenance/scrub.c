@@ -14,7 +14,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/text/jsonw.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/dir_watch.h"
 #include "volume/maintenance/disk_threads.h"
 #include "volume/maintenance/scrub_state.h"

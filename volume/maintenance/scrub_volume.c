@@ -5,9 +5,9 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/handlers.h"
+#include "volume/base/budget.h"
+#include "volume/http/handlers.h"
 #include "volume/legacy/legacy_replica.h"
-#include "volume/maintenance/budget.h"
 #include "volume/repair/fetch.h"
 
 /* Faults of a pass, of each outcome, that get a line of their own. */

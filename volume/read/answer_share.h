@@ -9,7 +9,7 @@
 #ifndef DFS_VOLUME_READ_ANSWER_SHARE_H
 #define DFS_VOLUME_READ_ANSWER_SHARE_H
 
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define ANSWER_SLOW_MS 5000u
 /* The system keeps no more than this of such an answer beside it, before it is sent. */

@@ -10,8 +10,8 @@
 #include "needle/err.h"
 #include "net/auth/tokens.h"
 #include "net/text/ascii.h"
-#include "volume/health/phases.h"
-#include "volume/manifest_load.h"
+#include "volume/http/manifest_load.h"
+#include "volume/http/phases.h"
 #include "volume/read/image_response.h"
 #include "volume/sets/sets_read.h"
 

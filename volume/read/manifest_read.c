@@ -16,7 +16,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
-#include "volume/manifest_load.h"
+#include "volume/http/manifest_load.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/relay.h"
 #include "volume/sets/sets_read.h"

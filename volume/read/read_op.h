@@ -7,7 +7,7 @@
 #define DFS_VOLUME_READ_READ_OP_H
 
 #include "net/sys/rand.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/read/read_eligibility.h"
 
 #define READ_SPARES_MAX 64u

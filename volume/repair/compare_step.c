@@ -2,7 +2,7 @@
 #include "volume/repair/compare_step.h"
 
 #include "needle/err.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t cut_ns)
 {

@@ -4,7 +4,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 /* A cut is closed so long after its time: a third member's write may be on its way, and would have to be sent again. */
 #define RIPE_NS               (100 * REPAIR_NS_PER_MS)

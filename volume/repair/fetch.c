@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/handlers.h"
-#include "volume/maintenance/budget.h"
+#include "volume/base/budget.h"
+#include "volume/http/handlers.h"
 
 #define STEP_BYTES_MIN (128u << 10)
 

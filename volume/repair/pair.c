@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define QUICK_QUEUE_BYTES (4u << 20)
 /* While an answer is waited for: between two looks at the set. */

@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/repair/pull.h"
 
 static int send_counted(struct rpc *c, const ProtobufCMessage *answer)

@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_REPAIR_PEER_CALLS_H
 #define DFS_VOLUME_REPAIR_PEER_CALLS_H
 
-#include "volume/grpc/rpc.h"
+#include "volume/base/rpc.h"
 
 extern const struct rpc_method peer_calls[];
 

@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/fetch.h"
 

@@ -10,7 +10,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/repair/round.h"
 #include "volume/repair/worker.h"
 

@@ -5,7 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 /* Writes and undos from before a cut have to be sent again, so it lies further back than they take. */
 #define WATERMARK_LAG_NS   (2000 * REPAIR_NS_PER_MS)

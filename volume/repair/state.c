@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
-#include "volume/handlers.h"
-#include "volume/maintenance/budget.h"
+#include "volume/base/budget.h"
+#include "volume/http/handlers.h"
 #include "volume/repair/wire.h"
 
 #define ASK_FOR_SET_MS 2000u

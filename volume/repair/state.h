@@ -8,9 +8,9 @@
 #include <stdatomic.h>
 
 #include "net/metrics.h"
+#include "volume/base/stamps.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_entries.h"
-#include "volume/replica/stamps.h"
 #include "volume/sets/sets.h"
 
 #define REPAIR_WORKERS      7u

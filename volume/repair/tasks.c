@@ -8,12 +8,12 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/injected_bugs.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/digest_compare.h"
 #include "volume/repair/merge_walk.h"
 #include "volume/repair/reconcile.h"
-#include "volume/undelete/trash_backfill.h"
+#include "volume/repair/trash_backfill.h"
 
 static void report(struct pair *p, DfsPb__CopyState state, const char *why)
 {

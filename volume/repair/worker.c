@@ -5,7 +5,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/repair/round.h"
 #include "volume/repair/tasks.h"
 

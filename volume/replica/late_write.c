@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/replica/stamps.h"
+#include "volume/base/stamps.h"
 
 static void on_written(struct needle_write *w, int rc);
 

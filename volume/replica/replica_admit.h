@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_REPLICA_REPLICA_ADMIT_H
 #define DFS_VOLUME_REPLICA_REPLICA_ADMIT_H
 
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/replica/replica_params.h"
 
 /* For a generation that a sister has heard of first. */

@@ -5,7 +5,7 @@
 
 #include "needle/crc.h"
 #include "net/text/ascii.h"
-#include "volume/replica/stamps.h"
+#include "volume/base/stamps.h"
 
 static char *put_number(char *w, const char *before, uint64_t v)
 {

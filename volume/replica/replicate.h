@@ -19,7 +19,7 @@
 #ifndef DFS_VOLUME_REPLICA_REPLICATE_H
 #define DFS_VOLUME_REPLICA_REPLICATE_H
 
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/replica/fid_turns.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_body.h"

@@ -8,10 +8,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/base/budget.h"
+#include "volume/base/fence.h"
 #include "volume/engine/store_replica.h"
-#include "volume/handlers.h"
-#include "volume/heartbeat/fence.h"
-#include "volume/maintenance/budget.h"
+#include "volume/http/handlers.h"
 
 #define REPORTS_MAX 512u /* in one beat */
 #define UNSENT_MAX (8u << 20)

@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/store_quarantine.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/leader_stream.h"
 #include "volume/sets/set_queries.h"
 #include "volume/sets/set_tasks.h"

@@ -13,7 +13,7 @@
 
 #include "net/pb/sets.pb-c.h"
 #include "net/sys/loop.h"
-#include "volume/heartbeat/volume_lookup.h"
+#include "volume/base/volume_lookup.h"
 
 #define SET_MEMBERS_MAX 32u
 

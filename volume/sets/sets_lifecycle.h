@@ -3,7 +3,7 @@
 #define DFS_VOLUME_SETS_SETS_LIFECYCLE_H
 
 #include "net/text/jsonw.h"
-#include "volume/grpc/rpc.h"
+#include "volume/base/rpc.h"
 #include "volume/sets/sets.h"
 
 /* Reads the folders' sets and guards their volumes; before these are loaded.  `master` gives the masters to ask.  Blocks.

@@ -4,7 +4,7 @@
 
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/sets/sets_lifecycle.h"
 
 static void put_set(struct volume_server *server, uint32_t volume_id, struct jsonw *w)

@@ -3,7 +3,7 @@
 #define DFS_VOLUME_UNDELETE_RESTORE_H
 
 #include "needle/needle.h"
-#include "volume/grpc/rpc.h"
+#include "volume/base/rpc.h"
 
 /* Reads the version that the request names into memory, verifies it, and returns what use() does.  DFS_ECORRUPT. */
 int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n, struct bytes data));

@@ -6,7 +6,7 @@
 #ifndef DFS_VOLUME_WRITE_BATCH_DELETE_H
 #define DFS_VOLUME_WRITE_BATCH_DELETE_H
 
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define BATCH_DELETE_PARALLEL 64u
 #define BATCH_DELETE_VOLUMES 64u /* of which is remembered that their replicas are all there */

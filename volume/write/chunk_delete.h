@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_WRITE_CHUNK_DELETE_H
 #define DFS_VOLUME_WRITE_CHUNK_DELETE_H
 
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/manifest.h"
 
 #define CHUNK_DELETE_PARALLEL 8u

@@ -12,7 +12,7 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
-#include "volume/health/phases.h"
+#include "volume/http/phases.h"
 #include "volume/manifest.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_admit.h"

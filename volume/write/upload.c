@@ -13,7 +13,7 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
-#include "volume/health/phases.h"
+#include "volume/http/phases.h"
 #include "volume/manifest.h"
 #include "volume/replica/replica_body.h"
 

@@ -6,7 +6,7 @@
 #define DFS_VOLUME_WRITE_UPLOAD_H
 
 #include "net/http/multipart.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/replica/replica_params.h"
 
 /* A form may be so much longer than the file in it. */

@@ -1,5 +1,5 @@
 /* Whose calls a volume server carries out, and what it remembers of that after a restart. */
-#include "volume/heartbeat/fence.h"
+#include "volume/base/fence.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

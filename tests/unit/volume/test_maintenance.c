@@ -1,8 +1,8 @@
 /* The budget of a disk, on a clock that moves only by sleeping; the spread of scrubs, and the file that keeps it. */
 #include "net/sys/clock.h"
 #include "tests/unit/engine/unit.h"
+#include "volume/base/budget.h"
 #include "volume/engine/store_internal.h"
-#include "volume/maintenance/budget.h"
 #include "volume/maintenance/scrub_state.h"
 
 #define MB (1ull << 20)

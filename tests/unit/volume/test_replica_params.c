@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "volume/base/stamps.h"
 #include "volume/replica/replica_params.h"
-#include "volume/replica/stamps.h"
 
 static struct needle sample(void)
 {

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "needle/err.h"
-#include "volume/replica/replica_suspects.h"
+#include "volume/base/replica_suspects.h"
 
 static void only_silence_counts(void **state)
 {

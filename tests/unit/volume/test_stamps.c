@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "net/sys/clock.h"
-#include "volume/replica/stamps.h"
+#include "volume/base/stamps.h"
 
 #define SECOND 1000000000ull
 #define HOUR (3600 * SECOND)

@@ -3,8 +3,8 @@
  * A method is one function.  It sends its answer with rpc_send(), once or as a stream, and returns 0 or an error, which ends the
  * call.  The connections are on a loop of their own, so that copies of volumes do not hold up heartbeats.  When a caller goes
  * away, its method runs on until it looks. */
-#ifndef DFS_VOLUME_GRPC_RPC_H
-#define DFS_VOLUME_GRPC_RPC_H
+#ifndef DFS_VOLUME_BASE_RPC_H
+#define DFS_VOLUME_BASE_RPC_H
 
 #include "net/grpc/grpc.h"
 
@@ -28,7 +28,7 @@ struct rpc {
 
 enum rpc_effect {
     RPC_LOOKS,
-    RPC_CHANGES, /* a deposed master is refused: volume/heartbeat/fence.h */
+    RPC_CHANGES, /* a deposed master is refused: volume/base/fence.h */
     RPC_WRITES,  /* the same, and everybody is refused in maintenance mode */
 };
 

@@ -1,5 +1,5 @@
 /* See inherit.h. */
-#include "volume/undelete/trash_backfill.h"
+#include "volume/repair/trash_backfill.h"
 
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/calls.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define GLANCE_MS 200u
 #define SILENCE_MS 600000u /* a list may take a seek for each version */

@@ -8,8 +8,8 @@
  *
  * Cluster and term are kept in each folder that belongs to the cluster.  Where they cannot be written they hold until the server
  * ends: a full disk must not stop the deletions that would make room.  Any thread. */
-#ifndef DFS_VOLUME_HEARTBEAT_FENCE_H
-#define DFS_VOLUME_HEARTBEAT_FENCE_H
+#ifndef DFS_VOLUME_BASE_FENCE_H
+#define DFS_VOLUME_BASE_FENCE_H
 
 #include <stdbool.h>
 #include <stddef.h>

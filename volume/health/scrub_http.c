@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 
 static int order_all(struct volume_server *s, uint32_t *ordered)

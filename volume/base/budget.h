@@ -1,6 +1,6 @@
 /* How fast repair, scrub, moves and vacuum may use a disk, all together: -backgroundMBps.  Any thread. */
-#ifndef DFS_VOLUME_MAINTENANCE_BUDGET_H
-#define DFS_VOLUME_MAINTENANCE_BUDGET_H
+#ifndef DFS_VOLUME_BASE_BUDGET_H
+#define DFS_VOLUME_BASE_BUDGET_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* A short list: it is nearly always empty. */
-#include "volume/replica/replica_suspects.h"
+#include "volume/base/replica_suspects.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Cluster and term, in memory and in the folders: see fence.h. */
-#include "volume/heartbeat/fence.h"
+#include "volume/base/fence.h"
 
 #include <inttypes.h>
 #include <pthread.h>

@@ -1,5 +1,5 @@
 /* See stamps.h. */
-#include "volume/replica/stamps.h"
+#include "volume/base/stamps.h"
 
 #include "needle/bytes.h"
 #include "net/sys/clock.h"

@@ -1,6 +1,6 @@
 /* Counters of the volume daemon, under the names that SeaweedFS's dashboards read.  Any thread. */
-#ifndef DFS_VOLUME_HEALTH_SERVER_METRICS_H
-#define DFS_VOLUME_HEALTH_SERVER_METRICS_H
+#ifndef DFS_VOLUME_HTTP_SERVER_METRICS_H
+#define DFS_VOLUME_HTTP_SERVER_METRICS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  *
  * Every request runs on the loop of its connection.  What hangs on r->user begins with a struct vs_request, which says who
  * takes the body and who cleans up.  A read that is answered at once leaves r->user empty: the hot path allocates nothing. */
-#ifndef DFS_VOLUME_HANDLERS_H
-#define DFS_VOLUME_HANDLERS_H
+#ifndef DFS_VOLUME_HTTP_HANDLERS_H
+#define DFS_VOLUME_HTTP_HANDLERS_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -19,13 +19,13 @@
 #include "net/metrics.h"
 #include "net/sys/work.h"
 #include "net/version.h"
+#include "volume/base/replica_suspects.h"
+#include "volume/base/stamps.h"
+#include "volume/base/volume_lookup.h"
 #include "volume/engine/needle_io.h"
-#include "volume/health/phases.h"
-#include "volume/health/server_metrics.h"
-#include "volume/heartbeat/volume_lookup.h"
-#include "volume/in_flight.h"
-#include "volume/replica/replica_suspects.h"
-#include "volume/replica/stamps.h"
+#include "volume/http/in_flight.h"
+#include "volume/http/phases.h"
+#include "volume/http/server_metrics.h"
 #include "volume/volume_server.h"
 
 #define VS_SERVER_HEADER "dfs Volume " DFS_VERSION

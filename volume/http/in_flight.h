@@ -6,8 +6,8 @@
  * bytes.  Its client is looked at twice a second, and leaves the line when it has gone.
  *
  * Any loop; a place belongs to the loop of its request. */
-#ifndef DFS_VOLUME_IN_FLIGHT_H
-#define DFS_VOLUME_IN_FLIGHT_H
+#ifndef DFS_VOLUME_HTTP_IN_FLIGHT_H
+#define DFS_VOLUME_HTTP_IN_FLIGHT_H
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 /* What all handlers share: path and query, headers, and the words of a refusal. */
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* A job goes from the gRPC loop to the place of its method, and from there over the control loop back.  So what a method has
  * changed is on its way to the master before the caller hears of it.  Only the gRPC loop touches the call and frees the job. */
-#include "volume/grpc/rpc.h"
+#include "volume/base/rpc.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -12,8 +12,8 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_packed.h"
 #include "net/sys/thread.h"
-#include "volume/handlers.h"
-#include "volume/heartbeat/fence.h"
+#include "volume/base/fence.h"
+#include "volume/http/handlers.h"
 
 #define METHODS_MAX 96u
 #define UNSENT_BYTES_MAX (1u << 20) /* in the job, and as much in the call: from there on it promises on_writable */

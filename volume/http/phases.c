@@ -1,4 +1,4 @@
-#include "volume/health/phases.h"
+#include "volume/http/phases.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -6,7 +6,7 @@
 
 #include "net/http/access_log.h"
 #include "net/text/jsonw.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 
 #define NS_PER_MS 1000000u
 #define LOG_EVERY_MS 100u

@@ -1,6 +1,6 @@
 /* Where the time of a request went, and what the slow ones waited for.  A read from the page cache notes nothing. */
-#ifndef DFS_VOLUME_HEALTH_PHASES_H
-#define DFS_VOLUME_HEALTH_PHASES_H
+#ifndef DFS_VOLUME_HTTP_PHASES_H
+#define DFS_VOLUME_HTTP_PHASES_H
 
 #include "net/sys/log.h"
 #include "volume/engine/needle_io.h"

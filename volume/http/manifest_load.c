@@ -1,5 +1,5 @@
 /* Parsing manifests off the loop: see manifest_load.h. */
-#include "volume/manifest_load.h"
+#include "volume/http/manifest_load.h"
 
 #include "needle/check.h"
 #include "needle/err.h"

@@ -1,5 +1,5 @@
 /* The daemon's counters, and the text that /metrics makes of them. */
-#include "volume/health/server_metrics.h"
+#include "volume/http/server_metrics.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #include "net/health/process_metrics.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
-#include "volume/handlers.h"
 #include "volume/health/health_check.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
 

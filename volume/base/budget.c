@@ -1,5 +1,5 @@
 /* See budget.h. */
-#include "volume/maintenance/budget.h"
+#include "volume/base/budget.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

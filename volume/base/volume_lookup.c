@@ -1,5 +1,5 @@
 /* A small hash table for each loop, and the asker that all of them share. */
-#include "volume/heartbeat/volume_lookup.h"
+#include "volume/base/volume_lookup.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

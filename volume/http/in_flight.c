@@ -1,9 +1,9 @@
 /* Turns by a count of bytes: see in_flight.h. */
-#include "volume/in_flight.h"
+#include "volume/http/in_flight.h"
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/health/phases.h"
+#include "volume/http/phases.h"
 
 #define LOOK_MS 500u
 

@@ -1,10 +1,10 @@
 /* A stored manifest, parsed where it keeps nobody waiting: a short one at once, a long one (gigabytes in small chunks make
  * megabytes of JSON) by the work pool.  Embedded in its owner; loop thread. */
-#ifndef DFS_VOLUME_MANIFEST_LOAD_H
-#define DFS_VOLUME_MANIFEST_LOAD_H
+#ifndef DFS_VOLUME_HTTP_MANIFEST_LOAD_H
+#define DFS_VOLUME_HTTP_MANIFEST_LOAD_H
 
 #include "net/sys/work.h"
-#include "volume/handlers.h"
+#include "volume/http/handlers.h"
 #include "volume/manifest.h"
 
 /* For needle_read.whole_bytes, to read a manifest: its JSON, and what a record has around it. */

@@ -1,6 +1,6 @@
 /* A copy that fills takes over what its source could bring back, so that undo outlasts a repair or a move. */
-#ifndef DFS_VOLUME_UNDELETE_TRASH_BACKFILL_H
-#define DFS_VOLUME_UNDELETE_TRASH_BACKFILL_H
+#ifndef DFS_VOLUME_REPAIR_TRASH_BACKFILL_H
+#define DFS_VOLUME_REPAIR_TRASH_BACKFILL_H
 
 #include "volume/repair/pair.h"
 

@@ -3,8 +3,8 @@
  * While a replica is suspected, writes that need it are refused at once, except one every REPLICA_PROBE_MS, which tries it.  Any
  * answer ends the suspicion.  It also ends when nothing was tried for REPLICA_SUSPECT_MS: the server may have been back for long.
  * A refused connection is known at once and is not remembered here.  One table for each loop; its thread only. */
-#ifndef DFS_VOLUME_REPLICA_REPLICA_SUSPECTS_H
-#define DFS_VOLUME_REPLICA_REPLICA_SUSPECTS_H
+#ifndef DFS_VOLUME_BASE_REPLICA_SUSPECTS_H
+#define DFS_VOLUME_BASE_REPLICA_SUSPECTS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  *
  * The clock is the wall clock, but never behind a time that it has given or seen.  From such a time it runs on a sixteenth too slow
  * until the wall clock has caught up: cuts must keep coming when a sister's clock is an hour ahead. */
-#ifndef DFS_VOLUME_REPLICA_STAMPS_H
-#define DFS_VOLUME_REPLICA_STAMPS_H
+#ifndef DFS_VOLUME_BASE_STAMPS_H
+#define DFS_VOLUME_BASE_STAMPS_H
 
 #include <pthread.h>
 #include <stdatomic.h>

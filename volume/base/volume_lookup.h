@@ -7,8 +7,8 @@
  *
  * The asker keeps the last answer for each volume.  While no master answers, that is what the loops get: where volumes are does not
  * change without a master, and the servers that are named still say themselves whether they have the volume. */
-#ifndef DFS_VOLUME_HEARTBEAT_VOLUME_LOOKUP_H
-#define DFS_VOLUME_HEARTBEAT_VOLUME_LOOKUP_H
+#ifndef DFS_VOLUME_BASE_VOLUME_LOOKUP_H
+#define DFS_VOLUME_BASE_VOLUME_LOOKUP_H
 
 #include <stdbool.h>
 #include <stdint.h>
