@@ -2,42 +2,42 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/undo/attics.h"
+#include "cli/undo/trash_client.h"
 #include "cli/undo/undo.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
 
 struct purging {
-    struct attics attics;
+    struct trash_client trash_client;
     struct fids chunks;
     bool at_chunks;
 };
 
 /* Without a whole copy, one that was set aside may be all that is left. */
-static bool is_whole_or_meant_to_go(struct attics *a, struct holdings volume)
+static bool is_whole_or_meant_to_go(struct trash_client *a, struct holdings volume)
 {
     HOLDINGS_EACH(h, volume)
-        if (h->member || h->foreign)
+        if (h->member || h->legacy)
             return true;
-    json_t *set = attics_set(a, volume.first->volume_id);
+    json_t *set = trash_replica_set(a, volume.first->volume_id);
     bool wanted = json_array_size(json_object_get(set, "Sets")) > 0;
     json_decref(set);
     return !wanted;
 }
 
 /* files: NULL = all.  The holdings of a server follow one another. */
-static bool purge_everywhere(struct attics *a, struct holdings volume, const struct past_list *files)
+static bool purge_everywhere(struct trash_client *a, struct holdings volume, const struct past_list *files)
 {
     bool done = true;
 
     HOLDINGS_EACH(h, volume) {
         if (h != volume.first && h[-1].server == h->server)
             continue;
-        if (h->foreign)
-            ATTICS_FAIL(a, "%s cannot purge: it runs another program; vacuum volume %u there", h->server->url, h->volume_id);
-        else if (!a->o->dry_run && attics_call(a, h, ATTIC_SERVICE "Purge", (DfsPb__AtticRequest){0}, files, NULL, NULL) != 0)
-            ATTICS_FAIL(a, "not purged on %s", a->why);
+        if (h->legacy)
+            TRASH_FAIL(a, "%s cannot purge: it runs another program; vacuum volume %u there", h->server->url, h->volume_id);
+        else if (!a->o->dry_run && trash_call(a, h, ATTIC_SERVICE "Purge", (DfsPb__AtticRequest){0}, files, NULL, NULL) != 0)
+            TRASH_FAIL(a, "not purged on %s", a->why);
         else
             continue;
         done = false;
@@ -45,20 +45,20 @@ static bool purge_everywhere(struct attics *a, struct holdings volume, const str
     return done;
 }
 
-static const char *verb(const struct attics *a)
+static const char *verb(const struct trash_client *a)
 {
     return a->o->dry_run ? "would be purged" : a->status == 0 ? "purged" : "purged on the servers that answered";
 }
 
-static void purge_volume(struct attics *a, struct holdings volume)
+static void purge_volume(struct trash_client *a, struct holdings volume)
 {
     if (!is_whole_or_meant_to_go(a, volume))
-        ATTICS_FAIL(a, "volume %u has no whole copy at present, and is left as it is", volume.first->volume_id);
+        TRASH_FAIL(a, "volume %u has no whole copy at present, and is left as it is", volume.first->volume_id);
     else if (purge_everywhere(a, volume, NULL))
         printf("Volume %u: all that was deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
 }
 
-static void tell(struct attics *a, struct holdings volume, const struct past *file, struct past_list versions)
+static void tell(struct trash_client *a, struct holdings volume, const struct past *file, struct past_list versions)
 {
     uint64_t count = 0, last_ns = UINT64_MAX;
     bool live = false;
@@ -72,7 +72,7 @@ static void tell(struct attics *a, struct holdings volume, const struct past *fi
         count += p->kind == PAST_DEAD && p->written_ns != last_ns;
         last_ns = p->written_ns;
     }
-    bool chunk = CONTAINER_OF(a, struct purging, attics)->at_chunks;
+    bool chunk = CONTAINER_OF(a, struct purging, trash_client)->at_chunks;
     const char *remark = "";
     if (live && chunk)
         remark = " It is still there, as after an overwrite: if no file needs it any more, `dfs delete` it and purge it.";
@@ -80,35 +80,35 @@ static void tell(struct attics *a, struct holdings volume, const struct past *fi
         remark = " The file itself is still there: to remove it, `dfs delete` it and purge again.";
     else if (count == 0 && !chunk)
         remark = " Nothing is kept under this id: it is gone already, or the id is wrong.";
-    printf("%s%s: %s %s.%s\n", chunk ? "The chunk " : "", attics_fid(volume, file).text,
+    printf("%s%s: %s %s.%s\n", chunk ? "The chunk " : "", trash_fid(volume, file).text,
            phrase_count(count, "past version", "past versions").text, verb(a), remark);
 }
 
-static void purge_files(struct attics *a, struct holdings volume, const struct past_list *files)
+static void purge_files(struct trash_client *a, struct holdings volume, const struct past_list *files)
 {
     struct past_list all = {0};
 
-    if (attics_list(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
+    if (trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
         for (size_t i = 0; i < files->count; i++)
             tell(a, volume, &files->v[i], past_of_key(&all, files->v[i].key));
     free(all.v);
 }
 
-static void find_chunks(struct attics *a, struct holdings volume, const struct past_list *files)
+static void find_chunks(struct trash_client *a, struct holdings volume, const struct past_list *files)
 {
-    struct fids *chunks = &CONTAINER_OF(a, struct purging, attics)->chunks;
+    struct fids *chunks = &CONTAINER_OF(a, struct purging, trash_client)->chunks;
     struct past_list all = {0};
 
-    (void)attics_list(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all);
+    (void)trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all);
     for (size_t i = 0; i < all.count; i++) {
         const struct past *p = &all.v[i];
         struct past_list named = past_of_key(files, p->key);
 
         if (p->kind != PAST_DEAD || named.count == 0 || named.v->cookie != p->cookie)
             continue;
-        int rc = attics_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, p, chunks);
+        int rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, p, chunks);
         if (rc != 0 && rc != DFS_ECORRUPT)
-            ATTICS_FAIL(a, "cannot tell whether %s has chunks: %s", attics_fid(volume, p).text, a->why);
+            TRASH_FAIL(a, "cannot tell whether %s has chunks: %s", trash_fid(volume, p).text, a->why);
     }
     free(all.v);
 }
@@ -116,36 +116,36 @@ static void find_chunks(struct attics *a, struct holdings volume, const struct p
 /* A manifest stays until its chunks are gone everywhere: the next run finds them by it. */
 static void purge_named(struct purging *p)
 {
-    struct attics *a = &p->attics;
+    struct trash_client *a = &p->trash_client;
     int before = a->status;
 
     a->status = 0;
-    attics_each_of(a, a->named, find_chunks);
+    trash_each_volume_of(a, a->named, find_chunks);
     bool all_known = a->status == 0;
     a->status |= before;
     p->at_chunks = true;
     if (all_known)
-        attics_each_of(a, p->chunks, purge_files);
+        trash_each_volume_of(a, p->chunks, purge_files);
     p->at_chunks = false;
     if (all_known && (a->status == 0 || p->chunks.count == 0))
-        attics_each_of(a, a->named, purge_files);
+        trash_each_volume_of(a, a->named, purge_files);
     else
-        ATTICS_FAIL(a, "the files that were named are not purged yet");
+        TRASH_FAIL(a, "the files that were named are not purged yet");
     free(p->chunks.v);
 }
 
 int tool_purge(const struct tool_options *o, int argc, char **argv)
 {
-    struct purging p = {.attics = {.tool = "purge", .o = o}};
-    struct attics *a = &p.attics;
+    struct purging p = {.trash_client = {.tool = "purge", .o = o}};
+    struct trash_client *a = &p.trash_client;
 
     if ((argc > 0) + (o->collection[0] != '\0') + o->purge_all != 1)
         return tool_usage("purge", "name one of these: file ids, a -collection, or -all");
-    if (!attics_open(a, argc, argv, true))
-        return attics_close(a);
+    if (!trash_client_open(a, argc, argv, true))
+        return trash_client_close(a);
     if (argc > 0)
         purge_named(&p);
-    else if (!attics_each(a, purge_volume))
+    else if (!trash_each_volume(a, purge_volume))
         printf("No server that is up has anything of it.\n");
-    return attics_close(a);
+    return trash_client_close(a);
 }

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/undo/attics.h"
 #include "cli/undo/since.h"
+#include "cli/undo/trash_client.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -20,16 +20,16 @@
 #define LEVEL_OF_SETS 2 /* from which on the masters have one for each volume of dfs */
 
 struct undoing {
-    struct attics attics;
+    struct trash_client trash_client;
     uint64_t since_ns; /* 0: the last change of each file */
     uint64_t files, volumes;
     bool waited_in_vain;
     bool met_drop; /* while one is under way the masters take in no volume of its collection */
 };
 
-static struct undoing *undoing_of(struct attics *a)
+static struct undoing *undoing_of(struct trash_client *a)
 {
-    return CONTAINER_OF(a, struct undoing, attics);
+    return CONTAINER_OF(a, struct undoing, trash_client);
 }
 
 /* ---- files ---- */
@@ -64,13 +64,13 @@ static struct choice choose(struct past_list versions, const struct past *named,
 }
 
 /* A copy that is silent for a second has writes refused, and whoever runs the same command again would undo what did come back. */
-static int write_anew(struct attics *a, struct holdings volume, struct choice c)
+static int write_anew(struct trash_client *a, struct holdings volume, struct choice c)
 {
     DfsPb__AtticRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
     uint64_t until_ms = clock_mono_ms() + REFUSED_S * 1000;
 
     for (bool first = true;; first = false) {
-        int rc = attics_call_version(a, volume, ATTIC_SERVICE "Restore", q, c.dead, NULL);
+        int rc = trash_call_version(a, volume, ATTIC_SERVICE "Restore", q, c.dead, NULL);
 
         if (rc != DFS_EBUSY || undoing_of(a)->waited_in_vain)
             return rc;
@@ -81,52 +81,52 @@ static int write_anew(struct attics *a, struct holdings volume, struct choice c)
     }
 }
 
-static bool restore(struct attics *a, struct holdings volume, struct choice c)
+static bool restore(struct trash_client *a, struct holdings volume, struct choice c)
 {
     if (a->o->dry_run || write_anew(a, volume, c) == 0)
         return true;
-    ATTICS_FAIL(a, "cannot bring %s back: %s", attics_fid(volume, c.dead).text, a->why);
+    TRASH_FAIL(a, "cannot bring %s back: %s", trash_fid(volume, c.dead).text, a->why);
     return false;
 }
 
-static void undo_chunks(struct attics *a, struct holdings volume, const struct past_list *chunks)
+static void undo_chunks(struct trash_client *a, struct holdings volume, const struct past_list *chunks)
 {
     struct past_list all = {0};
-    bool ok = attics_list(a, volume, (DfsPb__AtticRequest){0}, chunks, &all);
+    bool ok = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, chunks, &all);
 
     for (size_t i = 0; i < chunks->count && ok; i++) {
         struct choice c = choose(past_of_key(&all, chunks->v[i].key), &chunks->v[i], 0);
 
         if (c.live == NULL && c.dead == NULL)
-            ATTICS_FAIL(a, "the chunk %s is not kept", attics_fid(volume, &chunks->v[i]).text);
+            TRASH_FAIL(a, "the chunk %s is not kept", trash_fid(volume, &chunks->v[i]).text);
         ok = c.live != NULL || (c.dead != NULL && restore(a, volume, c));
     }
     free(all.v);
 }
 
 /* A manifest comes back after its chunks, or not at all. */
-static bool bring_chunks(struct attics *a, struct holdings volume, const struct past *dead)
+static bool bring_chunks(struct trash_client *a, struct holdings volume, const struct past *dead)
 {
     struct fids chunks = {0};
-    int before = a->status, rc = attics_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, dead, &chunks);
+    int before = a->status, rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, dead, &chunks);
 
     a->status = 0;
     if (rc == 0)
-        attics_each_of(a, chunks, undo_chunks);
+        trash_each_volume_of(a, chunks, undo_chunks);
     free(chunks.v);
     bool ok = rc == 0 && a->status == 0;
     a->status = before;
     if (!ok)
-        ATTICS_FAIL(a, "cannot bring %s back: %s", attics_fid(volume, dead).text, rc != 0 ? a->why : "a chunk of it is missing");
+        TRASH_FAIL(a, "cannot bring %s back: %s", trash_fid(volume, dead).text, rc != 0 ? a->why : "a chunk of it is missing");
     return ok;
 }
 
-static void undo_file(struct attics *a, struct holdings volume, struct choice c)
+static void undo_file(struct trash_client *a, struct holdings volume, struct choice c)
 {
     if (c.dead == NULL || same_content(c.dead, c.live) || !bring_chunks(a, volume, c.dead) || !restore(a, volume, c))
         return;
     undoing_of(a)->files++;
-    printf("%s %s as written at %s", attics_fid(volume, c.dead).text, a->o->dry_run ? "would come back" : "is back",
+    printf("%s %s as written at %s", trash_fid(volume, c.dead).text, a->o->dry_run ? "would come back" : "is back",
            phrase_time(c.dead->written_ns / NS_PER_S).text);
     if (c.live != NULL)
         printf(", in place of the version of %s.\n", phrase_time(c.live->written_ns / NS_PER_S).text);
@@ -134,28 +134,29 @@ static void undo_file(struct attics *a, struct holdings volume, struct choice c)
         printf("; it went at %s.\n", phrase_time(c.dead->died_ns / NS_PER_S).text);
 }
 
-static void undo_named(struct attics *a, struct holdings volume, const struct past_list *files)
+static void undo_named(struct trash_client *a, struct holdings volume, const struct past_list *files)
 {
     struct past_list all = {0};
-    bool listed = attics_list(a, volume, (DfsPb__AtticRequest){0}, files, &all);
+    bool listed = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, files, &all);
 
     for (size_t i = 0; i < files->count && listed; i++) {
         struct choice c = choose(past_of_key(&all, files->v[i].key), &files->v[i], undoing_of(a)->since_ns);
 
         if (c.dead == NULL)
-            ATTICS_FAIL(a, "%s: %s", attics_fid(volume, &files->v[i]).text,
-                        c.live != NULL && c.live->cookie == files->v[i].cookie ? "it is there, and no such earlier version is kept"
-                        : "no such version is kept: the id is wrong, or it is too old, was purged, or had to make room");
+            TRASH_FAIL(a, "%s: %s", trash_fid(volume, &files->v[i]).text,
+                       c.live != NULL && c.live->cookie == files->v[i].cookie
+                           ? "it is there, and no such earlier version is kept"
+                           : "no such version is kept: the id is wrong, or it is too old, was purged, or had to make room");
         undo_file(a, volume, c);
     }
     free(all.v);
 }
 
 /* All ages are asked for: a copy that was away takes a version's death for later than it was, and only its sister knows better. */
-static void undo_recent(struct attics *a, struct holdings volume)
+static void undo_recent(struct trash_client *a, struct holdings volume)
 {
     struct past_list all = {0};
-    bool listed = attics_list(a, volume, (DfsPb__AtticRequest){0}, NULL, &all);
+    bool listed = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, NULL, &all);
 
     for (size_t i = 0; i < all.count && listed;) {
         struct past_list versions = past_of_key(&all, all.v[i].key);
@@ -169,18 +170,18 @@ static void undo_recent(struct attics *a, struct holdings volume)
 /* ---- dropped volumes ---- */
 
 /* The masters take its files for a volume again only when all members have given theirs up, or are gone. */
-static bool await_drop(struct attics *a, uint32_t volume_id)
+static bool await_drop(struct trash_client *a, uint32_t volume_id)
 {
     char waited_for[ADDR_TEXT_MAX];
 
     for (int look = 0; look < (a->status == 0 ? SET_LOOKS : 1); look++) {
-        json_t *set = attics_set(a, volume_id), *left = json_object_get(set, "Leftover");
+        json_t *set = trash_replica_set(a, volume_id), *left = json_object_get(set, "Leftover");
 
         waited_for[0] = '\0';
         for (size_t i = 0; i < json_array_size(left); i++) {
             const char *url = json_string_value(json_array_get(left, i));
 
-            if (url != NULL && !attics_gone_for_good(a, set, url))
+            if (url != NULL && !trash_server_is_retired(a, set, url))
                 (void)snprintf(waited_for, sizeof waited_for, "%s", url);
         }
         json_decref(set);
@@ -188,14 +189,14 @@ static bool await_drop(struct attics *a, uint32_t volume_id)
             return true;
         clock_sleep_ms(SET_PAUSE_MS);
     }
-    ATTICS_FAIL(a, "volume %u waits for %s, which may have its newest copy", volume_id, waited_for);
+    TRASH_FAIL(a, "volume %u waits for %s, which may have its newest copy", volume_id, waited_for);
     return false;
 }
 
 /* From the moment of its drop, which the servers carry out later, until the masters have taken it in again. */
-static bool lacks_set(struct attics *a, uint32_t volume_id)
+static bool lacks_set(struct trash_client *a, uint32_t volume_id)
 {
-    json_t *set = attics_set(a, volume_id);
+    json_t *set = trash_replica_set(a, volume_id);
     bool lacks = json_integer_value(json_object_get(set, "Level")) >= LEVEL_OF_SETS &&
                  json_array_size(json_object_get(set, "Sets")) == 0;
 
@@ -203,20 +204,20 @@ static bool lacks_set(struct attics *a, uint32_t volume_id)
     return lacks;
 }
 
-static void await_set(struct attics *a, uint32_t volume_id)
+static void await_set(struct trash_client *a, uint32_t volume_id)
 {
     for (int look = 0; look < (undoing_of(a)->met_drop ? LOOKS_IN_A_DROP : SET_LOOKS); look++) {
         if (!lacks_set(a, volume_id))
             return;
         clock_sleep_ms(SET_PAUSE_MS);
     }
-    ATTICS_FAIL(a, "the masters do not list volume %u yet: see `dfs cluster status`", volume_id);
+    TRASH_FAIL(a, "the masters do not list volume %u yet: see `dfs cluster status`", volume_id);
 }
 
 /* Copies that were behind stay where they are; repair makes new ones. */
-static uint32_t return_equals(struct attics *a, struct holdings volume, const struct holding *best)
+static uint32_t return_equals(struct trash_client *a, struct holdings volume, const struct holding *best)
 {
-    const struct attic_server *last = NULL;
+    const struct trash_server *last = NULL;
     uint32_t copies = 0;
 
     HOLDINGS_EACH(h, volume) {
@@ -224,17 +225,17 @@ static uint32_t return_equals(struct attics *a, struct holdings volume, const st
             continue;
         DfsPb__AtticRequest q = {.time_ns = h->dropped_ns};
         last = h->server;
-        h->member = !a->o->dry_run && attics_call(a, h, ATTIC_SERVICE "Return", q, NULL, NULL, NULL) == 0;
+        h->member = !a->o->dry_run && trash_call(a, h, ATTIC_SERVICE "Return", q, NULL, NULL, NULL) == 0;
         if (h->member || a->o->dry_run)
             copies++;
         else
-            ATTICS_FAIL(a, "cannot bring a copy of volume %u back: %s", h->volume_id, a->why);
+            TRASH_FAIL(a, "cannot bring a copy of volume %u back: %s", h->volume_id, a->why);
     }
     return copies;
 }
 
 /* Returns whether it is served now. */
-static bool undo_drop(struct attics *a, struct holdings volume, const struct holding *best)
+static bool undo_drop(struct trash_client *a, struct holdings volume, const struct holding *best)
 {
     uint32_t id = best->volume_id;
     uint32_t copies = await_drop(a, id) ? return_equals(a, volume, best) : 0;
@@ -256,7 +257,7 @@ static bool is_better(const struct holding *h, const struct holding *than)
     return h->newest_ns != than->newest_ns ? h->newest_ns > than->newest_ns : h->dropped_ns < than->dropped_ns;
 }
 
-static void undo_volume(struct attics *a, struct holdings volume)
+static void undo_volume(struct trash_client *a, struct holdings volume)
 {
     uint64_t since_ns = undoing_of(a)->since_ns;
     const struct holding *best = NULL;
@@ -264,13 +265,13 @@ static void undo_volume(struct attics *a, struct holdings volume)
 
     HOLDINGS_EACH(h, volume) {
         served |= h->served;
-        by_dfs |= h->served && !h->foreign;
+        by_dfs |= h->served && !h->legacy;
         if (h->dropped_ns != 0 && (best == NULL || is_better(h, best)))
             best = h;
     }
     if (by_dfs && lacks_set(a, volume.first->volume_id)) {
         undoing_of(a)->met_drop = true;
-        ATTICS_FAIL(a, "volume %u is still being dropped, or is refused by the masters: run this again", volume.first->volume_id);
+        TRASH_FAIL(a, "volume %u is still being dropped, or is refused by the masters: run this again", volume.first->volume_id);
         return;
     }
     if (!served && best != NULL && best->dropped_ns >= since_ns)
@@ -283,16 +284,16 @@ static void undo_volume(struct attics *a, struct holdings volume)
 
 static void run(struct undoing *u)
 {
-    struct attics *a = &u->attics;
+    struct trash_client *a = &u->trash_client;
 
     if (u->since_ns != 0)
         printf("Looking at what went since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
     if (a->named.count > 0)
-        attics_each_of(a, a->named, undo_named);
-    else if (!attics_each(a, undo_volume) && a->o->collection[0] != '\0')
-        ATTICS_FAIL(a, "no server that is up has anything of the collection '%.100s'", a->o->collection);
+        trash_each_volume_of(a, a->named, undo_named);
+    else if (!trash_each_volume(a, undo_volume) && a->o->collection[0] != '\0')
+        TRASH_FAIL(a, "no server that is up has anything of the collection '%.100s'", a->o->collection);
     else if (u->since_ns == 0 && u->volumes == 0 && a->status == 0)
-        ATTICS_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
+        TRASH_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
     else
         printf("%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
                phrase_count(u->files, "single file", "single files").text, a->o->dry_run ? "would come back" : "came back");
@@ -300,7 +301,7 @@ static void run(struct undoing *u)
 
 int tool_undo(const struct tool_options *o, int argc, char **argv)
 {
-    struct undoing u = {.attics = {.tool = "undo", .o = o}};
+    struct undoing u = {.trash_client = {.tool = "undo", .o = o}};
     time_t since = 0;
 
     if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
@@ -308,7 +309,7 @@ int tool_undo(const struct tool_options *o, int argc, char **argv)
     if (argc > 0 ? o->collection[0] != '\0' : o->collection[0] == '\0' && since == 0)
         return tool_usage("undo", "name either file ids or a -collection, or a time with -since");
     u.since_ns = (uint64_t)since * NS_PER_S;
-    if (attics_open(&u.attics, argc, argv, argc == 0))
+    if (trash_client_open(&u.trash_client, argc, argv, argc == 0))
         run(&u);
-    return attics_close(&u.attics);
+    return trash_client_close(&u.trash_client);
 }

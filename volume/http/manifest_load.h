@@ -3,9 +3,9 @@
 #ifndef DFS_VOLUME_HTTP_MANIFEST_LOAD_H
 #define DFS_VOLUME_HTTP_MANIFEST_LOAD_H
 
+#include "net/client/manifest.h"
 #include "net/sys/work.h"
 #include "volume/http/handlers.h"
-#include "volume/manifest.h"
 
 /* For needle_read.whole_bytes, to read a manifest: its JSON, and what a record has around it. */
 #define MANIFEST_RECORD_MAX (MANIFEST_JSON_MAX + (128u << 10))

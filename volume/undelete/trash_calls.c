@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/client/manifest.h"
 #include "net/pb/attic.pb-c.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -14,7 +15,6 @@
 #include "volume/grpc/calls.h"
 #include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
-#include "volume/manifest.h"
 #include "volume/sets/sets.h"
 #include "volume/undelete/restore.h"
 

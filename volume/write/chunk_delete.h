@@ -3,8 +3,8 @@
 #ifndef DFS_VOLUME_WRITE_CHUNK_DELETE_H
 #define DFS_VOLUME_WRITE_CHUNK_DELETE_H
 
+#include "net/client/manifest.h"
 #include "volume/http/handlers.h"
-#include "volume/manifest.h"
 
 #define CHUNK_DELETE_PARALLEL 8u
 #define CHUNK_DELETE_TRIES 3u

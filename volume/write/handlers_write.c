@@ -13,11 +13,11 @@
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"
-#include "volume/manifest.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replicate.h"
 #include "volume/write/body_check.h"
+#include "volume/write/manifest_check.h"
 #include "volume/write/upload.h"
 
 struct write_op {

@@ -1,5 +1,5 @@
 /* Whether an uploaded chunk list can be what its client meant: see manifest.h. */
-#include "volume/manifest.h"
+#include "volume/write/manifest_check.h"
 
 #include <inttypes.h>
 #include <jansson.h>

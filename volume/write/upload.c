@@ -8,13 +8,13 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/manifest.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"
-#include "volume/manifest.h"
 #include "volume/replica/replica_body.h"
 
 /* What stands behind the last dot of a name and is longer is no extension. */

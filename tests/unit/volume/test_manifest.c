@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "volume/write/manifest_check.h"
 #include "net/gzip.h"
-#include "volume/manifest.h"
 
 static int parse(const char *json, struct manifest *m)
 {

@@ -135,7 +135,7 @@ static int take_rack(struct catalog *k, const MasterPb__RackInfo *rack)
     return rc;
 }
 
-static void fold_copies(struct catalog *k)
+static void merge_replicas(struct catalog *k)
 {
     size_t copies = k->count;
 
@@ -164,7 +164,7 @@ static int list_volumes(struct catalog *k)
             rc = take_rack(k, t->data_center_infos[i]->rack_infos[r]);
     protobuf_c_message_free_unpacked(answer, NULL);
     if (k->count > 0)
-        fold_copies(k);
+        merge_replicas(k);
     return rc;
 }
 

@@ -1,5 +1,5 @@
 /* {"name":"big.txt","mime":"text/plain","size":11,"chunks":[{"fid":"4,16..","offset":0,"size":6},...]} */
-#include "volume/manifest.h"
+#include "net/client/manifest.h"
 
 #include <jansson.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* See attics.h. */
-#include "cli/undo/attics.h"
+#include "cli/undo/trash_client.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,8 @@
 
 /* ---- calls ---- */
 
-static int call(struct attics *a, struct grpc_sync_call ask, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
+static int call(struct trash_client *a, struct grpc_sync_call ask, int (*take)(void *arg, const ProtobufCMessage *answer),
+                void *arg)
 {
     char url[ADDR_TEXT_MAX];
     int rc = take != NULL ? grpc_caller_each(a->caller, &ask, take, arg) : grpc_caller_call(a->caller, &ask, NULL);
@@ -28,8 +29,8 @@ static int call(struct attics *a, struct grpc_sync_call ask, int (*take)(void *a
     return rc;
 }
 
-int attics_call(struct attics *a, const struct holding *h, const char *path, DfsPb__AtticRequest q, const struct past_list *rows,
-                int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
+int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__AtticRequest q,
+               const struct past_list *rows, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
 {
     struct grpc_sync_call ask = {.to = &h->server->addr,
                                  .path = path,
@@ -58,8 +59,8 @@ static int take_rows(void *list, const ProtobufCMessage *answer)
     return past_each_row(bytes_of(m->data.data, m->data.len), past_add, list);
 }
 
-bool attics_list(struct attics *a, struct holdings volume, DfsPb__AtticRequest q, const struct past_list *keys,
-                 struct past_list *all)
+bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct past_list *keys,
+                         struct past_list *all)
 {
     const char *why = "no server that is up has a whole copy of it and knows of undo";
     int rc = DFS_ENOVOLUME;
@@ -70,7 +71,7 @@ bool attics_list(struct attics *a, struct holdings volume, DfsPb__AtticRequest q
         if (!h->member)
             continue;
         h->versions.count = 0;
-        rc = attics_call(a, h, ATTIC_SERVICE "List", q, keys, take_rows, &h->versions);
+        rc = trash_call(a, h, ATTIC_SERVICE "List", q, keys, take_rows, &h->versions);
         why = rc != 0 ? a->why : "there are too many versions for one run";
         past_sort(&h->versions);
         for (size_t i = 0; i < h->versions.count && rc == 0; i++)
@@ -80,7 +81,7 @@ bool attics_list(struct attics *a, struct holdings volume, DfsPb__AtticRequest q
     }
     past_sort(all);
     if (rc != 0)
-        ATTICS_FAIL(a, "cannot look into volume %u: %s", volume.first->volume_id, why);
+        TRASH_FAIL(a, "cannot look into volume %u: %s", volume.first->volume_id, why);
     return rc == 0;
 }
 
@@ -104,8 +105,8 @@ static int take_chunks(void *fids, const ProtobufCMessage *answer)
     return add_fids(fids, m->chunks, m->n_chunks);
 }
 
-int attics_call_version(struct attics *a, struct holdings volume, const char *path, DfsPb__AtticRequest q, const struct past *p,
-                        struct fids *chunks)
+int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__AtticRequest q,
+                       const struct past *p, struct fids *chunks)
 {
     int rc = DFS_ECORRUPT;
 
@@ -114,13 +115,13 @@ int attics_call_version(struct attics *a, struct holdings volume, const char *pa
 
         for (size_t i = 0; i < own.count && rc == DFS_ECORRUPT; i++)
             if (own.v[i].kind == PAST_DEAD && own.v[i].written_ns == p->written_ns)
-                rc = attics_call(a, h, path, q, &(struct past_list){.v = &own.v[i], .count = 1},
-                                 chunks != NULL ? take_chunks : NULL, chunks);
+                rc = trash_call(a, h, path, q, &(struct past_list){.v = &own.v[i], .count = 1}, chunks != NULL ? take_chunks : NULL,
+                                chunks);
     }
     return rc;
 }
 
-static json_t *get_of_master(struct attics *a, const char *target)
+static json_t *get_of_master(struct trash_client *a, const char *target)
 {
     struct addr master = a->master;
     struct sync_answer answer;
@@ -134,7 +135,7 @@ static json_t *get_of_master(struct attics *a, const char *target)
     return document;
 }
 
-json_t *attics_set(struct attics *a, uint32_t volume_id)
+json_t *trash_replica_set(struct trash_client *a, uint32_t volume_id)
 {
     char target[64];
 
@@ -144,7 +145,7 @@ json_t *attics_set(struct attics *a, uint32_t volume_id)
 
 /* ---- volumes ---- */
 
-static struct holdings attics_of(const struct attics *a, uint32_t volume_id)
+static struct holdings holdings_of(const struct trash_client *a, uint32_t volume_id)
 {
     struct holdings of = {NULL, NULL};
 
@@ -162,7 +163,7 @@ static void forget_versions(struct holdings volume)
     }
 }
 
-bool attics_each(struct attics *a, void (*fn)(struct attics *a, struct holdings volume))
+bool trash_each_volume(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume))
 {
     uint32_t last = 0;
 
@@ -170,8 +171,8 @@ bool attics_each(struct attics *a, void (*fn)(struct attics *a, struct holdings 
         if (!a->v[i].chosen || a->v[i].volume_id == last)
             continue;
         last = a->v[i].volume_id;
-        fn(a, attics_of(a, last));
-        forget_versions(attics_of(a, last));
+        fn(a, holdings_of(a, last));
+        forget_versions(holdings_of(a, last));
     }
     return last != 0;
 }
@@ -186,8 +187,8 @@ static int by_fid(const void *a, const void *b)
 }
 
 /* fn gets holdings of its own: it may have been called for the chunks of a file in the same volume. */
-static int visit(struct attics *a, struct holdings volume, const struct past_list *files,
-                 void (*fn)(struct attics *a, struct holdings volume, const struct past_list *files))
+static int visit(struct trash_client *a, struct holdings volume, const struct past_list *files,
+                 void (*fn)(struct trash_client *a, struct holdings volume, const struct past_list *files))
 {
     if (volume.first == NULL)
         return DFS_ENOVOLUME;
@@ -204,8 +205,8 @@ static int visit(struct attics *a, struct holdings volume, const struct past_lis
     return 0;
 }
 
-void attics_each_of(struct attics *a, struct fids files,
-                    void (*fn)(struct attics *a, struct holdings volume, const struct past_list *files))
+void trash_each_volume_of(struct trash_client *a, struct fids files,
+                          void (*fn)(struct trash_client *a, struct holdings volume, const struct past_list *files))
 {
     if (files.count > 0)
         qsort(files.v, files.count, sizeof *files.v, by_fid);
@@ -218,16 +219,16 @@ void attics_each_of(struct attics *a, struct fids files,
             if (rc == 0 && (i == 0 || by_fid(&files.v[i], &files.v[i - 1]) != 0))
                 rc = past_add(&keys, &(struct past){.key = files.v[i].key, .cookie = files.v[i].cookie, .kind = PAST_DEAD});
         if (rc == 0 && keys.count > 0) /* no keys would mean all */
-            rc = visit(a, attics_of(a, id), &keys, fn);
+            rc = visit(a, holdings_of(a, id), &keys, fn);
         if (rc != 0)
-            ATTICS_FAIL(a, "volume %u: %s", id, rc == DFS_ENOVOLUME ? "no server that is up has it" : dfs_err_text(rc));
+            TRASH_FAIL(a, "volume %u: %s", id, rc == DFS_ENOVOLUME ? "no server that is up has it" : dfs_err_text(rc));
         free(keys.v);
     }
 }
 
-struct fid_words attics_fid(struct holdings volume, const struct past *p)
+struct fid_text trash_fid(struct holdings volume, const struct past *p)
 {
-    struct fid_words words;
+    struct fid_text words;
 
     fid_format(&(struct fid){volume.first->volume_id, p->cookie, p->key}, words.text);
     return words;
@@ -236,7 +237,7 @@ struct fid_words attics_fid(struct holdings volume, const struct past *p)
 /* ---- finding them ---- */
 
 /* It is the last server's. */
-static int add_holding(struct attics *a, const char *collection, struct holding h)
+static int add_holding(struct trash_client *a, const char *collection, struct holding h)
 {
     if (a->count == a->cap) {
         struct holding *more = realloc(a->v, (2 * a->cap + 1) * sizeof *more);
@@ -260,7 +261,7 @@ static int take_volume(void *a, const ProtobufCMessage *answer)
                        .dropped_ns = v->dropped_ns, .newest_ns = v->newest_ns, .digest = v->digest, .files = v->files});
 }
 
-static int take_foreign(struct attics *a, const MasterPb__DataNodeInfo *node)
+static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *node)
 {
     int rc = 0;
 
@@ -269,19 +270,19 @@ static int take_foreign(struct attics *a, const MasterPb__DataNodeInfo *node)
 
         for (size_t i = 0; disk != NULL && i < disk->n_volume_infos && rc == 0; i++)
             rc = add_holding(a, disk->volume_infos[i]->collection,
-                             (struct holding){.volume_id = disk->volume_infos[i]->id, .served = true, .foreign = true});
+                             (struct holding){.volume_id = disk->volume_infos[i]->id, .served = true, .legacy = true});
     }
     return rc;
 }
 
-static void ask_server(struct attics *a, const MasterPb__DataNodeInfo *node)
+static void ask_server(struct trash_client *a, const MasterPb__DataNodeInfo *node)
 {
     DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
-    struct attic_server *s = calloc(1, sizeof *s);
+    struct trash_server *s = calloc(1, sizeof *s);
     const char *url = node->address[0] != '\0' ? node->address : node->id;
 
     if (s == NULL || addr_parse(bytes_str(url), &s->addr) != 0) {
-        ATTICS_FAIL(a, "cannot ask the server '%.100s'", url);
+        TRASH_FAIL(a, "cannot ask the server '%.100s'", url);
         free(s);
         return;
     }
@@ -298,9 +299,9 @@ static void ask_server(struct attics *a, const MasterPb__DataNodeInfo *node)
                                           .silence_ms = a->o->timeout_ms},
                   take_volume, a);
     if (rc == DFS_EUNSUPPORTED)
-        rc = take_foreign(a, node);
+        rc = take_legacy(a, node);
     if (rc != 0)
-        ATTICS_FAIL(a, "cannot ask %s", a->why);
+        TRASH_FAIL(a, "cannot ask %s", a->why);
 }
 
 static int take_topology(void *a, const ProtobufCMessage *answer)
@@ -320,7 +321,7 @@ static int take_topology(void *a, const ProtobufCMessage *answer)
 static int ask_master(struct bytes entry, void *arg)
 {
     MasterPb__VolumeListRequest q = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
-    struct attics *a = arg;
+    struct trash_client *a = arg;
     struct grpc_sync_call ask = {.to = &a->master,
                                  .path = "/master_pb.Seaweed/VolumeList",
                                  .request = &q.base,
@@ -331,43 +332,43 @@ static int ask_master(struct bytes entry, void *arg)
     return addr_parse(entry, &a->master) == 0 && (call(a, ask, take_topology, a) == 0 || a->servers != NULL) ? ANSWERED : 0;
 }
 
-static bool is_up(const struct attics *a, const char *url)
+static bool is_up(const struct trash_client *a, const char *url)
 {
-    const struct attic_server *s = a->servers;
+    const struct trash_server *s = a->servers;
 
     while (s != NULL && strcmp(s->url, url) != 0)
         s = s->next;
     return s != NULL;
 }
 
-bool attics_gone_for_good(const struct attics *a, const json_t *set, const char *url)
+bool trash_server_is_retired(const struct trash_client *a, const json_t *set, const char *url)
 {
     return !is_up(a, url) && json_is_true(json_object_get(json_object_get(set, "Drained"), url));
 }
 
-static void name_absent(struct attics *a)
+static void report_offline_servers(struct trash_client *a)
 {
-    json_t *set = attics_set(a, 1), *servers = json_object_get(set, "Drained"), *drained;
+    json_t *set = trash_replica_set(a, 1), *servers = json_object_get(set, "Drained"), *drained;
     const char *url;
 
     if (servers == NULL)
         printf("The master does not say which servers are away: only those that are up are asked.\n");
     json_object_foreach(servers, url, drained) {
-        if (attics_gone_for_good(a, set, url))
+        if (trash_server_is_retired(a, set, url))
             printf("%s was drained and is not up: its disks stay as they are.\n", url);
         else if (!is_up(a, url))
-            ATTICS_FAIL(a, "%s is away: run this again when it is back, or after `dfs volume drain` if it is gone for good", url);
+            TRASH_FAIL(a, "%s is away: run this again when it is back, or after `dfs volume drain` if it is gone for good", url);
     }
     json_decref(set);
 }
 
 /* A server that has started without its disk knows nothing of what is on it. */
-static void name_lost_folders(struct attics *a)
+static void report_missing_directories(struct trash_client *a)
 {
     json_t *health = get_of_master(a, "/cluster/health");
 
     if (json_object_get(json_object_get(health, "Kinds"), finding_kind_name(FINDING_FOLDER_GONE)) != NULL)
-        ATTICS_FAIL(a, "a data folder is missing: run this again when `dfs status` no longer says so");
+        TRASH_FAIL(a, "a data folder is missing: run this again when `dfs status` no longer says so");
     json_decref(health);
 }
 
@@ -378,7 +379,7 @@ static int by_volume(const void *a, const void *b)
     return x->volume_id != y->volume_id ? (x->volume_id < y->volume_id ? -1 : 1) : strcmp(x->server->url, y->server->url);
 }
 
-bool attics_open(struct attics *a, int argc, char **argv, bool needs_all)
+bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs_all)
 {
     if (add_fids(&a->named, argv, (size_t)argc) == DFS_EINVAL) {
         (void)snprintf(a->why, sizeof a->why, "'%.100s' is no file id", argv[a->named.count]);
@@ -391,27 +392,27 @@ bool attics_open(struct attics *a, int argc, char **argv, bool needs_all)
         return false;
     if (a->named.v == NULL || grpc_caller_new(TLS_GRPC_CLIENT, &a->caller) != 0 ||
         addr_list_each(bytes_str(a->o->server), ask_master, a) != ANSWERED) {
-        ATTICS_FAIL(a, "no master lists the volume servers (%s): see -master and -security", a->why);
+        TRASH_FAIL(a, "no master lists the volume servers (%s): see -master and -security", a->why);
         return false;
     }
     if (a->count > 0)
         qsort(a->v, a->count, sizeof *a->v, by_volume);
     if (needs_all) {
-        name_absent(a);
-        name_lost_folders(a);
+        report_offline_servers(a);
+        report_missing_directories(a);
     }
     if (a->servers == NULL)
-        ATTICS_FAIL(a, "no volume server is up");
+        TRASH_FAIL(a, "no volume server is up");
     return a->servers != NULL;
 }
 
-int attics_close(struct attics *a)
+int trash_client_close(struct trash_client *a)
 {
     grpc_caller_stop(a->caller);
     grpc_caller_free(a->caller);
     if (a->client != NULL)
         sync_client_free(a->client);
-    for (struct attic_server *s = a->servers, *next; s != NULL; s = next) {
+    for (struct trash_server *s = a->servers, *next; s != NULL; s = next) {
         next = s->next;
         free(s);
     }

@@ -1,6 +1,6 @@
 /* A chunk manifest: a file kept as a list of other files.  Parsing is pure. */
-#ifndef DFS_VOLUME_MANIFEST_H
-#define DFS_VOLUME_MANIFEST_H
+#ifndef DFS_NET_CLIENT_MANIFEST_H
+#define DFS_NET_CLIENT_MANIFEST_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -31,12 +31,6 @@ int manifest_parse(struct bytes json, struct manifest *out);
 /* The same from stored bytes, which may be gzip (old servers compressed manifests too). */
 int manifest_parse_stored(struct bytes stored, bool compressed, struct manifest *out);
 void manifest_release(struct manifest *m);
-
-/* Whether a chunk list that a client sends can be what it meant: strict JSON, whole numbers, chunks that lie one behind the other
- * from 0 on.  Stricter than manifest_parse(), which makes the best of what others have stored.  DFS_EINVAL and DFS_ETOOBIG with the
- * reason in why; DFS_ECORRUPT: it does not inflate; DFS_ENOMEM.  Takes long for a long one. */
-#define MANIFEST_WHY_MAX 256u
-int manifest_check(struct bytes sent, bool gzip, char why[MANIFEST_WHY_MAX]);
 
 /* Where a chunk is asked for, or deleted, at a server that has it: as the bytes that are stored, also when they are a manifest. */
 #define MANIFEST_TARGET_MAX (FID_TEXT_MAX + 40u) /* with room for another parameter */
