@@ -145,7 +145,7 @@ int tool_purge(const struct tool_options *o, int argc, char **argv)
         return trash_client_close(a);
     if (argc > 0)
         purge_named(&p);
-    else if (!trash_each_volume(a, purge_volume))
+    else if (!trash_each_chosen(a, purge_volume))
         printf("No server that is up has anything of it.\n");
     return trash_client_close(a);
 }

@@ -163,7 +163,7 @@ static void forget_versions(struct holdings volume)
     }
 }
 
-bool trash_each_volume(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume))
+bool trash_each_chosen(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume))
 {
     uint32_t last = 0;
 

@@ -61,7 +61,7 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
 int trash_client_close(struct trash_client *a);
 
 /* Calls fn for each volume of -collection, or for all.  False: there is none. */
-bool trash_each_volume(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume));
+bool trash_each_chosen(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume));
 /* Calls fn for each volume of the files, with their keys and cookies as a sorted list; for very many files several times. */
 void trash_each_volume_of(struct trash_client *a, struct fids files,
                           void (*fn)(struct trash_client *a, struct holdings volume, const struct past_list *files));

@@ -290,7 +290,7 @@ static void run(struct undoing *u)
         printf("Looking at what went since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
     if (a->named.count > 0)
         trash_each_volume_of(a, a->named, undo_named);
-    else if (!trash_each_volume(a, undo_volume) && a->o->collection[0] != '\0')
+    else if (!trash_each_chosen(a, undo_volume) && a->o->collection[0] != '\0')
         TRASH_FAIL(a, "no server that is up has anything of the collection '%.100s'", a->o->collection);
     else if (u->since_ns == 0 && u->volumes == 0 && a->status == 0)
         TRASH_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
