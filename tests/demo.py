@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""make demo: a store in a temporary folder, a file put and fetched, the benchmark, a clean stop.  usage: demo.py PATH-OF-dfs"""
+"""make demo: builds dfs, starts a server in a temporary directory, uploads and downloads a file, and runs a short benchmark.
+
+usage: demo.py [COMMAND THAT BUILDS ./dfs]"""
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -9,13 +12,35 @@ import tempfile
 import time
 import urllib.request
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, HERE)
-from kit.rig import free_port  # noqa: E402
+from kit.rig import ROOT, free_port
+
+DFS = os.path.join(ROOT, 'dfs')
+BUILD_STEP = re.compile(r'  (CC|AR|LD|PROTO) ')
+FILES = 10000
 
 
 def step(text):
     print('\n== ' + text, flush=True)
+
+
+def build(make):
+    """Shows progress instead of the names of the files.  The compiler's warnings and errors are printed unchanged."""
+    step('make')
+    planned = subprocess.run([*make, '--dry-run'], cwd=ROOT, capture_output=True, text=True, close_fds=False, check=False).stdout
+    total, done, began = len(BUILD_STEP.findall(planned)), 0, time.monotonic()
+    with subprocess.Popen(make, cwd=ROOT, stdout=subprocess.PIPE, text=True, close_fds=False) as p:
+        for line in p.stdout:
+            if not BUILD_STEP.match(line):
+                print(line, end='', file=sys.stderr)
+                continue
+            done += 1
+            if sys.stdout.isatty():
+                print(f'compiling {done} of {total}', end='\r', flush=True)
+            elif done % 200 == 0:
+                print(f'compiling {done} of {total}', flush=True)
+    if p.returncode != 0:
+        sys.exit('the build failed')
+    print(f'built ./dfs in {time.monotonic() - began:.0f} s'.ljust(24) if done else './dfs is up to date')
 
 
 def fetch(url, timeout=5):
@@ -24,61 +49,71 @@ def fetch(url, timeout=5):
 
 
 def wait_ready(server, master):
-    """Until an id can be had: then a master leads, a volume server is known and a volume is there."""
-    end = time.monotonic() + 60
-    while time.monotonic() < end:
+    """Waits until an assign succeeds, which needs a leader, a volume server and a volume."""
+    began = time.monotonic()
+    while time.monotonic() < began + 60:
         if server.poll() is not None:
-            sys.exit(f'the server ended with status {server.returncode}')
+            sys.exit(f'the server exited with status {server.returncode}')
         try:
-            return json.loads(fetch(f'http://{master}/dir/assign'))['fid']
-        except (OSError, ValueError, KeyError):
-            time.sleep(0.1)
+            if 'fid' in json.loads(fetch(f'http://{master}/dir/assign')):
+                print(f'ready after {time.monotonic() - began:.2f} s')
+                return
+        except (OSError, ValueError):
+            pass
+        time.sleep(0.1)
     sys.exit('the server was not ready within a minute')
 
 
+def run(directory, *arguments):
+    """Shows and runs a command of dfs, and returns its output."""
+    step(' '.join(['dfs', *arguments]))
+    p = subprocess.run([DFS, *arguments], cwd=directory, capture_output=True, text=True, check=False)
+    if p.returncode != 0:
+        sys.exit(f'{p.stdout}{p.stderr}dfs {arguments[0]} exited with status {p.returncode}')
+    return p.stdout
+
+
+def upload_and_download(directory, master):
+    content = os.urandom(1_000_000)
+    with open(os.path.join(directory, 'hello.bin'), 'wb') as f:
+        f.write(content)
+    uploaded, = json.loads(run(directory, 'upload', '-master', master, 'hello.bin'))
+    print(f"stored {len(content):,} bytes as {uploaded['fid']}")
+    url = f"http://{master}/{uploaded['fid']}"
+    step('GET ' + url)
+    if fetch(url) != content:
+        sys.exit('the downloaded file differs from the uploaded one')
+    print(f'read the same {len(content):,} bytes')
+
+
+def benchmark(directory, master):
+    run(directory, 'benchmark', '-master', master, '-n', str(FILES), '-c', '16', '-list', 'ids', '-json', 'report.json')
+    with open(os.path.join(directory, 'report.json')) as f:
+        phases = json.load(f)['phases']
+    for phase, how in zip(phases, ('wrote and flushed', 'read and verified')):
+        latency = phase['latency_ms']['percentiles']
+        print(f"{how} {phase['completed']:,} files of 1 KiB: {phase['requests_per_s']:,.0f} per second, "
+              f"latency p50 {latency['50']:.2f} ms, p99 {latency['99']:.2f} ms")
+
+
 def main():
-    dfs = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else os.path.join(os.path.dirname(HERE), 'dfs'))
-    with tempfile.TemporaryDirectory(prefix='dfs-demo-') as folder:
-        mport, mgrpc, vport, vgrpc = (free_port() for _ in range(4))
-        master = f'127.0.0.1:{mport}'
-        full = f'{master}.{mgrpc}'
-        argv = [dfs, 'server', '-dir', 'data', f'-master.port={mport}', f'-master.port.grpc={mgrpc}', f'-volume.port={vport}',
-                f'-volume.port.grpc={vgrpc}']
-        step(' '.join(['dfs', *argv[1:]]))
-        with open(os.path.join(folder, 'server.log'), 'wb') as log:
-            server = subprocess.Popen(argv, cwd=folder, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+    if sys.argv[1:]:
+        build(sys.argv[1:])
+    with tempfile.TemporaryDirectory(prefix='dfs-demo-') as directory:
+        ports = {name: free_port() for name in ('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc')}
+        master = f"127.0.0.1:{ports['master.port']}"
+        arguments = ['server', '-dir', 'data', *(f'-{name}={port}' for name, port in ports.items())]
+        step(' '.join(['dfs', *arguments]))
+        with open(os.path.join(directory, 'server.log'), 'wb') as log:
+            server = subprocess.Popen([DFS, *arguments], cwd=directory, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
         try:
-            began = time.monotonic()
             wait_ready(server, master)
-            print(f'ready after {time.monotonic() - began:.2f} s')
-
-            name = os.path.join(folder, 'hello.bin')
-            content = os.urandom(1_000_000)
-            with open(name, 'wb') as f:
-                f.write(content)
-            step(f'dfs upload -master {full} hello.bin')
-            out = subprocess.run([dfs, 'upload', '-master', full, name], stdout=subprocess.PIPE, text=True, check=True, cwd=folder)
-            print(out.stdout.strip())
-            fid = json.loads(out.stdout)[0]['fid']
-
-            where = json.loads(fetch(f"http://{master}/dir/lookup?volumeId={fid.split(',')[0]}"))['locations'][0]['url']
-            step(f'GET http://{where}/{fid}')
-            got = fetch(f'http://{where}/{fid}')
-            if got != content:
-                sys.exit(f'{len(got)} bytes came back, and they are not those that were sent')
-            print(f'{len(got)} bytes, the same that were sent')
-
-            step(f'dfs benchmark -master {full} -n 10000 -c 16')
-            status = subprocess.run([dfs, 'benchmark', '-master', full, '-n', '10000', '-c', '16', '-list',
-                                     os.path.join(folder, 'list')], cwd=folder).returncode
-            if status != 0:
-                sys.exit(f'the benchmark ended with status {status}')
-
-            step('SIGTERM')
+            upload_and_download(directory, master)
+            benchmark(directory, master)
             server.send_signal(signal.SIGTERM)
-            status = server.wait(30)
-            print(f'the server ended with status {status}')
-            return status
+            if server.wait(30) != 0:
+                sys.exit(f'the server exited with status {server.returncode}')
+            print('\nThe server has stopped, and its data is removed. To keep one running: ./dfs server -dir ./data')
         finally:
             if server.poll() is None:
                 server.kill()
@@ -86,4 +121,4 @@ def main():
 
 
 if __name__ == '__main__':
-    sys.exit(main())
+    main()
