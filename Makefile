@@ -179,9 +179,8 @@ deps-seeds: deps-bench ## the same for the seeds' workloads: Ceph's programs bes
 	@missing=""; for p in $(DEPS_SEEDS); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
 	( $(INSTALL_MISSING) ) || echo "going on without$$missing" >&2
 
-demo: deps-build ## a store on this machine, a file put and fetched, the benchmark
-	@$(SUBMAKE) dfs
-	@python3 tests/demo.py ./dfs
+demo: deps-build ## build, start a server, upload and download a file, and run a short benchmark
+	+@python3 tests/demo.py $(SUBMAKE) dfs
 
 unit: $(UNIT_BIN) ## the unit tests (a minute or two)
 	@python3 tests/run.py --build $(B) --only unit/
@@ -194,9 +193,14 @@ test-full: ## both of these in one run
 test test-slow test-full: deps build/prometheus/usr/bin/prometheus
 	@$(MAKE) --no-print-directory test-here DEVELOPER=1 TIER=$(TIER)
 
+# Everything is fetched and built before the first test runs.
 test-here:
-	@$(SUBMAKE) tests-build dfs
-	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan --make $(TIER:%=--tier %)
+	@$(SUBMAKE) tests-fetch tests-build dfs
+	@$(if $(filter quick,$(TIER)),,$(SUBMAKE) asan-programs tsan-programs clang-check)
+	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(TIER:%=--tier %)
+
+tests-fetch:
+	@python3 tests/prepare.py $(TIER:%=--tier %)
 
 asan-programs:
 	@$(ASAN_MAKE) asan-build
@@ -394,7 +398,7 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-slow test-full test-here clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

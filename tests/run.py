@@ -1,25 +1,23 @@
 #!/usr/bin/env python3
-"""Runs the test suite and closes with one line: N passed, N failed, N skipped.
+"""Runs the test suite and ends with one line: N passed, N failed, N skipped.
 
-usage: run.py [--build DIR] [--tier quick|slow] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR] [--make]
+usage: run.py [--build DIR] [--tier quick|slow] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR]
 
-Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log; of a failed step the end is shown, and what
-failed is said once more when all is done.  A step counts what it says itself ("N passed, N failed", cmocka's closing line), or as one.
-Several run at a time, in folders and at ports of their own: most of them wait for a disk, a timer or a server more than they compute,
-and none may depend on how fast the machine is.  With --make the programs for the sanitizers are built on the way, as far as possible
-in the time that the tests leave over.
+Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log.  The end of a failed step's output is shown,
+and the failures are repeated at the end of the run.  A step counts as the number of checks that it reports ("N passed, N failed", or
+cmocka's last line), or else as one.  Several steps run at a time, each with its own directories and ports, because most of them wait
+for a disk, a timer or a server more than they compute.  No step may depend on the speed of the machine, and none is retried.
+The Makefile builds and fetches everything first.
 """
 import argparse
 import concurrent.futures
-import contextlib
-import itertools
 import os
 import queue
 import re
-import shlex
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -34,15 +32,14 @@ LANES_ALWAYS = min(2, os.cpu_count() or 1) + 1
 LANES = 6  # while the processors have time; rig.py has ports for so many
 IDLE_LOOK_S = 1
 IDLE_SHARE = 0.25
-SPARE_NICE = 15  # a thirtieth of a core that a test wants
 FREE_LANES = queue.SimpleQueue()
 for lane in range(LANES):
     FREE_LANES.put(lane)
 LIMIT_S = 1200  # of a step; only one that hangs takes so long, on any machine
 END_LINES = 30  # of a failed step, and as many of its checks that failed
 LINE_CHARS = 600
-LAST_WORDS = 6  # lines for each failed step at the end of the run, which may be all that somebody gets to see
-LAST_WORD_CHARS = 300
+FAILURE_LINES = 6  # lines for each failed step at the end of the run, which may be all that somebody gets to see
+FAILURE_CHARS = 300
 WENT_WELL = re.compile(r'PASS |ok |# .*: [\d.]+ s$|\[ +(RUN|OK) +\]|  (CC|AR|LD|TEST|FUZZ|TIDY|PROTO) |\s*$')
 # A check of ours or of cmocka, the last line of a traceback, a sanitizer, a compiler.
 WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|Refused)\b|SUMMARY: |\S+ (runtime )?error: ')
@@ -68,7 +65,7 @@ def counts(text, status):
 
 
 def processor_ticks():
-    """(spare, all) since the machine's start.  What is nicer than we are takes only spare time."""
+    """Returns (idle, all) since the machine started.  Time that a process with lower priority uses counts as idle."""
     with open('/proc/stat') as f:
         ticks = [int(x) for x in f.readline().split()[1:9]]
     return ticks[3] + (ticks[1] if os.nice(0) <= 0 else 0), sum(ticks)
@@ -99,39 +96,21 @@ def run_in_lane(step, log_path):
 
 
 def run(step, log_path, lane):
-    """Returns (exit status, output, seconds); the whole process group is ended at the limit."""
+    """Returns (exit status, output, elapsed seconds, CPU seconds).  The whole process group is killed at the time limit."""
     start = time.monotonic()
     with open(log_path, 'wb') as log:
         p = subprocess.Popen(step.argv, cwd=ROOT, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
                              env={**os.environ, 'DFS_TEST_LANE': str(lane), **step.env}, start_new_session=True)
-        try:
-            status = p.wait(LIMIT_S)
-        except subprocess.TimeoutExpired:
-            os.killpg(p.pid, signal.SIGKILL)
-            p.wait()
-            log.write(b'\nended after %d s\n' % LIMIT_S)
-            status = 124
+        limit = threading.Timer(LIMIT_S, os.killpg, (p.pid, signal.SIGKILL))
+        limit.daemon = True
+        limit.start()
+        _, state, used = os.wait4(p.pid, 0)
+        limit.cancel()
+        p.returncode = os.waitstatus_to_exitcode(state)
+        if time.monotonic() - start >= LIMIT_S:
+            log.write(b'\nkilled after %d s\n' % LIMIT_S)
     with open(log_path, errors='replace') as f:
-        return status, f.read(), time.monotonic() - start
-
-
-@contextlib.contextmanager
-def head_start(makes):
-    """Meanwhile their work is done in spare time.  What is left, and what has failed, is done when it is their turn."""
-    if not makes:
-        yield
-        return
-    p = subprocess.Popen(['nice', f'-n{SPARE_NICE}', 'sh', '-c', ' && '.join(shlex.join(step.argv) for step in makes)], cwd=ROOT,
-                         stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, stdin=subprocess.DEVNULL,
-                         env={**os.environ, **makes[0].env}, start_new_session=True)
-    # Where the kernel shares the processors among sessions, it is the session's niceness that counts.
-    with contextlib.suppress(OSError), open(f'/proc/{p.pid}/autogroup', 'w') as f:
-        f.write(str(SPARE_NICE))
-    try:
-        yield
-    finally:
-        os.killpg(p.pid, signal.SIGTERM)
-        p.communicate()  # the pipe ends with the last of them, when make has removed what was half written
+        return p.returncode, f.read(), time.monotonic() - start, used.ru_utime + used.ru_stime
 
 
 def unusual_lines(text):
@@ -145,11 +124,11 @@ def shown(text):
     return [x[:LINE_CHARS] for x in bad[:END_LINES] + lines[-END_LINES:]]
 
 
-def last_words(text):
+def failure_lines(text):
     """The first checks that failed; of a step that names none, what it said last."""
     lines = unusual_lines(text)
     bad = [x for x in lines if WENT_WRONG.match(x)]
-    return [x.strip()[:LAST_WORD_CHARS] for x in bad[:LAST_WORDS] or lines[-LAST_WORDS:]]
+    return [x.strip()[:FAILURE_CHARS] for x in bad[:FAILURE_LINES] or lines[-FAILURE_LINES:]]
 
 
 class Report:
@@ -162,55 +141,45 @@ class Report:
         return os.path.join(self.logs, step.name.replace('/', '.') + '.log')
 
     def add(self, step, outcome):
-        status, text, seconds = outcome
-        self.times.append((seconds, step.name))
+        status, text, seconds, cpu_s = outcome
+        self.times.append((seconds, cpu_s, step.name))
         n = counts(text, status)
         self.total = [x + y for x, y in zip(self.total, n)]
         good = status == 0 and n[1] == 0
-        print(f"{'ok  ' if good else 'FAIL'} {step.name}: {n[0]} of {sum(n)} in {seconds:.1f} s", flush=True)
+        print(f"{'ok  ' if good else 'FAIL'} {step.name}: {n[0]} of {sum(n)} in {seconds:.1f} s, {cpu_s:.1f} s of CPU", flush=True)
         if not good:
-            self.failures[step.name] = last_words(text)
+            self.failures[step.name] = failure_lines(text)
             print('\n'.join('    ' + line for line in shown(text)), flush=True)
             print(f'    (exit status {status}; whole output: {os.path.relpath(self.log_of(step), ROOT)})', flush=True)
 
-    def tell_slowest(self):
+    def print_slowest(self):
         if len(self.times) > SLOWEST:
-            print(f'the slowest steps, of {sum(t for t, _ in self.times):.0f} s in all lanes together:')
-            for seconds, name in sorted(self.times, reverse=True)[:SLOWEST]:
+            print('all steps together took {:.0f} s and {:.0f} s of CPU; the slowest:'.format(*map(sum, list(zip(*self.times))[:2])))
+            for seconds, _, name in sorted(self.times, reverse=True)[:SLOWEST]:
                 print(f'{seconds:8.1f} s  {name}')
 
-    def tell_failures(self):
+    def print_failures(self):
         for name, lines in self.failures.items():
             print('\n    '.join([f'failed: {name}', *lines]))
 
-    def tell(self, untold, wait):
+    def add_finished(self, unreported, wait):
         """In order."""
-        while untold and (wait or untold[0][1].done()):
-            step, future = untold.pop(0)
+        while unreported and (wait or unreported[0][1].done()):
+            step, future = unreported.pop(0)
             self.add(step, future.result())
 
     def run_all(self, todo):
-        """Begun in order; nothing is begun behind a build that has failed."""
-        untold = []
+        """Starts the steps in order."""
+        unreported = []
         with concurrent.futures.ThreadPoolExecutor(LANES) as pool:
-            while todo:
-                tests = list(itertools.takewhile(lambda step: not isinstance(step, steps.Make), todo))
-                makes = [step for step in todo if isinstance(step, steps.Make)]
-                todo = todo[len(tests) + 1:]
-                with head_start(makes):
-                    for step in tests:
-                        wait_for_room(untold)
-                        untold.append((step, pool.submit(run_in_lane, step, self.log_of(step))))
-                        self.tell(untold, wait=False)
-                    wait_for_room(untold)
-                if makes:
-                    untold.append((makes[0], pool.submit(run_in_lane, makes[0], self.log_of(makes[0]))))
-                    if untold[-1][1].result()[0] != 0:
-                        break
-            self.tell(untold, wait=True)
+            for step in todo:
+                wait_for_room(unreported)
+                unreported.append((step, pool.submit(run_in_lane, step, self.log_of(step))))
+                self.add_finished(unreported, wait=False)
+            self.add_finished(unreported, wait=True)
 
 
-def choose_temp_folder():
+def choose_temp_directory():
     """What is asked of the page cache cannot be asked of a file system that is nothing else: a /tmp in memory will not do."""
     if os.environ.get('TMPDIR'):
         return
@@ -226,12 +195,11 @@ def main():
     a.add_argument('--build', default='build/release')
     a.add_argument('--asan', default='')
     a.add_argument('--tsan', default='')
-    a.add_argument('--make', action='store_true')
     a.add_argument('--tier', choices=['quick', 'slow'], help='only the steps of that tier')
     a.add_argument('--only', default='')
     a.add_argument('--list', action='store_true')
     o = a.parse_args()
-    todo = [s for s in steps.all_steps(ROOT, o.build, o.asan, o.tsan, o.make) if o.tier in (None, s.tier)]
+    todo = [s for s in steps.all_steps(ROOT, o.build, o.asan, o.tsan) if o.tier in (None, s.tier)]
     words = [w for w in o.only.split(',') if w]
     if words:
         todo = [s for s in todo if any(w in s.name for w in words)]
@@ -239,13 +207,13 @@ def main():
         for s in todo:
             print(s.name, '-', ' '.join(s.argv))
         return 0
-    choose_temp_folder()
+    choose_temp_directory()
     logs = os.path.join(ROOT, o.build, 'test-logs')
     os.makedirs(logs, exist_ok=True)
     report = Report(logs)
     report.run_all(todo)
-    report.tell_slowest()
-    report.tell_failures()
+    report.print_slowest()
+    report.print_failures()
     if not todo:
         print('no such step')
         return 2

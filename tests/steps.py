@@ -11,13 +11,6 @@ class Step:
         self.name, self.argv, self.env, self.tier = name, argv, env or {}, tier
 
 
-class Make(Step):
-    """Targets of the Makefile.  Their work may be begun early and broken off, and the steps behind them wait for its end."""
-
-    def __init__(self, name, *targets):
-        super().__init__(name, ['make', '--no-print-directory', *targets], {'MAKEFLAGS': ''}, 'slow')
-
-
 # cmocka has handlers of its own for these signals, and ends the process without a word when another thread than the test's
 # meets one.
 SIGNALS = ':'.join(f'handle_{x}=2' for x in ('segv', 'sigbus', 'sigill', 'sigfpe')) + ':handle_abort=1'
@@ -78,10 +71,10 @@ def integration_steps(root, dfs, prefix, env, scale):
     return waiting + out
 
 
-def all_steps(root, build, asan, tsan, make):
-    """With `make`, also those that build for the sanitizers, and clang's."""
+def all_steps(root, build, asan, tsan):
     s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build])]
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')])]
+    s += [Step('lint/clang-tidy', ['make', '--no-print-directory', 'tidy-quick'], {'MAKEFLAGS': ''}, 'slow')]
     s += binary_steps(root, build, '', {}, 'unit')
     s += [Step('model/' + name, [os.path.join(root, build, 'tests/model', name)]) for name in ('founding', 'alone', 'replicas')]
     s += fuzz_steps(root, build, '', {})
@@ -89,18 +82,15 @@ def all_steps(root, build, asan, tsan, make):
     s += integration_steps(root, os.path.join(root, build, 'dfs'), '', {}, 'full')
     unsanitized = len(s)
     if asan:
-        s += [Make('asan/build', 'asan-programs')]
         s += binary_steps(root, asan, 'asan/', ASAN_ENV, 'unit')
         s += binary_steps(root, asan, 'asan/', {**ASAN_ENV, **FEWER_CRASHES}, 'fault')
         s += fuzz_steps(root, asan, 'asan/', ASAN_ENV)
         s += integration_steps(root, os.path.join(root, asan, 'dfs'), 'asan/', ASAN_ENV, 'asan')
     if tsan:
-        s += [Make('tsan/build', 'tsan-programs')]
         in_c = binary_steps(root, tsan, 'tsan/', TSAN_ENV, 'unit')
         in_c += binary_steps(root, tsan, 'tsan/', {**TSAN_ENV, **FEWER_CRASHES}, 'fault')
         s += [x for x in in_c if not any(name in x.name for name in ONE_THREAD)]
         s += integration_steps(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan')
     for step in s[unsanitized:]:
         step.tier = 'slow'
-    s += [Make('lint/clang', 'clang-check', 'tidy-quick')]
-    return [x for x in s if make or not isinstance(x, Make)]
+    return s

@@ -27,6 +27,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 FIXTURES = os.path.join(ROOT, 'tests', 'fixtures')
+RUFF_VERSION = '0.14.14'
 WEED_VERSION = '4.48'
 # A bound for what must come, on a machine however busy: only a failure lasts so long.
 PATIENCE_S = int(os.environ.get('PATIENCE', '120'))
@@ -269,6 +270,10 @@ def venv_with(folder, package, version):
                             f'{package}=={version}'], check=True, timeout=600)
             open(stamp, 'w').close()
     return venv
+
+
+def ruff_binary():
+    return os.path.join(venv_with('ruff', 'ruff', RUFF_VERSION), 'bin', 'ruff')
 
 
 def weed_binary():

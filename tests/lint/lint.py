@@ -26,9 +26,8 @@ import options
 
 ROOT = options.ROOT
 sys.path.append(os.path.join(ROOT, 'tests'))
-from kit.rig import venv_with  # noqa: E402
+from kit.rig import ruff_binary  # noqa: E402
 
-RUFF_VERSION = '0.14.14'
 MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'conf', 'cli')
 # Which folders a folder may include from.  master, volume and bench meet on the wire, never in an include.
 MAY_INCLUDE = {
@@ -442,7 +441,7 @@ def check_links(t):
 
 def check_python(t):
     """ruff finds nothing in the tests; tests/ruff.toml has its rules"""
-    ruff = os.path.join(venv_with('ruff', 'ruff', RUFF_VERSION), 'bin', 'ruff')
+    ruff = ruff_binary()
     p = subprocess.run([ruff, 'check', '--no-cache', '--output-format', 'concise', 'tests'], cwd=ROOT, capture_output=True, text=True,
                        check=False)
     if p.returncode != 0:

@@ -1,0 +1,21 @@
+#!/usr/bin/env python3
+"""Fetches and builds the other programs that the tests use, so that a missing one stops the run before its first test."""
+import argparse
+import importlib
+import os
+import subprocess
+
+from kit.release import BEFORE_SETS, COMMIT, released_program
+from kit.rig import FIXTURES, ROOT, ruff_binary, weed_binary
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument('--tier', choices=['quick', 'slow'], help='only what the tests of this tier need')
+tier = parser.parse_args().tier
+
+weed_binary()
+ruff_binary()
+importlib.import_module('kit.grpc_client')
+subprocess.run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), '--install', os.path.join(ROOT, 'build', 'clients')], check=True)
+if tier != 'quick':
+    for commit in COMMIT, BEFORE_SETS, '184e384':
+        released_program(commit)
