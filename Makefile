@@ -341,7 +341,7 @@ bench-quick: deps-bench ## all but those sections in three minutes, one round, w
 	@mkdir -p build/bench
 	@python3 tests/bench/bench.py --build $(B) --quick --results build/bench/RESULTS.md
 
-bench-fleet: ## three masters with a million volumes on thousands of servers: the tables of master/SCALE.md (three minutes)
+bench-fleet: ## three masters with a million volumes on thousands of servers (three minutes)
 	@$(SUBMAKE) dfs $(FLEET)
 	@python3 tests/scale/measure.py --build $(B)
 
@@ -360,8 +360,8 @@ MAN := $(wildcard docs/man/*.[1578])
 UNITS := $(wildcard conf/package/*.service)
 EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json)
 # The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
-DOCS := README.md LICENSE $(wildcard docs/*.md docs/*.png $(MODULES:%=%/*.md) master/*/*.md tests/README.md bench/*.svg \
-	conf/package/*.yml conf/package/*.json)
+DOCS := README.md LICENSE $(wildcard docs/*.md docs/*.png $(MODULES:%=%/*.md) $(MODULES:%=%/*/*.md) $(MODULES:%=%/*/*/*.md) \
+	tests/README.md bench/*.svg conf/package/*.yml conf/package/*.json)
 zshdir = share/zsh/site-functions
 for_zsh = $(DESTDIR)$(prefix)/$(zshdir)/_dfs
 for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs

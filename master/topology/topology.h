@@ -1,7 +1,7 @@
 /* Who has which bytes: volume servers in racks in data centers, and every volume with its replicas.
  *
  * Built from heartbeats alone, kept in memory, owned by the master's loop: no lock.  A report, a look-up and an assign cost
- * about the same however many servers and volumes there are (master/SCALE.md).  So some sums are kept beside the sets; they stay
+ * about the same however many servers and volumes there are (master/DESIGN.md).  So some sums are kept beside the sets; they stay
  * right because servers and replicas are changed only by the calls here. */
 #ifndef DFS_MASTER_TOPOLOGY_TOPOLOGY_H
 #define DFS_MASTER_TOPOLOGY_TOPOLOGY_H

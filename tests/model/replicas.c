@@ -1,5 +1,5 @@
-/* Replica sets (volume/DESIGN.md): no server answers 404 or older bytes for an acknowledged write, no acknowledged delete comes
- * back, and full members that are left alone become equal.
+/* Replica sets (volume/repair/DESIGN.md): no server answers 404 or older bytes for an acknowledged write, no acknowledged delete
+ * comes back, and full members that are left alone become equal.
  *
  * Three servers, a log of OUT, FILL and IN, and clients that put and delete through any server.  One needle stands for all, so a
  * digest is its version.  Messages are never taken off the network: each may come late, twice or not at all.  A server that is down

@@ -1,5 +1,5 @@
 /* Compares the copies of a set with a foreign member by their indexes, and mends what can be decided.  The rules are in
- * volume/DESIGN.md. */
+ * volume/legacy/DESIGN.md. */
 #ifndef DFS_VOLUME_LEGACY_LEGACY_COMPARE_H
 #define DFS_VOLUME_LEGACY_LEGACY_COMPARE_H
 

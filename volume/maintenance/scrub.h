@@ -1,5 +1,5 @@
 /* Scrub: every record is read back from the disk within -scrubDays, and a corrupt one is replaced from a sister.  One thread for
- * each disk.  volume/DESIGN.md says how it is decided which copy is sound. */
+ * each disk.  volume/maintenance/DESIGN.md says how it is decided which copy is sound. */
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_H
 
