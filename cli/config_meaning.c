@@ -8,7 +8,7 @@
 #include "needle/replica_placement.h"
 #include "net/metrics.h"
 
-static void print_size(struct metric_text *out, uint64_t bytes)
+static void print_size(struct text_buffer *out, uint64_t bytes)
 {
     static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
     double value = (double)bytes;
@@ -16,10 +16,10 @@ static void print_size(struct metric_text *out, uint64_t bytes)
 
     for (; value >= 1024 && unit + 1 < ARRAY_LEN(units); unit++)
         value /= 1024;
-    metric_text_printf(out, "%.4g %s", value, units[unit]);
+    text_printf(out, "%.4g %s", value, units[unit]);
 }
 
-static void print_duration(struct metric_text *out, double ms)
+static void print_duration(struct text_buffer *out, double ms)
 {
     static const struct {
         const char *name;
@@ -29,10 +29,10 @@ static void print_duration(struct metric_text *out, double ms)
 
     while (ms < units[i].ms && i + 1 < ARRAY_LEN(units))
         i++;
-    metric_text_printf(out, "%.4g %s%s", ms / units[i].ms, units[i].name, ms == units[i].ms ? "" : "s");
+    text_printf(out, "%.4g %s%s", ms / units[i].ms, units[i].name, ms == units[i].ms ? "" : "s");
 }
 
-static void print_replication(struct metric_text *out, const char *text)
+static void print_replication(struct text_buffer *out, const char *text)
 {
     struct replica_placement rp;
     char digits[4];
@@ -41,53 +41,53 @@ static void print_replication(struct metric_text *out, const char *text)
         return;
     replica_placement_format(rp, digits);
     if (replica_placement_copies(rp) == 1) {
-        metric_text_printf(out, "%s: 1 replica of each file, so no redundancy", digits);
+        text_printf(out, "%s: 1 replica of each file, so no redundancy", digits);
         return;
     }
-    metric_text_printf(out, "%s: %u replicas of each file, each on its own server: %u in one rack", digits,
-                       replica_placement_copies(rp), 1u + rp.same_rack);
+    text_printf(out, "%s: %u replicas of each file, each on its own server: %u in one rack", digits, replica_placement_copies(rp),
+                1u + rp.same_rack);
     if (rp.other_racks > 0)
-        metric_text_printf(out, ", %u in other racks", rp.other_racks);
+        text_printf(out, ", %u in other racks", rp.other_racks);
     if (rp.other_data_centers > 0)
-        metric_text_printf(out, ", %u in other data centers", rp.other_data_centers);
+        text_printf(out, ", %u in other data centers", rp.other_data_centers);
 }
 
-static void print_min_free(struct metric_text *out, const struct volume_options *v, uint32_t dir)
+static void print_min_free(struct text_buffer *out, const struct volume_options *v, uint32_t dir)
 {
     if (v->min_free[dir].bytes != 0)
         print_size(out, v->min_free[dir].bytes);
     else
-        metric_text_printf(out, "%g %% of the disk", v->min_free[dir].percent);
-    metric_text_printf(out, " kept free");
+        text_printf(out, "%g %% of the disk", v->min_free[dir].percent);
+    text_printf(out, " kept free");
 }
 
-static void print_max(struct metric_text *out, const struct volume_options *v, uint32_t dir)
+static void print_max(struct text_buffer *out, const struct volume_options *v, uint32_t dir)
 {
     if (v->max_volumes[dir] == 0)
-        metric_text_printf(out, "as many volumes as fit");
+        text_printf(out, "as many volumes as fit");
     else
-        metric_text_printf(out, "at most %u volume%s", v->max_volumes[dir], v->max_volumes[dir] == 1 ? "" : "s");
+        text_printf(out, "at most %u volume%s", v->max_volumes[dir], v->max_volumes[dir] == 1 ? "" : "s");
 }
 
-static void print_each_dir(struct metric_text *out, const struct volume_options *v,
-                           void (*print)(struct metric_text *out, const struct volume_options *v, uint32_t dir))
+static void print_each_dir(struct text_buffer *out, const struct volume_options *v,
+                           void (*print)(struct text_buffer *out, const struct volume_options *v, uint32_t dir))
 {
     for (uint32_t i = 0; i < v->dir_count; i++) {
-        metric_text_printf(out, "%s", i > 0 ? "; " : "");
+        text_printf(out, "%s", i > 0 ? "; " : "");
         print(out, v, i);
-        metric_text_printf(out, " in '%s'", v->dirs[i]);
+        text_printf(out, " in '%s'", v->dirs[i]);
     }
 }
 
 /* Prints nothing for a value that speaks for itself.  What 0 means differs by option, and the help says it. */
-static void print_meaning(struct metric_text *out, const struct config *c, const struct option *o)
+static void print_meaning(struct text_buffer *out, const struct config *c, const struct option *o)
 {
     const void *field = (const char *)c + o->offset;
 
     if (field == &c->master.default_replication) {
         print_replication(out, c->master.default_replication);
     } else if (field == &c->master.garbage_threshold) {
-        metric_text_printf(out, "%g %% of a volume", 100 * c->master.garbage_threshold);
+        text_printf(out, "%g %% of a volume", 100 * c->master.garbage_threshold);
     } else if (field == &c->common.min_free) {
         print_each_dir(out, &c->volume, print_min_free);
     } else if (field == &c->common.max) {
@@ -96,7 +96,7 @@ static void print_meaning(struct metric_text *out, const struct config *c, const
         print_duration(out, *(const uint32_t *)field);
     } else if ((o->type == OPTION_BYTES || (o->type == OPTION_U64 && o->scale > 1)) && *(const uint64_t *)field != 0) {
         print_size(out, *(const uint64_t *)field);
-        metric_text_printf(out, "%s", o->unit != NULL && strstr(o->unit, "/s") != NULL ? " per second" : "");
+        text_printf(out, "%s", o->unit != NULL && strstr(o->unit, "/s") != NULL ? " per second" : "");
     }
 }
 
@@ -106,7 +106,7 @@ void config_meaning_show(const struct config *c)
 
     for (const struct option *o = option_table; o < option_table + option_count; o++) {
         char name[OPTION_NAME_MAX + 1];
-        struct metric_text meaning = {0};
+        struct text_buffer meaning = {0};
 
         if (option_is_shown(o, c->cmd) && c->given[o - option_table].value != NULL)
             print_meaning(&meaning, c, o);
@@ -115,6 +115,6 @@ void config_meaning_show(const struct config *c)
             printf("%s  %s = %s means %.*s\n", heading, name, option_value(c, o), (int)meaning.len, meaning.data);
             heading = "";
         }
-        metric_text_release(&meaning);
+        text_release(&meaning);
     }
 }

@@ -103,7 +103,7 @@ static void on_tune(const struct config *c, void *arg)
         volume_server_tune(p->volume, &c->volume);
 }
 
-static void show_volume_metrics(struct metric_text *out, void *arg)
+static void show_volume_metrics(struct text_buffer *out, void *arg)
 {
     struct process *p = arg;
 

@@ -5,16 +5,16 @@
 #include "net/metrics.h"
 
 /* Zeroed, it is empty. */
-struct metric_tally {
+struct histogram_snapshot {
     uint64_t bucket[METRICS_BUCKETS + 1];
     uint64_t count, sum_ns;
 };
 
 /* Adds all that the histogram has observed. */
-void metric_tally_add(struct metric_tally *t, const struct metric_histogram *h);
+void histogram_snapshot_add(struct histogram_snapshot *t, const struct metric_histogram *h);
 /* What came after `then`, an earlier tally of the same histograms. */
-struct metric_tally metric_tally_since(const struct metric_tally *now, const struct metric_tally *then);
+struct histogram_snapshot histogram_snapshot_since(const struct histogram_snapshot *now, const struct histogram_snapshot *then);
 /* As metric_quantile_ns(). */
-uint64_t metric_tally_quantile_ns(const struct metric_tally *t, double q);
+uint64_t histogram_snapshot_quantile_ns(const struct histogram_snapshot *t, double q);
 
 #endif

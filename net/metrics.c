@@ -64,7 +64,7 @@ void metric_observe_ns(struct metric_histogram *h, uint64_t ns)
     __atomic_fetch_add(&h->cell[i].sum_ns, ns, __ATOMIC_RELAXED);
 }
 
-void metric_tally_add(struct metric_tally *t, const struct metric_histogram *h)
+void histogram_snapshot_add(struct histogram_snapshot *t, const struct metric_histogram *h)
 {
     for (size_t i = 0; i < METRICS_CELLS; i++) {
         for (size_t k = 0; k <= METRICS_BUCKETS; k++) {
@@ -76,15 +76,15 @@ void metric_tally_add(struct metric_tally *t, const struct metric_histogram *h)
     }
 }
 
-struct metric_tally metric_tally_since(const struct metric_tally *now, const struct metric_tally *then)
+struct histogram_snapshot histogram_snapshot_since(const struct histogram_snapshot *now, const struct histogram_snapshot *then)
 {
-    struct metric_tally t = {.count = now->count - then->count, .sum_ns = now->sum_ns - then->sum_ns};
+    struct histogram_snapshot t = {.count = now->count - then->count, .sum_ns = now->sum_ns - then->sum_ns};
     for (size_t k = 0; k <= METRICS_BUCKETS; k++)
         t.bucket[k] = now->bucket[k] - then->bucket[k];
     return t;
 }
 
-uint64_t metric_tally_quantile_ns(const struct metric_tally *t, double q)
+uint64_t histogram_snapshot_quantile_ns(const struct histogram_snapshot *t, double q)
 {
     uint64_t seen = 0;
     if (t->count == 0)
@@ -98,10 +98,10 @@ uint64_t metric_tally_quantile_ns(const struct metric_tally *t, double q)
     return bound_ns(METRICS_BUCKETS - 1);
 }
 
-static struct metric_tally tally_of(const struct metric_histogram *h)
+static struct histogram_snapshot tally_of(const struct metric_histogram *h)
 {
-    struct metric_tally t = {0};
-    metric_tally_add(&t, h);
+    struct histogram_snapshot t = {0};
+    histogram_snapshot_add(&t, h);
     return t;
 }
 
@@ -117,23 +117,23 @@ uint64_t metric_observed_ns(const struct metric_histogram *h)
 
 uint64_t metric_quantile_ns(const struct metric_histogram *h, double q)
 {
-    struct metric_tally t = tally_of(h);
-    return metric_tally_quantile_ns(&t, q);
+    struct histogram_snapshot t = tally_of(h);
+    return histogram_snapshot_quantile_ns(&t, q);
 }
 
 /* ---- text ---- */
 
 /* Makes room for n bytes and a closing zero. */
-static bool text_room(struct metric_text *t, size_t n)
+static bool text_room(struct text_buffer *t, size_t n)
 {
     if (t->failed)
         return false;
     if (t->cap - t->len > n)
         return true;
     size_t cap = t->cap > 0 ? t->cap : METRIC_TEXT_FIRST_CAP;
-    while (cap - t->len <= n && cap <= METRIC_TEXT_MAX)
+    while (cap - t->len <= n && cap <= TEXT_BUFFER_MAX)
         cap *= 2;
-    char *data = cap <= METRIC_TEXT_MAX ? realloc(t->data, cap) : NULL;
+    char *data = cap <= TEXT_BUFFER_MAX ? realloc(t->data, cap) : NULL;
     if (data == NULL) {
         t->failed = 1;
         return false;
@@ -143,7 +143,7 @@ static bool text_room(struct metric_text *t, size_t n)
     return true;
 }
 
-static void text_add(struct metric_text *t, const char *s)
+static void text_add(struct text_buffer *t, const char *s)
 {
     size_t n = strlen(s);
     if (!text_room(t, n))
@@ -152,7 +152,7 @@ static void text_add(struct metric_text *t, const char *s)
     t->len += n;
 }
 
-void metric_text_printf(struct metric_text *t, const char *fmt, ...)
+void text_printf(struct text_buffer *t, const char *fmt, ...)
 {
     va_list ap;
     if (!text_room(t, 255))
@@ -177,18 +177,18 @@ void metric_text_printf(struct metric_text *t, const char *fmt, ...)
     t->len += (size_t)n;
 }
 
-void metric_text_release(struct metric_text *t)
+void text_release(struct text_buffer *t)
 {
     free(t->data);
     memset(t, 0, sizeof *t);
 }
 
-void metric_text_head(struct metric_text *t, const char *name, const char *type, const char *help)
+void metric_text_head(struct text_buffer *t, const char *name, const char *type, const char *help)
 {
-    metric_text_printf(t, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+    text_printf(t, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-static void text_sample(struct metric_text *t, const char *name, const char *labels, const char *value)
+static void text_sample(struct text_buffer *t, const char *name, const char *labels, const char *value)
 {
     text_add(t, name);
     if (labels[0] != '\0') {
@@ -201,21 +201,21 @@ static void text_sample(struct metric_text *t, const char *name, const char *lab
     text_add(t, "\n");
 }
 
-void metric_text_u64(struct metric_text *t, const char *name, const char *labels, uint64_t value)
+void metric_text_u64(struct text_buffer *t, const char *name, const char *labels, uint64_t value)
 {
     char text[NUMBER_TEXT_MAX];
     number_text_u64(value, text);
     text_sample(t, name, labels, text);
 }
 
-void metric_text_i64(struct metric_text *t, const char *name, const char *labels, int64_t value)
+void metric_text_i64(struct text_buffer *t, const char *name, const char *labels, int64_t value)
 {
     char text[NUMBER_TEXT_MAX];
     number_text_i64(value, text);
     text_sample(t, name, labels, text);
 }
 
-void metric_text_double(struct metric_text *t, const char *name, const char *labels, double value)
+void metric_text_double(struct text_buffer *t, const char *name, const char *labels, double value)
 {
     char text[NUMBER_TEXT_MAX];
     number_text_double(value, text);
@@ -237,16 +237,16 @@ static void seconds_text(uint64_t ns, char out[NUMBER_TEXT_MAX])
     out[n] = '\0';
 }
 
-void metric_text_seconds(struct metric_text *t, const char *name, const char *labels, uint64_t ns)
+void metric_text_seconds(struct text_buffer *t, const char *name, const char *labels, uint64_t ns)
 {
     char text[NUMBER_TEXT_MAX];
     seconds_text(ns, text);
     text_sample(t, name, labels, text);
 }
 
-void metric_text_histogram(struct metric_text *t, const char *name, const char *labels, const struct metric_histogram *h)
+void metric_text_histogram(struct text_buffer *t, const char *name, const char *labels, const struct metric_histogram *h)
 {
-    struct metric_tally all = tally_of(h);
+    struct histogram_snapshot all = tally_of(h);
     uint64_t seen = 0;
     const char *comma = labels[0] != '\0' ? "," : "";
     char text[NUMBER_TEXT_MAX];
@@ -254,13 +254,12 @@ void metric_text_histogram(struct metric_text *t, const char *name, const char *
     for (size_t k = 0; k < METRICS_BUCKETS; k++) {
         seen += all.bucket[k];
         seconds_text(bound_ns(k), text);
-        metric_text_printf(t, "%s_bucket{%s%sle=\"%s\"} %llu\n", name, labels, comma, text, (unsigned long long)seen);
+        text_printf(t, "%s_bucket{%s%sle=\"%s\"} %llu\n", name, labels, comma, text, (unsigned long long)seen);
     }
-    metric_text_printf(t, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, labels, comma, (unsigned long long)all.count);
+    text_printf(t, "%s_bucket{%s%sle=\"+Inf\"} %llu\n", name, labels, comma, (unsigned long long)all.count);
     seconds_text(all.sum_ns, text);
-    metric_text_printf(t, *comma != '\0' ? "%s_sum{%s} %s\n" : "%s_sum%s %s\n", name, labels, text);
-    metric_text_printf(t, *comma != '\0' ? "%s_count{%s} %llu\n" : "%s_count%s %llu\n", name, labels,
-                       (unsigned long long)all.count);
+    text_printf(t, *comma != '\0' ? "%s_sum{%s} %s\n" : "%s_sum%s %s\n", name, labels, text);
+    text_printf(t, *comma != '\0' ? "%s_count{%s} %llu\n" : "%s_count%s %llu\n", name, labels, (unsigned long long)all.count);
 }
 
 const char *metric_label_escape(struct bytes value, char *out, size_t cap)
@@ -295,7 +294,7 @@ struct entry {
     const char *name, *labels, *help;
     const struct metric_counter *counter;
     const struct metric_histogram *histogram;
-    void (*fn)(struct metric_text *out, void *arg);
+    void (*fn)(struct text_buffer *out, void *arg);
     void *arg;
 };
 
@@ -345,12 +344,12 @@ int metrics_histogram(struct metrics *m, const char *name, const char *labels, c
     return metrics_push(m, (struct entry){.kind = KIND_HISTOGRAM, .name = name, .labels = labels, .help = help, .histogram = h});
 }
 
-int metrics_collector(struct metrics *m, void (*fn)(struct metric_text *out, void *arg), void *arg)
+int metrics_collector(struct metrics *m, void (*fn)(struct text_buffer *out, void *arg), void *arg)
 {
     return metrics_push(m, (struct entry){.kind = KIND_COLLECTOR, .name = "", .fn = fn, .arg = arg});
 }
 
-static void render_entry(const struct entry *e, struct metric_text *out)
+static void render_entry(const struct entry *e, struct text_buffer *out)
 {
     switch (e->kind) {
     case KIND_COUNTER:
@@ -365,7 +364,7 @@ static void render_entry(const struct entry *e, struct metric_text *out)
     }
 }
 
-void metrics_render(struct metrics *m, struct metric_text *out)
+void metrics_render(struct metrics *m, struct text_buffer *out)
 {
     static const char *const kinds[] = {[KIND_COUNTER] = "counter", [KIND_HISTOGRAM] = "histogram"};
 

@@ -40,26 +40,26 @@ uint64_t metric_observed_ns(const struct metric_histogram *h);
 uint64_t metric_quantile_ns(const struct metric_histogram *h, double q);
 
 /* A growing text.  data is NUL-terminated (NULL while empty); failed stays set after an allocation failure or when the text
- * would pass METRIC_TEXT_MAX, and nothing is added from then on. */
-#define METRIC_TEXT_MAX (64u * 1024u * 1024u)
-struct metric_text {
+ * would pass TEXT_BUFFER_MAX, and nothing is added from then on. */
+#define TEXT_BUFFER_MAX (64u * 1024u * 1024u)
+struct text_buffer {
     char *data;
     size_t len, cap;
     int failed;
 };
-void metric_text_printf(struct metric_text *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void metric_text_release(struct metric_text *t);
+void text_printf(struct text_buffer *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void text_release(struct text_buffer *t);
 
 /* For collectors.  A name's head comes once, before its samples: type is "gauge", "counter" or "histogram". */
-void metric_text_head(struct metric_text *t, const char *name, const char *type, const char *help);
+void metric_text_head(struct text_buffer *t, const char *name, const char *type, const char *help);
 /* One sample; labels as at registration, may be "". */
-void metric_text_u64(struct metric_text *t, const char *name, const char *labels, uint64_t value);
-void metric_text_i64(struct metric_text *t, const char *name, const char *labels, int64_t value);
-void metric_text_double(struct metric_text *t, const char *name, const char *labels, double value);
+void metric_text_u64(struct text_buffer *t, const char *name, const char *labels, uint64_t value);
+void metric_text_i64(struct text_buffer *t, const char *name, const char *labels, int64_t value);
+void metric_text_double(struct text_buffer *t, const char *name, const char *labels, double value);
 /* A count of nanoseconds, as seconds. */
-void metric_text_seconds(struct metric_text *t, const char *name, const char *labels, uint64_t ns);
+void metric_text_seconds(struct text_buffer *t, const char *name, const char *labels, uint64_t ns);
 /* All samples of one; type "histogram". */
-void metric_text_histogram(struct metric_text *t, const char *name, const char *labels, const struct metric_histogram *h);
+void metric_text_histogram(struct text_buffer *t, const char *name, const char *labels, const struct metric_histogram *h);
 /* A label value that comes from outside (a path, a collection): written to out with \ " and line ends escaped and %XX for what
  * is not UTF-8, cut at a whole character when cap is too small; returns out. */
 const char *metric_label_escape(struct bytes value, char *out, size_t cap);
@@ -75,9 +75,9 @@ int metrics_counter(struct metrics *m, const char *name, const char *labels, con
 int metrics_histogram(struct metrics *m, const char *name, const char *labels, const char *help,
                       struct metric_histogram *h);
 /* fn appends complete lines (with their # HELP / # TYPE) on the thread that asks. */
-int metrics_collector(struct metrics *m, void (*fn)(struct metric_text *out, void *arg), void *arg);
+int metrics_collector(struct metrics *m, void (*fn)(struct text_buffer *out, void *arg), void *arg);
 
 /* Prometheus text format 0.0.4: samples of one name stand together, one blank before the value. */
-void metrics_render(struct metrics *m, struct metric_text *out);
+void metrics_render(struct metrics *m, struct text_buffer *out);
 
 #endif

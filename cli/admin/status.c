@@ -8,7 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 #include "net/sys/clock.h"
 
 #define WATCH_EVERY_MS 2000u
@@ -70,7 +70,7 @@ static void tell_silence(const struct survey *s, const struct surveyed *best, in
     findings_clear(&l->now, now_s);
     findings_add(&l->now, &f);
     findings_date(&l->now, &l->before, now_s);
-    findings_sum_up(&l->now, "");
+    findings_summarize(&l->now, "");
 }
 
 /* 0, or an exit status after a line. */
@@ -131,8 +131,8 @@ static void print_words(const struct look *l)
     if (l->now.left_out > 0)
         printf("\n%s left out, none of them graver.\n", phrase_count(l->now.left_out, "more is", "more are").text);
     if (l->teller[0] != '\0')
-        printf("\n%s\nAs %s sees it at %s, from reports up to %s old.\n", capacity_words(&l->now.capacity, now_s, words), l->teller,
-               phrase_time(now_s).text, phrase_span(age_s + 1).text);
+        printf("\n%s\nAs %s sees it at %s, from reports up to %s old.\n", capacity_describe(&l->now.capacity, now_s, words),
+               l->teller, phrase_time(now_s).text, phrase_span(age_s + 1).text);
 }
 
 static void print_json(const struct findings *all, bool pretty)

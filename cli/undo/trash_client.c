@@ -367,7 +367,7 @@ static void report_missing_directories(struct trash_client *a)
 {
     json_t *health = get_of_master(a, "/cluster/health");
 
-    if (json_object_get(json_object_get(health, "Kinds"), finding_kind_name(FINDING_FOLDER_GONE)) != NULL)
+    if (json_object_get(json_object_get(health, "Kinds"), finding_kind_name(FINDING_DIRECTORY_MISSING)) != NULL)
         TRASH_FAIL(a, "a data folder is missing: run this again when `dfs status` no longer says so");
     json_decref(health);
 }

@@ -1,6 +1,6 @@
 /* An operator's orders about copies.  Each is answered with {"Story": [sentences]}, and may be repeated. */
 #include "master/api/master_req.h"
-#include "master/health/copies_status.h"
+#include "master/health/replica_status.h"
 #include "master/repair/accept.h"
 #include "master/repair/balance.h"
 #include "master/repair/drain.h"
@@ -12,9 +12,9 @@ static struct repair *planner_of(struct master_req *q)
     if (planner_ready(q->master->repair))
         return q->master->repair;
     if (keeper_rules(q->master->keeper))
-        master_reply_refused(q, 503, "starting", "%s", copies_why_not_ready(q->master));
+        master_reply_refused(q, 503, "starting", "%s", replica_status_why_not_ready(q->master));
     else
-        http_reply_error(q->http, 409, "%s", copies_why_not_ready(q->master));
+        http_reply_error(q->http, 409, "%s", replica_status_why_not_ready(q->master));
     return NULL;
 }
 

@@ -8,7 +8,7 @@
 #include "master/api/relay_http.h"
 #include "master/assign/assign.h"
 #include "master/assign/refusal.h"
-#include "master/health/group_status.h"
+#include "master/health/cluster_status.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
 #include "master/leadership.h"
@@ -16,7 +16,7 @@
 #include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 #include "net/health/process_metrics.h"
 #include "net/http/access_log.h"
 #include "net/http/http_form.h"
@@ -84,7 +84,7 @@ static void run_cluster_status(struct master_req *q)
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
-    group_status_json(q->master, &w);
+    cluster_status_json(q->master, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -170,7 +170,7 @@ static void run_page(struct master_req *q)
 
 static void run_metrics(struct master_req *q)
 {
-    struct metric_text t = {0};
+    struct text_buffer t = {0};
 
     metrics_render(q->master->metrics, &t);
     if (q->master->options.more_metrics != NULL) /* -metricsPort has them from the volume server, but this page does not */
@@ -178,7 +178,7 @@ static void run_metrics(struct master_req *q)
     http_reply_begin(q->http, t.failed ? 500 : 200);
     http_reply_header(q->http, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));
     http_reply_bytes(q->http, bytes_of(t.data, t.failed ? 0 : t.len));
-    metric_text_release(&t);
+    text_release(&t);
 }
 
 static void run_stats_counter(struct master_req *q)

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "master/api/master_grpc.h"
-#include "master/health/group_words.h"
+#include "master/health/raft_findings.h"
 #include "master/leadership.h"
 #include "needle/check.h"
 #include "needle/err.h"

@@ -4,14 +4,14 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#include "master/health/examine.h"
-#include "master/health/group_words.h"
+#include "master/health/cluster_findings.h"
 #include "master/health/node_health.h"
+#include "master/health/raft_findings.h"
 #include "master/leadership.h"
 #include "master/lookup.h"
 #include "needle/err.h"
 #include "net/health/certificate.h"
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 
@@ -55,7 +55,7 @@ struct health {
     /* on a follower */
     struct findings leaders;
     uint64_t leaders_until_ms, ask_ms;
-    struct metric_text answer;
+    struct text_buffer answer;
     bool asking;
     uint64_t fetches, fetch_epoch; /* how many were started; probes.epoch at the start of the last */
     STAILQ_HEAD(, waiter) waiters;
@@ -137,7 +137,7 @@ static const char *settle(struct health *h, const struct census *c)
     return NULL;
 }
 
-static void examine_settling(struct health *h, const struct exam *e)
+static void examine_settling(struct health *h, const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
     const char *pending = settle(h, e->census);
@@ -150,7 +150,7 @@ static void examine_settling(struct health *h, const struct exam *e)
 
 /* ---- a list ---- */
 
-static void examine_masters(const struct exam *e)
+static void examine_masters(const struct cluster_check *e)
 {
     const struct group_view *v = group_view(e->master->group);
     struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
@@ -172,7 +172,7 @@ static void examine_masters(const struct exam *e)
 }
 
 /* That is what is left when one of three is removed. */
-static void examine_pair(const struct exam *e)
+static void examine_pair(const struct cluster_check *e)
 {
     const struct group_view *v = group_view(e->master->group);
     struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
@@ -185,7 +185,7 @@ static void examine_pair(const struct exam *e)
 }
 
 /* False: some volumes may be unknown here. */
-static bool examine_knowledge(const struct exam *e)
+static bool examine_knowledge(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, m->self);
@@ -202,42 +202,42 @@ static bool examine_knowledge(const struct exam *e)
     return false;
 }
 
-static void examine_all(struct health *h, uint64_t now_s, struct write_check *writes)
+static void examine_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
     struct master_server *m = h->master;
     const struct census *c = planner_ready(m->repair) ? &m->repair->census : NULL;
-    struct exam e = {m, c, &h->files, now_s, &h->next};
+    struct cluster_check e = {m, c, &h->files, now_s, &h->next};
     char standing[FINDING_TEXT_MAX] = "";
     bool known;
 
     findings_clear(e.out, h->files.began_s);
     examine_masters(&e);
     examine_pair(&e);
-    examine_servers(&e);
-    examine_copies(&e);
-    certificate_examine(m->self, now_s, e.out);
-    security_examine(m->self, e.out);
+    check_servers(&e);
+    check_replicas(&e);
+    certificate_check(m->self, now_s, e.out);
+    security_check(m->self, e.out);
     known = examine_knowledge(&e);
     if (master_leads(m)) {
-        writes_check(m, writes);
+        writes_dry_run(m, writes);
         h->probes.pairs = writes->pairs;
-        examine_writes(&e, writes);
+        check_writes(&e, writes);
         examine_settling(h, &e);
-        examine_slots(&e);
+        check_slots(&e);
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
         file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNCHECKED] + c->with[TRAIT_DIFFERING] == 0, standing);
-    findings_sum_up(e.out, standing);
+    findings_summarize(e.out, standing);
 }
 
 /* The leader does not know this master's certificate. */
 static void repeat_leader(struct health *h, uint64_t now_s)
 {
     findings_copy(&h->next, &h->leaders);
-    certificate_examine(h->master->self, now_s, &h->next);
-    security_examine(h->master->self, &h->next);
+    certificate_check(h->master->self, now_s, &h->next);
+    security_check(h->master->self, &h->next);
     if (h->next.verdict != h->leaders.verdict)
-        findings_sum_up(&h->next, h->leaders.summary);
+        findings_summarize(&h->next, h->leaders.summary);
 }
 
 static bool follows(const struct master_server *m)
@@ -246,13 +246,13 @@ static bool follows(const struct master_server *m)
 }
 
 /* A follower looks for itself, too: when it comes to lead, it knows since when a server is down. */
-static struct write_check make_list(struct health *h)
+static struct write_dry_run make_list(struct health *h)
 {
     struct master_server *m = h->master;
     uint64_t now_s = loop_wall_s(m->loop), began_ms = clock_mono_ms();
-    struct write_check writes = {0};
+    struct write_dry_run writes = {0};
 
-    if (examine_presence(m))
+    if (update_presence(m))
         invalidate(h);
     examine_all(h, now_s, &writes);
     if (follows(m) && loop_now_ms(m->loop) < h->leaders_until_ms)
@@ -270,7 +270,7 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     struct health *h = arg;
 
     (void)call;
-    metric_text_printf(&h->answer, "%.*s", (int)in.n, in.p);
+    text_printf(&h->answer, "%.*s", (int)in.n, in.p);
     return h->answer.len > FINDINGS_JSON_MAX ? DFS_ETOOBIG : 0;
 }
 
@@ -316,7 +316,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         h->leaders_until_ms = loop_now_ms(loop) + LEADER_MS;
         h->reuse_until_ms = 0;
     }
-    metric_text_release(&h->answer);
+    text_release(&h->answer);
     h->asking = false;
     if (rc != DFS_ECANCELLED)
         serve_waiters(h, h->fetch_epoch == h->probes.epoch ? h->fetches : 0);
@@ -359,7 +359,7 @@ static void on_timer(void *arg)
     uint64_t now_ms = loop_now_ms(m->loop);
     bool counted, settling = master_leads(m) && !h->settled && now_ms < h->changed_ms + SETTLING_MS;
 
-    if (h->counting.cursor == 0 && examine_presence(m))
+    if (h->counting.cursor == 0 && update_presence(m))
         invalidate(h);
     counted = file_count_step(&h->counting, &m->topology, m->loop);
     loop_timer_set(&h->timer, !counted ? BETWEEN_SLICES_MS : settling ? SETTLING_EVERY_MS : EVERY_MS);
@@ -370,7 +370,7 @@ static void on_timer(void *arg)
     if (counted || now_ms >= h->due_ms) {
         h->due_ms = now_ms + 2 * EVERY_MS;
         if (now_ms >= h->rest_until_ms) {
-            struct write_check writes = make_list(h);
+            struct write_dry_run writes = make_list(h);
 
             h->rest_until_ms = h->reuse_until_ms;
             writes_retry_growth(m, &writes);
@@ -414,7 +414,7 @@ void health_free(struct health *h)
         return;
     loop_timer_release(&h->timer);
     loop_timer_release(&h->wait_timer);
-    metric_text_release(&h->answer);
+    text_release(&h->answer);
     free(h);
 }
 
@@ -425,7 +425,7 @@ const struct findings *health_findings(const struct master_server *m)
     return &m->health->shown;
 }
 
-void health_metrics(const struct master_server *m, struct metric_text *out)
+void health_metrics(const struct master_server *m, struct text_buffer *out)
 {
     static const char name[] = "dfs_cluster_files";
     const struct file_count *c = &m->health->files;

@@ -10,7 +10,7 @@
 struct health;
 struct http_req;
 struct master_server;
-struct metric_text;
+struct text_buffer;
 
 /* After the planner.  DFS_ENOMEM. */
 int health_new(struct master_server *m, struct health **out);
@@ -19,7 +19,7 @@ void health_stop(struct health *h);
 /* When the calls of the master's HTTP client have ended.  NULL is allowed. */
 void health_free(struct health *h);
 /* Adds the samples named dfs_cluster_*. */
-void health_metrics(const struct master_server *m, struct metric_text *out);
+void health_metrics(const struct master_server *m, struct text_buffer *out);
 
 /* Never NULL; good for the present step of the loop. */
 const struct findings *health_findings(const struct master_server *m);

@@ -4,9 +4,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "master/health/copies_status.h"
-#include "master/health/group_status.h"
+#include "master/health/cluster_status.h"
 #include "master/health/health.h"
+#include "master/health/replica_status.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
@@ -26,7 +26,7 @@ static int compare_ids(const void *a, const void *b)
 static void put_volume_ids(struct jsonw *w, const struct data_node *n)
 {
     uint32_t *ids = malloc(((size_t)n->volume_count + 1) * sizeof *ids);
-    struct metric_text t = {0};
+    struct text_buffer t = {0};
 
     for (uint32_t i = 0; ids != NULL && i < n->volume_count; i++)
         ids[i] = n->volumes[i]->id;
@@ -37,11 +37,11 @@ static void put_volume_ids(struct jsonw *w, const struct data_node *n)
 
         while (j + 1 < n->volume_count && ids[j + 1] == ids[j] + 1)
             j++;
-        metric_text_printf(&t, j > i ? " %u-%u" : " %u", ids[i], ids[j]);
+        text_printf(&t, j > i ? " %u-%u" : " %u", ids[i], ids[j]);
         i = j + 1;
     }
     jsonw_put_string(w, "VolumeIds", bytes_of(t.data, t.failed ? 0 : t.len));
-    metric_text_release(&t);
+    text_release(&t);
     free(ids);
 }
 
@@ -333,9 +333,9 @@ void status_collection(struct master_server *m, const char *name, bool detail, s
 
 /* ---- metrics ---- */
 
-static void put_counter(struct metric_text *t, const char *name, const char *help, uint64_t v)
+static void put_counter(struct text_buffer *t, const char *name, const char *help, uint64_t v)
 {
-    metric_text_printf(t, "# HELP %s %s\n# TYPE %s counter\n%s %llu\n", name, help, name, name, (unsigned long long)v);
+    text_printf(t, "# HELP %s %s\n# TYPE %s counter\n%s %llu\n", name, help, name, name, (unsigned long long)v);
 }
 
 static uint32_t count_jobs(const struct job_list *list)
@@ -348,7 +348,7 @@ static uint32_t count_jobs(const struct job_list *list)
     return n;
 }
 
-static int put_layout_gauge(struct metric_text *t, struct volume_layout *l, const char *what, uint32_t value)
+static int put_layout_gauge(struct text_buffer *t, struct volume_layout *l, const char *what, uint32_t value)
 {
     char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1], disk[2 * DISK_TYPE_NAME_MAX + 1];
 
@@ -357,8 +357,8 @@ static int put_layout_gauge(struct metric_text *t, struct volume_layout *l, cons
     replica_placement_format(l->placement, rp);
     ttl_format(l->ttl, ttl);
     (void)metric_label_escape(bytes_str(disk_types_shown(&l->topology->disk_types, l->disk_type)), disk, sizeof disk);
-    metric_text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
-                       metric_label_escape(bytes_str(l->collection), name, sizeof name), disk, rp, ttl, value);
+    text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
+                metric_label_escape(bytes_str(l->collection), name, sizeof name), disk, rp, ttl, value);
     return 0;
 }
 
@@ -373,7 +373,7 @@ static int put_crowded_gauge(struct volume_layout *l, void *text)
 }
 
 /* One series for each client, however many locks it holds. */
-static void put_admin_locks(struct metric_text *t, const struct master_server *m)
+static void put_admin_locks(struct text_buffer *t, const struct master_server *m)
 {
     char client[3 * sizeof m->locks[0].agreed.client];
     uint64_t now_ms = loop_now_ms(m->loop);
@@ -385,56 +385,56 @@ static void put_admin_locks(struct metric_text *t, const struct master_server *m
         for (const struct admin_lock *earlier = m->locks; shown && earlier < l; earlier++)
             shown = earlier->until_ms <= now_ms || strcmp(earlier->agreed.client, l->agreed.client) != 0;
         if (shown)
-            metric_text_printf(t, "SeaweedFS_master_admin_lock{client=\"%s\"} 1\n",
-                               metric_label_escape(bytes_str(l->agreed.client), client, sizeof client));
+            text_printf(t, "SeaweedFS_master_admin_lock{client=\"%s\"} 1\n",
+                        metric_label_escape(bytes_str(l->agreed.client), client, sizeof client));
     }
 }
 
-static void collect(struct metric_text *t, void *arg)
+static void collect(struct text_buffer *t, void *arg)
 {
     struct master_server *m = arg;
     const uint64_t *c = m->counts;
 
-    metric_text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
-                       (unsigned long long)m->start_s);
+    text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
+                (unsigned long long)m->start_s);
     group_status_metrics(m, t);
     copies_status_metrics(m, t);
     health_metrics(m, t);
     gate_metrics(&m->gate, t);
     put_admin_locks(t, m);
-    metric_text_printf(t,
-                       "# TYPE SeaweedFS_master_received_heartbeats counter\n"
-                       "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"
-                       "SeaweedFS_master_received_heartbeats{type=\"error\"} %llu\n"
-                       "SeaweedFS_master_received_heartbeats{type=\"newVolumes\"} %llu\n"
-                       "SeaweedFS_master_received_heartbeats{type=\"total\"} %llu\n",
-                       (unsigned long long)c[COUNT_BEAT_FULL], (unsigned long long)c[COUNT_BEAT_ERROR],
-                       (unsigned long long)c[COUNT_BEAT_DELTA], (unsigned long long)c[COUNT_BEAT]);
-    metric_text_printf(t, "# TYPE SeaweedFS_master_volume_layout_writable gauge\n");
+    text_printf(t,
+                "# TYPE SeaweedFS_master_received_heartbeats counter\n"
+                "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"
+                "SeaweedFS_master_received_heartbeats{type=\"error\"} %llu\n"
+                "SeaweedFS_master_received_heartbeats{type=\"newVolumes\"} %llu\n"
+                "SeaweedFS_master_received_heartbeats{type=\"total\"} %llu\n",
+                (unsigned long long)c[COUNT_BEAT_FULL], (unsigned long long)c[COUNT_BEAT_ERROR],
+                (unsigned long long)c[COUNT_BEAT_DELTA], (unsigned long long)c[COUNT_BEAT]);
+    text_printf(t, "# TYPE SeaweedFS_master_volume_layout_writable gauge\n");
     volume_layout_each(&m->topology, put_writable_gauge, t);
-    metric_text_printf(t, "# TYPE SeaweedFS_master_volume_layout_crowded gauge\n");
+    text_printf(t, "# TYPE SeaweedFS_master_volume_layout_crowded gauge\n");
     volume_layout_each(&m->topology, put_crowded_gauge, t);
-    metric_text_printf(t,
-                       "# TYPE SeaweedFS_master_volume_creation_total counter\n"
-                       "SeaweedFS_master_volume_creation_total{result=\"failure\"} %llu\n"
-                       "SeaweedFS_master_volume_creation_total{result=\"success\"} %llu\n",
-                       (unsigned long long)m->grower.failed, (unsigned long long)m->grower.created);
+    text_printf(t,
+                "# TYPE SeaweedFS_master_volume_creation_total counter\n"
+                "SeaweedFS_master_volume_creation_total{result=\"failure\"} %llu\n"
+                "SeaweedFS_master_volume_creation_total{result=\"success\"} %llu\n",
+                (unsigned long long)m->grower.failed, (unsigned long long)m->grower.created);
     put_counter(t, "SeaweedFS_master_pick_for_write_error", "assigns that found no writable volume at first",
                 c[COUNT_PICK_FAILED]);
     put_counter(t, "SeaweedFS_master_broadcast_to_full", "clients dropped because they did not read",
                 c[COUNT_BROADCAST_FULL]);
-    metric_text_printf(t,
-                       "# HELP dfs_master_jobs vacuums, growths and deletions of collections\n"
-                       "# TYPE dfs_master_jobs gauge\n"
-                       "dfs_master_jobs{state=\"running\"} %u\n"
-                       "dfs_master_jobs{state=\"waiting\"} %u\n",
-                       count_jobs(&m->jobs.running), count_jobs(&m->jobs.in_line));
-    metric_text_printf(t,
-                       "# HELP dfs_master_volume_servers that are up\n# TYPE dfs_master_volume_servers gauge\n"
-                       "dfs_master_volume_servers %u\n"
-                       "# HELP dfs_master_volume_copies on those servers\n# TYPE dfs_master_volume_copies gauge\n"
-                       "dfs_master_volume_copies %llu\n",
-                       m->topology.nodes_up, (unsigned long long)topology_usage(&m->topology, NULL).copies);
+    text_printf(t,
+                "# HELP dfs_master_jobs vacuums, growths and deletions of collections\n"
+                "# TYPE dfs_master_jobs gauge\n"
+                "dfs_master_jobs{state=\"running\"} %u\n"
+                "dfs_master_jobs{state=\"waiting\"} %u\n",
+                count_jobs(&m->jobs.running), count_jobs(&m->jobs.in_line));
+    text_printf(t,
+                "# HELP dfs_master_volume_servers that are up\n# TYPE dfs_master_volume_servers gauge\n"
+                "dfs_master_volume_servers %u\n"
+                "# HELP dfs_master_volume_copies on those servers\n# TYPE dfs_master_volume_copies gauge\n"
+                "dfs_master_volume_copies %llu\n",
+                m->topology.nodes_up, (unsigned long long)topology_usage(&m->topology, NULL).copies);
     put_counter(t, "dfs_master_assigns_total", "assigns asked for", c[COUNT_ASSIGN]);
     put_counter(t, "dfs_master_assigns_refused_total", "assigns refused", c[COUNT_ASSIGN_REFUSED]);
     put_counter(t, "dfs_master_lookups_total", "lookups asked for", c[COUNT_LOOKUP]);

@@ -11,7 +11,7 @@
 struct metrics_page {
     struct work work;
     struct http_req *r;
-    struct metric_text text;
+    struct text_buffer text;
 };
 
 static void write_more(struct work *w)
@@ -92,7 +92,7 @@ static void on_close(struct http_req *r)
     struct metrics_page *p = r->user;
 
     if (p != NULL)
-        metric_text_release(&p->text);
+        text_release(&p->text);
 }
 
 const struct http_handler master_metrics_handler = {on_request, on_body, on_end, on_close};

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 #include "net/sys/log.h"
 
 /* More than a checkup is on its way. */

@@ -2,10 +2,10 @@
 
 #include <stdlib.h>
 
-#include "master/health/copies_status.h"
-#include "master/health/group_status.h"
+#include "master/health/cluster_status.h"
 #include "master/health/health.h"
-#include "master/health/rows.h"
+#include "master/health/page_tables.h"
+#include "master/health/replica_status.h"
 #include "master/master.h"
 #include "needle/err.h"
 #include "net/page/frame.h"
@@ -41,10 +41,10 @@ static void read_counters(void *arg, struct chart_reading *out)
 
     out[ASKED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN], counts[COUNT_LOOKUP]}};
     out[FAILED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN_REFUSED], counts[COUNT_LOOKUP_FAILED]}};
-    metric_tally_add(&out[TIMES].times, &p->answer_seconds);
+    histogram_snapshot_add(&out[TIMES].times, &p->answer_seconds);
 }
 
-static const struct timeline_form history = {
+static const struct timeline_spec history = {
     read_counters,
     {[ASKED] = {"Requests", CHART_PER_SECOND, {"assigns", "look-ups"}},
      [FAILED] = {"Failures", CHART_PER_SECOND, {"assigns", "look-ups"}},
@@ -62,21 +62,21 @@ static void answer(struct master_page *p, struct reader *reader)
 {
     static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
     struct master_server *m = p->master;
-    struct metric_text text = {0};
+    struct text_buffer text = {0};
     struct table servers;
     struct frame f = {.role = "master", .server = m->self, .start_s = m->start_s, .now_s = loop_wall_s(m->loop),
                       .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .places = &servers,
                       .volumes = &reader->walk.table, .documents = documents};
 
-    rows_of_servers(m, f.view, &servers);
+    page_table_of_servers(m, f.view, &servers);
     frame_begin(&f, &text);
-    group_status_page(m, &text);
-    copies_status_page(m, &text);
+    cluster_status_page(m, &text);
+    replica_status_page(m, &text);
     frame_end(&f, &text);
     http_reply_begin(reader->r, text.failed ? 500 : 200);
     http_reply_header(reader->r, "Content-Type", BYTES_LIT(FRAME_TYPE));
     http_reply_bytes(reader->r, bytes_of(text.data, text.failed ? 0 : text.len));
-    metric_text_release(&text);
+    text_release(&text);
     table_release(&servers);
 }
 
@@ -95,7 +95,7 @@ static bool advance(struct master_page *p, struct reader *reader)
 {
     if (reader->r->dead)
         return true;
-    if (!rows_of_volumes(p->master, &reader->view, &reader->walk))
+    if (!page_table_of_volumes(p->master, &reader->view, &reader->walk))
         return false;
     answer(p, reader);
     return true;

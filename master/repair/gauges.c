@@ -38,7 +38,7 @@ void gauges_add(struct gauges *g, const struct topo_volume *v, unsigned traits)
         g->mismatched[g->mismatched_count++] = series_of(v->layout, v->id);
 }
 
-void gauges_print(const struct gauges *g, struct metric_text *out)
+void gauges_print(const struct gauges *g, struct text_buffer *out)
 {
     char name[2 * COLLECTION_NAME_MAX + 1], rp[4], ttl[TTL_TEXT_MAX], disk[2 * DISK_TYPE_NAME_MAX + 1];
 
@@ -46,12 +46,12 @@ void gauges_print(const struct gauges *g, struct metric_text *out)
     for (const struct gauge_series *s = g->lacking; s < g->lacking + g->lacking_count; s++) {
         replica_placement_format(s->rp, rp);
         ttl_format(s->ttl, ttl);
-        metric_text_printf(out, LACKING_NAME "{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n",
-                           metric_label_escape(bytes_str(s->collection), name, sizeof name),
-                           metric_label_escape(bytes_str(s->disk_type), disk, sizeof disk), rp, ttl, s->number);
+        text_printf(out, LACKING_NAME "{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n",
+                    metric_label_escape(bytes_str(s->collection), name, sizeof name),
+                    metric_label_escape(bytes_str(s->disk_type), disk, sizeof disk), rp, ttl, s->number);
     }
     metric_text_head(out, MISMATCH_NAME, "gauge", "1 for a volume whose copies are not as its replication asks");
     for (const struct gauge_series *s = g->mismatched; s < g->mismatched + g->mismatched_count; s++)
-        metric_text_printf(out, MISMATCH_NAME "{collection=\"%s\",id=\"%u\"} 1\n",
-                           metric_label_escape(bytes_str(s->collection), name, sizeof name), s->number);
+        text_printf(out, MISMATCH_NAME "{collection=\"%s\",id=\"%u\"} 1\n",
+                    metric_label_escape(bytes_str(s->collection), name, sizeof name), s->number);
 }

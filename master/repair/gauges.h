@@ -23,6 +23,6 @@ struct gauges {
 /* Counts a volume with these traits (census.h). */
 void gauges_add(struct gauges *g, const struct topo_volume *v, unsigned traits);
 /* As /metrics has them. */
-void gauges_print(const struct gauges *g, struct metric_text *out);
+void gauges_print(const struct gauges *g, struct text_buffer *out);
 
 #endif

@@ -461,7 +461,7 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_object_end(w);
 }
 
-void gate_metrics(const struct gate *g, struct metric_text *out)
+void gate_metrics(const struct gate *g, struct text_buffer *out)
 {
     const char *rejected = g->o.of_master ? "dfs_master_gate_refused_total" : "dfs_volume_gate_refused_total";
     const char *tolerated = g->o.of_master ? "dfs_master_gate_tolerated_total" : "dfs_volume_gate_tolerated_total";

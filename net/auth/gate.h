@@ -18,7 +18,7 @@ struct grpc_call;
 struct http_head;
 struct http_req;
 struct jsonw;
-struct metric_text;
+struct text_buffer;
 
 enum gate_port { PORT_MAIN, PORT_PUBLIC, PORT_METRICS, PORT_ADMIN };
 enum gate_rejection {
@@ -87,7 +87,7 @@ bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *c
 
 /* The member "Security" of a status: what is on, what stays open, how many were refused. */
 void gate_status(const struct gate *g, struct jsonw *w);
-void gate_metrics(const struct gate *g, struct metric_text *out);
+void gate_metrics(const struct gate *g, struct text_buffer *out);
 
 /* Whether the cluster key or a signing key of this process is marked `optional`, and so keeps nobody out.  Any thread. */
 bool gate_has_optional_key(void);

@@ -5,7 +5,7 @@
 
 #define LOG_EVERY_MS 3600000u
 
-void certificate_examine(const char *server, uint64_t now_s, struct findings *out)
+void certificate_check(const char *server, uint64_t now_s, struct findings *out)
 {
     static struct log_gate log_rate;
     struct finding f = finding_of(FINDING_CERTIFICATE, SEVERITY_AT_RISK, server);

@@ -5,6 +5,6 @@
 #include "net/health/findings.h"
 
 /* Adds one if a certificate of this process, which is called `server`, expires soon, and logs it once an hour. */
-void certificate_examine(const char *server, uint64_t now_s, struct findings *out);
+void certificate_check(const char *server, uint64_t now_s, struct findings *out);
 
 #endif

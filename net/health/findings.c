@@ -124,7 +124,7 @@ void findings_date(struct findings *all, const struct findings *before, uint64_t
     }
 }
 
-void findings_sum_up(struct findings *all, const char *standing)
+void findings_summarize(struct findings *all, const char *standing)
 {
     char gravest[FINDING_TEXT_MAX] = "";
 
@@ -146,7 +146,7 @@ void findings_init(struct findings *all, const char *server, uint64_t now_s)
     finding_say(f.what, "%s has just started.", server);
     findings_clear(all, now_s);
     findings_add(all, &f);
-    findings_sum_up(all, "");
+    findings_summarize(all, "");
 }
 
 uint64_t findings_age_s(const struct findings *all, uint64_t now_s)
@@ -163,7 +163,7 @@ double capacity_days_left(const struct capacity *c)
     return c->bytes_per_day > 0 ? (double)c->free_bytes / (double)c->bytes_per_day : (double)INFINITY;
 }
 
-const char *capacity_words(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])
+const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])
 {
     double days = capacity_days_left(c);
     uint64_t left_s = days < DAYS_TOLD_MAX ? (uint64_t)(days * 86400) : 0;

@@ -25,12 +25,12 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(SERVER_DOWN, "server_down", "a volume server is down") \
     X(UNREACHABLE, "unreachable", "a volume server is unreachable from another server") \
     X(DISK_FAILED, "disk_failed", "a disk hangs or returns errors") \
-    X(FOLDER_GONE, "folder_gone", "a data folder is gone") \
+    X(DIRECTORY_MISSING, "folder_gone", "a data folder is gone") \
     X(BROKEN, "broken", "the files of a volume are broken") \
     X(UNREADABLE, "unreadable", "a volume has no current copy") \
     X(CORRUPT, "corrupt", "a record is corrupt") \
-    X(BEHIND, "behind", "a copy is not up to date") \
-    X(FEW_COPIES, "few_copies", "files have too few copies") \
+    X(STALE, "behind", "a copy is not up to date") \
+    X(UNDER_REPLICATED, "few_copies", "files have too few copies") \
     X(DISK_FULL, "disk_full", "a disk is full") \
     X(READ_ONLY, "read_only", "a volume takes no writes") \
     X(NO_WRITES, "no_writes", "new files are refused") \
@@ -99,7 +99,7 @@ const struct finding *findings_find(const struct findings *all, enum finding_kin
 /* Those without a time get the one that they had before, or now_s. */
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s);
 /* The summary becomes what is gravest, if anything is wrong, and then `standing`. */
-void findings_sum_up(struct findings *all, const char *standing);
+void findings_summarize(struct findings *all, const char *standing);
 /* Whether something has come or gone; other figures in the texts do not count. */
 bool findings_differ(const struct findings *a, const struct findings *b);
 /* Seconds since made_s. */
@@ -108,6 +108,6 @@ uint64_t findings_age_s(const struct findings *all, uint64_t now_s);
 /* Until the space is used up at today's rate; infinite when it is not. */
 double capacity_days_left(const struct capacity *c);
 /* "1.2 TB of 4.0 TB are free. At 10.0 GB a day that lasts for 122 days, until 2027-04-26."  Returns out. */
-const char *capacity_words(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX]);
+const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX]);
 
 #endif

@@ -21,13 +21,13 @@
 #define ARCH_NAME "unknown"
 #endif
 
-static void put_gauge(struct metric_text *out, const char *name, const char *help, uint64_t value)
+static void put_gauge(struct text_buffer *out, const char *name, const char *help, uint64_t value)
 {
     metric_text_head(out, name, "gauge", help);
     metric_text_u64(out, name, "", value);
 }
 
-void process_metrics(struct metric_text *out, void *arg)
+void process_metrics(struct text_buffer *out, void *arg)
 {
     struct process_memory memory = process_memory();
 

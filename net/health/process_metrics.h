@@ -5,6 +5,6 @@
 #include "net/metrics.h"
 
 /* A collector for metrics_collector(); arg is not used.  A page must have it only once.  Any thread; never waits for a disk. */
-void process_metrics(struct metric_text *out, void *arg);
+void process_metrics(struct text_buffer *out, void *arg);
 
 #endif

@@ -4,7 +4,7 @@
 #include "net/auth/gate.h"
 #include "net/auth/security_notes.h"
 
-void security_examine(const char *server, struct findings *out)
+void security_check(const char *server, struct findings *out)
 {
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, server);
     struct security_notes notes;

@@ -5,6 +5,6 @@
 #include "net/health/findings.h"
 
 /* Adds one finding of severity "fine" if this process, which is called `server`, has any such warning or an optional key. */
-void security_examine(const char *server, struct findings *out);
+void security_check(const char *server, struct findings *out);
 
 #endif

@@ -48,61 +48,64 @@ static long y_of(float value, float top)
 }
 
 /* And a dot for each point that stands alone. */
-static void write_line(const float *values, uint32_t count, float top, unsigned line, struct metric_text *out)
+static void write_line(const float *values, uint32_t count, float top, unsigned line, struct text_buffer *out)
 {
-    metric_text_printf(out, "<path class='line%u' d='", line);
+    text_printf(out, "<path class='line%u' d='", line);
     for (uint32_t i = 0; i < count; i++)
         if (!isnan(values[i]))
-            metric_text_printf(out, "%c%u %ld", i == 0 || isnan(values[i - 1]) ? 'M' : 'L', i, y_of(values[i], top));
-    metric_text_printf(out, "'/><path class='line%u dots' d='", line);
+            text_printf(out, "%c%u %ld", i == 0 || isnan(values[i - 1]) ? 'M' : 'L', i, y_of(values[i], top));
+    text_printf(out, "'/><path class='line%u dots' d='", line);
     for (uint32_t i = 0; i < count; i++)
         if (!isnan(values[i]) && (i == 0 || isnan(values[i - 1])) && (i + 1 == count || isnan(values[i + 1])))
-            metric_text_printf(out, "M%u %ldh0", i, y_of(values[i], top));
-    metric_text_printf(out, "'/>");
+            text_printf(out, "M%u %ldh0", i, y_of(values[i], top));
+    text_printf(out, "'/>");
 }
 
 /* The newest point may have had no reading yet. */
-static void write_legend(const struct chart *c, const float *values, uint32_t count, unsigned line, struct metric_text *out)
+static void write_legend(const struct chart *c, const float *values, uint32_t count, unsigned line, struct text_buffer *out)
 {
     static const char *const times[CHART_LINES] = {"mean", "99 % within"};
     float now = values[count - (isnan(values[count - 1]) ? 2 : 1)], peak = peak_of(values, count);
 
-    metric_text_printf(out, "<p class='line%u'>%s <strong>%s</strong>", line, (c->unit == CHART_SECONDS ? times : c->lines)[line],
-                       isnan(now) ? "&ndash;" : phrase_value(c->unit, now).text);
+    text_printf(out, "<p class='line%u'>%s <strong>%s</strong>", line, (c->unit == CHART_SECONDS ? times : c->lines)[line],
+                isnan(now) ? "&ndash;" : phrase_value(c->unit, now).text);
     if (peak > 0)
-        metric_text_printf(out, " <small>peak %s</small>", phrase_value(c->unit, peak).text);
-    metric_text_printf(out, "</p>");
+        text_printf(out, " <small>peak %s</small>", phrase_value(c->unit, peak).text);
+    text_printf(out, "</p>");
 }
 
-static void write_chart(const struct timeline_points *p, unsigned index, enum timeline_span span, struct metric_text *out)
+static void write_chart(const struct timeline_points *p, unsigned index, enum timeline_span span, struct text_buffer *out)
 {
     const struct chart *c = &p->charts[index];
     float top = fmaxf(peak_of(p->value[index][0], p->count), peak_of(p->value[index][1], p->count));
 
-    metric_text_printf(out, "<figure><figcaption>%s <small aria-hidden='true'>%s</small></figcaption>"
-                            "<svg viewBox='0 0 %u %d' preserveAspectRatio='none' aria-hidden='true'>",
-                       c->title, top > 0 ? phrase_value(c->unit, top).text : "", p->count - 1, HEIGHT);
+    text_printf(out,
+                "<figure><figcaption>%s <small aria-hidden='true'>%s</small></figcaption>"
+                "<svg viewBox='0 0 %u %d' preserveAspectRatio='none' aria-hidden='true'>",
+                c->title, top > 0 ? phrase_value(c->unit, top).text : "", p->count - 1, HEIGHT);
     for (unsigned line = 0; line < CHART_LINES; line++)
         write_line(p->value[index][line], p->count, top, line, out);
-    metric_text_printf(out, "</svg><div aria-hidden='true'><small>%s</small><small>%s</small><small>now</small></div>",
-                       spans[span].oldest, spans[span].middle);
+    text_printf(out, "</svg><div aria-hidden='true'><small>%s</small><small>%s</small><small>now</small></div>", spans[span].oldest,
+                spans[span].middle);
     for (unsigned line = 0; line < CHART_LINES; line++)
         write_legend(c, p->value[index][line], p->count, line, out);
-    metric_text_printf(out, "</figure>\n");
+    text_printf(out, "</figure>\n");
 }
 
-void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct metric_text *out)
+void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct text_buffer *out)
 {
     enum timeline_span span = strcmp(view->value[VIEW_SPAN], spans[TIMELINE_WEEK].name) == 0 ? TIMELINE_WEEK : TIMELINE_HOUR;
     const char *other = spans[span == TIMELINE_WEEK ? TIMELINE_HOUR : TIMELINE_WEEK].name;
     struct timeline_points points;
 
     timeline_get(t, span, now_s, &points);
-    metric_text_printf(out, "<section id='activity' data-live><header><h2>The last %s</h2>", spans[span].name);
+    text_printf(out, "<section id='activity' data-live><header><h2>The last %s</h2>", spans[span].name);
     view_link(view, VIEW_SPAN, other, "activity", out);
-    metric_text_printf(out, "Show the %s</a></header><div class='charts'>", other);
+    text_printf(out, "Show the %s</a></header><div class='charts'>", other);
     for (unsigned i = 0; points.charts[i].title != NULL; i++)
         write_chart(&points, i, span, out);
-    metric_text_printf(out, "</div><p class='note'>A point stands for %s. This is the server's own history, and a restart begins "
-                            "it anew.</p></section>\n", phrase_span(points.step_s).text);
+    text_printf(out,
+                "</div><p class='note'>A point stands for %s. This is the server's own history, and a restart begins "
+                "it anew.</p></section>\n",
+                phrase_span(points.step_s).text);
 }

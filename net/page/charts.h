@@ -6,6 +6,6 @@
 #include "net/page/view.h"
 
 /* Appends the section, for the span that the view has chosen.  now_s: wall clock. */
-void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct metric_text *out);
+void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct text_buffer *out);
 
 #endif

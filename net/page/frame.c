@@ -21,30 +21,34 @@ static const char *const verdicts[] = {
 };
 
 /* A second wall behind the escaping: the browser runs no other script, and asks no other server. */
-static void write_policy(struct metric_text *out)
+static void write_policy(struct text_buffer *out)
 {
     unsigned char hash[crypto_hash_sha256_BYTES];
     char text[2 * sizeof hash];
 
     crypto_hash_sha256(hash, (const unsigned char *)page_js, strlen(page_js));
-    metric_text_printf(out, "<meta http-equiv='Content-Security-Policy' content=\"default-src 'none'; script-src 'sha256-%s'; "
-                            "style-src 'unsafe-inline'; img-src data:; connect-src 'self'; form-action 'self'; base-uri 'none'\">",
-                       sodium_bin2base64(text, sizeof text, hash, sizeof hash, sodium_base64_VARIANT_ORIGINAL));
+    text_printf(out,
+                "<meta http-equiv='Content-Security-Policy' content=\"default-src 'none'; script-src 'sha256-%s'; "
+                "style-src 'unsafe-inline'; img-src data:; connect-src 'self'; form-action 'self'; base-uri 'none'\">",
+                sodium_bin2base64(text, sizeof text, hash, sizeof hash, sodium_base64_VARIANT_ORIGINAL));
 }
 
-static void write_head(const struct frame *f, struct metric_text *out)
+static void write_head(const struct frame *f, struct text_buffer *out)
 {
-    metric_text_printf(out, "<!DOCTYPE html>\n<html lang='en'><head><meta charset='utf-8'>");
+    text_printf(out, "<!DOCTYPE html>\n<html lang='en'><head><meta charset='utf-8'>");
     write_policy(out);
-    metric_text_printf(out, "<meta name='viewport' content='width=device-width, initial-scale=1'><link rel='icon' href='data:,'>"
-                            "<style>%s</style><title>%s &middot; dfs %s ", page_css, verdicts[f->findings->verdict], f->role);
+    text_printf(out,
+                "<meta name='viewport' content='width=device-width, initial-scale=1'><link rel='icon' href='data:,'>"
+                "<style>%s</style><title>%s &middot; dfs %s ",
+                page_css, verdicts[f->findings->verdict], f->role);
     html_text(out, "", f->server, "</title></head>\n");
-    metric_text_printf(out, "<body><header><h1>dfs %s ", f->role);
+    text_printf(out, "<body><header><h1>dfs %s ", f->role);
     html_text(out, "<span>", f->server, "</span></h1>");
-    metric_text_printf(out, "<nav><a href='#%s'>%s</a> <a href='#activity'>Activity</a> <a href='#%s'>%s</a> "
-                            "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
-                            "<p id='lost' class='grave' role='alert'></p><main>",
-                       f->places->form->id, f->places->form->title, f->volumes->form->id, f->volumes->form->title);
+    text_printf(out,
+                "<nav><a href='#%s'>%s</a> <a href='#activity'>Activity</a> <a href='#%s'>%s</a> "
+                "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
+                "<p id='lost' class='grave' role='alert'></p><main>",
+                f->places->form->id, f->places->form->title, f->volumes->form->id, f->volumes->form->title);
 }
 
 /* ---- health ---- */
@@ -65,11 +69,11 @@ static size_t command_length(const char *c)
 }
 
 /* With what is to be typed set apart. */
-static void write_remedy(const char *title, const char *text, struct metric_text *out)
+static void write_remedy(const char *title, const char *text, struct text_buffer *out)
 {
     if (text[0] == '\0')
         return;
-    metric_text_printf(out, "<dt>%s</dt><dd>", title);
+    text_printf(out, "<dt>%s</dt><dd>", title);
     for (const char *at = text; *at != '\0';) {
         struct bytes command;
 
@@ -77,66 +81,65 @@ static void write_remedy(const char *title, const char *text, struct metric_text
             continue;
         command = bytes_of(at + 1, command_length(at + 1));
         html_prose(out, bytes_of(text, (size_t)(command.p - text)));
-        metric_text_printf(out, "<code>");
+        text_printf(out, "<code>");
         html_prose(out, command);
-        metric_text_printf(out, "</code>");
+        text_printf(out, "</code>");
         text = at = command.p + command.n;
     }
     html_prose(out, bytes_str(text));
-    metric_text_printf(out, "</dd>");
+    text_printf(out, "</dd>");
 }
 
 /* `told`: the summary just above has said what it is. */
-static void write_finding(const struct finding *f, bool told, uint64_t now_s, struct metric_text *out)
+static void write_finding(const struct finding *f, bool told, uint64_t now_s, struct text_buffer *out)
 {
-    metric_text_printf(out, "<article class='%s'>", html_class(f->severity));
+    text_printf(out, "<article class='%s'>", html_class(f->severity));
     if (!told)
         html_text(out, "<h3>", f->what, "</h3>");
-    metric_text_printf(out, "<dl><dt class='state'>%s</dt><dd>%s</dd>",
-                       f->severity == SEVERITY_FINE ? "note" : severity_name(f->severity),
-                       phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text);
+    text_printf(out, "<dl><dt class='state'>%s</dt><dd>%s</dd>", f->severity == SEVERITY_FINE ? "note" : severity_name(f->severity),
+                phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text);
     write_remedy("meanwhile", f->doing, out);
     write_remedy("what to do", f->advice, out);
-    metric_text_printf(out, "</dl></article>\n");
+    text_printf(out, "</dl></article>\n");
 }
 
-static void write_health(const struct findings *all, const char *caveat, uint64_t now_s, struct metric_text *out)
+static void write_health(const struct findings *all, const char *caveat, uint64_t now_s, struct text_buffer *out)
 {
     uint64_t age_s = findings_age_s(all, now_s);
 
-    metric_text_printf(out, "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s%s</h2>"
-                            "<time class='note'>%s</time></header>", html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "",
-                       verdicts[all->verdict], caveat != NULL ? " here" : "", phrase_time(now_s).text);
+    text_printf(out,
+                "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s%s</h2>"
+                "<time class='note'>%s</time></header>",
+                html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "", verdicts[all->verdict],
+                caveat != NULL ? " here" : "", phrase_time(now_s).text);
     say_in_html(out, all->summary);
     if (age_s > FINDINGS_OLD_S)
-        metric_text_printf(out, "<p><strong>This may be out of date: some of it was learnt %s ago.</strong></p>",
-                           phrase_span(age_s).text);
+        text_printf(out, "<p><strong>This may be out of date: some of it was learnt %s ago.</strong></p>", phrase_span(age_s).text);
     if (caveat != NULL)
         html_text(out, "<p class='note'>", caveat, "</p>");
-    metric_text_printf(out, "</div>\n");
+    text_printf(out, "</div>\n");
     for (uint32_t i = 0; i < all->count; i++)
         write_finding(&all->list[i], i == 0 && strstr(all->summary, all->list[0].what) != NULL, now_s, out);
     if (all->left_out > 0)
-        metric_text_printf(out, "<article>%s left out.</article>", phrase_count(all->left_out, "more is", "more are").text);
-    metric_text_printf(out, "</section>\n");
+        text_printf(out, "<article>%s left out.</article>", phrase_count(all->left_out, "more is", "more are").text);
+    text_printf(out, "</section>\n");
 }
 
-static void write_capacity(const struct capacity *c, uint64_t now_s, struct metric_text *out)
+static void write_capacity(const struct capacity *c, uint64_t now_s, struct text_buffer *out)
 {
     char words[FINDING_TEXT_MAX];
 
-    metric_text_printf(out, "<section id='capacity'%s data-live><header><h2>Capacity</h2>",
-                       c->free_bytes == 0 ? " class='risk'" : "");
-    html_text(out, "<p>", c->total_bytes > 0 ? capacity_words(c, now_s, words) : "No disk is known.", "</p></header>");
+    text_printf(out, "<section id='capacity'%s data-live><header><h2>Capacity</h2>", c->free_bytes == 0 ? " class='risk'" : "");
+    html_text(out, "<p>", c->total_bytes > 0 ? capacity_describe(c, now_s, words) : "No disk is known.", "</p></header>");
     html_bar(out, percent_used(c->free_bytes, c->total_bytes));
     if (c->free_bytes > 0 && c->bytes_per_day == 0)
-        metric_text_printf(out, "<p class='note'>It is not filling up, or it is too early to tell.</p>");
-    metric_text_printf(out, "</section>\n");
+        text_printf(out, "<p class='note'>It is not filling up, or it is too early to tell.</p>");
+    text_printf(out, "</section>\n");
 }
 
 /* ---- the whole ---- */
 
-void frame_begin(const struct frame *f, struct metric_text *out)
+void frame_begin(const struct frame *f, struct text_buffer *out)
 {
     write_head(f, out);
     write_health(f->findings, f->caveat, f->now_s, out);
@@ -144,14 +147,14 @@ void frame_begin(const struct frame *f, struct metric_text *out)
     table_write(f->places, out);
     charts_write(f->timeline, f->view, f->now_s, out);
     table_write(f->volumes, out);
-    metric_text_printf(out, "<div id='more' data-live>");
+    text_printf(out, "<div id='more' data-live>");
 }
 
-void frame_end(const struct frame *f, struct metric_text *out)
+void frame_end(const struct frame *f, struct text_buffer *out)
 {
-    metric_text_printf(out, "</div></main>\n<footer id='about' class='note' data-live><span>%s, up %s</span>", DFS_NAME_AND_VERSION,
-                       phrase_since(&(struct reporter){.now_s = f->now_s}, f->start_s).text);
+    text_printf(out, "</div></main>\n<footer id='about' class='note' data-live><span>%s, up %s</span>", DFS_NAME_AND_VERSION,
+                phrase_since(&(struct reporter){.now_s = f->now_s}, f->start_s).text);
     for (const char *const *path = f->documents; *path != NULL; path++)
-        metric_text_printf(out, " <a href='%s?pretty=y'>%s</a>", *path, *path);
-    metric_text_printf(out, " <a href='/metrics'>/metrics</a></footer><script>%s</script></body></html>\n", page_js);
+        text_printf(out, " <a href='%s?pretty=y'>%s</a>", *path, *path);
+    text_printf(out, " <a href='/metrics'>/metrics</a></footer><script>%s</script></body></html>\n", page_js);
 }

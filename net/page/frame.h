@@ -20,7 +20,7 @@ struct frame {
 };
 
 /* Together they append the page.  Between them the caller may add sections of its own. */
-void frame_begin(const struct frame *f, struct metric_text *out);
-void frame_end(const struct frame *f, struct metric_text *out);
+void frame_begin(const struct frame *f, struct text_buffer *out);
+void frame_end(const struct frame *f, struct text_buffer *out);
 
 #endif

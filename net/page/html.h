@@ -6,19 +6,19 @@
 #include "net/metrics.h"
 
 /* Appends any bytes as text, fit for an element or for an attribute in quotes.  All that is not a literal goes through here. */
-void html_bytes(struct metric_text *out, struct bytes text);
+void html_bytes(struct text_buffer *out, struct bytes text);
 /* As html_bytes(), for an element only: no line ends within an option such as -master.recover. */
-void html_prose(struct metric_text *out, struct bytes text);
+void html_prose(struct text_buffer *out, struct bytes text);
 /* html_bytes() between two pieces of markup. */
-void html_text(struct metric_text *out, const char *before, const char *text, const char *after);
+void html_text(struct text_buffer *out, const char *before, const char *text, const char *after);
 /* "host:port", as a link to the page of that server. */
-void html_server(struct metric_text *out, const char *url);
-/* As `say` of a speaker: adds a paragraph to a struct metric_text. */
-void say_in_html(void *metric_text, const char *text);
+void html_server(struct text_buffer *out, const char *url);
+/* As `say` of a speaker: adds a paragraph to a struct text_buffer. */
+void say_in_html(void *text_buffer, const char *text);
 /* The class that gives a severity its colour and its sign.  Static. */
 const char *html_class(enum severity severity);
 /* How much of the whole is not free, 0 to 100; and that as a bar. */
 uint64_t percent_used(uint64_t free_bytes, uint64_t total_bytes);
-void html_bar(struct metric_text *out, uint64_t percent);
+void html_bar(struct text_buffer *out, uint64_t percent);
 
 #endif

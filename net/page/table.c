@@ -19,7 +19,7 @@ static const char *chosen(const struct table *t, unsigned what)
     return t->view->value[t->form->choices + what];
 }
 
-void table_init(struct table *t, const struct table_form *form, const struct view *view)
+void table_init(struct table *t, const struct table_spec *form, const struct view *view)
 {
     const char *sort;
     uint64_t rows;
@@ -144,36 +144,40 @@ static bool is_amount(const struct column *c)
     return c->kind >= COLUMN_COUNT;
 }
 
-static void write_search(const struct table *t, struct metric_text *out)
+static void write_search(const struct table *t, struct text_buffer *out)
 {
-    const struct table_form *f = t->form;
+    const struct table_spec *f = t->form;
 
-    metric_text_printf(out, "<form role='search' action='#%s'><input type='search' name='%s' aria-label='Search %s' "
-                            "placeholder='%s' autocapitalize='off'", f->id, view_name(f->choices + VIEW_FIND), f->id, f->hint);
+    text_printf(out,
+                "<form role='search' action='#%s'><input type='search' name='%s' aria-label='Search %s' "
+                "placeholder='%s' autocapitalize='off'",
+                f->id, view_name(f->choices + VIEW_FIND), f->id, f->hint);
     html_text(out, " value='", chosen(t, VIEW_FIND), "'><button>Search</button>");
     view_fields(t->view, f->choices + VIEW_FIND, out);
-    metric_text_printf(out, "</form>");
+    text_printf(out, "</form>");
 }
 
 /* Of amounts the greatest are wanted first. */
-static void write_heading(const struct table *t, int index, struct metric_text *out)
+static void write_heading(const struct table *t, int index, struct text_buffer *out)
 {
     const struct column *c = &t->form->columns[index];
     bool sorted = index == t->sort;
     char sort[VIEW_VALUE_MAX];
 
     snprintf(sort, sizeof sort, "%s%s", (sorted ? !t->descending : is_amount(c)) ? "-" : "", c->title);
-    metric_text_printf(out, "<th scope='col'%s%s>", is_amount(c) ? " class='amount'" : "",
-                       !sorted ? "" : t->descending ? " aria-sort='descending'" : " aria-sort='ascending'");
+    text_printf(out, "<th scope='col'%s%s>", is_amount(c) ? " class='amount'" : "",
+                !sorted         ? ""
+                : t->descending ? " aria-sort='descending'"
+                                : " aria-sort='ascending'");
     view_link(t->view, t->form->choices + VIEW_SORT, sort, t->form->id, out);
-    metric_text_printf(out, "%s</a></th>", c->title);
+    text_printf(out, "%s</a></th>", c->title);
 }
 
-static void write_value(enum column_kind kind, const struct cell *c, struct metric_text *out)
+static void write_value(enum column_kind kind, const struct cell *c, struct text_buffer *out)
 {
     switch (kind) {
     case COLUMN_ID:
-        metric_text_printf(out, "%" PRIu64, c->number);
+        text_printf(out, "%" PRIu64, c->number);
         break;
     case COLUMN_TEXT:
     case COLUMN_STATE:
@@ -184,10 +188,10 @@ static void write_value(enum column_kind kind, const struct cell *c, struct metr
         break;
     case COLUMN_COUNT:
     case COLUMN_BYTES:
-        metric_text_printf(out, "%s", (kind == COLUMN_COUNT ? phrase_number(c->number) : phrase_bytes(c->number)).text);
+        text_printf(out, "%s", (kind == COLUMN_COUNT ? phrase_number(c->number) : phrase_bytes(c->number)).text);
         break;
     case COLUMN_PERCENT:
-        metric_text_printf(out, "%" PRIu64 " %%", c->number);
+        text_printf(out, "%" PRIu64 " %%", c->number);
         html_bar(out, c->number);
         break;
     }
@@ -200,65 +204,65 @@ static const char *class_of(const struct column *c, const struct cell *cell)
     return is_amount(c) ? " class='amount'" : "";
 }
 
-static void write_row(const struct column *columns, const struct table_row *row, struct metric_text *out)
+static void write_row(const struct column *columns, const struct table_row *row, struct text_buffer *out)
 {
-    metric_text_printf(out, "<tr class='%s'>", html_class(row->severity));
+    text_printf(out, "<tr class='%s'>", html_class(row->severity));
     for (const struct column *c = columns; c->title != NULL; c++) {
-        metric_text_printf(out, "<td data-title='%s'%s>", c->title, class_of(c, &row->cells[c - columns]));
+        text_printf(out, "<td data-title='%s'%s>", c->title, class_of(c, &row->cells[c - columns]));
         if (!row->unmeasured || !is_amount(c))
             write_value(c->kind, &row->cells[c - columns], out);
-        metric_text_printf(out, "</td>");
+        text_printf(out, "</td>");
     }
-    metric_text_printf(out, "</tr>\n");
+    text_printf(out, "</tr>\n");
 }
 
-static void write_rows(const struct table *t, struct metric_text *out)
+static void write_rows(const struct table *t, struct text_buffer *out)
 {
-    metric_text_printf(out, "<table class='list' aria-label='%s'><thead><tr>", t->form->title);
+    text_printf(out, "<table class='list' aria-label='%s'><thead><tr>", t->form->title);
     for (int i = 0; t->form->columns[i].title != NULL; i++)
         write_heading(t, i, out);
-    metric_text_printf(out, "</tr></thead><tbody>\n");
+    text_printf(out, "</tr></thead><tbody>\n");
     for (uint32_t i = 0; i < t->kept; i++)
         write_row(t->form->columns, t->rows[i], out);
-    metric_text_printf(out, "</tbody></table>");
+    text_printf(out, "</tbody></table>");
 }
 
-static void write_counts(const struct table *t, struct metric_text *out)
+static void write_counts(const struct table *t, struct text_buffer *out)
 {
     uint64_t more = min_u64(10 * (uint64_t)t->limit, TABLE_ROWS_MAX);
     char rows[VIEW_VALUE_MAX];
 
     if (t->matched < t->offered)
-        metric_text_printf(out, "%s found among %s.", phrase_number(t->matched).text, phrase_number(t->offered).text);
+        text_printf(out, "%s found among %s.", phrase_number(t->matched).text, phrase_number(t->offered).text);
     else
-        metric_text_printf(out, "%s in all.", phrase_number(t->offered).text);
+        text_printf(out, "%s in all.", phrase_number(t->offered).text);
     if (t->kept == t->matched)
         return;
-    metric_text_printf(out, " These are the first %s. ", phrase_number(t->kept).text);
+    text_printf(out, " These are the first %s. ", phrase_number(t->kept).text);
     if (t->limit == TABLE_ROWS_MAX) {
-        metric_text_printf(out, "Search or sort to see others.");
+        text_printf(out, "Search or sort to see others.");
         return;
     }
     snprintf(rows, sizeof rows, "%" PRIu64, more);
     view_link(t->view, t->form->choices + VIEW_ROWS, rows, t->form->id, out);
-    metric_text_printf(out, "Show %s</a>", more >= t->matched ? "all" : phrase_number(more).text);
+    text_printf(out, "Show %s</a>", more >= t->matched ? "all" : phrase_number(more).text);
 }
 
-void table_write(struct table *t, struct metric_text *out)
+void table_write(struct table *t, struct text_buffer *out)
 {
     if (t->failed) {
         out->failed = 1;
         return;
     }
     sort_and_cut(t);
-    metric_text_printf(out, "<section id='%s'><header><h2>%s</h2>", t->form->id, t->form->title);
+    text_printf(out, "<section id='%s'><header><h2>%s</h2>", t->form->id, t->form->title);
     write_search(t, out);
-    metric_text_printf(out, "</header><div id='%s-rows' data-live>", t->form->id);
+    text_printf(out, "</header><div id='%s-rows' data-live>", t->form->id);
     if (t->kept > 0)
         write_rows(t, out);
-    metric_text_printf(out, "<p class='note'>");
+    text_printf(out, "<p class='note'>");
     write_counts(t, out);
     if (t->caveat != NULL)
         html_text(out, " ", t->caveat, "");
-    metric_text_printf(out, "</p></div></section>\n");
+    text_printf(out, "</p></div></section>\n");
 }

@@ -20,9 +20,9 @@ enum column_kind {
     COLUMN_PERCENT,
 };
 
-struct table_form {
+struct table_spec {
     const char *id, *title, *hint; /* hint: what a search looks at */
-    unsigned choices;              /* VIEW_PLACES or VIEW_VOLUMES */
+    unsigned choices;              /* VIEW_LOCATIONS or VIEW_VOLUMES */
     struct column {
         const char *title; /* NULL after the last */
         enum column_kind kind;
@@ -40,7 +40,7 @@ struct table_row {
 };
 
 struct table {
-    const struct table_form *form;
+    const struct table_spec *form;
     const struct view *view;
     const char *caveat; /* what it leaves out, a static text that its maker may set; or NULL */
     int sort; /* a column, or -1 */
@@ -52,11 +52,11 @@ struct table {
 };
 
 /* form and view are borrowed until the release. */
-void table_init(struct table *t, const struct table_form *form, const struct view *view);
+void table_init(struct table *t, const struct table_spec *form, const struct view *view);
 void table_release(struct table *t);
 /* Copies what it keeps. */
 void table_offer(struct table *t, const struct table_row *row);
 /* Appends its section.  If memory was lacking for a row, `out` fails. */
-void table_write(struct table *t, struct metric_text *out);
+void table_write(struct table *t, struct text_buffer *out);
 
 #endif

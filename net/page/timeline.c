@@ -31,7 +31,7 @@ struct ring {
 };
 
 struct timeline {
-    const struct timeline_form *form;
+    const struct timeline_spec *form;
     void *arg;
     struct loop *loop;
     struct loop_timer timer;
@@ -40,12 +40,12 @@ struct timeline {
     struct ring rings[TIMELINE_SPANS];
 };
 
-static void take_times(const struct metric_tally *from, const struct metric_tally *to, float out[CHART_LINES])
+static void take_times(const struct histogram_snapshot *from, const struct histogram_snapshot *to, float out[CHART_LINES])
 {
-    struct metric_tally between = metric_tally_since(to, from);
+    struct histogram_snapshot between = histogram_snapshot_since(to, from);
 
     out[0] = between.count > 0 ? (float)between.sum_ns / (float)between.count / 1e9f : NAN;
-    out[1] = between.count > 0 ? (float)metric_tally_quantile_ns(&between, 0.99) / 1e9f : NAN;
+    out[1] = between.count > 0 ? (float)histogram_snapshot_quantile_ns(&between, 0.99) / 1e9f : NAN;
 }
 
 static void take_point(const struct chart *charts, const struct sample *from, const struct sample *to, struct point *out)
@@ -83,7 +83,7 @@ static void on_timer(void *arg)
     loop_timer_set(&t->timer, EVERY_MS);
 }
 
-int timeline_new(struct loop *loop, const struct timeline_form *form, void *arg, struct timeline **out)
+int timeline_new(struct loop *loop, const struct timeline_spec *form, void *arg, struct timeline **out)
 {
     struct timeline *t = calloc(1, sizeof *t);
 

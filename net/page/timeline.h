@@ -16,10 +16,10 @@ enum chart_unit { CHART_PER_SECOND, CHART_BYTES_PER_SECOND, CHART_SECONDS };
 /* What a chart is made from, as counted since the start. */
 struct chart_reading {
     uint64_t count[CHART_LINES];
-    struct metric_tally times; /* in their place for CHART_SECONDS, whose lines are the mean and the 99th percentile */
+    struct histogram_snapshot times; /* in their place for CHART_SECONDS, whose lines are the mean and the 99th percentile */
 };
 
-struct timeline_form {
+struct timeline_spec {
     /* Adds to the zeroed reading of each chart, on the timeline's loop. */
     void (*read)(void *arg, struct chart_reading *out);
     struct chart {
@@ -39,7 +39,7 @@ struct timeline_points {
 struct timeline;
 
 /* It reads every few seconds from now on.  Both on that loop, or while it does not run; form is borrowed.  DFS_ENOMEM. */
-int timeline_new(struct loop *loop, const struct timeline_form *form, void *arg, struct timeline **out);
+int timeline_new(struct loop *loop, const struct timeline_spec *form, void *arg, struct timeline **out);
 void timeline_free(struct timeline *t);
 /* The span that ends at now_s, wall clock.  Any thread. */
 void timeline_get(struct timeline *t, enum timeline_span span, uint64_t now_s, struct timeline_points *out);

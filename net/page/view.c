@@ -30,30 +30,30 @@ void view_parse(struct view *v, struct bytes query)
     http_params_release(&params);
 }
 
-void view_link(const struct view *v, unsigned choice, const char *value, const char *section, struct metric_text *out)
+void view_link(const struct view *v, unsigned choice, const char *value, const char *section, struct text_buffer *out)
 {
     const char *joint = "";
 
-    metric_text_printf(out, "<a href='?");
+    text_printf(out, "<a href='?");
     for (unsigned i = 0; i < VIEW_CHOICES; i++) {
         const char *c = i == choice ? value : v->value[i];
 
         if (*c == '\0')
             continue;
-        metric_text_printf(out, "%s%s=", joint, view_name(i));
+        text_printf(out, "%s%s=", joint, view_name(i));
         for (; *c != '\0'; c++)
-            metric_text_printf(out, ascii_is_alnum(*c) || *c == '-' ? "%c" : "%%%02X", (unsigned char)*c);
+            text_printf(out, ascii_is_alnum(*c) || *c == '-' ? "%c" : "%%%02X", (unsigned char)*c);
         joint = "&amp;";
     }
-    metric_text_printf(out, "#%s'>", section);
+    text_printf(out, "#%s'>", section);
 }
 
-void view_fields(const struct view *v, unsigned but, struct metric_text *out)
+void view_fields(const struct view *v, unsigned but, struct text_buffer *out)
 {
     for (unsigned i = 0; i < VIEW_CHOICES; i++) {
         if (i == but || v->value[i][0] == '\0')
             continue;
-        metric_text_printf(out, "<input type='hidden' name='%s'", view_name(i));
+        text_printf(out, "<input type='hidden' name='%s'", view_name(i));
         html_text(out, " value='", v->value[i], "'>");
     }
 }

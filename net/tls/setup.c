@@ -157,7 +157,7 @@ void tls_status(struct jsonw *w)
     jsonw_object_end(w);
 }
 
-void tls_metrics(struct metric_text *out, void *unused)
+void tls_metrics(struct text_buffer *out, void *unused)
 {
     static const char *const outcomes[TLS_OUTCOMES] = {"outcome=\"library\"", "outcome=\"kernel\"", "outcome=\"failed\""};
     struct expiry all[TLS_USES];

@@ -1,6 +1,6 @@
 /* A list of findings as another server tells it: what is taken can be shown in every form, and is taken again by the next one. */
 #include "needle/check.h"
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 
 #define NOW_S 1800000000u
 
@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct findings told, again;
     char brief[FINDINGS_BRIEF_MAX];
-    struct metric_text text = {0};
+    struct text_buffer text = {0};
     struct bytes json;
     struct jsonw w;
 
@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     findings_brief(&told, brief);
     findings_metrics(&told, "cluster", NOW_S, &text);
-    metric_text_release(&text);
+    text_release(&text);
     jsonw_init(&w, false);
     jsonw_object(&w);
     findings_json(&told, NOW_S, &w);

@@ -162,7 +162,7 @@ const char *store_disk_type(const struct store *s, uint32_t index);
 bool store_has_disk_type(const struct store *s, const char *disk_type);
 /* May look at the file system (statvfs, cached for a second).  Any thread but loops only with the cached values. */
 void store_location_info(struct store *s, uint32_t index, struct location_info *out);
-void store_metrics(struct store *s, struct metric_text *out);
+void store_metrics(struct store *s, struct text_buffer *out);
 
 /* ---- which cluster it belongs to (location_cluster.c) ---- */
 /* Of one folder.  Any thread. */

@@ -200,18 +200,18 @@ static uint32_t sum_collections(struct volume_info *infos, uint32_t count, struc
     return n;
 }
 
-static void head(struct metric_text *out, const char *name, const char *help)
+static void head(struct text_buffer *out, const char *name, const char *help)
 {
-    metric_text_printf(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
+    text_printf(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
 }
 
-static void sample(struct metric_text *out, const char *name, const char *label, const char *value, const char *type,
+static void sample(struct text_buffer *out, const char *name, const char *label, const char *value, const char *type,
                    uint64_t number)
 {
-    metric_text_printf(out, "%s{%s=\"%s\",type=\"%s\"} %" PRIu64 "\n", name, label, value, type, number);
+    text_printf(out, "%s{%s=\"%s\",type=\"%s\"} %" PRIu64 "\n", name, label, value, type, number);
 }
 
-static void collection_metrics(struct metric_text *out, const struct collection_sums *c, uint32_t n)
+static void collection_metrics(struct text_buffer *out, const struct collection_sums *c, uint32_t n)
 {
     static const char volumes[] = "SeaweedFS_volumeServer_volumes";
     static const char read_only[] = "SeaweedFS_volumeServer_read_only_volumes";
@@ -234,7 +234,7 @@ static void collection_metrics(struct metric_text *out, const struct collection_
     }
 }
 
-static void disk_health_metrics(struct store *s, struct metric_text *out)
+static void disk_health_metrics(struct store *s, struct text_buffer *out)
 {
     static const char name[] = "dfs_volume_disk_health";
     char dir[VOLUME_PATH_MAX], meta_sums[VOLUME_PATH_MAX + 16];
@@ -248,7 +248,7 @@ static void disk_health_metrics(struct store *s, struct metric_text *out)
     }
 }
 
-static void location_metrics(struct store *s, struct metric_text *out)
+static void location_metrics(struct store *s, struct text_buffer *out)
 {
     static const char resource[] = "SeaweedFS_volumeServer_resource";
     static const char max[] = "SeaweedFS_volumeServer_max_volumes";
@@ -275,19 +275,19 @@ static void location_metrics(struct store *s, struct metric_text *out)
     metric_text_head(out, "dfs_volume_attic_losses_total", "counter", "How often some were given up before -undoDays were over.");
     metric_text_u64(out, "dfs_volume_attic_losses_total", "", trash_losses);
     head(out, max, "Number of volumes that there are slots for.");
-    metric_text_printf(out, "%s %" PRIu64 "\n", max, max_volumes);
-    metric_text_printf(out, "# HELP %s Damaged leveldb indexes that were built anew.\n# TYPE %s counter\n%s %" PRIu64 "\n",
-                       rebuilds, rebuilds, rebuilds, atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
+    text_printf(out, "%s %" PRIu64 "\n", max, max_volumes);
+    text_printf(out, "# HELP %s Damaged leveldb indexes that were built anew.\n# TYPE %s counter\n%s %" PRIu64 "\n", rebuilds,
+                rebuilds, rebuilds, atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
 }
 
-static void vacuum_step_metrics(struct metric_text *out, const char *name, const char *help, const struct vacuum_metrics *m)
+static void vacuum_step_metrics(struct text_buffer *out, const char *name, const char *help, const struct vacuum_metrics *m)
 {
     metric_text_head(out, name, "counter", help);
     metric_text_u64(out, name, "success=\"false\"", metric_value(&m->failed));
     metric_text_u64(out, name, "success=\"true\"", metric_value(&m->succeeded));
 }
 
-static void vacuum_metrics(struct store *s, struct metric_text *out)
+static void vacuum_metrics(struct store *s, struct text_buffer *out)
 {
     static const char seconds[] = "SeaweedFS_volumeServer_vacuuming_seconds";
 
@@ -298,7 +298,7 @@ static void vacuum_metrics(struct store *s, struct metric_text *out)
     metric_text_histogram(out, seconds, "type=\"compact\"", &s->compactions.seconds);
 }
 
-static void disk_error_metrics(struct store *s, struct metric_text *out)
+static void disk_error_metrics(struct store *s, struct text_buffer *out)
 {
     static const char name[] = "SeaweedFS_volumeServer_disk_error_status";
     static const char errors[] = "SeaweedFS_volumeServer_storage_io_error_total";
@@ -318,7 +318,7 @@ static void disk_error_metrics(struct store *s, struct metric_text *out)
 /* The speed of each folder's disk, and how writes are held to it. */
 enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS, QUEUES, DIRECT, PACING_FAMILIES };
 
-static void pacing_sample(struct metric_text *out, const char *name, enum pacing_family family, const struct location_info *l)
+static void pacing_sample(struct text_buffer *out, const char *name, enum pacing_family family, const struct location_info *l)
 {
     char dir[VOLUME_PATH_MAX], meta_sums[VOLUME_PATH_MAX + 16];
 
@@ -356,7 +356,7 @@ static void pacing_sample(struct metric_text *out, const char *name, enum pacing
     }
 }
 
-static void pacing_metrics(struct store *s, struct metric_text *out)
+static void pacing_metrics(struct store *s, struct text_buffer *out)
 {
     static const struct {
         const char *name, *type, *help;
@@ -383,7 +383,7 @@ static void pacing_metrics(struct store *s, struct metric_text *out)
     }
 }
 
-void store_metrics(struct store *s, struct metric_text *out)
+void store_metrics(struct store *s, struct text_buffer *out)
 {
     struct collection_sums *sums;
     struct volume_info *infos;

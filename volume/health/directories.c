@@ -29,7 +29,8 @@ static void add(const struct visit *v, struct finding *f)
 static void tell_gone(const struct visit *v)
 {
     const struct dir_health *h = v->health;
-    struct finding f = finding_of(FINDING_FOLDER_GONE, h->sole_volumes > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
+    struct finding f =
+        finding_of(FINDING_DIRECTORY_MISSING, h->sole_volumes > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
 
     finding_say(f.what, "The folder '%s' of %s is gone.", v->folder.dir_as_given, v->server);
     if (h->sole_volumes > 0)
@@ -129,7 +130,7 @@ static void examine_space(const struct visit *v, struct min_free keep)
     v->out->capacity.bytes_per_day += c.bytes_per_day;
     if (l->low_space || !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
         return;
-    finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_words(&c, now_s, words));
+    finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_describe(&c, now_s, words));
     advise_more_room(v, &f);
     add(v, &f);
 }

@@ -19,7 +19,7 @@ struct dir_health {
     uint32_t volumes, sole_volumes; /* sole: counted when it is gone or its disk is not healthy; they have no other current copy */
 };
 
-/* Once a second, after volumes_examine().  Also adds its disk to the capacity. */
+/* Once a second, after volumes_check().  Also adds its disk to the capacity. */
 void dir_examine(struct volume_server *s, uint32_t index, struct dir_health *h, struct findings *out);
 
 #endif

@@ -8,7 +8,7 @@
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 #include "volume/health/peers.h"
-#include "volume/health/volumes.h"
+#include "volume/health/volume_findings.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/http/handlers.h"
 
@@ -53,7 +53,7 @@ static void sum_up(const struct volume_totals *t, struct findings *out)
                     phrase_count(t->volumes, "volume", "volumes").text);
     if (t->unreadable == 0 && t->sole_files > 0)
         finding_say(text, "It has the only copy of %s, written with replication 000.", phrase_files(t->sole_files).text);
-    findings_sum_up(out, text);
+    findings_summarize(out, text);
 }
 
 static void tell_masters(struct checkup *c, bool again)
@@ -82,14 +82,14 @@ static void on_timer(void *arg)
 
     loop_timer_set(&c->timer, EVERY_MS);
     findings_clear(&c->next, now_s);
-    if (volumes_examine(s, c->folders, &totals, &c->next) != 0)
+    if (volumes_check(s, c->folders, &totals, &c->next) != 0)
         return; /* the last list grows old, and says so */
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
         dir_examine(s, i, &c->folders[i], &c->next);
     examine_masters(s, &c->next);
-    peer_list = peer_probes_examine(c->peers, &c->next);
-    certificate_examine(s->self_url, now_s, &c->next);
-    security_examine(s->self_url, &c->next);
+    peer_list = peer_probes_check(c->peers, &c->next);
+    certificate_check(s->self_url, now_s, &c->next);
+    security_check(s->self_url, &c->next);
     findings_date(&c->next, &c->shown, now_s);
     sum_up(&totals, &c->next);
     news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;
@@ -134,7 +134,7 @@ void health_check_status(struct checkup *c, struct jsonw *w)
     pthread_mutex_unlock(&c->lock);
 }
 
-void health_check_metrics(struct checkup *c, struct metric_text *out)
+void health_check_metrics(struct checkup *c, struct text_buffer *out)
 {
     pthread_mutex_lock(&c->lock);
     findings_metrics(&c->shown, "volume", clock_wall_s(), out);

@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_HEALTH_HEALTH_CHECK_H
 #define DFS_VOLUME_HEALTH_HEALTH_CHECK_H
 
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 
 struct checkup;
 struct volume_server;
@@ -17,9 +17,9 @@ void health_check_free(struct checkup *c);
 /* The leader names the peers to probe: see peer_probes_set().  On the control loop. */
 void health_check_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count);
 
-/* The last list in the forms of net/health/forms.h.  Any thread. */
+/* The last list in the forms of net/health/findings_format.h.  Any thread. */
 void health_check_status(struct checkup *c, struct jsonw *w);
-void health_check_metrics(struct checkup *c, struct metric_text *out);
+void health_check_metrics(struct checkup *c, struct text_buffer *out);
 void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX]);
 
 /* A copy of the last list, for free(); NULL without memory.  Any thread; does not block. */

@@ -7,7 +7,7 @@
 #include "net/page/html.h"
 #include "net/sys/clock.h"
 #include "volume/health/health_check.h"
-#include "volume/health/volumes.h"
+#include "volume/health/volume_findings.h"
 #include "volume/http/handlers.h"
 
 /* ---- history ---- */
@@ -25,7 +25,7 @@ static void read_counters(void *arg, struct chart_reading *out)
 
         out[REQUESTS].count[writes] += server_metrics_requests(m, methods[i]);
         out[FAILURES].count[writes] += server_metrics_failures(m, methods[i]);
-        metric_tally_add(&out[writes ? WRITES : READS].times, &m->seconds[methods[i]]);
+        histogram_snapshot_add(&out[writes ? WRITES : READS].times, &m->seconds[methods[i]]);
     }
     out[TRAFFIC] = (struct chart_reading){.count = {metric_value(&m->bytes_out), metric_value(&m->bytes_in)}};
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
@@ -33,11 +33,11 @@ static void read_counters(void *arg, struct chart_reading *out)
 
         store_location_info(s->store, i, &folder);
         if (folder.flush_seconds != NULL)
-            metric_tally_add(&out[FLUSHES].times, folder.flush_seconds);
+            histogram_snapshot_add(&out[FLUSHES].times, folder.flush_seconds);
     }
 }
 
-const struct timeline_form volume_page_history = {
+const struct timeline_spec volume_page_history = {
     read_counters,
     {[REQUESTS] = {"Requests", CHART_PER_SECOND, {"reads", "writes, deletes"}},
      [TRAFFIC] = {"Traffic", CHART_BYTES_PER_SECOND, {"sent", "received"}},
@@ -49,11 +49,11 @@ const struct timeline_form volume_page_history = {
 
 /* ---- tables ---- */
 
-static const struct table_form dirs_form = {
+static const struct table_spec dirs_form = {
     "folders",
     "Folders",
     "Path or state",
-    VIEW_PLACES,
+    VIEW_LOCATIONS,
     {{"Folder", COLUMN_TEXT},
      {"State", COLUMN_STATE},
      {"Volumes", COLUMN_COUNT},
@@ -64,10 +64,19 @@ static const struct table_form dirs_form = {
      {"Kept for undo", COLUMN_BYTES}},
 };
 
-static const struct table_form volumes_form = {
-    "volumes", "Volumes", "Id, collection, state", VIEW_VOLUMES,
-    {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
-     {"Folder", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+static const struct table_spec volumes_form = {
+    "volumes",
+    "Volumes",
+    "Id, collection, state",
+    VIEW_VOLUMES,
+    {{"Volume", COLUMN_ID},
+     {"State", COLUMN_STATE},
+     {"Collection", COLUMN_TEXT},
+     {"Replication", COLUMN_TEXT},
+     {"Folder", COLUMN_TEXT},
+     {"Files", COLUMN_COUNT},
+     {"Size", COLUMN_BYTES},
+     {"Deleted", COLUMN_BYTES}},
 };
 
 /* NULL: none. */
@@ -105,7 +114,7 @@ static void offer_dir(const struct findings *all, const struct location_info *l,
 
 static void offer_volume(struct volume_server *s, const struct volume_info *v, const char *folder, struct table *table)
 {
-    struct volume_verdict verdict = volumes_judge(s, v);
+    struct volume_verdict verdict = volume_verdict_of(s, v);
     char replication[4] = "";
     struct table_row row = {
         .severity = verdict.severity,
@@ -140,7 +149,7 @@ static int fill_tables(struct volume_server *s, const struct findings *findings,
     return 0;
 }
 
-int volume_page_write(struct volume_server *s, struct bytes query, struct metric_text *out)
+int volume_page_write(struct volume_server *s, struct bytes query, struct text_buffer *out)
 {
     static const char *const documents[] = {"/health", "/status", NULL};
     struct findings *findings = health_check_findings(s);

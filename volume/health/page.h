@@ -7,9 +7,9 @@
 struct volume_server;
 
 /* What its history keeps; the argument is the server. */
-extern const struct timeline_form volume_page_history;
+extern const struct timeline_spec volume_page_history;
 
 /* Appends the page that the query asks for.  Not on a loop: it looks at every volume.  DFS_ENOMEM. */
-int volume_page_write(struct volume_server *s, struct bytes query, struct metric_text *out);
+int volume_page_write(struct volume_server *s, struct bytes query, struct text_buffer *out);
 
 #endif

@@ -142,7 +142,7 @@ void peer_probes_set(struct peer_probes *p, uint32_t list_id, char *const *urls,
         loop_timer_set(&p->timer, 0);
 }
 
-uint32_t peer_probes_examine(const struct peer_probes *p, struct findings *out)
+uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, p->server->self_url);
 

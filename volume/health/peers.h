@@ -16,6 +16,6 @@ void peer_probes_free(struct peer_probes *p);
 /* Probes these servers ("host:port", copied) from now on; those beyond PEER_PROBES_MAX are ignored. */
 void peer_probes_set(struct peer_probes *p, uint32_t list_id, char *const *urls, size_t count);
 /* Adds a finding if a peer was unreachable in the last complete round, and returns the id of that round's list. */
-uint32_t peer_probes_examine(const struct peer_probes *p, struct findings *out);
+uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out);
 
 #endif

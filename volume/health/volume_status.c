@@ -10,7 +10,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "net/tls/setup.h"
@@ -30,7 +30,7 @@ struct page {
     const char *type;
     bool pretty;
     int (*render)(struct volume_server *s, struct page *p);
-    struct metric_text text;
+    struct text_buffer text;
     int rc;
 };
 
@@ -333,7 +333,7 @@ static void done_page(struct work *w)
 static void close_page(struct http_req *r)
 {
     struct page *p = r->user;
-    metric_text_release(&p->text);
+    text_release(&p->text);
 }
 
 static void page_start(struct http_req *r, const char *type, int (*render)(struct volume_server *s, struct page *p))

@@ -77,7 +77,7 @@ static const char *dir_name(struct volume_server *s, uint32_t slot)
 /* A file is named without its cookie, which would let the log's readers fetch it. */
 static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_ns, uint64_t more)
 {
-    struct metric_text t = {0};
+    struct text_buffer t = {0};
     struct bytes id = http_req_id(r);
     const char *between = ":";
     struct fid_path path;
@@ -85,24 +85,23 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
 
     http_logged_path(r->head.path, shown, sizeof shown);
     if (fid_parse_path(r->head.path, &path) == 0)
-        metric_text_printf(&t, "%" PRIu32 ",%" PRIx64, path.fid.volume_id, path.fid.key);
+        text_printf(&t, "%" PRIu32 ",%" PRIx64, path.fid.volume_id, path.fid.key);
     else
-        metric_text_printf(&t, "%s", shown);
-    metric_text_printf(&t, " from %s, status %d, took %" PRIu64 " ms", http_req_peer(r), http_logged_status(r),
-                       took_ns / NS_PER_MS);
+        text_printf(&t, "%s", shown);
+    text_printf(&t, " from %s, status %d, took %" PRIu64 " ms", http_req_peer(r), http_logged_status(r), took_ns / NS_PER_MS);
     for (enum phase i = 0; i < PHASES; i++) {
         if (p->ns[i] < NS_PER_MS)
             continue;
-        metric_text_printf(&t, "%s %s %" PRIu64, between, names[i], p->ns[i] / NS_PER_MS);
+        text_printf(&t, "%s %s %" PRIu64, between, names[i], p->ns[i] / NS_PER_MS);
         between = ",";
     }
     if (p->slot > 0)
-        metric_text_printf(&t, "; folder '%s'", dir_name(vs_of(r), p->slot));
+        text_printf(&t, "; folder '%s'", dir_name(vs_of(r), p->slot));
     if (more > 0)
-        metric_text_printf(&t, " (%" PRIu64 " more not shown)", more);
+        text_printf(&t, " (%" PRIu64 " more not shown)", more);
     if (!t.failed)
         log_info("slow request %.*s: %.*s %s", BYTES_SHOWN(id, 128), BYTES_SHOWN(r->head.method_text, 16), t.data);
-    metric_text_release(&t);
+    text_release(&t);
 }
 
 void phases_tell_slow(struct http_req *r, uint64_t took_ns)
@@ -157,7 +156,7 @@ void phases_status(struct volume_server *s, struct jsonw *w)
     jsonw_array_end(w);
 }
 
-void phases_metrics(struct volume_server *s, struct metric_text *out)
+void phases_metrics(struct volume_server *s, struct text_buffer *out)
 {
     static const char name[] = "dfs_volume_slow_requests_total";
     char dir[PATH_MAX];
@@ -166,7 +165,7 @@ void phases_metrics(struct volume_server *s, struct metric_text *out)
     for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++) {
         metric_label_escape(bytes_str(dir_name(s, slot)), dir, sizeof dir);
         for (enum phase k = 0; k < PHASES; k++)
-            metric_text_printf(out, "%s{name=\"%s\",phase=\"%s\"} %" PRIu64 "\n", name, dir, names[k],
-                               atomic_load(&s->slow.count[slot][k]));
+            text_printf(out, "%s{name=\"%s\",phase=\"%s\"} %" PRIu64 "\n", name, dir, names[k],
+                        atomic_load(&s->slow.count[slot][k]));
     }
 }

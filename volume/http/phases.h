@@ -37,6 +37,6 @@ void phases_tell_slow(struct http_req *r, uint64_t took_ns);
 
 /* Adds "Folders" to an object, and samples to /metrics.  Any thread. */
 void phases_status(struct volume_server *s, struct jsonw *w);
-void phases_metrics(struct volume_server *s, struct metric_text *out);
+void phases_metrics(struct volume_server *s, struct text_buffer *out);
 
 #endif

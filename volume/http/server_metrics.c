@@ -50,12 +50,12 @@ static const char *const failure_names[REPLICATION_FAILURES] = {
 };
 static const char *const operations[2] = {"write", "delete"};
 
-static void head(struct metric_text *out, const char *name, const char *type, const char *help)
+static void head(struct text_buffer *out, const char *name, const char *type, const char *help)
 {
-    metric_text_printf(out, "# HELP SeaweedFS_%s %s\n# TYPE SeaweedFS_%s %s\n", name, help, name, type);
+    text_printf(out, "# HELP SeaweedFS_%s %s\n# TYPE SeaweedFS_%s %s\n", name, help, name, type);
 }
 
-static void show_requests(struct metric_text *out, struct server_metrics *m)
+static void show_requests(struct text_buffer *out, struct server_metrics *m)
 {
     head(out, "volumeServer_request_total", "counter", "Requests answered.");
     for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++) {
@@ -64,26 +64,25 @@ static void show_requests(struct metric_text *out, struct server_metrics *m)
             if (v == 0)
                 continue;
             if (c < SERVER_METRICS_CODES - 1)
-                metric_text_printf(out, "SeaweedFS_volumeServer_request_total{code=\"%d\",type=\"%s\"} %" PRIu64 "\n", codes[c],
-                                   methods[i], v);
+                text_printf(out, "SeaweedFS_volumeServer_request_total{code=\"%d\",type=\"%s\"} %" PRIu64 "\n", codes[c],
+                            methods[i], v);
             else
-                metric_text_printf(out, "SeaweedFS_volumeServer_request_total{code=\"other\",type=\"%s\"} %" PRIu64 "\n",
-                                   methods[i], v);
+                text_printf(out, "SeaweedFS_volumeServer_request_total{code=\"other\",type=\"%s\"} %" PRIu64 "\n", methods[i], v);
         }
     }
     head(out, "volumeServer_handler_total", "counter", "What requests met.");
     for (unsigned i = 0; i < EVENT_COUNT; i++)
-        metric_text_printf(out, "SeaweedFS_volumeServer_handler_total{type=\"%s\"} %" PRIu64 "\n", event_names[i],
-                           metric_value(&m->events[i]));
+        text_printf(out, "SeaweedFS_volumeServer_handler_total{type=\"%s\"} %" PRIu64 "\n", event_names[i],
+                    metric_value(&m->events[i]));
 }
 
-static void show_count(struct metric_text *out, const char *name, const char *help, const struct metric_counter *c)
+static void show_count(struct text_buffer *out, const char *name, const char *help, const struct metric_counter *c)
 {
     metric_text_head(out, name, "counter", help);
     metric_text_u64(out, name, "", metric_value(c));
 }
 
-static void show_failures(struct metric_text *out, struct server_metrics *m)
+static void show_failures(struct text_buffer *out, struct server_metrics *m)
 {
     show_count(out, "SeaweedFS_volumeServer_file_read_failures", "Reads of files that ended with 404 or 5xx.", &m->read_failures);
     show_count(out, "SeaweedFS_volumeServer_file_read_invalid_needles", "Reads of files or volumes that do not exist.",
@@ -94,13 +93,13 @@ static void show_failures(struct metric_text *out, struct server_metrics *m)
     for (unsigned c = 0; c < SERVER_METRICS_CODES; c++) {
         uint64_t v = metric_value(&m->upload_errors[c]);
         if (v != 0 && c < SERVER_METRICS_CODES - 1)
-            metric_text_printf(out, "SeaweedFS_upload_error_total{code=\"%d\"} %" PRIu64 "\n", codes[c], v);
+            text_printf(out, "SeaweedFS_upload_error_total{code=\"%d\"} %" PRIu64 "\n", codes[c], v);
         else if (v != 0)
             metric_text_u64(out, "SeaweedFS_upload_error_total", "code=\"other\"", v);
     }
 }
 
-static void show_in_flight(struct metric_text *out, struct server_metrics *m)
+static void show_in_flight(struct text_buffer *out, struct server_metrics *m)
 {
     head(out, "volumeServer_in_flight_requests", "gauge", "Requests for files that are under way.");
     for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++) {
@@ -109,67 +108,67 @@ static void show_in_flight(struct metric_text *out, struct server_metrics *m)
     }
 }
 
-static void show_replication_targets(struct metric_text *out, struct server_metrics *m)
+static void show_replication_targets(struct text_buffer *out, struct server_metrics *m)
 {
     uint64_t count = 0;
     head(out, "volumeServer_replication_targets", "histogram", "Peer replicas that a replicated write or delete was sent to.");
     for (unsigned i = 0; i <= SERVER_METRICS_TARGETS; i++) {
         count += metric_value(&m->replication_targets[i]);
         if (i < SERVER_METRICS_TARGETS)
-            metric_text_printf(out, "SeaweedFS_volumeServer_replication_targets_bucket{le=\"%u\"} %" PRIu64 "\n", i + 1, count);
+            text_printf(out, "SeaweedFS_volumeServer_replication_targets_bucket{le=\"%u\"} %" PRIu64 "\n", i + 1, count);
     }
     metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_bucket", "le=\"+Inf\"", count);
     metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_sum", "", metric_value(&m->replication_targets_sum));
     metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_count", "", count);
 }
 
-static void show_replication(struct metric_text *out, struct server_metrics *m)
+static void show_replication(struct text_buffer *out, struct server_metrics *m)
 {
     head(out, "volumeServer_replication_operations_total", "counter", "Calls to sister replicas.");
     for (unsigned op = 0; op < 2; op++) {
         uint64_t bad = 0;
         for (unsigned f = 0; f < REPLICATION_FAILURES; f++)
             bad += metric_value(&m->replication_failed[op][f]);
-        metric_text_printf(out,
-                           "SeaweedFS_volumeServer_replication_operations_total{operation=\"%s\",result=\"failure\"} "
-                           "%" PRIu64 "\n",
-                           operations[op], bad);
-        metric_text_printf(out,
-                           "SeaweedFS_volumeServer_replication_operations_total{operation=\"%s\",result=\"success\"} "
-                           "%" PRIu64 "\n",
-                           operations[op], metric_value(&m->replication_ok[op]));
+        text_printf(out,
+                    "SeaweedFS_volumeServer_replication_operations_total{operation=\"%s\",result=\"failure\"} "
+                    "%" PRIu64 "\n",
+                    operations[op], bad);
+        text_printf(out,
+                    "SeaweedFS_volumeServer_replication_operations_total{operation=\"%s\",result=\"success\"} "
+                    "%" PRIu64 "\n",
+                    operations[op], metric_value(&m->replication_ok[op]));
     }
     head(out, "volumeServer_replication_failures_total", "counter", "Failed calls to sister replicas.");
     for (unsigned op = 0; op < 2; op++)
         for (unsigned f = 0; f < REPLICATION_FAILURES; f++)
-            metric_text_printf(out,
-                               "SeaweedFS_volumeServer_replication_failures_total{operation=\"%s\",reason=\"%s\"} "
-                               "%" PRIu64 "\n",
-                               operations[op], failure_names[f], metric_value(&m->replication_failed[op][f]));
+            text_printf(out,
+                        "SeaweedFS_volumeServer_replication_failures_total{operation=\"%s\",reason=\"%s\"} "
+                        "%" PRIu64 "\n",
+                        operations[op], failure_names[f], metric_value(&m->replication_failed[op][f]));
 }
 
-static void show_limits(struct metric_text *out, struct volume_server *s)
+static void show_limits(struct text_buffer *out, struct volume_server *s)
 {
     head(out, "volumeServer_concurrent_upload_limit", "gauge", "Bound on upload bytes in flight; 0 = none.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_concurrent_upload_limit %" PRIu64 "\n", s->o.upload_limit_bytes);
+    text_printf(out, "SeaweedFS_volumeServer_concurrent_upload_limit %" PRIu64 "\n", s->o.upload_limit_bytes);
     head(out, "volumeServer_concurrent_download_limit", "gauge", "Bound on download bytes in flight; 0 = none.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_concurrent_download_limit %" PRIu64 "\n", s->o.download_limit_bytes);
+    text_printf(out, "SeaweedFS_volumeServer_concurrent_download_limit %" PRIu64 "\n", s->o.download_limit_bytes);
     head(out, "volumeServer_in_flight_upload_size", "gauge", "Upload bytes in flight.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_in_flight_upload_size %" PRIu64 "\n", atomic_load(&s->uploads.bytes));
+    text_printf(out, "SeaweedFS_volumeServer_in_flight_upload_size %" PRIu64 "\n", atomic_load(&s->uploads.bytes));
     head(out, "volumeServer_in_flight_download_size", "gauge", "Download bytes in flight.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_in_flight_download_size %" PRIu64 "\n", atomic_load(&s->downloads.bytes));
+    text_printf(out, "SeaweedFS_volumeServer_in_flight_download_size %" PRIu64 "\n", atomic_load(&s->downloads.bytes));
     head(out, "volumeServer_answer_limit_bytes", "gauge", "Bound on memory that answers hold for slow clients.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_answer_limit_bytes %" PRIu64 "\n", s->o.pool_bytes);
+    text_printf(out, "SeaweedFS_volumeServer_answer_limit_bytes %" PRIu64 "\n", s->o.pool_bytes);
     head(out, "volumeServer_answer_bytes", "gauge", "Memory that answers hold until their clients have read it.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_answer_bytes %" PRIu64 "\n", atomic_load(&s->answer_bytes));
+    text_printf(out, "SeaweedFS_volumeServer_answer_bytes %" PRIu64 "\n", atomic_load(&s->answer_bytes));
     head(out, "volumeServer_start_time_seconds", "gauge", "When the server started.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_start_time_seconds %" PRIu64 "\n", s->start_s);
+    text_printf(out, "SeaweedFS_volumeServer_start_time_seconds %" PRIu64 "\n", s->start_s);
     head(out, "volumeServer_connections", "gauge", "Open HTTP connections.");
-    metric_text_printf(out, "SeaweedFS_volumeServer_connections %u\n",
-                       s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
+    text_printf(out, "SeaweedFS_volumeServer_connections %u\n",
+                s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
 }
 
-static void collect(struct metric_text *out, void *arg)
+static void collect(struct text_buffer *out, void *arg)
 {
     struct volume_server *s = arg;
     show_requests(out, &s->metrics);
@@ -308,7 +307,7 @@ uint64_t server_metrics_failures(const struct server_metrics *m, enum http_metho
     return sum;
 }
 
-void volume_server_metrics(struct volume_server *s, struct metric_text *out)
+void volume_server_metrics(struct volume_server *s, struct text_buffer *out)
 {
     metrics_render(s->metrics.set, out);
 }

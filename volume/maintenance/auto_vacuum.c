@@ -386,7 +386,7 @@ void auto_vacuum_status(struct auto_vacuum *w, struct jsonw *out)
     pthread_mutex_unlock(&w->lock);
 }
 
-void auto_vacuum_metrics(struct auto_vacuum *w, struct metric_text *out)
+void auto_vacuum_metrics(struct auto_vacuum *w, struct text_buffer *out)
 {
     pthread_mutex_lock(&w->lock);
     metric_text_head(out, "dfs_volume_vacuums_total", "counter", "Vacuums that this server began by itself.");

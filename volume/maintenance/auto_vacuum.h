@@ -31,6 +31,6 @@ int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t toke
 
 /* Adds "Vacuum" to an object, and samples to /metrics. */
 void auto_vacuum_status(struct auto_vacuum *w, struct jsonw *out);
-void auto_vacuum_metrics(struct auto_vacuum *w, struct metric_text *out);
+void auto_vacuum_metrics(struct auto_vacuum *w, struct text_buffer *out);
 
 #endif

@@ -502,13 +502,13 @@ bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
     return has;
 }
 
-static void put_sample(struct metric_text *out, const char *name, const char *type, const char *help, uint64_t value)
+static void put_sample(struct text_buffer *out, const char *name, const char *type, const char *help, uint64_t value)
 {
     metric_text_head(out, name, type, help);
     metric_text_u64(out, name, name[0] == 'S' ? "mode=\"FULL\"" : "", value); /* SeaweedFS's have that label */
 }
 
-void scrub_metrics(struct scrub *s, struct metric_text *out)
+void scrub_metrics(struct scrub *s, struct text_buffer *out)
 {
     uint64_t corrupt = 0, behind = 0, now_ms = wall_ms();
 

@@ -8,7 +8,7 @@
 
 struct http_req;
 struct jsonw;
-struct metric_text;
+struct text_buffer;
 struct scrub;
 struct volume_info;
 struct volume_server;
@@ -30,7 +30,7 @@ bool scrub_soon(struct scrub *s, uint32_t volume_id);
 void scrub_request(struct http_req *r);
 /* Adds "Scrub" to an object, and samples to /metrics.  Any thread. */
 void scrub_status(struct scrub *s, struct jsonw *w);
-void scrub_metrics(struct scrub *s, struct metric_text *out);
+void scrub_metrics(struct scrub *s, struct text_buffer *out);
 
 /* Faults that could not be mended so far, and one of them; key 0: it is not that of one file.  Any thread. */
 struct scrub_faults {

@@ -1049,7 +1049,7 @@ static void expect_line(const char *text, const char *line)
 
 static void test_metrics(void **state)
 {
-    struct metric_text t = {0};
+    struct text_buffer t = {0};
     struct location_info l;
     char line[8192];
     struct store *s;
@@ -1082,7 +1082,7 @@ static void test_metrics(void **state)
     expect_line(t.data, line);
     snprintf(line, sizeof line, "SeaweedFS_volumeServer_flush_seconds_bucket{name=\"%s\",le=\"+Inf\"} 0", dir);
     expect_line(t.data, line);
-    metric_text_release(&t);
+    text_release(&t);
     assert_int_equal(store_max_key(s), 3);
     vrig_close(s);
 }

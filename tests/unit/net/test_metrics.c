@@ -70,7 +70,7 @@ static void test_histogram(void **state)
     assert_int_equal(metric_observed_ns(&h), UINT64_C(1677721600001) + 600002);
 }
 
-static void collect(struct metric_text *out, void *arg)
+static void collect(struct text_buffer *out, void *arg)
 {
     char label[64], esc[32];
     snprintf(label, sizeof label, "name=\"%s\",type=\"all\"", metric_label_escape(bytes_str(arg), esc, sizeof esc));
@@ -86,7 +86,7 @@ static void test_render(void **state)
     static struct metric_counter get, post, up, down;
     static struct metric_histogram h, plain;
     struct metrics *m;
-    struct metric_text t = {0};
+    struct text_buffer t = {0};
     char dir[] = "./v/\\x\"y";
     assert_int_equal(metrics_new(&m), 0);
     assert_int_equal(metrics_counter(m, "req_total", "code=\"200\",type=\"GET\"", "Requests.", &get), 0);
@@ -118,7 +118,7 @@ static void test_render(void **state)
     size_t once = t.len;
     metrics_render(m, &t);
     assert_int_equal(t.len, 2 * once);
-    metric_text_release(&t);
+    text_release(&t);
     metrics_free(m);
     metrics_free(NULL);
 }
@@ -126,22 +126,22 @@ static void test_render(void **state)
 static void test_text_bounds(void **state)
 {
     (void)state;
-    struct metric_text t = {0};
+    struct text_buffer t = {0};
     char *big = malloc(1000001);
     assert_non_null(big);
     memset(big, 'x', 1000000);
     big[1000000] = '\0';
-    metric_text_printf(&t, "%s", big);
+    text_printf(&t, "%s", big);
     assert_int_equal(t.len, 1000000);
     for (int i = 0; i < 70; i++)
-        metric_text_printf(&t, "%s", big);
+        text_printf(&t, "%s", big);
     assert_int_equal(t.failed, 1);
-    assert_true(t.len <= METRIC_TEXT_MAX);
+    assert_true(t.len <= TEXT_BUFFER_MAX);
     assert_int_equal(strlen(t.data), t.len);
     size_t n = t.len;
     metric_text_u64(&t, "a", "", 1);
     assert_int_equal(t.len, n);
-    metric_text_release(&t);
+    text_release(&t);
     free(big);
 
     char esc[8];

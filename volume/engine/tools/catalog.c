@@ -186,7 +186,7 @@ static bool hides_volumes(const json_t *finding, bool has_sets)
 {
     struct bytes kind = text_of(finding, "Kind");
 
-    if (!has_sets && (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_FOLDER_GONE))) ||
+    if (!has_sets && (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_DIRECTORY_MISSING))) ||
                       bytes_eq(kind, bytes_str(finding_kind_name(FINDING_BROKEN)))))
         return true;
     return bytes_eq(text_of(finding, "Severity"), bytes_str(severity_name(SEVERITY_UNREADABLE))) &&

@@ -1,12 +1,12 @@
 /* The view of the group as JSON, HTML and metrics. */
-#include "master/health/group_status.h"
+#include "master/health/cluster_status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "master/health/copies_status.h"
-#include "master/health/group_words.h"
+#include "master/health/raft_findings.h"
+#include "master/health/replica_status.h"
 #include "master/master.h"
 #include "master/relay.h"
 #include "needle/check.h"
@@ -91,7 +91,7 @@ static void put_admin_address(const struct master_options *o, struct jsonw *w)
     jsonw_put_str(w, "AdminAddress", address);
 }
 
-void group_status_json(const struct master_server *m, struct jsonw *w)
+void cluster_status_json(const struct master_server *m, struct jsonw *w)
 {
     const struct group_view *v = group_view(m->group);
 
@@ -105,36 +105,36 @@ void group_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
     put_group(m, w);
-    copies_status_json(m, w);
+    replica_status_json(m, w);
     gate_status(&m->gate, w);
     jsonw_object_end(w);
 }
 
 /* ---- the page ---- */
 
-static void write_members(const struct group_view *v, struct metric_text *out)
+static void write_members(const struct group_view *v, struct text_buffer *out)
 {
-    metric_text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th></tr>");
+    text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th></tr>");
     for (const struct group_member *member = v->members; member < v->members + v->member_count; member++) {
         bool well = member->up && !member->cannot_write;
 
-        metric_text_printf(out, "<tr class='%s'><td>", html_class(well ? SEVERITY_FINE : SEVERITY_AT_RISK));
+        text_printf(out, "<tr class='%s'><td>", html_class(well ? SEVERITY_FINE : SEVERITY_AT_RISK));
         html_server(out, master_name(member->address).text);
-        metric_text_printf(out, "</td><td class='state'>%s</td><td class='amount'>%" PRIu64 "</td></tr>",
-                           member_state(v, member), member->last_index);
+        text_printf(out, "</td><td class='state'>%s</td><td class='amount'>%" PRIu64 "</td></tr>", member_state(v, member),
+                    member->last_index);
     }
-    metric_text_printf(out, "</table>");
+    text_printf(out, "</table>");
 }
 
-void group_status_page(const struct master_server *m, struct metric_text *out)
+void cluster_status_page(const struct master_server *m, struct text_buffer *out)
 {
     const struct group_view *v = group_view(m->group);
 
-    metric_text_printf(out, "<section id='masters'><h2>Masters</h2>");
+    text_printf(out, "<section id='masters'><h2>Masters</h2>");
     group_words(v, loop_wall_s(m->loop), say_in_html, out);
     if (v->member_count > 1)
         write_members(v, out);
-    metric_text_printf(out, "</section>\n");
+    text_printf(out, "</section>\n");
 }
 
 /* ---- metrics ---- */
@@ -148,7 +148,7 @@ static uint32_t members_up(const struct group_view *v)
     return up;
 }
 
-void group_status_metrics(const struct master_server *m, struct metric_text *out)
+void group_status_metrics(const struct master_server *m, struct text_buffer *out)
 {
     const struct group_view *v = group_view(m->group);
     const struct {

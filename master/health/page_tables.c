@@ -1,4 +1,4 @@
-#include "master/health/rows.h"
+#include "master/health/page_tables.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -16,17 +16,35 @@
 #define SETS_PER_STEP 1024u
 #define STATE_MAX 128u
 
-static const struct table_form servers_form = {
-    "servers", "Servers", "Address, rack or state", VIEW_PLACES,
-    {{"Server", COLUMN_SERVER}, {"State", COLUMN_STATE}, {"Data center", COLUMN_TEXT}, {"Rack", COLUMN_TEXT},
-     {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Free", COLUMN_BYTES},
+static const struct table_spec servers_form = {
+    "servers",
+    "Servers",
+    "Address, rack or state",
+    VIEW_LOCATIONS,
+    {{"Server", COLUMN_SERVER},
+     {"State", COLUMN_STATE},
+     {"Data center", COLUMN_TEXT},
+     {"Rack", COLUMN_TEXT},
+     {"Volumes", COLUMN_COUNT},
+     {"Free slots", COLUMN_COUNT},
+     {"Stored", COLUMN_BYTES},
+     {"Free", COLUMN_BYTES},
      {"Disks used", COLUMN_PERCENT}},
 };
 
-static const struct table_form volumes_form = {
-    "volumes", "Volumes", "Id, collection, server", VIEW_VOLUMES,
-    {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
-     {"Servers", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+static const struct table_spec volumes_form = {
+    "volumes",
+    "Volumes",
+    "Id, collection, server",
+    VIEW_VOLUMES,
+    {{"Volume", COLUMN_ID},
+     {"State", COLUMN_STATE},
+     {"Collection", COLUMN_TEXT},
+     {"Replication", COLUMN_TEXT},
+     {"Servers", COLUMN_TEXT},
+     {"Files", COLUMN_COUNT},
+     {"Size", COLUMN_BYTES},
+     {"Deleted", COLUMN_BYTES}},
 };
 
 /* ---- servers ---- */
@@ -45,10 +63,17 @@ static const struct finding *gravest_of(const struct findings *all, const struct
 static const char *trouble_of(const struct finding *f)
 {
     static const char *const words[FINDING_KINDS] = {
-        [FINDING_SERVER_DOWN] = "does not answer", [FINDING_FOLDER_GONE] = "folder gone",  [FINDING_BROKEN] = "broken volumes",
-        [FINDING_CORRUPT] = "corrupt records",     [FINDING_BEHIND] = "old copies",        [FINDING_DISK_FULL] = "disk full",
-        [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",                [FINDING_SPACE] = "fills up",
-        [FINDING_CERTIFICATE] = "certificate ends", [FINDING_UNREACHABLE] = "network fault",
+        [FINDING_SERVER_DOWN] = "does not answer",
+        [FINDING_DIRECTORY_MISSING] = "folder gone",
+        [FINDING_BROKEN] = "broken volumes",
+        [FINDING_CORRUPT] = "corrupt records",
+        [FINDING_STALE] = "old copies",
+        [FINDING_DISK_FULL] = "disk full",
+        [FINDING_READ_ONLY] = "read-only volumes",
+        [FINDING_SLOW] = "slow",
+        [FINDING_SPACE] = "fills up",
+        [FINDING_CERTIFICATE] = "certificate ends",
+        [FINDING_UNREACHABLE] = "network fault",
     };
 
     return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);
@@ -74,7 +99,7 @@ static enum severity server_state(const struct master_server *m, const struct da
     return f != NULL ? f->severity : !n->up && all->verdict != SEVERITY_FINE ? SEVERITY_AT_RISK : SEVERITY_FINE;
 }
 
-void rows_of_servers(struct master_server *m, const struct view *view, struct table *out)
+void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out)
 {
     table_init(out, &servers_form, view);
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
@@ -112,7 +137,7 @@ static bool may_be_lost(const struct replica *r)
 
     for (uint32_t i = 0; r->read_only && h != NULL && h->told_up_ms == r->node->up_ms && i < h->count; i++)
         if (h->list[i].severity == SEVERITY_UNREADABLE &&
-            (h->list[i].kind == FINDING_FOLDER_GONE || h->list[i].kind == FINDING_BROKEN))
+            (h->list[i].kind == FINDING_DIRECTORY_MISSING || h->list[i].kind == FINDING_BROKEN))
             return true;
     return false;
 }
@@ -186,7 +211,7 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
     table_offer(table, &row);
 }
 
-bool rows_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w)
+bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w)
 {
     struct topology *t = &m->topology;
     struct agreed_set set;

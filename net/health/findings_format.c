@@ -1,4 +1,4 @@
-#include "net/health/forms.h"
+#include "net/health/findings_format.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -33,7 +33,7 @@ static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw 
     jsonw_put_u64(w, "FreeBytes", min_u64(c->free_bytes, INT64_MAX));
     jsonw_put_u64(w, "BytesPerDay", min_u64(c->bytes_per_day, INT64_MAX));
     jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
-    jsonw_put_str(w, "Words", capacity_words(c, now_s, words));
+    jsonw_put_str(w, "Words", capacity_describe(c, now_s, words));
     jsonw_object_end(w);
 }
 
@@ -119,7 +119,7 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
 
 /* ---- for monitoring ---- */
 
-void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct metric_text *out)
+void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct text_buffer *out)
 {
     const struct {
         const char *name, *help;
@@ -141,7 +141,7 @@ void findings_metrics(const struct findings *all, const char *scope, uint64_t no
     snprintf(name, sizeof name, "dfs_%s_findings", scope);
     metric_text_head(out, name, "gauge", "Things that are wrong, as dfs status lists them.");
     for (enum finding_kind k = 0; k < FINDING_KINDS; k++)
-        metric_text_printf(out, "%s{kind=\"%s\"} %u\n", name, finding_kind_name(k), all->of_kind[k]);
+        text_printf(out, "%s{kind=\"%s\"} %u\n", name, finding_kind_name(k), all->of_kind[k]);
 }
 
 #define LINE(id, name, words) name ": " words "\n"

@@ -1,7 +1,7 @@
 /* A view of the group as a person wants to hear it: who leads, who is missing, what one more loss would mean, what to type.
  * Pure; any thread. */
-#ifndef DFS_MASTER_HEALTH_GROUP_WORDS_H
-#define DFS_MASTER_HEALTH_GROUP_WORDS_H
+#ifndef DFS_MASTER_HEALTH_RAFT_FINDINGS_H
+#define DFS_MASTER_HEALTH_RAFT_FINDINGS_H
 
 #include "master/group/group.h"
 #include "net/text/reporter.h"

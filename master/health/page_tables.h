@@ -1,6 +1,6 @@
 /* The servers and the volumes, as rows for the master's page.  Belongs to the master's loop. */
-#ifndef DFS_MASTER_HEALTH_ROWS_H
-#define DFS_MASTER_HEALTH_ROWS_H
+#ifndef DFS_MASTER_HEALTH_PAGE_TABLES_H
+#define DFS_MASTER_HEALTH_PAGE_TABLES_H
 
 #include "net/page/table.h"
 
@@ -13,8 +13,8 @@ struct volume_walk {
 };
 
 /* Makes the table, for the caller to release. */
-void rows_of_servers(struct master_server *m, const struct view *view, struct table *out);
+void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out);
 /* Takes in the next thousand volumes or so; true when all are in.  Anything may change between calls. */
-bool rows_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w);
+bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w);
 
 #endif

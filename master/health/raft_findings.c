@@ -1,5 +1,5 @@
 /* From the view of the group to sentences. */
-#include "master/health/group_words.h"
+#include "master/health/raft_findings.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "volume/health/volumes.h"
+#include "volume/health/volume_findings.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -34,8 +34,8 @@ static const struct {
                     "Set this server's clock if it is wrong, and restart it. If all copies stay so: stop their servers, remove "
                     "the volume's .ckp files, and start them. Then write the files from the days of the wrong clock anew."},
     [LOADING] = {FINDING_UNKNOWN, SEVERITY_AT_RISK, "still being opened", "Clients are told to try again.", ""},
-    [FILLING] = {FINDING_BEHIND, SEVERITY_AT_RISK, "not up to date", "What is missing is being fetched from the other copies.", ""},
-    [OUTSIDE] = {FINDING_BEHIND, SEVERITY_AT_RISK, "out of date, and not in use",
+    [FILLING] = {FINDING_STALE, SEVERITY_AT_RISK, "not up to date", "What is missing is being fetched from the other copies.", ""},
+    [OUTSIDE] = {FINDING_STALE, SEVERITY_AT_RISK, "out of date, and not in use",
                  "Once a current copy is up, an old one catches up or is set aside.", ""},
     [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To end that: volume.mark -writable in weed shell."},
 };
@@ -85,7 +85,7 @@ static enum trouble trouble_of(struct volume_server *s, const struct volume_info
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : TROUBLES;
 }
 
-struct volume_verdict volumes_judge(struct volume_server *s, const struct volume_info *v)
+struct volume_verdict volume_verdict_of(struct volume_server *s, const struct volume_info *v)
 {
     enum trouble t = trouble_of(s, v);
     struct volume_verdict verdict = {SEVERITY_FINE, v->no_write == 0 ? "writable" : "read-only"};
@@ -177,7 +177,7 @@ static void note_dirs(struct volume_server *s, struct dir_health *folders)
     }
 }
 
-int volumes_examine(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out)
+int volumes_check(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out)
 {
     const struct volume_info *first[TROUBLES + 1] = {NULL};
     uint32_t with[TROUBLES + 1] = {0}, count;

@@ -1,5 +1,5 @@
 /* Findings on volume servers. */
-#include "master/health/examine.h"
+#include "master/health/cluster_findings.h"
 
 #include "master/health/node_health.h"
 #include "master/leadership.h"
@@ -15,7 +15,7 @@
 
 /* ---- those that are down ---- */
 
-static void say_remedy(const struct exam *e, struct finding *f)
+static void say_remedy(const struct cluster_check *e, struct finding *f)
 {
     finding_say(f->advice, "Start it again, or mend its network.");
     if (e->census != NULL && f->severity == SEVERITY_AT_RISK)
@@ -24,14 +24,14 @@ static void say_remedy(const struct exam *e, struct finding *f)
 }
 
 /* Not when they have turned up elsewhere, or were written off. */
-static bool took_files_along(const struct exam *e, const struct data_node *n, bool missed)
+static bool took_files_along(const struct cluster_check *e, const struct data_node *n, bool missed)
 {
     const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
 
     return n->health->sole.files > 0 && (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->census == NULL)));
 }
 
-static void tell_down(const struct exam *e, const struct data_node *n)
+static void tell_down(const struct cluster_check *e, const struct data_node *n)
 {
     const struct depot *d = e->census != NULL ? n->depot : NULL;
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
@@ -55,7 +55,7 @@ static void tell_down(const struct exam *e, const struct data_node *n)
 }
 
 /* They went before this master came: only the log names them. */
-static void tell_never_met(const struct exam *e)
+static void tell_never_met(const struct cluster_check *e)
 {
     const struct depots *all = &e->master->repair->depots;
 
@@ -72,7 +72,7 @@ static void tell_never_met(const struct exam *e)
     }
 }
 
-static void tell_refused(const struct exam *e, const struct data_node *n)
+static void tell_refused(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
@@ -81,7 +81,7 @@ static void tell_refused(const struct exam *e, const struct data_node *n)
     findings_add(e->out, &f);
 }
 
-static void tell_none_up(const struct exam *e)
+static void tell_none_up(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     bool had_volumes = sequencer_max_volume_id(m->sequencer) > 0;
@@ -96,18 +96,18 @@ static void tell_none_up(const struct exam *e)
 
 /* ---- those that are up ---- */
 
-static void pass_on(const struct exam *e, struct finding f)
+static void pass_on(const struct cluster_check *e, struct finding f)
 {
     const struct census *c = e->census;
 
     if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters know that better */
         return;
-    if (f.kind == FINDING_BEHIND && c != NULL && c->with[TRAIT_LACKING] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
+    if (f.kind == FINDING_STALE && c != NULL && c->with[TRAIT_LACKING] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
         f.severity = SEVERITY_FINE;
     findings_add(e->out, &f);
 }
 
-static void take_checkup(const struct exam *e, const struct data_node *n)
+static void take_checkup(const struct cluster_check *e, const struct data_node *n)
 {
     const struct node_health *h = n->health;
     bool told = node_health_is_current(n);
@@ -120,7 +120,7 @@ static void take_checkup(const struct exam *e, const struct data_node *n)
         pass_on(e, h->list[i]);
 }
 
-static void tell_unreachable(const struct exam *e, const struct data_node *n)
+static void tell_unreachable(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
@@ -131,7 +131,7 @@ static void tell_unreachable(const struct exam *e, const struct data_node *n)
     findings_add(e->out, &f);
 }
 
-static void tell_http_unreachable(const struct exam *e, const struct data_node *n)
+static void tell_http_unreachable(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
@@ -141,7 +141,7 @@ static void tell_http_unreachable(const struct exam *e, const struct data_node *
     findings_add(e->out, &f);
 }
 
-static void tell_token_refused(const struct exam *e, const struct data_node *n)
+static void tell_token_refused(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
 
@@ -151,7 +151,7 @@ static void tell_token_refused(const struct exam *e, const struct data_node *n)
     findings_add(e->out, &f);
 }
 
-static void examine_probes(const struct exam *e, const struct data_node *n)
+static void examine_probes(const struct cluster_check *e, const struct data_node *n)
 {
     if (n->ping_fails)
         tell_unreachable(e, n);
@@ -161,9 +161,9 @@ static void examine_probes(const struct exam *e, const struct data_node *n)
         tell_token_refused(e, n);
 }
 
-static void tell_folder_lost(const struct exam *e, const char *url, enum severity severity)
+static void tell_folder_lost(const struct cluster_check *e, const char *url, enum severity severity)
 {
-    struct finding f = finding_of(FINDING_FOLDER_GONE, severity, url);
+    struct finding f = finding_of(FINDING_DIRECTORY_MISSING, severity, url);
 
     if (findings_find(e->out, f.kind, url) != NULL)
         return;
@@ -178,7 +178,7 @@ static void tell_folder_lost(const struct exam *e, const char *url, enum severit
 }
 
 /* Of a lone server the log has the folders, but not what was in them. */
-static void examine_places(const struct exam *e)
+static void examine_places(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     const struct agreed *a = group_agreed(m->group);
@@ -188,7 +188,7 @@ static void examine_places(const struct exam *e)
             tell_folder_lost(e, a->places[i].server, m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
 }
 
-void examine_slots(const struct exam *e)
+void check_slots(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
     struct topology_sums sums;
@@ -212,7 +212,7 @@ static bool is_heard(const struct master_server *m, const struct data_node *n)
     return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
 }
 
-bool examine_presence(struct master_server *m)
+bool update_presence(struct master_server *m)
 {
     bool changed = false;
 
@@ -227,7 +227,7 @@ bool examine_presence(struct master_server *m)
     return changed;
 }
 
-static void examine_server(const struct exam *e, const struct data_node *n)
+static void examine_server(const struct cluster_check *e, const struct data_node *n)
 {
     uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_beat_ms);
 
@@ -247,7 +247,7 @@ static void examine_server(const struct exam *e, const struct data_node *n)
         tell_down(e, n);
 }
 
-void examine_servers(const struct exam *e)
+void check_servers(const struct cluster_check *e)
 {
     const struct topology *t = &e->master->topology;
 

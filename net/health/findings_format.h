@@ -1,7 +1,7 @@
 /* A list of findings for machines.  Its JSON also carries it from a volume server to the masters, from the leader to the others,
  * and to `dfs status`.  now_s: wall clock.  Pure; any thread. */
-#ifndef DFS_NET_HEALTH_FORMS_H
-#define DFS_NET_HEALTH_FORMS_H
+#ifndef DFS_NET_HEALTH_FINDINGS_FORMAT_H
+#define DFS_NET_HEALTH_FINDINGS_FORMAT_H
 
 #include "net/health/findings.h"
 #include "net/metrics.h"
@@ -15,7 +15,7 @@ void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w);
 /* The reverse.  A kind that only a newer program knows becomes FINDING_OTHER.  DFS_EINVAL: *out is untouched. */
 int findings_parse(struct bytes json, uint64_t now_s, struct findings *out);
 /* Gauges named dfs_SCOPE_*. */
-void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct metric_text *out);
+void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct text_buffer *out);
 /* For /readyz, which anybody may ask: the verdict, then a line for each kind; no address, path or number.  Returns out. */
 const char *findings_brief(const struct findings *all, char out[FINDINGS_BRIEF_MAX]);
 

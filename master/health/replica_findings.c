@@ -1,5 +1,5 @@
 /* Findings on the copies of volumes, mostly in the words of the census. */
-#include "master/health/examine.h"
+#include "master/health/cluster_findings.h"
 
 #include "master/leadership.h"
 
@@ -9,7 +9,7 @@ static void say_examples(char *text, const struct census_examples *examples)
         finding_say(text, "%s", examples->first[i]);
 }
 
-static void say_repair(const struct exam *e, struct finding *f)
+static void say_repair(const struct cluster_check *e, struct finding *f)
 {
     struct reporter doing = finding_speaker(f->doing, e->now_s);
 
@@ -17,7 +17,7 @@ static void say_repair(const struct exam *e, struct finding *f)
     say_examples(f->advice, &e->census->blocked);
 }
 
-static void examine_unavailable(const struct exam *e)
+static void examine_unavailable(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNREADABLE, SEVERITY_UNREADABLE, "");
     uint32_t volumes = e->census->with[TRAIT_UNAVAILABLE];
@@ -30,9 +30,9 @@ static void examine_unavailable(const struct exam *e)
     findings_add(e->out, &f);
 }
 
-static void examine_lacking(const struct exam *e)
+static void examine_lacking(const struct cluster_check *e)
 {
-    struct finding f = finding_of(FINDING_FEW_COPIES, SEVERITY_AT_RISK, "");
+    struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_AT_RISK, "");
     uint32_t volumes = e->census != NULL ? e->census->with[TRAIT_LACKING] : e->files->lacking_volumes;
 
     if (volumes == 0)
@@ -49,9 +49,9 @@ static void examine_lacking(const struct exam *e)
     findings_add(e->out, &f);
 }
 
-static void examine_comparisons(const struct exam *e)
+static void examine_comparisons(const struct cluster_check *e)
 {
-    struct finding f = finding_of(FINDING_BEHIND, e->census->with[TRAIT_DIFFERING] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
+    struct finding f = finding_of(FINDING_STALE, e->census->with[TRAIT_DIFFERING] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     struct reporter what = finding_speaker(f.what, e->now_s);
 
     census_say_comparisons(e->census, &what);
@@ -60,7 +60,7 @@ static void examine_comparisons(const struct exam *e)
 }
 
 /* While copies lack, what the planner does and cannot do is told with those. */
-static void examine_placement(const struct exam *e)
+static void examine_placement(const struct cluster_check *e)
 {
     const struct census *c = e->census;
     bool lacking = c->with[TRAIT_LACKING] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
@@ -78,7 +78,7 @@ static void examine_placement(const struct exam *e)
         findings_add(e->out, &f);
 }
 
-void examine_copies(const struct exam *e)
+void check_replicas(const struct cluster_check *e)
 {
     if (master_leads(e->master)) /* servers of SeaweedFS report to no other */
         examine_lacking(e);

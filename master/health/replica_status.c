@@ -1,4 +1,4 @@
-#include "master/health/copies_status.h"
+#include "master/health/replica_status.h"
 
 #include "master/health/health.h"
 #include "master/leadership.h"
@@ -22,7 +22,7 @@ static bool has_lone_server(const struct master_server *m)
     return !keeper_rules(m->keeper) && m->topology.nodes_up + m->topology.nodes_away < 2;
 }
 
-const char *copies_why_not_ready(const struct master_server *m)
+const char *replica_status_why_not_ready(const struct master_server *m)
 {
     if (keeper_rules(m->keeper))
         return "The leader is still counting the copies.";
@@ -40,7 +40,8 @@ static bool is_settled(const struct master_server *m)
 
 static bool has_loss(const struct findings *all)
 {
-    return all->verdict == SEVERITY_UNREADABLE && (all->list->kind == FINDING_FOLDER_GONE || all->list->kind == FINDING_BROKEN);
+    return all->verdict == SEVERITY_UNREADABLE &&
+           (all->list->kind == FINDING_DIRECTORY_MISSING || all->list->kind == FINDING_BROKEN);
 }
 
 static void tell_story(const struct master_server *m, const struct reporter *s)
@@ -48,7 +49,7 @@ static void tell_story(const struct master_server *m, const struct reporter *s)
     if (planner_ready(m->repair))
         census_words(&m->repair->census, has_loss(health_findings(m)), s);
     else if (!has_lone_server(m))
-        s->say(s->arg, copies_why_not_ready(m));
+        s->say(s->arg, replica_status_why_not_ready(m));
 }
 
 static void put_census(const struct master_server *m, struct jsonw *w, const struct reporter *s)
@@ -69,7 +70,7 @@ static void put_census(const struct master_server *m, struct jsonw *w, const str
     jsonw_array_end(w);
 }
 
-void copies_status_json(const struct master_server *m, struct jsonw *w)
+void replica_status_json(const struct master_server *m, struct jsonw *w)
 {
     struct reporter s = {loop_wall_s(m->loop), report_to_json, w};
 
@@ -82,25 +83,25 @@ void copies_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_object_end(w);
 }
 
-void copies_status_page(const struct master_server *m, struct metric_text *out)
+void replica_status_page(const struct master_server *m, struct text_buffer *out)
 {
     struct reporter s = {loop_wall_s(m->loop), say_in_html, out};
 
     if (!master_leads(m) || has_lone_server(m))
         return;
-    metric_text_printf(out, "<section id='copies'><h2>Copies</h2>");
+    text_printf(out, "<section id='copies'><h2>Copies</h2>");
     tell_story(m, &s);
     history_words(&m->repair->history, &s);
-    metric_text_printf(out, "</section>\n");
+    text_printf(out, "</section>\n");
 }
 
-static void put_metric(struct metric_text *out, const char *name, const char *type, const char *help, uint64_t value)
+static void put_metric(struct text_buffer *out, const char *name, const char *type, const char *help, uint64_t value)
 {
     metric_text_head(out, name, type, help);
     metric_text_u64(out, name, "", value);
 }
 
-void copies_status_metrics(const struct master_server *m, struct metric_text *out)
+void copies_status_metrics(const struct master_server *m, struct text_buffer *out)
 {
     const struct census *c = &m->repair->census;
 

@@ -1,6 +1,6 @@
 /* Findings on the volumes of this server: one for each trouble, however many volumes have it.  Control loop. */
-#ifndef DFS_VOLUME_HEALTH_VOLUMES_H
-#define DFS_VOLUME_HEALTH_VOLUMES_H
+#ifndef DFS_VOLUME_HEALTH_VOLUME_FINDINGS_H
+#define DFS_VOLUME_HEALTH_VOLUME_FINDINGS_H
 
 #include "volume/health/directories.h"
 
@@ -10,7 +10,7 @@ struct volume_totals {
 };
 
 /* Volumes whose folder is gone are only counted, in `folders`.  DFS_ENOMEM. */
-int volumes_examine(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out);
+int volumes_check(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out);
 
 struct volume_info;
 struct volume_verdict {
@@ -18,6 +18,6 @@ struct volume_verdict {
     const char *state; /* static, or the volume's reason */
 };
 /* The same of one volume, in a few words.  Any thread. */
-struct volume_verdict volumes_judge(struct volume_server *s, const struct volume_info *v);
+struct volume_verdict volume_verdict_of(struct volume_server *s, const struct volume_info *v);
 
 #endif

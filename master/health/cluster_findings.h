@@ -1,12 +1,12 @@
 /* The parts of a look at the cluster: each adds its findings.  Belongs to the master's loop. */
-#ifndef DFS_MASTER_HEALTH_EXAMINE_H
-#define DFS_MASTER_HEALTH_EXAMINE_H
+#ifndef DFS_MASTER_HEALTH_CLUSTER_FINDINGS_H
+#define DFS_MASTER_HEALTH_CLUSTER_FINDINGS_H
 
 #include "master/health/file_count.h"
 #include "master/repair/planner.h"
 #include "net/health/findings.h"
 
-struct exam {
+struct cluster_check {
     struct master_server *master;
     const struct census *census; /* NULL: this master does not lead, has not counted yet, or has never had two servers */
     const struct file_count *files;
@@ -15,7 +15,7 @@ struct exam {
 };
 
 /* The result of a dry run of assigns.  Its pointers are valid for the current step of the loop. */
-struct write_check {
+struct write_dry_run {
     uint32_t blocked;                    /* layouts in use for which an assign would fail or wait */
     const struct volume_layout *example; /* one of them, the default if it is among them */
     int example_rc;                      /* of volume_growth_check() for it, or DFS_EBUSY: its growth is stuck */
@@ -24,19 +24,19 @@ struct write_check {
 };
 
 /* Only on the leader, as are the next two. */
-void writes_check(struct master_server *m, struct write_check *out);
+void writes_dry_run(struct master_server *m, struct write_dry_run *out);
 /* Starts a growth of check->retry, so that the finding ends without a client's assign once the cause is gone. */
-void writes_retry_growth(struct master_server *m, const struct write_check *check);
+void writes_retry_growth(struct master_server *m, const struct write_dry_run *check);
 /* Reports the layouts that take no new files. */
-void examine_writes(const struct exam *e, const struct write_check *check);
+void check_writes(const struct cluster_check *e, const struct write_dry_run *check);
 
 /* Notes in each node_health whether its server is heard.  Returns whether that has changed for any server. */
-bool examine_presence(struct master_server *m);
+bool update_presence(struct master_server *m);
 /* Who is down or refused, what the others have found of themselves, their capacity, and how old their last words are. */
-void examine_servers(const struct exam *e);
+void check_servers(const struct cluster_check *e);
 /* A note if no server has a free slot, unless something is wrong already. */
-void examine_slots(const struct exam *e);
+void check_slots(const struct cluster_check *e);
 /* Volumes with no copy, too few, or one in the wrong place. */
-void examine_copies(const struct exam *e);
+void check_replicas(const struct cluster_check *e);
 
 #endif

@@ -1,5 +1,5 @@
 /* What an operator is told of a group. */
-#include "master/health/group_words.h"
+#include "master/health/raft_findings.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Whether an assign would succeed now: a dry run for the default replication and for every layout that has volumes and is in use.
  * Layouts that clients have only asked for do not count, so a mistyped request changes nothing. */
-#include "master/health/examine.h"
+#include "master/health/cluster_findings.h"
 
 #include <stdio.h>
 
@@ -20,7 +20,7 @@ struct dry_run {
         bool known;
         int16_t rc;
     } verdicts[UINT8_MAX + 1][DISK_TYPES_MAX + 1];
-    struct write_check *out;
+    struct write_dry_run *out;
 };
 
 static int check_placement(struct dry_run *d, struct replica_placement rp, uint8_t disk_type)
@@ -33,7 +33,7 @@ static int check_placement(struct dry_run *d, struct replica_placement rp, uint8
     return v->rc;
 }
 
-/* As example_rc in struct write_check. */
+/* As example_rc in struct write_dry_run. */
 static int check_growth(struct dry_run *d, const struct volume_layout *l)
 {
     static const struct place_filter anywhere;
@@ -74,7 +74,7 @@ static bool is_idle(const struct dry_run *d, const struct volume_layout *l)
 static int check_layout(struct volume_layout *l, void *arg)
 {
     struct dry_run *d = arg;
-    struct write_check *out = d->out;
+    struct write_dry_run *out = d->out;
     int rc;
 
     if (l->volume_count == 0 && l != d->default_layout)
@@ -98,12 +98,12 @@ static int check_layout(struct volume_layout *l, void *arg)
     return 0;
 }
 
-void writes_check(struct master_server *m, struct write_check *out)
+void writes_dry_run(struct master_server *m, struct write_dry_run *out)
 {
     struct assign plain = {.master = m};
     struct dry_run d = {.master = m, .out = out};
 
-    *out = (struct write_check){0};
+    *out = (struct write_dry_run){0};
     if (assign_layout(&plain, &d.default_layout) != 0)
         d.default_layout = NULL;
     TOPOLOGY_FOREACH_NODE(n, &m->topology)
@@ -111,7 +111,7 @@ void writes_check(struct master_server *m, struct write_check *out)
     volume_layout_each(&m->topology, check_layout, &d);
 }
 
-void writes_retry_growth(struct master_server *m, const struct write_check *check)
+void writes_retry_growth(struct master_server *m, const struct write_dry_run *check)
 {
     char reason[REASON_MAX];
 
@@ -120,7 +120,7 @@ void writes_retry_growth(struct master_server *m, const struct write_check *chec
         volume_growth_start(&m->grower, &(struct growth_request){.layout = check->retry, .count = 1}, NULL, reason, sizeof reason);
 }
 
-void examine_writes(const struct exam *e, const struct write_check *check)
+void check_writes(const struct cluster_check *e, const struct write_dry_run *check)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, "");
     const struct volume_layout *l = check->example;

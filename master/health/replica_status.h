@@ -1,0 +1,16 @@
+/* How the copies stand, for /cluster/status, the page and /metrics.  Only the leader counts them; every master tells what happened
+ * while it led.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_HEALTH_REPLICA_STATUS_H
+#define DFS_MASTER_HEALTH_REPLICA_STATUS_H
+
+#include "master/master.h"
+
+/* The member "Copies" of an open object. */
+void replica_status_json(const struct master_server *m, struct jsonw *w);
+/* Each appends its part. */
+void replica_status_page(const struct master_server *m, struct text_buffer *out);
+void copies_status_metrics(const struct master_server *m, struct text_buffer *out);
+/* Why the leader's planner is not ready: a static sentence. */
+const char *replica_status_why_not_ready(const struct master_server *m);
+
+#endif
