@@ -83,7 +83,6 @@ struct master_server {
     struct gate gate;
     struct chunk_pool *chunks; /* bodies of /submit */
     uint64_t submit_bytes;     /* admitted and not yet answered */
-    struct metrics *metrics;
 
     struct subscriber *subscribers;
     uint32_t subscriber_count;
@@ -142,12 +141,12 @@ int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume
 /* The last run and the volumes whose vacuum fails, for /dir/status: a JSON value. */
 void vacuum_status(struct master_server *m, struct jsonw *w);
 
-/* ---- master_http.c, master_status.c ---- */
+/* ---- master_http.c, master_status.c, master_metrics.c ---- */
 extern const struct http_handler master_http_handler, master_metrics_handler;
 void status_dir(struct master_server *m, struct jsonw *w);
 void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
-int master_metrics_init(struct master_server *m);
+void master_metrics(struct master_server *m, struct text_buffer *out);
 
 /* ---- collection.c ---- */
 /* Deletes every volume of it on every server; w->fn is called when this has returned 0, never inside.  DFS_ENOTFOUND; DFS_EAGAIN:

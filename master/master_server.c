@@ -349,8 +349,6 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = master_page_new(m, &m->page);
     if (rc == 0)
-        rc = master_metrics_init(m);
-    if (rc == 0)
         rc = start_client(m);
     if (rc == 0)
         rc = start_http(m);
@@ -465,7 +463,6 @@ void master_server_free(struct master_server *m)
     sequencer_free(m->sequencer);
     group_free(m->group);
     relay_free(m->relay);
-    metrics_free(m->metrics);
     chunk_pool_free(m->chunks);
     gate_release(&m->gate);
     reception_release(&m->reception);

@@ -1,15 +1,15 @@
-/* Counters, gauges and histograms, and their Prometheus text.
+/* Counters and histograms, and the one writer of the Prometheus text format (0.0.4).
  *
- * A metric is static storage registered once; adding is a relaxed atomic on a cell of the calling thread, so the hot path
- * shares no cache line.  Label values are fixed at registration ("type=\"GET\"", alphabetical order, no blanks).  Gauges are
- * produced by collectors when the text is asked for. */
+ * A counter or histogram is zeroed memory inside its owner.  Counting is a relaxed atomic addition to a cell of the calling thread,
+ * so the hot path shares no cache line.  Nothing is registered: each module writes its own metrics at every scrape.  Any thread. */
 #ifndef DFS_NET_METRICS_H
 #define DFS_NET_METRICS_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#include "needle/bytes.h"
+#include "net/text/number_text.h"
+#include "net/text/text_buffer.h"
 
 #define METRICS_CELLS 16 /* threads beyond this share cells */
 #define METRICS_BUCKETS 24 /* 0.0001 s * 2^k, k = 0 .. 23, as SeaweedFS's dashboards expect */
@@ -29,7 +29,6 @@ struct metric_histogram {
     } cell[METRICS_CELLS];
 };
 
-/* Any thread. */
 void metric_add(struct metric_counter *c, uint64_t n);
 uint64_t metric_value(const struct metric_counter *c);
 void metric_observe_ns(struct metric_histogram *h, uint64_t ns);
@@ -39,45 +38,50 @@ uint64_t metric_observed_ns(const struct metric_histogram *h);
 /* Upper bound of the bucket that holds quantile q (0..1); 0 when empty; the largest bound for what is above it. */
 uint64_t metric_quantile_ns(const struct metric_histogram *h, double q);
 
-/* A growing text.  data is NUL-terminated (NULL while empty); failed stays set after an allocation failure or when the text
- * would pass TEXT_BUFFER_MAX, and nothing is added from then on. */
-#define TEXT_BUFFER_MAX (64u * 1024u * 1024u)
-struct text_buffer {
-    char *data;
-    size_t len, cap;
-    int failed;
+/* The contents of one or more histograms at one moment.  Zeroed, it is empty. */
+struct histogram_snapshot {
+    uint64_t bucket[METRICS_BUCKETS + 1];
+    uint64_t count, sum_ns;
 };
-void text_printf(struct text_buffer *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void text_release(struct text_buffer *t);
 
-/* For collectors.  A name's head comes once, before its samples: type is "gauge", "counter" or "histogram". */
-void metric_text_head(struct text_buffer *t, const char *name, const char *type, const char *help);
-/* One sample; labels as at registration, may be "". */
-void metric_text_u64(struct text_buffer *t, const char *name, const char *labels, uint64_t value);
-void metric_text_i64(struct text_buffer *t, const char *name, const char *labels, int64_t value);
-void metric_text_double(struct text_buffer *t, const char *name, const char *labels, double value);
-/* A count of nanoseconds, as seconds. */
-void metric_text_seconds(struct text_buffer *t, const char *name, const char *labels, uint64_t ns);
-/* All samples of one; type "histogram". */
-void metric_text_histogram(struct text_buffer *t, const char *name, const char *labels, const struct metric_histogram *h);
-/* A label value that comes from outside (a path, a collection): written to out with \ " and line ends escaped and %XX for what
- * is not UTF-8, cut at a whole character when cap is too small; returns out. */
-const char *metric_label_escape(struct bytes value, char *out, size_t cap);
+/* Adds everything that the histogram has observed. */
+void histogram_snapshot_add(struct histogram_snapshot *t, const struct metric_histogram *h);
+/* What was observed after `then`, an earlier snapshot of the same histograms. */
+struct histogram_snapshot histogram_snapshot_since(const struct histogram_snapshot *now, const struct histogram_snapshot *then);
+/* As metric_quantile_ns(). */
+uint64_t histogram_snapshot_quantile_ns(const struct histogram_snapshot *t, double q);
 
-/* One set per daemon (master and volume server in one process keep apart). */
-struct metrics;
-int metrics_new(struct metrics **out);
-void metrics_free(struct metrics *m);
+/* ---- the writer; errors are reported by out->failed ---- */
 
-/* Register; name, labels (may be "") and help must outlive the set.  Before threads start, or under the owner's loop.
- * DFS_ENOMEM. */
-int metrics_counter(struct metrics *m, const char *name, const char *labels, const char *help, struct metric_counter *c);
-int metrics_histogram(struct metrics *m, const char *name, const char *labels, const char *help,
-                      struct metric_histogram *h);
-/* fn appends complete lines (with their # HELP / # TYPE) on the thread that asks. */
-int metrics_collector(struct metrics *m, void (*fn)(struct text_buffer *out, void *arg), void *arg);
+enum metric_type { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
 
-/* Prometheus text format 0.0.4: samples of one name stand together, one blank before the value. */
-void metrics_render(struct metrics *m, struct text_buffer *out);
+struct metric_family {
+    struct text_buffer *out;
+    const char *name; /* borrowed */
+};
+
+/* Writes the HELP and TYPE lines.  All samples of the family must be written before the next family begins. */
+struct metric_family metric_family(struct text_buffer *out, enum metric_type type, const char *name, const char *help);
+
+/* Names and values in turn, in alphabetical order of the names: LABELS("code", "200", "type", "GET").  A value may hold any bytes:
+ * the writer escapes it, and writes %XX for what is not UTF-8.  NULL stands for no labels. */
+#define LABELS(...) ((const char *const[]){__VA_ARGS__, NULL})
+/* A number as the value of a label. */
+struct metric_number {
+    char text[NUMBER_TEXT_MAX];
+};
+struct metric_number metric_number(uint64_t n);
+
+/* Each writes one sample, or all samples of one histogram. */
+void metric_put(struct metric_family f, const char *const *labels, uint64_t value);
+void metric_put_double(struct metric_family f, const char *const *labels, double value);
+void metric_put_seconds(struct metric_family f, const char *const *labels, uint64_t ns);
+void metric_put_histogram(struct metric_family f, const char *const *labels, const struct metric_histogram *h);
+/* buckets[k] counts the observations of k + 1, and buckets[bounds] those of any greater number. */
+void metric_put_linear_histogram(struct metric_family f, const struct metric_counter *buckets, size_t bounds, uint64_t sum);
+
+/* Each writes a family that has one sample without labels. */
+void metric_put_counter(struct text_buffer *out, const char *name, const char *help, uint64_t value);
+void metric_put_gauge(struct text_buffer *out, const char *name, const char *help, uint64_t value);
 
 #endif

@@ -234,8 +234,6 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = new_loops(s);
     if (rc == 0)
-        rc = server_metrics_init(&s->metrics, s);
-    if (rc == 0)
         rc = work_pool_new("vs-work", s->o.loops < WORK_THREADS_MIN ? WORK_THREADS_MIN : s->o.loops, &s->pool);
     if (rc == 0)
         rc = work_pool_new_low_priority("vs-inflate", s->o.loops, &s->inflaters);
@@ -663,7 +661,6 @@ void volume_server_free(struct volume_server *s)
         loop_free(s->control);
     free(s->loops);
     free(s->loop_list);
-    server_metrics_release(&s->metrics);
     gate_release(&s->gate);
     cluster_key_release(&s->cluster_key);
     stamps_release(&s->stamps);

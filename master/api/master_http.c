@@ -172,9 +172,9 @@ static void run_metrics(struct master_req *q)
 {
     struct text_buffer t = {0};
 
-    metrics_render(q->master->metrics, &t);
+    master_metrics(q->master, &t);
     if (q->master->options.more_metrics != NULL) /* -metricsPort has them from the volume server, but this page does not */
-        process_metrics(&t, NULL);
+        process_metrics(&t);
     http_reply_begin(q->http, t.failed ? 500 : 200);
     http_reply_header(q->http, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));
     http_reply_bytes(q->http, bytes_of(t.data, t.failed ? 0 : t.len));

@@ -148,32 +148,24 @@ static uint32_t members_up(const struct group_view *v)
     return up;
 }
 
-void group_status_metrics(const struct master_server *m, struct text_buffer *out)
+void cluster_status_metrics(const struct master_server *m, struct text_buffer *out)
 {
     const struct group_view *v = group_view(m->group);
-    const struct {
-        const char *name, *type, *help;
-        uint64_t value;
-    } rows[] = {
-        {"SeaweedFS_master_is_leader", "gauge", "whether this master leads", v->role == GROUP_LEADER},
-        {"SeaweedFS_master_leader_changes", "counter", "changes of the leader that this master has seen", v->leader_changes},
-        {"dfs_master_has_leader", "gauge", "whether this master knows of a leader", v->leader[0] != '\0'},
-        {"dfs_master_members", "gauge", "masters in the group", v->member_count},
-        {"dfs_master_members_up", "gauge", "those of them that this master hears", members_up(v)},
-        {"dfs_master_notices", "gauge", "things that /cluster/status asks an operator to look at", v->notice_count},
-        {"dfs_master_term", "gauge", "term of the log", v->term},
-        {"dfs_master_log_last_index", "gauge", "last entry of the log", v->last_index},
-        {"dfs_master_log_applied_index", "gauge", "last entry that was applied", v->applied_index},
-        {"dfs_master_raft_refused_total", "counter", "connections refused at the Raft port", v->refused_connections},
-        {"dfs_master_passing_on", "gauge", "requests that wait for a leader or for its answer", m->relay->count},
-        {"dfs_master_passed_on_total", "counter", "requests that were for the leader to answer", m->relay->begun},
-        {"dfs_master_passed_on_failed_total", "counter", "those of them that were refused for lack of one", m->relay->failed},
-    };
+    struct metric_family f;
 
-    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        metric_text_head(out, rows[i].name, rows[i].type, rows[i].help);
-        metric_text_u64(out, rows[i].name, "", rows[i].value);
-    }
-    metric_text_head(out, "dfs_master_losses_left", "gauge", "voters that may still fail; below 0 there is no majority");
-    metric_text_i64(out, "dfs_master_losses_left", "", group_losses_left(v));
+    metric_put_gauge(out, "SeaweedFS_master_is_leader", "1 if this master is the leader.", v->role == GROUP_LEADER);
+    metric_put_counter(out, "SeaweedFS_master_leader_changes", "Leader changes that this master has seen.", v->leader_changes);
+    metric_put_gauge(out, "dfs_master_has_leader", "1 if this master knows a leader.", v->leader[0] != '\0');
+    metric_put_gauge(out, "dfs_master_members", "Masters in the Raft cluster.", v->member_count);
+    metric_put_gauge(out, "dfs_master_members_up", "Masters that are online, as seen by this master.", members_up(v));
+    metric_put_gauge(out, "dfs_master_notices", "Notices in /cluster/status that need an operator.", v->notice_count);
+    metric_put_gauge(out, "dfs_master_term", "Current Raft term.", v->term);
+    metric_put_gauge(out, "dfs_master_log_last_index", "Index of the last Raft log entry.", v->last_index);
+    metric_put_gauge(out, "dfs_master_log_applied_index", "Index of the last applied Raft log entry.", v->applied_index);
+    metric_put_counter(out, "dfs_master_raft_refused_total", "Connections rejected at the Raft port.", v->refused_connections);
+    metric_put_gauge(out, "dfs_master_passing_on", "Forwarded requests that wait for a leader or its response.", m->relay->count);
+    metric_put_counter(out, "dfs_master_passed_on_total", "Requests that had to be forwarded to the leader.", m->relay->begun);
+    metric_put_counter(out, "dfs_master_passed_on_failed_total", "Requests rejected for lack of a leader.", m->relay->failed);
+    f = metric_family(out, METRIC_GAUGE, "dfs_master_losses_left", "Voters that may still fail; negative without a quorum.");
+    metric_put_double(f, NULL, group_losses_left(v));
 }

@@ -12,6 +12,6 @@ void cluster_status_json(const struct master_server *m, struct jsonw *w);
 /* Appends paragraphs and a table in HTML. */
 void cluster_status_page(const struct master_server *m, struct text_buffer *out);
 /* Appends whole metrics. */
-void group_status_metrics(const struct master_server *m, struct text_buffer *out);
+void cluster_status_metrics(const struct master_server *m, struct text_buffer *out);
 
 #endif

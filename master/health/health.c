@@ -270,7 +270,7 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     struct health *h = arg;
 
     (void)call;
-    text_printf(&h->answer, "%.*s", (int)in.n, in.p);
+    text_append(&h->answer, in);
     return h->answer.len > FINDINGS_JSON_MAX ? DFS_ETOOBIG : 0;
 }
 
@@ -427,14 +427,14 @@ const struct findings *health_findings(const struct master_server *m)
 
 void health_metrics(const struct master_server *m, struct text_buffer *out)
 {
-    static const char name[] = "dfs_cluster_files";
     const struct file_count *c = &m->health->files;
+    struct metric_family f;
 
     findings_metrics(health_findings(m), "cluster", loop_wall_s(m->loop), out);
     if (!master_leads(m))
         return;
-    metric_text_head(out, name, "gauge", "Files with a current copy; those with one only; those with fewer than they should have.");
-    metric_text_u64(out, name, "copies=\"any\"", c->files);
-    metric_text_u64(out, name, "copies=\"one\"", c->sole);
-    metric_text_u64(out, name, "copies=\"too_few\"", c->lacking);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Files with any current replica, with only one, and with too few.");
+    metric_put(f, LABELS("copies", "any"), c->files);
+    metric_put(f, LABELS("copies", "one"), c->sole);
+    metric_put(f, LABELS("copies", "too_few"), c->lacking);
 }

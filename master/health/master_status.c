@@ -1,17 +1,12 @@
-/* Status documents and metrics. */
+/* Status documents. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "master/health/cluster_status.h"
-#include "master/health/health.h"
-#include "master/health/replica_status.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/superblock.h"
-#include "net/health/process_metrics.h"
-#include "net/tls/setup.h"
 
 /* ---- /dir/status ---- */
 
@@ -90,17 +85,12 @@ static void put_id(const struct topo_volume *v, void *arg)
     jsonw_u64(arg, v->id);
 }
 
-static bool is_listed(struct volume_layout *l)
-{
-    return collection_layout_exists(CONTAINER_OF(l->topology, struct master_server, topology), l);
-}
-
 static int put_layout(struct volume_layout *l, void *arg)
 {
     struct jsonw *w = arg;
     char rp[4];
 
-    if (!is_listed(l))
+    if (!collection_layout_exists(CONTAINER_OF(l->topology, struct master_server, topology), l))
         return 0;
     replica_placement_format(l->placement, rp);
     jsonw_object(w);
@@ -329,126 +319,4 @@ void status_collection(struct master_server *m, const char *name, bool detail, s
     }
     c.usage = topology_usage(&m->topology, name);
     put_sums(&c);
-}
-
-/* ---- metrics ---- */
-
-static void put_counter(struct text_buffer *t, const char *name, const char *help, uint64_t v)
-{
-    text_printf(t, "# HELP %s %s\n# TYPE %s counter\n%s %llu\n", name, help, name, name, (unsigned long long)v);
-}
-
-static uint32_t count_jobs(const struct job_list *list)
-{
-    const struct job *j;
-    uint32_t n = 0;
-
-    TAILQ_FOREACH(j, list, entry)
-        n++;
-    return n;
-}
-
-static int put_layout_gauge(struct text_buffer *t, struct volume_layout *l, const char *what, uint32_t value)
-{
-    char rp[4], ttl[TTL_TEXT_MAX], name[2 * COLLECTION_NAME_MAX + 1], disk[2 * DISK_TYPE_NAME_MAX + 1];
-
-    if (!is_listed(l))
-        return 0;
-    replica_placement_format(l->placement, rp);
-    ttl_format(l->ttl, ttl);
-    (void)metric_label_escape(bytes_str(disk_types_shown(&l->topology->disk_types, l->disk_type)), disk, sizeof disk);
-    text_printf(t, "SeaweedFS_master_volume_layout_%s{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n", what,
-                metric_label_escape(bytes_str(l->collection), name, sizeof name), disk, rp, ttl, value);
-    return 0;
-}
-
-static int put_writable_gauge(struct volume_layout *l, void *text)
-{
-    return put_layout_gauge(text, l, "writable", l->writable_count);
-}
-
-static int put_crowded_gauge(struct volume_layout *l, void *text)
-{
-    return put_layout_gauge(text, l, "crowded", l->nearly_full_count);
-}
-
-/* One series for each client, however many locks it holds. */
-static void put_admin_locks(struct text_buffer *t, const struct master_server *m)
-{
-    char client[3 * sizeof m->locks[0].agreed.client];
-    uint64_t now_ms = loop_now_ms(m->loop);
-
-    metric_text_head(t, "SeaweedFS_master_admin_lock", "gauge", "clients that hold an administrator's lock");
-    for (const struct admin_lock *l = m->locks; l < m->locks + ARRAY_LEN(m->locks); l++) {
-        bool shown = l->until_ms > now_ms;
-
-        for (const struct admin_lock *earlier = m->locks; shown && earlier < l; earlier++)
-            shown = earlier->until_ms <= now_ms || strcmp(earlier->agreed.client, l->agreed.client) != 0;
-        if (shown)
-            text_printf(t, "SeaweedFS_master_admin_lock{client=\"%s\"} 1\n",
-                        metric_label_escape(bytes_str(l->agreed.client), client, sizeof client));
-    }
-}
-
-static void collect(struct text_buffer *t, void *arg)
-{
-    struct master_server *m = arg;
-    const uint64_t *c = m->counts;
-
-    text_printf(t, "# TYPE SeaweedFS_master_start_time_seconds gauge\nSeaweedFS_master_start_time_seconds %llu\n",
-                (unsigned long long)m->start_s);
-    group_status_metrics(m, t);
-    copies_status_metrics(m, t);
-    health_metrics(m, t);
-    gate_metrics(&m->gate, t);
-    put_admin_locks(t, m);
-    text_printf(t,
-                "# TYPE SeaweedFS_master_received_heartbeats counter\n"
-                "SeaweedFS_master_received_heartbeats{type=\"Volumes\"} %llu\n"
-                "SeaweedFS_master_received_heartbeats{type=\"error\"} %llu\n"
-                "SeaweedFS_master_received_heartbeats{type=\"newVolumes\"} %llu\n"
-                "SeaweedFS_master_received_heartbeats{type=\"total\"} %llu\n",
-                (unsigned long long)c[COUNT_BEAT_FULL], (unsigned long long)c[COUNT_BEAT_ERROR],
-                (unsigned long long)c[COUNT_BEAT_DELTA], (unsigned long long)c[COUNT_BEAT]);
-    text_printf(t, "# TYPE SeaweedFS_master_volume_layout_writable gauge\n");
-    volume_layout_each(&m->topology, put_writable_gauge, t);
-    text_printf(t, "# TYPE SeaweedFS_master_volume_layout_crowded gauge\n");
-    volume_layout_each(&m->topology, put_crowded_gauge, t);
-    text_printf(t,
-                "# TYPE SeaweedFS_master_volume_creation_total counter\n"
-                "SeaweedFS_master_volume_creation_total{result=\"failure\"} %llu\n"
-                "SeaweedFS_master_volume_creation_total{result=\"success\"} %llu\n",
-                (unsigned long long)m->grower.failed, (unsigned long long)m->grower.created);
-    put_counter(t, "SeaweedFS_master_pick_for_write_error", "assigns that found no writable volume at first",
-                c[COUNT_PICK_FAILED]);
-    put_counter(t, "SeaweedFS_master_broadcast_to_full", "clients dropped because they did not read",
-                c[COUNT_BROADCAST_FULL]);
-    text_printf(t,
-                "# HELP dfs_master_jobs vacuums, growths and deletions of collections\n"
-                "# TYPE dfs_master_jobs gauge\n"
-                "dfs_master_jobs{state=\"running\"} %u\n"
-                "dfs_master_jobs{state=\"waiting\"} %u\n",
-                count_jobs(&m->jobs.running), count_jobs(&m->jobs.in_line));
-    text_printf(t,
-                "# HELP dfs_master_volume_servers that are up\n# TYPE dfs_master_volume_servers gauge\n"
-                "dfs_master_volume_servers %u\n"
-                "# HELP dfs_master_volume_copies on those servers\n# TYPE dfs_master_volume_copies gauge\n"
-                "dfs_master_volume_copies %llu\n",
-                m->topology.nodes_up, (unsigned long long)topology_usage(&m->topology, NULL).copies);
-    put_counter(t, "dfs_master_assigns_total", "assigns asked for", c[COUNT_ASSIGN]);
-    put_counter(t, "dfs_master_assigns_refused_total", "assigns refused", c[COUNT_ASSIGN_REFUSED]);
-    put_counter(t, "dfs_master_lookups_total", "lookups asked for", c[COUNT_LOOKUP]);
-    put_counter(t, "dfs_master_lookups_failed_total", "lookups of what is not known", c[COUNT_LOOKUP_FAILED]);
-    put_counter(t, "dfs_master_http_requests_total", "HTTP requests", c[COUNT_HTTP]);
-}
-
-int master_metrics_init(struct master_server *m)
-{
-    int rc = metrics_new(&m->metrics);
-
-    if (rc == 0 && m->options.more_metrics == NULL) /* else the volume server of this process shows them */
-        rc = metrics_collector(m->metrics, tls_metrics, NULL);
-    if (rc == 0 && m->options.more_metrics == NULL)
-        rc = metrics_collector(m->metrics, process_metrics, NULL);
-    return rc != 0 ? rc : metrics_collector(m->metrics, collect, m);
 }

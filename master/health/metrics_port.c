@@ -44,7 +44,7 @@ static void render(struct http_req *r)
     struct master_server *m = r->server_arg;
     struct metrics_page *p = r->user;
 
-    metrics_render(m->metrics, &p->text);
+    master_metrics(m, &p->text);
     if (m->options.more_metrics == NULL) {
         send_page(p);
         return;

@@ -10,11 +10,11 @@ static const struct {
     enum trait trait;
     const char *key, *label;
 } shown[] = {
-    {TRAIT_LACKING, "Lacking", "state=\"lacking\""},       {TRAIT_UNAVAILABLE, "Unavailable", "state=\"unavailable\""},
-    {TRAIT_FILLING, "Filling", "state=\"filling\""},       {TRAIT_SURPLUS, "Surplus", "state=\"surplus\""},
-    {TRAIT_MISPLACED, "Misplaced", "state=\"misplaced\""}, {TRAIT_DIFFERING, "Differing", "state=\"differing\""},
-    {TRAIT_UNCHECKED, "Unchecked", "state=\"unchecked\""}, {TRAIT_MOVING, "Moving", "state=\"moving\""},
-    {TRAIT_WAITING, "Waiting", "state=\"waiting\""},       {TRAIT_BLOCKED, "Blocked", "state=\"blocked\""},
+    {TRAIT_LACKING, "Lacking", "lacking"},       {TRAIT_UNAVAILABLE, "Unavailable", "unavailable"},
+    {TRAIT_FILLING, "Filling", "filling"},       {TRAIT_SURPLUS, "Surplus", "surplus"},
+    {TRAIT_MISPLACED, "Misplaced", "misplaced"}, {TRAIT_DIFFERING, "Differing", "differing"},
+    {TRAIT_UNCHECKED, "Unchecked", "unchecked"}, {TRAIT_MOVING, "Moving", "moving"},
+    {TRAIT_WAITING, "Waiting", "waiting"},       {TRAIT_BLOCKED, "Blocked", "blocked"},
 };
 
 static bool has_lone_server(const struct master_server *m)
@@ -95,25 +95,21 @@ void replica_status_page(const struct master_server *m, struct text_buffer *out)
     text_printf(out, "</section>\n");
 }
 
-static void put_metric(struct text_buffer *out, const char *name, const char *type, const char *help, uint64_t value)
-{
-    metric_text_head(out, name, type, help);
-    metric_text_u64(out, name, "", value);
-}
-
-void copies_status_metrics(const struct master_server *m, struct text_buffer *out)
+void replica_status_metrics(const struct master_server *m, struct text_buffer *out)
 {
     const struct census *c = &m->repair->census;
+    struct metric_family f;
 
     if (!planner_ready(m->repair))
         return;
     gauges_print(&m->repair->gauges, out);
-    metric_text_head(out, "dfs_master_volumes", "gauge", "volumes by what is the matter with their copies");
+    f = metric_family(out, METRIC_GAUGE, "dfs_master_volumes", "Volumes, by the state of their replicas.");
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
-        metric_text_u64(out, "dfs_master_volumes", shown[i].label, c->with[shown[i].trait]);
-    put_metric(out, "dfs_master_copies_need_operator", "gauge", "whether something will not mend itself", census_needs_operator(c));
-    put_metric(out, "dfs_master_corrupt_records", "gauge", "records that no other copy could replace yet", c->corrupt_records);
-    put_metric(out, "dfs_master_mended_records_total", "counter", "corrupt records that were replaced", c->mended_records);
-    put_metric(out, "dfs_master_copy_left_bytes", "gauge", "of copies that are being made or are due", c->left_bytes);
-    put_metric(out, "dfs_master_copied_bytes_total", "counter", "of copies that were made again or moved", m->repair->filled_bytes);
+        metric_put(f, LABELS("state", shown[i].label), c->with[shown[i].trait]);
+    metric_put_gauge(out, "dfs_master_copies_need_operator", "1 if a problem with replicas cannot be repaired automatically.",
+                     census_needs_operator(c));
+    metric_put_gauge(out, "dfs_master_corrupt_records", "Corrupt records that no replica could replace yet.", c->corrupt_records);
+    metric_put_counter(out, "dfs_master_mended_records_total", "Corrupt records that were repaired.", c->mended_records);
+    metric_put_gauge(out, "dfs_master_copy_left_bytes", "Bytes left in running and pending backfills.", c->left_bytes);
+    metric_put_counter(out, "dfs_master_copied_bytes_total", "Bytes of rebuilt or moved replicas.", m->repair->filled_bytes);
 }

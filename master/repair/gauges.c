@@ -4,9 +4,6 @@
 
 #include "master/repair/census.h"
 
-#define LACKING_NAME "SeaweedFS_master_under_replicated_volumes"
-#define MISMATCH_NAME "SeaweedFS_master_replica_placement_mismatch"
-
 static struct gauge_series series_of(const struct volume_layout *l, uint32_t number)
 {
     struct gauge_series s = {.rp = l->placement, .ttl = l->ttl, .number = number};
@@ -40,18 +37,17 @@ void gauges_add(struct gauges *g, const struct topo_volume *v, unsigned traits)
 
 void gauges_print(const struct gauges *g, struct text_buffer *out)
 {
-    char name[2 * COLLECTION_NAME_MAX + 1], rp[4], ttl[TTL_TEXT_MAX], disk[2 * DISK_TYPE_NAME_MAX + 1];
+    struct metric_family f;
+    char rp[4], ttl[TTL_TEXT_MAX];
 
-    metric_text_head(out, LACKING_NAME, "gauge", "volumes with too few copies");
+    f = metric_family(out, METRIC_GAUGE, "SeaweedFS_master_under_replicated_volumes", "Under-replicated volumes.");
     for (const struct gauge_series *s = g->lacking; s < g->lacking + g->lacking_count; s++) {
         replica_placement_format(s->rp, rp);
         ttl_format(s->ttl, ttl);
-        text_printf(out, LACKING_NAME "{collection=\"%s\",disk=\"%s\",rp=\"%s\",ttl=\"%s\"} %u\n",
-                    metric_label_escape(bytes_str(s->collection), name, sizeof name),
-                    metric_label_escape(bytes_str(s->disk_type), disk, sizeof disk), rp, ttl, s->number);
+        metric_put(f, LABELS("collection", s->collection, "disk", s->disk_type, "rp", rp, "ttl", ttl), s->number);
     }
-    metric_text_head(out, MISMATCH_NAME, "gauge", "1 for a volume whose copies are not as its replication asks");
+    f = metric_family(out, METRIC_GAUGE, "SeaweedFS_master_replica_placement_mismatch",
+                      "1 for a volume whose replicas do not match its replication setting.");
     for (const struct gauge_series *s = g->mismatched; s < g->mismatched + g->mismatched_count; s++)
-        text_printf(out, MISMATCH_NAME "{collection=\"%s\",id=\"%u\"} 1\n",
-                    metric_label_escape(bytes_str(s->collection), name, sizeof name), s->number);
+        metric_put(f, LABELS("collection", s->collection, "id", metric_number(s->number).text), 1);
 }

@@ -467,17 +467,12 @@ void gate_metrics(const struct gate *g, struct text_buffer *out)
     const char *tolerated = g->o.of_master ? "dfs_master_gate_tolerated_total" : "dfs_volume_gate_tolerated_total";
     const char *warned = g->o.of_master ? "dfs_master_gate_warnings" : "dfs_volume_gate_warnings";
     const char *texts[WARNINGS_MAX];
-    char label[32];
+    struct metric_family f = metric_family(out, METRIC_COUNTER, rejected, "Requests that access control rejected, by reason.");
 
-    metric_text_head(out, rejected, "counter", "requests that were not let in");
-    for (size_t i = 0; i < GATE_REJECTIONS; i++) {
-        snprintf(label, sizeof label, "reason=\"%s\"", rejection_names[i]);
-        metric_text_u64(out, rejected, label, g->rejected[i]);
-    }
-    metric_text_head(out, tolerated, "counter", "requests that were admitted only because a key is optional");
-    metric_text_u64(out, tolerated, "", g->tolerated);
-    metric_text_head(out, warned, "gauge", "things that the status names as open to everybody");
-    metric_text_u64(out, warned, "", warnings(g, texts));
+    for (size_t i = 0; i < GATE_REJECTIONS; i++)
+        metric_put(f, LABELS("reason", rejection_names[i]), g->rejected[i]);
+    metric_put_counter(out, tolerated, "Requests that were admitted only because a key is optional.", g->tolerated);
+    metric_put_gauge(out, warned, "Warnings in the status about access that is open to everyone.", warnings(g, texts));
 }
 
 /* ---- start and end ---- */

@@ -124,24 +124,24 @@ void findings_metrics(const struct findings *all, const char *scope, uint64_t no
     const struct {
         const char *name, *help;
         double value;
-    } rows[] = {
-        {"health", "0 fine, 1 at risk, 2 something cannot be read.", all->verdict},
-        {"health_age_seconds", "Age of the oldest fact behind that.", (double)findings_age_s(all, now_s)},
-        {"space_bytes", "Size of the disks.", (double)all->capacity.total_bytes},
-        {"space_free_bytes", "What files may still take of it.", (double)all->capacity.free_bytes},
-        {"space_days_left", "Until that is used up, at the rate of the last day.", capacity_days_left(&all->capacity)},
+    } gauges[] = {
+        {"health", "Overall health: 0 fine, 1 at risk, 2 some data cannot be read.", all->verdict},
+        {"health_age_seconds", "Age of the oldest information in the health report.", (double)findings_age_s(all, now_s)},
+        {"space_bytes", "Total size of the disks.", (double)all->capacity.total_bytes},
+        {"space_free_bytes", "Disk space that is available for new files.", (double)all->capacity.free_bytes},
+        {"space_days_left", "Days until the disks are full, at the rate of the last day.", capacity_days_left(&all->capacity)},
     };
+    struct metric_family f;
     char name[64];
 
-    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        snprintf(name, sizeof name, "dfs_%s_%s", scope, rows[i].name);
-        metric_text_head(out, name, "gauge", rows[i].help);
-        metric_text_double(out, name, "", rows[i].value);
+    for (size_t i = 0; i < ARRAY_LEN(gauges); i++) {
+        snprintf(name, sizeof name, "dfs_%s_%s", scope, gauges[i].name);
+        metric_put_double(metric_family(out, METRIC_GAUGE, name, gauges[i].help), NULL, gauges[i].value);
     }
     snprintf(name, sizeof name, "dfs_%s_findings", scope);
-    metric_text_head(out, name, "gauge", "Things that are wrong, as dfs status lists them.");
+    f = metric_family(out, METRIC_GAUGE, name, "Problems that dfs status reports, by kind.");
     for (enum finding_kind k = 0; k < FINDING_KINDS; k++)
-        text_printf(out, "%s{kind=\"%s\"} %u\n", name, finding_kind_name(k), all->of_kind[k]);
+        metric_put(f, LABELS("kind", finding_kind_name(k)), all->of_kind[k]);
 }
 
 #define LINE(id, name, words) name ": " words "\n"

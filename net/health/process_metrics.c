@@ -21,30 +21,22 @@
 #define ARCH_NAME "unknown"
 #endif
 
-static void put_gauge(struct text_buffer *out, const char *name, const char *help, uint64_t value)
-{
-    metric_text_head(out, name, "gauge", help);
-    metric_text_u64(out, name, "", value);
-}
-
-void process_metrics(struct text_buffer *out, void *arg)
+void process_metrics(struct text_buffer *out)
 {
     struct process_memory memory = process_memory();
+    struct metric_family f = metric_family(out, METRIC_GAUGE, "SeaweedFS_build_info", "Version and platform of this binary.");
 
-    (void)arg;
-    metric_text_head(out, "SeaweedFS_build_info", "gauge", "What is running.");
-    metric_text_u64(out, "SeaweedFS_build_info",
-                    "commit=\"\",goarch=\"" ARCH_NAME "\",goos=\"linux\",sizelimit=\"8000GB\",version=\"" DFS_NAME_AND_VERSION "\"",
-                    1);
-    metric_text_head(out, "process_cpu_seconds_total", "counter", "User and system CPU time.");
-    metric_text_seconds(out, "process_cpu_seconds_total", "", process_cpu_ns());
-    put_gauge(out, "process_max_fds", "Limit on open file descriptors.", process_limit(RLIMIT_NOFILE));
-    put_gauge(out, "process_virtual_memory_max_bytes", "Limit on the address space.", process_limit(RLIMIT_AS));
+    metric_put(f, LABELS("commit", "", "goarch", ARCH_NAME, "goos", "linux", "sizelimit", "8000GB",
+                         "version", DFS_NAME_AND_VERSION), 1);
+    f = metric_family(out, METRIC_COUNTER, "process_cpu_seconds_total", "User and system CPU time.");
+    metric_put_seconds(f, NULL, process_cpu_ns());
+    metric_put_gauge(out, "process_max_fds", "Limit on open file descriptors.", process_limit(RLIMIT_NOFILE));
+    metric_put_gauge(out, "process_virtual_memory_max_bytes", "Limit on the address space.", process_limit(RLIMIT_AS));
     if (memory.virtual_bytes == 0) /* without /proc the rest is unknown */
         return;
-    put_gauge(out, "process_open_fds", "Open file descriptors.", process_open_fds());
-    put_gauge(out, "process_resident_memory_bytes", "Resident memory.", memory.resident_bytes);
-    put_gauge(out, "process_virtual_memory_bytes", "Address space in use.", memory.virtual_bytes);
-    metric_text_head(out, "process_start_time_seconds", "gauge", "When the process started, in Unix time.");
-    metric_text_seconds(out, "process_start_time_seconds", "", process_start_ns());
+    metric_put_gauge(out, "process_open_fds", "Open file descriptors.", process_open_fds());
+    metric_put_gauge(out, "process_resident_memory_bytes", "Resident memory.", memory.resident_bytes);
+    metric_put_gauge(out, "process_virtual_memory_bytes", "Address space in use.", memory.virtual_bytes);
+    f = metric_family(out, METRIC_GAUGE, "process_start_time_seconds", "Unix time at which the process started.");
+    metric_put_seconds(f, NULL, process_start_ns());
 }

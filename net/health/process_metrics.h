@@ -4,7 +4,7 @@
 
 #include "net/metrics.h"
 
-/* A collector for metrics_collector(); arg is not used.  A page must have it only once.  Any thread; never waits for a disk. */
-void process_metrics(struct text_buffer *out, void *arg);
+/* Appends them.  A response must contain them only once.  Any thread; never waits for a disk. */
+void process_metrics(struct text_buffer *out);
 
 #endif

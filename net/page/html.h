@@ -3,7 +3,7 @@
 #define DFS_NET_PAGE_HTML_H
 
 #include "net/health/findings.h"
-#include "net/metrics.h"
+#include "net/text/text_buffer.h"
 
 /* Appends any bytes as text, fit for an element or for an attribute in quotes.  All that is not a literal goes through here. */
 void html_bytes(struct text_buffer *out, struct bytes text);

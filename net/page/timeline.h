@@ -3,7 +3,7 @@
 #ifndef DFS_NET_PAGE_TIMELINE_H
 #define DFS_NET_PAGE_TIMELINE_H
 
-#include "net/metric_tally.h"
+#include "net/metrics.h"
 #include "net/sys/loop.h"
 
 #define TIMELINE_CHARTS_MAX 6u

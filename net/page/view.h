@@ -3,7 +3,7 @@
 #ifndef DFS_NET_PAGE_VIEW_H
 #define DFS_NET_PAGE_VIEW_H
 
-#include "net/metrics.h"
+#include "net/text/text_buffer.h"
 
 #define VIEW_VALUE_MAX 256u
 

@@ -157,27 +157,24 @@ void tls_status(struct jsonw *w)
     jsonw_object_end(w);
 }
 
-void tls_metrics(struct text_buffer *out, void *unused)
+void tls_metrics(struct text_buffer *out)
 {
-    static const char *const outcomes[TLS_OUTCOMES] = {"outcome=\"library\"", "outcome=\"kernel\"", "outcome=\"failed\""};
+    static const char *const outcomes[TLS_OUTCOMES] = {"library", "kernel", "failed"};
     struct expiry all[TLS_USES];
+    struct metric_family f;
     uint64_t soon = 0;
 
-    (void)unused;
     if (!any_on)
         return;
-    metric_text_head(out, "dfs_tls_certificate_expiry_seconds", "gauge", "Unix time at which a certificate or its issuer expires.");
+    f = metric_family(out, METRIC_GAUGE, "dfs_tls_certificate_expiry_seconds", "Unix time when a certificate or its CA expires.");
     for (size_t i = 0, n = list_expiries(all); i < n; i++) {
-        char label[64];
-        snprintf(label, sizeof label, "setting=\"%s\"", all[i].setting);
-        metric_text_i64(out, "dfs_tls_certificate_expiry_seconds", label, all[i].at_s);
+        metric_put(f, LABELS("setting", all[i].setting), all[i].at_s > 0 ? (uint64_t)all[i].at_s : 0);
         soon += all[i].soon;
     }
-    metric_text_head(out, "dfs_tls_certificates_expiring", "gauge", "Certificates near the end of their lifetime.");
-    metric_text_u64(out, "dfs_tls_certificates_expiring", "", soon);
-    metric_text_head(out, "dfs_tls_handshakes_total", "counter", "Handshakes that failed, and the others by who then encrypts.");
+    metric_put_gauge(out, "dfs_tls_certificates_expiring", "Certificates near the end of their lifetime.", soon);
+    f = metric_family(out, METRIC_COUNTER, "dfs_tls_handshakes_total", "Handshakes: failed, or by what encrypts the connection.");
     for (int i = 0; i < TLS_OUTCOMES; i++)
-        metric_text_u64(out, "dfs_tls_handshakes_total", outcomes[i], metric_value(&handshakes[i]));
+        metric_put(f, LABELS("outcome", outcomes[i]), metric_value(&handshakes[i]));
 }
 
 /* ---- from settings to plans ---- */

@@ -15,9 +15,9 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
 
 /* All below: any thread. */
 
-/* The member "Tls" of a status, and a collector for metrics_collector().  Both add nothing without TLS. */
+/* The member "Tls" of a status, and the dfs_tls_* metrics.  Both add nothing without TLS. */
 void tls_status(struct jsonw *w);
-void tls_metrics(struct text_buffer *out, void *unused);
+void tls_metrics(struct text_buffer *out);
 /* The setting, a static text, whose certificate expires first, if that is soon; else NULL. */
 const char *tls_expires_soon(int64_t *at_s);
 

@@ -1,5 +1,4 @@
 /* What the store tells: volumes, locations, metrics. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -167,7 +166,6 @@ static int by_collection(const void *a, const void *b)
 /* Sums over the volumes of one collection. */
 struct collection_sums {
     const char *name;
-    char label[2 * COLLECTION_NAME_MAX + 1];
     uint64_t volumes, dat_bytes, deleted_bytes;
     uint64_t read_only, marked, sealed, disk_low;
 };
@@ -190,201 +188,108 @@ static uint32_t sum_collections(struct volume_info *infos, uint32_t count, struc
 
     qsort(infos, count, sizeof *infos, by_collection);
     for (uint32_t i = 0; i < count; i++) {
-        if (n == 0 || strcmp(out[n - 1].name, infos[i].collection) != 0) {
-            out[n].name = infos[i].collection;
-            (void)metric_label_escape(bytes_str(out[n].name), out[n].label, sizeof out[n].label);
-            n++;
-        }
+        if (n == 0 || strcmp(out[n - 1].name, infos[i].collection) != 0)
+            out[n++].name = infos[i].collection;
         add_volume(&out[n - 1], &infos[i]);
     }
     return n;
 }
 
-static void head(struct text_buffer *out, const char *name, const char *help)
+static void collection_metrics(struct text_buffer *out, const struct collection_sums *all, uint32_t n)
 {
-    text_printf(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
-}
+    struct metric_family f = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_volumes", "Number of volumes.");
 
-static void sample(struct text_buffer *out, const char *name, const char *label, const char *value, const char *type,
-                   uint64_t number)
-{
-    text_printf(out, "%s{%s=\"%s\",type=\"%s\"} %" PRIu64 "\n", name, label, value, type, number);
-}
-
-static void collection_metrics(struct text_buffer *out, const struct collection_sums *c, uint32_t n)
-{
-    static const char volumes[] = "SeaweedFS_volumeServer_volumes";
-    static const char read_only[] = "SeaweedFS_volumeServer_read_only_volumes";
-    static const char sizes[] = "SeaweedFS_volumeServer_total_disk_size";
-
-    head(out, volumes, "Number of volumes.");
-    for (uint32_t i = 0; i < n; i++)
-        sample(out, volumes, "collection", c[i].label, "volume", c[i].volumes);
-    head(out, read_only, "Number of read only volumes.");
-    for (uint32_t i = 0; i < n; i++) {
-        sample(out, read_only, "collection", c[i].label, "IsReadOnly", c[i].read_only);
-        sample(out, read_only, "collection", c[i].label, "isDiskSpaceLow", c[i].disk_low);
-        sample(out, read_only, "collection", c[i].label, "noWriteCanDelete", c[i].sealed);
-        sample(out, read_only, "collection", c[i].label, "noWriteOrDelete", c[i].marked);
+    for (const struct collection_sums *c = all; c < all + n; c++)
+        metric_put(f, LABELS("collection", c->name, "type", "volume"), c->volumes);
+    f = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_read_only_volumes", "Number of read-only volumes.");
+    for (const struct collection_sums *c = all; c < all + n; c++) {
+        metric_put(f, LABELS("collection", c->name, "type", "IsReadOnly"), c->read_only);
+        metric_put(f, LABELS("collection", c->name, "type", "isDiskSpaceLow"), c->disk_low);
+        metric_put(f, LABELS("collection", c->name, "type", "noWriteCanDelete"), c->sealed);
+        metric_put(f, LABELS("collection", c->name, "type", "noWriteOrDelete"), c->marked);
     }
-    head(out, sizes, "Bytes of the volumes.");
-    for (uint32_t i = 0; i < n; i++) {
-        sample(out, sizes, "collection", c[i].label, "deleted_bytes", c[i].deleted_bytes);
-        sample(out, sizes, "collection", c[i].label, "normal", c[i].dat_bytes);
+    f = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_total_disk_size", "Size of the volumes in bytes.");
+    for (const struct collection_sums *c = all; c < all + n; c++) {
+        metric_put(f, LABELS("collection", c->name, "type", "deleted_bytes"), c->deleted_bytes);
+        metric_put(f, LABELS("collection", c->name, "type", "normal"), c->dat_bytes);
     }
 }
 
-static void disk_health_metrics(struct store *s, struct text_buffer *out)
+static void location_metrics(struct text_buffer *out, const struct location_info *all, uint32_t n)
 {
-    static const char name[] = "dfs_volume_disk_health";
-    char dir[VOLUME_PATH_MAX], meta_sums[VOLUME_PATH_MAX + 16];
-
-    head(out, name, "State of the disk of each data directory: 0 healthy, 1 stalled, 2 failed.");
-    for (uint32_t i = 0; i < s->location_count; i++) {
-        const struct disk_location *loc = s->locations[i];
-
-        snprintf(meta_sums, sizeof meta_sums, "name=\"%s\"", metric_label_escape(bytes_str(loc->dir_as_given), dir, sizeof dir));
-        metric_text_u64(out, name, meta_sums, disk_monitor_state(loc->monitor));
-    }
-}
-
-static void location_metrics(struct store *s, struct text_buffer *out)
-{
-    static const char resource[] = "SeaweedFS_volumeServer_resource";
-    static const char max[] = "SeaweedFS_volumeServer_max_volumes";
-    static const char rebuilds[] = "SeaweedFS_volumeServer_index_rebuilds_total";
-    char name[2 * VOLUME_PATH_MAX];
-    struct location_info l;
+    struct metric_family f;
     uint64_t max_volumes = 0, trash_bytes = 0, trash_losses = 0;
 
-    head(out, resource, "Bytes of the file systems of the data folders.");
-    for (uint32_t i = 0; i < s->location_count; i++) {
-        store_location_info(s, i, &l);
-        (void)metric_label_escape(bytes_str(l.dir_as_given), name, sizeof name);
-        max_volumes += l.max_volumes;
-        trash_bytes += l.trash_bytes;
-        trash_losses += l.trash_losses;
+    f = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_resource", "Bytes in the file system of each data directory.");
+    for (const struct location_info *l = all; l < all + n; l++) {
+        max_volumes += l->max_volumes;
+        trash_bytes += l->trash_bytes;
+        trash_losses += l->trash_losses;
         /* used is what is not free to us, so that free + used = all. */
-        sample(out, resource, "name", name, "all", l.total_bytes);
-        sample(out, resource, "name", name, "avail", l.free_bytes);
-        sample(out, resource, "name", name, "free", l.free_bytes);
-        sample(out, resource, "name", name, "used", l.total_bytes - l.free_bytes);
+        metric_put(f, LABELS("name", l->dir_as_given, "type", "all"), l->total_bytes);
+        metric_put(f, LABELS("name", l->dir_as_given, "type", "avail"), l->free_bytes);
+        metric_put(f, LABELS("name", l->dir_as_given, "type", "free"), l->free_bytes);
+        metric_put(f, LABELS("name", l->dir_as_given, "type", "used"), l->total_bytes - l->free_bytes);
     }
-    head(out, "dfs_volume_attic_bytes", "Bytes outside the volumes that are kept for dfs undo.");
-    metric_text_u64(out, "dfs_volume_attic_bytes", "", trash_bytes);
-    metric_text_head(out, "dfs_volume_attic_losses_total", "counter", "How often some were given up before -undoDays were over.");
-    metric_text_u64(out, "dfs_volume_attic_losses_total", "", trash_losses);
-    head(out, max, "Number of volumes that there are slots for.");
-    text_printf(out, "%s %" PRIu64 "\n", max, max_volumes);
-    text_printf(out, "# HELP %s Damaged leveldb indexes that were built anew.\n# TYPE %s counter\n%s %" PRIu64 "\n", rebuilds,
-                rebuilds, rebuilds, atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
+    metric_put_gauge(out, "dfs_volume_attic_bytes", "Bytes in the trash, which are kept for dfs undo.", trash_bytes);
+    metric_put_counter(out, "dfs_volume_attic_losses_total", "Times that trash was discarded before -undoDays.", trash_losses);
+    metric_put_gauge(out, "SeaweedFS_volumeServer_max_volumes", "Number of volume slots.", max_volumes);
+    f = metric_family(out, METRIC_GAUGE, "dfs_volume_disk_health", "State of each data disk: 0 healthy, 1 stalled, 2 failed.");
+    for (const struct location_info *l = all; l < all + n; l++)
+        metric_put(f, LABELS("name", l->dir_as_given), l->disk.state);
+    f = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_disk_error_status", "1 if a data disk cannot be used.");
+    for (const struct location_info *l = all; l < all + n; l++)
+        metric_put(f, LABELS("name", l->dir_as_given, "type", "error"), l->offline || l->disk.state != DISK_HEALTHY);
+}
+
+/* A family with one sample, from `field`, for each of all[0 .. n - 1] that has a writeback. */
+#define PUT_EACH(put, field, type, name, help) \
+    do { \
+        struct metric_family f = metric_family(out, type, name, help); \
+        for (const struct location_info *l = all; l < all + n; l++) \
+            if (l->flush_seconds != NULL) \
+                put(f, LABELS("name", l->dir_as_given), l->field); \
+    } while (0)
+
+/* The speed of each disk, and how writes are throttled to it. */
+static void pacing_metrics(struct text_buffer *out, const struct location_info *all, uint32_t n)
+{
+    PUT_EACH(metric_put, dirty_bytes, METRIC_GAUGE, "SeaweedFS_volumeServer_dirty_bytes", "Bytes written but not yet flushed.");
+    PUT_EACH(metric_put, window_bytes, METRIC_GAUGE, "SeaweedFS_volumeServer_dirty_window_bytes", "Limit on unflushed bytes.");
+    PUT_EACH(metric_put, waiting, METRIC_GAUGE, "SeaweedFS_volumeServer_paced_uploads", "Uploads that wait for the disk.");
+    PUT_EACH(metric_put_seconds, paced_ns, METRIC_COUNTER, "SeaweedFS_volumeServer_paced_seconds_total",
+             "Total time for which writes were throttled.");
+    PUT_EACH(metric_put, flush_errors, METRIC_COUNTER, "SeaweedFS_volumeServer_flush_errors_total", "Flushes that failed.");
+    PUT_EACH(metric_put_histogram, flush_seconds, METRIC_HISTOGRAM, "SeaweedFS_volumeServer_flush_seconds", "Flush latency.");
+    PUT_EACH(metric_put_histogram, read_seconds, METRIC_HISTOGRAM, "dfs_volume_disk_read_seconds",
+             "Latency of reads that missed the page cache.");
+    PUT_EACH(metric_put_histogram, queue_seconds, METRIC_HISTOGRAM, "dfs_volume_disk_queue_seconds",
+             "Time that reads and writes waited in the disk queue.");
+    PUT_EACH(metric_put, direct_bytes, METRIC_COUNTER, "dfs_volume_direct_write_bytes_total", "Bytes written with direct I/O.");
 }
 
 static void vacuum_step_metrics(struct text_buffer *out, const char *name, const char *help, const struct vacuum_metrics *m)
 {
-    metric_text_head(out, name, "counter", help);
-    metric_text_u64(out, name, "success=\"false\"", metric_value(&m->failed));
-    metric_text_u64(out, name, "success=\"true\"", metric_value(&m->succeeded));
+    struct metric_family f = metric_family(out, METRIC_COUNTER, name, help);
+
+    metric_put(f, LABELS("success", "false"), metric_value(&m->failed));
+    metric_put(f, LABELS("success", "true"), metric_value(&m->succeeded));
 }
 
 static void vacuum_metrics(struct store *s, struct text_buffer *out)
 {
-    static const char seconds[] = "SeaweedFS_volumeServer_vacuuming_seconds";
+    struct metric_family f;
 
     vacuum_step_metrics(out, "SeaweedFS_volumeServer_vacuuming_compact_count", "Compactions of volumes.", &s->compactions);
     vacuum_step_metrics(out, "SeaweedFS_volumeServer_vacuuming_commit_count", "Commits of compacted volumes.", &s->commits);
-    metric_text_head(out, seconds, "histogram", "Time of those steps.");
-    metric_text_histogram(out, seconds, "type=\"commit\"", &s->commits.seconds);
-    metric_text_histogram(out, seconds, "type=\"compact\"", &s->compactions.seconds);
-}
-
-static void disk_error_metrics(struct store *s, struct text_buffer *out)
-{
-    static const char name[] = "SeaweedFS_volumeServer_disk_error_status";
-    static const char errors[] = "SeaweedFS_volumeServer_storage_io_error_total";
-    char dir[2 * VOLUME_PATH_MAX];
-    struct location_info l;
-
-    head(out, name, "1 if the disk of a data directory cannot be used.");
-    for (uint32_t i = 0; i < s->location_count; i++) {
-        store_location_info(s, i, &l);
-        sample(out, name, "name", metric_label_escape(bytes_str(l.dir_as_given), dir, sizeof dir), "error",
-               l.offline || disk_monitor_state(s->locations[i]->monitor) != DISK_HEALTHY);
-    }
-    metric_text_head(out, errors, "counter", "Disk operations that failed with EIO.");
-    metric_text_u64(out, errors, "", disk_io_errors());
-}
-
-/* The speed of each folder's disk, and how writes are held to it. */
-enum pacing_family { DIRTY, WINDOW, WAITING, PACED, FLUSH_ERRORS, FLUSHES, READS, QUEUES, DIRECT, PACING_FAMILIES };
-
-static void pacing_sample(struct text_buffer *out, const char *name, enum pacing_family family, const struct location_info *l)
-{
-    char dir[VOLUME_PATH_MAX], meta_sums[VOLUME_PATH_MAX + 16];
-
-    snprintf(meta_sums, sizeof meta_sums, "name=\"%s\"", metric_label_escape(bytes_str(l->dir_as_given), dir, sizeof dir));
-    switch (family) {
-    case DIRTY:
-        metric_text_u64(out, name, meta_sums, l->dirty_bytes);
-        break;
-    case WINDOW:
-        metric_text_u64(out, name, meta_sums, l->window_bytes);
-        break;
-    case WAITING:
-        metric_text_u64(out, name, meta_sums, l->waiting);
-        break;
-    case PACED:
-        metric_text_seconds(out, name, meta_sums, l->paced_ns);
-        break;
-    case FLUSH_ERRORS:
-        metric_text_u64(out, name, meta_sums, l->flush_errors);
-        break;
-    case FLUSHES:
-        metric_text_histogram(out, name, meta_sums, l->flush_seconds);
-        break;
-    case READS:
-        metric_text_histogram(out, name, meta_sums, l->read_seconds);
-        break;
-    case QUEUES:
-        metric_text_histogram(out, name, meta_sums, l->queue_seconds);
-        break;
-    case DIRECT:
-        metric_text_u64(out, name, meta_sums, l->direct_bytes);
-        break;
-    case PACING_FAMILIES:
-        break;
-    }
-}
-
-static void pacing_metrics(struct store *s, struct text_buffer *out)
-{
-    static const struct {
-        const char *name, *type, *help;
-    } families[PACING_FAMILIES] = {
-        [DIRTY] = {"SeaweedFS_volumeServer_dirty_bytes", "gauge", "Bytes that are written and not yet on the disk."},
-        [WINDOW] = {"SeaweedFS_volumeServer_dirty_window_bytes", "gauge", "How many of them there may be."},
-        [WAITING] = {"SeaweedFS_volumeServer_paced_uploads", "gauge", "Uploads that wait for the disk."},
-        [PACED] = {"SeaweedFS_volumeServer_paced_seconds_total", "counter", "Time that writes were held back, summed."},
-        [FLUSH_ERRORS] = {"SeaweedFS_volumeServer_flush_errors_total", "counter", "Flushes that failed."},
-        [FLUSHES] = {"SeaweedFS_volumeServer_flush_seconds", "histogram", "Time of flushes."},
-        [READS] = {"dfs_volume_disk_read_seconds", "histogram", "Time of reads that the page cache could not answer."},
-        [QUEUES] = {"dfs_volume_disk_queue_seconds", "histogram", "Time that reads and writes waited for their turn."},
-        [DIRECT] = {"dfs_volume_direct_write_bytes_total", "counter", "Bytes that were written past the page cache."},
-    };
-    struct location_info l;
-
-    for (enum pacing_family f = 0; f < PACING_FAMILIES; f++) {
-        metric_text_head(out, families[f].name, families[f].type, families[f].help);
-        for (uint32_t i = 0; i < s->location_count; i++) {
-            store_location_info(s, i, &l);
-            if (l.flush_seconds != NULL)
-                pacing_sample(out, families[f].name, f, &l);
-        }
-    }
+    f = metric_family(out, METRIC_HISTOGRAM, "SeaweedFS_volumeServer_vacuuming_seconds", "Duration of the steps of a vacuum.");
+    metric_put_histogram(f, LABELS("type", "commit"), &s->commits.seconds);
+    metric_put_histogram(f, LABELS("type", "compact"), &s->compactions.seconds);
 }
 
 void store_metrics(struct store *s, struct text_buffer *out)
 {
+    struct location_info locations[STORE_LOCATIONS_MAX];
     struct collection_sums *sums;
     struct volume_info *infos;
     uint32_t count;
@@ -396,9 +301,13 @@ void store_metrics(struct store *s, struct text_buffer *out)
         collection_metrics(out, sums, sum_collections(infos, count, sums));
     free(sums);
     free(infos);
-    location_metrics(s, out);
-    disk_health_metrics(s, out);
-    disk_error_metrics(s, out);
+    for (uint32_t i = 0; i < s->location_count; i++)
+        store_location_info(s, i, &locations[i]);
+    location_metrics(out, locations, s->location_count);
+    pacing_metrics(out, locations, s->location_count);
     vacuum_metrics(s, out);
-    pacing_metrics(s, out);
+    metric_put_counter(out, "SeaweedFS_volumeServer_storage_io_error_total", "Disk operations that failed with EIO.",
+                       disk_io_errors());
+    metric_put_counter(out, "SeaweedFS_volumeServer_index_rebuilds_total", "Damaged LevelDB indexes that were rebuilt.",
+                       atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
 }

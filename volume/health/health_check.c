@@ -138,8 +138,7 @@ void health_check_metrics(struct checkup *c, struct text_buffer *out)
 {
     pthread_mutex_lock(&c->lock);
     findings_metrics(&c->shown, "volume", clock_wall_s(), out);
-    metric_text_head(out, "dfs_volume_unreadable_volumes", "gauge", "Volumes here whose files are broken or gone.");
-    metric_text_u64(out, "dfs_volume_unreadable_volumes", "", c->unreadable);
+    metric_put_gauge(out, "dfs_volume_unreadable_volumes", "Volumes whose files are damaged or missing.", c->unreadable);
     pthread_mutex_unlock(&c->lock);
 }
 

@@ -298,7 +298,7 @@ static int render_findings(struct volume_server *s, struct page *p)
 
 static int render_metrics(struct volume_server *s, struct page *p)
 {
-    metrics_render(s->metrics.set, &p->text);
+    volume_server_metrics(s, &p->text);
     return p->text.failed ? DFS_ENOMEM : 0;
 }
 

@@ -1,7 +1,6 @@
 #include "volume/http/phases.h"
 
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 
 #include "net/http/access_log.h"
@@ -158,14 +157,10 @@ void phases_status(struct volume_server *s, struct jsonw *w)
 
 void phases_metrics(struct volume_server *s, struct text_buffer *out)
 {
-    static const char name[] = "dfs_volume_slow_requests_total";
-    char dir[PATH_MAX];
+    struct metric_family f = metric_family(out, METRIC_COUNTER, "dfs_volume_slow_requests_total",
+                                           "Requests slower than -slowMs, by directory and by their longest phase.");
 
-    metric_text_head(out, name, "counter", "Requests over -slowMs, by folder and by their longest phase.");
-    for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++) {
-        metric_label_escape(bytes_str(dir_name(s, slot)), dir, sizeof dir);
+    for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++)
         for (enum phase k = 0; k < PHASES; k++)
-            text_printf(out, "%s{name=\"%s\",phase=\"%s\"} %" PRIu64 "\n", name, dir, names[k],
-                        atomic_load(&s->slow.count[slot][k]));
-    }
+            metric_put(f, LABELS("name", dir_name(s, slot), "phase", names[k]), atomic_load(&s->slow.count[slot][k]));
 }

@@ -1,29 +1,20 @@
 /* The daemon's counters, and the text that /metrics makes of them. */
 #include "volume/http/server_metrics.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "needle/check.h"
-#include "needle/err.h"
 #include "net/health/process_metrics.h"
-#include "net/sys/clock.h"
 #include "net/tls/setup.h"
 #include "volume/health/health_check.h"
 #include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
+#include "volume/repair/repairer.h"
 
 /* The last slot takes every code that is not named. */
 static const int codes[SERVER_METRICS_CODES - 1] = {
     200, 201, 202, 204, 206, 301, 304, 307, 400, 401, 403, 404, 405, 409, 411, 412, 413, 414, 416, 417, 429, 499, 500, 503, 507,
 };
 static const char *const methods[SERVER_METRICS_METHODS] = {"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "OTHER"};
-static const char *const method_labels[SERVER_METRICS_METHODS] = {
-    "type=\"GET\"", "type=\"HEAD\"", "type=\"POST\"", "type=\"PUT\"", "type=\"DELETE\"", "type=\"OPTIONS\"", "type=\"OTHER\"",
-};
 static const char *const event_names[EVENT_COUNT] = {
     [EVENT_GET_NOT_FOUND] = "errorGetNotFound",
     [EVENT_GET_INTERNAL] = "errorGetInternal",
@@ -50,181 +41,107 @@ static const char *const failure_names[REPLICATION_FAILURES] = {
 };
 static const char *const operations[2] = {"write", "delete"};
 
-static void head(struct text_buffer *out, const char *name, const char *type, const char *help)
+#define PREFIX "SeaweedFS_volumeServer_"
+
+static struct metric_number code_label(unsigned slot)
 {
-    text_printf(out, "# HELP SeaweedFS_%s %s\n# TYPE SeaweedFS_%s %s\n", name, help, name, type);
+    return slot < ARRAY_LEN(codes) ? metric_number((uint64_t)codes[slot]) : (struct metric_number){"other"};
 }
 
-static void show_requests(struct text_buffer *out, struct server_metrics *m)
+static void put_requests(const struct server_metrics *m, struct text_buffer *out)
 {
-    head(out, "volumeServer_request_total", "counter", "Requests answered.");
-    for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++) {
-        for (unsigned c = 0; c < SERVER_METRICS_CODES; c++) {
-            uint64_t v = metric_value(&m->requests[i][c]);
-            if (v == 0)
-                continue;
-            if (c < SERVER_METRICS_CODES - 1)
-                text_printf(out, "SeaweedFS_volumeServer_request_total{code=\"%d\",type=\"%s\"} %" PRIu64 "\n", codes[c],
-                            methods[i], v);
-            else
-                text_printf(out, "SeaweedFS_volumeServer_request_total{code=\"other\",type=\"%s\"} %" PRIu64 "\n", methods[i], v);
-        }
-    }
-    head(out, "volumeServer_handler_total", "counter", "What requests met.");
-    for (unsigned i = 0; i < EVENT_COUNT; i++)
-        text_printf(out, "SeaweedFS_volumeServer_handler_total{type=\"%s\"} %" PRIu64 "\n", event_names[i],
-                    metric_value(&m->events[i]));
-}
+    struct metric_family f = metric_family(out, METRIC_COUNTER, PREFIX "request_total", "HTTP requests, by status and method.");
 
-static void show_count(struct text_buffer *out, const char *name, const char *help, const struct metric_counter *c)
-{
-    metric_text_head(out, name, "counter", help);
-    metric_text_u64(out, name, "", metric_value(c));
-}
-
-static void show_failures(struct text_buffer *out, struct server_metrics *m)
-{
-    show_count(out, "SeaweedFS_volumeServer_file_read_failures", "Reads of files that ended with 404 or 5xx.", &m->read_failures);
-    show_count(out, "SeaweedFS_volumeServer_file_read_invalid_needles", "Reads of files or volumes that do not exist.",
-               &m->events[EVENT_GET_NOT_FOUND]);
-    show_count(out, "SeaweedFS_volumeServer_file_write_failures", "Writes and deletes of files that failed.", &m->write_failures);
-    head(out, "upload_error_total", "counter", "Failed writes to peer replicas, by HTTP status; 0: no response.");
-    metric_text_u64(out, "SeaweedFS_upload_error_total", "code=\"0\"", metric_value(&m->uploads_unanswered));
-    for (unsigned c = 0; c < SERVER_METRICS_CODES; c++) {
-        uint64_t v = metric_value(&m->upload_errors[c]);
-        if (v != 0 && c < SERVER_METRICS_CODES - 1)
-            text_printf(out, "SeaweedFS_upload_error_total{code=\"%d\"} %" PRIu64 "\n", codes[c], v);
-        else if (v != 0)
-            metric_text_u64(out, "SeaweedFS_upload_error_total", "code=\"other\"", v);
-    }
-}
-
-static void show_in_flight(struct text_buffer *out, struct server_metrics *m)
-{
-    head(out, "volumeServer_in_flight_requests", "gauge", "Requests for files that are under way.");
+    for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++)
+        for (unsigned c = 0; c < SERVER_METRICS_CODES; c++)
+            if (metric_value(&m->requests[i][c]) != 0)
+                metric_put(f, LABELS("code", code_label(c).text, "type", methods[i]), metric_value(&m->requests[i][c]));
+    f = metric_family(out, METRIC_HISTOGRAM, PREFIX "request_seconds", "Request latency.");
+    for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++)
+        metric_put_histogram(f, LABELS("type", methods[i]), &m->seconds[i]);
+    metric_put_histogram(f, LABELS("type", "writeToLocalDisk"), &m->local_write_seconds);
+    metric_put_histogram(f, LABELS("type", "writeToReplicas"), &m->replica_write_seconds);
+    f = metric_family(out, METRIC_GAUGE, PREFIX "in_flight_requests", "File requests in progress.");
     for (unsigned i = 0; i < SERVER_METRICS_METHODS; i++) {
         uint64_t ended = metric_value(&m->files_ended[i]), begun = metric_value(&m->files_begun[i]);
-        metric_text_u64(out, "SeaweedFS_volumeServer_in_flight_requests", method_labels[i], begun - min_u64(begun, ended));
+
+        metric_put(f, LABELS("type", methods[i]), begun - min_u64(begun, ended));
     }
+    f = metric_family(out, METRIC_COUNTER, PREFIX "handler_total", "Errors and other events in request handlers, by type.");
+    for (unsigned i = 0; i < EVENT_COUNT; i++)
+        metric_put(f, LABELS("type", event_names[i]), metric_value(&m->events[i]));
+    metric_put_counter(out, PREFIX "bytes_in_total", "Body bytes received.", metric_value(&m->bytes_in));
+    metric_put_counter(out, PREFIX "bytes_out_total", "Bytes sent.", metric_value(&m->bytes_out));
 }
 
-static void show_replication_targets(struct text_buffer *out, struct server_metrics *m)
+static void put_failures(const struct server_metrics *m, struct text_buffer *out)
 {
-    uint64_t count = 0;
-    head(out, "volumeServer_replication_targets", "histogram", "Peer replicas that a replicated write or delete was sent to.");
-    for (unsigned i = 0; i <= SERVER_METRICS_TARGETS; i++) {
-        count += metric_value(&m->replication_targets[i]);
-        if (i < SERVER_METRICS_TARGETS)
-            text_printf(out, "SeaweedFS_volumeServer_replication_targets_bucket{le=\"%u\"} %" PRIu64 "\n", i + 1, count);
-    }
-    metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_bucket", "le=\"+Inf\"", count);
-    metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_sum", "", metric_value(&m->replication_targets_sum));
-    metric_text_u64(out, "SeaweedFS_volumeServer_replication_targets_count", "", count);
+    metric_put_counter(out, PREFIX "file_read_failures", "File reads that ended with 404 or 5xx.", metric_value(&m->read_failures));
+    metric_put_counter(out, PREFIX "file_read_invalid_needles", "Reads of files or volumes that do not exist.",
+                       metric_value(&m->events[EVENT_GET_NOT_FOUND]));
+    metric_put_counter(out, PREFIX "file_write_failures", "File writes and deletes that failed.", metric_value(&m->write_failures));
+    metric_put_counter(out, PREFIX "master_disconnections", "Lost heartbeat streams.", metric_value(&m->master_disconnections));
+    metric_put_counter(out, "dfs_volume_fenced_calls_total", "Rejected calls from an older term or another cluster.",
+                       metric_value(&m->fenced_calls));
 }
 
-static void show_replication(struct text_buffer *out, struct server_metrics *m)
+static void put_replication(const struct server_metrics *m, struct text_buffer *out)
 {
-    head(out, "volumeServer_replication_operations_total", "counter", "Calls to sister replicas.");
+    struct metric_family f = metric_family(out, METRIC_COUNTER, PREFIX "replication_operations_total", "Calls to peer replicas.");
+
     for (unsigned op = 0; op < 2; op++) {
-        uint64_t bad = 0;
-        for (unsigned f = 0; f < REPLICATION_FAILURES; f++)
-            bad += metric_value(&m->replication_failed[op][f]);
-        text_printf(out,
-                    "SeaweedFS_volumeServer_replication_operations_total{operation=\"%s\",result=\"failure\"} "
-                    "%" PRIu64 "\n",
-                    operations[op], bad);
-        text_printf(out,
-                    "SeaweedFS_volumeServer_replication_operations_total{operation=\"%s\",result=\"success\"} "
-                    "%" PRIu64 "\n",
-                    operations[op], metric_value(&m->replication_ok[op]));
+        uint64_t failed = 0;
+
+        for (unsigned i = 0; i < REPLICATION_FAILURES; i++)
+            failed += metric_value(&m->replication_failed[op][i]);
+        metric_put(f, LABELS("operation", operations[op], "result", "failure"), failed);
+        metric_put(f, LABELS("operation", operations[op], "result", "success"), metric_value(&m->replication_ok[op]));
     }
-    head(out, "volumeServer_replication_failures_total", "counter", "Failed calls to sister replicas.");
+    f = metric_family(out, METRIC_COUNTER, PREFIX "replication_failures_total", "Failed calls to peer replicas.");
     for (unsigned op = 0; op < 2; op++)
-        for (unsigned f = 0; f < REPLICATION_FAILURES; f++)
-            text_printf(out,
-                        "SeaweedFS_volumeServer_replication_failures_total{operation=\"%s\",reason=\"%s\"} "
-                        "%" PRIu64 "\n",
-                        operations[op], failure_names[f], metric_value(&m->replication_failed[op][f]));
+        for (unsigned i = 0; i < REPLICATION_FAILURES; i++)
+            metric_put(f, LABELS("operation", operations[op], "reason", failure_names[i]),
+                       metric_value(&m->replication_failed[op][i]));
+    f = metric_family(out, METRIC_HISTOGRAM, PREFIX "replication_seconds", "Time until all replicas have responded.");
+    for (unsigned op = 0; op < 2; op++)
+        metric_put_histogram(f, LABELS("operation", operations[op]), &m->replication_seconds[op]);
+    f = metric_family(out, METRIC_HISTOGRAM, PREFIX "replication_targets", "Peer replicas that a write or delete was sent to.");
+    metric_put_linear_histogram(f, m->replication_targets, SERVER_METRICS_TARGETS, metric_value(&m->replication_targets_sum));
+    f = metric_family(out, METRIC_COUNTER, "SeaweedFS_upload_error_total", "Failed writes to peers, by status; 0: no response.");
+    metric_put(f, LABELS("code", "0"), metric_value(&m->uploads_unanswered));
+    for (unsigned c = 0; c < SERVER_METRICS_CODES; c++)
+        if (metric_value(&m->upload_errors[c]) != 0)
+            metric_put(f, LABELS("code", code_label(c).text), metric_value(&m->upload_errors[c]));
 }
 
-static void show_limits(struct text_buffer *out, struct volume_server *s)
+static void put_limits(struct volume_server *s, struct text_buffer *out)
 {
-    head(out, "volumeServer_concurrent_upload_limit", "gauge", "Bound on upload bytes in flight; 0 = none.");
-    text_printf(out, "SeaweedFS_volumeServer_concurrent_upload_limit %" PRIu64 "\n", s->o.upload_limit_bytes);
-    head(out, "volumeServer_concurrent_download_limit", "gauge", "Bound on download bytes in flight; 0 = none.");
-    text_printf(out, "SeaweedFS_volumeServer_concurrent_download_limit %" PRIu64 "\n", s->o.download_limit_bytes);
-    head(out, "volumeServer_in_flight_upload_size", "gauge", "Upload bytes in flight.");
-    text_printf(out, "SeaweedFS_volumeServer_in_flight_upload_size %" PRIu64 "\n", atomic_load(&s->uploads.bytes));
-    head(out, "volumeServer_in_flight_download_size", "gauge", "Download bytes in flight.");
-    text_printf(out, "SeaweedFS_volumeServer_in_flight_download_size %" PRIu64 "\n", atomic_load(&s->downloads.bytes));
-    head(out, "volumeServer_answer_limit_bytes", "gauge", "Bound on memory that answers hold for slow clients.");
-    text_printf(out, "SeaweedFS_volumeServer_answer_limit_bytes %" PRIu64 "\n", s->o.pool_bytes);
-    head(out, "volumeServer_answer_bytes", "gauge", "Memory that answers hold until their clients have read it.");
-    text_printf(out, "SeaweedFS_volumeServer_answer_bytes %" PRIu64 "\n", atomic_load(&s->answer_bytes));
-    head(out, "volumeServer_start_time_seconds", "gauge", "When the server started.");
-    text_printf(out, "SeaweedFS_volumeServer_start_time_seconds %" PRIu64 "\n", s->start_s);
-    head(out, "volumeServer_connections", "gauge", "Open HTTP connections.");
-    text_printf(out, "SeaweedFS_volumeServer_connections %u\n",
-                s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
+    metric_put_gauge(out, PREFIX "concurrent_upload_limit", "Limit on upload bytes; 0: none.", s->o.upload_limit_bytes);
+    metric_put_gauge(out, PREFIX "concurrent_download_limit", "Limit on download bytes; 0: none.", s->o.download_limit_bytes);
+    metric_put_gauge(out, PREFIX "in_flight_upload_size", "Upload bytes in flight.", atomic_load(&s->uploads.bytes));
+    metric_put_gauge(out, PREFIX "in_flight_download_size", "Download bytes in flight.", atomic_load(&s->downloads.bytes));
+    metric_put_gauge(out, PREFIX "answer_limit_bytes", "Limit on the memory that holds responses.", s->o.pool_bytes);
+    metric_put_gauge(out, PREFIX "answer_bytes", "Memory that holds responses for slow clients.", atomic_load(&s->answer_bytes));
+    metric_put_gauge(out, PREFIX "start_time_seconds", "Unix time at which the server started.", s->start_s);
+    metric_put_gauge(out, PREFIX "connections", "Open HTTP connections.",
+                     s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
 }
 
-static void collect(struct text_buffer *out, void *arg)
+void volume_server_metrics(struct volume_server *s, struct text_buffer *out)
 {
-    struct volume_server *s = arg;
-    show_requests(out, &s->metrics);
-    show_failures(out, &s->metrics);
-    show_in_flight(out, &s->metrics);
-    show_replication(out, &s->metrics);
-    show_replication_targets(out, &s->metrics);
-    show_limits(out, s);
+    put_requests(&s->metrics, out);
+    put_failures(&s->metrics, out);
+    put_replication(&s->metrics, out);
+    put_limits(s, out);
     gate_metrics(&s->gate, out);
     store_metrics(s->store, out);
     auto_vacuum_metrics(s->auto_vacuum, out);
     scrub_metrics(s->scrub, out);
+    repairer_metrics(s->repairer, out);
     health_check_metrics(s->checkup, out);
     phases_metrics(s, out);
-}
-
-int server_metrics_init(struct server_metrics *m, struct volume_server *s)
-{
-    int rc = metrics_new(&m->set);
-    for (unsigned i = 0; rc == 0 && i < SERVER_METRICS_METHODS; i++)
-        rc = metrics_histogram(m->set, "SeaweedFS_volumeServer_request_seconds", method_labels[i], "Time of requests.",
-                               &m->seconds[i]);
-    if (rc == 0)
-        rc = metrics_histogram(m->set, "SeaweedFS_volumeServer_request_seconds", "type=\"writeToLocalDisk\"",
-                               "Time of requests.", &m->local_write_seconds);
-    if (rc == 0)
-        rc = metrics_histogram(m->set, "SeaweedFS_volumeServer_request_seconds", "type=\"writeToReplicas\"",
-                               "Time of requests.", &m->replica_write_seconds);
-    for (unsigned op = 0; rc == 0 && op < 2; op++)
-        rc = metrics_histogram(m->set, "SeaweedFS_volumeServer_replication_seconds",
-                               op == 0 ? "operation=\"write\"" : "operation=\"delete\"",
-                               "Time until all replicas have responded.", &m->replication_seconds[op]);
-    if (rc == 0)
-        rc = metrics_counter(m->set, "SeaweedFS_volumeServer_master_disconnections", "", "Lost streams to the master.",
-                             &m->master_disconnections);
-    if (rc == 0)
-        rc = metrics_counter(m->set, "dfs_volume_fenced_calls_total", "", "Refused calls of an older term or of another cluster.",
-                             &m->fenced_calls);
-    if (rc == 0)
-        rc = metrics_counter(m->set, "SeaweedFS_volumeServer_bytes_in_total", "", "Body bytes received.", &m->bytes_in);
-    if (rc == 0)
-        rc = metrics_counter(m->set, "SeaweedFS_volumeServer_bytes_out_total", "", "Bytes sent.", &m->bytes_out);
-    if (rc == 0)
-        rc = metrics_collector(m->set, collect, s);
-    if (rc == 0)
-        rc = metrics_collector(m->set, tls_metrics, NULL);
-    if (rc == 0)
-        rc = metrics_collector(m->set, process_metrics, NULL);
-    return rc;
-}
-
-void server_metrics_release(struct server_metrics *m)
-{
-    if (m->set != NULL)
-        metrics_free(m->set);
-    m->set = NULL;
+    tls_metrics(out);
+    process_metrics(out);
 }
 
 static unsigned code_slot(int status)
@@ -305,9 +222,4 @@ uint64_t server_metrics_failures(const struct server_metrics *m, enum http_metho
     for (unsigned c = code_slot(500); c < SERVER_METRICS_CODES - 1; c++)
         sum += metric_value(&m->requests[method][c]);
     return sum;
-}
-
-void volume_server_metrics(struct volume_server *s, struct text_buffer *out)
-{
-    metrics_render(s->metrics.set, out);
 }

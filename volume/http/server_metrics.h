@@ -24,10 +24,7 @@ enum replication_failure {
     REPLICATION_REFUSED_CONNECTION, REPLICATION_TIMEOUT, REPLICATION_CANCELLED, REPLICATION_SERVER_ERROR, REPLICATION_FAILURES,
 };
 
-struct volume_server;
-
 struct server_metrics {
-    struct metrics *set;
     struct metric_counter requests[SERVER_METRICS_METHODS][SERVER_METRICS_CODES];
     struct metric_histogram seconds[SERVER_METRICS_METHODS];
     struct metric_histogram local_write_seconds, replica_write_seconds;
@@ -42,9 +39,7 @@ struct server_metrics {
     struct metric_counter bytes_in, bytes_out;
 };
 
-/* Registers what /metrics shows.  The others count from any loop; ns is from the head's first byte to the reply. */
-int server_metrics_init(struct server_metrics *m, struct volume_server *s);
-void server_metrics_release(struct server_metrics *m);
+/* ns: from the first byte of the request to the response. */
 void server_metrics_request(struct server_metrics *m, enum http_method method, int status, uint64_t ns);
 /* A request for a file, in addition to server_metrics_request(): each once, in this order. */
 void server_metrics_file_begun(struct server_metrics *m, enum http_method method);

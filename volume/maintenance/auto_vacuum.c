@@ -388,12 +388,12 @@ void auto_vacuum_status(struct auto_vacuum *w, struct jsonw *out)
 
 void auto_vacuum_metrics(struct auto_vacuum *w, struct text_buffer *out)
 {
+    struct metric_family f = metric_family(out, METRIC_COUNTER, "dfs_volume_vacuums_total", "Automatic vacuums on this server.");
+
     pthread_mutex_lock(&w->lock);
-    metric_text_head(out, "dfs_volume_vacuums_total", "counter", "Vacuums that this server began by itself.");
-    metric_text_u64(out, "dfs_volume_vacuums_total", "success=\"true\"", w->vacuumed);
-    metric_text_u64(out, "dfs_volume_vacuums_total", "success=\"false\"", w->failed);
-    metric_text_head(out, "dfs_volume_vacuum_freed_bytes_total", "counter", "By how much those made volumes smaller.");
-    metric_text_u64(out, "dfs_volume_vacuum_freed_bytes_total", "", w->freed_bytes);
+    metric_put(f, LABELS("success", "true"), w->vacuumed);
+    metric_put(f, LABELS("success", "false"), w->failed);
+    metric_put_counter(out, "dfs_volume_vacuum_freed_bytes_total", "Bytes that automatic vacuums have freed.", w->freed_bytes);
     pthread_mutex_unlock(&w->lock);
 }
 

@@ -502,15 +502,10 @@ bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
     return has;
 }
 
-static void put_sample(struct text_buffer *out, const char *name, const char *type, const char *help, uint64_t value)
-{
-    metric_text_head(out, name, type, help);
-    metric_text_u64(out, name, name[0] == 'S' ? "mode=\"FULL\"" : "", value); /* SeaweedFS's have that label */
-}
-
 void scrub_metrics(struct scrub *s, struct text_buffer *out)
 {
     uint64_t corrupt = 0, behind = 0, now_ms = wall_ms();
+    struct metric_family family;
 
     pthread_mutex_lock(&s->lock);
     for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
@@ -518,12 +513,14 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
             corrupt += f->ledger.entries[i].report.corrupt;
             behind += s->period_ms != 0 && f->ledger.entries[i].scrubbed_ms + s->period_ms < now_ms;
         }
-    put_sample(out, "SeaweedFS_volumeServer_scrub_last_time_seconds", "gauge", "When the last pass ended.", s->last_s);
-    put_sample(out, "SeaweedFS_volumeServer_scrub_volume_failures", "counter", "Passes that left faults.", s->faulty_passes);
-    put_sample(out, "dfs_volume_scrub_read_bytes_total", "counter", "Read back, or fetched from sisters.", s->read_bytes);
-    put_sample(out, "dfs_volume_scrub_mended_total", "counter", "Records that were mended.", s->mended);
-    put_sample(out, "dfs_volume_scrub_corrupt", "gauge", "Faults that could not be mended so far.", corrupt);
-    put_sample(out, "dfs_volume_scrub_unread_volumes", "gauge", "Volumes that were not read back within -scrubDays.", behind);
+    family = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_scrub_last_time_seconds", "Unix time of the last scrub.");
+    metric_put(family, LABELS("mode", "FULL"), s->last_s);
+    family = metric_family(out, METRIC_COUNTER, "SeaweedFS_volumeServer_scrub_volume_failures", "Scrubs that left errors.");
+    metric_put(family, LABELS("mode", "FULL"), s->faulty_passes);
+    metric_put_counter(out, "dfs_volume_scrub_read_bytes_total", "Bytes scrubbed or fetched from peer replicas.", s->read_bytes);
+    metric_put_counter(out, "dfs_volume_scrub_mended_total", "Corrupt records that were repaired.", s->mended);
+    metric_put_gauge(out, "dfs_volume_scrub_corrupt", "Corrupt records that could not be repaired yet.", corrupt);
+    metric_put_gauge(out, "dfs_volume_scrub_unread_volumes", "Volumes that were not scrubbed within -scrubDays.", behind);
     pthread_mutex_unlock(&s->lock);
 }
 

@@ -155,33 +155,25 @@ static void on_change(void *arg)
     pthread_mutex_unlock(&m->lock);
 }
 
-static int add_metrics(struct repairer *m, struct metrics *set)
+void repairer_metrics(const struct repairer *m, struct text_buffer *out)
 {
-    const struct {
-        const char *name, *help;
-        struct metric_counter *counter;
-    } all[] = {
-        {"dfs_volume_mend_read_bytes_total", "Bytes read from volumes to compare, mend and fill copies.", &m->read_bytes},
-        {"dfs_volume_mend_sent_bytes_total", "Bytes sent to sisters to compare, mend and fill copies.", &m->sent_bytes},
-        {"dfs_volume_mend_received_bytes_total", "Bytes from sisters to compare, mend and fill copies.", &m->received_bytes},
-        {"dfs_volume_mend_versions_total", "Records and tombstones taken over from sisters.", &m->versions},
-        {"dfs_volume_mend_fills_total", "Copies that were filled or have caught up.", &m->backfills},
-    };
-    int rc = 0;
-
-    for (size_t i = 0; i < ARRAY_LEN(all) && rc == 0; i++)
-        rc = metrics_counter(set, all[i].name, "", all[i].help, all[i].counter);
-    return rc;
+    metric_put_counter(out, "dfs_volume_mend_read_bytes_total", "Bytes read from volumes to compare, repair and backfill replicas.",
+                       metric_value(&m->read_bytes));
+    metric_put_counter(out, "dfs_volume_mend_sent_bytes_total", "Bytes sent to peers to compare, repair and backfill replicas.",
+                       metric_value(&m->sent_bytes));
+    metric_put_counter(out, "dfs_volume_mend_received_bytes_total", "Bytes from peers to compare, repair and backfill replicas.",
+                       metric_value(&m->received_bytes));
+    metric_put_counter(out, "dfs_volume_mend_versions_total", "Records and tombstones from peers.", metric_value(&m->versions));
+    metric_put_counter(out, "dfs_volume_mend_fills_total", "Replicas that were backfilled or caught up.",
+                       metric_value(&m->backfills));
 }
 
 int repairer_new(struct volume_server *s, struct repairer **out)
 {
     struct repairer *m = calloc(1, sizeof *m);
 
-    if (m == NULL || add_metrics(m, s->metrics.set) != 0) {
-        free(m);
+    if (m == NULL)
         return DFS_ENOMEM;
-    }
     m->server = s;
     m->start.run = start_threads;
     pthread_mutex_init(&m->lock, NULL);

@@ -4,13 +4,16 @@
 #define DFS_VOLUME_REPAIR_REPAIRER_H
 
 struct repairer;
+struct text_buffer;
 struct volume_server;
 
-/* After the sets and the metrics, before the loops run.  DFS_ENOMEM. */
+/* After the sets, before the loops run.  DFS_ENOMEM. */
 int repairer_new(struct volume_server *s, struct repairer **out);
 /* Ends its work and its threads, while the control loop still runs.  Blocks.  NULL is allowed. */
 void repairer_stop(struct repairer *m);
 /* After the loops have ended and the sets are freed.  NULL is allowed. */
 void repairer_free(struct repairer *m);
+/* Appends the dfs_volume_mend_* metrics.  Any thread. */
+void repairer_metrics(const struct repairer *m, struct text_buffer *out);
 
 #endif

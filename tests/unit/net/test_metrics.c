@@ -6,7 +6,6 @@
 #include <string.h>
 #include "tests/unit/net/unit.h"
 
-#include "needle/err.h"
 #include "net/metrics.h"
 #include "net/text/number_text.h"
 
@@ -70,42 +69,33 @@ static void test_histogram(void **state)
     assert_int_equal(metric_observed_ns(&h), UINT64_C(1677721600001) + 600002);
 }
 
-static void collect(struct text_buffer *out, void *arg)
-{
-    char label[64], esc[32];
-    snprintf(label, sizeof label, "name=\"%s\",type=\"all\"", metric_label_escape(bytes_str(arg), esc, sizeof esc));
-    metric_text_head(out, "res", "gauge", "Disk.");
-    metric_text_u64(out, "res", label, UINT64_C(18446744073709551615));
-    metric_text_double(out, "res", "", 0.1);
-    metric_text_i64(out, "res", "a=\"b\"", -3);
-}
-
 static void test_render(void **state)
 {
     (void)state;
-    static struct metric_counter get, post, up, down;
+    static struct metric_counter sizes[3];
     static struct metric_histogram h, plain;
-    struct metrics *m;
     struct text_buffer t = {0};
-    char dir[] = "./v/\\x\"y";
-    assert_int_equal(metrics_new(&m), 0);
-    assert_int_equal(metrics_counter(m, "req_total", "code=\"200\",type=\"GET\"", "Requests.", &get), 0);
-    assert_int_equal(metrics_counter(m, "io_total", "", "Now.", &up), 0);
-    assert_int_equal(metrics_counter(m, "req_total", "code=\"201\",type=\"POST\"", "Requests.", &post), 0);
-    assert_int_equal(metrics_counter(m, "io_total", "x=\"y\"", "Now.", &down), 0);
-    assert_int_equal(metrics_histogram(m, "secs", "type=\"GET\"", "Time.", &h), 0);
-    assert_int_equal(metrics_histogram(m, "plain", "", "Time.", &plain), 0);
-    assert_int_equal(metrics_collector(m, collect, dir), 0);
-    metric_add(&get, 3);
-    metric_add(&down, 2);
+    struct metric_family f = metric_family(&t, METRIC_COUNTER, "req_total", "Requests.");
+    metric_put(f, LABELS("code", metric_number(200).text, "type", "GET"), 3);
+    metric_put(f, LABELS("code", "201", "type", "POST"), 0);
+    metric_put_counter(&t, "io_total", "Now.", 2);
     metric_observe_ns(&h, 150000);
     metric_observe_ns(&h, UINT64_C(2000000000));
-    metrics_render(m, &t);
+    metric_put_histogram(metric_family(&t, METRIC_HISTOGRAM, "secs", "Time."), LABELS("type", "GET"), &h);
+    metric_put_histogram(metric_family(&t, METRIC_HISTOGRAM, "plain", "Time."), NULL, &plain);
+    f = metric_family(&t, METRIC_GAUGE, "res", "Disk.");
+    metric_put(f, LABELS("name", "./v/\\x\"y", "type", "all"), UINT64_MAX);
+    metric_put_double(f, NULL, 0.1);
+    metric_put_double(f, LABELS("a", "b"), -3);
+    metric_put_seconds(f, LABELS("a", "ab\nc", "b", "B\xfcro\xc3", "c", "\xc3\xa9\xc3", "d", ""), 1500000000);
+    metric_add(&sizes[0], 4);
+    metric_add(&sizes[2], 1);
+    metric_put_linear_histogram(metric_family(&t, METRIC_HISTOGRAM, "n", "Sizes."), sizes, 2, 9);
     assert_int_equal(t.failed, 0);
     assert_int_equal(strlen(t.data), t.len);
     assert_ptr_equal(strstr(t.data, "# HELP req_total Requests.\n# TYPE req_total counter\n"
                                     "req_total{code=\"200\",type=\"GET\"} 3\nreq_total{code=\"201\",type=\"POST\"} 0\n"
-                                    "# HELP io_total Now.\n# TYPE io_total counter\nio_total 0\nio_total{x=\"y\"} 2\n"
+                                    "# HELP io_total Now.\n# TYPE io_total counter\nio_total 2\n"
                                     "# HELP secs Time.\n# TYPE secs histogram\nsecs_bucket{type=\"GET\",le=\"0.0001\"} 0\n"
                                     "secs_bucket{type=\"GET\",le=\"0.0002\"} 1\n"), t.data);
     assert_non_null(strstr(t.data, "\nsecs_bucket{type=\"GET\",le=\"1.6384\"} 1\nsecs_bucket{type=\"GET\",le=\"3.2768\"} 2\n"));
@@ -114,13 +104,9 @@ static void test_render(void **state)
     assert_non_null(strstr(t.data, "\nplain_bucket{le=\"0.0001\"} 0\n"));
     assert_non_null(strstr(t.data, "\nplain_sum 0\nplain_count 0\n# HELP res Disk.\n# TYPE res gauge\n"
                                    "res{name=\"./v/\\\\x\\\"y\",type=\"all\"} 18446744073709551615\nres 0.1\nres{a=\"b\"} -3\n"));
-    /* Again into the same text: appended. */
-    size_t once = t.len;
-    metrics_render(m, &t);
-    assert_int_equal(t.len, 2 * once);
+    assert_non_null(strstr(t.data, "\nres{a=\"ab\\nc\",b=\"B%FCro%C3\",c=\"\xc3\xa9%C3\",d=\"\"} 1.5\n"));
+    assert_non_null(strstr(t.data, "\nn_bucket{le=\"1\"} 4\nn_bucket{le=\"2\"} 4\nn_bucket{le=\"+Inf\"} 5\nn_sum 9\nn_count 5\n"));
     text_release(&t);
-    metrics_free(m);
-    metrics_free(NULL);
 }
 
 static void test_text_bounds(void **state)
@@ -139,19 +125,10 @@ static void test_text_bounds(void **state)
     assert_true(t.len <= TEXT_BUFFER_MAX);
     assert_int_equal(strlen(t.data), t.len);
     size_t n = t.len;
-    metric_text_u64(&t, "a", "", 1);
+    metric_put_gauge(&t, "a", "A.", 1);
     assert_int_equal(t.len, n);
     text_release(&t);
     free(big);
-
-    char esc[8];
-    assert_string_equal(metric_label_escape(bytes_str("ab\nc"), esc, sizeof esc), "ab\\nc");
-    assert_string_equal(metric_label_escape(bytes_str("abcdefghij"), esc, sizeof esc), "abcdefg");
-    assert_string_equal(metric_label_escape(bytes_str("abcdef\""), esc, sizeof esc), "abcdef");
-    assert_string_equal(metric_label_escape(bytes_str("abcdef\xc3\xa9"), esc, sizeof esc), "abcdef");
-    assert_string_equal(metric_label_escape(bytes_str("B\xfcro\xc3"), esc, sizeof esc), "B%FCro");
-    assert_string_equal(metric_label_escape(bytes_str("\xc3\xa9\xc3"), esc, sizeof esc), "\xc3\xa9%C3");
-    assert_string_equal(metric_label_escape(bytes_str("x"), esc, 1), "");
 }
 
 static void test_numbers(void **state)
