@@ -24,7 +24,7 @@
 #include "conf/seaweedfs_options.h"
 #include "conf/security.h"
 #include "conf/settings_file.h"
-#include "master/group/seed.h"
+#include "master/raft/seed.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
 #include "net/tls/renewal.h"

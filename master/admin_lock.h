@@ -5,7 +5,7 @@
 #ifndef DFS_MASTER_ADMIN_LOCK_H
 #define DFS_MASTER_ADMIN_LOCK_H
 
-#include "master/group/agreed.h"
+#include "master/raft/fsm.h"
 
 #define ADMIN_LOCK_LEASE_MS 10000u
 
@@ -13,7 +13,7 @@ struct master_server;
 
 /* The leader's.  Zeroed, it is free. */
 struct admin_lock {
-    struct agreed_lock agreed;
+    struct fsm_lock fsm;
     uint64_t until_ms; /* 0 = free */
 };
 

@@ -40,22 +40,23 @@ struct search {
 static uint64_t hash_of(struct volume_layout *l)
 {
     if (l->collection_hash == 0)
-        l->collection_hash = agreed_collection(l->collection);
+        l->collection_hash = fsm_collection_hash(l->collection);
     return l->collection_hash;
 }
 
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l)
 {
-    const struct agreed *a = group_agreed(m->group);
-    struct agreed_set set;
+    const struct fsm *a = raft_cluster_fsm(m->raft);
+    struct set_record set;
 
     if (l->volume_count > 0)
         return true;
     if (l->offline_volume_id == 0 || m->topology.nodes_away == 0)
         return false;
     /* All sets are searched only when that volume has been deleted or written off. */
-    if (a->level >= LEVEL_SETS && (!agreed_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0))
-        l->offline_volume_id = agreed_sets_in_collection(&a->sets, hash_of(l));
+    if (a->feature_version >= FEATURE_SETS &&
+        (!fsm_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0))
+        l->offline_volume_id = fsm_sets_in_collection(&a->sets, hash_of(l));
     return l->offline_volume_id != 0;
 }
 
@@ -90,13 +91,13 @@ static int match_name(struct volume_layout *l, void *arg)
  * that is done only while some may be offline. */
 static bool is_offline(const struct master_server *m, const struct search *s)
 {
-    const struct agreed *a = group_agreed(m->group);
+    const struct fsm *a = raft_cluster_fsm(m->raft);
 
-    if (a->level < LEVEL_SETS)
+    if (a->feature_version < FEATURE_SETS)
         return s->offline && m->topology.nodes_away > 0;
-    if (m->topology.nodes_away == 0 && planner_ready(m->repair) && m->repair->census.with[TRAIT_UNAVAILABLE] == 0)
+    if (m->topology.nodes_away == 0 && planner_ready(m->repair) && m->repair->repair_stats.with[TRAIT_UNAVAILABLE] == 0)
         return false;
-    return agreed_sets_in_collection(&a->sets, agreed_collection(s->name)) != 0;
+    return fsm_sets_in_collection(&a->sets, fsm_collection_hash(s->name)) != 0;
 }
 
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
@@ -165,9 +166,9 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
 }
 
 /* The server deletes by name, so also what we know nothing of. */
-static int refuse_for_strangers(struct deletion *d, const struct data_node *n)
+static int reject_for_non_members(struct deletion *d, const struct data_node *n)
 {
-    if (!refused_copies_in_collection(&n->refused, d->name))
+    if (!rejected_replicas_in_collection(&n->rejected, d->name))
         return 0;
     d->rc = DFS_EDENIED;
     snprintf(d->why, sizeof d->why, "collection '%.80s' is not deleted at %.60s: volumes of it there are not this cluster's, see "
@@ -198,7 +199,7 @@ static int delete_at(struct deletion *d, struct data_node *n)
 static void call_servers(struct deletion *d)
 {
     for (struct data_node *n = d->master->topology.nodes; n != NULL; n = n->next) {
-        if (!n->up || (!n->loading && !node_has_it(n, d->name)) || refuse_for_strangers(d, n) != 0)
+        if (!n->up || (!n->loading && !node_has_it(n, d->name)) || reject_for_non_members(d, n) != 0)
             continue;
         int rc = delete_at(d, n);
         if (rc != 0) {
@@ -234,7 +235,7 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
         return found;
     if (lookup_starting(m)) /* its volumes would come back with their servers */
         return DFS_EAGAIN;
-    if (found != 0 && !agreed_sets_in_collection(&group_agreed(m->group)->sets, agreed_collection(text)))
+    if (found != 0 && !fsm_sets_in_collection(&raft_cluster_fsm(m->raft)->sets, fsm_collection_hash(text)))
         return found;
     d = calloc(1, sizeof *d);
     if (d == NULL)
@@ -247,10 +248,11 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
         return rc;
     }
     log_info("collection '%s' is being deleted", d->name);
-    if (group_agreed(m->group)->level < LEVEL_SETS) {
+    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SETS) {
         call_servers(d);
     } else {
-        d->rc = group_propose(m->group, &(struct entry){.op = ENTRY_DROP, .collection = agreed_collection(text)}, on_logged, d);
+        d->rc =
+            raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_DROP, .collection = fsm_collection_hash(text)}, on_logged, d);
         d->pending = d->rc == 0;
     }
     if (d->pending > 0) {

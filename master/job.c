@@ -234,6 +234,6 @@ void jobs_sweep(struct jobs *js, uint32_t pulse_s)
     uint64_t gone_ms = (uint64_t)pulse_s * 1000 * JOB_SERVER_GONE_PULSES;
 
     TOPOLOGY_FOREACH_NODE(n, js->topology)
-        if (!n->up && loop_now_ms(js->loop) > n->last_beat_ms + gone_ms)
+        if (!n->up && loop_now_ms(js->loop) > n->last_heartbeat_ms + gone_ms)
             data_node_hang_up(n);
 }

@@ -1,9 +1,9 @@
-#include "master/leadership.h"
+#include "master/master.h"
 
 #include "master/assign/assign.h"
 #include "master/health/health.h"
 #include "master/repair/repair.h"
-#include "master/sets/keeper.h"
+#include "master/sets/controller.h"
 
 static void on_lost(struct master_server *m)
 {
@@ -34,17 +34,17 @@ static void on_leader_changed(struct master_server *m)
 void leadership_update(void *arg)
 {
     struct master_server *m = arg;
-    const struct group_view *v = group_view(m->group);
+    const struct raft_view *v = raft_view(m->raft);
 
-    if (master_leads(m) && m->reign != v->reign) {
-        m->reign = 0;
+    if (master_leads(m) && m->leader_epoch != v->leader_epoch) {
+        m->leader_epoch = 0;
         on_lost(m);
     }
-    if (m->reign != v->reign) {
-        m->reign = v->reign;
+    if (m->leader_epoch != v->leader_epoch) {
+        m->leader_epoch = v->leader_epoch;
         on_gained(m);
     }
-    keeper_update(m->keeper);
+    controller_update(m->controller);
     repair_update(m->repair);
     if (strcmp(m->leader, v->leader) != 0) {
         memcpy(m->leader, v->leader, sizeof m->leader);

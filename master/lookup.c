@@ -1,10 +1,9 @@
 /* Lookups. */
 #include "master/lookup.h"
 
-#include "master/leadership.h"
 #include "master/master.h"
-#include "master/sets/keeper.h"
-#include "master/sets/survey.h"
+#include "master/sets/controller.h"
+#include "master/sets/set_view.h"
 #include "needle/err.h"
 #include "needle/fid.h"
 
@@ -29,28 +28,28 @@ bool lookup_starting(const struct master_server *m)
 
 bool lookup_may_miss(const struct master_server *m)
 {
-    return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->reception.bytes > 0;
+    return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->registration_queue.bytes > 0;
 }
 
 /* Only the leader can tell that from a loss. */
 static bool has_expired(const struct master_server *m, uint32_t volume_id)
 {
-    struct survey s;
+    struct set_view s;
 
-    return keeper_rules(m->keeper) && survey_take(m->keeper, volume_id, &s) && survey_has_expired(&s);
+    return controller_is_active(m->controller) && set_view_get(m->controller, volume_id, &s) && set_view_has_expired(&s);
 }
 
 /* Of a volume that nobody serves. */
 static int why_not_served(const struct master_server *m, uint32_t volume_id, struct bytes collection)
 {
     char name[COLLECTION_NAME_MAX + 1];
-    struct agreed_set set;
+    struct set_record set;
 
     if (lookup_may_miss(m))
         return DFS_EAGAIN;
-    if (!agreed_sets_find(&group_agreed(m->group)->sets, volume_id, &set) || (set.flags & SET_IS_DELETED))
+    if (!fsm_sets_find(&raft_cluster_fsm(m->raft)->sets, volume_id, &set) || (set.flags & SET_IS_DELETED))
         return DFS_ENOTFOUND;
-    if (collection.n != 0 && (collection_name_text(collection, name) != 0 || agreed_collection(name) != set.collection))
+    if (collection.n != 0 && (collection_name_text(collection, name) != 0 || fsm_collection_hash(name) != set.collection))
         return DFS_ENOTFOUND;
     return has_expired(m, volume_id) ? DFS_ENOTFOUND : DFS_EUNAVAILABLE;
 }
@@ -81,7 +80,7 @@ int lookup_volume(struct master_server *m, struct bytes text, struct bytes colle
     return 0;
 }
 
-enum answered_by lookup_answered_by(struct master_server *m, struct bytes text)
+enum handled_by lookup_handled_by(struct master_server *m, struct bytes text)
 {
     const struct topo_volume *v;
     uint32_t id;

@@ -19,7 +19,7 @@ int lookup_volume(struct master_server *m, struct bytes text, struct bytes colle
 
 /* Who is to answer a lookup of that text: BY_ANY on the leader, and for a volume of which this master knows all copies.  Of several
  * ids the greatest value counts. */
-enum answered_by lookup_answered_by(struct master_server *m, struct bytes text);
+enum handled_by lookup_handled_by(struct master_server *m, struct bytes text);
 /* What to say with DFS_EAGAIN: LOOKUP_STARTING, or why the leader could not be asked.  Static, or in `out`. */
 const char *lookup_why_unsure(const struct master_server *m, char out[RELAY_WHY_MAX]);
 

@@ -8,7 +8,7 @@
 #include "master/admin_lock.h"
 #include "master/assign/assign.h"
 #include "master/assign/volume_growth.h"
-#include "master/heartbeat/reception.h"
+#include "master/heartbeat/registration_queue.h"
 #include "master/job.h"
 #include "master/master_server.h"
 #include "master/relay.h"
@@ -64,14 +64,14 @@ struct master_server {
 
     struct work_pool *names; /* looks names up */
     struct work_pool *metrics_pool; /* NULL without options.more_metrics; apart, so that it ends before the HTTP servers */
-    struct group *group;
-    uint64_t reign;             /* these two: of the view that leadership.c has acted on */
+    struct raft_cluster *raft;
+    uint64_t leader_epoch; /* these two: of the view that leadership.c has acted on */
     char leader[ADDR_TEXT_MAX];
     struct sequencer *sequencer;
     struct topology topology;
-    struct reception reception;
+    struct registration_queue registration_queue;
     struct jobs jobs;
-    struct keeper *keeper;
+    struct controller *controller;
     struct grower grower;
     struct repair *repair;
     struct health *health;
@@ -91,7 +91,7 @@ struct master_server {
     uint32_t waiting_count;
     struct vacuum_history vacuums;
     bool vacuum_disabled;
-    struct admin_lock locks[AGREED_LOCKS_MAX];
+    struct admin_lock locks[FSM_LOCKS_MAX];
 
     struct loop_timer sweep;    /* nodes without heartbeats */
     struct loop_timer vacuum_timer;
@@ -105,12 +105,22 @@ struct master_server {
     uint32_t servers_before; /* up when the master last ran */
     uint32_t told_volume_id; /* the greatest volume id that servers were told to keep */
     bool has_legacy_nodes;   /* one of them knows only legacy proofs (net/auth/proof.h) */
-    uint32_t greeted;        /* greeting_digest() of what they were told */
+    uint32_t greeted;        /* heartbeat_response_digest() of what they were told */
     uint64_t led_ms;         /* when the sweep last found this master leading */
     uint64_t swept_ms;       /* when the sweep last ran */
     uint64_t fewer_since_ms; /* since when fewer servers are up than the state says; 0 = not */
     uint64_t counts[MASTER_COUNTS];
 };
+
+/* Whether this master is the leader, and so may assign ids and send commands to volume servers. */
+static inline bool master_leads(const struct master_server *m)
+{
+    return m->leader_epoch != 0;
+}
+
+/* ---- leadership.c ---- */
+/* Acts on a change of leader.  Called once at start, and as on_change of raft_cluster_open(); arg is the master. */
+void leadership_update(void *arg);
 
 /* ---- keep_connected.c ---- */
 extern const struct grpc_call_ops keep_connected_ops;
@@ -144,7 +154,7 @@ void vacuum_status(struct master_server *m, struct jsonw *w);
 /* ---- master_http.c, master_status.c, master_metrics.c ---- */
 extern const struct http_handler master_http_handler, master_metrics_handler;
 void status_dir(struct master_server *m, struct jsonw *w);
-void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w);
+void status_volumes(struct master_server *m, const struct placement_filter *f, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
 void master_metrics(struct master_server *m, struct text_buffer *out);
 
@@ -158,7 +168,7 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
 /* Whether the layout is to be listed: it has volumes, even if their servers are down. */
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l);
-/* The name that the log knows only by this agreed_collection(), valid for the current step of the loop.  NULL: no server has
+/* The name that the log knows only by this fsm_collection_hash(), valid for the current step of the loop.  NULL: no server has
  * reported it since this master started. */
 const char *collection_name_of(struct master_server *m, uint64_t hash);
 

@@ -10,10 +10,9 @@
 #include "master/health/page.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
-#include "master/leadership.h"
 #include "master/master.h"
 #include "master/repair/repair.h"
-#include "master/sets/keeper.h"
+#include "master/sets/controller.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -60,14 +59,14 @@ static void on_location(void *arg, struct data_node *node, uint32_t volume_id, b
 {
     keep_connected_location(arg, node, volume_id, added);
     if (added)
-        membership_tell_all(arg);
+        membership_announce_all(arg);
 }
 
 static void on_sweep(void *arg)
 {
     struct master_server *m = arg;
 
-    group_set_volume_count(m->group, m->topology.volume_count);
+    raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
     heartbeat_sweep(m);
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
@@ -134,17 +133,17 @@ void master_server_tune(struct master_server *m, const struct master_options *o)
     loop_post(m->loop, &t->msg);
 }
 
-static struct group_options group_options_of(const struct master_options *o)
+static struct raft_options raft_options_of(const struct master_options *o)
 {
-    struct group_options g = {
+    struct raft_options g = {
         .dir = o->dir,
         .self = {.port = (uint16_t)o->port, .grpc_port = (uint16_t)o->port_grpc},
         .ip_bind = o->ip_bind_cluster,
         .raft_port = o->port_raft,
         .peers = o->peers,
         .key = o->key,
-        .election_timeout_ms = o->election_timeout_ms > ELECTION_MS_MIN ? (uint32_t)min_u64(o->election_timeout_ms, ELECTION_MS_MAX)
-                                                                        : ELECTION_MS_MIN,
+        .election_timeout_ms =
+            o->election_timeout_ms > ELECTION_MS_MIN ? (uint32_t)min_u64(o->election_timeout_ms, ELECTION_MS_MAX) : ELECTION_MS_MIN,
         .found = o->found,
         .recover = o->recover,
         .probe_disk = true,
@@ -156,21 +155,21 @@ static struct group_options group_options_of(const struct master_options *o)
 
 int master_peers_check(const struct master_options *o, char *why, size_t cap)
 {
-    struct group_options g = group_options_of(o);
-    char text[GROUP_TEXT_MAX];
-    int rc = group_options_check(&g, text);
+    struct raft_options g = raft_options_of(o);
+    char text[RAFT_TEXT_MAX];
+    int rc = raft_options_check(&g, text);
 
     if (rc != 0)
         snprintf(why, cap, "%s", text);
     return rc;
 }
 
-static int open_group(struct master_server *m)
+static int open_raft_cluster(struct master_server *m)
 {
-    struct group_options g = group_options_of(&m->options);
-    int rc = group_open(&g, m->loop, leadership_update, m, &m->group);
+    struct raft_options g = raft_options_of(&m->options);
+    int rc = raft_cluster_open(&g, m->loop, leadership_update, m, &m->raft);
 
-    return rc != 0 ? rc : sequencer_new(m->group, m->loop, &m->sequencer);
+    return rc != 0 ? rc : sequencer_new(m->raft, m->loop, &m->sequencer);
 }
 
 static int parse_options(struct master_server *m)
@@ -218,7 +217,7 @@ static void init_grower(struct master_server *m)
         .preallocate_bytes = o->volume_preallocate ? o->volume_size_limit_bytes : 0,
         .step = o->growth,
     };
-    plans_init(&m->grower.plans, m->group, &m->jobs);
+    plans_init(&m->grower.plans, m->raft, &m->jobs);
     for (size_t i = 0; i < ARRAY_LEN(o->growth_copy); i++)
         m->grower.step_by_copies[i] = o->growth_copy[i];
 }
@@ -273,7 +272,7 @@ static int start_http(struct master_server *m)
 static bool admits(struct grpc_call *call)
 {
     struct master_server *m = grpc_call_server_arg(call);
-    bool from_server = cluster_key_equals(group_agreed(m->group)->ids.cluster_key, grpc_call_issued_key(call)) ||
+    bool from_server = cluster_key_equals(raft_cluster_fsm(m->raft)->ids.cluster_key, grpc_call_issued_key(call)) ||
                        (grpc_call_is_legacy(call) && proof_legacy_in_use());
 
     return gate_admits_call(&m->gate, call, from_server);
@@ -321,7 +320,7 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     m->loop = loop;
     m->start_s = clock_wall_s();
     m->start_ms = clock_mono_ms();
-    reception_init(&m->reception, loop);
+    registration_queue_init(&m->registration_queue, loop);
     loop_timer_init(&m->sweep, loop, on_sweep, m);
     loop_timer_init(&m->vacuum_timer, loop, on_vacuum_timer, m);
     rc = parse_options(m);
@@ -334,14 +333,14 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     jobs_init(&m->jobs, loop, &m->topology);
     rc = work_pool_new("dfs-m-names", 1, &m->names);
     if (rc == 0)
-        rc = open_group(m);
+        rc = open_raft_cluster(m);
     if (rc != 0)
         goto fail;
     membership_expect(m);
     init_grower(m);
-    rc = relay_new(loop, group_view(m->group), &m->relay);
+    rc = relay_new(loop, raft_view(m->raft), &m->relay);
     if (rc == 0)
-        rc = keeper_new(m, &m->keeper);
+        rc = controller_new(m, &m->controller);
     if (rc == 0)
         rc = repair_new(m, &m->repair);
     if (rc == 0)
@@ -357,7 +356,7 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc != 0)
         goto fail;
     leadership_update(m); /* before the log's thread, so that a single master's first keys go into its first write */
-    rc = group_start(m->group);
+    rc = raft_cluster_start(m->raft);
     if (rc != 0)
         goto fail;
     m->swept_ms = loop_now_ms(loop);
@@ -388,8 +387,8 @@ void master_server_hand_over(struct master_server *m, void (*done)(void *arg), v
 {
     bool waits;
 
-    group_leaving(m->group);
-    waits = master_leads(m) && group_view(m->group)->member_count > 1 && group_transfer(m->group, "", on_handed_over, m) == 0;
+    raft_cluster_leaving(m->raft);
+    waits = master_leads(m) && raft_view(m->raft)->member_count > 1 && raft_cluster_transfer(m->raft, "", on_handed_over, m) == 0;
     loop_timer_init(&m->hand_over_timer, m->loop, done, arg);
     loop_timer_set(&m->hand_over_timer, waits ? HAND_OVER_MS : 0);
 }
@@ -437,7 +436,7 @@ void master_server_free(struct master_server *m)
     m->draining = true;
     if (m->sequencer != NULL)
         sequencer_stop(m->sequencer);
-    group_stop(m->group);
+    raft_cluster_stop(m->raft);
     if (m->relay != NULL)
         relay_stop(m->relay);
     http_client_free(m->client);
@@ -454,18 +453,18 @@ void master_server_free(struct master_server *m)
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
-    keeper_free(m->keeper);
+    controller_free(m->controller);
     master_page_free(m->page);
     health_free(m->health);
     repair_free(m->repair);
     plans_release(&m->grower.plans);
     topology_release(&m->topology);
     sequencer_free(m->sequencer);
-    group_free(m->group);
+    raft_cluster_free(m->raft);
     relay_free(m->relay);
     chunk_pool_free(m->chunks);
     gate_release(&m->gate);
-    reception_release(&m->reception);
+    registration_queue_release(&m->registration_queue);
     loop_timer_release(&m->sweep);
     loop_timer_release(&m->vacuum_timer);
     loop_timer_release(&m->hand_over_timer);

@@ -28,7 +28,7 @@ struct master_options {
     void *more_metrics_arg;
     const char *dir;     /* state folder; made when missing */
     const char *peers;   /* comma list; itself and "none" do not count */
-    /* As in struct group_options. */
+    /* As in struct raft_options. */
     uint32_t port_raft;
     const char *key;
     uint32_t election_timeout_ms;

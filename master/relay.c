@@ -29,7 +29,7 @@ static const struct {
 
 /* ---- one errand ---- */
 
-static void move(struct errand *e, struct errands *to)
+static void move(struct relay_task *e, struct relay_tasks *to)
 {
     if (e->in != NULL)
         TAILQ_REMOVE(e->in, e, entry);
@@ -38,7 +38,7 @@ static void move(struct errand *e, struct errands *to)
         TAILQ_INSERT_TAIL(to, e, entry);
 }
 
-bool errand_hold(struct errand *e, size_t bytes)
+bool relay_task_hold(struct relay_task *e, size_t bytes)
 {
     size_t others = e->relay->held_bytes - e->held_bytes;
 
@@ -49,11 +49,11 @@ bool errand_hold(struct errand *e, size_t bytes)
     return true;
 }
 
-void errand_end(struct errand *e)
+void relay_task_end(struct relay_task *e)
 {
     CHECK(e->relay->count > 0);
     move(e, NULL);
-    (void)errand_hold(e, 0);
+    (void)relay_task_hold(e, 0);
     e->relay->count--;
 }
 
@@ -71,23 +71,23 @@ const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
     return out;
 }
 
-static void give_up(struct errand *e, enum errand_failure failure)
+static void give_up(struct relay_task *e, enum relay_task_failure failure)
 {
     char why[RELAY_WHY_MAX];
 
-    errand_end(e);
+    relay_task_end(e);
     e->relay->failed += e->by != BY_LEADER_IF_ANY;
     if (e->by == BY_LEADER_IF_ANY || e->by == BY_LEADER_FIRST)
-        e->ops->answer_here(e);
-    else if (failure == ERRAND_IN_DOUBT)
+        e->ops->handle_locally(e);
+    else if (failure == RELAY_IN_DOUBT)
         e->ops->fail(e, failure, "the leader went away before it answered: look whether this was done before you repeat it");
-    else if (failure == ERRAND_TOO_MANY)
+    else if (failure == RELAY_TOO_MANY)
         e->ops->fail(e, failure, "too many requests wait for the leader; try again");
     else
         e->ops->fail(e, failure, relay_why_not(e->relay, why));
 }
 
-void errand_setback(struct errand *e, bool untouched)
+void relay_task_retry(struct relay_task *e, bool untouched)
 {
     struct relay *r = e->relay;
     uint64_t now_ms = loop_now_ms(r->loop);
@@ -99,9 +99,9 @@ void errand_setback(struct errand *e, bool untouched)
     if (e->until_ms == 0)
         e->until_ms = now_ms + RELAY_WAIT_MS;
     if (e->by == BY_LEADER_ONCE && !untouched) {
-        give_up(e, ERRAND_IN_DOUBT);
+        give_up(e, RELAY_IN_DOUBT);
     } else if (e->by == BY_LEADER_IF_ANY || r->stopping || now_ms >= e->until_ms) {
-        give_up(e, ERRAND_NO_LEADER);
+        give_up(e, RELAY_NO_LEADER);
     } else {
         move(e, &r->waiting);
         if (!loop_timer_pending(&r->timer))
@@ -109,23 +109,23 @@ void errand_setback(struct errand *e, bool untouched)
     }
 }
 
-static void send_or_wait(struct errand *e)
+static void send_or_wait(struct relay_task *e)
 {
     if (e->relay->leader[0] != '\0' && e->ops->send(e, patience[e->by].deadline_ms) == 0) {
         e->sent_to = e->relay->changes;
         move(e, &e->relay->sent);
     } else {
-        errand_setback(e, true);
+        relay_task_retry(e, true);
     }
 }
 
-void errand_begin(struct relay *r, struct errand *e, const struct errand_ops *ops, enum answered_by by, size_t bytes)
+void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_task_ops *ops, enum handled_by by, size_t bytes)
 {
     CHECK(by != BY_ANY);
-    *e = (struct errand){.relay = r, .ops = ops, .by = by};
+    *e = (struct relay_task){.relay = r, .ops = ops, .by = by};
     r->begun++;
-    if (++r->count > RELAY_ERRANDS_MAX || !errand_hold(e, bytes))
-        give_up(e, ERRAND_TOO_MANY);
+    if (++r->count > RELAY_TASKS_MAX || !relay_task_hold(e, bytes))
+        give_up(e, RELAY_TOO_MANY);
     else
         send_or_wait(e);
 }
@@ -133,10 +133,10 @@ void errand_begin(struct relay *r, struct errand *e, const struct errand_ops *op
 /* ---- all of them ---- */
 
 /* step() takes the errand out of the list that it is given in.  An answer may begin and end other errands. */
-static void each(struct errands *list, void (*step)(struct errand *e))
+static void each(struct relay_tasks *list, void (*step)(struct relay_task *e))
 {
-    struct errands now = TAILQ_HEAD_INITIALIZER(now);
-    struct errand *e;
+    struct relay_tasks now = TAILQ_HEAD_INITIALIZER(now);
+    struct relay_task *e;
 
     while ((e = TAILQ_FIRST(list)) != NULL)
         move(e, &now);
@@ -144,13 +144,13 @@ static void each(struct errands *list, void (*step)(struct errand *e))
         step(e);
 }
 
-static void recall(struct errand *e)
+static void recall(struct relay_task *e)
 {
     e->ops->recall(e);
-    errand_setback(e, false);
+    relay_task_retry(e, false);
 }
 
-static void recall_when_due(struct errand *e)
+static void recall_when_due(struct relay_task *e)
 {
     if (loop_now_ms(e->relay->loop) >= e->recall_ms)
         recall(e);
@@ -158,7 +158,7 @@ static void recall_when_due(struct errand *e)
         move(e, &e->relay->with_former);
 }
 
-static void leave_with_former(struct errand *e)
+static void leave_with_former(struct relay_task *e)
 {
     struct relay *r = e->relay;
 
@@ -166,19 +166,19 @@ static void leave_with_former(struct errand *e)
     recall_when_due(e);
 }
 
-static void try_again(struct errand *e)
+static void try_again(struct relay_task *e)
 {
-    if (e->relay->view->role != GROUP_LEADER) {
+    if (e->relay->view->role != MASTER_LEADER) {
         send_or_wait(e);
         return;
     }
-    errand_end(e);
-    e->ops->answer_here(e);
+    relay_task_end(e);
+    e->ops->handle_locally(e);
 }
 
 static void follow_view(struct relay *r)
 {
-    const char *leader = r->view->role == GROUP_LEADER ? "" : r->view->leader;
+    const char *leader = r->view->role == MASTER_LEADER ? "" : r->view->leader;
     struct grpc_channel *former = r->grpc;
 
     if (strcmp(leader, r->leader) == 0 && (leader[0] == '\0' || addr_same_host(r->leader_at.host, r->view->leader_at.host)))
@@ -203,7 +203,7 @@ static void on_timer(void *arg)
         loop_timer_set(&r->timer, RETRY_MS);
 }
 
-int relay_new(struct loop *loop, const struct group_view *view, struct relay **out)
+int relay_new(struct loop *loop, const struct raft_view *view, struct relay **out)
 {
     struct relay *r = calloc(1, sizeof *r);
 

@@ -11,18 +11,18 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "master/group/group.h"
+#include "master/raft/raft_cluster.h"
 #include "net/sys/loop.h"
 
 /* How long an errand looks for a leader, from its first setback on. */
 #define RELAY_WAIT_MS 3000u
-#define RELAY_ERRANDS_MAX 16384u
+#define RELAY_TASKS_MAX 16384u
 /* Of requests and answers that errands hold. */
 #define RELAY_BYTES_MAX (256u << 20)
-#define RELAY_WHY_MAX (GROUP_TEXT_MAX + 128u)
+#define RELAY_WHY_MAX   (RAFT_TEXT_MAX + 128u)
 
 /* Who answers a request, and what becomes of it when the leader goes. */
-enum answered_by {
+enum handled_by {
     BY_ANY,           /* the master that is asked */
     BY_LEADER_IF_ANY, /* a lookup that this master can answer in part: it does so at the first setback */
     BY_LEADER_FIRST,  /* a lookup of what it does not know: it says so itself when no leader is found */
@@ -31,48 +31,48 @@ enum answered_by {
     BY_LEADER_ONCE,   /* sent again only when it is certain that nothing was done */
 };
 
-enum errand_failure {
-    ERRAND_NO_LEADER,
-    ERRAND_TOO_MANY,
-    ERRAND_IN_DOUBT, /* BY_LEADER_ONCE: it may have been carried out */
+enum relay_task_failure {
+    RELAY_NO_LEADER,
+    RELAY_TOO_MANY,
+    RELAY_IN_DOUBT, /* BY_LEADER_ONCE: it may have been carried out */
 };
 
-struct errand;
+struct relay_task;
 
-struct errand_ops {
-    /* Starts the call to relay->leader_at, which ends with errand_end() or errand_setback(), never inside.  0 or DFS_E*. */
-    int (*send)(struct errand *e, uint32_t deadline_ms);
+struct relay_task_ops {
+    /* Starts the call to relay->leader_at, which ends with relay_task_end() or relay_task_retry(), never inside.  0 or DFS_E*. */
+    int (*send)(struct relay_task *e, uint32_t deadline_ms);
     /* Drops that call; nothing is heard of it any more. */
-    void (*recall)(struct errand *e);
+    void (*recall)(struct relay_task *e);
     /* The errand has ended when one of these is called; they may free it.  BY_LEADER_IF_ANY and BY_LEADER_FIRST never fail. */
-    void (*answer_here)(struct errand *e);
-    void (*fail)(struct errand *e, enum errand_failure failure, const char *why);
+    void (*handle_locally)(struct relay_task *e);
+    void (*fail)(struct relay_task *e, enum relay_task_failure failure, const char *why);
 };
 
 /* Embedded. */
-struct errand {
+struct relay_task {
     struct relay *relay;
-    const struct errand_ops *ops;
-    enum answered_by by;
+    const struct relay_task_ops *ops;
+    enum handled_by by;
     uint64_t until_ms;  /* of looking for a leader; 0 = no setback yet */
     uint64_t recall_ms; /* while it is with a former leader */
     uint32_t sent_to, waited_after; /* leaders, by relay->changes */
     uint32_t leaders;               /* that have failed it */
     size_t held_bytes;
-    struct errands *in;
-    TAILQ_ENTRY(errand) entry;
+    struct relay_tasks *in;
+    TAILQ_ENTRY(relay_task) entry;
 };
-TAILQ_HEAD(errands, errand);
+TAILQ_HEAD(relay_tasks, relay_task);
 
 struct relay {
     struct loop *loop;
-    const struct group_view *view;
+    const struct raft_view *view;
     char leader[ADDR_TEXT_MAX]; /* that errands are sent to; "" = none, or this master */
     struct addr leader_at;
     uint32_t changes;          /* of these two */
     struct http_client *http;  /* made by the first errand that needs it */
     struct grpc_channel *grpc; /* the same, for each leader */
-    struct errands waiting, sent, with_former;
+    struct relay_tasks waiting, sent, with_former;
     struct loop_timer timer;
     bool stopping;
     uint32_t count;
@@ -81,7 +81,7 @@ struct relay {
 };
 
 /* view is borrowed for the relay's life.  DFS_ENOMEM. */
-int relay_new(struct loop *loop, const struct group_view *view, struct relay **out);
+int relay_new(struct loop *loop, const struct raft_view *view, struct relay **out);
 /* The view names another leader, or none.  Errands move in the next step of the loop. */
 void relay_leader_changed(struct relay *r);
 /* The master is stopping: no errand waits for a leader any more, and those that are sent have RELAY_WAIT_MS left. */
@@ -92,13 +92,13 @@ void relay_stop(struct relay *r);
 void relay_free(struct relay *r);
 
 /* by is not BY_ANY; bytes: what the errand holds of the request.  May call any of ops before it returns. */
-void errand_begin(struct relay *r, struct errand *e, const struct errand_ops *ops, enum answered_by by, size_t bytes);
+void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_task_ops *ops, enum handled_by by, size_t bytes);
 /* The errand now holds so many bytes.  False: RELAY_BYTES_MAX does not allow that. */
-bool errand_hold(struct errand *e, size_t bytes);
+bool relay_task_hold(struct relay_task *e, size_t bytes);
 /* Its call has ended without a leader's answer.  untouched: it is certain that nothing was done.  May call ops. */
-void errand_setback(struct errand *e, bool untouched);
+void relay_task_retry(struct relay_task *e, bool untouched);
 /* It is answered, or its client has gone. */
-void errand_end(struct errand *e);
+void relay_task_end(struct relay_task *e);
 
 /* Why no leader can be asked, in words that make clients of SeaweedFS come again.  Returns out. */
 const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX]);

@@ -14,9 +14,9 @@
 #define TERM_END (1ull << 62)
 
 struct sequencer {
-    struct group *group;
-    const struct agreed_ids *written;
-    struct agreed_ids wanted; /* while it leads */
+    struct raft_cluster *group;
+    const struct fsm_ids *written;
+    struct fsm_ids wanted; /* while it leads */
     enum { FOLLOWS, LEADS, STOPPED } role;
     enum { IDLE, WRITING, PAUSING } writer;
     struct loop_timer timer; /* ends the pause */
@@ -26,20 +26,20 @@ struct sequencer {
     bool far_told;
     /* for the next write; for the one under way; whose write has ended, being called */
     struct sequencer_waiter *waiting, *in_write, *answered;
-    char trouble[GROUP_TEXT_MAX];
+    char trouble[RAFT_TEXT_MAX];
 };
 
-static const struct agreed_ids *latest(const struct sequencer *s)
+static const struct fsm_ids *latest(const struct sequencer *s)
 {
     return s->role == LEADS ? &s->wanted : s->written;
 }
 
 /* ---- writing ---- */
 
-static bool covers(const struct agreed_ids *have, const struct agreed_ids *want)
+static bool covers(const struct fsm_ids *have, const struct fsm_ids *want)
 {
-    return have->key_ceiling >= want->key_ceiling && have->max_volume_id >= want->max_volume_id &&
-           have->term_base >= want->term_base && have->servers == want->servers && have->unsure == want->unsure &&
+    return have->key_high_water >= want->key_high_water && have->max_volume_id >= want->max_volume_id &&
+           have->term_base >= want->term_base && have->servers == want->servers && have->unconfirmed == want->unconfirmed &&
            have->open == want->open && strcmp(have->cluster_id, want->cluster_id) == 0;
 }
 
@@ -84,7 +84,7 @@ static void pause_writing(struct sequencer *s, const char *why)
     loop_timer_set(&s->timer, SEQUENCER_RETRY_MS);
 }
 
-static group_done_fn on_written;
+static raft_done_fn on_written;
 
 /* Who waits on a master that does not lead is refused by the group. */
 static void start_write(struct sequencer *s)
@@ -94,7 +94,7 @@ static void start_write(struct sequencer *s)
     s->writer = WRITING;
     s->in_write = s->waiting;
     s->waiting = NULL;
-    if (group_propose(s->group, &(struct entry){.op = ENTRY_KEYS, .ids = *latest(s)}, on_written, s) != 0)
+    if (raft_cluster_propose(s->group, &(struct entry){.op = ENTRY_KEYS, .ids = *latest(s)}, on_written, s) != 0)
         pause_writing(s, dfs_err_text(DFS_ENOMEM));
 }
 
@@ -125,27 +125,27 @@ static void on_pause_over(void *arg)
 }
 
 /* By a block, but never down, and never past the end. */
-static void raise_ceiling(struct sequencer *s, uint64_t at_least)
+static void raise_high_water(struct sequencer *s, uint64_t at_least)
 {
-    uint64_t base = s->wanted.key_ceiling > at_least ? s->wanted.key_ceiling : at_least;
+    uint64_t base = s->wanted.key_high_water > at_least ? s->wanted.key_high_water : at_least;
 
     if (base < SEQUENCER_KEY_END - SEQUENCER_BLOCK)
         base += SEQUENCER_BLOCK;
     else if (base < SEQUENCER_KEY_END)
         base = SEQUENCER_KEY_END;
-    s->wanted.key_ceiling = base;
+    s->wanted.key_high_water = base;
 }
 
 /* ---- start, leadership, end ---- */
 
-int sequencer_new(struct group *group, struct loop *loop, struct sequencer **out)
+int sequencer_new(struct raft_cluster *group, struct loop *loop, struct sequencer **out)
 {
     struct sequencer *s = calloc(1, sizeof *s);
 
     if (s == NULL)
         return DFS_ENOMEM;
     s->group = group;
-    s->written = &group_agreed(group)->ids;
+    s->written = &raft_cluster_fsm(group)->ids;
     loop_timer_init(&s->timer, loop, on_pause_over, s);
     *out = s;
     return 0;
@@ -165,8 +165,8 @@ void sequencer_lead(struct sequencer *s)
     s->role = LEADS;
     s->wanted = *s->written;
     /* Keys start at the old ceiling; the new one is on the disk before the first is handed out. */
-    s->next_key = s->wanted.key_ceiling;
-    raise_ceiling(s, 0);
+    s->next_key = s->wanted.key_high_water;
+    raise_high_water(s, 0);
     sequencer_saw_key(s, s->seen_key);
     start_write(s);
 }
@@ -196,19 +196,19 @@ int sequencer_keys(struct sequencer *s, uint64_t count, uint64_t *first)
         return s->role == STOPPED ? DFS_ECANCELLED : DFS_ESTALE;
     if (count == 0 || s->next_key > SEQUENCER_KEY_END - count)
         return count == 0 ? DFS_EINVAL : DFS_ENOSPC;
-    if (s->next_key + count > s->written->key_ceiling) {
+    if (s->next_key + count > s->written->key_high_water) {
         if (s->writer == PAUSING)
             return DFS_EUNAVAILABLE;
-        if (s->wanted.key_ceiling < s->next_key + count)
-            raise_ceiling(s, s->next_key + count);
+        if (s->wanted.key_high_water < s->next_key + count)
+            raise_high_water(s, s->next_key + count);
         start_write(s);
         return DFS_EAGAIN;
     }
     *first = s->next_key;
     s->next_key += count;
-    left = s->written->key_ceiling - s->next_key;
-    if (left < SEQUENCER_BLOCK / 2 && s->wanted.key_ceiling - s->next_key < SEQUENCER_BLOCK) {
-        raise_ceiling(s, 0);
+    left = s->written->key_high_water - s->next_key;
+    if (left < SEQUENCER_BLOCK / 2 && s->wanted.key_high_water - s->next_key < SEQUENCER_BLOCK) {
+        raise_high_water(s, 0);
         start_write(s);
     }
     return 0;
@@ -254,8 +254,8 @@ uint32_t sequencer_volume_id(struct sequencer *s, struct sequencer_waiter *w)
 static void skip_to_key(struct sequencer *s, uint64_t next)
 {
     s->next_key = next;
-    if (s->wanted.key_ceiling < s->next_key + SEQUENCER_BLOCK / 2) {
-        raise_ceiling(s, s->next_key);
+    if (s->wanted.key_high_water < s->next_key + SEQUENCER_BLOCK / 2) {
+        raise_high_water(s, s->next_key);
         start_write(s);
     }
 }
@@ -267,7 +267,7 @@ void sequencer_saw_key(struct sequencer *s, uint64_t key)
     if (key > s->seen_key)
         s->seen_key = key;
     if (s->role == LEADS && key >= s->next_key)
-        skip_to_key(s, key + 1 + (key < SEQUENCER_KEY_END - 2 * CAUTION_KEY_SKIP ? CAUTION_KEY_SKIP : 0));
+        skip_to_key(s, key + 1 + (key < SEQUENCER_KEY_END - 2 * MARGIN_KEY_SKIP ? MARGIN_KEY_SKIP : 0));
 }
 
 bool sequencer_key_overtaken(const struct sequencer *s, uint64_t key)
@@ -292,8 +292,8 @@ void sequencer_saw_volume(struct sequencer *s, uint32_t volume_id)
         return;
     }
     s->wanted.max_volume_id = volume_id;
-    if (s->wanted.unsure && volume_id < UINT32_MAX - CAUTION_VOLUME_SKIP)
-        s->wanted.max_volume_id += CAUTION_VOLUME_SKIP;
+    if (s->wanted.unconfirmed && volume_id < UINT32_MAX - MARGIN_VOLUME_SKIP)
+        s->wanted.max_volume_id += MARGIN_VOLUME_SKIP;
     start_write(s);
 }
 
@@ -301,24 +301,25 @@ bool sequencer_doubt(struct sequencer *s, uint32_t known_volume_id)
 {
     if (sequencer_missed_volume(s, known_volume_id))
         s->wanted.max_volume_id = known_volume_id;
-    else if (s->role != LEADS || s->wanted.unsure)
+    else if (s->role != LEADS || s->wanted.unconfirmed)
         return false;
-    caution_apply(&s->wanted);
-    s->seen_key = s->wanted.key_ceiling - 1;
-    skip_to_key(s, s->wanted.key_ceiling);
+    safety_margin_apply(&s->wanted);
+    s->seen_key = s->wanted.key_high_water - 1;
+    skip_to_key(s, s->wanted.key_high_water);
     log_warning("volume servers know more of the cluster than the master's state: it is new (folders of SeaweedFS are taken over), "
-                "or was lost, or is an old one.  So that nothing is given out twice, " CAUTION_TEXT, s->next_key);
+                "or was lost, or is an old one.  So that nothing is given out twice, " MARGIN_TEXT,
+                s->next_key);
     return true;
 }
 
 uint64_t sequencer_term(const struct sequencer *s)
 {
-    return s->written->term_base + group_view(s->group)->term;
+    return s->written->term_base + raft_view(s->group)->term;
 }
 
 void sequencer_saw_term(struct sequencer *s, uint64_t term)
 {
-    uint64_t of_log = group_view(s->group)->term;
+    uint64_t of_log = raft_view(s->group)->term;
 
     if (s->role != LEADS || term >= TERM_END || term <= s->wanted.term_base + of_log)
         return;
@@ -330,7 +331,7 @@ void sequencer_saw_term(struct sequencer *s, uint64_t term)
 
 bool sequencer_join(struct sequencer *s, const char *cluster_id)
 {
-    const struct agreed_ids *ids = latest(s);
+    const struct fsm_ids *ids = latest(s);
     bool ours = strcmp(ids->cluster_id, cluster_id) == 0;
 
     if (!ids->open && ids->cluster_id[0] != '\0')

@@ -17,8 +17,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/group/caution.h"
-#include "master/group/group.h"
+#include "master/raft/raft_cluster.h"
+#include "master/raft/safety_margin.h"
 
 /* Keys in one step of the ceiling. */
 #define SEQUENCER_BLOCK 100000u
@@ -37,12 +37,12 @@ struct sequencer;
 
 /* Someone who waits for the state to be on the disk; embedded. */
 struct sequencer_waiter {
-    void (*fn)(struct sequencer_waiter *w, int rc); /* on the loop, once; rc as for group_done_fn */
+    void (*fn)(struct sequencer_waiter *w, int rc); /* on the loop, once; rc as for raft_done_fn */
     struct sequencer_waiter *next;
 };
 
 /* It does not lead yet.  The group is borrowed.  DFS_ENOMEM. */
-int sequencer_new(struct group *group, struct loop *loop, struct sequencer **out);
+int sequencer_new(struct raft_cluster *raft, struct loop *loop, struct sequencer **out);
 void sequencer_free(struct sequencer *s);
 
 /* This master has begun to lead. */
@@ -64,7 +64,7 @@ void sequencer_wait(struct sequencer *s, struct sequencer_waiter *w);
 /* Forget a waiter, called back or not. */
 void sequencer_unwait(struct sequencer *s, struct sequencer_waiter *w);
 /* The loop has ended: who waits is called with DFS_ECANCELLED, and from here on there are no keys, no ids and no writes.
- * sequencer_free() may follow after group_stop(). */
+ * sequencer_free() may follow after raft_cluster_stop(). */
 void sequencer_stop(struct sequencer *s);
 
 /* A volume server reports keys and volumes that exist, all of them again and again: never hand those out. */
@@ -79,7 +79,7 @@ bool sequencer_key_overtaken(const struct sequencer *s, uint64_t key);
 /* How many volume servers are up; remembered so that a restarted master knows for whom to wait before it makes volumes. */
 void sequencer_set_servers(struct sequencer *s, uint32_t servers);
 /* After a damage nobody knows how many there were: whoever comes in time is waited for. */
-#define SEQUENCER_SERVERS_UNKNOWN CAUTION_SERVERS_UNKNOWN
+#define SEQUENCER_SERVERS_UNKNOWN MARGIN_SERVERS_UNKNOWN
 uint32_t sequencer_servers(const struct sequencer *s);
 
 /* The state is missing or older than the cluster: servers have volumes and there was no state, or they know of greater volume ids

@@ -76,7 +76,7 @@ def all_steps(root, build, asan, tsan):
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')])]
     s += [Step('lint/clang-tidy', ['make', '--no-print-directory', 'tidy-quick'], {'MAKEFLAGS': ''}, 'slow')]
     s += binary_steps(root, build, '', {}, 'unit')
-    s += [Step('model/' + name, [os.path.join(root, build, 'tests/model', name)]) for name in ('founding', 'alone', 'replicas')]
+    s += [Step('model/' + name, [os.path.join(root, build, 'tests/model', name)]) for name in ('bootstrap', 'alone', 'replicas')]
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
     s += integration_steps(root, os.path.join(root, build, 'dfs'), '', {}, 'full')

@@ -27,7 +27,7 @@ static bool is_whole_or_meant_to_go(struct trash_client *a, struct holdings volu
 }
 
 /* files: NULL = all.  The holdings of a server follow one another. */
-static bool purge_everywhere(struct trash_client *a, struct holdings volume, const struct past_list *files)
+static bool purge_everywhere(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
     bool done = true;
 
@@ -58,18 +58,18 @@ static void purge_volume(struct trash_client *a, struct holdings volume)
         printf("Volume %u: all that was deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
 }
 
-static void tell(struct trash_client *a, struct holdings volume, const struct past *file, struct past_list versions)
+static void tell(struct trash_client *a, struct holdings volume, const struct file_version *file, struct version_list versions)
 {
     uint64_t count = 0, last_ns = UINT64_MAX;
     bool live = false;
 
     for (size_t i = 0; i < versions.count; i++) {
-        const struct past *p = &versions.v[i];
+        const struct file_version *p = &versions.v[i];
 
         if (p->cookie != file->cookie)
             continue;
-        live |= p->kind == PAST_LIVE;
-        count += p->kind == PAST_DEAD && p->written_ns != last_ns;
+        live |= p->kind == VERSION_LIVE;
+        count += p->kind == VERSION_DEAD && p->written_ns != last_ns;
         last_ns = p->written_ns;
     }
     bool chunk = CONTAINER_OF(a, struct purging, trash_client)->at_chunks;
@@ -84,27 +84,27 @@ static void tell(struct trash_client *a, struct holdings volume, const struct pa
            phrase_count(count, "past version", "past versions").text, verb(a), remark);
 }
 
-static void purge_files(struct trash_client *a, struct holdings volume, const struct past_list *files)
+static void purge_files(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
-    struct past_list all = {0};
+    struct version_list all = {0};
 
     if (trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
         for (size_t i = 0; i < files->count; i++)
-            tell(a, volume, &files->v[i], past_of_key(&all, files->v[i].key));
+            tell(a, volume, &files->v[i], version_list_of_key(&all, files->v[i].key));
     free(all.v);
 }
 
-static void find_chunks(struct trash_client *a, struct holdings volume, const struct past_list *files)
+static void find_chunks(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
     struct fids *chunks = &CONTAINER_OF(a, struct purging, trash_client)->chunks;
-    struct past_list all = {0};
+    struct version_list all = {0};
 
     (void)trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all);
     for (size_t i = 0; i < all.count; i++) {
-        const struct past *p = &all.v[i];
-        struct past_list named = past_of_key(files, p->key);
+        const struct file_version *p = &all.v[i];
+        struct version_list named = version_list_of_key(files, p->key);
 
-        if (p->kind != PAST_DEAD || named.count == 0 || named.v->cookie != p->cookie)
+        if (p->kind != VERSION_DEAD || named.count == 0 || named.v->cookie != p->cookie)
             continue;
         int rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, p, chunks);
         if (rc != 0 && rc != DFS_ECORRUPT)

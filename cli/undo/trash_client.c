@@ -30,7 +30,7 @@ static int call(struct trash_client *a, struct grpc_sync_call ask, int (*take)(v
 }
 
 int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__AtticRequest q,
-               const struct past_list *rows, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
+               const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
 {
     struct grpc_sync_call ask = {.to = &h->server->addr,
                                  .path = path,
@@ -42,11 +42,11 @@ int trash_call(struct trash_client *a, const struct holding *h, const char *path
 
     q.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&dfs_pb__attic_request__descriptor);
     q.volume_id = h->volume_id;
-    q.rows = (ProtobufCBinaryData){count * PAST_ROW_BYTES, calloc(count + 1, PAST_ROW_BYTES)};
+    q.rows = (ProtobufCBinaryData){count * VERSION_ENTRY_BYTES, calloc(count + 1, VERSION_ENTRY_BYTES)};
     if (q.rows.data == NULL)
         return DFS_ENOMEM;
     for (size_t i = 0; i < count; i++)
-        past_encode(&rows->v[i], q.rows.data + i * PAST_ROW_BYTES);
+        file_version_encode(&rows->v[i], q.rows.data + i * VERSION_ENTRY_BYTES);
     int rc = call(a, ask, take, arg);
     free(q.rows.data);
     return rc;
@@ -56,11 +56,11 @@ static int take_rows(void *list, const ProtobufCMessage *answer)
 {
     const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)answer;
 
-    return past_each_row(bytes_of(m->data.data, m->data.len), past_add, list);
+    return file_version_each(bytes_of(m->data.data, m->data.len), version_list_add, list);
 }
 
-bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct past_list *keys,
-                         struct past_list *all)
+bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct version_list *keys,
+                         struct version_list *all)
 {
     const char *why = "no server that is up has a whole copy of it and knows of undo";
     int rc = DFS_ENOVOLUME;
@@ -73,13 +73,13 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
         h->versions.count = 0;
         rc = trash_call(a, h, ATTIC_SERVICE "List", q, keys, take_rows, &h->versions);
         why = rc != 0 ? a->why : "there are too many versions for one run";
-        past_sort(&h->versions);
+        version_list_sort(&h->versions);
         for (size_t i = 0; i < h->versions.count && rc == 0; i++)
-            rc = past_add(all, &h->versions.v[i]);
+            rc = version_list_add(all, &h->versions.v[i]);
         if (rc != 0)
             break;
     }
-    past_sort(all);
+    version_list_sort(all);
     if (rc != 0)
         TRASH_FAIL(a, "cannot look into volume %u: %s", volume.first->volume_id, why);
     return rc == 0;
@@ -106,17 +106,17 @@ static int take_chunks(void *fids, const ProtobufCMessage *answer)
 }
 
 int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__AtticRequest q,
-                       const struct past *p, struct fids *chunks)
+                       const struct file_version *p, struct fids *chunks)
 {
     int rc = DFS_ECORRUPT;
 
     HOLDINGS_EACH(h, volume) {
-        struct past_list own = past_of_key(&h->versions, p->key);
+        struct version_list own = version_list_of_key(&h->versions, p->key);
 
         for (size_t i = 0; i < own.count && rc == DFS_ECORRUPT; i++)
-            if (own.v[i].kind == PAST_DEAD && own.v[i].written_ns == p->written_ns)
-                rc = trash_call(a, h, path, q, &(struct past_list){.v = &own.v[i], .count = 1}, chunks != NULL ? take_chunks : NULL,
-                                chunks);
+            if (own.v[i].kind == VERSION_DEAD && own.v[i].written_ns == p->written_ns)
+                rc = trash_call(a, h, path, q, &(struct version_list){.v = &own.v[i], .count = 1},
+                                chunks != NULL ? take_chunks : NULL, chunks);
     }
     return rc;
 }
@@ -159,7 +159,7 @@ static void forget_versions(struct holdings volume)
 {
     HOLDINGS_EACH(h, volume) {
         free(h->versions.v);
-        h->versions = (struct past_list){0};
+        h->versions = (struct version_list){0};
     }
 }
 
@@ -187,8 +187,8 @@ static int by_fid(const void *a, const void *b)
 }
 
 /* fn gets holdings of its own: it may have been called for the chunks of a file in the same volume. */
-static int visit(struct trash_client *a, struct holdings volume, const struct past_list *files,
-                 void (*fn)(struct trash_client *a, struct holdings volume, const struct past_list *files))
+static int visit(struct trash_client *a, struct holdings volume, const struct version_list *files,
+                 void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files))
 {
     if (volume.first == NULL)
         return DFS_ENOVOLUME;
@@ -197,7 +197,7 @@ static int visit(struct trash_client *a, struct holdings volume, const struct pa
         return DFS_ENOMEM;
     HOLDINGS_EACH(h, volume) {
         *end = *h;
-        end++->versions = (struct past_list){0};
+        end++->versions = (struct version_list){0};
     }
     fn(a, (struct holdings){own, end}, files);
     forget_versions((struct holdings){own, end});
@@ -206,18 +206,19 @@ static int visit(struct trash_client *a, struct holdings volume, const struct pa
 }
 
 void trash_each_volume_of(struct trash_client *a, struct fids files,
-                          void (*fn)(struct trash_client *a, struct holdings volume, const struct past_list *files))
+                          void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files))
 {
     if (files.count > 0)
         qsort(files.v, files.count, sizeof *files.v, by_fid);
     for (size_t i = 0; i < files.count;) {
         uint32_t id = files.v[i].volume_id;
-        struct past_list keys = {0};
+        struct version_list keys = {0};
         int rc = 0;
 
         for (; i < files.count && files.v[i].volume_id == id && keys.count < FILES_IN_A_CALL; i++)
             if (rc == 0 && (i == 0 || by_fid(&files.v[i], &files.v[i - 1]) != 0))
-                rc = past_add(&keys, &(struct past){.key = files.v[i].key, .cookie = files.v[i].cookie, .kind = PAST_DEAD});
+                rc = version_list_add(
+                    &keys, &(struct file_version){.key = files.v[i].key, .cookie = files.v[i].cookie, .kind = VERSION_DEAD});
         if (rc == 0 && keys.count > 0) /* no keys would mean all */
             rc = visit(a, holdings_of(a, id), &keys, fn);
         if (rc != 0)
@@ -226,7 +227,7 @@ void trash_each_volume_of(struct trash_client *a, struct fids files,
     }
 }
 
-struct fid_text trash_fid(struct holdings volume, const struct past *p)
+struct fid_text trash_fid(struct holdings volume, const struct file_version *p)
 {
     struct fid_text words;
 

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "cli/admin/tool_run.h"
-#include "net/cluster/past.h"
+#include "net/cluster/file_version.h"
 #include "net/grpc/grpc_caller.h"
 #include "net/pb/attic.pb-c.h"
 
@@ -23,7 +23,7 @@ struct holding {
     bool served, member;
     bool legacy; /* served by a program that has no attic */
     uint64_t dropped_ns, newest_ns, digest, files;
-    struct past_list versions; /* of the last trash_list_versions(), sorted */
+    struct version_list versions; /* of the last trash_list_versions(), sorted */
 };
 
 /* All of one volume; none if first == end. */
@@ -64,17 +64,17 @@ int trash_client_close(struct trash_client *a);
 bool trash_each_chosen(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume));
 /* Calls fn for each volume of the files, with their keys and cookies as a sorted list; for very many files several times. */
 void trash_each_volume_of(struct trash_client *a, struct fids files,
-                          void (*fn)(struct trash_client *a, struct holdings volume, const struct past_list *files));
+                          void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files));
 
 /* A call about that holding; rows and take may be NULL.  Errors of grpc_caller.h, worded in a->why. */
 int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__AtticRequest q,
-               const struct past_list *rows, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg);
+               const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg);
 /* Asks the members, and adds what they say to `all`, sorted.  False: one has failed or there is none, which has been said. */
-bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct past_list *keys,
-                         struct past_list *all);
+bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct version_list *keys,
+                         struct version_list *all);
 /* A call about a dead version of the last list, to one member after the other that has it.  chunks may be NULL; it is added to. */
 int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__AtticRequest q,
-                       const struct past *p, struct fids *chunks);
+                       const struct file_version *p, struct fids *chunks);
 /* /vol/sets of one volume, to be freed; NULL where the master keeps no sets. */
 json_t *trash_replica_set(struct trash_client *a, uint32_t volume_id);
 /* Whether that server is not up, and drained by what trash_replica_set() said. */
@@ -84,6 +84,6 @@ struct fid_text {
     char text[FID_TEXT_MAX];
 };
 /* The file id of a version in that volume. */
-struct fid_text trash_fid(struct holdings volume, const struct past *p);
+struct fid_text trash_fid(struct holdings volume, const struct file_version *p);
 
 #endif

@@ -35,27 +35,28 @@ static struct undoing *undoing_of(struct trash_client *a)
 /* ---- files ---- */
 
 struct choice {
-    const struct past *live, *dead;
+    const struct file_version *live, *dead;
 };
 
-static bool same_content(const struct past *a, const struct past *b)
+static bool same_content(const struct file_version *a, const struct file_version *b)
 {
     return a != NULL && b != NULL && a->cookie == b->cookie && a->size == b->size && a->checksum == b->checksum;
 }
 
 /* Of the versions of one key: the first that has died since then, or without a time the last that differs from the live one.  Of
  * the rows of one write the first counts, so one member's word that it was refused is enough.  named may be NULL. */
-static struct choice choose(struct past_list versions, const struct past *named, uint64_t since_ns)
+static struct choice choose(struct version_list versions, const struct file_version *named, uint64_t since_ns)
 {
     struct choice c = {NULL, NULL};
 
     for (size_t i = 0; i < versions.count; i++)
-        if (versions.v[i].kind == PAST_LIVE)
+        if (versions.v[i].kind == VERSION_LIVE)
             c.live = &versions.v[i];
     for (size_t i = 0; i < versions.count; i++) {
-        const struct past *p = &versions.v[i];
+        const struct file_version *p = &versions.v[i];
 
-        if (p->kind != PAST_DEAD || (i > 0 && p[-1].written_ns == p->written_ns) || (named != NULL && named->cookie != p->cookie))
+        if (p->kind != VERSION_DEAD || (i > 0 && p[-1].written_ns == p->written_ns) ||
+            (named != NULL && named->cookie != p->cookie))
             continue;
         if (since_ns != 0 ? c.dead == NULL && p->died_ns >= since_ns : !same_content(p, c.live))
             c.dead = p;
@@ -89,13 +90,13 @@ static bool restore(struct trash_client *a, struct holdings volume, struct choic
     return false;
 }
 
-static void undo_chunks(struct trash_client *a, struct holdings volume, const struct past_list *chunks)
+static void undo_chunks(struct trash_client *a, struct holdings volume, const struct version_list *chunks)
 {
-    struct past_list all = {0};
+    struct version_list all = {0};
     bool ok = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, chunks, &all);
 
     for (size_t i = 0; i < chunks->count && ok; i++) {
-        struct choice c = choose(past_of_key(&all, chunks->v[i].key), &chunks->v[i], 0);
+        struct choice c = choose(version_list_of_key(&all, chunks->v[i].key), &chunks->v[i], 0);
 
         if (c.live == NULL && c.dead == NULL)
             TRASH_FAIL(a, "the chunk %s is not kept", trash_fid(volume, &chunks->v[i]).text);
@@ -105,7 +106,7 @@ static void undo_chunks(struct trash_client *a, struct holdings volume, const st
 }
 
 /* A manifest comes back after its chunks, or not at all. */
-static bool bring_chunks(struct trash_client *a, struct holdings volume, const struct past *dead)
+static bool bring_chunks(struct trash_client *a, struct holdings volume, const struct file_version *dead)
 {
     struct fids chunks = {0};
     int before = a->status, rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, dead, &chunks);
@@ -134,13 +135,13 @@ static void undo_file(struct trash_client *a, struct holdings volume, struct cho
         printf("; it went at %s.\n", phrase_time(c.dead->died_ns / NS_PER_S).text);
 }
 
-static void undo_named(struct trash_client *a, struct holdings volume, const struct past_list *files)
+static void undo_named(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
-    struct past_list all = {0};
+    struct version_list all = {0};
     bool listed = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, files, &all);
 
     for (size_t i = 0; i < files->count && listed; i++) {
-        struct choice c = choose(past_of_key(&all, files->v[i].key), &files->v[i], undoing_of(a)->since_ns);
+        struct choice c = choose(version_list_of_key(&all, files->v[i].key), &files->v[i], undoing_of(a)->since_ns);
 
         if (c.dead == NULL)
             TRASH_FAIL(a, "%s: %s", trash_fid(volume, &files->v[i]).text,
@@ -155,11 +156,11 @@ static void undo_named(struct trash_client *a, struct holdings volume, const str
 /* All ages are asked for: a copy that was away takes a version's death for later than it was, and only its sister knows better. */
 static void undo_recent(struct trash_client *a, struct holdings volume)
 {
-    struct past_list all = {0};
+    struct version_list all = {0};
     bool listed = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, NULL, &all);
 
     for (size_t i = 0; i < all.count && listed;) {
-        struct past_list versions = past_of_key(&all, all.v[i].key);
+        struct version_list versions = version_list_of_key(&all, all.v[i].key);
 
         undo_file(a, volume, choose(versions, NULL, undoing_of(a)->since_ns));
         i += versions.count;

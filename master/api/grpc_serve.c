@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/leadership.h"
+#include "master/master.h"
 #include "needle/err.h"
 
 struct master_server *master_of_call(struct grpc_call *call)
@@ -41,7 +41,7 @@ static const struct leader_method *method_of(const struct grpc_call *call)
     return (const struct leader_method *)grpc_call_method(call)->ops;
 }
 
-void leader_method_pass_on(struct grpc_call *call, struct bytes message)
+void leader_method_forward(struct grpc_call *call, struct bytes message)
 {
     const struct leader_method *method = method_of(call);
     struct relay_message m = {call, message, method->by, method->front.on_half_close != NULL, method->ops->on_message};
@@ -56,7 +56,7 @@ void leader_method_message(struct grpc_call *call, struct bytes message)
     else if (master_leads(master_of_call(call)))
         method_of(call)->ops->on_message(call, message);
     else
-        leader_method_pass_on(call, message);
+        leader_method_forward(call, message);
 }
 
 void leader_method_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -120,6 +120,6 @@ void pending_done(void *arg, int rc, const char *why)
         return;
     }
     grpc_call_set_user(p->call, NULL);
-    leader_method_pass_on(p->call, bytes_of(p->message, p->message_bytes));
+    leader_method_forward(p->call, bytes_of(p->message, p->message_bytes));
     free(p);
 }

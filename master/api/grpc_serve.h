@@ -22,7 +22,7 @@ void grpc_request_free(void *request);
 struct leader_method {
     struct grpc_call_ops front;
     const struct grpc_call_ops *ops; /* get messages only while this master leads, and the call has no user */
-    enum answered_by by;
+    enum handled_by by;
 };
 /* For the table of methods.  half_close: of a stream, else NULL. */
 #define LEADER_OPS(ops, by, half_close) \
@@ -32,7 +32,7 @@ struct leader_method {
 void leader_method_message(struct grpc_call *call, struct bytes message);
 void leader_method_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
 /* For a message that this master has taken and cannot answer, since it leads no more.  The call has no user. */
-void leader_method_pass_on(struct grpc_call *call, struct bytes message);
+void leader_method_forward(struct grpc_call *call, struct bytes message);
 
 /* ---- calls of such methods that wait for a job or for the group ---- */
 
@@ -53,7 +53,7 @@ void pending_closed(struct grpc_call *call, enum grpc_status status, struct byte
 void pending_free(struct pending_call *p);
 /* GRPC_OK answers with a message that has no fields. */
 void pending_finish(struct pending_call *p, enum grpc_status status, const char *why);
-/* A group_done_fn for p: finishes by rc, or with DFS_ESTALE passes the call on to the next leader. */
+/* A raft_done_fn for p: finishes by rc, or with DFS_ESTALE passes the call on to the next leader. */
 void pending_done(void *arg, int rc, const char *why);
 
 #endif

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/leadership.h"
 #include "master/master.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -80,7 +79,7 @@ static void send_leader(struct subscriber *s)
     MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
     MasterPb__VolumeLocation l = MASTER_PB__VOLUME_LOCATION__INIT;
 
-    l.leader = (char *)(uintptr_t)group_view(s->master->group)->leader;
+    l.leader = (char *)(uintptr_t)raft_view(s->master->raft)->leader;
     resp.volume_location = &l;
     send_to(s, &resp.base);
 }
@@ -197,7 +196,7 @@ static void greet(struct subscriber *s)
 {
     s->greeted = true;
     send_leader(s);
-    if (!master_leads(s->master) && group_view(s->master->group)->leader[0] != '\0') {
+    if (!master_leads(s->master) && raft_view(s->master->raft)->leader[0] != '\0') {
         grpc_call_finish(s->call, GRPC_OK, NULL);
         return;
     }
@@ -320,7 +319,7 @@ void keep_connected_location(struct master_server *m, const struct data_node *n,
 
 void keep_connected_leader_changed(struct master_server *m)
 {
-    if (group_view(m->group)->leader[0] == '\0')
+    if (raft_view(m->raft)->leader[0] == '\0')
         return;
     for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
         if (s->greeted)

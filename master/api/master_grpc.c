@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/assign/refusal.h"
+#include "master/assign/assign_error.h"
 #include "master/lookup.h"
-#include "master/sets/attend.h"
+#include "master/sets/session.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -59,7 +59,7 @@ static void answer_assign(struct grpc_assign *g, int rc)
     char fid[FID_TEXT_MAX], token[JWT_TEXT_MAX];
 
     if (rc != 0) {
-        struct refusal r = refusal_of(&g->assign, rc);
+        struct assign_error r = assign_error_of(&g->assign, rc);
 
         resp.error = g->assign.reason;
         if (g->streamed)
@@ -113,7 +113,7 @@ static void on_assigned(struct assign *a, int rc)
     } else if (g->last) {
         relay_grpc(a->master->relay, &(struct relay_message){g->call, message, BY_LEADER, false, on_last_assign});
     } else {
-        leader_method_pass_on(g->call, message);
+        leader_method_forward(g->call, message);
     }
     free_assign(g);
 }
@@ -278,12 +278,12 @@ static void on_lookup(struct grpc_call *call, struct bytes message)
 {
     MasterPb__LookupVolumeRequest *req = grpc_request(call, &master_pb__lookup_volume_request__descriptor, message);
     struct master_server *m = master_of_call(call);
-    enum answered_by all = BY_ANY;
+    enum handled_by all = BY_ANY;
 
     if (req == NULL)
         return;
     for (size_t i = 0; i < req->n_volume_or_file_ids && i < LOOKUP_IDS_MAX; i++) {
-        enum answered_by by = lookup_answered_by(m, bytes_str(req->volume_or_file_ids[i]));
+        enum handled_by by = lookup_handled_by(m, bytes_str(req->volume_or_file_ids[i]));
 
         all = by > all ? by : all;
     }
@@ -305,7 +305,7 @@ static void on_configuration(struct grpc_call *call, struct bytes message)
     (void)message;
     replica_placement_format(m->default_placement, rp);
     resp.default_replication = rp;
-    resp.leader = (char *)(uintptr_t)group_view(m->group)->leader;
+    resp.leader = (char *)(uintptr_t)raft_view(m->raft)->leader;
     resp.volume_size_limit_m_b = (uint32_t)(m->options.volume_size_limit_bytes >> 20);
     resp.volume_preallocate = m->options.volume_preallocate;
     grpc_call_reply(call, &resp.base);

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "master/api/master_grpc.h"
-#include "master/assign/refusal.h"
+#include "master/assign/assign_error.h"
 #include "master/lookup.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
@@ -23,7 +23,7 @@ static void on_list_cluster_nodes(struct grpc_call *call, struct bytes message)
     grpc_request_free(req);
 }
 
-static unsigned copies_of(const struct master_server *m, const char *replication)
+static unsigned replicas_of(const struct master_server *m, const char *replication)
 {
     struct replica_placement rp = m->default_placement;
 
@@ -56,7 +56,7 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
     resp.file_count = usage.files;
     free_bytes = resp.total_size > cluster.all_bytes ? resp.total_size - cluster.all_bytes : 0;
     resp.logical_used_size = usage.bytes;
-    resp.logical_total_size = usage.bytes + free_bytes / copies_of(m, req->replication);
+    resp.logical_total_size = usage.bytes + free_bytes / replicas_of(m, req->replication);
     grpc_call_reply(call, &resp.base);
     grpc_request_free(req);
 }
@@ -434,7 +434,7 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
     a->ttl = bytes_str(req->ttl);
     a->disk = bytes_str(req->disk_type);
     a->grows = true;
-    g.filter = a->filter = (struct place_filter){bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)};
+    g.filter = a->filter = (struct placement_filter){bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)};
     rc = assign_layout(a, &g.layout);
     if (rc == 0 && volume_growth_active(g.layout)) {
         rc = DFS_EBUSY;

@@ -8,13 +8,13 @@
 static void on_list(struct grpc_call *call, struct bytes message)
 {
     MasterPb__RaftListClusterServersResponse resp = MASTER_PB__RAFT_LIST_CLUSTER_SERVERS_RESPONSE__INIT;
-    MasterPb__RaftListClusterServersResponse__ClusterServers servers[GROUP_MEMBERS_MAX], *list[GROUP_MEMBERS_MAX];
-    const struct group_view *v = group_view(master_of_call(call)->group);
-    struct master_name names[GROUP_MEMBERS_MAX];
+    MasterPb__RaftListClusterServersResponse__ClusterServers servers[RAFT_MEMBERS_MAX], *list[RAFT_MEMBERS_MAX];
+    const struct raft_view *v = raft_view(master_of_call(call)->raft);
+    struct master_name names[RAFT_MEMBERS_MAX];
 
     (void)message;
     for (uint32_t i = 0; i < v->member_count; i++) {
-        const struct group_member *member = &v->members[i];
+        const struct raft_member *member = &v->members[i];
 
         names[i] = master_name(member->address);
         master_pb__raft_list_cluster_servers_response__cluster_servers__init(&servers[i]);
@@ -29,13 +29,13 @@ static void on_list(struct grpc_call *call, struct bytes message)
     grpc_call_reply(call, &resp.base);
 }
 
-typedef int group_change_fn(struct group *g, const char *address, group_done_fn *done, void *arg);
+typedef int raft_view_fn(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg);
 
-static void start_change(struct grpc_call *call, struct bytes message, group_change_fn *change, const char *address,
-                         group_done_fn *done)
+static void start_change(struct grpc_call *call, struct bytes message, raft_view_fn *change, const char *address,
+                         raft_done_fn *done)
 {
     struct pending_call *p = pending_new(call, message);
-    int rc = p != NULL ? change(p->master->group, address, done, p) : 0;
+    int rc = p != NULL ? change(p->master->raft, address, done, p) : 0;
 
     if (rc != 0)
         pending_done(p, rc, dfs_err_text(rc));
@@ -47,22 +47,22 @@ static void on_add(struct grpc_call *call, struct bytes message)
     MasterPb__RaftAddServerRequest *req = grpc_request(call, &master_pb__raft_add_server_request__descriptor, message);
 
     if (req != NULL)
-        start_change(call, message, group_add, req->id[0] != '\0' ? req->id : req->address, pending_done);
+        start_change(call, message, raft_cluster_add, req->id[0] != '\0' ? req->id : req->address, pending_done);
     grpc_request_free(req);
 }
 
 static void on_remove(struct grpc_call *call, struct bytes message)
 {
     MasterPb__RaftRemoveServerRequest *req = grpc_request(call, &master_pb__raft_remove_server_request__descriptor, message);
-    const struct group_member *member;
+    const struct raft_member *member;
 
     if (req == NULL)
         return;
-    member = member_named(group_view(master_of_call(call)->group), req->id);
+    member = member_named(raft_view(master_of_call(call)->raft), req->id);
     if (member != NULL && member->up && !req->force)
         grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "master %s is running: stop it first, or say force", req->id);
     else
-        start_change(call, message, group_remove, req->id, pending_done);
+        start_change(call, message, raft_cluster_remove, req->id, pending_done);
     grpc_request_free(req);
 }
 
@@ -76,7 +76,7 @@ static void on_transferred(void *arg, int rc, const char *why)
         pending_done(p, rc, why);
         return;
     }
-    leader = master_name(group_view(p->master->group)->leader);
+    leader = master_name(raft_view(p->master->raft)->leader);
     resp.previous_leader = p->master->self;
     resp.new_leader = leader.text;
     grpc_call_reply(p->call, &resp.base);
@@ -89,7 +89,7 @@ static void on_transfer(struct grpc_call *call, struct bytes message)
         grpc_request(call, &master_pb__raft_leadership_transfer_request__descriptor, message);
 
     if (req != NULL)
-        start_change(call, message, group_transfer, req->target_id[0] != '\0' ? req->target_id : req->target_address,
+        start_change(call, message, raft_cluster_transfer, req->target_id[0] != '\0' ? req->target_id : req->target_address,
                      on_transferred);
     grpc_request_free(req);
 }

@@ -7,12 +7,12 @@
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
 #include "master/assign/assign.h"
-#include "master/assign/refusal.h"
+#include "master/assign/assign_error.h"
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
-#include "master/leadership.h"
 #include "master/lookup.h"
+#include "master/master.h"
 #include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -47,13 +47,13 @@ static void run_dir_status(struct master_req *q)
 
 static void run_vol_status(struct master_req *q)
 {
-    struct place_filter f = {http_params_get(&q->params, "dataCenter"), http_params_get(&q->params, "rack"),
-                             http_params_get(&q->params, "dataNode")};
+    struct placement_filter f = {http_params_get(&q->params, "dataCenter"), http_params_get(&q->params, "rack"),
+                                 http_params_get(&q->params, "dataNode")};
     uint64_t copies = 0;
     struct jsonw w;
 
     for (const struct data_node *n = q->master->topology.nodes; n != NULL; n = n->next)
-        copies += place_filter_match(&f, n) ? n->volume_count : 0;
+        copies += placement_filter_match(&f, n) ? n->volume_count : 0;
     if (copies > VOL_STATUS_COPIES_MAX) {
         http_reply_error(q->http, 406, "%llu volumes are too many for one answer (%u): ask for a dataCenter, a rack or a dataNode",
                          (unsigned long long)copies, VOL_STATUS_COPIES_MAX);
@@ -75,7 +75,7 @@ static void run_vol_sets(struct master_req *q)
         return;
     }
     jsonw_init(&w, master_req_pretty(q));
-    listing_json(q->master->keeper, first, one.n != 0 ? first : UINT32_MAX, &w);
+    listing_json(q->master->controller, first, one.n != 0 ? first : UINT32_MAX, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -106,7 +106,7 @@ static void run_collection_info(struct master_req *q)
     }
     rc = collection_find(q->master, name, text);
     if (rc == DFS_EAGAIN) {
-        master_reply_refused(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, text);
+        master_reply_rejected(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, text);
         return;
     }
     if (rc == DFS_EUNAVAILABLE) {
@@ -132,8 +132,8 @@ static void run_cluster_healthz(struct master_req *q)
 {
     char why[RELAY_WHY_MAX];
 
-    if (group_view(q->master->group)->leader[0] == '\0')
-        master_reply_refused(q, 503, "leader", "%s", relay_why_not(q->master->relay, why));
+    if (raft_view(q->master->raft)->leader[0] == '\0')
+        master_reply_rejected(q, 503, "leader", "%s", relay_why_not(q->master->relay, why));
     else
         run_healthz(q);
 }
@@ -141,11 +141,11 @@ static void run_cluster_healthz(struct master_req *q)
 /* For load balancers and rolling restarts. */
 static void run_readyz(struct master_req *q)
 {
-    const struct group_view *v = group_view(q->master->group);
+    const struct raft_view *v = raft_view(q->master->raft);
     char text[FINDINGS_BRIEF_MAX];
 
-    if (v->role != GROUP_LEADER && v->role != GROUP_FOLLOWER)
-        master_reply_refused(q, 503, "member", "this master takes part in no group: %s", v->trouble);
+    if (v->role != MASTER_LEADER && v->role != MASTER_FOLLOWER)
+        master_reply_rejected(q, 503, "member", "this master takes part in no group: %s", v->trouble);
     else if (v->leader[0] == '\0' || q->master->draining)
         run_cluster_healthz(q);
     else
@@ -246,7 +246,7 @@ static void on_grown(struct job_waiter *w, int rc, const char *why)
     if (rc == 0)
         reply_grown(q);
     else if (rc == DFS_ESTALE)
-        master_reply_refused(q, 502, "leader", GROWTH_IN_DOUBT);
+        master_reply_rejected(q, 502, "leader", GROWTH_IN_DOUBT);
     else
         http_reply_error(q->http, 500, "%s", why);
     http_req_drop(q->http);
@@ -308,7 +308,7 @@ static void on_vacuumed(struct job_waiter *w, int rc, const char *why)
     if (rc == 0)
         run_dir_status(q);
     else if (rc == DFS_ESTALE)
-        master_req_pass_on(q, q->route->by);
+        master_req_forward(q, q->route->by);
     else
         http_reply_error(q->http, http_status_from_err(rc), "%s", why);
     http_req_drop(q->http);
@@ -370,7 +370,7 @@ static void run_collection_delete(struct master_req *q)
     if (rc == DFS_ENOTFOUND || rc == DFS_EINVAL)
         http_reply_error(q->http, 400, "collection %.100s does not exist", name.p);
     else if (rc == DFS_EAGAIN)
-        master_reply_refused(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, name.p);
+        master_reply_rejected(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, name.p);
     else if (rc == DFS_EUNAVAILABLE)
         refuse_as_offline(q, name.p);
     else
@@ -389,10 +389,10 @@ static const struct master_route routes[] = {
     {"/vol/sets", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
     {"/vol/grow", PERM_ADMIN, 0, BY_LEADER_ONCE, run_grow},
     {"/vol/vacuum", PERM_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
-    {"/vol/repair", PERM_ADMIN, 0, BY_LEADER, copies_repair},
-    {"/vol/balance", PERM_ADMIN, 0, BY_LEADER, copies_balance},
-    {"/vol/drain", PERM_ADMIN, 0, BY_LEADER, copies_drain},
-    {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, copies_accept},
+    {"/vol/repair", PERM_ADMIN, 0, BY_LEADER, master_repair},
+    {"/vol/balance", PERM_ADMIN, 0, BY_LEADER, master_balance},
+    {"/vol/drain", PERM_ADMIN, 0, BY_LEADER, master_drain},
+    {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
     {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
     {"/delete", PERM_DELETE, 0, BY_LEADER_ONCE, batch_delete},
@@ -476,7 +476,7 @@ static bool admitted(struct http_req *r, const struct master_route *route)
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 
-    q.has_issued_key = q.client.p != NULL && cluster_key_is_in(group_agreed(m->group)->ids.cluster_key, &r->head);
+    q.has_issued_key = q.client.p != NULL && cluster_key_is_in(raft_cluster_fsm(m->raft)->ids.cluster_key, &r->head);
     return gate_admits(&m->gate, r, &q);
 }
 
@@ -591,7 +591,7 @@ static void on_end(struct http_req *r)
     struct master_req *q = r->user;
     int rc;
 
-    if (q == NULL || r->replied || q->passed_on)
+    if (q == NULL || r->replied || q->forwarded)
         return;
     if (q->submit == NULL && !gate_admits_form(&q->master->gate, r, q->form_read))
         return;
@@ -614,9 +614,9 @@ static void on_end(struct http_req *r)
     else if (is_ours_to_answer(q))
         q->route->run(q);
     else if (q->route->run == master_assign)
-        master_assign_pass_on(q);
+        master_assign_forward(q);
     else
-        master_req_pass_on(q, q->route->by);
+        master_req_forward(q, q->route->by);
 }
 
 static void on_close(struct http_req *r)

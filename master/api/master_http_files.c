@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "master/api/master_req.h"
-#include "master/assign/refusal.h"
-#include "master/leadership.h"
+#include "master/assign/assign_error.h"
 #include "master/lookup.h"
+#include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
@@ -89,12 +89,12 @@ static void reply_assign(struct master_req *q)
 
 void master_reply_unassigned(struct master_req *q, int rc)
 {
-    struct refusal r = refusal_of(&q->assign, rc);
+    struct assign_error r = assign_error_of(&q->assign, rc);
 
     if (rc == DFS_ESTALE)
-        master_req_pass_on(q, q->route->by);
+        master_req_forward(q, q->route->by);
     else
-        master_reply_refused(q, q->assign.http_status, r.word, "%s", q->assign.reason);
+        master_reply_rejected(q, q->assign.http_status, r.word, "%s", q->assign.reason);
 }
 
 static void finish_assign(struct master_req *q, int rc)
@@ -162,11 +162,11 @@ void master_assign(struct master_req *q)
 /* ---- lookups ---- */
 
 /* Once: a lookup that comes back is answered with what this master knows. */
-static bool passes_on(struct master_req *q, enum answered_by by)
+static bool passes_on(struct master_req *q, enum handled_by by)
 {
-    if (by == BY_ANY || q->passed_on)
+    if (by == BY_ANY || q->forwarded)
         return false;
-    master_req_pass_on(q, by);
+    master_req_forward(q, by);
     return true;
 }
 
@@ -206,7 +206,7 @@ void master_lookup(struct master_req *q)
 
     if (text.n == 0)
         text = file;
-    if (passes_on(q, lookup_answered_by(q->master, text)))
+    if (passes_on(q, lookup_handled_by(q->master, text)))
         return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
@@ -236,7 +236,7 @@ static void each_volume_id(struct master_req *q, void (*fn)(struct master_req *q
 
 static void note_who_answers(struct master_req *q, struct bytes text, void *arg)
 {
-    enum answered_by *all = arg, by = lookup_answered_by(q->master, text);
+    enum handled_by *all = arg, by = lookup_handled_by(q->master, text);
 
     if (by > *all)
         *all = by;
@@ -250,7 +250,7 @@ static void put_lookup(struct master_req *q, struct bytes text, void *arg)
 
 void master_batch_lookup(struct master_req *q)
 {
-    enum answered_by by = BY_ANY;
+    enum handled_by by = BY_ANY;
     struct jsonw w;
 
     each_volume_id(q, note_who_answers, &by);
@@ -276,12 +276,12 @@ static void redirect(struct master_req *q, struct bytes path)
     if (rc == DFS_EINVAL) {
         http_reply_text(q->http, 404, "404 page not found\n");
     } else if (rc == DFS_EAGAIN) {
-        master_reply_refused(q, 503, master_leads(q->master) ? "starting" : "leader", "volume id %u: %s", id,
-                             lookup_why_unsure(q->master, why));
+        master_reply_rejected(q, 503, master_leads(q->master) ? "starting" : "leader", "volume id %u: %s", id,
+                              lookup_why_unsure(q->master, why));
     } else if (rc == DFS_EUNAVAILABLE) {
-        master_reply_refused(q, 503, "away", "volume id %u: " LOOKUP_AWAY, id);
+        master_reply_rejected(q, 503, "away", "volume id %u: " LOOKUP_AWAY, id);
     } else if (rc != 0) {
-        master_reply_refused(q, 404, "volume", "volume id %u not found", id);
+        master_reply_rejected(q, 404, "volume", "volume id %u not found", id);
     } else {
         const struct data_node *n = v->replicas[rand_below(topo_volume_named(v))].node;
 
@@ -311,6 +311,6 @@ void master_redirect(struct master_req *q)
 {
     struct bytes path = master_req_file(q);
 
-    if (!passes_on(q, lookup_answered_by(q->master, path)))
+    if (!passes_on(q, lookup_handled_by(q->master, path)))
         redirect(q, path);
 }

@@ -24,7 +24,7 @@ void master_reply_json(struct master_req *q, int status, struct jsonw *w)
     jsonw_release(w);
 }
 
-void master_reply_refused(struct master_req *q, int status, const char *word, const char *fmt, ...)
+void master_reply_rejected(struct master_req *q, int status, const char *word, const char *fmt, ...)
 {
     char text[ASSIGN_REASON_MAX];
     va_list ap;
@@ -38,18 +38,18 @@ void master_reply_refused(struct master_req *q, int status, const char *word, co
     http_reply_error_body(q->http, status, bytes_of(text, n < 0 ? 0 : (size_t)n < sizeof text ? (size_t)n : sizeof text - 1));
 }
 
-static void answer_here(struct http_req *r)
+static void handle_locally(struct http_req *r)
 {
     struct master_req *q = r->user;
 
     q->route->run(q);
 }
 
-void master_req_pass_on(struct master_req *q, enum answered_by by)
+void master_req_forward(struct master_req *q, enum handled_by by)
 {
-    const char *key = group_agreed(q->master->group)->ids.cluster_key;
+    const char *key = raft_cluster_fsm(q->master->raft)->ids.cluster_key;
     bool is_form = q->body == &q->form_read;
 
-    q->passed_on = true;
-    relay_http(q->master->relay, &(struct relay_request){q->http, by, key, q->body, q->body_count, answer_here, is_form});
+    q->forwarded = true;
+    relay_http(q->master->relay, &(struct relay_request){q->http, by, key, q->body, q->body_count, handle_locally, is_form});
 }

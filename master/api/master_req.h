@@ -10,7 +10,7 @@ struct master_route {
     const char *path;
     enum permission permission;
     unsigned flags;
-    enum answered_by by; /* a lookup is BY_ANY, and passes on what this master does not know */
+    enum handled_by by; /* a lookup is BY_ANY, and passes on what this master does not know */
     void (*run)(struct master_req *q);
 };
 
@@ -23,7 +23,7 @@ struct master_req {
     struct bytes form_read;
     const struct bytes *body; /* the form or the upload, once it is whole; else NULL */
     uint32_t body_count;
-    bool passed_on;
+    bool forwarded;
     struct assign assign;
     struct job_waiter job_wait;
     struct volume_layout *grow_layout;
@@ -36,10 +36,10 @@ bool master_req_pretty(const struct master_req *q);
 /* Answers with the document, and releases it. */
 void master_reply_json(struct master_req *q, int status, struct jsonw *w);
 /* {"error": "..."} with the precise reason as one word in X-Dfs-Reason. */
-void master_reply_refused(struct master_req *q, int status, const char *word, const char *fmt, ...)
+void master_reply_rejected(struct master_req *q, int status, const char *word, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
 /* Has the leader answer.  route->run() is called if this master is to answer after all. */
-void master_req_pass_on(struct master_req *q, enum answered_by by);
+void master_req_forward(struct master_req *q, enum handled_by by);
 
 /* ---- master_http_files.c ---- */
 /* The assign parameters of a request. */
@@ -59,14 +59,14 @@ void master_redirect(struct master_req *q);
 
 /* ---- copies_http.c ---- */
 /* /vol/repair, /vol/balance, /vol/drain and /vol/accept, on the leader. */
-void copies_repair(struct master_req *q);
-void copies_balance(struct master_req *q);
-void copies_drain(struct master_req *q);
-void copies_accept(struct master_req *q);
+void master_repair(struct master_req *q);
+void master_balance(struct master_req *q);
+void master_drain(struct master_req *q);
+void master_accept(struct master_req *q);
 
 /* ---- relay_assign.c ---- */
-/* master_req_pass_on() for /dir/assign. */
-void master_assign_pass_on(struct master_req *q);
+/* master_req_forward() for /dir/assign. */
+void master_assign_forward(struct master_req *q);
 
 /* ---- submit.c ---- */
 /* POST /submit: assign, then hand the body on to the volume server.  The handler's steps; submit_whole() sets q->body, or answers

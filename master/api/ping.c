@@ -10,7 +10,7 @@
 
 #include "master/api/master_grpc.h"
 #include "master/health/raft_findings.h"
-#include "master/leadership.h"
+#include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -94,7 +94,7 @@ static void on_looked_up(struct work *w)
 
 static int start_to_master(struct ping *p, struct master_server *m)
 {
-    const struct group_member *member = member_named(group_view(m->group), p->target);
+    const struct raft_member *member = member_named(raft_view(m->raft), p->target);
 
     if (member == NULL || addr_parse(bytes_str(member->address), &p->master_at) != 0)
         return DFS_ENOTFOUND;

@@ -12,22 +12,22 @@
 
 #define REQUEST_BYTES_MAX 1024u
 
-struct assign_errand {
-    struct errand errand;
+struct assign_task {
+    struct relay_task relay_task;
     struct master_req *req;
     struct grpc_call *call;
 };
 
 static void on_answer(struct grpc_call *call, struct bytes message)
 {
-    struct assign_errand *s = grpc_call_user(call);
+    struct assign_task *s = grpc_call_user(call);
     MasterPb__AssignResponse *r = s != NULL ? (void *)grpc_unpack(&master_pb__assign_response__descriptor, message) : NULL;
 
     if (r == NULL)
         return;
     if (r->location != NULL) {
         grpc_call_set_user(call, NULL);
-        errand_end(&s->errand);
+        relay_task_end(&s->relay_task);
         master_reply_assigned(s->req, bytes_str(r->fid), r->location->url, r->location->public_url, r->count);
         http_req_drop(s->req->http);
     }
@@ -36,12 +36,12 @@ static void on_answer(struct grpc_call *call, struct bytes message)
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
-    struct assign_errand *s = grpc_call_user(call);
+    struct assign_task *s = grpc_call_user(call);
 
     (void)status;
     (void)message;
     if (s != NULL)
-        errand_setback(&s->errand, false);
+        relay_task_retry(&s->relay_task, false);
 }
 
 /* Values of parameters end with a zero. */
@@ -50,10 +50,10 @@ static char *text_of(struct bytes value)
     return (char *)(uintptr_t)(value.n != 0 ? value.p : "");
 }
 
-static int send_errand(struct errand *e, uint32_t deadline_ms)
+static int send_task(struct relay_task *e, uint32_t deadline_ms)
 {
     static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_closed};
-    struct assign_errand *s = CONTAINER_OF(e, struct assign_errand, errand);
+    struct assign_task *s = CONTAINER_OF(e, struct assign_task, relay_task);
     const struct assign *a = &s->req->assign;
     MasterPb__AssignRequest req = MASTER_PB__ASSIGN_REQUEST__INIT;
     uint8_t marked[RELAY_MARK_BYTES + REQUEST_BYTES_MAX] = RELAY_MARK;
@@ -75,19 +75,19 @@ static int send_errand(struct errand *e, uint32_t deadline_ms)
     return relay_grpc_call(e->relay, &call, &s->call);
 }
 
-static void recall(struct errand *e)
+static void recall(struct relay_task *e)
 {
-    struct grpc_call *call = CONTAINER_OF(e, struct assign_errand, errand)->call;
+    struct grpc_call *call = CONTAINER_OF(e, struct assign_task, relay_task)->call;
 
     grpc_call_set_user(call, NULL);
     grpc_call_cancel(call);
 }
 
-static void pass_on_by_http(struct errand *e)
+static void pass_on_by_http(struct relay_task *e)
 {
-    struct master_req *q = CONTAINER_OF(e, struct assign_errand, errand)->req;
+    struct master_req *q = CONTAINER_OF(e, struct assign_task, relay_task)->req;
 
-    master_req_pass_on(q, q->route->by);
+    master_req_forward(q, q->route->by);
     http_req_drop(q->http);
 }
 
@@ -98,16 +98,16 @@ static bool may_share(const struct master_req *q)
            http_params_get(&q->params, "preallocate").n == 0 && http_params_get(&q->params, "writableVolumeCount").n == 0;
 }
 
-void master_assign_pass_on(struct master_req *q)
+void master_assign_forward(struct master_req *q)
 {
-    static const struct errand_ops ops = {.send = send_errand, .recall = recall, .answer_here = pass_on_by_http};
-    struct assign_errand *s = may_share(q) ? http_req_alloc(q->http, sizeof *s) : NULL;
+    static const struct relay_task_ops ops = {.send = send_task, .recall = recall, .handle_locally = pass_on_by_http};
+    struct assign_task *s = may_share(q) ? http_req_alloc(q->http, sizeof *s) : NULL;
 
     if (s == NULL) {
-        master_req_pass_on(q, q->route->by);
+        master_req_forward(q, q->route->by);
     } else if (master_req_assign(q) == 0) {
         s->req = q;
         http_req_hold(q->http);
-        errand_begin(q->master->relay, &s->errand, &ops, BY_LEADER_IF_ANY, 0);
+        relay_task_begin(q->master->relay, &s->relay_task, &ops, BY_LEADER_IF_ANY, 0);
     }
 }

@@ -5,16 +5,16 @@
 #include <string.h>
 
 #include "master/api/grpc_serve.h"
-#include "master/group/group.h"
 #include "master/master.h"
+#include "master/raft/raft_cluster.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
 /* What a master that does not lead says to a request with RELAY_MARK; no method has another use for it. */
 #define SENT_BACK GRPC_ABORTED
 
-struct grpc_errand {
-    struct errand errand;
+struct grpc_task {
+    struct relay_task relay_task;
     struct relay_message request;
     struct grpc_call *to_leader;
     /* For an errand that may stay with a former leader, whose shared channel is closed. */
@@ -23,12 +23,12 @@ struct grpc_errand {
     char marked[];
 };
 
-static struct grpc_errand *grpc_errand_of(struct errand *e)
+static struct grpc_task *grpc_task_of(struct relay_task *e)
 {
-    return CONTAINER_OF(e, struct grpc_errand, errand);
+    return CONTAINER_OF(e, struct grpc_task, relay_task);
 }
 
-static void forget_leader(struct grpc_errand *g)
+static void forget_leader(struct grpc_task *g)
 {
     if (g->to_leader != NULL)
         grpc_call_set_user(g->to_leader, NULL);
@@ -45,11 +45,11 @@ static void give_back(struct grpc_call *call)
     grpc_call_resume(call);
 }
 
-static void end_answered(struct grpc_errand *g)
+static void end_answered(struct grpc_task *g)
 {
     give_back(g->request.call);
     forget_leader(g);
-    errand_end(&g->errand);
+    relay_task_end(&g->relay_task);
     free(g);
 }
 
@@ -57,7 +57,7 @@ static void end_answered(struct grpc_errand *g)
 
 static void on_answer(struct grpc_call *call, struct bytes message)
 {
-    struct grpc_errand *g = grpc_call_user(call);
+    struct grpc_task *g = grpc_call_user(call);
 
     if (g == NULL)
         return;
@@ -70,7 +70,7 @@ static void on_answer(struct grpc_call *call, struct bytes message)
 
 static void on_leader_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
-    struct grpc_errand *g = grpc_call_user(call);
+    struct grpc_task *g = grpc_call_user(call);
     bool untouched;
 
     if (g == NULL)
@@ -82,12 +82,12 @@ static void on_leader_closed(struct grpc_call *call, enum grpc_status status, st
     }
     untouched = status == SENT_BACK || (g->own_channel != NULL && !g->connected);
     forget_leader(g);
-    errand_setback(&g->errand, untouched);
+    relay_task_retry(&g->relay_task, untouched);
 }
 
 static void on_connected(void *arg, struct grpc_channel *ch)
 {
-    struct grpc_errand *g = arg;
+    struct grpc_task *g = arg;
 
     (void)ch;
     g->connected = true;
@@ -105,20 +105,20 @@ int relay_grpc_call(struct relay *r, const struct relay_call *c, struct grpc_cal
                              c->user, c->deadline_ms, out);
 }
 
-static void recall(struct errand *e)
+static void recall(struct relay_task *e)
 {
-    struct grpc_errand *g = grpc_errand_of(e);
+    struct grpc_task *g = grpc_task_of(e);
 
     if (g->to_leader != NULL)
         grpc_call_cancel(g->to_leader);
     forget_leader(g);
 }
 
-static int send_errand(struct errand *e, uint32_t deadline_ms)
+static int send_task(struct relay_task *e, uint32_t deadline_ms)
 {
     static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_leader_closed};
     static const struct grpc_channel_ops own_ops = {.on_up = on_connected};
-    struct grpc_errand *g = grpc_errand_of(e);
+    struct grpc_task *g = grpc_task_of(e);
     struct relay_call call = {.path = grpc_call_path(g->request.call), .deadline_ms = deadline_ms, .ops = &ops, .user = g};
     int rc = 0;
 
@@ -126,7 +126,7 @@ static int send_errand(struct errand *e, uint32_t deadline_ms)
     if (e->by == BY_LEADER_LONG || e->by == BY_LEADER_ONCE)
         rc = grpc_channel_new(e->relay->loop, &e->relay->leader_at, &own_ops, g, &g->own_channel);
     if (g->own_channel != NULL) /* all calls that have PERM_ADMIN_ALLOWLISTED are among these */
-        grpc_channel_set_issued_key(g->own_channel, group_agreed(master_of_call(g->request.call)->group)->ids.cluster_key);
+        grpc_channel_set_issued_key(g->own_channel, raft_cluster_fsm(master_of_call(g->request.call)->raft)->ids.cluster_key);
     call.channel = g->own_channel;
     call.marked = bytes_of(g->marked, RELAY_MARK_BYTES + g->request.message.n);
     if (rc == 0)
@@ -138,20 +138,20 @@ static int send_errand(struct errand *e, uint32_t deadline_ms)
 
 /* ---- the client's call ---- */
 
-static void answer_here(struct errand *e)
+static void handle_locally(struct relay_task *e)
 {
-    struct grpc_errand *g = grpc_errand_of(e);
+    struct grpc_task *g = grpc_task_of(e);
 
     give_back(g->request.call);
-    g->request.answer_here(g->request.call, g->request.message);
+    g->request.handle_locally(g->request.call, g->request.message);
     free(g);
 }
 
-static void fail(struct errand *e, enum errand_failure failure, const char *why)
+static void fail(struct relay_task *e, enum relay_task_failure failure, const char *why)
 {
     static const enum grpc_status statuses[] = {
-        [ERRAND_NO_LEADER] = GRPC_UNAVAILABLE, [ERRAND_TOO_MANY] = GRPC_RESOURCE_EXHAUSTED, [ERRAND_IN_DOUBT] = GRPC_UNKNOWN};
-    struct grpc_errand *g = grpc_errand_of(e);
+        [RELAY_NO_LEADER] = GRPC_UNAVAILABLE, [RELAY_TOO_MANY] = GRPC_RESOURCE_EXHAUSTED, [RELAY_IN_DOUBT] = GRPC_UNKNOWN};
+    struct grpc_task *g = grpc_task_of(e);
 
     grpc_call_finish(g->request.call, statuses[failure], "%s", why);
     give_back(g->request.call);
@@ -160,20 +160,20 @@ static void fail(struct errand *e, enum errand_failure failure, const char *why)
 
 static void on_client_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
-    struct grpc_errand *g = grpc_call_user(call);
+    struct grpc_task *g = grpc_call_user(call);
 
     (void)status;
     (void)message;
-    recall(&g->errand);
-    errand_end(&g->errand);
+    recall(&g->relay_task);
+    relay_task_end(&g->relay_task);
     free(g);
 }
 
 void relay_grpc(struct relay *r, const struct relay_message *m)
 {
-    static const struct errand_ops ops = {send_errand, recall, answer_here, fail};
+    static const struct relay_task_ops ops = {send_task, recall, handle_locally, fail};
     static const struct grpc_call_ops paused_ops = {.on_closed = on_client_closed};
-    struct grpc_errand *g;
+    struct grpc_task *g;
 
     if (m->message.n >= RELAY_MARK_BYTES && memcmp(m->message.p, RELAY_MARK, RELAY_MARK_BYTES) == 0) {
         grpc_call_finish(m->call, SENT_BACK, "this master does not lead");
@@ -184,7 +184,7 @@ void relay_grpc(struct relay *r, const struct relay_message *m)
         grpc_call_finish(m->call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
-    *g = (struct grpc_errand){.request = *m};
+    *g = (struct grpc_task){.request = *m};
     memcpy(g->marked, RELAY_MARK, RELAY_MARK_BYTES);
     if (m->message.n != 0)
         memcpy(g->marked + RELAY_MARK_BYTES, m->message.p, m->message.n);
@@ -192,5 +192,5 @@ void relay_grpc(struct relay *r, const struct relay_message *m)
     grpc_call_pause(m->call); /* the answers on a stream keep the order of its messages */
     grpc_call_set_ops(m->call, &paused_ops);
     grpc_call_set_user(m->call, g);
-    errand_begin(r, &g->errand, &ops, m->by, m->message.n);
+    relay_task_begin(r, &g->relay_task, &ops, m->by, m->message.n);
 }

@@ -9,10 +9,10 @@
 struct relay_message {
     struct grpc_call *call; /* has no user; its ops hear nothing of it until the message is answered */
     struct bytes message;   /* copied */
-    enum answered_by by;
+    enum handled_by by;
     bool goes_on; /* a stream: the answer does not end the call */
     /* Called instead of an answer when this master has become the leader, or is to answer a lookup itself after all. */
-    void (*answer_here)(struct grpc_call *call, struct bytes message);
+    void (*handle_locally)(struct grpc_call *call, struct bytes message);
 };
 
 /* Sees to the answer, perhaps before it returns. */

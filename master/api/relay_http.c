@@ -13,8 +13,8 @@
 /* Each errand that is sent has a connection to itself, and an assign may wait there for a growth. */
 #define CONNECTIONS_MAX 1024u
 
-struct http_errand {
-    struct errand errand;
+struct http_task {
+    struct relay_task relay_task;
     struct relay_request request;
     struct http_call *call; /* NULL: none, or it is being recalled */
     bool sent_back;
@@ -22,9 +22,9 @@ struct http_errand {
     size_t answer_bytes, answer_length;
 };
 
-static struct http_errand *http_errand_of(struct errand *e)
+static struct http_task *http_task_of(struct relay_task *e)
 {
-    return CONTAINER_OF(e, struct http_errand, errand);
+    return CONTAINER_OF(e, struct http_task, relay_task);
 }
 
 static void refuse(struct http_req *http, int status, const char *word, const char *why)
@@ -41,7 +41,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
 {
     static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
                                        "X-Content-Type-Options"};
-    struct http_errand *h = arg;
+    struct http_task *h = arg;
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
     struct bytes token = http_header_get(head, "Authorization");
 
@@ -64,14 +64,14 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)
 {
-    struct http_errand *h = arg;
+    struct http_task *h = arg;
 
     (void)call;
     if (h->sent_back || in.n == 0)
         return 0;
     if (in.n > h->answer_length - h->answer_bytes) /* a master always says the length */
         return DFS_EPROTO;
-    if (h->answer == NULL && errand_hold(&h->errand, h->answer_length))
+    if (h->answer == NULL && relay_task_hold(&h->relay_task, h->answer_length))
         h->answer = malloc(h->answer_length);
     if (h->answer == NULL)
         return DFS_ENOMEM;
@@ -82,7 +82,7 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
-    struct http_errand *h = arg;
+    struct http_task *h = arg;
     bool recalled = h->call != call, answered = rc == 0 && !h->sent_back;
 
     (void)status;
@@ -94,10 +94,10 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     h->answer = NULL;
     h->call = NULL;
     if (answered || rc == DFS_ENOMEM) {
-        errand_end(&h->errand);
+        relay_task_end(&h->relay_task);
         http_req_drop(h->request.http);
     } else if (!recalled) {
-        errand_setback(&h->errand, h->sent_back || rc == DFS_EUNAVAILABLE);
+        relay_task_retry(&h->relay_task, h->sent_back || rc == DFS_EUNAVAILABLE);
     }
 }
 
@@ -168,10 +168,10 @@ static int open_client(struct relay *r)
     return http_client_new(&o, &r->http);
 }
 
-static int send_errand(struct errand *e, uint32_t deadline_ms)
+static int send_task(struct relay_task *e, uint32_t deadline_ms)
 {
     static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
-    struct http_errand *h = http_errand_of(e);
+    struct http_task *h = http_task_of(e);
     struct http_call_request call = {
         .addr = &e->relay->leader_at,
         .method = h->request.body != NULL ? HTTP_POST : HTTP_GET, /* no route that is passed on tells the others apart */
@@ -193,35 +193,35 @@ static int send_errand(struct errand *e, uint32_t deadline_ms)
     return http_call_start(e->relay->http, &call, &h->call);
 }
 
-static void recall(struct errand *e)
+static void recall(struct relay_task *e)
 {
-    struct http_errand *h = http_errand_of(e);
+    struct http_task *h = http_task_of(e);
     struct http_call *call = h->call;
 
     h->call = NULL;
     http_call_cancel(call);
 }
 
-static void answer_here(struct errand *e)
+static void handle_locally(struct relay_task *e)
 {
-    const struct relay_request *q = &http_errand_of(e)->request;
+    const struct relay_request *q = &http_task_of(e)->request;
 
-    q->answer_here(q->http);
+    q->handle_locally(q->http);
     http_req_drop(q->http);
 }
 
-static void fail(struct errand *e, enum errand_failure failure, const char *why)
+static void fail(struct relay_task *e, enum relay_task_failure failure, const char *why)
 {
-    struct http_req *http = http_errand_of(e)->request.http;
+    struct http_req *http = http_task_of(e)->request.http;
 
-    refuse(http, failure == ERRAND_IN_DOUBT ? 502 : 503, failure == ERRAND_TOO_MANY ? "busy" : "leader", why);
+    refuse(http, failure == RELAY_IN_DOUBT ? 502 : 503, failure == RELAY_TOO_MANY ? "busy" : "leader", why);
     http_req_drop(http);
 }
 
 void relay_http(struct relay *r, const struct relay_request *request)
 {
-    static const struct errand_ops ops = {send_errand, recall, answer_here, fail};
-    struct http_errand *h;
+    static const struct relay_task_ops ops = {send_task, recall, handle_locally, fail};
+    struct http_task *h;
 
     if (http_header_get(&request->http->head, RELAY_CLIENT_HEADER).p != NULL) {
         refuse(request->http, 503, "follower", "this master does not lead");
@@ -236,5 +236,5 @@ void relay_http(struct relay *r, const struct relay_request *request)
     }
     h->request = *request;
     http_req_hold(request->http);
-    errand_begin(r, &h->errand, &ops, request->by, 0);
+    relay_task_begin(r, &h->relay_task, &ops, request->by, 0);
 }

@@ -12,12 +12,12 @@
 /* Pointers are borrowed until the request is answered. */
 struct relay_request {
     struct http_req *http;
-    enum answered_by by;
+    enum handled_by by;
     const char *cluster_key; /* for which the leader believes RELAY_CLIENT_HEADER */
     const struct bytes *body;
     uint32_t body_count;
     /* Called instead of an answer when this master has become the leader, or is to answer a lookup itself after all. */
-    void (*answer_here)(struct http_req *http);
+    void (*handle_locally)(struct http_req *http);
     bool body_is_form; /* as in struct http_call_request */
 };
 

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/leadership.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -77,7 +76,7 @@ static uint8_t first_disk_type(const struct topology *t)
  * which that holds.  With `grows`, writable volumes do not count.  Mixed volumes come last, so their layout grows only while no
  * single type can hold a volume, and what it creates is mixed. */
 static uint8_t default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
-                                 const struct place_filter *f, bool grows)
+                                 const struct placement_filter *f, bool grows)
 {
     unsigned last = m->topology.disk_types.last;
 
@@ -109,9 +108,9 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         return rc;
     if (a->replication.n != 0 && replica_placement_parse(a->replication, &rp) != 0)
         return refuse(a, DFS_EINVAL, 406, "unexpected replication type: %.*s", BYTES_SHOWN(a->replication, 40));
-    if (replica_placement_copies(rp) > GROWTH_COPIES_MAX)
+    if (replica_placement_copies(rp) > GROWTH_REPLICAS_MAX)
         return refuse(a, DFS_EINVAL, 406, "replication asks for %u copies: at most %d", replica_placement_copies(rp),
-                      GROWTH_COPIES_MAX);
+                      GROWTH_REPLICAS_MAX);
     if (ttl_parse(a->ttl, &ttl) != 0)
         return refuse(a, DFS_EINVAL, 406, "ttl '%.*s' is not one of 1..255 with a unit m, h, d, w, M or y",
                       BYTES_SHOWN(a->ttl, 40));
@@ -128,7 +127,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
 }
 
 /* Names that exist, for the answer to one that does not. */
-static bool place_known(const struct master_server *m, struct bytes name, size_t field, char *known, size_t cap)
+static bool location_known(const struct master_server *m, struct bytes name, size_t field, char *known, size_t cap)
 {
     size_t n = 0;
 
@@ -146,22 +145,22 @@ static bool place_known(const struct master_server *m, struct bytes name, size_t
     return false;
 }
 
-static int check_places(struct assign *a)
+static int check_locations(struct assign *a)
 {
     static const struct {
         const char *what;
         size_t in_filter, in_node;
     } places[] = {
-        {"data center", offsetof(struct place_filter, data_center), offsetof(struct data_node, data_center)},
-        {"rack", offsetof(struct place_filter, rack), offsetof(struct data_node, rack)},
-        {"volume server", offsetof(struct place_filter, data_node), offsetof(struct data_node, url)},
+        {"data center", offsetof(struct placement_filter, data_center), offsetof(struct data_node, data_center)},
+        {"rack", offsetof(struct placement_filter, rack), offsetof(struct data_node, rack)},
+        {"volume server", offsetof(struct placement_filter, data_node), offsetof(struct data_node, url)},
     };
     char known[256];
 
     for (size_t i = 0; i < ARRAY_LEN(places); i++) {
         const struct bytes *name = (const struct bytes *)((const char *)&a->filter + places[i].in_filter);
 
-        if (name->n != 0 && !place_known(a->master, *name, places[i].in_node, known, sizeof known))
+        if (name->n != 0 && !location_known(a->master, *name, places[i].in_node, known, sizeof known))
             return refuse(a, DFS_ENOTFOUND, 400, "%s '%.*s' is not known; known: %s", places[i].what,
                           BYTES_SHOWN(*name, 60), known[0] != '\0' ? known : "none (no server is up)");
     }
@@ -323,7 +322,7 @@ static bool wants_more_disks(const struct assign *a, uint64_t now_ms)
 {
     struct volume_layout *l = a->layout;
 
-    if (!volume_layout_busy(l, now_ms) || !place_filter_empty(&a->filter))
+    if (!volume_layout_busy(l, now_ms) || !placement_filter_empty(&a->filter))
         return false;
     if (now_ms >= l->spread_until_ms) {
         l->spread = volume_growth_spread(&a->master->grower, l);
@@ -422,8 +421,8 @@ int assign_start(struct assign *a)
     a->keyed = false;
     a->rounds = a->held_rounds = 0;
     a->begin_ms = loop_now_ms(m->loop) + a->rest_ms;
-    if (rc == 0 && !place_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
-        rc = check_places(a);
+    if (rc == 0 && !placement_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
+        rc = check_locations(a);
     if (rc == 0 && m->waiting_count >= ASSIGN_WAITING_MAX)
         rc = refuse(a, DFS_EBUSY, 503, "%u assigns wait already", m->waiting_count);
     if (rc == 0)

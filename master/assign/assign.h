@@ -35,7 +35,7 @@ struct assign {
     struct master_server *master;
     uint64_t count; /* 0 = 1 */
     struct bytes collection, replication, ttl, disk;
-    struct place_filter filter;
+    struct placement_filter filter;
     bool grows; /* for assign_layout() alone: the caller creates volumes, so existing ones do not choose the disk type */
     uint64_t preallocate_bytes;
     uint32_t growth_count; /* volumes to grow when growing is needed; 0 = the usual */

@@ -3,15 +3,15 @@
 
 #include <stdlib.h>
 
-#include "master/assign/copy_calls.h"
+#include "master/assign/replica_calls.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
 #include "net/sys/log.h"
 
-struct plan_copy {
+struct plan_replica {
     struct plan *plan;
-    uint32_t place;
+    uint32_t location;
     bool untouched;
     bool taken_back; /* its server has answered that call */
 };
@@ -19,18 +19,18 @@ struct plan_copy {
 struct plan {
     LIST_ENTRY(plan) entry;
     struct plans *plans;
-    uint64_t reign; /* in which it is ours */
+    uint64_t leader_epoch; /* in which it is ours */
     enum { PLAN_GROWING, PLAN_INHERITED, PLAN_GIVEN_UP, PLAN_MADE } state;
     uint32_t volume_id, count;
     uint32_t pending; /* calls and proposals */
     uint32_t doublings;
     uint64_t since_ms, due_ms;
-    struct plan_copy copies[];
+    struct plan_replica replicas[];
 };
 
-void plans_init(struct plans *ps, struct group *group, struct jobs *jobs)
+void plans_init(struct plans *ps, struct raft_cluster *raft, struct jobs *jobs)
 {
-    *ps = (struct plans){.loop = jobs->loop, .jobs = jobs, .places = {.group = group, .topology = jobs->topology}};
+    *ps = (struct plans){.loop = jobs->loop, .jobs = jobs, .locations = {.raft = raft, .topology = jobs->topology}};
 }
 
 void plans_release(struct plans *ps)
@@ -40,12 +40,12 @@ void plans_release(struct plans *ps)
         free(p);
     }
     LIST_INIT(&ps->open);
-    places_clear(&ps->places);
+    locations_clear(&ps->locations);
 }
 
 bool plans_lead(const struct plans *ps)
 {
-    return group_view(ps->places.group)->reign != 0;
+    return raft_view(ps->locations.raft)->leader_epoch != 0;
 }
 
 static void let_settle(struct plan *p)
@@ -53,20 +53,20 @@ static void let_settle(struct plan *p)
     p->due_ms = loop_now_ms(p->plans->loop) + ((uint64_t)PLAN_SETTLE_MS << p->doublings);
 }
 
-static struct plan *plan_new(struct plans *ps, const struct agreed_plan *agreed)
+static struct plan *plan_new(struct plans *ps, const struct fsm_plan *fsm)
 {
-    struct plan *p = calloc(1, sizeof *p + agreed->count * sizeof p->copies[0]);
+    struct plan *p = calloc(1, sizeof *p + fsm->count * sizeof p->replicas[0]);
 
     if (p == NULL)
         return NULL;
     p->plans = ps;
-    p->reign = group_view(ps->places.group)->reign;
-    p->volume_id = agreed->volume_id;
-    p->count = agreed->count;
+    p->leader_epoch = raft_view(ps->locations.raft)->leader_epoch;
+    p->volume_id = fsm->volume_id;
+    p->count = fsm->count;
     p->since_ms = loop_now_ms(ps->loop);
     let_settle(p);
     for (uint32_t i = 0; i < p->count; i++)
-        p->copies[i] = (struct plan_copy){.plan = p, .place = agreed->places[i]};
+        p->replicas[i] = (struct plan_replica){.plan = p, .location = fsm->locations[i]};
     LIST_INSERT_HEAD(&ps->open, p, entry);
     return p;
 }
@@ -79,12 +79,12 @@ static void plan_free(struct plan *p)
 
 bool plan_is_ours(const struct plan *p)
 {
-    return plans_lead(p->plans) && group_view(p->plans->places.group)->reign == p->reign;
+    return plans_lead(p->plans) && raft_view(p->plans->locations.raft)->leader_epoch == p->leader_epoch;
 }
 
 static bool is_ours_to_close(const struct plan *p)
 {
-    return plan_is_ours(p) && agreed_plan(group_agreed(p->plans->places.group), p->volume_id) != NULL;
+    return plan_is_ours(p) && fsm_plan(raft_cluster_fsm(p->plans->locations.raft), p->volume_id) != NULL;
 }
 
 /* If it has failed, the plan is still in the log when it is next looked at. */
@@ -102,25 +102,25 @@ static void close_as(struct plan *p, enum entry_op op)
 {
     struct entry e = {.op = op, .volume_id = p->volume_id};
 
-    p->pending += group_propose(p->plans->places.group, &e, on_closed, p) == 0;
+    p->pending += raft_cluster_propose(p->plans->locations.raft, &e, on_closed, p) == 0;
 }
 
 /* ---- those of growths ---- */
 
-int plan_begin(struct plans *ps, uint32_t volume_id, struct data_node *const *nodes, uint32_t count, group_done_fn *done, void *arg,
+int plan_begin(struct plans *ps, uint32_t volume_id, struct data_node *const *nodes, uint32_t count, raft_done_fn *done, void *arg,
                struct plan **out)
 {
     struct entry e = {.op = ENTRY_PLAN, .plan = {.volume_id = volume_id, .count = count}};
     struct plan *p;
     int rc;
 
-    CHECK(count <= AGREED_COPIES_MAX);
+    CHECK(count <= FSM_REPLICAS_MAX);
     for (uint32_t i = 0; i < count; i++)
-        e.plan.places[i] = places_enter(&ps->places, nodes[i]);
+        e.plan.locations[i] = locations_enter(&ps->locations, nodes[i]);
     p = plan_new(ps, &e.plan);
     if (p == NULL)
         return DFS_ENOMEM;
-    rc = group_propose(ps->places.group, &e, done, arg);
+    rc = raft_cluster_propose(ps->locations.raft, &e, done, arg);
     if (rc != 0)
         plan_free(p);
     else
@@ -140,16 +140,16 @@ void plan_give_up(struct plan *p, uint32_t untouched)
     p->state = PLAN_GIVEN_UP;
     let_settle(p);
     for (uint32_t i = 0; i < p->count; i++)
-        p->copies[i].untouched |= (untouched >> i & 1) != 0;
+        p->replicas[i].untouched |= (untouched >> i & 1) != 0;
 }
 
 /* ---- those that were left ---- */
 
 void plans_take_over(struct plans *ps)
 {
-    const struct agreed *a = group_agreed(ps->places.group);
+    const struct fsm *a = raft_cluster_fsm(ps->locations.raft);
 
-    places_clear(&ps->places);
+    locations_clear(&ps->locations);
     for (uint32_t i = 0; i < a->plan_count; i++) {
         struct plan *p = plan_new(ps, &a->plans[i]);
 
@@ -159,14 +159,14 @@ void plans_take_over(struct plans *ps)
 }
 
 /* NULL unless it can be called and has named all its volumes. */
-static struct data_node *server_of(const struct plan_copy *c)
+static struct data_node *server_of(const struct plan_replica *c)
 {
-    struct data_node *n = places_server(&c->plan->plans->places, c->place);
+    struct data_node *n = locations_server(&c->plan->plans->locations, c->location);
 
     return n != NULL && n->reachable && !n->loading ? n : NULL;
 }
 
-static void on_copy_made(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_replica_made(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct plan *p = arg;
 
@@ -178,13 +178,13 @@ static void on_copy_made(void *arg, enum grpc_status status, struct bytes messag
 }
 
 /* False: a server is away. */
-static bool make_missing_copies(struct plan *p, struct topo_volume *v)
+static bool make_missing_replicas(struct plan *p, struct topo_volume *v)
 {
-    struct data_node *nodes[AGREED_COPIES_MAX];
+    struct data_node *nodes[FSM_REPLICAS_MAX];
     const uint32_t count = p->count;
 
     for (uint32_t i = 0; i < count; i++)
-        if ((nodes[i] = server_of(&p->copies[i])) == NULL)
+        if ((nodes[i] = server_of(&p->replicas[i])) == NULL)
             return false;
     log_info("volume %u was left unfinished: its other copies are made", p->volume_id);
     for (uint32_t i = 0; i < count; i++) {
@@ -192,7 +192,8 @@ static bool make_missing_copies(struct plan *p, struct topo_volume *v)
         uint8_t disk_type = data_node_pick_disk_type(nodes[i], v->layout->disk_type);
 
         if (topo_volume_replica(v, nodes[i]) == NULL && !nodes[i]->maintenance)
-            p->pending += copy_make(nodes[i], p->plans->loop, p->volume_id, v->layout, disk_type, 0, on_copy_made, p) == 0;
+            p->pending +=
+                replica_call_allocate(nodes[i], p->plans->loop, p->volume_id, v->layout, disk_type, 0, on_replica_made, p) == 0;
     }
     return true;
 }
@@ -200,11 +201,11 @@ static bool make_missing_copies(struct plan *p, struct topo_volume *v)
 /* SeaweedFS has one status for "no such volume" and "not empty": heartbeats tell which it was. */
 static void on_taken_back(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
-    struct plan_copy *c = arg;
+    struct plan_replica *c = arg;
 
     (void)message;
     (void)response;
-    c->taken_back = !copy_call_is_lost(status) && status != GRPC_FAILED_PRECONDITION;
+    c->taken_back = !replica_call_is_lost(status) && status != GRPC_FAILED_PRECONDITION;
     c->plan->pending--;
     let_settle(c->plan);
     if (!c->taken_back && c->plan->doublings < PLAN_DOUBLINGS_MAX)
@@ -216,7 +217,7 @@ static void take_back(struct plan *p, struct topo_volume *v)
 {
     bool all_gone = true;
 
-    for (struct plan_copy *c = p->copies; c < p->copies + p->count; c++) {
+    for (struct plan_replica *c = p->replicas; c < p->replicas + p->count; c++) {
         struct data_node *n = server_of(c);
         bool reported = n != NULL && v != NULL && topo_volume_replica(v, n) != NULL;
 
@@ -226,7 +227,7 @@ static void take_back(struct plan *p, struct topo_volume *v)
         if (c->taken_back && p->doublings < PLAN_DOUBLINGS_MAX)
             p->doublings++;
         if (n != NULL)
-            p->pending += copy_take_back(n, p->plans->loop, p->volume_id, on_taken_back, c) == 0;
+            p->pending += replica_call_rollback(n, p->plans->loop, p->volume_id, on_taken_back, c) == 0;
     }
     if (!all_gone)
         return;
@@ -236,14 +237,14 @@ static void take_back(struct plan *p, struct topo_volume *v)
 
 static void step(struct plan *p, uint64_t now_ms)
 {
-    struct topo_volume *v = topology_find(p->plans->places.topology, p->volume_id);
+    struct topo_volume *v = topology_find(p->plans->locations.topology, p->volume_id);
 
     if (p->state == PLAN_MADE || (v != NULL && (v->replica_count >= p->count || topo_volume_size(v) > SUPERBLOCK_BYTES))) {
         plan_made(p);
     } else if (v == NULL || p->state == PLAN_GIVEN_UP) {
         take_back(p, v);
     } else if (job_on_volume(p->plans->jobs, v) == NULL) {
-        if (make_missing_copies(p, v) || now_ms - p->since_ms >= PLAN_PATIENCE_MS)
+        if (make_missing_replicas(p, v) || now_ms - p->since_ms >= PLAN_PATIENCE_MS)
             p->state = PLAN_GIVEN_UP; /* unless it is whole at the next look */
     }
 }
@@ -253,7 +254,7 @@ void plans_sweep(struct plans *ps)
     uint64_t now_ms = loop_now_ms(ps->loop);
 
     if (plans_lead(ps))
-        places_sweep(&ps->places);
+        locations_sweep(&ps->locations);
     for (struct plan *p = LIST_FIRST(&ps->open), *next; p != NULL; p = next) {
         next = LIST_NEXT(p, entry);
         if (p->state == PLAN_GROWING || p->pending > 0)

@@ -18,7 +18,7 @@
 #include <sys/queue.h>
 
 #include "master/job.h"
-#include "master/places.h"
+#include "master/locations.h"
 
 /* After a takeover and after each call: heartbeats tell meanwhile what came of it. */
 #define PLAN_SETTLE_MS 1000u
@@ -31,13 +31,13 @@ struct plan;
 struct plans {
     struct loop *loop;
     struct jobs *jobs;
-    struct places places;
+    struct locations locations;
     LIST_HEAD(, plan) open;
 };
 
 /* All is borrowed. */
-void plans_init(struct plans *ps, struct group *group, struct jobs *jobs);
-/* After group_stop(), when all calls to servers have ended.  Zeroed memory is allowed. */
+void plans_init(struct plans *ps, struct raft_cluster *raft, struct jobs *jobs);
+/* After raft_cluster_stop(), when all calls to servers have ended.  Zeroed memory is allowed. */
 void plans_release(struct plans *ps);
 /* This master has begun to lead: the open plans of the log are its own. */
 void plans_take_over(struct plans *ps);
@@ -46,8 +46,9 @@ bool plans_lead(const struct plans *ps);
 /* Enters folders, and takes the next step of each plan; call it each MASTER_SWEEP_MS or so. */
 void plans_sweep(struct plans *ps);
 
-/* Proposes the plan; errors and `done` as with group_propose().  *out is the caller's until plan_made() or plan_give_up(). */
-int plan_begin(struct plans *ps, uint32_t volume_id, struct data_node *const *nodes, uint32_t count, group_done_fn *done, void *arg,
+/* Proposes the plan; errors and `done` as with raft_cluster_propose().  *out is the caller's until plan_made() or plan_give_up().
+ */
+int plan_begin(struct plans *ps, uint32_t volume_id, struct data_node *const *nodes, uint32_t count, raft_done_fn *done, void *arg,
                struct plan **out);
 /* Whether this master has led ever since it took the plan on. */
 bool plan_is_ours(const struct plan *p);

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/assign/copy_calls.h"
+#include "master/assign/replica_calls.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
@@ -21,7 +21,7 @@ struct volume_growth {
     struct grower *grower;
     struct volume_layout *layout;
     struct growth_request request; /* with the names of its filter in `places` */
-    char places[3][ADDR_TEXT_MAX > PLACE_NAME_MAX ? ADDR_TEXT_MAX : PLACE_NAME_MAX + 1];
+    char places[3][ADDR_TEXT_MAX > TOPOLOGY_NAME_MAX ? ADDR_TEXT_MAX : TOPOLOGY_NAME_MAX + 1];
     uint32_t wanted, made;
     uint32_t last_made; /* in the last one that has ended */
     struct allocation *awaited;
@@ -40,12 +40,12 @@ struct allocation {
     struct sequencer_waiter numbered;
     struct plan *plan;
     uint32_t unwritten; /* of these two */
-    struct data_node *nodes[GROWTH_COPIES_MAX];
-    uint8_t disk_types[GROWTH_COPIES_MAX];
-    enum { NOT_ASKED, ASKED, WORKED, REFUSED, LOST } copies[GROWTH_COPIES_MAX]; /* LOST: no answer came, it may exist */
+    struct data_node *nodes[GROWTH_REPLICAS_MAX];
+    uint8_t disk_types[GROWTH_REPLICAS_MAX];
+    enum { NOT_ASKED, ASKED, WORKED, REFUSED, LOST } copies[GROWTH_REPLICAS_MAX]; /* LOST: no answer came, it may exist */
     uint32_t count, pending;
     uint32_t volume_id;
-    uint32_t places_tried; /* for this volume, before this one */
+    uint32_t placements_tried; /* for this volume, before this one */
     bool failed;
     bool awaited; /* by the growth; else it was let go */
     struct allocation *next;
@@ -92,7 +92,7 @@ static void undo(struct allocation *a)
         if (a->copies[i] != WORKED && a->copies[i] != LOST)
             untouched |= 1u << i;
         else if (a->count > 1 && plan_is_ours(a->plan))
-            copy_take_back(a->nodes[i], a->growth->grower->loop, a->volume_id, on_removed, NULL);
+            replica_call_rollback(a->nodes[i], a->growth->grower->loop, a->volume_id, on_removed, NULL);
     }
     if (a->plan != NULL) /* it sees to those that do not hear this */
         plan_give_up(a->plan, untouched);
@@ -163,15 +163,15 @@ static void finish_allocation(struct allocation *a)
         end_growth(g);
 }
 
-static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char *reason, size_t cap);
+static int begin_allocation(struct volume_growth *g, uint32_t placements_tried, char *reason, size_t cap);
 
 /* Begins the volume again on other servers, if there are any; the growth then waits for that one instead. */
 static bool go_elsewhere(struct allocation *a)
 {
     char reason[512];
 
-    if (a->places_tried + 1 >= GROWTH_PLACES_MAX ||
-        begin_allocation(a->growth, a->places_tried + 1, reason, sizeof reason) != 0)
+    if (a->placements_tried + 1 >= GROWTH_PLACEMENTS_MAX ||
+        begin_allocation(a->growth, a->placements_tried + 1, reason, sizeof reason) != 0)
         return false;
     let_go(a);
     return true;
@@ -192,7 +192,7 @@ static void on_allocated(void *arg, enum grpc_status status, struct bytes messag
         char why[sizeof n->url + 128];
 
         a->failed = true;
-        a->copies[c->index] = copy_call_is_lost(status) ? LOST : REFUSED;
+        a->copies[c->index] = replica_call_is_lost(status) ? LOST : REFUSED;
         snprintf(why, sizeof why, "%s: %.*s", n->url, BYTES_SHOWN(message, 120));
         a->growth->id_taken = status == GRPC_ALREADY_EXISTS;
         if (status != GRPC_ALREADY_EXISTS) /* a file in its folders has that id: the next id may do */
@@ -215,8 +215,8 @@ static int call_allocate(struct allocation *a, uint32_t i)
     if (c == NULL)
         return DFS_ENOMEM;
     *c = (struct allocate_call){a, i};
-    rc = copy_make(a->nodes[i], g->grower->loop, a->volume_id, g->layout, a->disk_types[i], g->request.preallocate_bytes,
-                   on_allocated, c);
+    rc = replica_call_allocate(a->nodes[i], g->grower->loop, a->volume_id, g->layout, a->disk_types[i],
+                               g->request.preallocate_bytes, on_allocated, c);
     if (rc != 0) {
         free(c);
         return rc;
@@ -283,19 +283,19 @@ static void count_loads(const struct volume_growth *g)
 }
 
 /* Places one volume and asks for its number. */
-static int begin_allocation(struct volume_growth *g, uint32_t places_tried, char *reason, size_t cap)
+static int begin_allocation(struct volume_growth *g, uint32_t placements_tried, char *reason, size_t cap)
 {
     struct allocation *a = calloc(1, sizeof *a);
     int rc;
 
     count_loads(g);
-    rc = a == NULL ? DFS_ENOMEM
-                   : (places_tried == 0 ? volume_growth_place : volume_growth_place_prompt)(
-                         g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes, &a->count,
-                         reason, cap);
+    rc = a == NULL
+             ? DFS_ENOMEM
+             : (placements_tried == 0 ? volume_growth_place : volume_growth_place_prompt)(
+                   g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes, &a->count, reason, cap);
     if (rc == 0) {
         a->growth = g;
-        a->places_tried = places_tried;
+        a->placements_tried = placements_tried;
         a->numbered.fn = on_numbered;
         a->volume_id = sequencer_volume_id(g->grower->sequencer, &a->numbered);
         if (a->volume_id == 0) {
@@ -459,7 +459,7 @@ int volume_growth_start(struct grower *grower, const struct growth_request *r, s
     g->made = 0;
     g->trouble[0] = '\0';
     keep_request(g, r);
-    g->filtered = !place_filter_empty(&r->filter);
+    g->filtered = !placement_filter_empty(&r->filter);
     g->started_ms = loop_now_ms(grower->loop);
     rc = begin_allocations(g, reason, cap);
     if (rc != 0) {
@@ -552,7 +552,7 @@ bool volume_growth_active(const struct volume_layout *l)
     return l->growth != NULL && l->growth->job.state == JOB_RUNNING;
 }
 
-bool volume_growth_hopeful(const struct volume_layout *l, const struct place_filter *f, uint64_t now_ms)
+bool volume_growth_hopeful(const struct volume_layout *l, const struct placement_filter *f, uint64_t now_ms)
 {
     const struct volume_growth *g = l->growth;
 
@@ -560,7 +560,7 @@ bool volume_growth_hopeful(const struct volume_layout *l, const struct place_fil
         return true;
     if (volume_growth_active(l))
         return now_ms < g->started_ms + GROWTH_SLOW_MS;
-    return now_ms >= g->hopeless_ms[0] && (place_filter_empty(f) || now_ms >= g->hopeless_ms[1]);
+    return now_ms >= g->hopeless_ms[0] && (placement_filter_empty(f) || now_ms >= g->hopeless_ms[1]);
 }
 
 bool volume_growth_is_stuck(const struct volume_layout *l, uint64_t now_ms)

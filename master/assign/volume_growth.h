@@ -21,7 +21,7 @@
 #include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 
-#define GROWTH_COPIES_MAX PLACEMENT_COPIES_MAX
+#define GROWTH_REPLICAS_MAX   PLACEMENT_REPLICAS_MAX
 /* Volumes of one growth, whatever was asked for. */
 #define GROWTH_VOLUMES_MAX 4096u
 /* After a growth that made nothing, no other one is hoped for during GROWTH_HOPELESS_MS; nor is anything hoped for from one that
@@ -31,7 +31,7 @@
 /* A growth by demand makes one volume, or twice as many as the last one when writers wait again so soon after it. */
 #define GROWTH_AGAIN_MS 1000u
 /* Places that are tried for a volume, one after the other. */
-#define GROWTH_PLACES_MAX 5u
+#define GROWTH_PLACEMENTS_MAX 5u
 /* Who asked for a certain number of volumes is told of fewer only after a server has been silent for so long. */
 #define GROWTH_COUNTED_MS 5000u
 
@@ -49,7 +49,7 @@ struct grower {
 
 struct growth_request {
     struct volume_layout *layout;
-    struct place_filter filter; /* copied */
+    struct placement_filter filter; /* copied */
     uint32_t count;             /* volumes wanted, at most GROWTH_VOLUMES_MAX; 0 = the usual step, cut to the free slots */
     bool can_wait;              /* there are volumes to write to: slots kept for collections without one stay free */
     uint64_t preallocate_bytes; /* 0 = the grower's */
@@ -57,17 +57,17 @@ struct growth_request {
 
 /* Servers for one volume on disks of that type, or of any (DISK_TYPE_ANY); *count is the number of copies.  DFS_ENOSPC with a
  * reason when the placement cannot be met now. */
-int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
-                        struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap);
+int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
+                        struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap);
 /* The same, but never with a server that is silent now; volume_growth_place() takes those when nothing else is left. */
-int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
-                               struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap);
+int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
+                               struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap);
 
 /* Whether volume_growth_place() would succeed now. */
-bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f);
+bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f);
 
 /* The text of a refusal: how many servers could have such a volume, and why the others cannot. */
-void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                            char *reason, size_t cap);
 
 /* Whether such a growth would succeed, judged by the last ping and the last allocation of each server.  A dry run.
@@ -93,7 +93,7 @@ void volume_growth_abandon(struct grower *g);
 /* Whether a growth is under way: another one would only join it. */
 bool volume_growth_active(const struct volume_layout *l);
 /* Whether a growth is likely to bring a volume that matches, judged by how the last ones went.  Cheap. */
-bool volume_growth_hopeful(const struct volume_layout *l, const struct place_filter *f, uint64_t now_ms);
+bool volume_growth_hopeful(const struct volume_layout *l, const struct placement_filter *f, uint64_t now_ms);
 /* Whether the layout's growth fails in a way that volume_growth_check() cannot see: it runs into volume ids that stray files have
  * taken, or has waited GROWTH_COUNTED_MS for its first volume. */
 bool volume_growth_is_stuck(const struct volume_layout *l, uint64_t now_ms);

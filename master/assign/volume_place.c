@@ -16,7 +16,7 @@ enum dry_run { NO_DRY_RUN, WITHOUT_FAILED, WITHOUT_BACKED_OFF, WITH_FAILED };
 
 struct placing {
     struct grower *grower;
-    const struct place_filter *filter;
+    const struct placement_filter *filter;
     uint8_t disk_type;
     uint64_t now_ms;
     bool prompt; /* without servers that are silent */
@@ -42,7 +42,7 @@ static bool usable(const struct placing *p, const struct data_node *n)
 static bool allowed(const struct placing *p, const struct data_node *n, struct replica_placement rp)
 {
     if (p->count == 0)
-        return !n->barred && place_filter_match(p->filter, n);
+        return !n->barred && placement_filter_match(p->filter, n);
     return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
 }
 
@@ -148,17 +148,17 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
 }
 
 /* Different places among servers, counted as far as a placement can ask for. */
-struct place_count {
-    const struct data_node *seen[GROWTH_COPIES_MAX];
+struct location_count {
+    const struct data_node *seen[GROWTH_REPLICAS_MAX];
     uint32_t count;
 };
 
-static void count_place(struct place_count *c, const struct data_node *n, bool by_rack)
+static void count_location(struct location_count *c, const struct data_node *n, bool by_rack)
 {
     for (uint32_t i = 0; i < c->count; i++)
         if (by_rack ? placement_same_rack(c->seen[i], n) : placement_same_data_center(c->seen[i], n))
             return;
-    if (c->count < GROWTH_COPIES_MAX)
+    if (c->count < GROWTH_REPLICAS_MAX)
         c->seen[c->count++] = n;
 }
 
@@ -172,7 +172,7 @@ struct tally {
     uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type;
     const struct data_node *no_room_at[NO_ROOM_SHOWN];
     const char *resting_text;
-    struct place_count centers, racks; /* of those that are left */
+    struct location_count centers, racks; /* of those that are left */
 };
 
 static void tally_node(struct tally *t, const struct placing *p, const struct data_node *n)
@@ -195,7 +195,7 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
         t->no_room++;
     } else if (data_node_free_slots_on(n, p->disk_type) == 0) {
         t->full++;
-    } else if (!place_filter_match(p->filter, n)) {
+    } else if (!placement_filter_match(p->filter, n)) {
         t->elsewhere++;
     } else if (has_failed(p, n)) {
         t->resting++;
@@ -203,8 +203,8 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
                           : n->last_error[0] != '\0' ? n->last_error
                                                      : "its gRPC port is unreachable";
     } else {
-        count_place(&t->centers, n, false);
-        count_place(&t->racks, n, true);
+        count_location(&t->centers, n, false);
+        count_location(&t->racks, n, true);
     }
 }
 
@@ -295,7 +295,7 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
         t.no_room > 0 ? ", or make room" : "");
 }
 
-void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
+void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                            char *reason, size_t cap)
 {
     struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop)};
@@ -303,21 +303,21 @@ void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_
     explain(&p, rp, reason, cap);
 }
 
-bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f)
+bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f)
 {
-    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct data_node *chosen[GROWTH_REPLICAS_MAX];
     struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .chosen = chosen};
 
-    return replica_placement_copies(rp) <= GROWTH_COPIES_MAX && choose_all(&p, rp);
+    return replica_placement_copies(rp) <= GROWTH_REPLICAS_MAX && choose_all(&p, rp);
 }
 
-int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
-                               struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap)
+int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
+                               struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap)
 {
     struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .prompt = true,
                         .chosen = out};
 
-    if (replica_placement_copies(rp) > GROWTH_COPIES_MAX)
+    if (replica_placement_copies(rp) > GROWTH_REPLICAS_MAX)
         return DFS_EINVAL;
     if (!choose_all(&p, rp)) {
         explain(&p, rp, reason, cap);
@@ -327,8 +327,8 @@ int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, ui
     return 0;
 }
 
-int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct place_filter *f,
-                        struct data_node *out[GROWTH_COPIES_MAX], uint32_t *count, char *reason, size_t cap)
+int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
+                        struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap)
 {
     struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .chosen = out};
     int rc = volume_growth_place_prompt(g, rp, disk_type, f, out, count, reason, cap);
@@ -341,15 +341,15 @@ int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t d
 
 /* ---- dry runs ---- */
 
-static const struct place_filter anywhere;
+static const struct placement_filter anywhere;
 
 static bool could_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, enum dry_run dry_run)
 {
-    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct data_node *chosen[GROWTH_REPLICAS_MAX];
     struct placing p = {.grower = g, .filter = &anywhere, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop),
                         .dry_run = dry_run, .chosen = chosen};
 
-    return replica_placement_copies(rp) <= GROWTH_COPIES_MAX && choose_all(&p, rp);
+    return replica_placement_copies(rp) <= GROWTH_REPLICAS_MAX && choose_all(&p, rp);
 }
 
 int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type)

@@ -8,7 +8,8 @@
 
 struct cluster_check {
     struct master_server *master;
-    const struct census *census; /* NULL: this master does not lead, has not counted yet, or has never had two servers */
+    const struct repair_stats
+        *repair_stats; /* NULL: this master does not lead, has not counted yet, or has never had two servers */
     const struct file_count *files;
     uint64_t now_s;
     struct findings *out;

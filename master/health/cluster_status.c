@@ -16,7 +16,7 @@
 
 /* ---- /cluster/status ---- */
 
-static void put_member(struct jsonw *w, const struct group_view *v, const struct group_member *m)
+static void put_member(struct jsonw *w, const struct raft_view *v, const struct raft_member *m)
 {
     jsonw_object(w);
     jsonw_put_str(w, "Address", m->address);
@@ -25,7 +25,7 @@ static void put_member(struct jsonw *w, const struct group_view *v, const struct
     jsonw_put_bool(w, "Voter", m->voter);
     jsonw_put_bool(w, "Up", m->up);
     jsonw_put_u64(w, "LastIndex", m->last_index);
-    jsonw_put_u64(w, "Level", m->level);
+    jsonw_put_u64(w, "Level", m->feature_version);
     if (!m->up)
         jsonw_put_u64(w, "DownSinceSecond", m->down_since_s);
     jsonw_object_end(w);
@@ -33,10 +33,13 @@ static void put_member(struct jsonw *w, const struct group_view *v, const struct
 
 static void put_group(const struct master_server *m, struct jsonw *w)
 {
-    static const char *const roles[] = {[GROUP_SEEKING] = "seeking", [GROUP_FOLLOWER] = "follower", [GROUP_LEADER] = "leader",
-                                        [GROUP_REMOVED] = "removed", [GROUP_HALTED] = "halted"};
-    const struct group_view *v = group_view(m->group);
-    const struct agreed *a = group_agreed(m->group);
+    static const char *const roles[] = {[MASTER_SEEKING] = "seeking",
+                                        [MASTER_FOLLOWER] = "follower",
+                                        [MASTER_LEADER] = "leader",
+                                        [MASTER_REMOVED] = "removed",
+                                        [MASTER_HALTED] = "halted"};
+    const struct raft_view *v = raft_view(m->raft);
+    const struct fsm *a = raft_cluster_fsm(m->raft);
 
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
@@ -49,9 +52,9 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     jsonw_put_u64(w, "Term", v->term);
     jsonw_put_u64(w, "LastIndex", v->last_index);
     jsonw_put_u64(w, "AppliedIndex", v->applied_index);
-    jsonw_put_u64(w, "StateDigest", agreed_digest(a));
-    jsonw_put_printf(w, "KeyCeiling", "%" PRIu64, a->ids.key_ceiling);
-    jsonw_put_u64(w, "Level", a->level);
+    jsonw_put_u64(w, "StateDigest", fsm_digest(a));
+    jsonw_put_printf(w, "KeyCeiling", "%" PRIu64, a->ids.key_high_water);
+    jsonw_put_u64(w, "Level", a->feature_version);
     jsonw_put_u64(w, "OpenPlans", a->plan_count);
     jsonw_put_str(w, "Trouble", v->trouble);
     jsonw_put_array(w, "Notices");
@@ -67,7 +70,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
 }
 
 /* The other masters, each once. */
-static void put_peers(const struct master_server *m, const struct group_view *v, struct jsonw *w)
+static void put_peers(const struct master_server *m, const struct raft_view *v, struct jsonw *w)
 {
     jsonw_put_array(w, "Peers");
     for (uint32_t i = 0; i < v->member_count; i++) {
@@ -93,10 +96,10 @@ static void put_admin_address(const struct master_options *o, struct jsonw *w)
 
 void cluster_status_json(const struct master_server *m, struct jsonw *w)
 {
-    const struct group_view *v = group_view(m->group);
+    const struct raft_view *v = raft_view(m->raft);
 
     jsonw_object(w);
-    jsonw_put_bool(w, "IsLeader", v->role == GROUP_LEADER);
+    jsonw_put_bool(w, "IsLeader", v->role == MASTER_LEADER);
     jsonw_put_str(w, "Leader", v->leader);
     if (v->member_count > 1)
         put_peers(m, v, w);
@@ -112,10 +115,10 @@ void cluster_status_json(const struct master_server *m, struct jsonw *w)
 
 /* ---- the page ---- */
 
-static void write_members(const struct group_view *v, struct text_buffer *out)
+static void write_members(const struct raft_view *v, struct text_buffer *out)
 {
     text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th></tr>");
-    for (const struct group_member *member = v->members; member < v->members + v->member_count; member++) {
+    for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++) {
         bool well = member->up && !member->cannot_write;
 
         text_printf(out, "<tr class='%s'><td>", html_class(well ? SEVERITY_FINE : SEVERITY_AT_RISK));
@@ -128,7 +131,7 @@ static void write_members(const struct group_view *v, struct text_buffer *out)
 
 void cluster_status_page(const struct master_server *m, struct text_buffer *out)
 {
-    const struct group_view *v = group_view(m->group);
+    const struct raft_view *v = raft_view(m->raft);
 
     text_printf(out, "<section id='masters'><h2>Masters</h2>");
     group_words(v, loop_wall_s(m->loop), say_in_html, out);
@@ -139,7 +142,7 @@ void cluster_status_page(const struct master_server *m, struct text_buffer *out)
 
 /* ---- metrics ---- */
 
-static uint32_t members_up(const struct group_view *v)
+static uint32_t members_up(const struct raft_view *v)
 {
     uint32_t up = 0;
 
@@ -150,10 +153,10 @@ static uint32_t members_up(const struct group_view *v)
 
 void cluster_status_metrics(const struct master_server *m, struct text_buffer *out)
 {
-    const struct group_view *v = group_view(m->group);
+    const struct raft_view *v = raft_view(m->raft);
     struct metric_family f;
 
-    metric_put_gauge(out, "SeaweedFS_master_is_leader", "1 if this master is the leader.", v->role == GROUP_LEADER);
+    metric_put_gauge(out, "SeaweedFS_master_is_leader", "1 if this master is the leader.", v->role == MASTER_LEADER);
     metric_put_counter(out, "SeaweedFS_master_leader_changes", "Leader changes that this master has seen.", v->leader_changes);
     metric_put_gauge(out, "dfs_master_has_leader", "1 if this master knows a leader.", v->leader[0] != '\0');
     metric_put_gauge(out, "dfs_master_members", "Masters in the Raft cluster.", v->member_count);

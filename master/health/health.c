@@ -7,8 +7,8 @@
 #include "master/health/cluster_findings.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
-#include "master/leadership.h"
 #include "master/lookup.h"
+#include "master/master.h"
 #include "needle/err.h"
 #include "net/health/certificate.h"
 #include "net/health/findings_format.h"
@@ -85,7 +85,8 @@ void health_invalidate(struct master_server *m)
 
 static bool has_reported(const struct health *h, const struct data_node *n)
 {
-    bool attends = !n->keeps_sets || (node_health_is_current(n) && (!keeper_rules(h->master->keeper) || keeper_hears(n)));
+    bool attends =
+        !n->keeps_sets || (node_health_is_current(n) && (!controller_is_active(h->master->controller) || controller_sees_live(n)));
 
     return n->health != NULL && n->named_all && attends && probes_are_current(&h->probes, n);
 }
@@ -93,14 +94,14 @@ static bool has_reported(const struct health *h, const struct data_node *n)
 /* The loss of a directory is noticed only if the log has it. */
 static bool directories_are_logged(struct master_server *m)
 {
-    struct places *places = &m->grower.plans.places;
+    struct locations *places = &m->grower.plans.locations;
 
-    places_sweep(places);
+    locations_sweep(places);
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         for (uint32_t i = 0; n->up && i < n->uuid_count; i++) {
-            uint32_t number = places_find(places, n->uuids[i].text, n->url);
+            uint32_t number = locations_find(places, n->uuids[i].text, n->url);
 
-            if (number == 0 || group_agreed(m->group)->places[number - 1].use == PLACE_REPLACED)
+            if (number == 0 || raft_cluster_fsm(m->raft)->locations[number - 1].use == LOCATION_REPLACED)
                 return false;
         }
     }
@@ -109,10 +110,10 @@ static bool directories_are_logged(struct master_server *m)
 
 /* Returns what the leader is still waiting for, or NULL.  A replica that has not been verified since its server restarted does not
  * serve reads by itself, so the next server of a rolling restart must not be stopped before that. */
-static const char *settle(struct health *h, const struct census *c)
+static const char *settle(struct health *h, const struct repair_stats *c)
 {
     struct master_server *m = h->master;
-    bool has_sets = keeper_rules(m->keeper);
+    bool has_sets = controller_is_active(m->controller);
 
     if (h->settled)
         return NULL;
@@ -120,18 +121,18 @@ static const char *settle(struct health *h, const struct census *c)
         TOPOLOGY_FOREACH_NODE(n, &m->topology)
             if (n->up && !has_reported(h, n))
                 return "not all volume servers have reported and been probed";
-        if (m->reception.bytes > 0 || (has_sets && !keeper_at_rest(m->keeper)))
+        if (m->registration_queue.bytes > 0 || (has_sets && !controller_is_idle(m->controller)))
             return "their reports are being processed";
         /* The log may have no room for them, so this wait is bounded. */
         if (loop_now_ms(m->loop) < h->changed_ms + SETTLING_MS && !directories_are_logged(m))
             return "their directories are being recorded";
         h->reported_ms = loop_now_ms(m->loop);
         if (has_sets)
-            planner_stir(m->repair);
+            planner_wake(m->repair);
     }
     if (h->files.began_ms <= h->reported_ms || (has_sets && (c == NULL || c->began_ms <= h->reported_ms)))
         return "the replicas are being counted";
-    if (has_sets && c->with[TRAIT_UNCHECKED] > 0)
+    if (has_sets && c->with[TRAIT_UNVERIFIED] > 0)
         return "the replicas are being verified";
     h->settled = true;
     return NULL;
@@ -140,7 +141,7 @@ static const char *settle(struct health *h, const struct census *c)
 static void examine_settling(struct health *h, const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
-    const char *pending = settle(h, e->census);
+    const char *pending = settle(h, e->repair_stats);
 
     if (pending == NULL || e->out->verdict != SEVERITY_FINE)
         return;
@@ -152,7 +153,7 @@ static void examine_settling(struct health *h, const struct cluster_check *e)
 
 static void examine_masters(const struct cluster_check *e)
 {
-    const struct group_view *v = group_view(e->master->group);
+    const struct raft_view *v = raft_view(e->master->raft);
     struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
     struct reporter advice = finding_speaker(f.advice, e->now_s);
 
@@ -162,7 +163,7 @@ static void examine_masters(const struct cluster_check *e)
         finding_say(f.what, "No master leads: no new file gets an id, and no copy is repaired.");
         finding_say(f.doing, "Reads go on. Nobody counts the copies, so a volume that is missing may go untold.");
     }
-    for (const struct group_member *m = v->members; m < v->members + v->member_count; m++)
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++)
         if (!m->up || m->cannot_write)
             finding_say(f.what, "The master %s %s.", master_name(m->address).text, m->up ? "cannot write" : "is down");
     if (f.what[0] == '\0')
@@ -174,7 +175,7 @@ static void examine_masters(const struct cluster_check *e)
 /* That is what is left when one of three is removed. */
 static void examine_pair(const struct cluster_check *e)
 {
-    const struct group_view *v = group_view(e->master->group);
+    const struct raft_view *v = raft_view(e->master->raft);
     struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
 
     if (v->member_count != 2 || strcmp(group_health(v), "good") != 0)
@@ -194,7 +195,7 @@ static bool examine_knowledge(const struct cluster_check *e)
         return false;
     if (!master_leads(m))
         finding_say(f.what, "The leader, %s, has not told %s how the copies stand.", master_name(m->leader).text, m->self);
-    else if (e->census == NULL && (keeper_rules(m->keeper) || (lookup_starting(m) && m->topology.nodes_up > 0)))
+    else if (e->repair_stats == NULL && (controller_is_active(m->controller) || (lookup_starting(m) && m->topology.nodes_up > 0)))
         finding_say(f.what, "%s has just begun to lead, and is still counting the copies.", m->self);
     else
         return true;
@@ -205,7 +206,7 @@ static bool examine_knowledge(const struct cluster_check *e)
 static void examine_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
     struct master_server *m = h->master;
-    const struct census *c = planner_ready(m->repair) ? &m->repair->census : NULL;
+    const struct repair_stats *c = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
     struct cluster_check e = {m, c, &h->files, now_s, &h->next};
     char standing[FINDING_TEXT_MAX] = "";
     bool known;
@@ -226,7 +227,7 @@ static void examine_all(struct health *h, uint64_t now_s, struct write_dry_run *
         check_slots(&e);
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
-        file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNCHECKED] + c->with[TRAIT_DIFFERING] == 0, standing);
+        file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0, standing);
     findings_summarize(e.out, standing);
 }
 

@@ -49,9 +49,9 @@ static void put_admin_locks(const struct master_server *m, struct text_buffer *o
         bool shown = l->until_ms > now_ms;
 
         for (const struct admin_lock *earlier = m->locks; shown && earlier < l; earlier++)
-            shown = earlier->until_ms <= now_ms || strcmp(earlier->agreed.client, l->agreed.client) != 0;
+            shown = earlier->until_ms <= now_ms || strcmp(earlier->fsm.client, l->fsm.client) != 0;
         if (shown)
-            metric_put(f, LABELS("client", l->agreed.client), 1);
+            metric_put(f, LABELS("client", l->fsm.client), 1);
     }
 }
 

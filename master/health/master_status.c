@@ -110,19 +110,19 @@ static void put_refused(struct master_server *m, struct jsonw *w)
 {
     jsonw_put_array(w, "Refused");
     for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
-        if (data_node_is_refused(n, loop_now_ms(m->loop))) {
+        if (data_node_is_rejected(n, loop_now_ms(m->loop))) {
             jsonw_object(w);
             jsonw_put_str(w, "Url", n->url);
-            jsonw_put_str(w, "Reason", n->refusal);
+            jsonw_put_str(w, "Reason", n->rejection);
             jsonw_object_end(w);
         }
-        for (uint32_t i = 0; n->up && i < n->refused.count; i++) {
-            char text[REFUSED_COPY_TEXT_MAX];
+        for (uint32_t i = 0; n->up && i < n->rejected.count; i++) {
+            char text[REJECTED_REPLICA_TEXT_MAX];
 
-            refused_copy_text(&n->refused.v[i], text);
+            rejected_replica_text(&n->rejected.v[i], text);
             jsonw_object(w);
             jsonw_put_str(w, "Url", n->url);
-            jsonw_put_u64(w, "Id", n->refused.v[i].id);
+            jsonw_put_u64(w, "Id", n->rejected.v[i].id);
             jsonw_put_str(w, "Reason", text);
             jsonw_object_end(w);
         }
@@ -208,12 +208,13 @@ static void put_volume(struct master_server *m, struct jsonw *w, const struct to
     jsonw_object_end(w);
 }
 
-static void put_rack_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w, const struct data_node *first)
+static void put_rack_volumes(struct master_server *m, const struct placement_filter *f, struct jsonw *w,
+                             const struct data_node *first)
 {
     jsonw_put_object(w, first->rack);
     for (const struct data_node *n = first; n != NULL; n = n->next) {
         if (!n->up || strcmp(n->data_center, first->data_center) != 0 || strcmp(n->rack, first->rack) != 0 ||
-            !place_filter_match(f, n))
+            !placement_filter_match(f, n))
             continue;
         jsonw_put_array(w, n->url);
         for (uint32_t i = 0; i < n->volume_count; i++)
@@ -240,7 +241,7 @@ static void put_jobs(struct jsonw *w, const struct job_list *list)
     }
 }
 
-void status_volumes(struct master_server *m, const struct place_filter *f, struct jsonw *w)
+void status_volumes(struct master_server *m, const struct placement_filter *f, struct jsonw *w)
 {
     const struct topology *t = &m->topology;
     struct topology_sums sums;

@@ -3,13 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/group/group.h"
 #include "master/health/health.h"
 #include "master/health/node_health.h"
-#include "master/leadership.h"
 #include "master/master.h"
-#include "master/sets/keeper.h"
-#include "master/sets/survey.h"
+#include "master/raft/raft_cluster.h"
+#include "master/sets/controller.h"
+#include "master/sets/set_view.h"
 #include "master/topology/volume_layout.h"
 #include "net/page/html.h"
 
@@ -85,15 +84,15 @@ static enum severity server_state(const struct master_server *m, const struct da
     const struct finding *f = gravest_of(all, n);
     const char *state = n->draining ? "being drained" : n->maintenance ? "in maintenance" : n->loading ? "starting" : "up";
 
-    if (data_node_is_refused(n, loop_now_ms(m->loop)))
+    if (data_node_is_rejected(n, loop_now_ms(m->loop)))
         state = "refused, /dir/status says why; not in use";
     else if (!n->up)
         state = "down";
     else if (f != NULL && f->severity != SEVERITY_FINE)
         state = trouble_of(f);
-    if (n->up && n->refused.count > 0)
+    if (n->up && n->rejected.count > 0)
         snprintf(out, STATE_MAX, "%s; %u volumes taken, and %u refused, /dir/status says why", state, n->volume_count,
-                 n->refused.count);
+                 n->rejected.count);
     else
         snprintf(out, STATE_MAX, "%s", state);
     return f != NULL ? f->severity : !n->up && all->verdict != SEVERITY_FINE ? SEVERITY_AT_RISK : SEVERITY_FINE;
@@ -119,7 +118,7 @@ void page_table_of_servers(struct master_server *m, const struct view *view, str
 /* ---- volumes ---- */
 
 struct server_list {
-    char text[AGREED_MEMBERS_MAX * ADDR_TEXT_MAX];
+    char text[FSM_MEMBERS_MAX * ADDR_TEXT_MAX];
 };
 
 static void list_server(struct server_list *list, const char *url)
@@ -190,7 +189,7 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
     struct replica_placement placement = {0};
     struct server_list servers = {""};
     const char *collection;
-    struct survey s;
+    struct set_view s;
     char replication[4];
     struct table_row row = {
         .severity = SEVERITY_UNREADABLE,
@@ -198,9 +197,9 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
         .cells = {{.number = id}, {.text = "no copy is up"}, {.text = "?"}, {.text = replication}, {.text = servers.text}},
     };
 
-    if (!survey_take(m->keeper, id, &s) || s.being_made || survey_has_expired(&s))
+    if (!set_view_get(m->controller, id, &s) || s.being_made || set_view_has_expired(&s))
         return;
-    SURVEY_EACH(c, &s)
+    FOREACH_REPLICA (c, &s)
         if (c->role == ROLE_FULL)
             list_server(&servers, c->url);
     collection = collection_name_of(m, s.collection);
@@ -214,7 +213,7 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
 bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w)
 {
     struct topology *t = &m->topology;
-    struct agreed_set set;
+    struct set_record set;
 
     /* Also when the topology has grown: the scan would meet some volumes twice. */
     if (w->bucket_count != t->bucket_count) {
@@ -227,7 +226,7 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
     if (topology_scan(t, &w->cursor, offer_reported, &w->table) && w->cursor < t->bucket_count)
         return false;
     for (uint32_t i = 0; i < SETS_PER_STEP; i++) {
-        if (!keeper_rules(m->keeper) || !agreed_sets_next(&group_agreed(m->group)->sets, w->set_id, &set))
+        if (!controller_is_active(m->controller) || !fsm_sets_next(&raft_cluster_fsm(m->raft)->sets, w->set_id, &set))
             return true;
         w->set_id = set.volume_id;
         if (topology_find(t, set.volume_id) != NULL)

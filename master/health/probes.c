@@ -138,7 +138,7 @@ static void send_peers(struct master_server *m, const struct probes *all, struct
     MasterPb__HeartbeatResponse response = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
     const struct topology *t = &m->topology;
     char *peers[PEER_PROBES_MAX];
-    uint64_t hash = m->reign;
+    uint64_t hash = m->leader_epoch;
 
     for (uint32_t i = 1; i < t->node_count && i <= PEER_CANDIDATES && response.n_peers < PEER_PROBES_MAX; i++) {
         struct data_node *peer = t->node_array[(n->number - 1 + i) % t->node_count];
@@ -163,8 +163,11 @@ static void probe_node(struct master_server *m, const struct probes *all, struct
     struct node_probe *p = &n->health->probe;
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    if (p->reign != m->reign || p->up_ms != n->up_ms) {
-        *p = (struct node_probe){.reign = m->reign, .up_ms = n->up_ms, .running = p->running, .discard = true,
+    if (p->leader_epoch != m->leader_epoch || p->up_ms != n->up_ms) {
+        *p = (struct node_probe){.leader_epoch = m->leader_epoch,
+                                 .up_ms = n->up_ms,
+                                 .running = p->running,
+                                 .discard = true,
                                  .http = {.running = p->http.running, .discard = true}};
         n->ping_fails = false;
     }

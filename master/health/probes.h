@@ -11,7 +11,7 @@ struct master_server;
 
 /* Part of struct node_health. */
 struct node_probe {
-    uint64_t reign, up_ms; /* the leadership and the heartbeat stream that the results belong to */
+    uint64_t leader_epoch, up_ms; /* the leadership and the heartbeat stream that the results belong to */
     uint64_t due_ms;
     uint64_t epoch;        /* of the cluster when peer_list was computed */
     uint32_t peer_list;    /* id of the list that the server should probe */

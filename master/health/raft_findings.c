@@ -19,7 +19,7 @@ struct master_name master_name(const char *address)
     return name;
 }
 
-const struct group_member *member_named(const struct group_view *v, const char *address)
+const struct raft_member *member_named(const struct raft_view *v, const char *address)
 {
     struct master_name name = master_name(address);
 
@@ -29,15 +29,15 @@ const struct group_member *member_named(const struct group_view *v, const char *
     return NULL;
 }
 
-bool member_leads(const struct group_view *v, const struct group_member *m)
+bool member_leads(const struct raft_view *v, const struct raft_member *m)
 {
     return m->voter && strcmp(m->address, v->leader) == 0;
 }
 
 /* Of those that are up, the first with the longest log; NULL when none is. */
-static const struct group_member *foremost(const struct group_view *v)
+static const struct raft_member *foremost(const struct raft_view *v)
 {
-    const struct group_member *best = NULL;
+    const struct raft_member *best = NULL;
 
     for (uint32_t i = 0; i < v->member_count; i++)
         if (v->members[i].up && (best == NULL || v->members[i].last_index > best->last_index))
@@ -45,14 +45,14 @@ static const struct group_member *foremost(const struct group_view *v)
     return best;
 }
 
-static uint64_t entries_behind(const struct group_view *v, const struct group_member *m)
+static uint64_t entries_behind(const struct raft_view *v, const struct raft_member *m)
 {
-    const struct group_member *best = foremost(v);
+    const struct raft_member *best = foremost(v);
 
     return best != NULL && best->last_index > m->last_index + GROUP_BEHIND_ENTRIES ? best->last_index - m->last_index : 0;
 }
 
-const char *member_state(const struct group_view *v, const struct group_member *m)
+const char *member_state(const struct raft_view *v, const struct raft_member *m)
 {
     if (!m->up)
         return "down";
@@ -73,12 +73,12 @@ struct tally {
     bool all_well;
 };
 
-static struct tally count(const struct group_view *v)
+static struct tally count(const struct raft_view *v)
 {
     struct tally t = {.all_well = true};
 
     for (uint32_t i = 0; i < v->member_count; i++) {
-        const struct group_member *m = &v->members[i];
+        const struct raft_member *m = &v->members[i];
 
         t.voters += m->voter;
         t.up += m->voter && m->up;
@@ -89,25 +89,25 @@ static struct tally count(const struct group_view *v)
     return t;
 }
 
-int group_losses_left(const struct group_view *v)
+int group_losses_left(const struct raft_view *v)
 {
     struct tally t = count(v);
 
     return t.able - t.majority;
 }
 
-static bool takes_part(const struct group_view *v)
+static bool takes_part(const struct raft_view *v)
 {
-    return v->role == GROUP_FOLLOWER || v->role == GROUP_LEADER;
+    return v->role == MASTER_FOLLOWER || v->role == MASTER_LEADER;
 }
 
 /* Standbys become voters two at a time. */
-static bool is_forming(const struct group_view *v)
+static bool is_forming(const struct raft_view *v)
 {
     return (int)v->member_count - count(v).voters >= 2 || (v->member_count % 2 == 1 && count(v).voters % 2 == 0);
 }
 
-const char *group_health(const struct group_view *v)
+const char *group_health(const struct raft_view *v)
 {
     if (v->leader[0] == '\0' || (takes_part(v) && group_losses_left(v) < 0))
         return "down";
@@ -118,7 +118,7 @@ const char *group_health(const struct group_view *v)
 
 /* ---- sentences ---- */
 
-static void say_member(const struct group_view *v, const struct reporter *s, const struct group_member *m)
+static void say_member(const struct raft_view *v, const struct reporter *s, const struct raft_member *m)
 {
     struct master_name name = master_name(m->address);
 
@@ -135,9 +135,9 @@ static void say_member(const struct group_view *v, const struct reporter *s, con
                 entries_behind(v, m));
 }
 
-static void say_no_majority(const struct group_view *v, const struct reporter *s, struct tally t, bool cause_told)
+static void say_no_majority(const struct raft_view *v, const struct reporter *s, struct tally t, bool cause_told)
 {
-    const struct group_member *best = foremost(v), *down = NULL;
+    const struct raft_member *best = foremost(v), *down = NULL;
 
     for (uint32_t i = 0; down == NULL && i < v->member_count; i++)
         if (v->members[i].voter && !v->members[i].up)
@@ -154,7 +154,7 @@ static void say_no_majority(const struct group_view *v, const struct reporter *s
                 master_name(best->address).text);
 }
 
-static void say_margin(const struct group_view *v, const struct reporter *s)
+static void say_margin(const struct raft_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
     int left = t.able - t.majority;
@@ -173,7 +173,7 @@ static void say_margin(const struct group_view *v, const struct reporter *s)
         reportf(s, "%d of %d voters are at work: any %d of them may fail, and writing goes on.", t.able, t.voters, left);
 }
 
-static void say_size(const struct group_view *v, const struct reporter *s)
+static void say_size(const struct raft_view *v, const struct reporter *s)
 {
     if (is_forming(v))
         reportf(s, "Masters that stand by get their votes when they have caught up.");
@@ -183,7 +183,7 @@ static void say_size(const struct group_view *v, const struct reporter *s)
         reportf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
 }
 
-static void say_leader(const struct group_view *v, const struct reporter *s)
+static void say_leader(const struct raft_view *v, const struct reporter *s)
 {
     if (v->leader[0] != '\0')
         reportf(s, "%s leads, %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
@@ -191,11 +191,11 @@ static void say_leader(const struct group_view *v, const struct reporter *s)
         reportf(s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(s, v->since_s).text);
 }
 
-static void say_details(const struct group_view *v, const struct reporter *s)
+static void say_details(const struct raft_view *v, const struct reporter *s)
 {
     if (v->trouble[0] != '\0')
         reportf(s, "Trouble: %s", v->trouble);
-    if (v->role == GROUP_REMOVED)
+    if (v->role == MASTER_REMOVED)
         reportf(s, "The master that says this was removed from the group, and may be stopped.");
     if (takes_part(v)) {
         for (uint32_t i = 0; i < v->member_count; i++)
@@ -207,7 +207,7 @@ static void say_details(const struct group_view *v, const struct reporter *s)
         reportf(s, "Notice: %s", v->notices[i]);
 }
 
-void group_say_remedy(const struct group_view *v, const struct reporter *s)
+void group_say_remedy(const struct raft_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
 
@@ -217,7 +217,7 @@ void group_say_remedy(const struct group_view *v, const struct reporter *s)
         say_details(v, s);
 }
 
-void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
+void group_words(const struct raft_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
 {
     struct reporter s = {now_s, say, arg};
 

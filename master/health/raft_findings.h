@@ -3,7 +3,7 @@
 #ifndef DFS_MASTER_HEALTH_RAFT_FINDINGS_H
 #define DFS_MASTER_HEALTH_RAFT_FINDINGS_H
 
-#include "master/group/group.h"
+#include "master/raft/raft_cluster.h"
 #include "net/text/reporter.h"
 
 /* A member's index is as old as its last message, so a few entries less mean nothing. */
@@ -17,20 +17,20 @@ struct master_name {
 struct master_name master_name(const char *address);
 
 /* The member at that address, or NULL; points into the view. */
-const struct group_member *member_named(const struct group_view *v, const char *address);
+const struct raft_member *member_named(const struct raft_view *v, const char *address);
 /* Whether it is the leader that the view names. */
-bool member_leads(const struct group_view *v, const struct group_member *m);
+bool member_leads(const struct raft_view *v, const struct raft_member *m);
 /* "leads", "follows", "votes" (while nobody leads), "stands by", "behind", "cannot write" or "down"; static. */
-const char *member_state(const struct group_view *v, const struct group_member *m);
+const char *member_state(const struct raft_view *v, const struct raft_member *m);
 
 /* How many more voters may fail before there is no majority; negative when there is none now. */
-int group_losses_left(const struct group_view *v);
+int group_losses_left(const struct raft_view *v);
 /* "good"; "degraded": ids are handed out, but something needs an operator; "down".  Static. */
-const char *group_health(const struct group_view *v);
+const char *group_health(const struct raft_view *v);
 
 /* Calls say() for each thing to be said, the most important first; the text is borrowed until it returns.  now_s: wall clock. */
-void group_words(const struct group_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
+void group_words(const struct raft_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
 /* All of that but who leads; only what to do, where all that is wrong is that a majority is down. */
-void group_say_remedy(const struct group_view *v, const struct reporter *s);
+void group_say_remedy(const struct raft_view *v, const struct reporter *s);
 
 #endif

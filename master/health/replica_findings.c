@@ -1,9 +1,9 @@
 /* Findings on the copies of volumes, mostly in the words of the census. */
 #include "master/health/cluster_findings.h"
 
-#include "master/leadership.h"
+#include "master/master.h"
 
-static void say_examples(char *text, const struct census_examples *examples)
+static void say_examples(char *text, const struct stats_examples *examples)
 {
     for (uint32_t i = 0; i < examples->count; i++)
         finding_say(text, "%s", examples->first[i]);
@@ -13,27 +13,27 @@ static void say_repair(const struct cluster_check *e, struct finding *f)
 {
     struct reporter doing = finding_speaker(f->doing, e->now_s);
 
-    census_say_repair(e->census, &doing);
-    say_examples(f->advice, &e->census->blocked);
+    repair_stats_say_repair(e->repair_stats, &doing);
+    say_examples(f->advice, &e->repair_stats->blocked);
 }
 
 static void examine_unavailable(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNREADABLE, SEVERITY_UNREADABLE, "");
-    uint32_t volumes = e->census->with[TRAIT_UNAVAILABLE];
+    uint32_t volumes = e->repair_stats->with[TRAIT_UNAVAILABLE];
 
     if (volumes == 0)
         return;
     finding_say(f.what, "%s cannot be read: no server that is up has a current copy.",
                 phrase_count(volumes, "volume", "volumes").text);
-    say_examples(f.advice, &e->census->unavailable);
+    say_examples(f.advice, &e->repair_stats->unavailable);
     findings_add(e->out, &f);
 }
 
 static void examine_lacking(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_AT_RISK, "");
-    uint32_t volumes = e->census != NULL ? e->census->with[TRAIT_LACKING] : e->files->lacking_volumes;
+    uint32_t volumes = e->repair_stats != NULL ? e->repair_stats->with[TRAIT_UNDER_REPLICATED] : e->files->lacking_volumes;
 
     if (volumes == 0)
         return;
@@ -42,7 +42,7 @@ static void examine_lacking(const struct cluster_check *e)
                     phrase_files(e->files->lacking).text, volumes == 1 ? "has" : "have");
     else
         finding_say(f.what, "%s too few copies.", phrase_count(volumes, "volume has", "volumes have").text);
-    if (e->census != NULL)
+    if (e->repair_stats != NULL)
         say_repair(e, &f);
     else
         finding_say(f.doing, "Copies are made once two volume servers are up, and the leader has counted them.");
@@ -51,10 +51,11 @@ static void examine_lacking(const struct cluster_check *e)
 
 static void examine_comparisons(const struct cluster_check *e)
 {
-    struct finding f = finding_of(FINDING_STALE, e->census->with[TRAIT_DIFFERING] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
+    struct finding f =
+        finding_of(FINDING_STALE, e->repair_stats->with[TRAIT_INCONSISTENT] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     struct reporter what = finding_speaker(f.what, e->now_s);
 
-    census_say_comparisons(e->census, &what);
+    repair_stats_say_comparisons(e->repair_stats, &what);
     if (f.what[0] != '\0')
         findings_add(e->out, &f);
 }
@@ -62,14 +63,14 @@ static void examine_comparisons(const struct cluster_check *e)
 /* While copies lack, what the planner does and cannot do is told with those. */
 static void examine_placement(const struct cluster_check *e)
 {
-    const struct census *c = e->census;
-    bool lacking = c->with[TRAIT_LACKING] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
+    const struct repair_stats *c = e->repair_stats;
+    bool lacking = c->with[TRAIT_UNDER_REPLICATED] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
     bool wrong = blocked || c->with[TRAIT_MISPLACED] > 0 || c->doubled.count > 0;
     struct finding f = finding_of(FINDING_PLACEMENT, wrong ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     struct reporter what = finding_speaker(f.what, e->now_s);
 
-    census_say_places(c, &what);
-    census_say_moves(c, &what);
+    repair_stats_say_placement(c, &what);
+    repair_stats_say_moves(c, &what);
     if (blocked)
         finding_say(f.what, "%s an operator.", phrase_count(c->with[TRAIT_BLOCKED], "volume needs", "volumes need").text);
     if (!lacking)
@@ -82,7 +83,7 @@ void check_replicas(const struct cluster_check *e)
 {
     if (master_leads(e->master)) /* servers of SeaweedFS report to no other */
         examine_lacking(e);
-    if (e->census == NULL)
+    if (e->repair_stats == NULL)
         return;
     examine_unavailable(e);
     examine_comparisons(e);

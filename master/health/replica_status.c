@@ -1,7 +1,7 @@
 #include "master/health/replica_status.h"
 
 #include "master/health/health.h"
-#include "master/leadership.h"
+#include "master/master.h"
 #include "master/repair/planner.h"
 #include "needle/check.h"
 #include "net/page/html.h"
@@ -10,21 +10,21 @@ static const struct {
     enum trait trait;
     const char *key, *label;
 } shown[] = {
-    {TRAIT_LACKING, "Lacking", "lacking"},       {TRAIT_UNAVAILABLE, "Unavailable", "unavailable"},
-    {TRAIT_FILLING, "Filling", "filling"},       {TRAIT_SURPLUS, "Surplus", "surplus"},
-    {TRAIT_MISPLACED, "Misplaced", "misplaced"}, {TRAIT_DIFFERING, "Differing", "differing"},
-    {TRAIT_UNCHECKED, "Unchecked", "unchecked"}, {TRAIT_MOVING, "Moving", "moving"},
-    {TRAIT_WAITING, "Waiting", "waiting"},       {TRAIT_BLOCKED, "Blocked", "blocked"},
+    {TRAIT_UNDER_REPLICATED, "Lacking", "lacking"}, {TRAIT_UNAVAILABLE, "Unavailable", "unavailable"},
+    {TRAIT_BACKFILLING, "Filling", "filling"},      {TRAIT_OVER_REPLICATED, "Surplus", "surplus"},
+    {TRAIT_MISPLACED, "Misplaced", "misplaced"},    {TRAIT_INCONSISTENT, "Differing", "differing"},
+    {TRAIT_UNVERIFIED, "Unchecked", "unchecked"},   {TRAIT_MOVING, "Moving", "moving"},
+    {TRAIT_WAITING, "Waiting", "waiting"},          {TRAIT_BLOCKED, "Blocked", "blocked"},
 };
 
 static bool has_lone_server(const struct master_server *m)
 {
-    return !keeper_rules(m->keeper) && m->topology.nodes_up + m->topology.nodes_away < 2;
+    return !controller_is_active(m->controller) && m->topology.nodes_up + m->topology.nodes_away < 2;
 }
 
 const char *replica_status_why_not_ready(const struct master_server *m)
 {
-    if (keeper_rules(m->keeper))
+    if (controller_is_active(m->controller))
         return "The leader is still counting the copies.";
     return "Copies are looked after once two volume servers are up and all masters run a dfs that keeps replica sets.";
 }
@@ -35,7 +35,7 @@ static bool is_settled(const struct master_server *m)
 
     if (!planner_ready(r))
         return has_lone_server(m);
-    return census_settled(&r->census) && !r->stale && !r->balance.on && keeper_at_rest(m->keeper);
+    return repair_stats_settled(&r->repair_stats) && !r->stale && !r->balance.on && controller_is_idle(m->controller);
 }
 
 static bool has_loss(const struct findings *all)
@@ -47,22 +47,22 @@ static bool has_loss(const struct findings *all)
 static void tell_story(const struct master_server *m, const struct reporter *s)
 {
     if (planner_ready(m->repair))
-        census_words(&m->repair->census, has_loss(health_findings(m)), s);
+        repair_stats_describe(&m->repair->repair_stats, has_loss(health_findings(m)), s);
     else if (!has_lone_server(m))
         s->say(s->arg, replica_status_why_not_ready(m));
 }
 
 static void put_census(const struct master_server *m, struct jsonw *w, const struct reporter *s)
 {
-    const struct census *c = &m->repair->census;
+    const struct repair_stats *c = &m->repair->repair_stats;
 
     jsonw_put_bool(w, "Settled", is_settled(m));
-    jsonw_put_bool(w, "NeedsOperator", census_needs_operator(c));
+    jsonw_put_bool(w, "NeedsOperator", repair_stats_needs_operator(c));
     jsonw_put_u64(w, "Volumes", planner_ready(m->repair) ? c->volumes : m->topology.volume_count);
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
         jsonw_put_u64(w, shown[i].key, c->with[shown[i].trait]);
     jsonw_put_u64(w, "CorruptRecords", c->corrupt_records);
-    jsonw_put_u64(w, "MendedRecords", c->mended_records);
+    jsonw_put_u64(w, "MendedRecords", c->repaired_records);
     jsonw_put_u64(w, "BytesLeft", c->left_bytes);
     jsonw_put_u64(w, "BytesPerSecond", c->bytes_per_s);
     jsonw_put_array(w, "Story");
@@ -78,7 +78,7 @@ void replica_status_json(const struct master_server *m, struct jsonw *w)
     if (master_leads(m))
         put_census(m, w, &s);
     jsonw_put_array(w, "History");
-    history_words(&m->repair->history, &s);
+    history_describe(&m->repair->history, &s);
     jsonw_array_end(w);
     jsonw_object_end(w);
 }
@@ -91,13 +91,13 @@ void replica_status_page(const struct master_server *m, struct text_buffer *out)
         return;
     text_printf(out, "<section id='copies'><h2>Copies</h2>");
     tell_story(m, &s);
-    history_words(&m->repair->history, &s);
+    history_describe(&m->repair->history, &s);
     text_printf(out, "</section>\n");
 }
 
 void replica_status_metrics(const struct master_server *m, struct text_buffer *out)
 {
-    const struct census *c = &m->repair->census;
+    const struct repair_stats *c = &m->repair->repair_stats;
     struct metric_family f;
 
     if (!planner_ready(m->repair))
@@ -107,9 +107,9 @@ void replica_status_metrics(const struct master_server *m, struct text_buffer *o
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
         metric_put(f, LABELS("state", shown[i].label), c->with[shown[i].trait]);
     metric_put_gauge(out, "dfs_master_copies_need_operator", "1 if a problem with replicas cannot be repaired automatically.",
-                     census_needs_operator(c));
+                     repair_stats_needs_operator(c));
     metric_put_gauge(out, "dfs_master_corrupt_records", "Corrupt records that no replica could replace yet.", c->corrupt_records);
-    metric_put_counter(out, "dfs_master_mended_records_total", "Corrupt records that were repaired.", c->mended_records);
+    metric_put_counter(out, "dfs_master_mended_records_total", "Corrupt records that were repaired.", c->repaired_records);
     metric_put_gauge(out, "dfs_master_copy_left_bytes", "Bytes left in running and pending backfills.", c->left_bytes);
-    metric_put_counter(out, "dfs_master_copied_bytes_total", "Bytes of rebuilt or moved replicas.", m->repair->filled_bytes);
+    metric_put_counter(out, "dfs_master_copied_bytes_total", "Bytes of rebuilt or moved replicas.", m->repair->backfilled_bytes);
 }

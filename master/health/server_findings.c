@@ -2,7 +2,7 @@
 #include "master/health/cluster_findings.h"
 
 #include "master/health/node_health.h"
-#include "master/leadership.h"
+#include "master/master.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 
@@ -18,7 +18,7 @@
 static void say_remedy(const struct cluster_check *e, struct finding *f)
 {
     finding_say(f->advice, "Start it again, or mend its network.");
-    if (e->census != NULL && f->severity == SEVERITY_AT_RISK)
+    if (e->repair_stats != NULL && f->severity == SEVERITY_AT_RISK)
         finding_say(f->advice, "If it is gone for good: %s",
                     advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
 }
@@ -28,12 +28,13 @@ static bool took_files_along(const struct cluster_check *e, const struct data_no
 {
     const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
 
-    return n->health->sole.files > 0 && (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->census == NULL)));
+    return n->health->sole.files > 0 &&
+           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->repair_stats == NULL)));
 }
 
 static void tell_down(const struct cluster_check *e, const struct data_node *n)
 {
-    const struct depot *d = e->census != NULL ? n->depot : NULL;
+    const struct repair_node *d = e->repair_stats != NULL ? n->repair_node : NULL;
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
     bool missed = d != NULL ? d->last.absent > 0 : e->files->lacking > 0;
@@ -57,10 +58,10 @@ static void tell_down(const struct cluster_check *e, const struct data_node *n)
 /* They went before this master came: only the log names them. */
 static void tell_never_met(const struct cluster_check *e)
 {
-    const struct depots *all = &e->master->repair->depots;
+    const struct repair_nodes *all = &e->master->repair->repair_nodes;
 
-    for (uint32_t i = 0; e->census != NULL && i < all->count; i++) {
-        const struct depot *d = all->all[i];
+    for (uint32_t i = 0; e->repair_stats != NULL && i < all->count; i++) {
+        const struct repair_node *d = all->all[i];
         struct finding f;
 
         if ((d->node != NULL && (d->node->up || d->node->away)) || d->last.absent == 0)
@@ -77,7 +78,7 @@ static void tell_refused(const struct cluster_check *e, const struct data_node *
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
     finding_say(f.what, "The volume server %s is refused.", n->url);
-    finding_say(f.advice, "It is told: %s", n->refusal);
+    finding_say(f.advice, "It is told: %s", n->rejection);
     findings_add(e->out, &f);
 }
 
@@ -98,11 +99,12 @@ static void tell_none_up(const struct cluster_check *e)
 
 static void pass_on(const struct cluster_check *e, struct finding f)
 {
-    const struct census *c = e->census;
+    const struct repair_stats *c = e->repair_stats;
 
     if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters know that better */
         return;
-    if (f.kind == FINDING_STALE && c != NULL && c->with[TRAIT_LACKING] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
+    if (f.kind == FINDING_STALE && c != NULL &&
+        c->with[TRAIT_UNDER_REPLICATED] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
         f.severity = SEVERITY_FINE;
     findings_add(e->out, &f);
 }
@@ -169,7 +171,7 @@ static void tell_folder_lost(const struct cluster_check *e, const char *url, enu
         return;
     finding_say(f.what, "%s has come back without a folder that it had before, and without the files in it.", url);
     finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
-    if (e->census == NULL)
+    if (e->repair_stats == NULL)
         finding_say(f.advice, "If that folder was empty, or is gone for good: %s",
                     advice_command("dfs cluster repair -now -master %s", e->master->self).text);
     else
@@ -181,11 +183,11 @@ static void tell_folder_lost(const struct cluster_check *e, const char *url, enu
 static void examine_places(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
-    const struct agreed *a = group_agreed(m->group);
+    const struct fsm *a = raft_cluster_fsm(m->raft);
 
-    for (uint32_t i = 0; i < a->place_count && sequencer_max_volume_id(m->sequencer) > 0; i++)
-        if (places_is_lost(&m->grower.plans.places, &a->places[i]))
-            tell_folder_lost(e, a->places[i].server, m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
+    for (uint32_t i = 0; i < a->location_count && sequencer_max_volume_id(m->sequencer) > 0; i++)
+        if (locations_is_lost(&m->grower.plans.locations, &a->locations[i]))
+            tell_folder_lost(e, a->locations[i].server, m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
 }
 
 void check_slots(const struct cluster_check *e)
@@ -205,9 +207,10 @@ void check_slots(const struct cluster_check *e)
 
 static bool is_heard(const struct master_server *m, const struct data_node *n)
 {
-    bool missed = planner_ready(m->repair) && n->depot != NULL && n->depot->last.absent > 0 && !n->depot->last.heard;
+    bool missed =
+        planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
     uint64_t pulse_s = m->options.pulse_s > USUAL_PULSE_S ? m->options.pulse_s : USUAL_PULSE_S;
-    uint64_t last_ms = n->last_beat_ms > n->health->told_ms ? n->last_beat_ms : n->health->told_ms;
+    uint64_t last_ms = n->last_heartbeat_ms > n->health->told_ms ? n->last_heartbeat_ms : n->health->told_ms;
 
     return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
 }
@@ -229,7 +232,7 @@ bool update_presence(struct master_server *m)
 
 static void examine_server(const struct cluster_check *e, const struct data_node *n)
 {
-    uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_beat_ms);
+    uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
 
     if (n->up)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
@@ -237,11 +240,11 @@ static void examine_server(const struct cluster_check *e, const struct data_node
         take_checkup(e, n);
         if (master_leads(e->master))
             examine_probes(e, n);
-        if (e->census != NULL && n->depot != NULL && n->depot->last.lost > 0)
+        if (e->repair_stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;
     }
-    if (data_node_is_refused(n, now_ms))
+    if (data_node_is_rejected(n, now_ms))
         tell_refused(e, n);
     if (n->up || (n->away && (n->claim.to_all || master_leads(e->master))))
         tell_down(e, n);
@@ -257,7 +260,7 @@ void check_servers(const struct cluster_check *e)
     tell_never_met(e);
     if (!master_leads(e->master))
         return;
-    if (!keeper_rules(e->master->keeper))
+    if (!controller_is_active(e->master->controller))
         examine_places(e);
     if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
         tell_none_up(e);

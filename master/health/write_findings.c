@@ -36,7 +36,7 @@ static int check_placement(struct dry_run *d, struct replica_placement rp, uint8
 /* As example_rc in struct write_dry_run. */
 static int check_growth(struct dry_run *d, const struct volume_layout *l)
 {
-    static const struct place_filter anywhere;
+    static const struct placement_filter anywhere;
     uint64_t now_ms = loop_now_ms(d->master->loop);
     int rc = check_placement(d, l->placement, l->disk_type);
 

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "master/heartbeat/membership.h"
-#include "master/leadership.h"
 #include "master/master.h"
 #include "net/cluster/uuid.h"
 #include "net/grpc/pb_text.h"
@@ -67,7 +66,7 @@ static void refuse(struct master_server *m, struct grpc_call *call, struct data_
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
     MasterPb__DuplicateOf winner = MASTER_PB__DUPLICATE_OF__INIT;
-    char why[DATA_NODE_REFUSAL_MAX];
+    char why[DATA_NODE_REJECTION_MAX];
 
     snprintf(why, sizeof why, "a data directory of this server is served by another one: %.100s has the uuid %.40s too.  The one "
              "with the newer writes is taken.  Stop the server that stays refused and give it an empty directory (keep the old "
@@ -78,10 +77,10 @@ static void refuse(struct master_server *m, struct grpc_call *call, struct data_
     resp.duplicated_uuids = uuids;
     resp.n_duplicated_uuids = count;
     grpc_call_send(call, &resp.base);
-    membership_refuse(m, call, n, why);
+    membership_reject(m, call, n, why);
 }
 
-void duplicates_refuse_loser(struct master_server *m, struct data_node *loser, const struct data_node *winner,
+void duplicates_reject_loser(struct master_server *m, struct data_node *loser, const struct data_node *winner,
                              const MasterPb__Heartbeat *hb)
 {
     struct overlap o = find_overlap(m, winner, hb);
@@ -112,12 +111,12 @@ static bool owner_has_responded(struct master_server *m, struct data_node *n, co
     uint64_t now_ms = loop_now_ms(m->loop);
 
     if (n->contest.owner == owner->number && now_ms < n->contest.asked_ms + CONTEST_MS) {
-        if (owner->beat_seq == n->contest.beat_seq)
+        if (owner->heartbeat_seq == n->contest.heartbeat_seq)
             return false;
         n->contest.owner = 0;
         return true;
     }
-    n->contest = (struct node_contest){.owner = owner->number, .beat_seq = owner->beat_seq, .asked_ms = now_ms};
+    n->contest = (struct node_contest){.owner = owner->number, .heartbeat_seq = owner->heartbeat_seq, .asked_ms = now_ms};
     resp.resend_full_volume_list = true;
     grpc_call_send(owner->stream, &resp.base);
     return false;
@@ -126,11 +125,11 @@ static bool owner_has_responded(struct master_server *m, struct data_node *n, co
 /* So that all masters choose the same one of two equal directories. */
 static bool log_names(const struct master_server *m, const char *uuid, const struct data_node *n)
 {
-    const struct agreed *a = group_agreed(m->group);
+    const struct fsm *a = raft_cluster_fsm(m->raft);
 
-    for (uint32_t i = 0; i < a->place_count; i++)
-        if (strcmp(a->places[i].uuid, uuid) == 0)
-            return strcmp(a->places[i].server, n->url) == 0;
+    for (uint32_t i = 0; i < a->location_count; i++)
+        if (strcmp(a->locations[i].uuid, uuid) == 0)
+            return strcmp(a->locations[i].server, n->url) == 0;
     return false;
 }
 
@@ -144,11 +143,11 @@ static int compare_unreplicated(struct master_server *m, struct data_node *owner
         const MasterPb__VolumeInformationMessage *told = hb->volumes[i];
         struct topo_volume *v = told->replica_placement == 0 ? topology_find(&m->topology, told->id) : NULL;
         const struct replica *r = v != NULL ? topo_volume_replica(v, owner) : NULL;
-        struct agreed_set set;
+        struct set_record set;
 
         if (r != NULL && r->compact_revision == told->compact_revision)
             lead += (told->size > r->size_bytes) - (told->size < r->size_bytes);
-        else if (v == NULL && told->replica_placement == 0 && agreed_sets_find(&group_agreed(m->group)->sets, told->id, &set))
+        else if (v == NULL && told->replica_placement == 0 && fsm_sets_find(&raft_cluster_fsm(m->raft)->sets, told->id, &set))
             lead += !(set.flags & SET_IS_DELETED);
     }
     return lead;

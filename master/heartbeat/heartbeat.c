@@ -13,17 +13,16 @@
 #include "master/health/health.h"
 #include "master/health/node_health.h"
 #include "master/heartbeat/duplicates.h"
-#include "master/heartbeat/greeting.h"
+#include "master/heartbeat/heartbeat_response.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
-#include "master/leadership.h"
 #include "master/master.h"
-#include "master/sets/keeper.h"
+#include "master/sets/controller.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
-#include "net/cluster/beat_digest.h"
+#include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
@@ -94,7 +93,7 @@ static void node_down(struct master_server *m, struct data_node *n, const char *
     grpc_call_set_user(n->stream, NULL);
     n->stream = NULL;
     topology_node_down(&m->topology, n);
-    keeper_server_changed(m->keeper, n);
+    controller_server_changed(m->controller, n);
     health_invalidate(m);
     count_servers(m);
 }
@@ -144,7 +143,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
                          hb->port);
         return NULL;
     }
-    if (hb->allegiance == NULL && greeting_redirect(m, call))
+    if (hb->allegiance == NULL && heartbeat_response_redirect(m, call))
         return NULL;
     check_legacy_nodes(m, call);
     if (topology_node(&m->topology, &addr, &n) != 0) {
@@ -154,7 +153,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     if (!duplicates_admit(m, call, n, hb, &loser) || !membership_admit(m, call, n, hb))
         return NULL;
     if (loser != NULL) {
-        duplicates_refuse_loser(m, loser, n, hb);
+        duplicates_reject_loser(m, loser, n, hb);
         node_down(m, loser, "another server has its data directory");
     }
     if (n->stream != NULL && n->stream != call) {
@@ -168,9 +167,9 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     topology_node_up(&m->topology, n);
     n->up_ms = loop_now_ms(m->loop);
     n->vacuum = (struct node_vacuum){.itself = false};
-    n->mandate = greeting_mandate;
-    n->mandate_arg = m;
-    n->place = 0;
+    n->fencing_token = master_fencing_token;
+    n->token_arg = m;
+    n->location = 0;
     data_node_allocation_worked(n);
     copy_public_url(n, hb->public_url);
     copy_name(n->id, sizeof n->id, hb->id, n->url);
@@ -179,11 +178,11 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
     n->keeps_sets = hb->keeps_sets;
     n->named_all = false;
-    keeper_server_changed(m->keeper, n);
+    controller_server_changed(m->controller, n);
     health_invalidate(m);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
-    greeting_send(m, n);
+    heartbeat_response_send(m, n);
     count_servers(m);
     return n;
 }
@@ -220,7 +219,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .disk_id = v->disk_id,
         .disk_type = disk_types_add(&m->topology.disk_types, v->disk_type),
         .late = n->named_all,
-        .digest = (uint32_t)beat_digest(v),
+        .digest = (uint32_t)heartbeat_digest(v),
     };
 
     if (v->replica_placement > UINT8_MAX || replica_placement_from_byte((uint8_t)v->replica_placement, &r.placement) != 0)
@@ -325,12 +324,12 @@ static void take_state(struct master_server *m, struct data_node *n, const Maste
 static void take_list(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     m->counts[COUNT_BEAT_FULL]++;
-    n->beat_seq++;
+    n->heartbeat_seq++;
     n->wants_list = false;
     n->far_volume_id = 0;
     for (size_t i = 0; i < hb->n_volumes; i++)
         report_full(m, n, hb->volumes[i]);
-    topology_full_beat_done(&m->topology, n);
+    topology_full_heartbeat_done(&m->topology, n);
 }
 
 /* A volume that we refused, dropped or changed by ourselves makes the digests differ.  So it is judged again each pulse, as it is
@@ -348,9 +347,9 @@ static void check_list(struct master_server *m, struct data_node *n, uint32_t di
 /* Not with every list: some come between the pulses. */
 static void decay_ids(const struct master_server *m, struct data_node *n)
 {
-    if (n->last_beat_ms - n->decayed_ms < (uint64_t)m->options.pulse_s * 500)
+    if (n->last_heartbeat_ms - n->decayed_ms < (uint64_t)m->options.pulse_s * 500)
         return;
-    n->decayed_ms = n->last_beat_ms;
+    n->decayed_ms = n->last_heartbeat_ms;
     topology_decay(n);
 }
 
@@ -360,14 +359,14 @@ static void help_to_leader(struct master_server *m, struct data_node *n, const M
     bool has_lost_it = hb->ip[0] == '\0' && hb->allegiance != NULL && hb->allegiance->leader[0] == '\0';
 
     if (has_lost_it && !master_leads(m) && m->leader[0] != '\0')
-        greeting_send(m, n);
+        heartbeat_response_send(m, n);
 }
 
-static void take_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_heartbeat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
 
-    n->last_beat_ms = loop_now_ms(m->loop);
+    n->last_heartbeat_ms = loop_now_ms(m->loop);
     take_capacity(m, n, hb);
     take_state(m, n, hb);
     duplicates_note(n, hb);
@@ -390,9 +389,9 @@ static void take_beat(struct master_server *m, struct data_node *n, const Master
     if (hb->stands_for_list)
         check_list(m, n, hb->list_digest);
     n->named_all |= (full || hb->stands_for_list) && !n->loading;
-    membership_tell(m, n);
+    membership_announce(m, n);
     help_to_leader(m, n, hb);
-    vacuum_policy_beat(m, n, hb);
+    vacuum_policy_heartbeat(m, n, hb);
     assign_retry(m);
 }
 
@@ -414,7 +413,7 @@ static void take_message(struct grpc_call *call, struct bytes message)
     if (n != NULL && hb->checkup.len > 0)
         node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), hb->peer_list, m->loop);
     else if (n != NULL && review(m, n, hb))
-        take_beat(m, n, hb);
+        take_heartbeat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
 
@@ -423,7 +422,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     if (grpc_call_user(call) != NULL)
         take_message(call, message);
     else
-        reception_add(&master_of_call(call)->reception, call, message, take_message);
+        registration_queue_add(&master_of_call(call)->registration_queue, call, message, take_message);
 }
 
 static void on_half_close(struct grpc_call *call)
@@ -438,7 +437,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     (void)status;
     (void)message;
     if (n == NULL)
-        reception_forget(&master_of_call(call)->reception, call);
+        registration_queue_forget(&master_of_call(call)->registration_queue, call);
     else if (n->stream == call)
         node_down(master_of_call(call), n, "its heartbeat stream has ended");
 }
@@ -450,7 +449,7 @@ const struct grpc_call_ops heartbeat_ops = {
 };
 
 /* When this process itself stood still (suspended, starved), beats wait unread in the sockets: the time does not count. */
-static void forgive_own_pause(struct master_server *m, uint64_t now_ms)
+static void discount_own_pause(struct master_server *m, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - m->swept_ms;
 
@@ -459,16 +458,16 @@ static void forgive_own_pause(struct master_server *m, uint64_t now_ms)
         return;
     TOPOLOGY_FOREACH_NODE(n, &m->topology)
         if (n->up)
-            n->last_beat_ms += since_ms - MASTER_SWEEP_MS;
+            n->last_heartbeat_ms += since_ms - MASTER_SWEEP_MS;
 }
 
 void heartbeat_tell_news(struct master_server *m)
 {
-    uint32_t digest = greeting_digest(m);
+    uint32_t digest = heartbeat_response_digest(m);
 
     for (struct data_node *n = m->topology.nodes; digest != m->greeted && n != NULL; n = n->next)
         if (n->stream != NULL && review(m, n, NULL))
-            greeting_send(m, n);
+            heartbeat_response_send(m, n);
     m->greeted = digest;
 }
 
@@ -493,7 +492,7 @@ void heartbeat_sweep(struct master_server *m)
 {
     uint64_t now_ms = loop_now_ms(m->loop), limit_ms = (uint64_t)m->options.pulse_s * 1000 * MISSED_BEATS_MAX;
 
-    forgive_own_pause(m, now_ms);
+    discount_own_pause(m, now_ms);
     check_legacy_nodes(m, NULL);
     count_servers(m);
     membership_settle(m, now_ms);
@@ -505,9 +504,9 @@ void heartbeat_sweep(struct master_server *m)
         struct grpc_call *stream = n->stream;
 
         if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
-            membership_tell(m, n);
+            membership_announce(m, n);
         send_to_other_masters(m, n, now_ms);
-        if (!n->up || stream == NULL || now_ms <= n->last_beat_ms + limit_ms)
+        if (!n->up || stream == NULL || now_ms <= n->last_heartbeat_ms + limit_ms)
             continue;
         node_down(m, n, "three heartbeats are missing");
         grpc_call_cancel(stream);

@@ -4,11 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/group/group.h"
-#include "master/heartbeat/greeting.h"
-#include "master/leadership.h"
+#include "master/heartbeat/heartbeat_response.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/raft/raft_cluster.h"
 #include "net/sys/log.h"
 
 /* ---- what it says ---- */
@@ -17,7 +16,7 @@ static void claim_cluster(struct node_claim *c, const char *id)
 {
     if (id[0] == '\0' || strcmp(id, c->cluster_id) == 0 || uuid_succeeds(c->cluster_id, id))
         return;
-    c->has_past = true;
+    c->was_used_before = true;
     snprintf(c->cluster_id[0] == '\0' || uuid_succeeds(id, c->cluster_id) ? c->cluster_id : c->odd_id, NODE_CLAIM_ID_MAX, "%s", id);
 }
 
@@ -28,16 +27,16 @@ static void read_claim(const struct master_server *m, struct node_claim *c, cons
     for (size_t i = 0; i < hb->n_cluster_ids; i++)
         claim_cluster(c, hb->cluster_ids[i]);
     if (hb->n_cluster_ids > 0) {
-        c->several_folders = hb->n_cluster_ids > 1;
+        c->several_dirs = hb->n_cluster_ids > 1;
         c->known_volume_id = hb->known_volume_id;
     }
     if (hb->max_volume_id != 0)
         c->max_volume_id = hb->max_volume_id;
-    c->has_past |= hb->max_volume_id != 0;
+    c->was_used_before |= hb->max_volume_id != 0;
     if (a == NULL)
         return;
     claim_cluster(c, a->cluster_id);
-    c->term = a->term < MANDATE_TERM_MAX ? a->term : 0;
+    c->term = a->term < FENCING_TOKEN_TERM_MAX ? a->term : 0;
     c->follows_other = a->leader[0] != '\0' && strcmp(a->leader, m->self_grpc) != 0;
 }
 
@@ -60,12 +59,12 @@ static void doubt_state(struct master_server *m, uint32_t known_volume_id)
 /* A first start meets empty servers that know of no cluster; all else was there before us. */
 static void compare_state(struct master_server *m, const struct node_claim *c)
 {
-    if ((!sequencer_settled(m->sequencer) && c->has_past) || sequencer_missed_volume(m->sequencer, c->known_volume_id))
+    if ((!sequencer_settled(m->sequencer) && c->was_used_before) || sequencer_missed_volume(m->sequencer, c->known_volume_id))
         doubt_state(m, c->known_volume_id);
 }
 
 /* A folder of another cluster has other files under our ids. */
-static bool accept_cluster(struct master_server *m, const struct node_claim *c, const char *id, char why[DATA_NODE_REFUSAL_MAX])
+static bool accept_cluster(struct master_server *m, const struct node_claim *c, const char *id, char why[DATA_NODE_REJECTION_MAX])
 {
     const char *ours = sequencer_cluster_id(m->sequencer);
     /* Our state is not the lost one of a cluster that has a leader. */
@@ -74,32 +73,34 @@ static bool accept_cluster(struct master_server *m, const struct node_claim *c, 
     if (id[0] == '\0' || uuid_succeeds(ours, id))
         return true;
     if (uuid_succeeds(id, ours)) {
-        snprintf(why, DATA_NODE_REFUSAL_MAX, "it belongs to cluster %s, which was recovered from this master's, %s: this master "
-                 "serves again when it has joined the recovered group", id, ours);
-        group_superseded(m->group);
+        snprintf(why, DATA_NODE_REJECTION_MAX,
+                 "it belongs to cluster %s, which was recovered from this master's, %s: this master "
+                 "serves again when it has joined the recovered group",
+                 id, ours);
+        raft_cluster_superseded(m->raft);
         return false;
     }
     if (may_ask && sequencer_join(m->sequencer, id))
         return true;
-    snprintf(why, DATA_NODE_REFUSAL_MAX,
+    snprintf(why, DATA_NODE_REJECTION_MAX,
              "its folder%s of cluster %s, and this master's is %s.  To have it join this one all the same, stop it and "
              "remove the file 'dfs.cluster' from the folder: volumes whose numbers are taken here stay unused",
-             c->several_folders ? "s hold one" : " is", id, ours);
+             c->several_dirs ? "s hold one" : " is", id, ours);
     return false;
 }
 
-void membership_refuse(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why)
+void membership_reject(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why)
 {
-    if (strcmp(n->refusal, why) != 0)
+    if (strcmp(n->rejection, why) != 0)
         log_error("volume server %s is refused: %s", n->url, why);
-    snprintf(n->refusal, sizeof n->refusal, "%s", why);
-    n->refused_ms = loop_now_ms(m->loop);
+    snprintf(n->rejection, sizeof n->rejection, "%s", why);
+    n->rejected_ms = loop_now_ms(m->loop);
     grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "%s", why);
 }
 
 static bool judge(struct master_server *m, struct grpc_call *call, struct data_node *n, const struct node_claim *c)
 {
-    char why[DATA_NODE_REFUSAL_MAX];
+    char why[DATA_NODE_REJECTION_MAX];
 
     if (accept_cluster(m, c, c->cluster_id, why) && accept_cluster(m, c, c->odd_id, why)) {
         /* The term of a log that was lost.  That of a live leader is not outbid: it would do the same. */
@@ -107,13 +108,13 @@ static bool judge(struct master_server *m, struct grpc_call *call, struct data_n
             sequencer_saw_term(m->sequencer, c->term);
         return true;
     }
-    membership_refuse(m, call, n, why);
+    membership_reject(m, call, n, why);
     return false;
 }
 
 bool membership_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    struct node_claim c = {.to_all = hb->allegiance != NULL, .has_past = !hb->has_no_volumes};
+    struct node_claim c = {.to_all = hb->allegiance != NULL, .was_used_before = !hb->has_no_volumes};
 
     read_claim(m, &c, hb);
     if (!judge(m, call, n, &c)) /* its numbers are none of ours */
@@ -121,7 +122,7 @@ bool membership_admit(struct master_server *m, struct grpc_call *call, struct da
     if (master_leads(m))
         compare_state(m, &c);
     n->claim = c;
-    n->refusal[0] = '\0';
+    n->rejection[0] = '\0';
     return true;
 }
 
@@ -134,7 +135,7 @@ bool membership_review(struct master_server *m, struct data_node *n, const Maste
     if (!judge(m, n->stream, n, &n->claim))
         return false;
     if (had_none && n->claim.cluster_id[0] != '\0') /* the leader has taken it in */
-        n->standing = STANDING_MEMBER;
+        n->membership = MEMBERSHIP_MEMBER;
     return true;
 }
 
@@ -142,10 +143,10 @@ bool membership_review(struct master_server *m, struct data_node *n, const Maste
 
 static void take_cluster_ids(struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    n->standing = hb->n_cluster_ids > 0 ? STANDING_MEMBER : STANDING_UNKNOWN;
+    n->membership = hb->n_cluster_ids > 0 ? MEMBERSHIP_MEMBER : MEMBERSHIP_UNKNOWN;
     for (size_t i = 0; i < hb->n_cluster_ids; i++)
         if (hb->cluster_ids[i][0] == '\0') /* another one than ours was refused at the first beat */
-            n->standing = STANDING_STRANGER;
+            n->membership = MEMBERSHIP_PENDING;
 }
 
 /* A member has volumes that we never numbered: it was with a master of a later state. */
@@ -156,7 +157,7 @@ static void check_numbers(struct master_server *m, const struct data_node *n, co
     for (size_t i = 0; i < hb->n_volumes; i++)
         if (hb->volumes[i]->id > missed && sequencer_missed_volume(m->sequencer, hb->volumes[i]->id))
             missed = hb->volumes[i]->id;
-    if (n->standing == STANDING_MEMBER && missed != 0)
+    if (n->membership == MEMBERSHIP_MEMBER && missed != 0)
         doubt_state(m, missed);
     if (hb->max_volume_id != 0)
         sequencer_saw_volume(m->sequencer, hb->max_volume_id);
@@ -182,7 +183,7 @@ void membership_saw_volume(struct master_server *m, struct data_node *n, uint32_
 
 static void heed_number(struct master_server *m, const struct data_node *n, uint32_t volume_id)
 {
-    if (n->standing == STANDING_MEMBER && sequencer_missed_volume(m->sequencer, volume_id))
+    if (n->membership == MEMBERSHIP_MEMBER && sequencer_missed_volume(m->sequencer, volume_id))
         doubt_state(m, volume_id);
     sequencer_saw_volume(m->sequencer, volume_id);
 }
@@ -204,18 +205,18 @@ void membership_expect(struct master_server *m)
     uint64_t now_ms = loop_now_ms(m->loop);
 
     for (const struct data_node *n = m->topology.nodes; n != NULL && expected != SEQUENCER_SERVERS_UNKNOWN; n = n->next)
-        if (expected > 0 && n->away && n->claim.to_all && now_ms < n->last_beat_ms + MASTER_FORGET_SERVERS_MS)
+        if (expected > 0 && n->away && n->claim.to_all && now_ms < n->last_heartbeat_ms + MASTER_FORGET_SERVERS_MS)
             expected--;
     m->servers_before = expected > m->topology.nodes_up ? expected : 0;
 }
 
 /* Whether the log names a server that may be on its way from the last leader. */
-static bool is_place_missing(struct master_server *m)
+static bool is_location_missing(struct master_server *m)
 {
-    const struct agreed *a = group_agreed(m->group);
+    const struct fsm *a = raft_cluster_fsm(m->raft);
 
-    for (uint32_t i = 0; i < a->place_count; i++) {
-        const struct data_node *n = topology_find_node(&m->topology, bytes_str(a->places[i].server));
+    for (uint32_t i = 0; i < a->location_count; i++) {
+        const struct data_node *n = topology_find_node(&m->topology, bytes_str(a->locations[i].server));
 
         if (n == NULL || (!n->up && !n->claim.to_all))
             return true;
@@ -229,11 +230,11 @@ void membership_take_over(struct master_server *m)
         if (n->up)
             compare_state(m, &n->claim);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
-        if (n->refusal[0] == '\0')
+        if (n->rejection[0] == '\0')
             heed_numbers(m, n);
     membership_expect(m);
     if (m->topology.nodes_up == 0 ||
-        (m->servers_before == SEQUENCER_SERVERS_UNKNOWN ? is_place_missing(m) : m->servers_before != 0))
+        (m->servers_before == SEQUENCER_SERVERS_UNKNOWN ? is_location_missing(m) : m->servers_before != 0))
         m->start_ms = loop_now_ms(m->loop);
 }
 
@@ -250,30 +251,30 @@ static bool is_somebody_away(const struct master_server *m)
  * nobody contradicts, and what was once taken in can never again be told from a copy. */
 static bool may_join(const struct master_server *m, const struct data_node *n)
 {
-    return n->standing == STANDING_MEMBER || n->told_cluster || n->volume_count == 0 || !is_somebody_away(m);
+    return n->membership == MEMBERSHIP_MEMBER || n->told_cluster || n->volume_count == 0 || !is_somebody_away(m);
 }
 
-void membership_tell(struct master_server *m, struct data_node *n)
+void membership_announce(struct master_server *m, struct data_node *n)
 {
     uint32_t known = sequencer_told_volume_id(m->sequencer);
 
-    if (!master_leads(m) || n->stream == NULL || n->standing == STANDING_UNKNOWN || n->loading || n->refused.count != 0 ||
+    if (!master_leads(m) || n->stream == NULL || n->membership == MEMBERSHIP_UNKNOWN || n->loading || n->rejected.count != 0 ||
         !sequencer_settled(m->sequencer) || (n->told_cluster && n->told_volume_id == known) || !may_join(m, n))
         return;
     n->told_cluster = true;
     n->told_volume_id = known;
-    greeting_send(m, n);
-    n->standing = STANDING_MEMBER; /* from now on: its next full beat may take a while */
+    heartbeat_response_send(m, n);
+    n->membership = MEMBERSHIP_MEMBER; /* from now on: its next full beat may take a while */
 }
 
-void membership_tell_all(struct master_server *m)
+void membership_announce_all(struct master_server *m)
 {
     uint32_t known = sequencer_told_volume_id(m->sequencer);
 
     if (m->topology.nodes_up > MEMBERSHIP_TOLD_AT_ONCE)
         return;
     for (struct data_node *n = m->topology.nodes; known != m->told_volume_id && n != NULL; n = n->next)
-        membership_tell(m, n);
+        membership_announce(m, n);
     m->told_volume_id = known;
 }
 

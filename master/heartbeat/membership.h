@@ -7,7 +7,7 @@
  *   another cluster      settled     the server is refused, whole
  *   another cluster      open        we take that id: our state was lost; but not while the server follows another leader
  *   a forerunner of ours settled     as with ours; it changes over when it hears the leader
- *   a successor of ours  either      the server is refused, and this master halts: group_superseded()
+ *   a successor of ours  either      the server is refused, and this master halts: raft_cluster_superseded()
  *   ours                 settled     it is a member, whose volumes are believed before those of others
  *   none                 either      it is a stranger until it is told to keep our id
  *
@@ -38,7 +38,7 @@ bool membership_admit(struct master_server *m, struct grpc_call *call, struct da
 /* Judges a server that has a stream again: with a later beat, or with NULL because our side may have changed.  False as above. */
 bool membership_review(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* Ends the call with the reason, which the status shows; the same one is logged once. */
-void membership_refuse(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why);
+void membership_reject(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why);
 /* A full beat, before its volumes are taken up. */
 void membership_note(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* The server has a volume of this number. */
@@ -52,9 +52,9 @@ void membership_take_over(struct master_server *m);
 
 /* Tells the server which cluster's id and which volume number to keep, if that is news to it and all its volumes fit in with
  * ours. */
-void membership_tell(struct master_server *m, struct data_node *n);
+void membership_announce(struct master_server *m, struct data_node *n);
 /* Tells all servers how far the volume numbers have come; call it when volumes were made. */
-void membership_tell_all(struct master_server *m);
+void membership_announce_all(struct master_server *m);
 /* Each sweep: settles the id after MASTER_WARM_UP_MS, whoever has not come by then. */
 void membership_settle(struct master_server *m, uint64_t now_ms);
 

@@ -16,10 +16,10 @@ static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
 
 static int write_off(struct repair *r, const struct condition *v, bool apply, const struct reporter *s)
 {
-    uint32_t id = v->survey.set.volume_id;
+    uint32_t id = v->set_view.set.volume_id;
     int rc;
 
-    SURVEY_EACH(c, &v->survey) {
+    FOREACH_REPLICA (c, &v->set_view) {
         if (c->replica != NULL) {
             reportf(s, "Volume %u is not written off: %s has a copy.", id, c->url);
             return DFS_EDENIED;
@@ -29,44 +29,44 @@ static int write_off(struct repair *r, const struct condition *v, bool apply, co
         reportf(s, "All files of volume %u will be missing, also if a copy of it comes back.", id);
         return 0;
     }
-    rc = keeper_write_off(r->master->keeper, id);
+    rc = controller_write_off(r->master->controller, id);
     if (rc == 0)
-        planner_note(r, (struct event){EVENT_WRITTEN_OFF, v->survey.copies[0].url, id, 1, NULL});
+        planner_note(r, (struct event){EVENT_WRITTEN_OFF, v->set_view.replicas[0].url, id, 1, NULL});
     return say_proposed(rc, id, s);
 }
 
-static void say_risk(const struct condition *v, const struct surveyed_copy *copy, const struct reporter *s)
+static void say_risk(const struct condition *v, const struct replica_view *copy, const struct reporter *s)
 {
     const struct replica *has = copy->replica;
 
-    reportf(s, "The copy of volume %u on %s has %s in %s%s.", v->survey.set.volume_id, copy->url,
+    reportf(s, "The copy of volume %u on %s has %s in %s%s.", v->set_view.set.volume_id, copy->url,
             phrase_count(replica_live_files(has), "file", "files").text, phrase_bytes(has->size_bytes).text,
-            copy->role == ROLE_FILLING ? ", and was not filled to its end" : "");
-    if (copy->report->agreed_ns != 0 && copy->role != ROLE_FILLING)
+            copy->role == ROLE_BACKFILLING ? ", and was not filled to its end" : "");
+    if (copy->report->agreed_ns != 0 && copy->role != ROLE_BACKFILLING)
         reportf(s,
                 "It has not been compared with the others %s: files written since may be missing, files deleted since may be back.",
                 phrase_since(s, copy->report->agreed_ns / 1000000000).text);
     else
         reportf(s, "Nobody knows when it last had what the others had: any file may be missing, any deleted file may be back.");
-    SURVEY_EACH(c, &v->survey)
+    FOREACH_REPLICA (c, &v->set_view)
         if (c != copy && c->role == ROLE_FULL)
             reportf(s, "The copy on %s will count no more, whatever it has.", c->url);
 }
 
 static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct reporter *s)
 {
-    const struct agreed_set *set = &v->survey.set;
-    const struct surveyed_copy *copy = NULL;
+    const struct set_record *set = &v->set_view.set;
+    const struct replica_view *copy = NULL;
 
-    SURVEY_EACH(c, &v->survey)
+    FOREACH_REPLICA (c, &v->set_view)
         if (c->replica != NULL && strcmp(c->url, url) == 0)
             copy = c;
     if (copy == NULL) {
         reportf(s, "%s is not up, or has no copy of volume %u.", url, set->volume_id);
         return DFS_ENOTFOUND;
     }
-    if (copy_serves(copy) && (set->flags & SET_IS_UNSURE) == 0 &&
-        (!v->loose || agreed_set_count(set, ROLE_FULL) == 1 || v->foreign)) {
+    if (replica_serves(copy) && (set->flags & SET_IS_UNCONFIRMED) == 0 &&
+        (!v->unmanaged || set_record_count(set, ROLE_FULL) == 1 || v->legacy)) {
         reportf(s, "The copy of volume %u on %s counts%s.", set->volume_id, url, apply ? "" : " already");
         return 0;
     }
@@ -75,12 +75,12 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
         return DFS_EDENIED;
     }
     if (apply)
-        return say_proposed(keeper_accept(r->master->keeper, set->volume_id, copy->place), set->volume_id, s);
+        return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
     say_risk(v, copy, s);
     return 0;
 }
 
-int accept_copy(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s)
+int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s)
 {
     bool none = strcmp(url, ACCEPT_NONE) == 0;
     struct condition v;

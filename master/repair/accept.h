@@ -10,6 +10,6 @@
 
 /* Without `apply` it says what may be missing or back afterwards.  With it, it returns DFS_EAGAIN until the log has the change:
  * call it again.  DFS_ENOTFOUND, DFS_EDENIED, DFS_ENOSPC, DFS_ENOMEM.  Each result comes with a sentence. */
-int accept_copy(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s);
+int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s);
 
 #endif

@@ -26,11 +26,11 @@ static bool is_planned(const struct balance_plan *p, uint32_t volume_id)
 static bool may_move(const struct planning *p, const struct balance_move *m)
 {
     struct condition v;
-    struct choice choice = {.volume = &v, .concern = &(struct concern){0}};
+    struct choice choice = {.volume = &v, .work_item = &(struct work_item){0}};
     struct placement before, after;
 
-    if (is_planned(p->plan, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.foreign ||
-        m->bytes > v.bytes || condition_copy_at(&v, m->to) != NULL || !choice_allows(&choice, m->to->depot))
+    if (is_planned(p->plan, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.legacy ||
+        m->bytes > v.bytes || condition_replica_at(&v, m->to) != NULL || !choice_allows(&choice, m->to->repair_node))
         return false;
     before = after = choice_keep(&choice);
     for (uint32_t i = 0; i < after.count; i++)
@@ -41,10 +41,10 @@ static bool may_move(const struct planning *p, const struct balance_move *m)
 }
 
 /* The largest volume that leaves the target clearly emptier than the source was. */
-static bool plan_between(struct planning *p, struct depot *from, struct depot *to)
+static bool plan_between(struct planning *p, struct repair_node *from, struct repair_node *to)
 {
     uint8_t type = p->disk_type;
-    double most_bytes = (depot_fullness(from, type) - depot_fullness(to, type)) * depot_capacity(to, type) * 0.75;
+    double most_bytes = (repair_node_fullness(from, type) - repair_node_fullness(to, type)) * repair_node_capacity(to, type) * 0.75;
     const struct data_node *n = from->node;
     struct balance_move best = {0};
 
@@ -54,7 +54,7 @@ static bool plan_between(struct planning *p, struct depot *from, struct depot *t
         struct balance_move m = {v->id, copy->size_bytes, from->node, to->node};
 
         if (copy->disk_type == type && copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes &&
-            depot_has_room(to, type, m.bytes) && may_move(p, &m))
+            repair_node_has_room(to, type, m.bytes) && may_move(p, &m))
             best = m;
     }
     if (best.bytes == 0)
@@ -65,21 +65,21 @@ static bool plan_between(struct planning *p, struct depot *from, struct depot *t
     return true;
 }
 
-static bool takes_part(const struct depot *d)
+static bool takes_part(const struct repair_node *d)
 {
-    return depot_is_open(d) && keeper_hears(d->node);
+    return repair_node_is_open(d) && controller_sees_live(d->node);
 }
 
 static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const struct data_node *a, const struct data_node *b))
 {
-    struct depot **all = p->repair->depots.all, *from = all[source];
+    struct repair_node **all = p->repair->repair_nodes.all, *from = all[source];
 
     for (uint32_t i = 0; i < source && p->looks < LOOKS_MAX; i++, p->looks++) {
         if (!takes_part(all[i]))
             continue;
-        if (depot_fullness(all[i], p->disk_type) >= EVEN_SHARE * depot_fullness(from, p->disk_type))
+        if (repair_node_fullness(all[i], p->disk_type) >= EVEN_SHARE * repair_node_fullness(from, p->disk_type))
             break;
-        if (near(from->node, all[i]->node) && depot_has_room(all[i], p->disk_type, 0) && plan_between(p, from, all[i]))
+        if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, 0) && plan_between(p, from, all[i]))
             return true;
     }
     return false;
@@ -88,9 +88,9 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
 /* From the fullest server that can give; within its rack first, which every placement allows. */
 static bool plan_one(struct planning *p)
 {
-    struct depots *ds = &p->repair->depots;
+    struct repair_nodes *ds = &p->repair->repair_nodes;
 
-    depots_sort(ds, p->disk_type);
+    repair_nodes_sort(ds, p->disk_type);
     p->looks += ds->count / 2;
     for (uint32_t i = ds->count; i-- > 0;)
         if (takes_part(ds->all[i]) && (plan_from(p, i, placement_same_rack) || plan_from(p, i, placement_same_data_center)))
@@ -104,7 +104,7 @@ static const struct data_node *find_newcomer(struct repair *r)
     const struct data_node *found = NULL;
 
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
-        if (depots_of(&r->depots, n) != NULL && n->keeps_sets && data_node_takes_data(n) && !takes_part(n->depot))
+        if (repair_nodes_of(&r->repair_nodes, n) != NULL && n->keeps_sets && data_node_takes_data(n) && !takes_part(n->repair_node))
             found = n;
     return found;
 }
@@ -119,11 +119,11 @@ void balance_plan(struct repair *r, struct balance_plan *out)
         while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
             continue;
     out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX;
-    depots_end_trial(&r->depots);
-    depots_sort(&r->depots, DISK_TYPE_ANY);
+    repair_nodes_end_trial(&r->repair_nodes);
+    repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
 }
 
-void balance_words(const struct balance_plan *p, const struct reporter *s)
+void balance_describe(const struct balance_plan *p, const struct reporter *s)
 {
     uint64_t bytes = 0;
 
@@ -147,7 +147,7 @@ void balance_words(const struct balance_plan *p, const struct reporter *s)
 void balance_apply(struct repair *r, const struct balance_plan *p)
 {
     for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
-        struct concern *c = planner_touch(r, m->volume_id);
+        struct work_item *c = planner_touch(r, m->volume_id);
 
         if (c != NULL) {
             c->from = m->from;
@@ -155,25 +155,25 @@ void balance_apply(struct repair *r, const struct balance_plan *p)
             c->asked = NULL;
         }
     }
-    r->balance = (struct balance){.on = p->count > 0, .more = p->cut_short, .fresh = true, .filled_bytes = r->filled_bytes};
+    r->balance = (struct balance){.on = p->count > 0, .more = p->cut_short, .fresh = true, .backfilled_bytes = r->backfilled_bytes};
 }
 
 void balance_cancel(struct repair *r)
 {
     r->balance.on = false;
-    planner_stir(r);
+    planner_wake(r);
 }
 
 void balance_go_on(struct repair *r)
 {
     struct balance_plan plan;
 
-    if (!r->balance.on || r->balance.fresh || r->census.balance_moves > 0 || r->census.with[TRAIT_CHANGING] > 0) {
+    if (!r->balance.on || r->balance.fresh || r->repair_stats.balance_moves > 0 || r->repair_stats.with[TRAIT_CHANGING] > 0) {
         r->balance.fresh = false;
         return;
     }
     r->balance.on = false;
-    if (r->balance.more && r->filled_bytes > r->balance.filled_bytes) {
+    if (r->balance.more && r->backfilled_bytes > r->balance.backfilled_bytes) {
         balance_plan(r, &plan);
         balance_apply(r, &plan);
     }

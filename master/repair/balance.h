@@ -23,7 +23,7 @@ struct balance_plan {
 /* Changes nothing; its work is bounded. */
 void balance_plan(struct repair *r, struct balance_plan *out);
 /* The moves, and their sum. */
-void balance_words(const struct balance_plan *p, const struct reporter *s);
+void balance_describe(const struct balance_plan *p, const struct reporter *s);
 /* Has the planner make them. */
 void balance_apply(struct repair *r, const struct balance_plan *p);
 /* Forgets the moves; copies that are not whole yet are given up. */

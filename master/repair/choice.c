@@ -9,28 +9,28 @@
 /* ---- members ---- */
 
 /* The member with most leaves first.  Fullness is 1 at most, so it decides only among equals. */
-static double urge_to_leave(const struct choice *c, const struct surveyed_copy *copy)
+static double removal_priority(const struct choice *c, const struct replica_view *copy)
 {
-    return 16 * (copy->role == ROLE_FILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->concern->from) +
-           2 * !copy->brought + depot_fullness(copy->node->depot, condition_disk_type(c->volume));
+    return 16 * (copy->role == ROLE_BACKFILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->work_item->from) +
+           2 * !copy->brought + repair_node_fullness(copy->node->repair_node, condition_disk_type(c->volume));
 }
 
 static uint32_t list_members(const struct choice *c, struct data_node **out)
 {
-    double urges[SURVEY_COPIES_MAX];
+    double priorities[VIEW_REPLICAS_MAX];
     uint32_t count = 0;
 
-    SURVEY_EACH(copy, &c->volume->survey) {
+    FOREACH_REPLICA (copy, &c->volume->set_view) {
         uint32_t at = count;
 
-        if (!(copy_serves(copy) || (c->with_fillers && copy_fills(copy))) || copy->draining || copy->node == c->without ||
-            placement_has(out, count, copy->node))
+        if (!(replica_serves(copy) || (c->with_backfills && replica_is_backfilling(copy))) || copy->draining ||
+            copy->node == c->without || placement_has(out, count, copy->node))
             continue;
-        for (; at > 0 && urges[at - 1] > urge_to_leave(c, copy); at--) {
-            urges[at] = urges[at - 1];
+        for (; at > 0 && priorities[at - 1] > removal_priority(c, copy); at--) {
+            priorities[at] = priorities[at - 1];
             out[at] = out[at - 1];
         }
-        urges[at] = urge_to_leave(c, copy);
+        priorities[at] = removal_priority(c, copy);
         out[at] = copy->node;
         count++;
     }
@@ -39,7 +39,7 @@ static uint32_t list_members(const struct choice *c, struct data_node **out)
 
 struct placement choice_keep(const struct choice *c)
 {
-    struct data_node *members[SURVEY_COPIES_MAX];
+    struct data_node *members[VIEW_REPLICAS_MAX];
     uint32_t count = list_members(c, members);
 
     return placement_best(c->volume->rp, members, count, count);
@@ -48,20 +48,20 @@ struct placement choice_keep(const struct choice *c)
 /* ---- targets ---- */
 
 /* dfs keeps what it has until VolumeCopy has brought all, and then sets it aside.  SeaweedFS removes it first. */
-static bool may_be_copied_over(const struct condition *v, const struct surveyed_copy *c)
+static bool may_be_copied_over(const struct condition *v, const struct replica_view *c)
 {
-    if (c->foreign || c->elsewhere || copy_serves(c))
+    if (c->legacy || c->elsewhere || replica_serves(c))
         return false;
     if (c->replica == NULL)
         return c->missing;
     if (c->role == ROLE_FULL)
-        return copy_is_lost(c);
+        return replica_is_lost(c);
     return c->settled && condition_why_keep(v, c) == NULL; /* before, it may yet count as it is */
 }
 
-uint8_t choice_disk_type(const struct condition *v, const struct depot *d)
+uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d)
 {
-    return depot_has_room(d, condition_disk_type(v), v->bytes) ? condition_disk_type(v) : DISK_TYPE_ANY;
+    return repair_node_has_room(d, condition_disk_type(v), v->bytes) ? condition_disk_type(v) : DISK_TYPE_ANY;
 }
 
 static uint8_t allowed_type(const struct choice *c)
@@ -69,63 +69,73 @@ static uint8_t allowed_type(const struct choice *c)
     return c->any_disk_type ? DISK_TYPE_ANY : condition_disk_type(c->volume);
 }
 
-static bool has_room(const struct choice *c, const struct depot *d)
+static bool has_room(const struct choice *c, const struct repair_node *d)
 {
-    return depot_has_room(d, allowed_type(c), c->volume->bytes);
+    return repair_node_has_room(d, allowed_type(c), c->volume->bytes);
 }
 
 /* The choice for a volume that would otherwise stay under-replicated: durability comes before a type that nobody has asked for. */
 static struct choice last_resort(const struct choice *c)
 {
-    const struct topo_volume *v = c->volume->survey.volume;
+    const struct topo_volume *v = c->volume->set_view.volume;
     struct choice wider = *c;
 
     wider.any_disk_type = v != NULL && v->layout->topology->disk_types.last != DISK_TYPE_HDD && !v->layout->type_requested;
     return wider;
 }
 
-bool choice_allows(const struct choice *c, const struct depot *d)
+bool choice_allows(const struct choice *c, const struct repair_node *d)
 {
-    const struct surveyed_copy *there;
+    const struct replica_view *there;
 
-    if (!depot_is_open(d) || d->node == c->without || !(d->node->keeps_sets ? keeper_hears(d->node) : c->by_volume_copy))
+    if (!repair_node_is_open(d) || d->node == c->without ||
+        !(d->node->keeps_sets ? controller_sees_live(d->node) : c->by_volume_copy))
         return false;
-    there = condition_copy_at(c->volume, d->node);
+    there = condition_replica_at(c->volume, d->node);
     if (there != NULL && there->report->disk_failed) /* a server has one replica of a volume, whichever disk it is on */
         return false;
     if (there != NULL && c->by_volume_copy)
         return may_be_copied_over(c->volume, there) && has_room(c, d);
-    if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_FILLING))
+    if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_BACKFILLING))
         return false;
-    if (there != NULL && copy_strays(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
-        return (there->replica == NULL && there->missing && !copy_is_lost(there)) || condition_why_keep(c->volume, there) == NULL;
-    return refused_copies_find(&d->node->refused, c->volume->survey.set.volume_id) == NULL && has_room(c, d);
+    if (there != NULL && replica_is_stray(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
+        return (there->replica == NULL && there->missing && !replica_is_lost(there)) ||
+               condition_why_keep(c->volume, there) == NULL;
+    return rejected_replicas_find(&d->node->rejected, c->volume->set_view.set.volume_id) == NULL && has_room(c, d);
 }
 
 /* A writer may have asked for the data center. */
 static bool is_near(const struct condition *v, const struct data_node *n)
 {
-    SURVEY_EACH(copy, &v->survey)
-        if (copy_serves(copy) && placement_same_data_center(copy->node, n))
+    FOREACH_REPLICA (copy, &v->set_view)
+        if (replica_serves(copy) && placement_same_data_center(copy->node, n))
             return true;
     return false;
 }
 
 enum rank {
-    RANK_HAS_OLD_COPY, RANK_FREE, RANK_BUSY, RANK_FAR, RANK_FAR_AND_BUSY, RANK_OTHER_TYPE, RANK_DOUBTFUL, RANK_FAILED, RANKS
+    RANK_HAS_OLD_REPLICA,
+    RANK_FREE,
+    RANK_BUSY,
+    RANK_FAR,
+    RANK_FAR_AND_BUSY,
+    RANK_OTHER_TYPE,
+    RANK_DOUBTFUL,
+    RANK_FAILED,
+    RANKS
 };
 
-static enum rank rank_of(const struct repair *r, const struct choice *c, const struct depot *d)
+static enum rank rank_of(const struct repair *r, const struct choice *c, const struct repair_node *d)
 {
-    const struct surveyed_copy *there = condition_copy_at(c->volume, d->node);
-    bool busy = d->now.in >= DEPOT_COPIES_AT_ONCE;
+    const struct replica_view *there = condition_replica_at(c->volume, d->node);
+    bool busy = d->now.in >= NODE_BACKFILLS_MAX;
 
-    if (d->node == c->concern->failed)
+    if (d->node == c->work_item->failed)
         return RANK_FAILED;
     if (d->failed_ms != 0 && planner_now_ms(r) - d->failed_ms < FAILED_LATELY_MS)
         return RANK_DOUBTFUL;
     if (there != NULL) /* else its copy is broken, or an operator has taken it away */
-        return there->replica != NULL && !copy_is_lost(there) ? RANK_HAS_OLD_COPY : RANK_DOUBTFUL;
+        return there->replica != NULL && !replica_is_lost(there) ? RANK_HAS_OLD_REPLICA : RANK_DOUBTFUL;
     if (c->any_disk_type && choice_disk_type(c->volume, d) != condition_disk_type(c->volume))
         return RANK_OTHER_TYPE;
     if (!is_near(c->volume, d->node))
@@ -136,11 +146,11 @@ static enum rank rank_of(const struct repair *r, const struct choice *c, const s
 /* By rank, and of one rank the emptiest first. */
 static uint32_t list_targets(const struct repair *r, const struct choice *c, bool only_near, struct data_node **out)
 {
-    const struct depots *ds = &r->depots;
+    const struct repair_nodes *ds = &r->repair_nodes;
     uint32_t begin[RANKS + 2] = {0};
 
     for (uint32_t i = 0; i < ds->count; i++) {
-        struct depot *d = ds->all[i];
+        struct repair_node *d = ds->all[i];
 
         d->rank = choice_allows(c, d) && (!only_near || is_near(c->volume, d->node)) ? rank_of(r, c, d) : RANKS;
         begin[d->rank + 1]++;
@@ -155,10 +165,10 @@ static uint32_t list_targets(const struct repair *r, const struct choice *c, boo
 
 static struct data_node *best_target(struct repair *r, const struct choice *c, struct placement *goal)
 {
-    struct data_node **nodes = r->depots.choice;
+    struct data_node **nodes = r->repair_nodes.choice;
     struct placement now = choice_keep(c);
     uint32_t members = list_members(c, nodes);
-    uint32_t targets = list_targets(r, c, now.count == c->volume->survey.wanted, nodes + members);
+    uint32_t targets = list_targets(r, c, now.count == c->volume->set_view.wanted, nodes + members);
 
     *goal = placement_best(c->volume->rp, nodes, members + targets, members);
     for (uint32_t i = 0; placement_safer(goal, &now) && i < goal->count; i++)
@@ -172,7 +182,7 @@ struct data_node *choice_target(struct repair *r, const struct choice *c, struct
     struct data_node *target = best_target(r, c, goal);
     struct choice wider = last_resort(c);
 
-    return goal->count < c->volume->survey.wanted && wider.any_disk_type ? best_target(r, &wider, goal) : target;
+    return goal->count < c->volume->set_view.wanted && wider.any_disk_type ? best_target(r, &wider, goal) : target;
 }
 
 static struct phrase phrase_more(unsigned count, const char *where)
@@ -187,25 +197,25 @@ static struct phrase phrase_more(unsigned count, const char *where)
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s)
 {
     const struct condition *v = c->volume;
-    uint32_t closed = 0, foreign = 0, full = 0, old = 0, elsewhere = 0, other_type = 0;
+    uint32_t closed = 0, legacy = 0, full = 0, old = 0, elsewhere = 0, other_type = 0;
     struct choice wider = last_resort(c);
     uint8_t disk_type = allowed_type(&wider);
     char rp[4], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
-    for (uint32_t i = 0; i < r->depots.count; i++) {
-        const struct depot *d = r->depots.all[i];
+    for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
+        const struct repair_node *d = r->repair_nodes.all[i];
 
-        if (!depot_is_up(d) || d->node == c->without || placement_has(goal->nodes, goal->count, d->node))
+        if (!repair_node_is_up(d) || d->node == c->without || placement_has(goal->nodes, goal->count, d->node))
             continue;
-        if (!depot_is_open(d))
+        if (!repair_node_is_open(d))
             closed++;
         else if (!d->node->keeps_sets && !c->by_volume_copy)
-            foreign++;
+            legacy++;
         else if (data_node_disks(d->node, disk_type).max_volumes == 0 && d->node->max_volumes > 0)
             other_type++;
         else if (!has_room(&wider, d))
             full++;
-        else if (c->by_volume_copy && condition_copy_at(v, d->node) != NULL && !choice_allows(&wider, d))
+        else if (c->by_volume_copy && condition_replica_at(v, d->node) != NULL && !choice_allows(&wider, d))
             old++;
         else
             elsewhere++;
@@ -217,14 +227,14 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
     reportf(s,
             "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or make "
             "room%s.",
-            v->survey.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
-            phrase_count(v->survey.wanted, "copy", "copies").text, rp,
+            v->set_view.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
+            phrase_count(v->set_view.wanted, "copy", "copies").text, rp,
             phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
             phrase_more(v->rp.other_racks, " more in other racks").text,
             phrase_more(v->rp.other_data_centers, " more in other data centers").text,
-            phrase_count(closed + foreign + full + old + elsewhere + other_type, "other server is", "other servers are").text,
+            phrase_count(closed + legacy + full + old + elsewhere + other_type, "other server is", "other servers are").text,
             without_type, phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
-            phrase_more(foreign, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
+            phrase_more(legacy, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
             phrase_more(elsewhere, " in no place that fits").text,
-            foreign + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
+            legacy + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

@@ -7,9 +7,9 @@
 
 struct choice {
     const struct condition *volume;
-    const struct concern *concern;
+    const struct work_item *work_item;
     const struct data_node *without; /* as if it were being drained; may be NULL */
-    bool with_fillers;               /* as if they were full */
+    bool with_backfills;             /* as if they were full */
     bool by_volume_copy;             /* the target may be foreign, and must have no files of the volume */
     bool any_disk_type;              /* the target need not have the volume's disk type */
 };
@@ -20,9 +20,9 @@ struct placement choice_keep(const struct choice *c);
  * only when the volume's own leaves it under-replicated, and no client has asked for that one. */
 struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal);
 /* The disk type for a new replica on a chosen server: the volume's if there is room on it, else DISK_TYPE_ANY. */
-uint8_t choice_disk_type(const struct condition *v, const struct depot *d);
+uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d);
 /* Whether the server, which may be busy, could take a copy of the volume. */
-bool choice_allows(const struct choice *c, const struct depot *d);
+bool choice_allows(const struct choice *c, const struct repair_node *d);
 /* The sentence on what is missing, when `goal` has too few copies. */
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s);
 

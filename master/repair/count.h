@@ -10,7 +10,7 @@ bool count_begin(struct repair *r);
 /* Puts it on the docket with its urgency, or takes it off. */
 void count_volume(struct repair *r, uint32_t volume_id);
 /* One more volume has these. */
-void count_traits(struct census *c, unsigned traits);
+void count_traits(struct repair_stats *c, unsigned traits);
 /* All are counted. */
 void count_end(struct repair *r);
 

@@ -9,51 +9,53 @@
 #define TRIAL_LOOKS_MAX 100000u
 
 /* Not a folder that the server at its address has lost: that server may be a new one. */
-static bool is_current(struct repair *r, const struct agreed_place *place)
+static bool is_current(struct repair *r, const struct fsm_location *location)
 {
     struct topology *t = &r->master->topology;
-    const struct data_node *n = topology_find_node(t, bytes_str(place->server));
+    const struct data_node *n = topology_find_node(t, bytes_str(location->server));
 
-    return n == NULL || !n->up || n->uuid_count == 0 || topology_uuid_owner(t, NULL, bytes_str(place->uuid)) == n;
+    return n == NULL || !n->up || n->uuid_count == 0 || topology_uuid_owner(t, NULL, bytes_str(location->uuid)) == n;
 }
 
 /* The server's folder behind that one, which is NULL at first. */
-static const struct agreed_place *next_folder(struct repair *r, const char *url, const struct agreed_place *after)
+static const struct fsm_location *next_dir(struct repair *r, const char *url, const struct fsm_location *after)
 {
-    const struct agreed *a = group_agreed(r->master->group);
+    const struct fsm *a = raft_cluster_fsm(r->master->raft);
 
-    for (uint32_t i = after != NULL ? after->number : 0; i < a->place_count; i++)
-        if (strcmp(a->places[i].server, url) == 0 && is_current(r, &a->places[i]))
-            return &a->places[i];
+    for (uint32_t i = after != NULL ? after->number : 0; i < a->location_count; i++)
+        if (strcmp(a->locations[i].server, url) == 0 && is_current(r, &a->locations[i]))
+            return &a->locations[i];
     return NULL;
 }
 
 void drain_mark(struct repair *r)
 {
-    const struct agreed *a = group_agreed(r->master->group);
+    const struct fsm *a = raft_cluster_fsm(r->master->raft);
 
-    for (uint32_t i = 0; i < a->place_count; i++) {
-        const struct agreed_place *place = &a->places[i];
-        struct depot *d = place->use == PLACE_DRAINING && is_current(r, place) ? depots_at(&r->depots, place->server) : NULL;
+    for (uint32_t i = 0; i < a->location_count; i++) {
+        const struct fsm_location *location = &a->locations[i];
+        struct repair_node *d = location->use == LOCATION_DRAINING && is_current(r, location)
+                                    ? repair_nodes_at(&r->repair_nodes, location->server)
+                                    : NULL;
 
         if (d != NULL)
             d->now.draining = true;
     }
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology) {
-        if (n->depot == NULL || n->draining == n->depot->now.draining)
+        if (n->repair_node == NULL || n->draining == n->repair_node->now.draining)
             continue;
-        n->draining = n->depot->now.draining;
+        n->draining = n->repair_node->now.draining;
         for (uint32_t i = 0; i < n->volume_count; i++)
             topology_refresh(&r->master->topology, n->volumes[i]);
     }
 }
 
-struct census_server drain_left(const struct depot *d)
+struct stats_server drain_left(const struct repair_node *d)
 {
-    struct census_server left = {.volumes = d->last.to_drain};
+    struct stats_server left = {.volumes = d->last.to_drain};
 
     memcpy(left.url, d->url, sizeof left.url);
-    if (depot_is_up(d)) { /* also volumes that have no set yet */
+    if (repair_node_is_up(d)) { /* also volumes that have no set yet */
         uint32_t has = d->node->volume_count + (uint32_t)d->node->pending_volumes;
 
         left.volumes = has > left.volumes ? has : left.volumes;
@@ -64,35 +66,35 @@ struct census_server drain_left(const struct depot *d)
 
 int drain_is_on(struct repair *r, const char *url, bool *out)
 {
-    const struct agreed_place *place = next_folder(r, url, NULL);
+    const struct fsm_location *location = next_dir(r, url, NULL);
 
-    if (place == NULL)
+    if (location == NULL)
         return DFS_ENOTFOUND;
-    while (place != NULL && place->use != PLACE_DRAINING)
-        place = next_folder(r, url, place);
-    *out = place != NULL;
+    while (location != NULL && location->use != LOCATION_DRAINING)
+        location = next_dir(r, url, location);
+    *out = location != NULL;
     return 0;
 }
 
-static bool finds_a_place(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
+static bool finds_a_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
 {
-    struct choice choice = {.volume = v, .concern = &(struct concern){0}, .without = n, .with_fillers = true};
+    struct choice choice = {.volume = v, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true};
     struct placement goal;
 
-    if (v->foreign) {
+    if (v->legacy) {
         reportf(s, "Volume %u has a copy on a server of SeaweedFS or an older dfs: use volumeServer.evacuate of `weed shell`.",
-                v->survey.set.volume_id);
+                v->set_view.set.volume_id);
         return false;
     }
     choice_target(r, &choice, &goal);
-    if (goal.count < v->survey.wanted) {
+    if (goal.count < v->set_view.wanted) {
         choice_say_missing(r, &choice, &goal, s);
         return false;
     }
     for (uint32_t i = 0; i < goal.count; i++) {
-        struct depot *d = goal.nodes[i]->depot;
+        struct repair_node *d = goal.nodes[i]->repair_node;
 
-        if (condition_copy_at(v, d->node) == NULL)
+        if (condition_replica_at(v, d->node) == NULL)
             promises_add(&d->trial, choice_disk_type(v, d), (int64_t)v->bytes, 1);
     }
     return true;
@@ -119,44 +121,44 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, const st
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s)
 {
     const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
-    uint32_t most = TRIAL_LOOKS_MAX / (r->depots.count + 16);
+    uint32_t most = TRIAL_LOOKS_MAX / (r->repair_nodes.count + 16);
     bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, s);
     struct condition v;
 
-    depots_sort(&r->depots, DISK_TYPE_ANY);
+    repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     for (uint32_t i = 0; possible && n != NULL && i < n->volume_count && i < most; i++)
-        possible = !planner_look(r, n->volumes[i]->id, &v) || finds_a_place(r, n, &v, s);
-    depots_end_trial(&r->depots);
+        possible = !planner_look(r, n->volumes[i]->id, &v) || finds_a_target(r, n, &v, s);
+    repair_nodes_end_trial(&r->repair_nodes);
     return possible;
 }
 
-int drain_set(struct repair *r, const char *url, bool on, group_done_fn *done, void *arg)
+int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, void *arg)
 {
-    const struct agreed_place *place = next_folder(r, url, NULL);
-    int rc = place != NULL ? 0 : DFS_ENOTFOUND;
+    const struct fsm_location *location = next_dir(r, url, NULL);
+    int rc = location != NULL ? 0 : DFS_ENOTFOUND;
 
-    while (rc == 0 && place != NULL) {
-        struct entry e = {.op = ENTRY_PLACE, .place = *place};
+    while (rc == 0 && location != NULL) {
+        struct entry e = {.op = ENTRY_LOCATION, .location = *location};
 
-        e.place.use = on ? PLACE_DRAINING : PLACE_IN_USE;
-        place = next_folder(r, url, place);
-        rc = group_propose(r->master->group, &e, place == NULL ? done : NULL, arg);
+        e.location.use = on ? LOCATION_DRAINING : LOCATION_IN_USE;
+        location = next_dir(r, url, location);
+        rc = raft_cluster_propose(r->master->raft, &e, location == NULL ? done : NULL, arg);
     }
     return rc;
 }
 
 bool drain_say(struct repair *r, const char *url, const struct reporter *s)
 {
-    const struct depot *d = depots_at(&r->depots, url);
-    struct census_server left;
+    const struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
+    struct stats_server left;
 
     if (d == NULL || !d->last.draining) {
         reportf(s, "%s gets no new data, and its copies are moved to other servers.", url);
         return false;
     }
     left = drain_left(d);
-    census_say_drain(&left, s);
-    if (left.volumes > 0 && (r->census.locked || census_needs_operator(&r->census)))
+    repair_stats_say_drain(&left, s);
+    if (left.volumes > 0 && (r->repair_stats.locked || repair_stats_needs_operator(&r->repair_stats)))
         reportf(s, "It may be held up: see `dfs cluster status`.");
     return left.volumes == 0;
 }

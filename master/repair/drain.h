@@ -8,7 +8,7 @@
 /* Marks depots and servers as the log has it, so that those get no new data. */
 void drain_mark(struct repair *r);
 /* What the server has to hand over still, by the last count. */
-struct census_server drain_left(const struct depot *d);
+struct stats_server drain_left(const struct repair_node *d);
 
 /* The rest is for a planner that is ready.  url: "host:port". */
 
@@ -17,8 +17,8 @@ int drain_is_on(struct repair *r, const char *url, bool *out);
 /* Whether each of its copies finds another place; else it says what is missing.  Of a large server in a large cluster only the
  * sums and the first volumes are tried. */
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s);
-/* Proposes it for the folders of a server that the log knows; errors and `done` as with group_propose(). */
-int drain_set(struct repair *r, const char *url, bool on, group_done_fn *done, void *arg);
+/* Proposes it for the folders of a server that the log knows; errors and `done` as with raft_cluster_propose(). */
+int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, void *arg);
 /* Says how far a drain that is on has come; returns whether the server may be stopped. */
 bool drain_say(struct repair *r, const char *url, const struct reporter *s);
 

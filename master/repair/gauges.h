@@ -16,8 +16,8 @@ struct gauges {
         struct ttl ttl;
         const char *disk_type; /* lives as long as the topology */
         uint32_t number; /* lacking: of volumes; mismatched: the volume's */
-    } lacking[GAUGES_SERIES_MAX], mismatched[GAUGES_SERIES_MAX];
-    uint32_t lacking_count, mismatched_count;
+    } under_replicated[GAUGES_SERIES_MAX], mismatched[GAUGES_SERIES_MAX];
+    uint32_t under_replicated_count, mismatched_count;
 };
 
 /* Counts a volume with these traits (census.h). */

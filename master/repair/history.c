@@ -13,17 +13,17 @@ static const struct {
     bool joins;   /* the line of its like, if that is not older than JOIN_S */
     bool routine; /* forgotten first */
 } kinds[] = {
-    [EVENT_WENT] = {"went, with ", "copy", "copies", "", false, true},
+    [EVENT_DOWN] = {"went, with ", "copy", "copies", "", false, true},
     [EVENT_BACK] = {"came back", NULL, NULL, "", false, true},
     [EVENT_CAUGHT_UP] = {"brought ", "copy", "copies", " up to date", true, true},
-    [EVENT_FOLDER_LOST] = {"lost a folder with ", "copy", "copies", "", false, false},
-    [EVENT_RESIGNED] = {"could not serve ", "copy", "copies", "", true, false},
+    [EVENT_DIR_LOST] = {"lost a folder with ", "copy", "copies", "", false, false},
+    [EVENT_STEPPED_DOWN] = {"could not serve ", "copy", "copies", "", true, false},
     [EVENT_CORRUPT] = {"found ", "corrupt record", "corrupt records", " that it could not replace at once", true, false},
-    [EVENT_MENDED] = {"replaced ", "corrupt record", "corrupt records", " from sound copies", true, false},
+    [EVENT_REPAIRED] = {"replaced ", "corrupt record", "corrupt records", " from sound copies", true, false},
     [EVENT_MADE] = {"made ", "missing copy", "missing copies", " again", true, true},
     [EVENT_MOVED] = {"took over ", "copy", "copies", "", true, true},
     [EVENT_STUCK] = {"failed ", "time", "times", " to make a copy", true, true},
-    [EVENT_SET_ASIDE] = {"was told to set ", "copy", "copies", " aside", true, true},
+    [EVENT_QUARANTINED] = {"was told to set ", "copy", "copies", " aside", true, true},
     [EVENT_DRAINED] = {"was drained", NULL, NULL, "", false, false},
     [EVENT_ACCEPTED] = {"had its copy accepted by an operator", NULL, NULL, "", false, false},
     [EVENT_WRITTEN_OFF] = {"had ", "volume", "volumes", " that an operator wrote off", true, false},
@@ -88,7 +88,7 @@ void history_note(struct history *h, uint64_t now_s, const struct event *e)
     log_info("%s", text);
 }
 
-void history_words(const struct history *h, const struct reporter *s)
+void history_describe(const struct history *h, const struct reporter *s)
 {
     for (const struct history_line *l = h->lines; l < h->lines + h->count; l++) {
         bool lasted = l->last_s > l->first_s;

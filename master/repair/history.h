@@ -10,17 +10,17 @@
 #define HISTORY_LINES_MAX 64u
 
 enum event_kind {
-    EVENT_WENT,
+    EVENT_DOWN,
     EVENT_BACK,
     EVENT_CAUGHT_UP,
-    EVENT_FOLDER_LOST,
-    EVENT_RESIGNED,
+    EVENT_DIR_LOST,
+    EVENT_STEPPED_DOWN,
     EVENT_CORRUPT,
-    EVENT_MENDED,
+    EVENT_REPAIRED,
     EVENT_MADE,
     EVENT_MOVED,
     EVENT_STUCK,
-    EVENT_SET_ASIDE,
+    EVENT_QUARANTINED,
     EVENT_DRAINED,
     EVENT_ACCEPTED,
     EVENT_WRITTEN_OFF,
@@ -48,6 +48,6 @@ struct history {
 /* Texts are copied.  What begins a new line is logged, too. */
 void history_note(struct history *h, uint64_t now_s, const struct event *e);
 /* The oldest first; each sentence begins with its time. */
-void history_words(const struct history *h, const struct reporter *s);
+void history_describe(const struct history *h, const struct reporter *s);
 
 #endif

@@ -7,8 +7,8 @@
 #include "master/lookup.h"
 #include "master/repair/balance.h"
 #include "master/repair/count.h"
-#include "master/repair/loose_copy.h"
 #include "master/repair/step.h"
+#include "master/repair/unmanaged_repair.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
@@ -28,13 +28,13 @@ static void on_touched(void *arg, uint32_t volume_id)
 {
     struct repair *r = arg;
 
-    if (r->reign == 0)
+    if (r->leader_epoch == 0)
         return;
-    if (id_table_find(&r->docket, volume_id) != NULL || r->round.touches++ < TOUCHES_MAX) {
+    if (id_table_find(&r->work_items, volume_id) != NULL || r->round.touches++ < TOUCHES_MAX) {
         planner_touch(r, volume_id);
     } else {
         r->whole_ms = 0;
-        planner_stir(r);
+        planner_wake(r);
     }
 }
 
@@ -42,54 +42,58 @@ static bool is_well(struct repair *r, uint32_t volume_id)
 {
     struct condition v;
 
-    return planner_look(r, volume_id, &v) && (v.traits & ~TRAIT(UNCHECKED)) == 0;
+    return planner_look(r, volume_id, &v) && (v.traits & ~TRAIT(UNVERIFIED)) == 0;
 }
 
-static void note_filled(struct repair *r, struct concern *c, const char *url)
+static void note_backfilled(struct repair *r, struct work_item *c, const char *url)
 {
     const struct topo_volume *v = topology_find(&r->master->topology, c->volume_id);
     bool planned = c->planned > 0;
-    struct depot *d = depots_at(&r->depots, url);
+    struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
 
     if (d != NULL)
         d->progress_ms = planner_now_ms(r);
     if (planned && v != NULL)
-        r->filled_bytes += topo_volume_size(v);
+        r->backfilled_bytes += topo_volume_size(v);
     c->failures = 0;
-    planner_note(r, (struct event){!planned ? EVENT_CAUGHT_UP : c->lacking ? EVENT_MADE : EVENT_MOVED, url, c->volume_id, 1, NULL});
+    planner_note(r, (struct event){!planned              ? EVENT_CAUGHT_UP
+                                   : c->under_replicated ? EVENT_MADE
+                                                         : EVENT_MOVED,
+                                   url, c->volume_id, 1, NULL});
 }
 
 /* At once: by the next round the copy may be filling, and its reason gone. */
-static void note_resigned(struct repair *r, uint32_t volume_id, uint32_t place, const char *url)
+static void note_stepped_down(struct repair *r, uint32_t volume_id, uint32_t location, const char *url)
 {
     struct condition v;
-    const struct surveyed_copy *c = planner_look(r, volume_id, &v) ? survey_copy(&v.survey, place) : NULL;
+    const struct replica_view *c = planner_look(r, volume_id, &v) ? set_view_replica(&v.set_view, location) : NULL;
 
-    planner_note(r, (struct event){EVENT_RESIGNED, url, volume_id, 1, c != NULL ? c->report->why : NULL});
+    planner_note(r, (struct event){EVENT_STEPPED_DOWN, url, volume_id, 1, c != NULL ? c->report->why : NULL});
 }
 
-static void on_changed(void *arg, uint32_t volume_id, uint32_t place, enum copy_role from, enum copy_role to, enum set_cause cause)
+static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum replica_role from, enum replica_role to,
+                       enum set_cause cause)
 {
     struct repair *r = arg;
-    bool matters = r->reign != 0 && !(cause == CAUSE_FOUND && from == ROLE_OUTSIDE && is_well(r, volume_id));
-    struct concern *c = matters ? planner_touch(r, volume_id) : NULL;
-    const char *url = group_agreed(r->master->group)->places[place - 1].server;
+    bool matters = r->leader_epoch != 0 && !(cause == CAUSE_DISCOVERED && from == ROLE_OUTSIDE && is_well(r, volume_id));
+    struct work_item *c = matters ? planner_touch(r, volume_id) : NULL;
+    const char *url = raft_cluster_fsm(r->master->raft)->locations[location - 1].server;
 
     if (c == NULL)
         return;
-    if (cause == CAUSE_FOUND || cause == CAUSE_DELETED || cause == CAUSE_BROUGHT)
+    if (cause == CAUSE_DISCOVERED || cause == CAUSE_DELETED || cause == CAUSE_BROUGHT)
         c->held_ms = planner_now_ms(r);
-    else if (cause == CAUSE_PLANNED && to == ROLE_FILLING)
+    else if (cause == CAUSE_PLANNED && to == ROLE_BACKFILLING)
         c->planned++;
-    else if (cause == CAUSE_FILLED && to == ROLE_FULL)
-        note_filled(r, c, url);
-    else if (cause == CAUSE_RESIGNED && from == ROLE_FULL)
-        note_resigned(r, volume_id, place, url);
+    else if (cause == CAUSE_BACKFILLED && to == ROLE_FULL)
+        note_backfilled(r, c, url);
+    else if (cause == CAUSE_STEPPED_DOWN && from == ROLE_FULL)
+        note_stepped_down(r, volume_id, location, url);
     else if (cause == CAUSE_ACCEPTED && to == ROLE_FULL)
         planner_note(r, (struct event){EVENT_ACCEPTED, url, volume_id, 1, NULL});
-    if (from == ROLE_FILLING && c->planned > 0) {
+    if (from == ROLE_BACKFILLING && c->planned > 0) {
         c->planned--;
-        c->unfilled_place = to == ROLE_AWAITED ? place : 0;
+        c->unfinished_location = to == ROLE_EXPECTED ? location : 0;
     }
 }
 
@@ -99,20 +103,20 @@ static void begin_round(struct repair *r)
 {
     const struct admin_lock *lock = admin_lock_find(r->master, "shell", false);
 
-    r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .census.locked = lock != NULL};
-    r->stirred = false;
-    r->round.census.began_ms = planner_now_ms(r);
-    memcpy(r->round.census.master, r->master->self, sizeof r->round.census.master);
+    r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .repair_stats.locked = lock != NULL};
+    r->woken = false;
+    r->round.repair_stats.began_ms = planner_now_ms(r);
+    memcpy(r->round.repair_stats.master, r->master->self, sizeof r->round.repair_stats.master);
     if (lock != NULL)
-        memcpy(r->round.census.locked_by, lock->agreed.client, sizeof r->round.census.locked_by);
-    r->round.whole = count_begin(r) || r->whole_ms <= planner_now_ms(r) || (r->census.locked && lock == NULL);
+        memcpy(r->round.repair_stats.locked_by, lock->fsm.client, sizeof r->round.repair_stats.locked_by);
+    r->round.whole = count_begin(r) || r->whole_ms <= planner_now_ms(r) || (r->repair_stats.locked && lock == NULL);
     if (r->round.whole)
         r->whole_ms = planner_now_ms(r) + WHOLE_EVERY_MS;
 }
 
 static void count_next(struct repair *r)
 {
-    const struct id_table *table = r->round.whole ? &group_agreed(r->master->group)->sets.rows : &r->docket;
+    const struct id_table *table = r->round.whole ? &raft_cluster_fsm(r->master->raft)->sets.rows : &r->work_items;
     const uint32_t *id = id_table_next(table, r->round.cursor);
 
     r->round.cursor = id != NULL ? *id : 0;
@@ -121,22 +125,22 @@ static void count_next(struct repair *r)
         return;
     }
     count_end(r);
-    if (r->docket.count > 0)
-        depots_sort(&r->depots, DISK_TYPE_ANY);
+    if (r->work_items.count > 0)
+        repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     r->round.phase = ROUND_ACTING;
 }
 
-static void count_left_bytes(struct census *census, const struct condition *v, unsigned traits)
+static void count_left_bytes(struct repair_stats *repair_stats, const struct condition *v, unsigned traits)
 {
     if ((traits & (TRAIT(WAITING) | TRAIT(BLOCKED))) != 0)
-        census->left_bytes += v->filling * v->bytes;
-    else if (v->full < v->survey.wanted)
-        census->left_bytes += (v->survey.wanted - v->full) * v->bytes;
-    else if ((traits & (TRAIT(FILLING) | TRAIT(MOVING) | TRAIT(MISPLACED))) != 0)
-        census->left_bytes += v->bytes;
+        repair_stats->left_bytes += v->backfilling * v->bytes;
+    else if (v->full < v->set_view.wanted)
+        repair_stats->left_bytes += (v->set_view.wanted - v->full) * v->bytes;
+    else if ((traits & (TRAIT(BACKFILLING) | TRAIT(MOVING) | TRAIT(MISPLACED))) != 0)
+        repair_stats->left_bytes += v->bytes;
 }
 
-static void act_on(struct repair *r, struct concern *c)
+static void act_on(struct repair *r, struct work_item *c)
 {
     struct condition v;
 
@@ -144,18 +148,18 @@ static void act_on(struct repair *r, struct concern *c)
         c->rest_rounds--;
     } else if (planner_look(r, c->volume_id, &v) && v.full > 0) {
         c->outcome = (uint16_t)step_take(r, c, &v);
-        count_left_bytes(&r->round.census, &v, c->traits | c->outcome);
+        count_left_bytes(&r->round.repair_stats, &v, c->traits | c->outcome);
     }
-    count_traits(&r->round.census, c->outcome & ~(unsigned)c->traits);
+    count_traits(&r->round.repair_stats, c->outcome & ~(unsigned)c->traits);
     if ((c->traits | c->outcome) == 0 && !c->touched && !c->in_sums) /* its copies share a host, and there is no other */
-        id_table_remove(&r->docket, c->volume_id);
+        id_table_remove(&r->work_items, c->volume_id);
 }
 
 /* The mean since copying began. */
 static void measure_rate(struct repair *r)
 {
-    uint64_t bytes = r->filled_bytes + r->round.done_bytes, now_ms = planner_now_ms(r);
-    struct census *c = &r->round.census;
+    uint64_t bytes = r->backfilled_bytes + r->round.done_bytes, now_ms = planner_now_ms(r);
+    struct repair_stats *c = &r->round.repair_stats;
 
     if (c->left_bytes == 0 || c->locked || bytes <= r->rate_bytes) {
         r->rate_bytes = bytes;
@@ -169,21 +173,21 @@ static void measure_rate(struct repair *r)
 static void end_round(struct repair *r)
 {
     measure_rate(r);
-    r->census = r->round.census;
+    r->repair_stats = r->round.repair_stats;
     r->gauges = r->round.gauges;
     r->counted = true;
     balance_go_on(r);
-    r->stale = r->stirred;
-    r->stirred = false;
+    r->stale = r->woken;
+    r->woken = false;
     r->round.phase = ROUND_OVER;
     loop_timer_set(&r->timer, IDLE_MS + 3 * r->round.work_ns / 1000000);
     if (r->stale)
-        planner_stir(r);
+        planner_wake(r);
 }
 
 static void act_next(struct repair *r)
 {
-    struct concern *c = id_table_next(&r->docket, r->round.cursor);
+    struct work_item *c = id_table_next(&r->work_items, r->round.cursor);
 
     r->round.cursor = c != NULL ? c->volume_id : 0;
     if (c != NULL && c->urgency == r->round.urgency)
@@ -197,11 +201,11 @@ static bool servers_are_coming(const struct repair *r)
 {
     bool coming = lookup_starting(r->master);
 
-    if (coming && r->master->reception.bytes > 0)
+    if (coming && r->master->registration_queue.bytes > 0)
         return true;
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
-        coming |= n->up && n->keeps_sets && !keeper_hears(n);
-    return coming && planner_now_ms(r) - r->reign_ms < GATHER_MS;
+        coming |= n->up && n->keeps_sets && !controller_sees_live(n);
+    return coming && planner_now_ms(r) - r->leader_epoch_ms < GATHER_MS;
 }
 
 static void on_timer(void *arg)
@@ -210,8 +214,8 @@ static void on_timer(void *arg)
     uint64_t began_ns = clock_mono_ns();
 
     repair_update(r);
-    if (r->reign == 0 || (!r->counted && r->round.phase == ROUND_OVER && servers_are_coming(r))) {
-        loop_timer_set(&r->timer, r->reign == 0 ? IDLE_MS : GATHER_POLL_MS);
+    if (r->leader_epoch == 0 || (!r->counted && r->round.phase == ROUND_OVER && servers_are_coming(r))) {
+        loop_timer_set(&r->timer, r->leader_epoch == 0 ? IDLE_MS : GATHER_POLL_MS);
         return;
     }
     if (r->round.phase == ROUND_OVER)
@@ -232,17 +236,17 @@ static void on_timer(void *arg)
 
 void repair_update(struct repair *r)
 {
-    uint64_t reign = keeper_rules(r->master->keeper) ? r->master->reign : 0;
+    uint64_t leader_epoch = controller_is_active(r->master->controller) ? r->master->leader_epoch : 0;
 
-    if (reign == r->reign)
+    if (leader_epoch == r->leader_epoch)
         return;
-    loose_copies_cancel(r);
-    id_table_release(&r->docket);
-    memset((char *)r + offsetof(struct repair, reign), 0, sizeof *r - offsetof(struct repair, reign));
-    r->reign = reign;
-    r->reign_ms = planner_now_ms(r);
-    for (uint32_t i = 0; i < r->depots.count; i++)
-        r->depots.all[i]->last = (struct depot_tally){0};
+    unmanaged_repairs_cancel(r);
+    id_table_release(&r->work_items);
+    memset((char *)r + offsetof(struct repair, leader_epoch), 0, sizeof *r - offsetof(struct repair, leader_epoch));
+    r->leader_epoch = leader_epoch;
+    r->leader_epoch_ms = planner_now_ms(r);
+    for (uint32_t i = 0; i < r->repair_nodes.count; i++)
+        r->repair_nodes.all[i]->last = (struct node_tally){0};
     loop_timer_set(&r->timer, 0);
 }
 
@@ -254,7 +258,7 @@ int repair_new(struct master_server *m, struct repair **out)
         return DFS_ENOMEM;
     r->master = m;
     loop_timer_init(&r->timer, m->loop, on_timer, r);
-    keeper_watch(m->keeper, &(struct keeper_watch){on_touched, on_changed, r});
+    controller_watch(m->controller, &(struct controller_watch){on_touched, on_changed, r});
     *out = r;
     return 0;
 }
@@ -264,7 +268,7 @@ void repair_free(struct repair *r)
     if (r == NULL)
         return;
     loop_timer_release(&r->timer);
-    id_table_release(&r->docket);
-    depots_release(&r->depots);
+    id_table_release(&r->work_items);
+    repair_nodes_release(&r->repair_nodes);
     free(r);
 }

@@ -12,7 +12,7 @@ struct repair;
 int repair_new(struct master_server *m, struct repair **out);
 /* When all calls to servers have ended, and before the topology is released.  NULL is allowed. */
 void repair_free(struct repair *r);
-/* The group's view or state has changed; after keeper_update(). */
+/* The group's view or state has changed; after controller_update(). */
 void repair_update(struct repair *r);
 
 #endif

@@ -4,7 +4,7 @@
 #include "master/repair/step.h"
 
 #include "master/repair/choice.h"
-#include "master/repair/loose_copy.h"
+#include "master/repair/unmanaged_repair.h"
 #include "master/sets/rules.h"
 #include "needle/check.h"
 
@@ -20,91 +20,92 @@
 
 struct step {
     struct repair *repair;
-    struct concern *concern;
+    struct work_item *work_item;
     const struct condition *volume;
     uint32_t id;
     struct reporter blocked;
 };
 
-static unsigned begin_copy(const struct step *s, struct data_node *target);
+static unsigned begin_backfill_on(const struct step *s, struct data_node *target);
 
 /* ---- waiting ---- */
 
 /* Whether a wait that began at since_ms goes on. */
 static bool waits(const struct step *s, uint64_t since_ms, uint64_t span_ms)
 {
-    struct census *census = &s->repair->round.census;
+    struct repair_stats *repair_stats = &s->repair->round.repair_stats;
     uint64_t now_ms = planner_now_ms(s->repair), due_s;
 
     if (since_ms <= s->repair->hurry_ms || since_ms + span_ms <= now_ms)
         return false;
     due_s = s->blocked.now_s + (since_ms + span_ms - now_ms + 999) / 1000;
-    census->due_s = census->due_s != 0 ? min_u64(census->due_s, due_s) : due_s;
+    repair_stats->due_s = repair_stats->due_s != 0 ? min_u64(repair_stats->due_s, due_s) : due_s;
     return true;
 }
 
 static bool is_held(const struct step *s)
 {
-    return waits(s, s->concern->held_ms, s->repair->master->options.repair_delay_ms);
+    return waits(s, s->work_item->held_ms, s->repair->master->options.repair_delay_ms);
 }
 
 /* Its server is there, and has not just unmounted it: it has the volume in another folder, knows nothing of it, or says why it is
  * absent. */
-static bool has_vanished(const struct condition *v, const struct surveyed_copy *c)
+static bool has_vanished(const struct condition *v, const struct replica_view *c)
 {
     bool explained = c->report->state == DFS_PB__COPY_STATE__COPY_ABSENT && c->report->why != NULL;
 
-    return (c->role == ROLE_AWAITED || v->loose) && c->heard && !c->foreign && c->missing && (!c->reported || explained);
+    return (c->role == ROLE_EXPECTED || v->unmanaged) && c->heard && !c->legacy && c->missing && (!c->reported || explained);
 }
 
-static bool is_awaited(const struct step *s, const struct surveyed_copy *c)
+static bool is_expected(const struct step *s, const struct replica_view *c)
 {
-    if (loose_copy_is_only_quiet(s->volume, c))
+    if (unmanaged_member_is_listed(s->volume, c))
         return true;
-    if (s->volume->loose && c->role == ROLE_FULL && !c->heard && !c->forfeit && !copy_is_lost(c)) /* its lease may still hold */
+    if (s->volume->unmanaged && c->role == ROLE_FULL && !c->heard && !c->fenced &&
+        !replica_is_lost(c)) /* its lease may still hold */
         return true;
-    if ((copy_is_lost(c) && !c->report->stalled) || has_vanished(s->volume, c) || c->draining ||
-        c->place == s->concern->unfilled_place)
+    if ((replica_is_lost(c) && !c->report->stalled) || has_vanished(s->volume, c) || c->draining ||
+        c->location == s->work_item->unfinished_location)
         return false;
-    if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->braked_ms, BRAKE_MS))
+    if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->mass_failure_ms, MASS_FAILURE_GUARD_MS))
         return true;
-    return waits(s, c->away_ms != 0 ? c->away_ms : s->concern->lacking_ms, s->repair->master->options.repair_delay_ms);
+    return waits(s, c->away_ms != 0 ? c->away_ms : s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms);
 }
 
 /* Whether each copy that it lacks may still come by itself. */
-static bool lack_can_wait(const struct step *s)
+static bool repair_can_wait(const struct step *s)
 {
     const struct condition *v = s->volume;
-    uint32_t awaited = 0, given_up = 0;
+    uint32_t expected = 0, given_up = 0;
 
-    SURVEY_EACH(c, &v->survey) {
-        if (copy_is_absent(c) && is_awaited(s, c))
-            awaited++;
+    FOREACH_REPLICA (c, &v->set_view) {
+        if (replica_is_absent(c) && is_expected(s, c))
+            expected++;
         else
-            given_up += copy_is_absent(c) || copy_is_lost(c);
+            given_up += replica_is_absent(c) || replica_is_lost(c);
     }
-    return v->full + v->filling + awaited >= v->survey.wanted || (given_up == 0 && is_held(s));
+    return v->full + v->backfilling + expected >= v->set_view.wanted || (given_up == 0 && is_held(s));
 }
 
 /* It is being made or deleted, or an operator is configuring its copies one after the other. */
 static bool is_in_other_hands(const struct step *s)
 {
     const struct master_server *m = s->repair->master;
-    const struct survey *survey = &s->volume->survey;
+    const struct set_view *set_view = &s->volume->set_view;
 
-    if (agreed_plan(group_agreed(m->group), s->id) != NULL || job_on_volume(&m->jobs, survey->volume) != NULL)
+    if (fsm_plan(raft_cluster_fsm(m->raft), s->id) != NULL || job_on_volume(&m->jobs, set_view->volume) != NULL)
         return true;
-    SURVEY_EACH(c, survey)
-        if (copy_serves(c) && replica_placement_to_byte(c->replica->placement) != survey->set.replication)
-            return s->volume->full >= survey->wanted;
+    FOREACH_REPLICA (c, set_view)
+        if (replica_serves(c) && replica_placement_to_byte(c->replica->placement) != set_view->set.replication)
+            return s->volume->full >= set_view->wanted;
     return false;
 }
 
 /* ---- one copy less ---- */
 
-static unsigned retire(const struct step *s, const struct surveyed_copy *c, const char *why)
+static unsigned retire(const struct step *s, const struct replica_view *c, const char *why)
 {
-    const char *keep = c->role != ROLE_FILLING ? condition_why_keep(s->volume, c) : NULL;
+    const char *keep = c->role != ROLE_BACKFILLING ? condition_why_keep(s->volume, c) : NULL;
     int rc;
 
     if (c->report->disk_failed)
@@ -117,45 +118,45 @@ static unsigned retire(const struct step *s, const struct surveyed_copy *c, cons
     if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
         return TRAIT(CHANGING);
     /* Heartbeat and report come by two streams, and only both tell whether the keeper takes in an operator's copy. */
-    if (c->role == ROLE_OUTSIDE && !c->foreign && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
+    if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
         return TRAIT(CHANGING);
-    if (c->role == ROLE_OUTSIDE && !c->foreign && !s->volume->loose && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
+    if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
         return TRAIT(CHANGING); /* its agreed cut may not be told yet */
-    rc = c->foreign ? loose_copy_unmount(s->repair, s->concern, c->node)
-                    : keeper_retire(s->repair->master->keeper, s->id, c->place);
-    if (rc == 0 && s->concern->retired_place != c->place) {
-        s->concern->retired_place = c->place;
-        planner_note(s->repair, (struct event){EVENT_SET_ASIDE, c->url, s->id, 1, c->foreign ? UNMOUNTED : why});
+    rc = c->legacy ? unmanaged_unmount(s->repair, s->work_item, c->node)
+                   : controller_retire(s->repair->master->controller, s->id, c->location);
+    if (rc == 0 && s->work_item->retired_location != c->location) {
+        s->work_item->retired_location = c->location;
+        planner_note(s->repair, (struct event){EVENT_QUARANTINED, c->url, s->id, 1, c->legacy ? UNMOUNTED : why});
     }
     return TRAIT(CHANGING);
 }
 
 /* The members may come from a backup, or have corrupt records: then a fill may bring what they lack. */
-static bool filler_may_give(const struct condition *v)
+static bool backfill_may_be_source(const struct condition *v)
 {
-    return v->survey.doubted || (v->traits & TRAIT(CORRUPT)) != 0;
+    return v->set_view.unverified || (v->traits & TRAIT(CORRUPT)) != 0;
 }
 
 /* The fault may be the source's, and an old copy the better one.  So it stays where it is until the others are enough. */
-static int end_fill(const struct step *s, const struct surveyed_copy *c, bool stuck)
+static int end_backfill(const struct step *s, const struct replica_view *c, bool stuck)
 {
     const struct condition *v = s->volume;
-    bool kept = (v->full < v->survey.wanted || filler_may_give(v)) && (!stuck || c->report->agreed_ns != 0);
+    bool kept = (v->full < v->set_view.wanted || backfill_may_be_source(v)) && (!stuck || c->report->agreed_ns != 0);
 
-    return (kept ? keeper_give_up : keeper_retire)(s->repair->master->keeper, s->id, c->place);
+    return (kept ? controller_abandon : controller_retire)(s->repair->master->controller, s->id, c->location);
 }
 
 /* A filler that takes no writes holds up those of the whole set, so this waits for nobody. */
-static bool give_up_stuck_filler(const struct step *s)
+static bool abandon_stuck_backfill(const struct step *s)
 {
-    SURVEY_EACH(c, &s->volume->survey) {
-        bool stuck = c->report->state == DFS_PB__COPY_STATE__COPY_STUCK &&
-                     c->report->generation == s->volume->survey.set.generation;
+    FOREACH_REPLICA (c, &s->volume->set_view) {
+        bool stuck =
+            c->report->state == DFS_PB__COPY_STATE__COPY_STUCK && c->report->generation == s->volume->set_view.set.generation;
 
-        if (!copy_fills(c) || (!stuck && planner_now_ms(s->repair) - c->node->depot->progress_ms < STALL_MS))
+        if (!replica_is_backfilling(c) || (!stuck && planner_now_ms(s->repair) - c->node->repair_node->progress_ms < STALL_MS))
             continue;
-        if (end_fill(s, c, stuck) == 0)
-            planner_failed(s->repair, s->concern, c->node, stuck ? c->report->why : "it made no progress");
+        if (end_backfill(s, c, stuck) == 0)
+            planner_failed(s->repair, s->work_item, c->node, stuck ? c->report->why : "it made no progress");
         return true;
     }
     return false;
@@ -165,46 +166,47 @@ static bool give_up_stuck_filler(const struct step *s)
 static unsigned trim(const struct step *s, const struct placement *best)
 {
     const struct condition *v = s->volume;
-    struct placement stay = choice_keep(&(struct choice){.volume = v, .concern = s->concern});
+    struct placement stay = choice_keep(&(struct choice){.volume = v, .work_item = s->work_item});
     unsigned outcome = 0;
 
-    if (stay.count < v->survey.wanted || placement_safer(best, &stay) || !condition_is_checked(v))
+    if (stay.count < v->set_view.wanted || placement_safer(best, &stay) || !condition_is_checked(v))
         return 0;
-    SURVEY_EACH(c, &v->survey) {
-        bool spare = copy_serves(c) ? !placement_has(stay.nodes, stay.count, c->node) && v->filling == 0
-                     : copy_fills(c) ? c->node != s->concern->to && !c->brought && !filler_may_give(v)
-                                     : copy_strays(c);
+    FOREACH_REPLICA (c, &v->set_view) {
+        bool spare = replica_serves(c)           ? !placement_has(stay.nodes, stay.count, c->node) && v->backfilling == 0
+                     : replica_is_backfilling(c) ? c->node != s->work_item->to && !c->brought && !backfill_may_be_source(v)
+                                                 : replica_is_stray(c);
 
         if (!spare || (outcome & TRAIT(CHANGING)) != 0)
             continue;
-        CHECK(v->full - copy_serves(c) >= v->survey.wanted);
-        if (condition_may_heal(v, c) && s->concern->retry_ms <= planner_now_ms(s->repair)) /* only members are asked for records */
-            return begin_copy(s, c->node);
-        outcome |= retire(s, c, copy_is_lost(c) ? c->report->why : "the others are enough");
+        CHECK(v->full - replica_serves(c) >= v->set_view.wanted);
+        if (condition_may_heal(v, c) &&
+            s->work_item->retry_ms <= planner_now_ms(s->repair)) /* only members are asked for records */
+            return begin_backfill_on(s, c->node);
+        outcome |= retire(s, c, replica_is_lost(c) ? c->report->why : "the others are enough");
     }
     return outcome;
 }
 
 static bool listed_are_enough(const struct condition *v)
 {
-    struct data_node *nodes[SURVEY_COPIES_MAX];
+    struct data_node *nodes[VIEW_REPLICAS_MAX];
     uint32_t count = 0;
 
-    SURVEY_EACH(c, &v->survey)
-        if (copy_serves(c) && !condition_is_unlisted(v, c))
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && !condition_is_unlisted(v, c))
             nodes[count++] = c->node;
-    return count >= v->survey.wanted && placement_best(v->rp, nodes, count, count).count == v->survey.wanted;
+    return count >= v->set_view.wanted && placement_best(v->rp, nodes, count, count).count == v->set_view.wanted;
 }
 
 /* A copy that gets no writes and cannot be filled, or NULL.  `held`: only one that is surely not part of an operator's move. */
-static const struct surveyed_copy *find_left_behind(const struct step *s, bool held)
+static const struct replica_view *find_unlisted(const struct step *s, bool held)
 {
     const struct condition *v = s->volume;
 
-    SURVEY_EACH(c, &v->survey) {
-        bool due = !held || c->node == s->concern->asked || (c->foreign && c->role == ROLE_OUTSIDE && !c->brought);
+    FOREACH_REPLICA (c, &v->set_view) {
+        bool due = !held || c->node == s->work_item->asked || (c->legacy && c->role == ROLE_OUTSIDE && !c->brought);
 
-        if (due && (v->foreign || c->foreign) && condition_is_unlisted(v, c) && listed_are_enough(v))
+        if (due && (v->legacy || c->legacy) && condition_is_unlisted(v, c) && listed_are_enough(v))
             return c;
     }
     return NULL;
@@ -213,11 +215,11 @@ static const struct surveyed_copy *find_left_behind(const struct step *s, bool h
 /* Of a loose set that is whole without it.  Where one copy is all that a write needs, the absent one may be the newer. */
 static unsigned forget_absent_member(const struct step *s)
 {
-    SURVEY_EACH(c, &s->volume->survey) {
-        if (c->role != ROLE_FULL || copy_serves(c) || is_awaited(s, c))
+    FOREACH_REPLICA (c, &s->volume->set_view) {
+        if (c->role != ROLE_FULL || replica_serves(c) || is_expected(s, c))
             continue;
-        if (s->volume->survey.wanted > 1 || c->draining)
-            return keeper_give_up(s->repair->master->keeper, s->id, c->place) == 0 ? TRAIT(CHANGING) : 0;
+        if (s->volume->set_view.wanted > 1 || c->draining)
+            return controller_abandon(s->repair->master->controller, s->id, c->location) == 0 ? TRAIT(CHANGING) : 0;
         reportf(&s->blocked, "Volume %u has a second copy on %s, which is away and may be the newer: see `dfs volume accept`.",
                 s->id, c->url);
         return TRAIT(BLOCKED);
@@ -229,8 +231,8 @@ static unsigned forget_absent_member(const struct step *s)
 
 static bool sources_are_free(const struct condition *v)
 {
-    SURVEY_EACH(c, &v->survey)
-        if (copy_serves(c) && c->node->depot->now.out >= DEPOT_COPIES_AT_ONCE)
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && c->node->repair_node->now.out >= NODE_BACKFILLS_MAX)
             return false;
     return true;
 }
@@ -238,55 +240,56 @@ static bool sources_are_free(const struct condition *v)
 /* A balance keeps the replica that it moves on its disk type, also in a volume that spans several. */
 static uint8_t target_disk_type(const struct step *s, const struct data_node *target)
 {
-    const struct surveyed_copy *moved = target == s->concern->to ? condition_copy_at(s->volume, s->concern->from) : NULL;
+    const struct replica_view *moved = target == s->work_item->to ? condition_replica_at(s->volume, s->work_item->from) : NULL;
 
-    return moved != NULL && moved->replica != NULL ? moved->replica->disk_type : choice_disk_type(s->volume, target->depot);
+    return moved != NULL && moved->replica != NULL ? moved->replica->disk_type : choice_disk_type(s->volume, target->repair_node);
 }
 
-static unsigned begin_copy(const struct step *s, struct data_node *target)
+static unsigned begin_backfill_on(const struct step *s, struct data_node *target)
 {
     const struct condition *v = s->volume;
-    const struct surveyed_copy *there = condition_copy_at(v, target);
-    struct keeper *k = s->repair->master->keeper;
+    const struct replica_view *there = condition_replica_at(v, target);
+    struct controller *k = s->repair->master->controller;
     int rc;
 
-    if (target->depot->now.in >= DEPOT_COPIES_AT_ONCE || !sources_are_free(v))
+    if (target->repair_node->now.in >= NODE_BACKFILLS_MAX || !sources_are_free(v))
         return 0;
-    if (there != NULL && copy_strays(there) && copy_is_lost(there) && !rules_bar_a_fill(&v->survey)) {
-        s->concern->held_ms = 0; /* once that copy is aside, nothing else says that there is none to wait for */
+    if (there != NULL && replica_is_stray(there) && replica_is_lost(there) && !rules_forbid_backfill(&v->set_view)) {
+        s->work_item->held_ms = 0; /* once that copy is aside, nothing else says that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     }
-    if (rules_bar_a_fill(&v->survey) || !target->keeps_sets)
-        rc = loose_copy_begin(s->repair, v, target);
-    else if (there != NULL && (there->replica != NULL || copy_strays(there)))
-        rc = keeper_fill(k, s->id, there->place);
+    if (rules_forbid_backfill(&v->set_view) || !target->keeps_sets)
+        rc = unmanaged_repair_begin(s->repair, v, target);
+    else if (there != NULL && (there->replica != NULL || replica_is_stray(there)))
+        rc = controller_backfill(k, s->id, there->location);
     else
-        rc = keeper_fill(k, s->id, keeper_place(k, target, depot_best_folder(target->depot, target_disk_type(s, target))));
+        rc = controller_backfill(
+            k, s->id, controller_location(k, target, repair_node_best_dir(target->repair_node, target_disk_type(s, target))));
     if (rc != 0)
         return 0;
-    s->concern->asked = target;
-    s->concern->lacking = v->full < v->survey.wanted;
+    s->work_item->asked = target;
+    s->work_item->under_replicated = v->full < v->set_view.wanted;
     planner_book(v, target, 0);
-    return TRAIT(FILLING);
+    return TRAIT(BACKFILLING);
 }
 
 static struct data_node *search(const struct step *s, struct choice *choice, struct placement *goal)
 {
     const struct condition *v = s->volume;
-    struct data_node *target = rules_bar_a_fill(&v->survey) ? NULL : choice_target(s->repair, choice, goal);
+    struct data_node *target = rules_forbid_backfill(&v->set_view) ? NULL : choice_target(s->repair, choice, goal);
 
     s->repair->round.searches++;
-    if (target != NULL || !loose_copy_is_safe(s->repair, v))
+    if (target != NULL || !unmanaged_repair_is_safe(s->repair, v))
         return target;
     choice->by_volume_copy = true;
     return choice_target(s->repair, choice, goal);
 }
 
-static const char *why_no_copy(const struct step *s)
+static const char *why_no_replica(const struct step *s)
 {
-    if ((s->volume->survey.set.flags & SET_IS_UNSURE) != 0)
+    if ((s->volume->set_view.set.flags & SET_IS_UNCONFIRMED) != 0)
         return "the masters' log was lost, and a server that is away may know more. Start it, or use `dfs volume accept`";
-    if (s->volume->foreign && !loose_copy_is_safe(s->repair, s->volume))
+    if (s->volume->legacy && !unmanaged_repair_is_safe(s->repair, s->volume))
         return "it has a copy on a server of SeaweedFS or an older dfs. Use volume.fix.replication or volume.move of `weed shell`";
     return NULL;
 }
@@ -294,13 +297,13 @@ static const char *why_no_copy(const struct step *s)
 /* `now` has too few copies, or two on one host. */
 static unsigned improve(const struct step *s, struct choice *choice, const struct placement *now)
 {
-    bool exact = now->count == s->volume->survey.wanted;
-    struct concern *c = s->concern;
+    bool exact = now->count == s->volume->set_view.wanted;
+    struct work_item *c = s->work_item;
     struct placement goal = *now;
     struct data_node *target;
 
-    if (why_no_copy(s) != NULL) {
-        reportf(&s->blocked, "Volume %u is left as it is: %s.", s->id, why_no_copy(s));
+    if (why_no_replica(s) != NULL) {
+        reportf(&s->blocked, "Volume %u is left as it is: %s.", s->id, why_no_replica(s));
         return TRAIT(BLOCKED);
     }
     if (c->failures >= FAILURES_TOLD && c->retry_ms > planner_now_ms(s->repair)) {
@@ -311,22 +314,22 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return TRAIT(CHANGING);
     target = search(s, choice, &goal);
     if (target != NULL)
-        return begin_copy(s, target) | (exact ? TRAIT(MISPLACED) : 0);
+        return begin_backfill_on(s, target) | (exact ? TRAIT(MISPLACED) : 0);
     if (exact)
         return trim(s, now);
-    if (s->repair->round.census.blocked.count < CENSUS_EXAMPLES_MAX)
+    if (s->repair->round.repair_stats.blocked.count < STATS_EXAMPLES_MAX)
         choice_say_missing(s->repair, choice, &goal, &s->blocked);
     else
-        c->rest_rounds = 2 * s->repair->docket.count / SEARCHES_MAX;
+        c->rest_rounds = 2 * s->repair->work_items.count / SEARCHES_MAX;
     return TRAIT(BLOCKED);
 }
 
 static unsigned begin_move(const struct step *s, const struct choice *choice)
 {
-    struct concern *c = s->concern;
+    struct work_item *c = s->work_item;
 
-    if (why_no_copy(s) == NULL && choice_allows(choice, c->to->depot))
-        return begin_copy(s, c->to);
+    if (why_no_replica(s) == NULL && choice_allows(choice, c->to->repair_node))
+        return begin_backfill_on(s, c->to);
     c->from = c->to = NULL;
     return 0;
 }
@@ -334,38 +337,38 @@ static unsigned begin_move(const struct step *s, const struct choice *choice)
 static unsigned decide(const struct step *s)
 {
     const struct condition *v = s->volume;
-    struct choice choice = {.volume = v, .concern = s->concern, .with_fillers = true};
+    struct choice choice = {.volume = v, .work_item = s->work_item, .with_backfills = true};
     struct placement now = choice_keep(&choice);
-    uint32_t wanted = v->survey.wanted;
-    const struct surveyed_copy *behind;
+    uint32_t wanted = v->set_view.wanted;
+    const struct replica_view *stale;
     bool held;
 
-    if (v->full + v->filling < wanted)
-        return lack_can_wait(s) ? TRAIT(WAITING) : improve(s, &choice, &now);
+    if (v->full + v->backfilling < wanted)
+        return repair_can_wait(s) ? TRAIT(WAITING) : improve(s, &choice, &now);
     if (v->full < wanted)
         return 0;
-    if (v->loose && v->full < agreed_set_count(&v->survey.set, ROLE_FULL))
+    if (v->unmanaged && v->full < set_record_count(&v->set_view.set, ROLE_FULL))
         return forget_absent_member(s);
-    held = (v->brought && waits(s, s->concern->held_ms, BROUGHT_MS)) || ((v->traits & TRAIT(MOVING)) == 0 && is_held(s));
-    behind = find_left_behind(s, held);
-    if (behind != NULL)
-        return retire(s, behind, "the others are enough");
+    held = (v->brought && waits(s, s->work_item->held_ms, BROUGHT_MS)) || ((v->traits & TRAIT(MOVING)) == 0 && is_held(s));
+    stale = find_unlisted(s, held);
+    if (stale != NULL)
+        return retire(s, stale, "the others are enough");
     if (held)
         return TRAIT(WAITING);
-    if (now.count < wanted || (now.hosts < wanted && s->repair->round.many_hosts && why_no_copy(s) == NULL))
+    if (now.count < wanted || (now.hosts < wanted && s->repair->round.many_hosts && why_no_replica(s) == NULL))
         return improve(s, &choice, &now);
     return trim(s, &now);
 }
 
-unsigned step_take(struct repair *r, struct concern *c, const struct condition *v)
+unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v)
 {
-    struct step s = {r, c, v, c->volume_id, planner_speaker(r, &r->round.census.blocked)};
+    struct step s = {r, c, v, c->volume_id, planner_speaker(r, &r->round.repair_stats.blocked)};
 
-    if ((v->traits & TRAIT(CHANGING)) != 0 || give_up_stuck_filler(&s) || loose_copy_watch(r, v))
+    if ((v->traits & TRAIT(CHANGING)) != 0 || abandon_stuck_backfill(&s) || unmanaged_repair_watch(r, v))
         return TRAIT(CHANGING);
-    if (r->round.census.locked || r->master->draining || is_in_other_hands(&s))
+    if (r->round.repair_stats.locked || r->master->draining || is_in_other_hands(&s))
         return 0;
     if (c->to != NULL && v->traits == 0)
-        return begin_move(&s, &(struct choice){.volume = v, .concern = c});
+        return begin_move(&s, &(struct choice){.volume = v, .work_item = c});
     return decide(&s);
 }

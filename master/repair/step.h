@@ -4,9 +4,9 @@
 
 #include "master/repair/planner.h"
 
-#define BRAKE_MS 3600000u
+#define MASS_FAILURE_GUARD_MS 3600000u
 
 /* v has a full member that serves.  Returns the traits that only trying shows; reasons go into the round's census. */
-unsigned step_take(struct repair *r, struct concern *c, const struct condition *v);
+unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v);
 
 #endif

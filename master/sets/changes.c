@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "master/sets/news.h"
+#include "master/sets/updates.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -13,14 +13,14 @@
 #define BATCH_MOVES_MAX 1024u
 
 struct move {
-    uint32_t volume_id, place;
-    uint8_t from, to; /* enum copy_role */
+    uint32_t volume_id, location;
+    uint8_t from, to; /* enum replica_role */
     uint8_t cause;
 };
 
 struct batch {
     LIST_ENTRY(batch) entry;
-    struct keeper *keeper; /* NULL: abandoned */
+    struct controller *controller; /* NULL: abandoned */
     bool proposed;
     struct codec changes;
     uint32_t count, move_count;
@@ -31,8 +31,8 @@ struct batch {
 static void detach(struct batch *b)
 {
     LIST_REMOVE(b, entry);
-    b->keeper->batch_count--;
-    b->keeper = NULL;
+    b->controller->batch_count--;
+    b->controller = NULL;
 }
 
 static void batch_free(struct batch *b)
@@ -46,13 +46,13 @@ static void log_moves(const struct batch *b)
 {
     static const char *const texts[] = {
         [CAUSE_LOST] = "is out, since its server is away",
-        [CAUSE_RESIGNED] = "has resigned, and is out",
+        [CAUSE_STEPPED_DOWN] = "has resigned, and is out",
         [CAUSE_RETIRED] = "is not needed, and is out",
         [CAUSE_GIVEN_UP] = "is awaited no longer",
         [CAUSE_BACK] = "is back, and catches up",
         [CAUSE_BROUGHT] = "was brought by VolumeCopy",
         [CAUSE_PLANNED] = "is being filled",
-        [CAUSE_FILLED] = "is a full member",
+        [CAUSE_BACKFILLED] = "is a full member",
         [CAUSE_ACCEPTED] = "is accepted as it is",
     };
 
@@ -65,7 +65,7 @@ static void log_moves(const struct batch *b)
                 first = m;
         if (first == NULL || texts[cause] == NULL)
             continue;
-        const char *url = b->keeper->agreed->places[first->place - 1].server;
+        const char *url = b->controller->fsm->locations[first->location - 1].server;
 
         if (count == 1)
             log_info("volume %u at %s %s", first->volume_id, url, texts[cause]);
@@ -74,28 +74,28 @@ static void log_moves(const struct batch *b)
     }
 }
 
-static void end_move(struct keeper *k, const struct move *m)
+static void end_move(struct controller *k, const struct move *m)
 {
-    struct place_note *p = ledger_place(k, m->place);
-    struct agreed_set set;
+    struct location_note *p = soft_state_location(k, m->location);
+    struct set_record set;
 
     if (m->from == ROLE_FULL && --p->outs == 0 && p->owner != NULL)
-        news_wake(p->owner);
-    agreed_sets_find(&k->agreed->sets, m->volume_id, &set);
-    if (k->watch.changed != NULL && agreed_set_role(&set, m->place) == m->to)
-        k->watch.changed(k->watch.arg, m->volume_id, m->place, m->from, m->to, m->cause);
+        updates_wake(p->owner);
+    fsm_sets_find(&k->fsm->sets, m->volume_id, &set);
+    if (k->watch.changed != NULL && set_record_role(&set, m->location) == m->to)
+        k->watch.changed(k->watch.arg, m->volume_id, m->location, m->from, m->to, m->cause);
 }
 
 static void end_batch(struct batch *b)
 {
-    struct keeper *k = b->keeper;
+    struct controller *k = b->controller;
 
     log_moves(b);
     for (uint32_t i = 0; i < b->count; i++) {
         struct volume_note *v = id_table_find(&k->volumes, b->volume_ids[i]);
 
         v->changing = false;
-        ledger_touch(k, v->id);
+        soft_state_touch(k, v->id);
     }
     for (uint32_t i = 0; i < b->move_count; i++)
         end_move(k, &b->moves[i]);
@@ -108,9 +108,9 @@ static void on_proposed(void *arg, int rc, const char *why)
 
     (void)why; /* the group has logged it */
     b->proposed = false;
-    if (rc == 0 && b->keeper != NULL)
+    if (rc == 0 && b->controller != NULL)
         end_batch(b);
-    if (b->keeper == NULL)
+    if (b->controller == NULL)
         batch_free(b);
 }
 
@@ -118,17 +118,17 @@ static void propose(struct batch *b)
 {
     struct entry e = {.op = ENTRY_SETS, .changes = codec_written(&b->changes)};
 
-    b->proposed = group_propose(b->keeper->group, &e, on_proposed, b) == 0;
+    b->proposed = raft_cluster_propose(b->controller->raft, &e, on_proposed, b) == 0;
 }
 
-void changes_propose(struct keeper *k)
+void changes_propose(struct controller *k)
 {
     if (k->batch != NULL)
         propose(k->batch);
     k->batch = NULL;
 }
 
-void changes_retry(struct keeper *k)
+void changes_retry(struct controller *k)
 {
     changes_propose(k);
     for (struct batch *b = LIST_FIRST(&k->batches); b != NULL; b = LIST_NEXT(b, entry))
@@ -136,7 +136,7 @@ void changes_retry(struct keeper *k)
             propose(b);
 }
 
-void changes_abandon(struct keeper *k)
+void changes_abandon(struct controller *k)
 {
     k->batch = NULL;
     for (struct batch *b = LIST_FIRST(&k->batches), *next; b != NULL; b = next) {
@@ -148,12 +148,12 @@ void changes_abandon(struct keeper *k)
 }
 
 /* Has k->batch be one that takes any change. */
-static int make_room(struct keeper *k)
+static int make_room(struct controller *k)
 {
     struct batch *b = k->batch;
 
-    if (b != NULL && b->changes.n + SET_CHANGE_BYTES(AGREED_MEMBERS_MAX) <= SET_CHANGES_BYTES_MAX &&
-        b->move_count + 2 * AGREED_MEMBERS_MAX <= BATCH_MOVES_MAX)
+    if (b != NULL && b->changes.n + SET_CHANGE_BYTES(FSM_MEMBERS_MAX) <= SET_CHANGES_BYTES_MAX &&
+        b->move_count + 2 * FSM_MEMBERS_MAX <= BATCH_MOVES_MAX)
         return 0;
     changes_propose(k);
     if (k->batch_count >= CHANGES_BATCHES_MAX)
@@ -164,23 +164,23 @@ static int make_room(struct keeper *k)
         return DFS_ENOMEM;
     }
     b->changes.cap = SET_CHANGES_BYTES_MAX;
-    b->keeper = k;
+    b->controller = k;
     LIST_INSERT_HEAD(&k->batches, b, entry);
     k->batch_count++;
     k->batch = b;
     return 0;
 }
 
-static void add_move(struct batch *b, const struct survey *s, const struct verdict *v, uint32_t place)
+static void add_move(struct batch *b, const struct set_view *s, const struct decision *v, uint32_t location)
 {
-    const struct surveyed_copy *c = survey_copy(s, place);
-    struct move m = {s->set.volume_id, place, (uint8_t)agreed_set_role(&s->set, place),
-                     (uint8_t)agreed_set_role(&v->set, place), CAUSE_FOUND};
+    const struct replica_view *c = set_view_replica(s, location);
+    struct move m = {s->set.volume_id, location, (uint8_t)set_record_role(&s->set, location),
+                     (uint8_t)set_record_role(&v->set, location), CAUSE_DISCOVERED};
 
     if (m.from == m.to)
         return;
-    m.cause = c != NULL ? v->causes[c - s->copies] : m.to == ROLE_FILLING ? CAUSE_PLANNED : CAUSE_FOUND;
-    ledger_place(b->keeper, place)->outs += m.from == ROLE_FULL;
+    m.cause = c != NULL ? v->causes[c - s->replicas] : m.to == ROLE_BACKFILLING ? CAUSE_PLANNED : CAUSE_DISCOVERED;
+    soft_state_location(b->controller, location)->outs += m.from == ROLE_FULL;
     b->moves[b->move_count++] = m;
 }
 
@@ -191,30 +191,30 @@ static int refuse_for_room(uint32_t volume_id)
 
     if (log_every(&gate, 60000, &more))
         log_error("the masters' log has no room for the set of volume %u: its sets take %u MB", volume_id,
-                  AGREED_SETS_BYTES_MAX >> 20);
+                  FSM_SETS_BYTES_MAX >> 20);
     return DFS_ENOSPC;
 }
 
-int changes_add(struct keeper *k, const struct survey *s, const struct verdict *v)
+int changes_add(struct controller *k, const struct set_view *s, const struct decision *v)
 {
-    struct agreed_set set = v->set;
+    struct set_record set = v->set;
     struct volume_note *note;
-    int rc = agreed_sets_have_room(&k->agreed->sets, &s->set, &set) ? make_room(k) : refuse_for_room(set.volume_id);
+    int rc = fsm_sets_have_room(&k->fsm->sets, &s->set, &set) ? make_room(k) : refuse_for_room(set.volume_id);
 
     CHECK(k->rules && v->changes && !s->changing);
     if (rc != 0)
         return rc;
-    note = ledger_volume(k, set.volume_id);
+    note = soft_state_volume(k, set.volume_id);
     if (note == NULL)
         return DFS_ENOMEM;
     note->changing = true;
     set_change_code(&k->batch->changes, &(uint32_t){s->set.generation}, &set);
     k->batch->volume_ids[k->batch->count++] = set.volume_id;
     for (uint32_t i = 0; i < s->set.count; i++)
-        add_move(k->batch, s, v, s->set.members[i].place);
+        add_move(k->batch, s, v, s->set.members[i].location);
     for (uint32_t i = 0; i < set.count; i++)
-        if (agreed_set_role(&s->set, set.members[i].place) == ROLE_OUTSIDE)
-            add_move(k->batch, s, v, set.members[i].place);
-    ledger_wake(k);
+        if (set_record_role(&s->set, set.members[i].location) == ROLE_OUTSIDE)
+            add_move(k->batch, s, v, set.members[i].location);
+    soft_state_wake(k);
     return 0;
 }

@@ -2,24 +2,24 @@
 
 #include <string.h>
 
-#include "master/sets/ledger.h"
 #include "master/sets/rules.h"
+#include "master/sets/soft_state.h"
 
-static bool lies_at(const struct replica *r, const struct agreed_place *place)
+static bool lies_at(const struct replica *r, const struct fsm_location *location)
 {
     const struct data_node *n = r->node;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
-        if (strcmp(n->uuids[i].text, place->uuid) == 0)
+        if (strcmp(n->uuids[i].text, location->uuid) == 0)
             return true;
-    return n->uuid_count == 0 && strcmp(n->url, place->server) == 0;
+    return n->uuid_count == 0 && strcmp(n->url, location->server) == 0;
 }
 
 /* Whether the member's copy is there. */
-static bool list_member(const struct keeper *k, struct topo_volume *v, uint32_t place)
+static bool list_member(const struct controller *k, struct topo_volume *v, uint32_t location)
 {
     for (struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
-        if (r->outside && lies_at(r, &k->agreed->places[place - 1])) {
+        if (r->outside && lies_at(r, &k->fsm->locations[location - 1])) {
             r->outside = false;
             return true;
         }
@@ -28,75 +28,75 @@ static bool list_member(const struct keeper *k, struct topo_volume *v, uint32_t 
 }
 
 /* Only the leader knows, and only it assigns. */
-static bool takes_writes(struct keeper *k, uint32_t place)
+static bool takes_writes(struct controller *k, uint32_t location)
 {
-    const struct attendant *a = k->rules ? ledger_place(k, place)->owner : NULL;
+    const struct session *a = k->rules ? soft_state_location(k, location)->owner : NULL;
 
     return a != NULL && a->node->avoided == NULL;
 }
 
 void listing_judge(void *arg, struct topo_volume *v)
 {
-    struct keeper *k = arg;
-    struct agreed_set set;
+    struct controller *k = arg;
+    struct set_record set;
     uint32_t wanted, members = 0, present = 0;
 
-    v->by_set = agreed_sets_find(&k->agreed->sets, v->id, &set) && (set.flags & (SET_WAS_STRICT | SET_IS_DELETED));
+    v->by_set = fsm_sets_find(&k->fsm->sets, v->id, &set) && (set.flags & (SET_WAS_MANAGED | SET_IS_DELETED));
     for (uint32_t i = 0; i < v->replica_count; i++)
         v->replicas[i].outside = v->by_set;
     if (!v->by_set)
         return;
-    wanted = agreed_copies(set.replication);
+    wanted = fsm_replica_count(set.replication);
     for (const struct set_member *m = set.members; m < set.members + set.count && !(set.flags & SET_IS_DELETED); m++) {
-        if (m->role == ROLE_AWAITED || ((set.flags & SET_IS_LOOSE) && members == wanted)) /* the latecomers get no writes */
+        if (m->role == ROLE_EXPECTED || ((set.flags & SET_IS_UNMANAGED) && members == wanted)) /* the latecomers get no writes */
             continue;
         members++;
-        present += m->role == ROLE_FULL ? list_member(k, v, m->place) : takes_writes(k, m->place);
+        present += m->role == ROLE_FULL ? list_member(k, v, m->location) : takes_writes(k, m->location);
     }
     v->incomplete = present < members || members < wanted;
 }
 
-static void put_members(const struct agreed *a, const struct agreed_set *set, enum copy_role role, const char *key, struct jsonw *w)
+static void put_members(const struct fsm *a, const struct set_record *set, enum replica_role role, const char *key, struct jsonw *w)
 {
     jsonw_put_array(w, key);
     for (uint32_t i = 0; i < set->count; i++)
         if (set->members[i].role == role)
-            jsonw_string(w, bytes_str(a->places[set->members[i].place - 1].server));
+            jsonw_string(w, bytes_str(a->locations[set->members[i].location - 1].server));
     jsonw_array_end(w);
 }
 
-static bool has_forfeit_member(struct keeper *k, const struct agreed_set *set)
+static bool has_fenced_member(struct controller *k, const struct set_record *set)
 {
     for (uint32_t i = 0; k->rules && i < set->count; i++)
-        if (set->members[i].role == ROLE_FULL && (ledger_place(k, set->members[i].place)->state & PLACE_FORFEIT))
+        if (set->members[i].role == ROLE_FULL && (soft_state_location(k, set->members[i].location)->state & LOCATION_FENCED))
             return true;
     return false;
 }
 
 /* A member whose OUT is deferred serves nobody, so it is shown as awaited.  "InSync" tells it from one that has missed writes. */
-static void put_roles(struct keeper *k, const struct agreed_set *set, struct jsonw *w)
+static void put_roles(struct controller *k, const struct set_record *set, struct jsonw *w)
 {
-    struct agreed_set shown = *set;
-    struct survey s;
+    struct set_record shown = *set;
+    struct set_view s;
 
-    if (has_forfeit_member(k, set) && survey_take(k, set->volume_id, &s))
-        SURVEY_EACH(c, &s)
+    if (has_fenced_member(k, set) && set_view_get(k, set->volume_id, &s))
+        FOREACH_REPLICA (c, &s)
             if (rules_defer_out(&s, c))
-                agreed_set_put(&shown, c->place, ROLE_AWAITED);
-    put_members(k->agreed, &shown, ROLE_FULL, "Full", w);
-    put_members(k->agreed, &shown, ROLE_FILLING, "Filling", w);
-    put_members(k->agreed, &shown, ROLE_AWAITED, "Awaited", w);
-    if (agreed_set_count(&shown, ROLE_FULL) < agreed_set_count(set, ROLE_FULL))
-        put_members(k->agreed, set, ROLE_FULL, "InSync", w);
+                set_record_put(&shown, c->location, ROLE_EXPECTED);
+    put_members(k->fsm, &shown, ROLE_FULL, "Full", w);
+    put_members(k->fsm, &shown, ROLE_BACKFILLING, "Filling", w);
+    put_members(k->fsm, &shown, ROLE_EXPECTED, "Awaited", w);
+    if (set_record_count(&shown, ROLE_FULL) < set_record_count(set, ROLE_FULL))
+        put_members(k->fsm, set, ROLE_FULL, "InSync", w);
 }
 
-static void put_set(struct keeper *k, const struct agreed_set *set, struct jsonw *w)
+static void put_set(struct controller *k, const struct set_record *set, struct jsonw *w)
 {
     jsonw_object(w);
     jsonw_put_u64(w, "Id", set->volume_id);
     jsonw_put_u64(w, "Generation", set->generation);
-    jsonw_put_bool(w, "Loose", set->flags & SET_IS_LOOSE);
-    if (set->flags & SET_IS_UNSURE)
+    jsonw_put_bool(w, "Loose", set->flags & SET_IS_UNMANAGED);
+    if (set->flags & SET_IS_UNCONFIRMED)
         jsonw_put_bool(w, "Unsure", true);
     jsonw_put_printf(w, "Replication", "%03u", set->replication);
     put_roles(k, set, w);
@@ -104,50 +104,50 @@ static void put_set(struct keeper *k, const struct agreed_set *set, struct jsonw
 }
 
 /* Every server that the log knows, and whether all its folders are drained. */
-static void put_servers(const struct agreed *a, struct jsonw *w)
+static void put_servers(const struct fsm *a, struct jsonw *w)
 {
     jsonw_put_object(w, "Drained");
-    for (uint32_t i = 0; i < a->place_count; i++) {
+    for (uint32_t i = 0; i < a->location_count; i++) {
         bool first = true, drained = true;
 
-        for (uint32_t k = 0; k < a->place_count && first; k++) {
-            if (strcmp(a->places[k].server, a->places[i].server) != 0)
+        for (uint32_t k = 0; k < a->location_count && first; k++) {
+            if (strcmp(a->locations[k].server, a->locations[i].server) != 0)
                 continue;
             first = k >= i;
-            drained &= a->places[k].use != PLACE_IN_USE;
+            drained &= a->locations[k].use != LOCATION_IN_USE;
         }
         if (first)
-            jsonw_put_bool(w, a->places[i].server, drained);
+            jsonw_put_bool(w, a->locations[i].server, drained);
     }
     jsonw_object_end(w);
 }
 
 /* For `dfs undo` and `dfs purge`: who may have files of that volume, besides its members. */
-static void put_others(struct keeper *k, uint32_t volume_id, struct jsonw *w)
+static void put_others(struct controller *k, uint32_t volume_id, struct jsonw *w)
 {
-    const struct agreed *a = k->agreed;
-    struct agreed_set set;
+    const struct fsm *a = k->fsm;
+    struct set_record set;
 
     put_servers(a, w);
-    if (!agreed_sets_next(&a->sets, volume_id - 1, &set) || set.volume_id != volume_id || !(set.flags & SET_IS_DELETED))
+    if (!fsm_sets_next(&a->sets, volume_id - 1, &set) || set.volume_id != volume_id || !(set.flags & SET_IS_DELETED))
         return;
     jsonw_put_array(w, "Leftover");
     for (uint32_t i = 0; i < set.count; i++)
-        if (!k->rules || !(ledger_place_state(k, set.members[i].place) & PLACE_GONE))
-            jsonw_string(w, bytes_str(a->places[set.members[i].place - 1].server));
+        if (!k->rules || !(soft_state_location_state(k, set.members[i].location) & LOCATION_GONE))
+            jsonw_string(w, bytes_str(a->locations[set.members[i].location - 1].server));
     jsonw_array_end(w);
 }
 
-void listing_json(struct keeper *k, uint32_t first, uint32_t last, struct jsonw *w)
+void listing_json(struct controller *k, uint32_t first, uint32_t last, struct jsonw *w)
 {
-    const struct agreed *a = k->agreed;
-    struct agreed_set set = {.volume_id = first > 0 ? first - 1 : 0};
+    const struct fsm *a = k->fsm;
+    struct set_record set = {.volume_id = first > 0 ? first - 1 : 0};
     uint32_t count = 0;
 
     jsonw_object(w);
-    jsonw_put_u64(w, "Level", a->level);
+    jsonw_put_u64(w, "Level", a->feature_version);
     jsonw_put_array(w, "Sets");
-    while (agreed_sets_next(&a->sets, set.volume_id, &set) && set.volume_id <= last && count++ < LISTING_SETS_MAX)
+    while (fsm_sets_next(&a->sets, set.volume_id, &set) && set.volume_id <= last && count++ < LISTING_SETS_MAX)
         if (!(set.flags & SET_IS_DELETED))
             put_set(k, &set, w);
     jsonw_array_end(w);

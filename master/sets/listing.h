@@ -5,7 +5,7 @@
 #include "master/topology/topology.h"
 #include "net/text/jsonw.h"
 
-struct keeper;
+struct controller;
 
 /* So many sets are listed at once. */
 #define LISTING_SETS_MAX 100000u
@@ -13,6 +13,6 @@ struct keeper;
 /* topology.judge; arg: the keeper. */
 void listing_judge(void *arg, struct topo_volume *v);
 /* The document of /vol/sets, for the ids from `first` to `last`. */
-void listing_json(struct keeper *k, uint32_t first, uint32_t last, struct jsonw *w);
+void listing_json(struct controller *k, uint32_t first, uint32_t last, struct jsonw *w);
 
 #endif

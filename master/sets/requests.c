@@ -1,105 +1,106 @@
 /* What others ask of the keeper: see keeper.h. */
 #include "master/sets/changes.h"
-#include "master/sets/keeper.h"
-#include "master/sets/past.h"
+#include "master/sets/controller.h"
+#include "master/sets/member_history.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
-void keeper_watch(struct keeper *k, const struct keeper_watch *w)
+void controller_watch(struct controller *k, const struct controller_watch *w)
 {
     k->watch = *w;
 }
 
-bool keeper_rules(const struct keeper *k)
+bool controller_is_active(const struct controller *k)
 {
     return k->rules;
 }
 
-bool keeper_at_rest(const struct keeper *k)
+bool controller_is_idle(const struct controller *k)
 {
     return !k->unbound && k->touched.count == 0 && k->batch_count == 0;
 }
 
-uint32_t keeper_place(struct keeper *k, const struct data_node *n, uint32_t folder)
+uint32_t controller_location(struct controller *k, const struct data_node *n, uint32_t dir)
 {
-    return k->rules && n->attendant != NULL && folder < n->attendant->place_count ? n->attendant->places[folder] : 0;
+    return k->rules && n->session != NULL && dir < n->session->location_count ? n->session->locations[dir] : 0;
 }
 
-uint64_t keeper_background_bytes_per_s(const struct data_node *n)
+uint64_t controller_background_bytes_per_s(const struct data_node *n)
 {
-    return n->attendant != NULL ? n->attendant->background_bytes_per_s : 0;
+    return n->session != NULL ? n->session->background_bytes_per_s : 0;
 }
 
-static int survey_idle(struct keeper *k, uint32_t volume_id, struct survey *s)
+static int survey_idle(struct controller *k, uint32_t volume_id, struct set_view *s)
 {
     CHECK(k->rules);
-    return !survey_take(k, volume_id, s) ? DFS_ENOTFOUND : s->changing ? DFS_EBUSY : 0;
+    return !set_view_get(k, volume_id, s) ? DFS_ENOTFOUND : s->changing ? DFS_EBUSY : 0;
 }
 
-static int ask(struct keeper *k, uint32_t volume_id, uint32_t place,
-               int (*rule)(const struct survey *s, uint32_t place, struct verdict *out))
+static int ask(struct controller *k, uint32_t volume_id, uint32_t location,
+               int (*rule)(const struct set_view *s, uint32_t location, struct decision *out))
 {
-    struct survey s;
-    struct verdict v;
+    struct set_view s;
+    struct decision v;
     int rc = survey_idle(k, volume_id, &s);
 
     if (rc == 0)
-        rc = rule(&s, place, &v);
+        rc = rule(&s, location, &v);
     return rc == 0 && v.changes ? changes_add(k, &s, &v) : rc;
 }
 
 /* A server has one volume of a number, in whichever folder. */
-static bool can_take(const struct attendant *a, const struct survey *s, uint32_t place)
+static bool can_take(const struct session *a, const struct set_view *s, uint32_t location)
 {
-    if (a == NULL || !keeper_hears(a->node) || refused_copies_find(&a->node->refused, s->set.volume_id) != NULL)
+    if (a == NULL || !controller_sees_live(a->node) || rejected_replicas_find(&a->node->rejected, s->set.volume_id) != NULL)
         return false;
-    SURVEY_EACH(c, s)
-        if (c->node == a->node && c->place != place && (c->role != ROLE_AWAITED || !c->missing))
+    FOREACH_REPLICA (c, s)
+        if (c->node == a->node && c->location != location && (c->role != ROLE_EXPECTED || !c->missing))
             return false;
     return true;
 }
 
-int keeper_fill(struct keeper *k, uint32_t volume_id, uint32_t place)
+int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t location)
 {
-    struct survey s;
-    int rc = place != 0 && place <= k->agreed->place_count ? survey_idle(k, volume_id, &s) : DFS_ENOTFOUND;
+    struct set_view s;
+    int rc = location != 0 && location <= k->fsm->location_count ? survey_idle(k, volume_id, &s) : DFS_ENOTFOUND;
 
     if (rc != 0)
         return rc;
-    return can_take(ledger_place(k, place)->owner, &s, place) ? ask(k, volume_id, place, rules_fill) : DFS_EDENIED;
+    return can_take(soft_state_location(k, location)->owner, &s, location) ? ask(k, volume_id, location, rules_backfill)
+                                                                           : DFS_EDENIED;
 }
 
-int keeper_retire(struct keeper *k, uint32_t volume_id, uint32_t place)
+int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location)
 {
-    int rc = ask(k, volume_id, place, rules_retire);
-    const struct attendant *a = rc == 0 ? ledger_place(k, place)->owner : NULL;
-    struct copy_note *c = a != NULL ? ledger_copy(a, volume_id) : NULL;
+    int rc = ask(k, volume_id, location, rules_retire);
+    const struct session *a = rc == 0 ? soft_state_location(k, location)->owner : NULL;
+    struct replica_note *c = a != NULL ? soft_state_find(a, volume_id) : NULL;
 
     if (c != NULL && !c->retiring) {
         c->retiring = true;
-        ledger_touch(k, volume_id);
+        soft_state_touch(k, volume_id);
     }
     return rc;
 }
 
-int keeper_give_up(struct keeper *k, uint32_t volume_id, uint32_t place)
+int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t location)
 {
-    return ask(k, volume_id, place, rules_give_up);
+    return ask(k, volume_id, location, rules_abandon);
 }
 
-int keeper_accept(struct keeper *k, uint32_t volume_id, uint32_t place)
+int controller_accept(struct controller *k, uint32_t volume_id, uint32_t location)
 {
-    int rc = ask(k, volume_id, place, rules_accept);
+    int rc = ask(k, volume_id, location, rules_accept);
 
     if (rc == 0)
-        past_forget(k, volume_id, place);
+        member_history_forget(k, volume_id, location);
     return rc;
 }
 
-int keeper_write_off(struct keeper *k, uint32_t volume_id)
+int controller_write_off(struct controller *k, uint32_t volume_id)
 {
-    struct survey s;
-    struct verdict v;
+    struct set_view s;
+    struct decision v;
     int rc = survey_idle(k, volume_id, &s);
 
     if (rc == 0)

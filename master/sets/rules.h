@@ -3,39 +3,39 @@
 #ifndef DFS_MASTER_SETS_RULES_H
 #define DFS_MASTER_SETS_RULES_H
 
-#include "master/sets/keeper.h"
+#include "master/sets/controller.h"
 
 /* A set that becomes sure leaps over so many generations, which the lost log may have used. */
 #define RULES_LEAP 1024u
 
-struct verdict {
+struct decision {
     bool changes;
-    struct agreed_set set; /* with its next generation, if it changes */
+    struct set_record set; /* with its next generation, if it changes */
     bool again;            /* time alone may lead to another verdict */
     /* By the index of the survey's copies: */
-    uint8_t causes[SURVEY_COPIES_MAX]; /* enum set_cause */
-    uint8_t orders[SURVEY_COPIES_MAX]; /* DfsPb__OrderKind, for the present generation */
+    uint8_t causes[VIEW_REPLICAS_MAX]; /* enum set_cause */
+    uint8_t orders[VIEW_REPLICAS_MAX]; /* DfsPb__OrderKind, for the present generation */
 };
 
 /* What is due without anybody's asking. */
-void rules_judge(const struct survey *s, struct verdict *out);
+void rules_judge(const struct set_view *s, struct decision *out);
 /* Whether this full member of a strict set stays one although its server has stopped.  Nothing is acknowledged without a member, so
  * it misses no write, and still counts if the others fail before it returns.  It goes OUT when another member needs that. */
-bool rules_defer_out(const struct survey *s, const struct surveyed_copy *c);
+bool rules_defer_out(const struct set_view *s, const struct replica_view *c);
 /* Whether the copy knows of a set that the log lacks. */
-bool rules_is_ahead(const struct survey *s, uint32_t generation);
+bool rules_is_ahead(const struct set_view *s, uint32_t generation);
 /* A fill makes a set strict.  That takes deletes without those who are away, and a foreign copy can never catch up.  So there is
  * none beside a foreign member, nor while the set would still need a member that is away: the log does not say of which kind that
  * one is.  Such a set gets its copies by VolumeCopy. */
-bool rules_bar_a_fill(const struct survey *s);
-/* The log takes over such a set, of which a server has told generation, members and SET_IS_LOOSE. */
-void rules_adopt(const struct survey *s, const struct agreed_set *told, struct verdict *out);
+bool rules_forbid_backfill(const struct set_view *s);
+/* The log takes over such a set, of which a server has told generation, members and SET_IS_UNMANAGED. */
+void rules_adopt(const struct set_view *s, const struct set_record *told, struct decision *out);
 
 /* What the calls of keeper.h with these names do, and their errors. */
-int rules_fill(const struct survey *s, uint32_t place, struct verdict *out);
-int rules_retire(const struct survey *s, uint32_t place, struct verdict *out);
-int rules_give_up(const struct survey *s, uint32_t place, struct verdict *out);
-int rules_accept(const struct survey *s, uint32_t place, struct verdict *out);
-int rules_write_off(const struct survey *s, struct verdict *out);
+int rules_backfill(const struct set_view *s, uint32_t location, struct decision *out);
+int rules_retire(const struct set_view *s, uint32_t location, struct decision *out);
+int rules_abandon(const struct set_view *s, uint32_t location, struct decision *out);
+int rules_accept(const struct set_view *s, uint32_t location, struct decision *out);
+int rules_write_off(const struct set_view *s, struct decision *out);
 
 #endif

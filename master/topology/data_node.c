@@ -41,15 +41,15 @@ void data_node_free(struct data_node *n)
     data_node_close(n);
     free(n->health);
     free(n->unnamed);
-    refused_copies_clear(&n->refused);
+    rejected_replicas_clear(&n->rejected);
     free(n->uuids);
     free(n->volumes);
     free(n);
 }
 
-bool data_node_is_refused(const struct data_node *n, uint64_t now_ms)
+bool data_node_is_rejected(const struct data_node *n, uint64_t now_ms)
 {
-    return n->refusal[0] != '\0' && now_ms - n->refused_ms < DATA_NODE_REFUSAL_MS;
+    return n->rejection[0] != '\0' && now_ms - n->rejected_ms < DATA_NODE_REJECTION_MS;
 }
 
 bool data_node_takes_data(const struct data_node *n)
@@ -160,14 +160,14 @@ int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channe
 
 int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out)
 {
-    struct mandate mandate;
+    struct fencing_token fencing_token;
     int rc = data_node_channel(n, loop, out);
 
-    if (rc != 0 || n->mandate == NULL)
+    if (rc != 0 || n->fencing_token == NULL)
         return rc;
-    rc = n->mandate(n->mandate_arg, &mandate);
+    rc = n->fencing_token(n->token_arg, &fencing_token);
     if (rc == 0)
-        grpc_channel_set_mandate(*out, &mandate);
+        grpc_channel_set_mandate(*out, &fencing_token);
     return rc;
 }
 

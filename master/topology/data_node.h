@@ -9,7 +9,7 @@
 
 #include "master/topology/disk_types.h"
 #include "master/topology/node_claim.h"
-#include "master/topology/refused_copy.h"
+#include "master/topology/rejected_replica.h"
 #include "net/addr.h"
 #include "net/grpc/grpc.h"
 #include "net/http/cluster_key.h"
@@ -17,7 +17,7 @@
 struct topology;
 struct topo_volume;
 
-#define PLACE_NAME_MAX LABEL_MAX
+#define TOPOLOGY_NAME_MAX    LABEL_MAX
 #define DATA_NODE_UUIDS_MAX 64
 #define DATA_NODE_UUID_BYTES 36
 
@@ -32,19 +32,19 @@ struct topo_volume;
  * possible. */
 #define DATA_NODE_SILENT_MS 750u
 
-#define DATA_NODE_REFUSAL_MAX 512
+#define DATA_NODE_REJECTION_MAX 512
 /* A refused server asks again every few seconds: one that has not asked for so long is gone. */
-#define DATA_NODE_REFUSAL_MS 60000u
+#define DATA_NODE_REJECTION_MS  60000u
 
 /* What its folders say of their cluster, and with it whose volumes are believed: a member's before a stranger's. */
-enum node_standing {
-    STANDING_UNKNOWN,  /* nothing: a server of SeaweedFS, or one that has not named its volumes yet */
-    STANDING_STRANGER, /* not all of them name ours yet */
-    STANDING_MEMBER,   /* all of them name ours */
+enum node_membership {
+    MEMBERSHIP_UNKNOWN, /* nothing: a server of SeaweedFS, or one that has not named its volumes yet */
+    MEMBERSHIP_PENDING, /* not all of them name ours yet */
+    MEMBERSHIP_MEMBER,  /* all of them name ours */
 };
 
 /* What the master shows with its calls now.  DFS_ESTALE: it does not lead. */
-typedef int data_node_mandate_fn(const void *arg, struct mandate *out);
+typedef int data_node_token_fn(const void *arg, struct fencing_token *out);
 
 struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
@@ -63,14 +63,14 @@ struct node_disks {
 /* See master/vacuum/vacuum_policy.h. */
 struct node_vacuum {
     bool itself;
-    uint64_t reign, told_ms; /* these four as of the last policy that was made for it */
+    uint64_t leader_epoch, told_ms; /* these four as of the last policy that was made for it */
     uint32_t volume_count, digest;
 };
 
 /* It was refused for a directory that another server has, and that one was asked for a full heartbeat: duplicates.h. */
 struct node_contest {
     uint32_t owner;    /* that server's number; 0 = none */
-    uint32_t beat_seq; /* that server's, at the time */
+    uint32_t heartbeat_seq; /* that server's, at the time */
     uint64_t asked_ms;
 };
 
@@ -79,18 +79,18 @@ struct data_node {
     char url[ADDR_TEXT_MAX];       /* "host:port" */
     char public_url[ADDR_TEXT_MAX];
     char id[ADDR_TEXT_MAX];        /* its own name, or url */
-    char data_center[PLACE_NAME_MAX + 1];
-    char rack[PLACE_NAME_MAX + 1];
+    char data_center[TOPOLOGY_NAME_MAX + 1];
+    char rack[TOPOLOGY_NAME_MAX + 1];
     struct node_uuid *uuids;       /* of its folders: topology_set_uuids() */
     uint32_t uuid_count;
     uint32_t number;               /* from 1, in the order in which the topology has met them */
 
     bool up;                       /* topology_node_up(), topology_node_down() */
     bool away;                     /* it was up, and is down */
-    uint64_t last_beat_ms;
+    uint64_t last_heartbeat_ms;
     LIST_HEAD(, volume_due) dues;  /* of the volumes whose first copy it has */
     uint64_t decayed_ms;           /* when those were last halved */
-    uint32_t beat_seq;             /* full beats so far: marks what the last one named */
+    uint32_t heartbeat_seq;        /* full beats so far: marks what the last one named */
     uint32_t digest;               /* the sum of its replicas' */
     bool wants_list;               /* its volumes are to be judged again, though none may have changed */
     uint32_t far_volume_id;        /* the least of its ids that the sequencer has not reached; 0 = none */
@@ -103,9 +103,9 @@ struct data_node {
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool keeps_sets;               /* it names generations */
-    struct attendant *attendant;   /* master/sets; or NULL */
+    struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its copies are moved away: master/repair/drain.h */
-    struct depot *depot;           /* what master/repair notes of it, and owns; or NULL */
+    struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
     struct node_health *health;    /* what master/health notes of it, freed with it; or NULL */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
@@ -121,23 +121,23 @@ struct data_node {
     struct node_claim claim;
     struct node_contest contest;
     struct node_vacuum vacuum;
-    uint32_t place;                /* of its first folder in the log (master/places.h); 0 = not looked up */
-    enum node_standing standing;
+    uint32_t location; /* of its first folder in the log (master/locations.h); 0 = not looked up */
+    enum node_membership membership;
     bool told_cluster;             /* it was told to keep the cluster's id, and this beside it: */
     uint32_t told_volume_id;
-    struct refused_copies refused;
-    bool was_refused;              /* a copy of it, ever: it is in the topology's list of such */
-    struct data_node *next_refused;
-    char refusal[DATA_NODE_REFUSAL_MAX]; /* why the whole server was refused when it last asked; "" = it was not */
-    uint64_t refused_ms;
+    struct rejected_replicas rejected;
+    bool was_rejected; /* a copy of it, ever: it is in the topology's list of such */
+    struct data_node *next_rejected;
+    char rejection[DATA_NODE_REJECTION_MAX]; /* why the whole server was refused when it last asked; "" = it was not */
+    uint64_t rejected_ms;
 
     struct addr reach;             /* addr with its numeric addresses, once reachable: see node_reach.h */
     bool reachable, looking_up;
     uint64_t lookup_again_ms;      /* when its name is next looked up; 0 = not scheduled */
     bool lookup_failed;            /* the last one did, and that was logged */
     struct grpc_channel *channel;  /* made on first use */
-    data_node_mandate_fn *mandate; /* NULL: calls show none */
-    const void *mandate_arg;
+    data_node_token_fn *fencing_token; /* NULL: calls show none */
+    const void *token_arg;
     char issued_key[CLUSTER_KEY_BYTES + 1]; /* of its last greeting; calls show it */
     bool closed;                   /* the master is ending: no new channel */
     bool ping_fails;               /* the leader cannot call it: master/health/probes.h */
@@ -161,7 +161,7 @@ void data_node_free(struct data_node *n);
 void data_node_close(struct data_node *n);
 
 /* Whether it was refused when it last asked, and still asks. */
-bool data_node_is_refused(const struct data_node *n, uint64_t now_ms);
+bool data_node_is_rejected(const struct data_node *n, uint64_t now_ms);
 /* Whether it is up, and nothing keeps new data from it. */
 bool data_node_takes_data(const struct data_node *n);
 /* Its disks of one type, or all of them with DISK_TYPE_ANY. */

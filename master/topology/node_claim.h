@@ -14,8 +14,8 @@
 struct node_claim {
     bool to_all;                        /* it keeps a stream to every master; else only to the leader */
     bool follows_other;                 /* it has a stream to a leader whose term holds, and that is not us */
-    bool has_past;                      /* it has or had volumes, or names a cluster */
-    bool several_folders;
+    bool was_used_before;               /* it has or had volumes, or names a cluster */
+    bool several_dirs;
     char cluster_id[NODE_CLAIM_ID_MAX]; /* the newest that it names; "" = none */
     char odd_id[NODE_CLAIM_ID_MAX];     /* of a folder that has nothing to do with that one; "" = none */
     uint64_t term;

@@ -101,11 +101,11 @@ static bool exchange(const struct search *s, const struct data_node *anchor, str
 
 static struct placement best_around(const struct search *s, const struct data_node *anchor)
 {
-    uint32_t copies = replica_placement_copies(s->rp);
+    uint32_t replicas = replica_placement_copies(s->rp);
     struct placement p = {0};
 
-    CHECK(copies <= PLACEMENT_COPIES_MAX);
-    for (uint32_t i = 0; i < s->count && p.count < copies; i++)
+    CHECK(replicas <= PLACEMENT_REPLICAS_MAX);
+    for (uint32_t i = 0; i < s->count && p.count < replicas; i++)
         if (placement_admits(s->rp, anchor, p.nodes, p.count, s->nodes[i]))
             p.nodes[p.count++] = s->nodes[i];
     for (uint32_t at = p.count; at > 0;) /* each exchange gains a host, so this ends */
@@ -119,7 +119,7 @@ static struct placement best_around(const struct search *s, const struct data_no
 struct placement placement_best(struct replica_placement rp, struct data_node *const *nodes, uint32_t count, uint32_t members)
 {
     const struct search s = {rp, nodes, count, members};
-    uint32_t copies = replica_placement_copies(rp), racks = 0;
+    uint32_t replicas = replica_placement_copies(rp), racks = 0;
     struct data_node *tried[PLACEMENT_RACKS_MAX];
     struct placement best = {0};
 
@@ -132,7 +132,7 @@ struct placement placement_best(struct replica_placement rp, struct data_node *c
         p = best_around(&s, nodes[i]);
         if (placement_safer(&p, &best) || (!placement_safer(&best, &p) && p.kept > best.kept))
             best = p;
-        if (best.hosts == copies && (best.kept == members || best.kept == copies))
+        if (best.hosts == replicas && (best.kept == members || best.kept == replicas))
             break;
     }
     return best;

@@ -13,13 +13,13 @@
 #include "master/topology/data_node.h"
 #include "needle/replica_placement.h"
 
-#define PLACEMENT_COPIES_MAX 28u /* 1 + 9 + 9 + 9 */
+#define PLACEMENT_REPLICAS_MAX 28u /* 1 + 9 + 9 + 9 */
 /* placement_best() tries so many racks as the main one: a bound on the work for a placement that no rack can meet. */
 #define PLACEMENT_RACKS_MAX 64u
 
 /* Servers that are an exact placement, or a part of one. */
 struct placement {
-    struct data_node *nodes[PLACEMENT_COPIES_MAX];
+    struct data_node *nodes[PLACEMENT_REPLICAS_MAX];
     uint32_t count;
     uint32_t hosts; /* different ones */
     uint32_t kept;  /* servers that have a copy already */

@@ -230,7 +230,7 @@ void topology_node_up(struct topology *t, struct data_node *n)
 }
 
 static void drop_replica(struct topology *t, struct data_node *n, struct topo_volume *v);
-static void note_behind(struct topo_volume *v, const struct data_node *n);
+static void note_stale(struct topo_volume *v, const struct data_node *n);
 
 void topology_node_down(struct topology *t, struct data_node *n)
 {
@@ -240,14 +240,14 @@ void topology_node_down(struct topology *t, struct data_node *n)
     n->up = false;
     while (n->volume_count > 0) {
         n->volumes[n->volume_count - 1]->layout->offline_volume_id = n->volumes[n->volume_count - 1]->id;
-        note_behind(n->volumes[n->volume_count - 1], n);
+        note_stale(n->volumes[n->volume_count - 1], n);
         drop_replica(t, n, n->volumes[n->volume_count - 1]);
     }
     n->ec_slots = 0;
     topology_set_uuids(t, n, NULL, 0);
     topology_set_loading(t, n, false);
     n->maintenance = false;
-    n->standing = STANDING_UNKNOWN;
+    n->membership = MEMBERSHIP_UNKNOWN;
     n->told_cluster = false; /* what was refused stays so: who has the right one may be away when n comes back */
 }
 
@@ -387,9 +387,9 @@ bool topo_volume_names(const struct topo_volume *v, const struct data_node *n)
     return false;
 }
 
-bool topo_volume_is_behind(const struct topo_volume *v)
+bool topo_volume_is_stale(const struct topo_volume *v)
 {
-    return v->behind != 0 && topo_volume_names(v, v->layout->topology->node_array[v->behind - 1]);
+    return v->stale != 0 && topo_volume_names(v, v->layout->topology->node_array[v->stale - 1]);
 }
 
 uint64_t replica_live_files(const struct replica *r)
@@ -464,7 +464,7 @@ static void consult_set(struct topology *t, struct topo_volume *v)
         t->sets.judge(t->sets.arg, v);
     if (!v->by_set)
         return;
-    v->behind = 0;
+    v->stale = 0;
     v->inside_count = 0;
     for (uint32_t i = 0; i < v->replica_count; i++) {
         struct replica r = v->replicas[i];
@@ -478,8 +478,8 @@ static void consult_set(struct topology *t, struct topo_volume *v)
 
 static void tell_sets(struct topology *t, const struct topo_volume *v)
 {
-    if (t->sets.on_copies != NULL)
-        t->sets.on_copies(t->sets.arg, v->id);
+    if (t->sets.on_replicas != NULL)
+        t->sets.on_replicas(t->sets.arg, v->id);
 }
 
 static void tell(struct topology *t, const struct topo_volume *v, struct replica *r, bool added)
@@ -603,11 +603,11 @@ static bool is_ahead(const struct replica *a, const struct replica *b)
 
 /* n goes down, and a copy that was one too many takes its place.  If that one is older, what was written to it now would be out of
  * sight once n is back. */
-static void note_behind(struct topo_volume *v, const struct data_node *n)
+static void note_stale(struct topo_volume *v, const struct data_node *n)
 {
     if (v->replica_count > topo_volume_named(v) && topo_volume_names(v, n) &&
         is_ahead(topo_volume_replica(v, n), &v->replicas[v->replica_count - 1]))
-        v->behind = v->replicas[v->replica_count - 1].node->number;
+        v->stale = v->replicas[v->replica_count - 1].node->number;
 }
 
 /* The copy at `one` is one too many.  It takes the place of one that clients are told of, if it is ahead of that. */
@@ -623,12 +623,12 @@ static void rank(struct topo_volume *v, uint32_t one)
         return;
     v->replicas[one] = v->replicas[at];
     v->replicas[at] = newer;
-    if (v->behind == v->replicas[one].node->number)
-        v->behind = 0;
+    if (v->stale == v->replicas[one].node->number)
+        v->stale = 0;
 }
 
 /* After each report: the first one of a server that has just opened the volume has no numbers. */
-static void name_copies(struct topo_volume *v, const struct data_node *n, bool new)
+static void name_replicas(struct topo_volume *v, const struct data_node *n, bool new)
 {
     uint32_t at = (uint32_t)(topo_volume_replica(v, n) - v->replicas);
 
@@ -657,17 +657,17 @@ static bool same_files(const struct volume_layout *a, const struct volume_layout
     return strcmp(a->collection, b->collection) == 0 && ttl_to_u32(a->ttl) == ttl_to_u32(b->ttl);
 }
 
-static int refuse_copy(struct topology *t, struct data_node *n, const struct volume_report *r)
+static int refuse_replica(struct topology *t, struct data_node *n, const struct volume_report *r)
 {
-    char text[REFUSED_COPY_TEXT_MAX];
+    char text[REJECTED_REPLICA_TEXT_MAX];
 
-    if (!n->was_refused) {
-        n->was_refused = true;
-        n->next_refused = t->refused;
-        t->refused = n;
+    if (!n->was_rejected) {
+        n->was_rejected = true;
+        n->next_rejected = t->rejected;
+        t->rejected = n;
     }
-    if (refused_copies_add(&n->refused, r->id, r->collection, r->placement, r->ttl, n->beat_seq)) {
-        refused_copy_text(refused_copies_find(&n->refused, r->id), text);
+    if (rejected_replicas_add(&n->rejected, r->id, r->collection, r->placement, r->ttl, n->heartbeat_seq)) {
+        rejected_replica_text(rejected_replicas_find(&n->rejected, r->id), text);
         log_error("volume server %s: %s", n->url, text);
     }
     return DFS_EEXIST;
@@ -701,7 +701,7 @@ static void drop_replica(struct topology *t, struct data_node *n, struct topo_vo
 
     CHECK(rep != NULL);
     begin_change(t, v);
-    volume_layout_leave_lane(rep);
+    volume_layout_unindex(rep);
     tell(t, v, rep, false);
     *rep = v->replicas[--v->replica_count];
     data_node_remove_volume(n, v);
@@ -714,13 +714,13 @@ static void drop_replica(struct topology *t, struct data_node *n, struct topo_vo
 static bool member_has_it(const struct topo_volume *v)
 {
     for (uint32_t i = 0; i < v->replica_count; i++)
-        if (v->replicas[i].node->standing == STANDING_MEMBER)
+        if (v->replicas[i].node->membership == MEMBERSHIP_MEMBER)
             return true;
     return false;
 }
 
 /* Refuses the copies of servers that do not belong to the cluster.  True: those were all. */
-static bool send_away_outsiders(struct topology *t, uint32_t id, bool strangers_only)
+static bool send_away_outsiders(struct topology *t, uint32_t id, bool non_members_only)
 {
     struct topo_volume *v = topology_find(t, id);
 
@@ -730,9 +730,9 @@ static bool send_away_outsiders(struct topology *t, uint32_t id, bool strangers_
                                   .ttl = v->layout->ttl};
         bool last = v->replica_count == 1;
 
-        if (n->standing == STANDING_MEMBER || (strangers_only && n->standing != STANDING_STRANGER))
+        if (n->membership == MEMBERSHIP_MEMBER || (non_members_only && n->membership != MEMBERSHIP_PENDING))
             continue;
-        refuse_copy(t, n, &r);
+        refuse_replica(t, n, &r);
         drop_replica(t, n, v);
         if (last)
             return true;
@@ -741,33 +741,33 @@ static bool send_away_outsiders(struct topology *t, uint32_t id, bool strangers_
 }
 
 /* Whether n's volume, of layout l, is a copy of what others have under its number; 0 or DFS_EEXIST. */
-static int judge_copy(struct topology *t, struct data_node *n, const struct volume_report *r, const struct volume_layout *l)
+static int judge_replica(struct topology *t, struct data_node *n, const struct volume_report *r, const struct volume_layout *l)
 {
     struct topo_volume *v = topology_find(t, r->id);
     const struct replica *own = v != NULL ? topo_volume_replica(v, n) : NULL;
 
     if (v == NULL) /* who has the other one may be away */
-        return refused_copies_find(&n->refused, r->id) != NULL ? refuse_copy(t, n, r) : 0;
+        return rejected_replicas_find(&n->rejected, r->id) != NULL ? refuse_replica(t, n, r) : 0;
     if (own != NULL && v->replica_count == 1)
         return 0; /* it alone says what the volume is */
-    if ((own != NULL || (v->by_set && n->standing != STANDING_STRANGER)) && same_files(v->layout, l))
+    if ((own != NULL || (v->by_set && n->membership != MEMBERSHIP_PENDING)) && same_files(v->layout, l))
         return 0; /* at most its replication was configured anew, and that of the others will be */
     if (own == NULL && v->layout == l) {
         if (v->replica_count < replica_placement_copies(l->placement))
             return 0;
         /* One more than there should be: a volume on its way to another server, or another cluster's of the same number. */
-        if (r->late && refused_copies_find(&n->refused, r->id) == NULL)
+        if (r->late && rejected_replicas_find(&n->rejected, r->id) == NULL)
             return 0; /* its server did not bring it along */
-        if (n->standing == STANDING_MEMBER)
+        if (n->membership == MEMBERSHIP_MEMBER)
             send_away_outsiders(t, r->id, true);
-        return n->standing == STANDING_STRANGER ? refuse_copy(t, n, r) : 0;
+        return n->membership == MEMBERSHIP_PENDING ? refuse_replica(t, n, r) : 0;
     }
     if (own != NULL)
         drop_replica(t, n, v);
     /* Members of the cluster are believed before others, also when the others came first. */
-    if (n->standing == STANDING_MEMBER && !member_has_it(v) && send_away_outsiders(t, r->id, false))
+    if (n->membership == MEMBERSHIP_MEMBER && !member_has_it(v) && send_away_outsiders(t, r->id, false))
         return 0;
-    return refuse_copy(t, n, r);
+    return refuse_replica(t, n, r);
 }
 
 /* A copy that was just made has the size that its source has now.  It is not ahead for being larger than that was a beat ago. */
@@ -793,7 +793,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->disk_type = r->disk_type;
     rep->located = !r->fresh;
     rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;
-    rep->seen_beat = r->fresh ? n->beat_seq + 1 : n->beat_seq;
+    rep->seen_seq = r->fresh ? n->heartbeat_seq + 1 : n->heartbeat_seq;
 }
 
 int topology_report(struct topology *t, struct data_node *n, const struct volume_report *r)
@@ -815,12 +815,12 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
     v = topology_find(t, r->id); /* a replica on another disk type is a replica all the same */
     rc = volume_layout_get(t, r->collection, r->placement, r->ttl, v != NULL ? v->layout->disk_type : r->disk_type, &l);
     if (rc == 0)
-        rc = judge_copy(t, n, r, l);
+        rc = judge_replica(t, n, r, l);
     if (rc != 0)
         return rc;
-    refused_copies_remove(&n->refused, r->id);
+    rejected_replicas_remove(&n->rejected, r->id);
     v = topology_find(t, r->id);
-    if (v == NULL) /* judge_copy() may have rejected the volume whose disk type l has */
+    if (v == NULL) /* judge_replica() may have rejected the volume whose disk type l has */
         rc = volume_layout_get(t, r->collection, r->placement, r->ttl, r->disk_type, &l);
     if (v == NULL && rc == 0)
         rc = add_volume(t, r, l, &v);
@@ -844,7 +844,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         note_report(n, rep, r);
         consult_set(t, v);
         if (!v->by_set)
-            name_copies(v, n, new);
+            name_replicas(v, n, new);
         if (v->layout != l && all_agree(v, r->placement))
             move_layout(t, v, l);
         v->version = r->version;
@@ -860,29 +860,29 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
 {
     struct topo_volume *v = topology_find(t, volume_id);
 
-    refused_copies_remove(&n->refused, volume_id);
+    rejected_replicas_remove(&n->rejected, volume_id);
     if (v == NULL || topo_volume_replica(v, n) == NULL)
         return;
-    if (v->behind == n->number)
-        v->behind = 0;
+    if (v->stale == n->number)
+        v->stale = 0;
     if (t->nodes_away == 0)
         v->layout->offline_volume_id = 0;
     drop_replica(t, n, v);
     /* It was removed and is not just away: servers that were refused because of it may have its number now. */
-    for (struct data_node *o = t->refused; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_refused)
-        refused_copies_remove(&o->refused, volume_id);
+    for (struct data_node *o = t->rejected; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_rejected)
+        rejected_replicas_remove(&o->rejected, volume_id);
 }
 
-void topology_full_beat_done(struct topology *t, struct data_node *n)
+void topology_full_heartbeat_done(struct topology *t, struct data_node *n)
 {
     for (uint32_t i = n->volume_count; i-- > 0;) {
         struct topo_volume *v = n->volumes[i];
         const struct replica *rep = topo_volume_replica(v, n);
 
-        if (rep != NULL && rep->seen_beat < n->beat_seq)
+        if (rep != NULL && rep->seen_seq < n->heartbeat_seq)
             topology_forget(t, n, v->id);
     }
-    refused_copies_forget_before(&n->refused, n->beat_seq);
+    rejected_replicas_forget_before(&n->rejected, n->heartbeat_seq);
 }
 
 void topology_decay(struct data_node *n)
@@ -898,7 +898,7 @@ void topology_amend(struct topology *t, struct topo_volume *v, const struct repl
 {
     struct replica *rep = topo_volume_replica(v, to->node);
 
-    CHECK(rep != NULL && rep != to && rep->lane == to->lane);
+    CHECK(rep != NULL && rep != to && rep->disk_entry == to->disk_entry);
     begin_change(t, v);
     *rep = *to;
     rep->digest = DIGEST_UNTOLD;

@@ -18,7 +18,7 @@
 #include "net/cluster/id_table.h"
 #include "net/cluster/vacuum_backoff.h"
 
-struct lane;
+struct disk_entry;
 struct volume_layout;
 
 #define DEFAULT_DATA_CENTER "DefaultDataCenter"
@@ -45,14 +45,14 @@ struct volume_report {
 struct replica {
     struct data_node *node;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
-    struct lane *lane; /* that it stands in while the volume is writable; or NULL */
-    uint32_t lane_index : 24; /* below TOPOLOGY_VOLUMES_MAX */
+    struct disk_entry *disk_entry; /* that it stands in while the volume is writable; or NULL */
+    uint32_t entry_pos : 24;       /* below TOPOLOGY_VOLUMES_MAX */
     uint32_t disk_type : 8;
     uint32_t modified_s;
     uint16_t compact_revision; /* as wide as in a superblock */
     uint16_t disk_id;
     uint32_t digest;    /* of its last report, while that is what we hold */
-    uint32_t seen_beat; /* node->beat_seq of the last full beat that named it, or that may miss it */
+    uint32_t seen_seq;  /* node->heartbeat_seq of the last full beat that named it, or that may miss it */
     struct replica_placement placement; /* as this copy has it: copies are configured anew one after the other */
     bool read_only : 1, can_delete : 1; /* can_delete: though read-only */
     bool located : 1;                   /* its server has told disk_id */
@@ -80,7 +80,7 @@ struct volume_work {
 struct topo_volume {
     uint32_t id;
     uint32_t replica_count;
-    uint32_t behind;                /* number of a server: see topo_volume_is_behind(); or 0 */
+    uint32_t stale; /* number of a server: see topo_volume_is_stale(); or 0 */
     uint8_t version;
     uint8_t inline_count;           /* of inline_replicas */
     uint8_t inside_count;           /* by_set: replicas that are not outside; they stand first */
@@ -100,7 +100,7 @@ struct topology_sets {
     /* Sets by_set, incomplete, and each replica's outside. */
     void (*judge)(void *arg, struct topo_volume *v);
     /* A copy has come, gone, or become another kind.  It only takes a note. */
-    void (*on_copies)(void *arg, uint32_t volume_id);
+    void (*on_replicas)(void *arg, uint32_t volume_id);
     void *arg;
 };
 
@@ -109,7 +109,7 @@ struct topology {
     struct data_node **node_array; /* the same, and a NULL */
     uint32_t node_count, nodes_up, nodes_away, nodes_loading;
     void *urls, *uuids;           /* tsearch() trees of data_node.url and node_uuid.text */
-    struct data_node *refused;    /* those of which a copy was ever refused */
+    struct data_node *rejected;   /* those of which a copy was ever refused */
     struct topo_volume **buckets;
     uint32_t bucket_count, volume_count;
     struct id_table work;           /* of volume_work */
@@ -163,7 +163,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
 /* The node has it no longer. */
 void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id);
 /* After a full beat: what it did not name is gone. */
-void topology_full_beat_done(struct topology *t, struct data_node *n);
+void topology_full_heartbeat_done(struct topology *t, struct data_node *n);
 /* Once a pulse: halves what the unused ids of its volumes are expected to bring. */
 void topology_decay(struct data_node *n);
 
@@ -182,7 +182,7 @@ struct replica *topo_volume_replica(struct topo_volume *v, const struct data_nod
 uint32_t topo_volume_named(const struct topo_volume *v);
 bool topo_volume_names(const struct topo_volume *v, const struct data_node *n);
 /* Whether a copy that was once one too many stands in for a newer one that is away. */
-bool topo_volume_is_behind(const struct topo_volume *v);
+bool topo_volume_is_stale(const struct topo_volume *v);
 /* Zeros for most volumes. */
 struct volume_work topo_volume_work(const struct topo_volume *v);
 /* DFS_ENOMEM, but only where it was zeros and is not to be. */

@@ -81,8 +81,8 @@ void volume_layout_free(struct volume_layout *l)
 {
     if (l == NULL)
         return;
-    lanes_release(&l->open);
-    lanes_release(&l->brimming);
+    disk_index_release(&l->open);
+    disk_index_release(&l->almost_full);
     free(l->growth);
     free(l);
 }
@@ -98,7 +98,7 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
         return taken_as;
     if (v->by_set ? v->incomplete : v->replica_count < replica_placement_copies(v->layout->placement))
         return "missing copies";
-    if (topo_volume_is_behind(v))
+    if (topo_volume_is_stale(v))
         return "its newest copy is away";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (v->replicas[i].node->maintenance)
@@ -114,30 +114,30 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
     return size >= t->size_limit_bytes ? "full" : NULL;
 }
 
-static uint64_t brim_bytes(const struct volume_layout *l)
+static uint64_t almost_full_bytes(const struct volume_layout *l)
 {
     return l->topology->size_limit_bytes - l->topology->size_limit_bytes / 16;
 }
 
-void volume_layout_leave_lane(struct replica *r)
+void volume_layout_unindex(struct replica *r)
 {
-    struct topo_volume *moved = r->lane != NULL ? lane_remove(r->lane, r->lane_index) : NULL;
+    struct topo_volume *moved = r->disk_entry != NULL ? disk_entry_remove(r->disk_entry, r->entry_pos) : NULL;
 
     if (moved != NULL)
-        topo_volume_replica(moved, r->node)->lane_index = r->lane_index;
-    r->lane = NULL;
+        topo_volume_replica(moved, r->node)->entry_pos = r->entry_pos;
+    r->disk_entry = NULL;
 }
 
 /* A copy may turn out to lie on another disk than was thought.  False without memory. */
-static bool stand_in_lane(struct lanes *set, struct topo_volume *v, struct replica *r)
+static bool index_replica(struct disk_index *set, struct topo_volume *v, struct replica *r)
 {
-    if (r->lane != NULL && r->lane->set == set && r->lane->disk_id == r->disk_id % LANE_DISKS_MAX)
+    if (r->disk_entry != NULL && r->disk_entry->set == set && r->disk_entry->disk_id == r->disk_id % INDEX_DISKS_MAX)
         return true;
-    volume_layout_leave_lane(r);
-    r->lane = lanes_add(set, r->node, r->disk_id % LANE_DISKS_MAX, v);
-    if (r->lane != NULL)
-        r->lane_index = r->lane->count - 1;
-    return r->lane != NULL;
+    volume_layout_unindex(r);
+    r->disk_entry = disk_index_add(set, r->node, r->disk_id % INDEX_DISKS_MAX, v);
+    if (r->disk_entry != NULL)
+        r->entry_pos = r->disk_entry->count - 1;
+    return r->disk_entry != NULL;
 }
 
 static void set_nearly_full(struct volume_layout *l, struct topo_volume *v, bool nearly_full)
@@ -146,16 +146,16 @@ static void set_nearly_full(struct volume_layout *l, struct topo_volume *v, bool
     v->nearly_full = nearly_full;
 }
 
-static bool stand_in_lanes(struct volume_layout *l, struct topo_volume *v)
+static bool index_volume(struct volume_layout *l, struct topo_volume *v)
 {
     uint64_t size = topo_volume_size(v);
     uint32_t named = topo_volume_named(v);
 
     set_nearly_full(l, v, size > l->topology->size_limit_bytes / 10 * 9);
     for (uint32_t i = named; i < v->replica_count; i++)
-        volume_layout_leave_lane(&v->replicas[i]);
+        volume_layout_unindex(&v->replicas[i]);
     for (uint32_t i = 0; i < named; i++)
-        if (!stand_in_lane(size < brim_bytes(l) ? &l->open : &l->brimming, v, &v->replicas[i]))
+        if (!index_replica(size < almost_full_bytes(l) ? &l->open : &l->almost_full, v, &v->replicas[i]))
             return false;
     return true;
 }
@@ -166,7 +166,7 @@ static void put_in(struct volume_layout *l, struct topo_volume *v)
         return;
     v->writable = true;
     l->writable_count++;
-    if (topo_volume_size(v) < brim_bytes(l))
+    if (topo_volume_size(v) < almost_full_bytes(l))
         l->newest = v;
 }
 
@@ -179,7 +179,7 @@ void volume_layout_remove(struct volume_layout *l, struct topo_volume *v)
     l->writable_count--;
     set_nearly_full(l, v, false);
     for (uint32_t i = 0; i < v->replica_count; i++)
-        volume_layout_leave_lane(&v->replicas[i]);
+        volume_layout_unindex(&v->replicas[i]);
     if (l->newest == v)
         l->newest = NULL;
     if (l->uncrowded == v)
@@ -195,7 +195,7 @@ void volume_layout_update(struct topology *t, struct topo_volume *v)
         return;
     }
     put_in(l, v);
-    if (!stand_in_lanes(l, v)) {
+    if (!index_volume(l, v)) {
         volume_layout_remove(l, v);
         v->replicas[0].node->wants_list = true; /* no memory: its next report tries again */
     }
@@ -231,7 +231,7 @@ static struct rank rank_of(const struct topo_volume *v, uint64_t more_bytes)
     uint64_t limit = v->layout->topology->size_limit_bytes, size = topo_volume_size(v);
     struct rank r = {.expected_bytes = expected_of(v), .size_bytes = size};
 
-    if (size + r.expected_bytes + doubt_of(v) + more_bytes < brim_bytes(v->layout))
+    if (size + r.expected_bytes + doubt_of(v) + more_bytes < almost_full_bytes(v->layout))
         return r;
     /* A server tells at once when a volume enters its last quarter: one that has not is full only by estimate. */
     r.class = size < limit - limit / 4 ? GUESSED_FULL : FULL;
@@ -251,7 +251,7 @@ static bool before(const struct rank *a, const struct rank *b)
 
 /* What is wanted of a volume. */
 struct wish {
-    const struct place_filter *filter;
+    const struct placement_filter *filter;
     uint64_t count, more_bytes, now_ms;
     bool roomy_only;
 };
@@ -259,14 +259,14 @@ struct wish {
 /* Of those that a walk has come to. */
 struct best {
     struct topo_volume *volume; /* NULL: none yet */
-    struct lane *lane;          /* whose run it is, or NULL */
+    struct disk_entry *disk_entry; /* whose run it is, or NULL */
     struct rank rank;
 };
 
-static void consider(struct best *best, struct topo_volume *v, struct lane *lane, struct rank r)
+static void consider(struct best *best, struct topo_volume *v, struct disk_entry *disk_entry, struct rank r)
 {
     if (best->volume == NULL || before(&r, &best->rank))
-        *best = (struct best){v, lane, r};
+        *best = (struct best){v, disk_entry, r};
 }
 
 static bool found_room(const struct best *best)
@@ -275,56 +275,56 @@ static bool found_room(const struct best *best)
 }
 
 /* The volume of the last run competes, too: it may be the only one with room among very many. */
-static struct rank begin_run(struct lane *lane, const struct wish *w)
+static struct rank begin_run(struct disk_entry *disk_entry, const struct wish *w)
 {
-    uint32_t at = lane->count > LAYOUT_VOLUMES_SEEN ? lane->look_at : 0;
+    uint32_t at = disk_entry->count > LAYOUT_VOLUMES_SEEN ? disk_entry->look_at : 0;
     struct best best = {0};
 
-    for (uint32_t i = at_most(lane->count, LAYOUT_VOLUMES_SEEN); i > 0; i--, at++) {
-        at = at < lane->count ? at : 0;
-        consider(&best, lane->volumes[at], lane, rank_of(lane->volumes[at], w->more_bytes));
+    for (uint32_t i = at_most(disk_entry->count, LAYOUT_VOLUMES_SEEN); i > 0; i--, at++) {
+        at = at < disk_entry->count ? at : 0;
+        consider(&best, disk_entry->volumes[at], disk_entry, rank_of(disk_entry->volumes[at], w->more_bytes));
     }
-    if (lane->current != NULL)
-        consider(&best, lane->current, lane, rank_of(lane->current, w->more_bytes));
-    lane->look_at = at;
-    lane->current = best.volume;
-    lane->held = best.rank.class != ROOMY;
-    lane->left = LAYOUT_RUN_IDS;
-    lane->until_ms = w->now_ms + LAYOUT_RUN_MS;
+    if (disk_entry->current != NULL)
+        consider(&best, disk_entry->current, disk_entry, rank_of(disk_entry->current, w->more_bytes));
+    disk_entry->look_at = at;
+    disk_entry->current = best.volume;
+    disk_entry->held = best.rank.class != ROOMY;
+    disk_entry->left = LAYOUT_RUN_IDS;
+    disk_entry->until_ms = w->now_ms + LAYOUT_RUN_MS;
     return best.rank;
 }
 
 /* Settles lane->current for the next ids.  A run ends early when its volume is no longer roomy, unless it began so. */
-static struct rank run_of(struct lane *lane, const struct wish *w)
+static struct rank run_of(struct disk_entry *disk_entry, const struct wish *w)
 {
     struct rank r;
 
-    if (lane->current == NULL || lane->left == 0 || w->now_ms >= lane->until_ms)
-        return begin_run(lane, w);
-    r = rank_of(lane->current, w->more_bytes);
-    return lane->held || r.class == ROOMY ? r : begin_run(lane, w);
+    if (disk_entry->current == NULL || disk_entry->left == 0 || w->now_ms >= disk_entry->until_ms)
+        return begin_run(disk_entry, w);
+    r = rank_of(disk_entry->current, w->more_bytes);
+    return disk_entry->held || r.class == ROOMY ? r : begin_run(disk_entry, w);
 }
 
-static void consider_lanes(struct best *best, struct lanes *set, const struct wish *w)
+static void consider_disks(struct best *best, struct disk_index *set, const struct wish *w)
 {
-    struct lane_range range = lanes_in(set, w->filter);
+    struct disk_range range = disk_index_range(set, w->filter);
 
-    for (uint32_t i = at_most(range.count, LAYOUT_LANES_SEEN); i > 0 && !found_room(best); i--) {
-        struct lane *lane = lane_of_turn(&range, (*range.turn)++);
+    for (uint32_t i = at_most(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_room(best); i--) {
+        struct disk_entry *disk_entry = disk_range_at(&range, (*range.turn)++);
 
-        if (place_filter_match(w->filter, lane->node)) {
-            struct rank r = run_of(lane, w);
+        if (placement_filter_match(w->filter, disk_entry->node)) {
+            struct rank r = run_of(disk_entry, w);
 
-            consider(best, lane->current, lane, r);
+            consider(best, disk_entry->current, disk_entry, r);
         }
     }
 }
 
 /* The server of its first copy that matches, or NULL. */
-static const struct data_node *first_match(const struct topo_volume *v, const struct place_filter *f)
+static const struct data_node *first_match(const struct topo_volume *v, const struct placement_filter *f)
 {
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (place_filter_match(f, v->replicas[i].node))
+        if (placement_filter_match(f, v->replicas[i].node))
             return v->replicas[i].node;
     return NULL;
 }
@@ -333,7 +333,7 @@ static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
 {
     struct best best = {0};
 
-    consider_lanes(&best, &l->open, w);
+    consider_disks(&best, &l->open, w);
     if (!found_room(&best) && l->newest != NULL && first_match(l->newest, w->filter) != NULL) {
         struct rank r = rank_of(l->newest, w->more_bytes);
 
@@ -343,9 +343,9 @@ static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
     if (w->roomy_only && !found_room(&best))
         return NULL;
     if (best.volume == NULL || best.rank.class == FULL)
-        consider_lanes(&best, &l->brimming, w);
-    if (best.lane != NULL)
-        best.lane->left -= w->count < best.lane->left ? (uint32_t)w->count : best.lane->left;
+        consider_disks(&best, &l->almost_full, w);
+    if (best.disk_entry != NULL)
+        best.disk_entry->left -= w->count < best.disk_entry->left ? (uint32_t)w->count : best.disk_entry->left;
     return best.volume;
 }
 
@@ -397,7 +397,7 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
     return v;
 }
 
-struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct place_filter *f, uint64_t count,
+struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                        uint64_t expected_bytes, uint64_t now_ms)
 {
     struct wish w = {.filter = f, .count = count, .now_ms = now_ms};
@@ -405,7 +405,7 @@ struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct pla
     return pick(l, &w, expected_bytes);
 }
 
-struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const struct place_filter *f, uint64_t count,
+struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                              uint64_t expected_bytes, uint64_t now_ms)
 {
     struct wish w = {.filter = f, .count = count, .now_ms = now_ms, .roomy_only = true};
@@ -424,22 +424,22 @@ static bool uncrowded(const struct topo_volume *v)
 }
 
 /* Counts the volumes that match and pass the test, up to `enough`, among a bounded number; *last is the last that did. */
-static uint32_t count_some(struct lanes *set, const struct place_filter *f, bool (*test)(const struct topo_volume *v),
+static uint32_t count_some(struct disk_index *set, const struct placement_filter *f, bool (*test)(const struct topo_volume *v),
                            uint32_t enough, struct topo_volume **last)
 {
-    struct lane_range range = lanes_in(set, f);
-    uint32_t lanes = at_most(range.count, LAYOUT_LANES_SEEN), found = 0;
+    struct disk_range range = disk_index_range(set, f);
+    uint32_t disk_index = at_most(range.count, LAYOUT_DISKS_SEEN), found = 0;
 
-    for (uint32_t i = 0; i < lanes && found < enough; i++) {
-        const struct lane *lane = lane_of_turn(&range, *range.turn + i);
-        uint32_t share = at_most(lane->count, LAYOUT_LANES_SEEN * LAYOUT_VOLUMES_SEEN / lanes);
+    for (uint32_t i = 0; i < disk_index && found < enough; i++) {
+        const struct disk_entry *disk_entry = disk_range_at(&range, *range.turn + i);
+        uint32_t share = at_most(disk_entry->count, LAYOUT_DISKS_SEEN * LAYOUT_VOLUMES_SEEN / disk_index);
 
         /* From the end, where the young ones are.  Where all lanes are seen, a volume is met once for each copy. */
         for (uint32_t k = 1; k <= share && found < enough; k++) {
-            struct topo_volume *v = lane->volumes[lane->count - k];
+            struct topo_volume *v = disk_entry->volumes[disk_entry->count - k];
             const struct data_node *first = test(v) ? first_match(v, f) : NULL;
 
-            if (first == NULL || (lanes == range.count && first != lane->node))
+            if (first == NULL || (disk_index == range.count && first != disk_entry->node))
                 continue;
             *last = v;
             found++;
@@ -448,42 +448,42 @@ static uint32_t count_some(struct lanes *set, const struct place_filter *f, bool
     return found;
 }
 
-static bool still_has_room(const struct topo_volume *v, const struct place_filter *f)
+static bool still_has_room(const struct topo_volume *v, const struct placement_filter *f)
 {
     return v != NULL && uncrowded(v) && first_match(v, f) != NULL;
 }
 
-bool volume_layout_crowded(struct volume_layout *l, const struct place_filter *f)
+bool volume_layout_crowded(struct volume_layout *l, const struct placement_filter *f)
 {
     return !still_has_room(l->newest, f) && !still_has_room(l->uncrowded, f) &&
            count_some(&l->open, f, uncrowded, 1, &l->uncrowded) == 0;
 }
 
-static bool any_lane_in(struct lanes *set, const struct place_filter *f)
+static bool any_disk_in(struct disk_index *set, const struct placement_filter *f)
 {
-    struct lane_range range = lanes_in(set, f);
+    struct disk_range range = disk_index_range(set, f);
 
     for (uint32_t i = 0; i < range.count; i++)
-        if (place_filter_match(f, range.lanes[i]->node))
+        if (placement_filter_match(f, range.disk_index[i]->node))
             return true;
     return false;
 }
 
-bool volume_layout_reaches(struct volume_layout *l, const struct place_filter *f)
+bool volume_layout_reaches(struct volume_layout *l, const struct placement_filter *f)
 {
-    return any_lane_in(&l->open, f) || any_lane_in(&l->brimming, f);
+    return any_disk_in(&l->open, f) || any_disk_in(&l->almost_full, f);
 }
 
-static void add_loads(const struct lanes *set)
+static void add_loads(const struct disk_index *set)
 {
     for (uint32_t i = 0; i < set->count; i++)
-        set->sorted[LANES_BY_URL][i]->node->load += set->sorted[LANES_BY_URL][i]->count;
+        set->sorted[DISKS_BY_URL][i]->node->load += set->sorted[DISKS_BY_URL][i]->count;
 }
 
 void volume_layout_add_loads(const struct volume_layout *l)
 {
     add_loads(&l->open);
-    add_loads(&l->brimming);
+    add_loads(&l->almost_full);
 }
 
 static bool guessed_full(const struct topo_volume *v)
@@ -491,7 +491,7 @@ static bool guessed_full(const struct topo_volume *v)
     return rank_of(v, 0).class == GUESSED_FULL;
 }
 
-enum layout_need volume_layout_need(struct volume_layout *l, const struct place_filter *f)
+enum layout_need volume_layout_need(struct volume_layout *l, const struct placement_filter *f)
 {
     struct topo_volume *last;
     uint32_t guessed = count_some(&l->open, f, guessed_full, LAYOUT_GUESSED_MAX + 1, &last);
@@ -503,21 +503,21 @@ enum layout_need volume_layout_need(struct volume_layout *l, const struct place_
     return guessed <= LAYOUT_GUESSED_MAX ? LAYOUT_NEEDS_PERHAPS : LAYOUT_NEEDS_NONE;
 }
 
-static void each_in(const struct lanes *set, void (*fn)(const struct topo_volume *v, void *arg), void *arg)
+static void each_in(const struct disk_index *set, void (*fn)(const struct topo_volume *v, void *arg), void *arg)
 {
     for (uint32_t i = 0; i < set->count; i++) {
-        const struct lane *lane = set->sorted[LANES_BY_URL][i];
+        const struct disk_entry *disk_entry = set->sorted[DISKS_BY_URL][i];
 
-        for (uint32_t k = 0; k < lane->count; k++)
-            if (lane->volumes[k]->replicas[0].lane == lane)
-                fn(lane->volumes[k], arg);
+        for (uint32_t k = 0; k < disk_entry->count; k++)
+            if (disk_entry->volumes[k]->replicas[0].disk_entry == disk_entry)
+                fn(disk_entry->volumes[k], arg);
     }
 }
 
 void volume_layout_each_writable(const struct volume_layout *l, void (*fn)(const struct topo_volume *v, void *arg), void *arg)
 {
     each_in(&l->open, fn, arg);
-    each_in(&l->brimming, fn, arg);
+    each_in(&l->almost_full, fn, arg);
 }
 
 int volume_layout_each(struct topology *t, int (*fn)(struct volume_layout *l, void *arg), void *arg)

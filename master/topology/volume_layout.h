@@ -13,15 +13,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/topology/lanes.h"
-#include "master/topology/place_filter.h"
+#include "master/topology/disk_index.h"
+#include "master/topology/placement_filter.h"
 #include "master/topology/topology.h"
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u
 /* One question looks at so many lanes at most, and at so many volumes of each; the next one goes on from there.  So in a large
  * layout "none has room" means: none of these, nor the newest volume. */
-#define LAYOUT_LANES_SEEN 32u
+#define LAYOUT_DISKS_SEEN   32u
 #define LAYOUT_VOLUMES_SEEN 16u
 /* Growing begins when each volume has less left than 1/10 of the limit, or less than this.  Small volumes are soon full: for them
  * 1/4 of the limit takes the place of this. */
@@ -53,9 +53,10 @@ struct volume_layout {
     uint32_t writable_count;
     uint64_t used_s;              /* wall clock: its last assign, or the last write that a server has reported; 0 = unknown */
     uint32_t offline_volume_id;   /* one of its volumes whose server went down, or 0; see collection_layout_exists() */
-    uint64_t collection_hash;     /* agreed_collection(), once collection.c has needed it; else 0 */
+    uint64_t collection_hash;     /* fsm_collection_hash(), once collection.c has needed it; else 0 */
     uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
-    struct lanes open, brimming;  /* writable ones that report less than 15/16 of it, and the others, which pile up in time */
+    struct disk_index open,
+        almost_full;              /* writable ones that report less than 15/16 of it, and the others, which pile up in time */
     struct topo_volume *newest;   /* the last one that became writable and open; or NULL */
     struct topo_volume *uncrowded; /* the writable one that was last found to have room; or NULL */
     struct topo_usage usage;
@@ -76,25 +77,25 @@ struct volume_layout *volume_layout_find(struct topology *t, struct bytes collec
                                          struct ttl ttl, uint8_t disk_type);
 
 /* Whether a writable volume has a replica that matches. */
-bool volume_layout_reaches(struct volume_layout *l, const struct place_filter *f);
+bool volume_layout_reaches(struct volume_layout *l, const struct placement_filter *f);
 /* Adds to each server's `load` how many of the writable volumes it has. */
 void volume_layout_add_loads(const struct volume_layout *l);
 
 /* A writable volume with a replica that matches, or NULL.  expected_bytes of each id (0 = by what arrived lately).  Roomy ones go
  * first, then those that are full by estimate alone. */
-struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct place_filter *f, uint64_t count,
+struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                        uint64_t expected_bytes, uint64_t now_ms);
 
 /* The same, but NULL when no volume that matches is roomy, so that all of the ids may go to it without one being refused. */
-struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const struct place_filter *f, uint64_t count,
+struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                              uint64_t expected_bytes, uint64_t now_ms);
 
 /* Whether all writable volumes that match will soon be full, so that growing should begin before none is left. */
-bool volume_layout_crowded(struct volume_layout *l, const struct place_filter *f);
+bool volume_layout_crowded(struct volume_layout *l, const struct placement_filter *f);
 
 /* Why to grow though there are volumes that match: no reason; an estimate of how full they get; what servers report. */
 enum layout_need { LAYOUT_NEEDS_NONE, LAYOUT_NEEDS_PERHAPS, LAYOUT_NEEDS_SOON };
-enum layout_need volume_layout_need(struct volume_layout *l, const struct place_filter *f);
+enum layout_need volume_layout_need(struct volume_layout *l, const struct placement_filter *f);
 
 /* Whether the layout is busy: see LAYOUT_BUSY_MS. */
 bool volume_layout_busy(const struct volume_layout *l, uint64_t now_ms);
@@ -103,7 +104,7 @@ bool volume_layout_busy(const struct volume_layout *l, uint64_t now_ms);
 void volume_layout_update(struct topology *t, struct topo_volume *v);
 void volume_layout_remove(struct volume_layout *l, struct topo_volume *v);
 /* Before a replica goes. */
-void volume_layout_leave_lane(struct replica *r);
+void volume_layout_unindex(struct replica *r);
 
 /* Why a volume does not take writes, for refusals: a short static text; NULL when it does. */
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v);

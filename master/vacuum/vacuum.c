@@ -24,7 +24,7 @@
 /* A server may still be breaking off the compaction that the leader before has asked for. */
 #define BUSY_PAUSE_MS 500u
 #define BUSY_PAUSES_MAX 20u
-#define REPLICAS_MAX GROWTH_COPIES_MAX
+#define REPLICAS_MAX              GROWTH_REPLICAS_MAX
 /* Of what a volume server says of a failure. */
 #define MESSAGE_MAX 160u
 /* Volumes under way at a time, and how far a run looks ahead for one whose disks are idle. */
@@ -112,7 +112,7 @@ static void end_volume(struct vacuum_try *t)
     if (counts && t->failed)
         vacuum_history_failed(t->run->master, t->volume_id, t->why);
     else if (counts)
-        vacuum_history_sound(t->run->master, t->volume_id);
+        vacuum_history_ok(t->run->master, t->volume_id);
     leave_volume(t);
     loop_timer_set(&t->end_timer, t->again ? BUSY_PAUSE_MS : 0);
 }
@@ -244,7 +244,7 @@ static void on_compacted(struct grpc_call *call, enum grpc_status status, struct
     struct vacuum_try *t = rep->try;
 
     rep->compaction = NULL;
-    if (!t->again && says_busy(status, message) && group_view(t->run->master->group)->member_count > 1)
+    if (!t->again && says_busy(status, message) && raft_view(t->run->master->raft)->member_count > 1)
         t->again = t->run->busy_pauses++ < BUSY_PAUSES_MAX;
     if (status == GRPC_OK)
         rep->progress = COMPACTED;
@@ -348,7 +348,7 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
 
     if (job_on_volume(&r->master->jobs, v) != NULL)
         return false;
-    if (topo_volume_is_behind(v))
+    if (topo_volume_is_stale(v))
         return false; /* an older copy stands in: the newest one is away */
     if (r->scope.only_volume != 0)
         return true;

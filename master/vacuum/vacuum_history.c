@@ -48,7 +48,7 @@ static bool end_backoff(struct topo_volume *v)
     return vacuum_backoff_clear(&w.vacuum_backoff) && topo_volume_set_work(v, w) == 0;
 }
 
-void vacuum_history_sound(struct master_server *m, uint32_t volume_id)
+void vacuum_history_ok(struct master_server *m, uint32_t volume_id)
 {
     struct topo_volume *v = topology_find(&m->topology, volume_id);
 
@@ -85,7 +85,7 @@ void vacuum_history_hear(struct master_server *m, const struct data_node *n, con
     }
     if (told->after_bytes != 0 && told->garbage >= 0 && told->garbage <= 1)
         vacuum_history_done(m, v->id, told->garbage, told->before_bytes, told->after_bytes);
-    vacuum_history_sound(m, v->id);
+    vacuum_history_ok(m, v->id);
 }
 
 struct failing_list {

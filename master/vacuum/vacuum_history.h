@@ -10,7 +10,7 @@ void vacuum_history_done(struct master_server *m, uint32_t volume_id, double gar
 /* A try has failed: the clock leaves the volume alone for a while.  Of failures in a row with the same reason one is logged. */
 void vacuum_history_failed(struct master_server *m, uint32_t volume_id, const char *why);
 /* It was looked at, and nothing failed. */
-void vacuum_history_sound(struct master_server *m, uint32_t volume_id);
+void vacuum_history_ok(struct master_server *m, uint32_t volume_id);
 /* What a server says of a run of its own. */
 void vacuum_history_hear(struct master_server *m, const struct data_node *n, const MasterPb__VacuumResult *told);
 /* Adds its fields to an object. */

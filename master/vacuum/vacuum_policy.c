@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "master/leadership.h"
 #include "master/master.h"
 #include "master/vacuum/vacuum_history.h"
 #include "needle/crc.h"
@@ -15,8 +14,7 @@
  * needs the tombstones of the others. */
 static bool is_left_alone(const struct topo_volume *v, const struct data_node *n)
 {
-    return !topo_volume_names(v, n) || topo_volume_is_behind(v) ||
-           v->replica_count < replica_placement_copies(v->layout->placement);
+    return !topo_volume_names(v, n) || topo_volume_is_stale(v) || v->replica_count < replica_placement_copies(v->layout->placement);
 }
 
 static void tell(struct master_server *m, struct data_node *n, bool also_unchanged)
@@ -37,15 +35,18 @@ static void tell(struct master_server *m, struct data_node *n, bool also_unchang
     resp.vacuum = &policy;
     if (also_unchanged || digest != n->vacuum.digest)
         grpc_call_send(n->stream, &resp.base);
-    n->vacuum = (struct node_vacuum){
-        .itself = true, .reign = m->reign, .told_ms = loop_now_ms(m->loop), .volume_count = n->volume_count, .digest = digest};
+    n->vacuum = (struct node_vacuum){.itself = true,
+                                     .leader_epoch = m->leader_epoch,
+                                     .told_ms = loop_now_ms(m->loop),
+                                     .volume_count = n->volume_count,
+                                     .digest = digest};
     free(policy.left_alone);
 }
 
-void vacuum_policy_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+void vacuum_policy_heartbeat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     uint64_t review_s = m->options.vacuum_interval_s != 0 ? min_u64(m->options.vacuum_interval_s, REVIEW_S) : REVIEW_S;
-    bool has_new_leader = n->vacuum.reign != m->reign || (hb->ip[0] == '\0' && hb->allegiance != NULL);
+    bool has_new_leader = n->vacuum.leader_epoch != m->leader_epoch || (hb->ip[0] == '\0' && hb->allegiance != NULL);
 
     n->vacuum.itself |= hb->vacuums_itself != 0;
     if (!n->vacuum.itself || !master_leads(m) || n->stream == NULL)

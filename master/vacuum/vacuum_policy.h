@@ -10,7 +10,7 @@ struct data_node;
 struct master_server;
 
 /* After each beat of that server: takes its results, and tells it the policy if that is due. */
-void vacuum_policy_beat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
+void vacuum_policy_heartbeat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* Whether vacuums by the clock are begun, here and on all servers, while this master leads. */
 void vacuum_policy_enable(struct master_server *m, bool yes);
 

@@ -25,7 +25,7 @@ struct grpc_channel {
     enum tls_use tls;
     bool freed;
     char authority[ADDR_TEXT_MAX];
-    char mandate[MANDATE_TEXT_MAX]; /* "" = none */
+    char mandate[FENCING_TOKEN_TEXT_MAX]; /* "" = none */
     char issued_key[CLUSTER_KEY_BYTES + 1];
 };
 
@@ -71,9 +71,9 @@ void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes)
     ch->message_bytes_max = bytes;
 }
 
-void grpc_channel_set_mandate(struct grpc_channel *ch, const struct mandate *m)
+void grpc_channel_set_mandate(struct grpc_channel *ch, const struct fencing_token *m)
 {
-    mandate_format(m, ch->mandate);
+    fencing_token_format(m, ch->mandate);
 }
 
 bool grpc_channel_is_idle(const struct grpc_channel *ch)

@@ -96,7 +96,7 @@ struct grpc_call {
     uint8_t mandate_n, legacy_proof_n, issued_key_n; /* server */
     bool legacy_agent;
     uint16_t proof_n;
-    char mandate[MANDATE_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX], issued_key[CLUSTER_KEY_BYTES];
+    char mandate[FENCING_TOKEN_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX], issued_key[CLUSTER_KEY_BYTES];
     uint32_t node_id; /* server: of its challenge; 0 = none */
 
     /* client, with a cluster key */

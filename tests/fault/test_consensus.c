@@ -12,12 +12,12 @@
 
 #include <cmocka.h>
 
-#include "master/group/consensus.h"
-#include "master/group/raft_wire.h"
+#include "master/raft/consensus.h"
+#include "master/raft/raft_wire.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
-#include "tests/support/journal_bytes.h"
+#include "tests/support/raftlog_bytes.h"
 
 enum { A, B, C, D, E, MASTERS };
 #define ALL ((1u << MASTERS) - 1)
@@ -29,7 +29,7 @@ enum { A, B, C, D, E, MASTERS };
 #define NO_SNAPSHOTS INDEXES_MAX
 
 struct master {
-    struct journal journal;
+    struct raftlog raftlog;
     struct consensus c;
     struct codec file, write;
     bool whole, disk_stands;
@@ -51,7 +51,7 @@ static struct consensus *at(int i)
 
 static uint64_t last(int i)
 {
-    return journal_last(&sim.m[i].journal);
+    return raftlog_last(&sim.m[i].raftlog);
 }
 
 /* ---- what must hold ---- */
@@ -66,28 +66,28 @@ static void same_as_before(uint64_t *table, uint64_t index, uint64_t value)
 
 static void check(int i)
 {
-    const struct journal *j = &sim.m[i].journal;
+    const struct raftlog *j = &sim.m[i].raftlog;
     const struct consensus *c = at(i);
 
     assert_int_equal(c->rc, 0);
     if (consensus_leader(c) == ID(i))
         same_as_before(sim.leader_of, j->term, ID(i));
-    same_as_before(sim.state_at, c->applied, agreed_digest(&c->state));
+    same_as_before(sim.state_at, c->applied, fsm_digest(&c->state));
     for (uint64_t index = j->before + 1; index <= last(i); index++) {
-        const struct journal_entry *e = journal_get(j, index);
+        const struct raftlog_entry *e = raftlog_get(j, index);
 
         if (index <= c->applied)
             same_as_before(sim.entry_at, index, e->term << 32 | crc32c(0, e->data.p, e->data.n));
         for (int k = 0; k < MASTERS; k++)
-            if (index > sim.m[k].journal.before && index <= last(k) && journal_get(&sim.m[k].journal, index)->term == e->term)
-                assert_true(bytes_eq(journal_get(&sim.m[k].journal, index)->data, e->data));
+            if (index > sim.m[k].raftlog.before && index <= last(k) && raftlog_get(&sim.m[k].raftlog, index)->term == e->term)
+                assert_true(bytes_eq(raftlog_get(&sim.m[k].raftlog, index)->data, e->data));
     }
     if (c->raft.snapshot.installing)
         return;
-    assert_int_equal(c->raft.configuration.n, c->roster.count);
-    for (uint32_t k = 0; k < c->roster.count; k++)
-        assert_int_equal(c->raft.configuration.servers[k].role == RAFT_VOTER, c->roster.members[k].role == MEMBER_VOTER);
-    assert_int_equal(c->raft.configuration_uncommitted_index, c->roster_index > c->applied ? c->roster_index : 0);
+    assert_int_equal(c->raft.configuration.n, c->member_list.count);
+    for (uint32_t k = 0; k < c->member_list.count; k++)
+        assert_int_equal(c->raft.configuration.servers[k].role == RAFT_VOTER, c->member_list.members[k].role == MEMBER_VOTER);
+    assert_int_equal(c->raft.configuration_uncommitted_index, c->members_index > c->applied ? c->members_index : 0);
 }
 
 /* ---- steps ---- */
@@ -111,10 +111,10 @@ static bool move_disk(int i, bool works)
 {
     struct master *m = &sim.m[i];
 
-    if (m->disk_stands || last(i) == 0 || (m->write.n == 0 && !journal_dirty(&m->journal)))
+    if (m->disk_stands || last(i) == 0 || (m->write.n == 0 && !raftlog_dirty(&m->raftlog)))
         return false;
     if (m->write.n == 0) {
-        m->whole = journal_take_bytes(&m->journal, &m->write);
+        m->whole = journal_take_bytes(&m->raftlog, &m->write);
         return true;
     }
     if (works || rand_below(2) == 0) {
@@ -123,7 +123,7 @@ static bool move_disk(int i, bool works)
         codec_append(&m->file, codec_written(&m->write));
     }
     codec_release(&m->write);
-    journal_written(&m->journal, works);
+    raftlog_written(&m->raftlog, works);
     consensus_written(at(i));
     check(i);
     return true;
@@ -162,14 +162,15 @@ static void restart(int i)
     struct master *m = &sim.m[i];
 
     consensus_release(&m->c);
-    journal_release(&m->journal);
+    raftlog_release(&m->raftlog);
     codec_release(&m->write);
     m->disk_stands = false;
     if (m->file.n != 0)
-        assert_int_equal(journal_parse(codec_written(&m->file), &m->journal), 0);
-    m->journal.group_id = 1;
-    m->journal.self_id = ID(i);
-    consensus_start(&m->c, &m->journal, &(struct consensus_options){TIMEOUT_MS, sim.snapshot_entries, on_send, on_applied, m}, sim.now_ms);
+        assert_int_equal(raftlog_parse(codec_written(&m->file), &m->raftlog), 0);
+    m->raftlog.raft_cluster_id = 1;
+    m->raftlog.self_id = ID(i);
+    consensus_start(&m->c, &m->raftlog, &(struct consensus_options){TIMEOUT_MS, sim.snapshot_entries, on_send, on_applied, m},
+                    sim.now_ms);
     check(i);
 }
 
@@ -232,11 +233,11 @@ static int propose(int i)
 
 static int change(int leader, int i, uint8_t role)
 {
-    struct roster r = at(leader)->roster;
+    struct member_list r = at(leader)->member_list;
 
-    roster_put(&r, &(struct member){.id = ID(i), .role = role});
+    member_list_put(&r, &(struct member){.id = ID(i), .role = role});
     if (role == REMOVED)
-        roster_drop(&r, ID(i));
+        member_list_drop(&r, ID(i));
     return consensus_change(at(leader), &r);
 }
 
@@ -246,7 +247,7 @@ static int end_group(void **state)
     lose_messages();
     for (int i = 0; i < MASTERS; i++) {
         consensus_release(&sim.m[i].c);
-        journal_release(&sim.m[i].journal);
+        raftlog_release(&sim.m[i].raftlog);
         codec_release(&sim.m[i].file);
         codec_release(&sim.m[i].write);
     }
@@ -257,13 +258,13 @@ static int end_group(void **state)
 /* A leads; the first so many vote, the others stand by. */
 static void make_group(int voters, uint32_t snapshot_entries)
 {
-    struct snapshot s = {.index = JOURNAL_FIRST_INDEX, .term = 1, .roster_index = 1};
-    struct journal *j = &sim.m[A].journal;
+    struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = 1, .members_index = 1};
+    struct raftlog *j = &sim.m[A].raftlog;
 
     sim.snapshot_entries = snapshot_entries;
-    roster_put(&s.roster, &(struct member){.id = ID(A), .role = MEMBER_VOTER});
-    *j = (struct journal){.group_id = 1, .self_id = ID(A), .term = 1};
-    assert_int_equal(journal_install(j, &s), 0);
+    member_list_put(&s.member_list, &(struct member){.id = ID(A), .role = MEMBER_VOTER});
+    *j = (struct raftlog){.raft_cluster_id = 1, .self_id = ID(A), .term = 1};
+    assert_int_equal(raftlog_install(j, &s), 0);
     journal_take_bytes(j, &sim.m[A].file);
     for (int i = 0; i < MASTERS; i++)
         restart(i);
@@ -287,7 +288,7 @@ static int they_agree(unsigned among)
                 continue;
             run(among, among, 4 * TICK_MS);
             for (int k = 0; k < MASTERS; k++)
-                if (among & BIT(k) && roster_find(&at(i)->roster, ID(k)) != NULL)
+                if (among & BIT(k) && member_list_find(&at(i)->member_list, ID(k)) != NULL)
                     equal &= at(k)->state.ids.servers == sim.commands && last(k) == last(i);
             if (equal)
                 return i;
@@ -310,7 +311,7 @@ static void figure_8_of_the_paper(void **state)
     make_group(5, NO_SNAPSHOTS);
     assert_int_equal(propose(A), 0);
     index = last(A);
-    old_term = sim.m[A].journal.term;
+    old_term = sim.m[A].raftlog.term;
     while (talk(BIT(A) | BIT(B)))
         continue;
     lose_messages();
@@ -320,7 +321,8 @@ static void figure_8_of_the_paper(void **state)
     restart(E);
     elect(A, BIT(B) | BIT(C));
     /* B and C have the old entry, and not yet the new leader's own behind it. */
-    has_it.message.append_entries_result = (struct raft_append_entries_result){.term = sim.m[A].journal.term, .last_log_index = index};
+    has_it.message.append_entries_result =
+        (struct raft_append_entries_result){.term = sim.m[A].raftlog.term, .last_log_index = index};
     raft_wire_code(&bytes, &has_it);
     for (int i = B; i <= C; i++) {
         assert_true(consensus_receive(at(A), ID(i), codec_written(&bytes)));
@@ -333,7 +335,7 @@ static void figure_8_of_the_paper(void **state)
     restart(A);
     elect(E, BIT(B) | BIT(C));
     they_agree(ALL);
-    assert_true(journal_get(&sim.m[A].journal, index)->term > old_term);
+    assert_true(raftlog_get(&sim.m[A].raftlog, index)->term > old_term);
 }
 
 static void the_only_voter_restarts_in_a_new_term(void **state)
@@ -355,7 +357,7 @@ static void no_vote_is_told_before_the_disk_has_it(void **state)
     make_group(3, NO_SNAPSHOTS);
     sim.m[C].disk_stands = true;
     run(BIT(B), BIT(B) | BIT(C), 3 * TIMEOUT_MS);
-    assert_int_equal(sim.m[C].journal.vote, ID(B));
+    assert_int_equal(sim.m[C].raftlog.vote, ID(B));
     assert_int_equal(consensus_leader(at(B)), 0);
     sim.m[C].disk_stands = false;
     they_agree(BIT(B) | BIT(C));
@@ -405,12 +407,12 @@ static void an_overwritten_roster_leaves_the_one_before(void **state)
     assert_int_equal(change(A, E, REMOVED), 0);
     while (talk(ALL))
         continue;
-    assert_true(at(D)->applied < at(D)->roster_index);
+    assert_true(at(D)->applied < at(D)->members_index);
     assert_int_equal(change(A, E, MEMBER_NEW), 0);
     assert_true(deliver(A, D));
     lose_messages();
     they_agree(BIT(B) | BIT(C) | BIT(D));
-    assert_null(roster_find(&at(D)->roster, ID(E)));
+    assert_null(member_list_find(&at(D)->member_list, ID(E)));
 }
 
 static void entries_that_the_snapshot_covers_are_acknowledged(void **state)
@@ -419,7 +421,7 @@ static void entries_that_the_snapshot_covers_are_acknowledged(void **state)
     make_group(3, 24);
     while (last(A) < 22)
         they_agree(ALL);
-    while (sim.m[C].journal.snapshot.index <= consensus_matched(at(A), ID(C))) {
+    while (sim.m[C].raftlog.snapshot.index <= consensus_matched(at(A), ID(C))) {
         assert_int_equal(propose(A), 0);
         while (talk(BIT(A) | BIT(B)) || deliver(A, C))
             continue;
@@ -440,11 +442,11 @@ static void a_late_pre_vote_deposes_nobody(void **state)
 
     (void)state;
     make_group(3, NO_SNAPSHOTS);
-    term = sim.m[A].journal.term;
+    term = sim.m[A].raftlog.term;
     run(BIT(A), BIT(A) | BIT(C), 3 * TIMEOUT_MS);
     tick(BIT(A) | BIT(B));
     assert_true(deliver(B, C) && deliver(A, B) && deliver(C, B));
-    assert_int_equal(sim.m[B].journal.term, term);
+    assert_int_equal(sim.m[B].raftlog.term, term);
 }
 
 static void a_leader_that_is_gone_is_replaced_before_the_timeout(void **state)
@@ -453,7 +455,7 @@ static void a_leader_that_is_gone_is_replaced_before_the_timeout(void **state)
     make_group(3, NO_SNAPSHOTS);
     consensus_leader_gone(at(B)); /* one that is mistaken disturbs nobody */
     run(ALL, ALL & ~BIT(A), TIMEOUT_MS / 2);
-    assert_int_equal(sim.m[B].journal.term, sim.m[A].journal.term);
+    assert_int_equal(sim.m[B].raftlog.term, sim.m[A].raftlog.term);
     run(ALL, ALL, 2 * TICK_MS);
     consensus_leader_gone(at(B));
     consensus_leader_gone(at(C));
@@ -481,10 +483,10 @@ static void an_entry_of_a_newer_program_is_never_skipped(void **state)
     (void)state;
     make_group(1, NO_SNAPSHOTS);
     applied = at(A)->applied;
-    assert_int_equal(consensus_propose(at(A), &(struct entry){.op = ENTRY_LEVEL + 100}), 0);
+    assert_int_equal(consensus_propose(at(A), &(struct entry){.op = ENTRY_FEATURE + 100}), 0);
     assert_int_equal(propose(A), 0);
-    journal_take_bytes(&sim.m[A].journal, &sim.m[A].write);
-    journal_written(&sim.m[A].journal, true);
+    journal_take_bytes(&sim.m[A].raftlog, &sim.m[A].write);
+    raftlog_written(&sim.m[A].raftlog, true);
     consensus_written(at(A));
     assert_int_equal(at(A)->rc, DFS_EVERSION);
     assert_int_equal(at(A)->applied, applied);
@@ -495,7 +497,7 @@ static void an_entry_of_a_newer_program_is_never_skipped(void **state)
 
 static void lead_somehow(int i, int k)
 {
-    const struct member *m = roster_find(&at(i)->roster, ID(k));
+    const struct member *m = member_list_find(&at(i)->member_list, ID(k));
 
     if (i == k || rand_below(4) != 0)
         propose(i);
@@ -552,7 +554,7 @@ static void anything_in_any_order(void **state)
             draw_step(&stuck_links);
         leader = they_agree(ALL);
         entries += last(leader);
-        terms += sim.m[leader].journal.term;
+        terms += sim.m[leader].raftlog.term;
         end_group(state);
     }
     printf("%" PRIu64 " runs: %" PRIu64 " entries in %" PRIu64 " terms\n", runs, entries, terms);

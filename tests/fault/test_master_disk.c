@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "master/group/folder.h"
+#include "master/raft/state_dir.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -36,7 +36,7 @@ static bool live(char *dir, struct ledger *l)
 
     if (rc != 0)
         return false;
-    assert_false(group_agreed(m.group)->ids.unsure);
+    assert_false(raft_cluster_fsm(m.group)->ids.unconfirmed);
     for (int i = 0; rc == 0 && i < 2; i++) {
         uint64_t first;
         uint32_t id;
@@ -57,22 +57,22 @@ static bool live(char *dir, struct ledger *l)
 /* Each by itself, the log and the file for programs without a log cover all that was handed out. */
 static void both_files_know(const char *dir, const struct ledger *l)
 {
-    struct journal j = {0};
-    struct agreed state = {0};
-    struct agreed_ids ids = {0};
-    struct folder f;
+    struct raftlog j = {0};
+    struct fsm state = {0};
+    struct fsm_ids ids = {0};
+    struct state_dir f;
     enum state_found found;
     bool damaged;
 
-    assert_int_equal(folder_open(&f, dir), 0);
-    assert_int_equal(folder_read_state(&f, &found, &ids), 0);
-    assert_int_equal(folder_read_log(&f, &j, &state, false, &damaged), 0);
+    assert_int_equal(state_dir_open(&f, dir), 0);
+    assert_int_equal(state_dir_read_state(&f, &found, &ids), 0);
+    assert_int_equal(state_dir_read_log(&f, &j, &state, false, &damaged), 0);
     assert_false(damaged);
-    assert_true(l->key == 0 || (ids.key_ceiling > l->key && state.ids.key_ceiling > l->key));
+    assert_true(l->key == 0 || (ids.key_high_water > l->key && state.ids.key_high_water > l->key));
     assert_true(ids.max_volume_id >= l->volume_id && state.ids.max_volume_id >= l->volume_id);
-    journal_release(&j);
-    agreed_release(&state);
-    folder_close(&f);
+    raftlog_release(&j);
+    fsm_release(&state);
+    state_dir_close(&f);
 }
 
 /* How the first of two lives ends; the power goes after the second, if not before. */
@@ -184,24 +184,24 @@ static void every_damage_is_noticed(void **state)
 {
     char *dir = tmpdir_new("master"), *path = tmpdir_path(dir, "raft/log"), *file = NULL;
     struct ledger l = {0};
-    struct journal j = {0};
+    struct raftlog j = {0};
     size_t n;
 
     (void)state;
     assert_true(live(dir, &l));
-    assert_int_equal(disk_read_file(path, JOURNAL_FILE_MAX, &file, &n), 0);
+    assert_int_equal(disk_read_file(path, RAFTLOG_FILE_MAX, &file, &n), 0);
     for (size_t at = 0; at < n; at++) {
-        bool in_mark = at >= JOURNAL_MARK_AT && at < JOURNAL_MARK_AT + JOURNAL_MARK_BYTES;
+        bool in_mark = at >= RAFTLOG_MARK_AT && at < RAFTLOG_MARK_AT + RAFTLOG_MARK_BYTES;
 
-        assert_int_equal(journal_parse(bytes_of(file, at), &j), DFS_ECORRUPT);
+        assert_int_equal(raftlog_parse(bytes_of(file, at), &j), DFS_ECORRUPT);
         file[at] ^= 0x10;
-        assert_int_equal(journal_parse(bytes_of(file, n), &j), in_mark ? 0 : DFS_ECORRUPT);
+        assert_int_equal(raftlog_parse(bytes_of(file, n), &j), in_mark ? 0 : DFS_ECORRUPT);
         file[at] ^= 0x10;
-        journal_release(&j);
+        raftlog_release(&j);
     }
     for (size_t at = n; at-- > 0;) {
         file[at] = 0;
-        assert_int_equal(journal_parse(bytes_of(file, n), &j), DFS_ECORRUPT);
+        assert_int_equal(raftlog_parse(bytes_of(file, n), &j), DFS_ECORRUPT);
     }
     assert_int_equal(truncate(path, (off_t)n - 1), 0);
     assert_true(live(dir, &l)); /* by `state`, without caution */

@@ -70,9 +70,9 @@ static int vacuum(struct store *s)
 
 static int purge(struct store *s)
 {
-    struct past file = {.key = PURGED, .cookie = fid_of(PURGED).cookie};
+    struct file_version file = {.key = PURGED, .cookie = fid_of(PURGED).cookie};
 
-    return trash_purge(s, VOLUME, &(struct past_list){.v = &file, .count = 1});
+    return trash_purge(s, VOLUME, &(struct version_list){.v = &file, .count = 1});
 }
 
 static int bring_back(void *s, const struct trash_volume *v)
@@ -85,15 +85,15 @@ static int bring_back(void *s, const struct trash_volume *v)
 /* How often the first version of that key is kept, and whole. */
 static unsigned times_kept(struct store *s, uint64_t key)
 {
-    struct past_list all = {0}, keys = {.v = &(struct past){.key = key}, .count = 1};
+    struct version_list all = {0}, keys = {.v = &(struct file_version){.key = key}, .count = 1};
     unsigned count = 0;
 
-    assert_int_equal(trash_each(s, &(struct trash_query){.volume_id = VOLUME, .keys = &keys}, past_add, &all), 0);
+    assert_int_equal(trash_each(s, &(struct trash_query){.volume_id = VOLUME, .keys = &keys}, version_list_add, &all), 0);
     for (size_t i = 0; i < all.count; i++) {
         struct trash_span span = {&all.v[i], 1, needle_data_offset(NEEDLE_V3), sizeof key};
         uint64_t data;
 
-        count += all.v[i].kind == PAST_DEAD && trash_read(s, VOLUME, &span, (char *)&data) == 0 && data == key;
+        count += all.v[i].kind == VERSION_DEAD && trash_read(s, VOLUME, &span, (char *)&data) == 0 && data == key;
     }
     free(all.v);
     return count;
@@ -149,7 +149,7 @@ static int spoil_middle_row(const char *name, void *attic)
     int fd = -1;
 
     assert_int_equal(disk_open(path, O_WRONLY, &fd), 0);
-    assert_int_equal(disk_write(fd, "x", 1, 16 + MANY / 2 * PAST_ROW_BYTES), 0);
+    assert_int_equal(disk_write(fd, "x", 1, 16 + MANY / 2 * VERSION_ENTRY_BYTES), 0);
     disk_close(&fd);
     free(path);
     return 0;

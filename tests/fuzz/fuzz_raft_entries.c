@@ -1,12 +1,12 @@
 /* Entries of the masters' log: what decodes encodes back, and whatever state they make, its snapshot makes the same. */
-#include "master/group/agreed.h"
+#include "master/raft/fsm.h"
 #include "needle/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct agreed state = {0}, again = {0};
+    struct fsm state = {0}, again = {0};
     struct codec out = {0};
     struct entry e;
 
@@ -16,21 +16,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         codec_release(&out);
     }
     if (size % 2 == 1) { /* sets need a level and places, which chance is slow to make */
-        agreed_apply(&state, &(struct entry){ENTRY_LEVEL, .level = LEVEL_SETS});
+        fsm_apply(&state, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_SETS});
         for (uint32_t number = 1; number <= 40; number++)
-            agreed_apply(&state, &(struct entry){ENTRY_PLACE, .place = {.number = number}});
+            fsm_apply(&state, &(struct entry){ENTRY_LOCATION, .location = {.number = number}});
     }
-    agreed_apply_bytes(&state, bytes_of(data, size));
+    fsm_apply_bytes(&state, bytes_of(data, size));
     for (uint32_t i = 0; i < state.plan_count; i++)
-        CHECK(agreed_plan(&state, state.plans[i].volume_id) == &state.plans[i] && state.plans[i].volume_id <= state.ids.max_volume_id);
+        CHECK(fsm_plan(&state, state.plans[i].volume_id) == &state.plans[i] && state.plans[i].volume_id <= state.ids.max_volume_id);
     for (uint32_t i = 0; i < state.lock_count; i++)
-        CHECK(agreed_lock(&state, state.locks[i].name) == &state.locks[i]);
-    for (struct agreed_set set = {0}; agreed_sets_next(&state.sets, set.volume_id, &set);)
-        CHECK(set.generation != 0 && agreed_set_is_sound(&set));
-    agreed_encode(&state, &out);
-    CHECK(agreed_apply_bytes(&again, codec_written(&out)) == 0 && agreed_digest(&again) == agreed_digest(&state));
+        CHECK(fsm_lock(&state, state.locks[i].name) == &state.locks[i]);
+    for (struct set_record set = {0}; fsm_sets_next(&state.sets, set.volume_id, &set);)
+        CHECK(set.generation != 0 && set_record_is_valid(&set));
+    fsm_encode(&state, &out);
+    CHECK(fsm_apply_bytes(&again, codec_written(&out)) == 0 && fsm_digest(&again) == fsm_digest(&state));
     codec_release(&out);
-    agreed_release(&state);
-    agreed_release(&again);
+    fsm_release(&state);
+    fsm_release(&again);
     return 0;
 }

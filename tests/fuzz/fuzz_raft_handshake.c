@@ -1,6 +1,6 @@
 /* The Raft port, from both ends.  Bytes of a stranger never pass the handshake; between two masters with one key a frame arrives as
  * it was sent, and not at all when a bit of the connection is changed or the frame is repeated. */
-#include "master/group/seal.h"
+#include "master/raft/seal.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -38,7 +38,7 @@ static void from_a_stranger(struct bytes input, bool dialled)
     codec_append(&master.in, input);
     receive(&master, &stranger, BYTES_NONE);
     CHECK(master.seal.state != SEAL_SENDS && master.seal.state != SEAL_RECEIVES);
-    CHECK(stranger.in.n <= 2 * SEAL_GREETING_BYTES);
+    CHECK(stranger.in.n <= 2 * SEAL_HELLO_BYTES);
     codec_release(&master.in);
     codec_release(&stranger.in);
 }
@@ -54,7 +54,7 @@ static void between_masters(struct bytes frame, enum mishap mishap, uint32_t bit
     seal_init(&accepter.seal, "key", false, &dialler.in);
     receive(&dialler, &accepter, frame);
     if (mishap == FLIP_IN_GREETING)
-        accepter.in.out[bit / 8 % SEAL_GREETING_BYTES] ^= (uint8_t)(1u << bit % 8);
+        accepter.in.out[bit / 8 % SEAL_HELLO_BYTES] ^= (uint8_t)(1u << bit % 8);
     receive(&accepter, &dialler, frame);
     receive(&dialler, &accepter, frame);
     CHECK(mishap != OTHER_KEY || (dialler.rc == DFS_EDENIED && accepter.rc == DFS_EDENIED));

@@ -2,12 +2,12 @@
  * stop with an error; if not, what it writes can be read again.
  *
  * Input: the file, then frames, each with four bytes of length before it. */
-#include "master/group/consensus.h"
-#include "master/group/peer_status.h"
+#include "master/raft/consensus.h"
+#include "master/raft/peer_status.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "net/sys/rand.h"
-#include "tests/support/journal_bytes.h"
+#include "tests/support/raftlog_bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -25,7 +25,7 @@ static void on_applied(void *arg, struct bytes entries, bool anew)
 
 static void mend_checksums(struct codec *file)
 {
-    for (size_t at = JOURNAL_MARK_AT + JOURNAL_MARK_BYTES; at + 8 <= file->n;) {
+    for (size_t at = RAFTLOG_MARK_AT + RAFTLOG_MARK_BYTES; at + 8 <= file->n;) {
         size_t n = be32_get(file->out + at);
 
         if (n <= file->n - at - 8)
@@ -37,15 +37,15 @@ static void mend_checksums(struct codec *file)
 static void write_all(struct consensus *c, struct codec *file)
 {
     struct codec bytes = {0};
-    struct journal again = {0};
+    struct raftlog again = {0};
 
-    if (journal_take_bytes(c->journal, &bytes))
+    if (journal_take_bytes(c->raftlog, &bytes))
         codec_release(file);
     codec_append(file, codec_written(&bytes));
     codec_release(&bytes);
-    CHECK(journal_parse(codec_written(file), &again) == 0 || c->journal->term >= JOURNAL_NUMBER_END);
-    journal_release(&again);
-    journal_written(c->journal, true);
+    CHECK(raftlog_parse(codec_written(file), &again) == 0 || c->raftlog->term >= RAFTLOG_NUMBER_END);
+    raftlog_release(&again);
+    raftlog_written(c->raftlog, true);
     consensus_written(c);
 }
 
@@ -59,7 +59,7 @@ static void take_frames(struct consensus *c, struct codec *in, struct codec *fil
         codec_bytes(in, &frame);
         reader = codec_reader(frame);
         peer_status_code(&reader, &status);
-        if (consensus_receive(c, c->roster.members[i % c->roster.count].id, frame))
+        if (consensus_receive(c, c->member_list.members[i % c->member_list.count].id, frame))
             continue;
         write_all(c, file);
         consensus_set_time(c, c->now_ms + 1000 * frame.n);
@@ -70,7 +70,7 @@ static void take_frames(struct consensus *c, struct codec *in, struct codec *fil
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct codec in = codec_reader(bytes_of(data, size)), file = {0};
-    struct journal j = {0};
+    struct raftlog j = {0};
     struct consensus c = {0};
     struct bytes given;
 
@@ -79,11 +79,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     codec_bytes(&in, &given);
     codec_append(&file, given);
     mend_checksums(&file);
-    if (journal_parse(codec_written(&file), &j) == 0 &&
+    if (raftlog_parse(codec_written(&file), &j) == 0 &&
         consensus_start(&c, &j, &(struct consensus_options){500, 4, on_send, on_applied, NULL}, 1) == 0)
         take_frames(&c, &in, &file);
     consensus_release(&c);
-    journal_release(&j);
+    raftlog_release(&j);
     codec_release(&file);
     return 0;
 }

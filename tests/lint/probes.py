@@ -41,7 +41,7 @@ def probes():
     yield 'the options include a command', {'conf/extra.h': include('cli/admin/tool.h')}, 'conf includes "cli/'
     yield 'the master includes volume', {'master/extra.h': include('volume/engine/store.h')}, 'master includes "volume/'
     yield 'the master calls volume', {MASTER: function('probe', 'of_server')}, f'uses of_server of {SERVER}'
-    yield 'the group includes the master', {'master/group/extra.h': include('master/master.h')}, 'master/group includes "master/'
+    yield 'the Raft code includes the master', {'master/raft/extra.h': include('master/master.h')}, 'master/raft includes "master/'
     for path, call, what in ((ENGINE, 'fsync', 'a file call'), (MASTER, 'rename', 'a file call'), (SERVER, 'connect', 'a socket call'),
                              (MASTER, 'clock_gettime', 'the clock'), (SERVER, 'getrandom', 'randomness'),
                              ('net/sys/clock.c', 'send', 'a socket call')):

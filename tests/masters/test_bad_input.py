@@ -25,7 +25,7 @@ from kit.network import make_world
 o = arguments(__doc__)
 checks = Checks()
 SEED = seed_of('bad input')
-LOG_OF_FORMAT_99 = b'dfs-log\n' + bytes.fromhex('00000063 291a017b')  # with its checksum: master/group/journal.h
+LOG_OF_FORMAT_99 = b'dfs-log\n' + bytes.fromhex('00000063 291a017b')  # with its checksum: master/raft/raftlog.h
 
 
 def refused(c, what, node, status, words, *options):

@@ -1,4 +1,4 @@
-/* What a sole voter does (master/group/DESIGN.md): two masters, one of which is at times the only voter.
+/* What a sole voter does (master/raft/DESIGN.md): two masters, one of which is at times the only voter.
  *
  * The library lets a sole voter lead without a new term, after a restart as after an election timeout, and sends entries before
  * they are on its own disk.  Claim: an index and a term name one entry, on whatever disk. */

@@ -5,12 +5,12 @@
 
 #include "needle/check.h"
 #include "needle/superblock.h"
-#include "net/cluster/beat_digest.h"
+#include "net/cluster/fencing_token.h"
+#include "net/cluster/heartbeat_digest.h"
+#include "net/cluster/uuid.h"
 #include "net/grpc/grpc.h"
-#include "net/cluster/mandate.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/rand.h"
-#include "net/cluster/uuid.h"
 #include "tests/scale/fleet.h"
 #include "volume/engine/store.h"
 #include "volume/heartbeat/heartbeat.h"
@@ -142,7 +142,7 @@ static void collect_changes(struct server *s, MasterPb__Heartbeat *m)
     for (struct copy *c = s->copies; c < s->copies + s->count; c++) {
         if (c->told_bytes != c->volume->size_bytes) {
             describe(&fleet.rows[m->n_changed_volumes], c->volume);
-            c->digest = (uint32_t)beat_digest(&fleet.rows[m->n_changed_volumes++]);
+            c->digest = (uint32_t)heartbeat_digest(&fleet.rows[m->n_changed_volumes++]);
             c->told_bytes = c->volume->size_bytes;
         }
         m->list_digest += c->digest;
@@ -195,9 +195,9 @@ static void ask_for_full(struct stream *st)
 
 static void follow(struct server *s, const MasterPb__MasterGroup *group)
 {
-    struct mandate mandate;
+    struct fencing_token mandate;
 
-    if (mandate_parse(bytes_str(group->mandate), &mandate) != 0 || mandate.term <= s->term)
+    if (fencing_token_parse(bytes_str(group->mandate), &mandate) != 0 || mandate.term <= s->term)
         return;
     s->term = mandate.term;
     snprintf(s->leader, sizeof s->leader, "%s", group->self);
@@ -302,7 +302,7 @@ void servers_switch(uint32_t index, bool on)
 
 /* ---- volumes ---- */
 
-static void add_copy(struct server *s, uint32_t id, const char *collection, uint8_t placement, uint32_t files)
+static void add_replica(struct server *s, uint32_t id, const char *collection, uint8_t placement, uint32_t files)
 {
     struct fleet_volume *v;
 
@@ -331,7 +331,7 @@ static void on_allocate(struct grpc_call *call, struct bytes message)
     struct replica_placement placement;
 
     CHECK(r != NULL && replica_placement_parse(bytes_str(r->replication), &placement) == 0);
-    add_copy(s, r->volume_id, r->collection, replica_placement_to_byte(placement), 0);
+    add_replica(s, r->volume_id, r->collection, replica_placement_to_byte(placement), 0);
     fleet.made++;
     grpc_call_reply(call, &done.base);
     beat(s, false);
@@ -401,7 +401,7 @@ static void fill_server(struct server *s, uint32_t index)
     for (uint32_t i = 0; i < o->volumes; i++) {
         uint32_t id = 1 + (i / DISKS * (o->servers / o->copies) + index / o->copies) * DISKS + i % DISKS;
 
-        add_copy(s, id, "", (uint8_t)(o->copies - 1), 1 + (uint32_t)(rand_mix64(id) % OLD_FILES_MAX));
+        add_replica(s, id, "", (uint8_t)(o->copies - 1), 1 + (uint32_t)(rand_mix64(id) % OLD_FILES_MAX));
     }
 }
 

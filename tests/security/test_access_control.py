@@ -80,7 +80,7 @@ def http_routes():
 
 def volume_methods():
     """The paths of all its tables, which spell them with macros."""
-    code = '\n'.join(x.read_text() for x in [*sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')), pathlib.Path(ROOT, 'net/cluster/past.h')])
+    code = '\n'.join(x.read_text() for x in [*sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')), pathlib.Path(ROOT, 'net/cluster/file_version.h')])
     macros = dict(re.findall(r'#define (\w+) "(/\w+_pb\..*)"', code))
     tables = ''.join(re.findall(r'^const struct rpc_method \w+\[\] = \{$(.*?)^    \{0\}', code, re.S | re.M))
     found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, NEED_(?!UNSAID)', tables, re.M)

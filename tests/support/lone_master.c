@@ -7,16 +7,17 @@ static void on_change(void *arg)
 {
     struct lone_master *m = arg;
 
-    CHECK(group_view(m->group)->role == GROUP_LEADER);
+    CHECK(raft_view(m->group)->role == MASTER_LEADER);
 }
 
 int lone_master_open(struct lone_master *m)
 {
-    struct group_options o = {.dir = m->dir, .self = {.host = "127.0.0.1", .port = 1}, .peers = "", .key = "", .election_timeout_ms = 500};
+    struct raft_options o = {
+        .dir = m->dir, .self = {.host = "127.0.0.1", .port = 1}, .peers = "", .key = "", .election_timeout_ms = 500};
     int rc;
 
     CHECK(loop_new("test", &m->loop) == 0);
-    rc = group_open(&o, m->loop, on_change, m, &m->group);
+    rc = raft_cluster_open(&o, m->loop, on_change, m, &m->group);
     if (rc != 0) {
         loop_free(m->loop);
         return rc;
@@ -24,16 +25,16 @@ int lone_master_open(struct lone_master *m)
     on_change(m);
     CHECK(sequencer_new(m->group, m->loop, &m->seq) == 0);
     sequencer_lead(m->seq);
-    CHECK(group_start(m->group) == 0);
+    CHECK(raft_cluster_start(m->group) == 0);
     return 0;
 }
 
 void lone_master_close(struct lone_master *m)
 {
     sequencer_stop(m->seq);
-    group_stop(m->group);
+    raft_cluster_stop(m->group);
     sequencer_free(m->seq);
-    group_free(m->group);
+    raft_cluster_free(m->group);
     loop_free(m->loop);
 }
 

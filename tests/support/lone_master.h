@@ -8,11 +8,11 @@
 struct lone_master {
     char *dir; /* set by the test */
     struct loop *loop;
-    struct group *group;
+    struct raft_cluster *group;
     struct sequencer *seq;
 };
 
-/* As group_open(); after a failure it is closed.  Its first write may still be under way. */
+/* As raft_cluster_open(); after a failure it is closed.  Its first write may still be under way. */
 int lone_master_open(struct lone_master *m);
 /* As a process ends that is killed: nothing is written on the way out. */
 void lone_master_close(struct lone_master *m);

@@ -71,7 +71,7 @@ static bool take_cluster_locked(struct fence *f, const char *id)
     return true;
 }
 
-static bool hear_locked(struct fence *f, const struct mandate *m)
+static bool hear_locked(struct fence *f, const struct fencing_token *m)
 {
     if (!take_cluster_locked(f, m->cluster_id) || m->term < f->mark.term)
         return false;
@@ -80,7 +80,7 @@ static bool hear_locked(struct fence *f, const struct mandate *m)
     return true;
 }
 
-bool fence_hear(struct fence *f, const struct mandate *m)
+bool fence_hear(struct fence *f, const struct fencing_token *m)
 {
     pthread_mutex_lock(&f->lock);
     bool holds = hear_locked(f, m);
@@ -88,7 +88,7 @@ bool fence_hear(struct fence *f, const struct mandate *m)
     return holds;
 }
 
-int fence_admit(struct fence *f, const struct mandate *m, const char *what, char *why, size_t cap)
+int fence_admit(struct fence *f, const struct fencing_token *m, const char *what, char *why, size_t cap)
 {
     uint64_t more;
     pthread_mutex_lock(&f->lock);
@@ -116,9 +116,9 @@ void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id)
     pthread_mutex_unlock(&f->lock);
 }
 
-struct mandate fence_known(struct fence *f)
+struct fencing_token fence_known(struct fence *f)
 {
-    struct mandate m = {.term = 0};
+    struct fencing_token m = {.term = 0};
     pthread_mutex_lock(&f->lock);
     if (f->belongs)
         memcpy(m.cluster_id, f->mark.id, sizeof m.cluster_id);

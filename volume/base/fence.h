@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "net/cluster/mandate.h"
+#include "net/cluster/fencing_token.h"
 
 struct fence;
 struct store;
@@ -26,13 +26,13 @@ int fence_new(struct store *store, struct fence **out);
 void fence_free(struct fence *f);
 
 /* A master shows its mandate.  Returns whether it holds. */
-bool fence_hear(struct fence *f, const struct mandate *m);
+bool fence_hear(struct fence *f, const struct fencing_token *m);
 /* The same for the call `what`, which is carried out next; the log names it with its term.  DFS_ESTALE, with a sentence. */
-int fence_admit(struct fence *f, const struct mandate *m, const char *what, char *why, size_t cap);
+int fence_admit(struct fence *f, const struct fencing_token *m, const char *what, char *why, size_t cap);
 /* A master tells all folders to keep its cluster's id and its greatest volume id.  Ignored when we belong to another cluster. */
 void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id);
 /* Our cluster, "" while we belong to none, and our term. */
-struct mandate fence_known(struct fence *f);
+struct fencing_token fence_known(struct fence *f);
 
 /* Whether there is something for fence_keep() to write. */
 bool fence_has_news(struct fence *f);

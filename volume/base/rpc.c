@@ -43,7 +43,7 @@ struct job {
     pthread_t thread;
     bool has_thread;
     bool fenced; /* it changes something, and its caller shows this: */
-    struct mandate mandate;
+    struct fencing_token mandate;
     int rc;
 
     pthread_mutex_t lock;
@@ -281,7 +281,7 @@ static int job_start(struct job *j)
     struct rpc_server *g = j->g;
     struct bytes mandate = grpc_call_mandate(j->call);
     j->fenced = j->method->effect != RPC_LOOKS && mandate.n > 0;
-    if (j->fenced && mandate_parse(mandate, &j->mandate) != 0)
+    if (j->fenced && fencing_token_parse(mandate, &j->mandate) != 0)
         return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate is not the id of a cluster and a term");
     switch (j->method->place) {
     case RPC_ON_STORE:

@@ -37,7 +37,7 @@ struct master {
         bool legacy_proofs;   /* it needs them, or knows a volume server that does */
         bool names_other;     /* as the leader */
         bool leads;           /* so it says, with this mandate: */
-        struct mandate mandate;
+        struct fencing_token mandate;
     } stream;
     struct {
         char address[ADDR_TEXT_MAX]; /* "" = left out */
@@ -273,7 +273,7 @@ static void choose_leader(struct heartbeat *h)
 static void tell_allegiance(struct heartbeat *h)
 {
     struct heartbeat_leadership *a = &h->allegiance;
-    struct mandate known = fence_known(h->s->fence);
+    struct fencing_token known = fence_known(h->s->fence);
     const char *leader = h->to_all && h->leader != NULL ? h->leader->name : "";
     if (known.term == a->known.term && strcmp(known.cluster_id, a->known.cluster_id) == 0 && strcmp(leader, a->leader) == 0)
         return;
@@ -466,7 +466,7 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
     m->h->to_all = true;
     snprintf(m->name, sizeof m->name, "%s", g->self);
     st->other_name = addr_parse(bytes_str(g->self), &self) == 0 && !same_addr(&self, &m->link.addr);
-    st->leads = mandate_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->s->fence, &st->mandate);
+    st->leads = fencing_token_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->s->fence, &st->mandate);
     st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
 }
 
@@ -582,7 +582,7 @@ void heartbeat_tell_health_check(struct heartbeat *h, struct bytes json, uint32_
 
 void heartbeat_status(struct heartbeat *h, struct jsonw *w)
 {
-    struct mandate known = fence_known(h->s->fence);
+    struct fencing_token known = fence_known(h->s->fence);
     jsonw_put_str(w, "ClusterId", known.cluster_id);
     jsonw_put_u64(w, "Term", known.term);
     jsonw_put_array(w, "Masters");

@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/cluster/beat_digest.h"
+#include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
@@ -75,7 +75,7 @@ static int add_digests(struct heartbeat_report *r)
     for (uint32_t i = 0; i < r->n; i++) {
         MasterPb__VolumeInformationMessage m;
         fill_volume(&m, r, &r->v[i]);
-        r->digests[i] = beat_digest(&m);
+        r->digests[i] = heartbeat_digest(&m);
     }
     return 0;
 }

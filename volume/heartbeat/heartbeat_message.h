@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/cluster/mandate.h"
+#include "net/cluster/fencing_token.h"
 #include "net/cluster/uuid.h"
 #include "net/grpc/grpc.h"
 #include "volume/engine/store.h"
@@ -15,7 +15,7 @@ struct volume_server;
 
 /* Whom the server follows. */
 struct heartbeat_leadership {
-    struct mandate known;
+    struct fencing_token known;
     char leader[ADDR_TEXT_MAX]; /* "" = nobody now */
 };
 

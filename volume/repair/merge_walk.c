@@ -26,7 +26,7 @@ struct sweep {
     uint32_t count; /* of this page */
     struct replica_entry mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
     uint64_t keys[WIRE_ROWS_MAX];
-    struct past_list past; /* this copy's versions of the keys whose verdicts depend on them */
+    struct version_list past; /* this copy's versions of the keys whose verdicts depend on them */
 };
 
 static int after_reading(struct pair *p, struct entry_page *page, int rc)
@@ -48,7 +48,7 @@ static enum verdict verdict_if(const struct sweep *s, uint32_t i, bool succeeds)
 
 static enum verdict verdict_at(const struct sweep *s, uint32_t i)
 {
-    struct past_list past = past_of_key(&s->past, s->mine[i].key);
+    struct version_list past = version_list_of_key(&s->past, s->mine[i].key);
     bool succeeds = false;
 
     for (size_t k = 0; k < past.count; k++)
@@ -59,18 +59,18 @@ static enum verdict verdict_at(const struct sweep *s, uint32_t i)
 /* It reads the whole index, but only where a crash has cost this copy its last agreed cuts and the source was opened since. */
 static int recall_past(struct sweep *s)
 {
-    struct past_list keys = {0};
+    struct version_list keys = {0};
     struct trash_query q = {.volume_id = s->pair->id, .any_age = true, .keys = &keys};
     int rc = 0;
 
     s->past.count = 0;
     for (uint32_t i = 0; i < s->count && s->rules->filling && rc == 0; i++)
         if (verdict_if(s, i, false) != verdict_if(s, i, true))
-            rc = past_add(&keys, &(struct past){.key = s->mine[i].key, .kind = PAST_LIVE});
-    past_sort(&keys);
+            rc = version_list_add(&keys, &(struct file_version){.key = s->mine[i].key, .kind = VERSION_LIVE});
+    version_list_sort(&keys);
     if (rc == 0 && keys.count > 0)
-        rc = trash_each(s->pair->store, &q, past_add, &s->past);
-    past_sort(&s->past);
+        rc = trash_each(s->pair->store, &q, version_list_add, &s->past);
+    version_list_sort(&s->past);
     free(keys.v);
     return rc;
 }
@@ -322,7 +322,7 @@ int sweep(struct pair *p, struct verdict_rules *rules, enum merge_side side, str
     s->pair = p;
     s->rules = rules;
     s->walk = walk;
-    s->past = (struct past_list){0};
+    s->past = (struct version_list){0};
     do
         rc = side == MERGE_LOCAL ? my_page(s) : their_page(s);
     while (rc == 0 && s->walk.next < s->walk.end);

@@ -15,10 +15,10 @@
 
 struct heir {
     struct pair *pair;
-    struct past_list lacking;
+    struct version_list lacking;
     char *out;
     size_t out_bytes;
-    uint8_t rows[TRASH_SPAN_VERSIONS * PAST_ROW_BYTES];
+    uint8_t rows[TRASH_SPAN_VERSIONS * VERSION_ENTRY_BYTES];
 };
 
 /* A source that stands still goes OUT, which ends the wait. */
@@ -54,14 +54,14 @@ static int ask(struct heir *h, const char *path, DfsPb__AtticRequest *q, int (*t
     return passes ? pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call.why) : rc;
 }
 
-static int add_unless_live(void *list, const struct past *p)
+static int add_unless_live(void *list, const struct file_version *p)
 {
-    return p->kind == PAST_LIVE ? 0 : past_add(list, p);
+    return p->kind == VERSION_LIVE ? 0 : version_list_add(list, p);
 }
 
 static int take_rows(struct heir *h, struct bytes data)
 {
-    return past_each_row(data, add_unless_live, &h->lacking);
+    return file_version_each(data, add_unless_live, &h->lacking);
 }
 
 static int take_records(struct heir *h, struct bytes data)
@@ -80,8 +80,8 @@ static int fetch(void *arg, const struct trash_span *span, char *out)
     struct pair *p = h->pair;
 
     for (size_t i = 0; i < span->count; i++)
-        past_encode(&span->versions[i], h->rows + i * PAST_ROW_BYTES);
-    q.rows = (ProtobufCBinaryData){span->count * PAST_ROW_BYTES, h->rows};
+        file_version_encode(&span->versions[i], h->rows + i * VERSION_ENTRY_BYTES);
+    q.rows = (ProtobufCBinaryData){span->count * VERSION_ENTRY_BYTES, h->rows};
     q.offset = span->offset;
     q.length = (uint32_t)span->n;
     h->out = out;
@@ -105,7 +105,7 @@ static int inherit(struct pair *p, bool *fetched)
     h->pair = p;
     q.time_ns = p->mine.agreed_ns;
     int rc = ask(h, ATTIC_SERVICE "ListForSister", &q, take_rows);
-    past_sort(&h->lacking);
+    version_list_sort(&h->lacking);
     if (rc == 0)
         rc = trash_keep_missing(p->store, p->id, &h->lacking);
     if (rc == 0)

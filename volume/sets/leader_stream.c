@@ -258,7 +258,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
         return;
     }
     if (m->mandate[0] != '\0')
-        a->has_fencing_token = mandate_parse(bytes_str(m->mandate), &a->mandate) == 0;
+        a->has_fencing_token = fencing_token_parse(bytes_str(m->mandate), &a->mandate) == 0;
     if (!passes_fence(a)) {
         dfs_pb__set_news__free_unpacked(m, NULL);
     } else if (a->updates_pending == 0 && m->n_sets + m->n_places == 0) {

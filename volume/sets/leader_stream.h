@@ -22,7 +22,7 @@ struct leader_stream {
     struct grpc_call *call;
     uint64_t stream; /* rises with each call */
     bool has_fencing_token;
-    struct mandate mandate;
+    struct fencing_token mandate;
     uint32_t updates_pending; /* news that are not in force yet */
     struct loop_timer timer, soon, leave_timer;
     struct log_gate gate;

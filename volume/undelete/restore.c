@@ -15,7 +15,7 @@
 
 /* ---- reading ---- */
 
-static int read_record(struct store *store, uint32_t volume_id, struct past *p, char *record, size_t n)
+static int read_record(struct store *store, uint32_t volume_id, struct file_version *p, char *record, size_t n)
 {
     struct trash_span span = {.versions = p, .count = 1, .n = n};
     int rc = trash_read(store, volume_id, &span, record);
@@ -27,7 +27,7 @@ static int read_record(struct store *store, uint32_t volume_id, struct past *p, 
 }
 
 /* The size comes from the request, so no memory is taken before the disk says the same.  *record: malloc'd; NULL if it does not. */
-static int load_record(struct store *store, uint32_t volume_id, struct past *p, char **record)
+static int load_record(struct store *store, uint32_t volume_id, struct file_version *p, char **record)
 {
     uint8_t head[NEEDLE_HEADER_BYTES];
     struct needle_header h;
@@ -39,13 +39,13 @@ static int load_record(struct store *store, uint32_t volume_id, struct past *p, 
     needle_header_decode(head, &h);
     if (h.key != p->key || h.size != p->size)
         return 0;
-    *record = malloc(past_bytes(p));
-    return *record == NULL ? DFS_ENOMEM : read_record(store, volume_id, p, *record, past_bytes(p));
+    *record = malloc(file_version_bytes(p));
+    return *record == NULL ? DFS_ENOMEM : read_record(store, volume_id, p, *record, file_version_bytes(p));
 }
 
-static bool is_that_version(const struct past *p, const char *record, struct needle *n, struct bytes *data)
+static bool is_that_version(const struct file_version *p, const char *record, struct needle *n, struct bytes *data)
 {
-    return needle_decode(NEEDLE_V3, bytes_of(record, past_bytes(p)), n, data) == 0 && needle_verify(n, *data) == 0 &&
+    return needle_decode(NEEDLE_V3, bytes_of(record, file_version_bytes(p)), n, data) == 0 && needle_verify(n, *data) == 0 &&
            n->key == p->key && n->cookie == p->cookie && n->append_at_ns == p->written_ns;
 }
 
@@ -54,10 +54,10 @@ int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n
     const DfsPb__AtticRequest *q = c->request;
     struct bytes data;
     struct needle n;
-    struct past p;
+    struct file_version p;
     char *record;
 
-    if (q->rows.len != PAST_ROW_BYTES || past_decode(q->rows.data, &p) != 0 || p.key == 0)
+    if (q->rows.len != VERSION_ENTRY_BYTES || file_version_decode(q->rows.data, &p) != 0 || p.key == 0)
         return rpc_fail(c, DFS_EINVAL, "the request names no version");
     int rc = load_record(c->s->store, q->volume_id, &p, &record);
     if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))

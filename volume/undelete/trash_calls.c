@@ -24,11 +24,11 @@
 #define VACUUM_TRIES 40
 #define VACUUM_PAUSE_MS 500u
 
-static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows))
+static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows))
 {
     const DfsPb__AtticRequest *q = c->request;
-    struct past_list rows = {0};
-    int rc = past_each_row(bytes_in(q->rows), past_add, &rows);
+    struct version_list rows = {0};
+    int rc = file_version_each(bytes_in(q->rows), version_list_add, &rows);
 
     if (rc == 0)
         rc = use(c, q, &rows);
@@ -37,11 +37,11 @@ static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__Attic
 }
 
 /* NULL when the request names none, which means all. */
-static const struct past_list *named(struct past_list *rows)
+static const struct version_list *named(struct version_list *rows)
 {
     if (rows->count == 0)
         return NULL;
-    past_sort(rows);
+    version_list_sort(rows);
     return rows;
 }
 
@@ -135,19 +135,19 @@ static int run_return(struct rpc *c)
 struct page {
     struct rpc *call;
     size_t used;
-    uint8_t rows[PAGE_ROWS * PAST_ROW_BYTES];
+    uint8_t rows[PAGE_ROWS * VERSION_ENTRY_BYTES];
 };
 
-static int add_to_page(void *arg, const struct past *p)
+static int add_to_page(void *arg, const struct file_version *p)
 {
     struct page *page = arg;
 
-    past_encode(p, page->rows + page->used);
-    page->used = (page->used + PAST_ROW_BYTES) % sizeof page->rows;
+    file_version_encode(p, page->rows + page->used);
+    page->used = (page->used + VERSION_ENTRY_BYTES) % sizeof page->rows;
     return page->used == 0 ? send_data(page->call, page->rows, sizeof page->rows) : 0;
 }
 
-static int list(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
+static int list(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows)
 {
     struct trash_query query = {q->volume_id, q->time_ns, q->any_age, named(rows)};
     struct page page = {.call = c};
@@ -164,7 +164,7 @@ static int run_list(struct rpc *c)
     return with_rows(c, list);
 }
 
-static int read_records(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
+static int read_records(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows)
 {
     struct trash_span span = {rows->v, rows->count, q->offset, q->length};
     struct volume_info info;
@@ -265,7 +265,7 @@ static int purge_quarantined(struct store *store, uint32_t volume_id)
     return rc;
 }
 
-static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct past_list *rows)
+static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows)
 {
     int rc = purge_served(c, q->volume_id);
 

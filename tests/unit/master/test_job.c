@@ -59,7 +59,7 @@ static struct data_node *add_node(void)
     topology_node_up(&topology, n);
     n->reachable = true;
     n->reach = pair.addr;
-    n->last_beat_ms = loop_now_ms(pair.loop);
+    n->last_heartbeat_ms = loop_now_ms(pair.loop);
     return n;
 }
 
@@ -313,14 +313,14 @@ static void a_job_ends_when_its_server_is_gone(void **state)
     assert_int_equal(data_node_call(n, pair.loop, "/mute", &req.base,
                                     &volume_server_pb__delete_collection_response__descriptor, 0, on_answer, &t.job), 0);
     pair_until(&pair, &pair.messages, 1);
-    n->last_beat_ms = 0;
+    n->last_heartbeat_ms = 0;
     jobs_sweep(&jobs, 0);
     assert_int_equal(answered, 0); /* it is up */
     topology_node_down(&topology, n);
-    n->last_beat_ms = loop_now_ms(pair.loop);
+    n->last_heartbeat_ms = loop_now_ms(pair.loop);
     jobs_sweep(&jobs, PULSE_S);
     assert_int_equal(answered, 0); /* it may just restart */
-    n->last_beat_ms = loop_now_ms(pair.loop) - 1;
+    n->last_heartbeat_ms = loop_now_ms(pair.loop) - 1;
     jobs_sweep(&jobs, 0);
     assert_int_equal(answered, 1);
     assert_int_equal(answer, GRPC_CANCELLED);

@@ -12,12 +12,12 @@
 #include "net/sys/rand.h"
 
 #define LIMIT (1600ull << 20)
-#define NODES (3 * LAYOUT_LANES_SEEN)
+#define NODES (3 * LAYOUT_DISKS_SEEN)
 #define SEED 12
 
 static struct topology topology;
 static struct data_node *nodes[NODES];
-static const struct place_filter anywhere;
+static const struct placement_filter anywhere;
 
 static int setup(void **state)
 {
@@ -99,12 +99,12 @@ static void recount_nodes(void)
     assert_int_equal(topology.nodes_away, down);
 }
 
-static bool serves(const struct topo_volume *v, const struct place_filter *f)
+static bool serves(const struct topo_volume *v, const struct placement_filter *f)
 {
     bool there = false;
 
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        there |= place_filter_match(f, v->replicas[i].node);
+        there |= placement_filter_match(f, v->replicas[i].node);
     return there && volume_layout_why_not(&topology, v) == NULL;
 }
 
@@ -125,8 +125,9 @@ static int recount_layout(struct volume_layout *l, void *filter)
             const struct replica *r = &v->replicas[i];
 
             bytes += r->size_bytes;
-            assert_int_equal(r->lane != NULL, serves(v, &anywhere) && i < topo_volume_named(v));
-            assert_true(r->lane == NULL || (r->lane->volumes[r->lane_index] == v && r->lane->disk_id == r->disk_id));
+            assert_int_equal(r->disk_entry != NULL, serves(v, &anywhere) && i < topo_volume_named(v));
+            assert_true(r->disk_entry == NULL ||
+                        (r->disk_entry->volumes[r->entry_pos] == v && r->disk_entry->disk_id == r->disk_id));
         }
     }
     assert_int_equal(l->usage.disk_bytes, bytes);
@@ -145,8 +146,8 @@ static void sums_and_lanes_agree_with_a_recount(void **state)
 
     (void)state;
     for (int i = 0; i < 10000; i++) {
-        struct place_filter f = {bytes_str(centers[rand_below(4)]), bytes_str(racks[rand_below(4)]),
-                                 bytes_str(servers[rand_below(4)])};
+        struct placement_filter f = {bytes_str(centers[rand_below(4)]), bytes_str(racks[rand_below(4)]),
+                                     bytes_str(servers[rand_below(4)])};
 
         change_something();
         recount_nodes();
@@ -185,7 +186,7 @@ static void the_one_volume_with_room_is_found(void **state)
 
 static void places_that_are_asked_for_in_turn_each_spread_their_ids(void **state)
 {
-    const struct place_filter filters[] = {
+    const struct placement_filter filters[] = {
         anywhere, {.data_center = BYTES_LIT("d0")}, {.rack = BYTES_LIT("r0")}, {BYTES_LIT("d0"), BYTES_LIT("r0"), BYTES_NONE}};
     static const uint32_t each[] = {1, 2, 3, 6};
     uint32_t got[ARRAY_LEN(filters)][NODES] = {{0}};
@@ -197,7 +198,7 @@ static void places_that_are_asked_for_in_turn_each_spread_their_ids(void **state
             got[f][volume_layout_pick(l, &filters[f], 1, 1, 1)->id % NODES]++;
     for (uint32_t i = 0; i < NODES; i++)
         for (size_t f = 0; f < ARRAY_LEN(filters); f++)
-            assert_int_equal(got[f][i], place_filter_match(&filters[f], nodes[i]) ? each[f] : 0);
+            assert_int_equal(got[f][i], placement_filter_match(&filters[f], nodes[i]) ? each[f] : 0);
 }
 
 static void mark(struct topo_volume *v, void *arg)

@@ -150,11 +150,12 @@ static void check_mending(const struct world *w, unsigned members, int best)
 static bool check_growth(struct world *w, struct loop *loop, int best)
 {
     struct grower g = {.loop = loop, .topology = &w->topology};
-    struct data_node *chosen[GROWTH_COPIES_MAX];
+    struct data_node *chosen[GROWTH_REPLICAS_MAX];
     int digits = w->hosts_span_racks ? 100 : 10;
     char reason[600];
     uint32_t count;
-    bool placed = volume_growth_place(&g, w->rp, DISK_TYPE_HDD, &(struct place_filter){0}, chosen, &count, reason, sizeof reason) == 0;
+    bool placed =
+        volume_growth_place(&g, w->rp, DISK_TYPE_HDD, &(struct placement_filter){0}, chosen, &count, reason, sizeof reason) == 0;
 
     assert_int_equal(placed, best / 100 == (int)replica_placement_copies(w->rp));
     if (placed)

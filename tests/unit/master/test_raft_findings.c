@@ -15,11 +15,11 @@
 #define SAID_MAX 8192u
 
 /* A letter for each master: Leads, follows, Ahead a little, behind, down, stands by, cannot write. */
-static void make_view(struct group_view *v, const char *letters)
+static void make_view(struct raft_view *v, const char *letters)
 {
-    *v = (struct group_view){.role = GROUP_FOLLOWER, .since_s = 60};
+    *v = (struct raft_view){.role = MASTER_FOLLOWER, .since_s = 60};
     for (const char *c = letters; *c != '\0'; c++) {
-        struct group_member *m = &v->members[v->member_count++];
+        struct raft_member *m = &v->members[v->member_count++];
 
         snprintf(m->address, sizeof m->address, "m%u:9333.19333", v->member_count);
         m->raft_port = 29333;
@@ -39,7 +39,7 @@ static void note(void *arg, const char *text)
     snprintf((char *)arg + n, SAID_MAX - n, "%s\n", text);
 }
 
-static void expect(const struct group_view *v, const char *health, const char *words, const char *not_words)
+static void expect(const struct raft_view *v, const char *health, const char *words, const char *not_words)
 {
     char said[SAID_MAX] = "";
 
@@ -72,7 +72,7 @@ static void each_shape_of_a_group_has_its_advice(void **state)
         {"dfdAd", -1, "down", "restart m4:9333, the survivor", "remove"},
         {"ds", -1, "down", "restart m2:9333, the survivor", "remove"},
     };
-    struct group_view v;
+    struct raft_view v;
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -84,28 +84,28 @@ static void each_shape_of_a_group_has_its_advice(void **state)
 
 static void who_takes_no_part_advises_no_recovery(void **state)
 {
-    struct group_view v;
+    struct raft_view v;
 
     (void)state;
     make_view(&v, "fdd");
-    v.role = GROUP_HALTED;
+    v.role = MASTER_HALTED;
     snprintf(v.trouble, sizeof v.trouble, "superseded");
     expect(&v, "down", "superseded", "-recover");
 }
 
 static void a_notice_needs_an_operator(void **state)
 {
-    struct group_view v;
+    struct raft_view v;
 
     (void)state;
     make_view(&v, "Lff");
-    snprintf(v.notices[v.notice_count++], GROUP_TEXT_MAX, "another key");
+    snprintf(v.notices[v.notice_count++], RAFT_TEXT_MAX, "another key");
     expect(&v, "degraded", "another key", "down");
 }
 
 static void a_member_is_found_with_or_without_its_grpc_port(void **state)
 {
-    struct group_view v;
+    struct raft_view v;
 
     (void)state;
     make_view(&v, "Lff");

@@ -12,59 +12,59 @@
 
 #include "needle/check.h"
 
-/* steps: the leader that it was sent to, '-' recalled, 'H' answered here, and 'N', 'M', 'D' by enum errand_failure */
+/* steps: the leader that it was sent to, '-' recalled, 'H' answered here, and 'N', 'M', 'D' by enum relay_task_failure */
 struct noted {
-    struct errand errand;
+    struct relay_task relay_task;
     char steps[8];
 };
 
-static struct group_view view;
+static struct raft_view view;
 static struct relay *relay;
 
-static void note(struct errand *e, char step)
+static void note(struct relay_task *e, char step)
 {
-    struct noted *n = CONTAINER_OF(e, struct noted, errand);
+    struct noted *n = CONTAINER_OF(e, struct noted, relay_task);
 
     assert_true(strlen(n->steps) < sizeof n->steps - 1);
     n->steps[strlen(n->steps)] = step;
 }
 
-static int on_send(struct errand *e, uint32_t deadline_ms)
+static int on_send(struct relay_task *e, uint32_t deadline_ms)
 {
     assert_true(deadline_ms > 0);
     note(e, e->relay->leader[0]);
     return 0;
 }
 
-static void on_recall(struct errand *e)
+static void on_recall(struct relay_task *e)
 {
     note(e, '-');
 }
 
-static void on_here(struct errand *e)
+static void on_here(struct relay_task *e)
 {
     note(e, 'H');
 }
 
-static void on_fail(struct errand *e, enum errand_failure failure, const char *why)
+static void on_fail(struct relay_task *e, enum relay_task_failure failure, const char *why)
 {
-    assert_int_equal(strstr(why, "try again") == NULL, failure == ERRAND_IN_DOUBT);
+    assert_int_equal(strstr(why, "try again") == NULL, failure == RELAY_IN_DOUBT);
     note(e, "NMD"[failure]);
 }
 
-static void begin(struct noted *n, enum answered_by by, size_t bytes)
+static void begin(struct noted *n, enum handled_by by, size_t bytes)
 {
-    static const struct errand_ops ops = {on_send, on_recall, on_here, on_fail};
+    static const struct relay_task_ops ops = {on_send, on_recall, on_here, on_fail};
 
     memset(n->steps, 0, sizeof n->steps);
-    errand_begin(relay, &n->errand, &ops, by, bytes);
+    relay_task_begin(relay, &n->relay_task, &ops, by, bytes);
 }
 
 /* With the step of the loop that follows. */
 static void lead(const char *leader)
 {
     snprintf(view.leader, sizeof view.leader, "%s", leader);
-    view.role = strcmp(leader, "self") == 0 ? GROUP_LEADER : GROUP_FOLLOWER;
+    view.role = strcmp(leader, "self") == 0 ? MASTER_LEADER : MASTER_FOLLOWER;
     relay_leader_changed(relay);
     assert_true(loop_timer_pending(&relay->timer));
     relay->timer.fn(relay->timer.arg);
@@ -75,7 +75,7 @@ static int set_up(void **state)
     struct loop *loop;
 
     (void)state;
-    view = (struct group_view){.role = GROUP_FOLLOWER, .leader = "a", .leader_at.host = "127.0.0.1"};
+    view = (struct raft_view){.role = MASTER_FOLLOWER, .leader = "a", .leader_at.host = "127.0.0.1"};
     return loop_new("test", &loop) != 0 || relay_new(loop, &view, &relay) != 0;
 }
 
@@ -96,7 +96,7 @@ static void an_assign_follows_each_leader(void **state)
 
     (void)state;
     begin(&n, BY_LEADER, 10);
-    n.errand.until_ms = UINT64_MAX;
+    n.relay_task.until_ms = UINT64_MAX;
     lead("a");
     lead("");
     lead("b");
@@ -115,7 +115,7 @@ static void without_a_leader_only_lookups_are_answered_here(void **state)
     begin(&assign, BY_LEADER, 0);
     assert_string_equal(in_part.steps, "H");
     assert_int_equal(relay->count, 2);
-    unknown.errand.until_ms = assign.errand.until_ms = 1;
+    unknown.relay_task.until_ms = assign.relay_task.until_ms = 1;
     lead("");
     assert_string_equal(unknown.steps, "H");
     assert_string_equal(assign.steps, "N");
@@ -128,13 +128,13 @@ static void a_growth_is_sent_again_only_when_nothing_was_done(void **state)
     (void)state;
     begin(&refused, BY_LEADER_ONCE, 0);
     begin(&broken, BY_LEADER_ONCE, 0);
-    errand_setback(&refused.errand, true);
-    errand_setback(&broken.errand, false);
+    relay_task_retry(&refused.relay_task, true);
+    relay_task_retry(&broken.relay_task, false);
     lead("b");
     lead("c");
     assert_string_equal(broken.steps, "aD");
     assert_string_equal(refused.steps, "ab");
-    refused.errand.recall_ms = 1;
+    refused.relay_task.recall_ms = 1;
     lead("c");
     assert_string_equal(refused.steps, "ab-D");
 }
@@ -146,8 +146,8 @@ static void a_vacuum_waits_anew_after_each_leader_but_not_for_ever(void **state)
     (void)state;
     begin(&n, BY_LEADER_LONG, 0);
     for (char next[] = "b"; relay->count != 0; next[0]++) {
-        n.errand.until_ms = 1;
-        errand_setback(&n.errand, false);
+        n.relay_task.until_ms = 1;
+        relay_task_retry(&n.relay_task, false);
         lead(next);
     }
     assert_string_equal(n.steps, "abcdeN");
@@ -155,7 +155,7 @@ static void a_vacuum_waits_anew_after_each_leader_but_not_for_ever(void **state)
 
 static void errands_are_bounded_and_end_at_a_stop(void **state)
 {
-    static struct noted many[RELAY_ERRANDS_MAX];
+    static struct noted many[RELAY_TASKS_MAX];
     struct noted more;
 
     (void)state;

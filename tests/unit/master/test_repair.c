@@ -8,10 +8,10 @@
 
 #include <cmocka.h>
 
-#include "master/repair/census.h"
 #include "master/repair/condition.h"
-#include "master/repair/depots.h"
 #include "master/repair/history.h"
+#include "master/repair/repair_nodes.h"
+#include "master/repair/repair_stats.h"
 #include "needle/check.h"
 
 #define SERVERS 16u
@@ -38,25 +38,25 @@ static const struct reporter *listener(void)
  * vacuum, with as many files or with more. */
 static const struct condition *volume_of(const char *letters)
 {
-    static struct copy_report reports[SERVERS];
+    static struct replica_report reports[SERVERS];
     static struct replica replicas[SERVERS];
     static struct condition v;
 
-    v.survey = (struct survey){.set = {.generation = GENERATION, .replication = 1}, .wanted = 2};
-    v.survey.set.flags = strchr(letters, 'W') != NULL ? SET_IS_LOOSE : 0;
+    v.set_view = (struct set_view){.set = {.generation = GENERATION, .replication = 1}, .wanted = 2};
+    v.set_view.set.flags = strchr(letters, 'W') != NULL ? SET_IS_UNMANAGED : 0;
     for (uint32_t i = 0; letters[i] != '\0'; i++) {
         char c = letters[i];
-        enum copy_role role = c < 'a' ? ROLE_FULL : ROLE_OUTSIDE;
+        enum replica_role role = c < 'a' ? ROLE_FULL : ROLE_OUTSIDE;
 
         nodes[i] = (struct data_node){0};
-        reports[i] = (struct copy_report){.generation = GENERATION + (c == 'n'), .corrupt = c == 'C'};
+        reports[i] = (struct replica_report){.generation = GENERATION + (c == 'n'), .corrupt = c == 'C'};
         reports[i].state = c == 'U' ? DFS_PB__COPY_STATE__COPY_UNCHECKED : DFS_PB__COPY_STATE__COPY_SOUND;
         replicas[i] = (struct replica){.file_count = c == 'l' ? 11 : 10, .compact_revision = 1};
         if (c == 'b' || c == 'm')
             replicas[i] = (struct replica){.file_count = 15, .delete_count = c == 'b' ? 5 : 4};
-        v.survey.copies[v.survey.count++] = (struct surveyed_copy){
-            .role = role, .node = &nodes[i], .replica = &replicas[i], .report = &reports[i], .heard = c != 'G', .foreign = c == 'W'};
-        agreed_set_put(&v.survey.set, i + 1, role);
+        v.set_view.replicas[v.set_view.count++] = (struct replica_view){
+            .role = role, .node = &nodes[i], .replica = &replicas[i], .report = &reports[i], .heard = c != 'G', .legacy = c == 'W'};
+        set_record_put(&v.set_view.set, i + 1, role);
     }
     condition_judge(&v);
     return &v;
@@ -75,7 +75,7 @@ static void the_better_copy_never_goes(void **state)
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         const struct condition *v = volume_of(cases[i].copies);
 
-        if ((condition_is_checked(v) && condition_why_keep(v, &v->survey.copies[2]) == NULL) != cases[i].last_may_go)
+        if ((condition_is_checked(v) && condition_why_keep(v, &v->set_view.replicas[2]) == NULL) != cases[i].last_may_go)
             fail_msg("%s", cases[i].copies);
     }
 }
@@ -83,7 +83,7 @@ static void the_better_copy_never_goes(void **state)
 /* A letter a server: . is there, x has just gone, o went long ago.  Blanks part the racks. */
 static uint32_t mass_loss(const char *letters)
 {
-    struct depots ds = {0};
+    struct repair_nodes ds = {0};
     uint32_t rack = 0, went;
 
     for (const char *c = letters; *c != '\0'; c++) {
@@ -94,12 +94,12 @@ static uint32_t mass_loss(const char *letters)
             continue;
         snprintf(n->url, sizeof n->url, "s%u", ds.count);
         snprintf(n->rack, sizeof n->rack, "r%u", rack);
-        assert_non_null(depots_of(&ds, n));
-        n->depot->now.heard = *c == '.';
-        n->depot->went_ms = *c == 'x' ? 950 : *c == 'o' ? 800 : 0;
+        assert_non_null(repair_nodes_of(&ds, n));
+        n->repair_node->now.heard = *c == '.';
+        n->repair_node->went_ms = *c == 'x' ? 950 : *c == 'o' ? 800 : 0;
     }
-    went = depots_mass_loss(&ds, 1000, 100);
-    depots_release(&ds);
+    went = repair_nodes_mass_failure(&ds, 1000, 100);
+    repair_nodes_release(&ds);
     return went;
 }
 
@@ -118,35 +118,38 @@ static void the_brake_is_for_a_quarter_or_a_rack(void **state)
 static void a_copy_needs_a_slot_and_its_bytes_in_one_folder(void **state)
 {
     struct node_uuid folders[] = {{.room_bytes = 600}, {.room_bytes = 1000}};
-    struct depot d = {.node = &nodes[0]};
+    struct repair_node d = {.node = &nodes[0]};
 
     (void)state;
     nodes[0] = (struct data_node){.up = true, .keeps_sets = true, .max_volumes = 2, .uuids = folders, .uuid_count = 2,
                                   .disk_total_bytes = 9000, .disk_free_bytes = 1600};
-    assert_int_equal(depot_best_folder(&d, DISK_TYPE_HDD), 1);
-    assert_true(depot_has_room(&d, DISK_TYPE_HDD, 800));
-    assert_false(depot_has_room(&d, DISK_TYPE_HDD, 990));
+    assert_int_equal(repair_node_best_dir(&d, DISK_TYPE_HDD), 1);
+    assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, 800));
+    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 990));
     promises_add(&d.now.promised, DISK_TYPE_HDD, 800, 1);
-    assert_false(depot_has_room(&d, DISK_TYPE_HDD, 800));
-    assert_true(depot_has_room(&d, DISK_TYPE_HDD, 8));
+    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 800));
+    assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, 8));
     promises_add(&d.now.promised, DISK_TYPE_ANY, 0, 1);
-    assert_false(depot_has_room(&d, DISK_TYPE_HDD, 8));
+    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 8));
 }
 
 static void a_repair_is_told_in_sentences(void **state)
 {
-    struct census c = {.volumes = 40, .with = {[TRAIT_LACKING] = 12, [TRAIT_FILLING] = 2}, .bytes_per_s = 48u << 20,
-                       .left_bytes = 17ull << 30, .absent = {{{"10.0.0.7:8080", 12, 120, 0}}, 1}};
+    struct repair_stats c = {.volumes = 40,
+                             .with = {[TRAIT_UNDER_REPLICATED] = 12, [TRAIT_BACKFILLING] = 2},
+                             .bytes_per_s = 48u << 20,
+                             .left_bytes = 17ull << 30,
+                             .absent = {{{"10.0.0.7:8080", 12, 120, 0}}, 1}};
 
     (void)state;
-    census_words(&c, false, listener());
+    repair_stats_describe(&c, false, listener());
     assert_string_equal(said, "12 volumes have one copy less since 1970-01-01 00:02:00 UTC (8 min), when 10.0.0.7:8080 went.\n"
                               "Copies are being made again at 48.0 MB/s, about 6 min left.\nNothing is lost.\n");
-    assert_false(census_settled(&c) || census_needs_operator(&c));
+    assert_false(repair_stats_settled(&c) || repair_stats_needs_operator(&c));
     c.corrupt_records = 1;
-    census_words(&c, false, listener());
+    repair_stats_describe(&c, false, listener());
     assert_null(strstr(said, "Nothing is lost"));
-    assert_true(census_needs_operator(&c));
+    assert_true(repair_stats_needs_operator(&c));
 }
 
 static void a_loss_is_remembered_through_many_restarts(void **state)
@@ -154,12 +157,12 @@ static void a_loss_is_remembered_through_many_restarts(void **state)
     static struct history h;
 
     (void)state;
-    history_note(&h, 1, &(struct event){EVENT_FOLDER_LOST, "a:1", 0, 3, NULL});
+    history_note(&h, 1, &(struct event){EVENT_DIR_LOST, "a:1", 0, 3, NULL});
     for (uint32_t i = 0; i < HISTORY_LINES_MAX + 2; i++)
         history_note(&h, 2, &(struct event){EVENT_BACK, "b:1", 0, 0, NULL});
     for (uint32_t i = 0; i < 1000; i++)
         history_note(&h, 60 + i, &(struct event){EVENT_MADE, "c:1", 7 + i, 1, NULL});
-    history_words(&h, listener());
+    history_describe(&h, listener());
     assert_int_equal(h.count, HISTORY_LINES_MAX);
     assert_ptr_equal(strstr(said, "1970-01-01 00:00:01 UTC: a:1 lost a folder with 3 copies.\n"), said);
     assert_non_null(strstr(said, "00:01:00 UTC, within 16 min: c:1 made 1000 missing copies again (first volume 7).\n"));

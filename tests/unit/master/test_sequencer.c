@@ -110,7 +110,7 @@ static void keys_seen_at_servers_are_left_out(void **state)
 {
     struct lone_master *r = *state;
 
-    uint64_t next = 5000001 + CAUTION_KEY_SKIP, before = take(r, 1);
+    uint64_t next = 5000001 + MARGIN_KEY_SKIP, before = take(r, 1);
 
     sequencer_saw_key(r->seq, 5000000);
     assert_true(sequencer_key_overtaken(r->seq, before));
@@ -319,7 +319,7 @@ static void after_a_damage_nothing_is_repeated(void **state)
             put_bytes(path, text, zeros ? n : cut);
             rig_open(r);
             key = take(r, 1);
-            assert_true(key > CAUTION_KEY_SKIP); /* ids of before may be on their way to empty volumes */
+            assert_true(key > MARGIN_KEY_SKIP); /* ids of before may be on their way to empty volumes */
             if (!first) /* also those of after the damage before this one */
                 assert_true(key >= least);
             first = false;
@@ -334,14 +334,14 @@ static void after_a_damage_nothing_is_repeated(void **state)
     rig_open(r);
     /* What servers report, late and after a restart too, is passed by far. */
     sequencer_saw_volume(r->seq, 3000);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + MARGIN_VOLUME_SKIP);
     assert_int_equal(lone_master_written(r), 0);
     lone_master_close(r);
     rig_open(r);
     sequencer_saw_volume(r->seq, 3900);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 3000 + MARGIN_VOLUME_SKIP);
     sequencer_saw_volume(r->seq, 5000);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 5000 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 5000 + MARGIN_VOLUME_SKIP);
     free(path);
     free(kept);
     free(raft);
@@ -491,8 +491,8 @@ static void a_lost_state_is_like_a_damaged_one(void **state)
     lone_master_close(r);
     unlink(path);
     rig_open(r);
-    assert_true(take(r, 1) > greatest + CAUTION_KEY_SKIP);
-    assert_true(next_volume(r) > CAUTION_VOLUME_SKIP);
+    assert_true(take(r, 1) > greatest + MARGIN_KEY_SKIP);
+    assert_true(next_volume(r) > MARGIN_VOLUME_SKIP);
     assert_true(sequencer_servers(r->seq) > 1000);
     free(path);
 }
@@ -543,17 +543,17 @@ static void doubt_leaves_all_numbers_behind(void **state)
 
     assert_int_equal(next_volume(r), 1);
     sequencer_doubt(r->seq, 40);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + MARGIN_VOLUME_SKIP);
     assert_true(sequencer_key_overtaken(r->seq, key)); /* who has not told anybody of it takes another */
     again = take(r, 1);
-    assert_true(again > key + CAUTION_KEY_SKIP);
+    assert_true(again > key + MARGIN_KEY_SKIP);
     assert_false(sequencer_key_overtaken(r->seq, again));
     sequencer_doubt(r->seq, 0); /* nothing new */
     sequencer_doubt(r->seq, 41);
-    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + MARGIN_VOLUME_SKIP);
     sequencer_doubt(r->seq, UINT32_MAX); /* nobody was ever there */
-    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + CAUTION_VOLUME_SKIP);
-    assert_int_equal(next_volume(r), 41 + CAUTION_VOLUME_SKIP);
+    assert_int_equal(sequencer_max_volume_id(r->seq), 40 + MARGIN_VOLUME_SKIP);
+    assert_int_equal(next_volume(r), 41 + MARGIN_VOLUME_SKIP);
 }
 
 static void a_follower_hands_out_nothing_and_remembers(void **state)

@@ -14,7 +14,7 @@
 
 #define COPIES 4u
 #define GENERATION 5u
-#define STRICT (SET_IS_TOLD | SET_WAS_STRICT)
+#define STRICT     (SET_IS_PUBLISHED | SET_WAS_MANAGED)
 
 /* A copy is a word: its role (Full, fIlling, Awaited, Outside), then any of
  *   ?  its server is away       !  and no lease covers it     w  foreign            -  no heartbeat names it
@@ -24,36 +24,40 @@
  *   h  its disk hangs or hung
  *   R  it is back from a stop        u  unchecked   f  filled   s  resigned   b  broken   a  absent   d  deleted   c  COPY_BROUGHT */
 static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhw-+r#<>0ufsbadc";
-static struct survey s;
+static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
 static struct data_node nodes[COPIES];
 static struct replica replicas[COPIES], listed[COPIES];
-static struct copy_report reports[COPIES];
+static struct replica_report reports[COPIES];
 
-static void add_copy(const char *word)
+static void add_replica(const char *word)
 {
     uint32_t i = s.count++;
-    struct surveyed_copy *c = &s.copies[i];
+    struct replica_view *c = &s.replicas[i];
     const char *state = strpbrk(word, states);
 
-    reports[i] = (struct copy_report){0};
-    *c = (struct surveyed_copy){.place = i + 1, .role = (unsigned)(strchr(roles, word[0]) - roles), .report = &reports[i],
-                                .forfeit = strpbrk(word, "!zg"), .stopped = strpbrk(word, "zg"),
-                                .folder_gone = strchr(word, 'g'), .heard = strpbrk(word, "?!zg") == NULL};
-    agreed_set_put(&s.set, c->place, c->role);
+    reports[i] = (struct replica_report){0};
+    *c = (struct replica_view){.location = i + 1,
+                               .role = (unsigned)(strchr(roles, word[0]) - roles),
+                               .report = &reports[i],
+                               .fenced = strpbrk(word, "!zg"),
+                               .stopped = strpbrk(word, "zg"),
+                               .dir_gone = strchr(word, 'g'),
+                               .heard = strpbrk(word, "?!zg") == NULL};
+    set_record_put(&s.set, c->location, c->role);
     if (!c->heard)
         return;
     c->node = &nodes[i];
     c->settled = true;
-    c->foreign = strchr(word, 'w');
+    c->legacy = strchr(word, 'w');
     c->missing = strchr(word, '-');
     c->brought = strpbrk(word, "+c");
     replicas[i] = (struct replica){.node = c->node, .delete_count = strchr(word, '#') != NULL};
     c->replica = c->missing ? NULL : &replicas[i];
     if (c->replica != NULL && (c->role == ROLE_FULL || !volume.by_set))
         listed[volume.replica_count++] = replicas[i];
-    if (c->foreign)
+    if (c->legacy)
         return;
     c->reported = true;
     c->reports_needs_out = strchr(word, 'o') == NULL;
@@ -63,23 +67,24 @@ static void add_copy(const char *word)
     reports[i].stalled = strchr(word, 'h');
     c->retiring = strchr(word, 'r');
     reports[i].state = state != NULL ? (unsigned)(strchr(states, *state) - states) : 0;
-    if ((s.set.flags & SET_IS_TOLD) && strchr(word, '0') == NULL)
+    if ((s.set.flags & SET_IS_PUBLISHED) && strchr(word, '0') == NULL)
         reports[i].generation = GENERATION - (strchr(word, '<') != NULL);
     reports[i].generation += strchr(word, '>') != NULL;
 }
 
 /* flags 0: there is no set. */
-static void survey(uint8_t wanted, uint8_t flags, const char *words)
+static void set_view(uint8_t wanted, uint8_t flags, const char *words)
 {
     char word[8];
 
     layout.placement.same_rack = (uint8_t)(wanted - 1);
-    volume = (struct topo_volume){.layout = &layout, .replicas = listed, .by_set = flags & (SET_WAS_STRICT | SET_IS_DELETED)};
-    s = (struct survey){.volume = &volume, .wanted = wanted, .replication = layout.placement.same_rack};
-    s.set = (struct agreed_set){.volume_id = 1, .generation = flags != 0 ? GENERATION : 0, .replication = s.replication, .flags = flags};
+    volume = (struct topo_volume){.layout = &layout, .replicas = listed, .by_set = flags & (SET_WAS_MANAGED | SET_IS_DELETED)};
+    s = (struct set_view){.volume = &volume, .wanted = wanted, .replication = layout.placement.same_rack};
+    s.set = (struct set_record){
+        .volume_id = 1, .generation = flags != 0 ? GENERATION : 0, .replication = s.replication, .flags = flags};
     for (int n = 0; sscanf(words, "%7s%n", word, &n) == 1; words += n)
-        add_copy(word);
-    volume.inside_count = (uint8_t)min_u64(volume.replica_count, flags & SET_IS_LOOSE ? wanted : COPIES);
+        add_replica(word);
+    volume.inside_count = (uint8_t)min_u64(volume.replica_count, flags & SET_IS_UNMANAGED ? wanted : COPIES);
 }
 
 static void by_the_table(void **state)
@@ -89,50 +94,107 @@ static void by_the_table(void **state)
         const char *copies;
         const char *then; /* the roles and the kind; or "=" and the orders: Resign, Set aside, Drop, Tell */
     } rows[] = {
-        {2, 0, "O O", "FF strict"}, {2, 0, "O", "F loose"}, {2, 0, "O Ow", "FF loose"}, {2, 0, "O O O", "FFO strict"},
-        {1, 0, "O O", "FF loose"}, {2, 0, "O O>", "=.T"},
-        {2, STRICT, "F F?", "=.."}, {2, STRICT, "F F!", "FA strict"}, {2, STRICT, "F? F!", "=.."}, {2, STRICT, "Fa- F!", "=.."},
-        {2, STRICT, "F Fs", "FA strict"}, {2, STRICT, "F Fs<", "=.."}, {2, STRICT, "F Fb", "FO strict"},
-        {2, STRICT, "Fs Fs", "FF strict"}, {2, STRICT, "Fs F!", "=.."}, {2, STRICT, "F A<", "FI strict"}, {2, STRICT, "F! A<", "=.."},
-        {2, STRICT, "F If", "FF strict"}, {2, STRICT, "F If<", "=.."}, {2, STRICT, "F F A!", "FFO strict"},
-        {2, STRICT, "F Fz", "=.."}, {3, STRICT, "F Fz Fz", "=..."}, {3, STRICT, "F Fz Az", "=..."}, {2, STRICT, "Fz Fz", "=.."},
-        {2, STRICT, "FD Fz", "FA strict"}, {2, STRICT, "FD< Fz", "=.."}, {2, STRICT, "Fu Fz", "FA strict"},
-        {3, STRICT, "F Fo Fz", "FFA strict"}, {3, STRICT, "F F! Fz", "FAF strict"}, {2, STRICT, "F Fg", "FA strict"},
-        {2, STRICT, "F F Fz", "FFO strict"}, {3, STRICT, "F Fz A<", "FAI strict"}, {2, STRICT, "F Fz Iz", "FFA strict"},
-        {2, STRICT, "Fb Fz", "=.."}, {2, STRICT, "Fd- Fz", "=.."}, {2, STRICT, "Fde- Fz", "FA strict"}, {2, STRICT, "Fe- Fz", "=.."},
-        {3, STRICT | SET_IS_UNSURE, "F Fg Fg", "FFF strict"}, {3, STRICT | SET_IS_UNSURE, "F Fg Fz", "=..."},
-        {2, STRICT | SET_IS_UNSURE, "Fg Fg", "=.."}, {2, STRICT, "F FR", "FF strict"}, {2, STRICT, "F FRu", "=.."},
+        {2, 0, "O O", "FF strict"},
+        {2, 0, "O", "F loose"},
+        {2, 0, "O Ow", "FF loose"},
+        {2, 0, "O O O", "FFO strict"},
+        {1, 0, "O O", "FF loose"},
+        {2, 0, "O O>", "=.T"},
+        {2, STRICT, "F F?", "=.."},
+        {2, STRICT, "F F!", "FA strict"},
+        {2, STRICT, "F? F!", "=.."},
+        {2, STRICT, "Fa- F!", "=.."},
+        {2, STRICT, "F Fs", "FA strict"},
+        {2, STRICT, "F Fs<", "=.."},
+        {2, STRICT, "F Fb", "FO strict"},
+        {2, STRICT, "Fs Fs", "FF strict"},
+        {2, STRICT, "Fs F!", "=.."},
+        {2, STRICT, "F A<", "FI strict"},
+        {2, STRICT, "F! A<", "=.."},
+        {2, STRICT, "F If", "FF strict"},
+        {2, STRICT, "F If<", "=.."},
+        {2, STRICT, "F F A!", "FFO strict"},
+        {2, STRICT, "F Fz", "=.."},
+        {3, STRICT, "F Fz Fz", "=..."},
+        {3, STRICT, "F Fz Az", "=..."},
+        {2, STRICT, "Fz Fz", "=.."},
+        {2, STRICT, "FD Fz", "FA strict"},
+        {2, STRICT, "FD< Fz", "=.."},
+        {2, STRICT, "Fu Fz", "FA strict"},
+        {3, STRICT, "F Fo Fz", "FFA strict"},
+        {3, STRICT, "F F! Fz", "FAF strict"},
+        {2, STRICT, "F Fg", "FA strict"},
+        {2, STRICT, "F F Fz", "FFO strict"},
+        {3, STRICT, "F Fz A<", "FAI strict"},
+        {2, STRICT, "F Fz Iz", "FFA strict"},
+        {2, STRICT, "Fb Fz", "=.."},
+        {2, STRICT, "Fd- Fz", "=.."},
+        {2, STRICT, "Fde- Fz", "FA strict"},
+        {2, STRICT, "Fe- Fz", "=.."},
+        {3, STRICT | SET_IS_UNCONFIRMED, "F Fg Fg", "FFF strict"},
+        {3, STRICT | SET_IS_UNCONFIRMED, "F Fg Fz", "=..."},
+        {2, STRICT | SET_IS_UNCONFIRMED, "Fg Fg", "=.."},
+        {2, STRICT, "F FR", "FF strict"},
+        {2, STRICT, "F FRu", "=.."},
         {2, STRICT, "F FR<", "=.."},
-        {2, STRICT, "F Fbh", "FA strict"}, {2, STRICT, "F Abh", "=.."}, {2, STRICT, "F Ab", "FO strict"},
-        {2, STRICT, "F F Abh", "FFO strict"}, {2, STRICT, "Fbh Fbh", "=.."}, {2, STRICT, "Fsh Fbh", "FF strict"},
-        {2, STRICT, "Fsh Fz", "FF strict"}, {2, STRICT, "Fs Fbh", "=.."},
-        {2, STRICT, "F F Fr", "=..R"}, {2, STRICT, "F F? Fr", "=..."}, {2, STRICT, "F Fr Fr", "=..."},
-        {2, STRICT, "F F Or", "=..S"}, {2, STRICT, "F! F! Or", "=..."}, {1, STRICT, "Frs F", "OF loose"},
-        {2, STRICT, "F Fd-", "FO strict"}, {2, STRICT, "Fd- Fd-", "OO deleted"}, {2, STRICT, "Fd- F!", "=.."},
-        {1, SET_IS_LOOSE, "F Oc", "FI strict"}, {1, STRICT, "Fd- I+", "OF strict"}, {1, STRICT, "Fd- I-", "OI deleted"},
-        {1, SET_IS_LOOSE, "F-", "=."}, {1, SET_IS_LOOSE, "F- O", "OF loose"}, {1, STRICT | SET_IS_LOOSE, "F- O<", "=.."},
-        {2, STRICT, "F Fw I", "FFO loose"}, {2, STRICT, "F Aw", "FA loose"}, {2, STRICT, "F Aw#", "=.."},
-        {2, STRICT | SET_IS_LOOSE, "F Aw", "FF loose"}, {2, STRICT | SET_IS_LOOSE, "F Aw#", "FA strict"},
-        {2, STRICT | SET_IS_LOOSE, "Fw F! Oc", "FOF loose"}, {2, SET_IS_TOLD | SET_IS_LOOSE, "Fw F F", "FFF loose"},
-        {3, STRICT | SET_IS_LOOSE, "F F! F! Oc", "FFFF loose"}, {2, STRICT | SET_IS_LOOSE, "F F! Oc", "FAI strict"},
-        {2, STRICT | SET_IS_LOOSE, "Fw F F", "FFO loose"}, {2, STRICT | SET_IS_LOOSE, "Fw F Fc", "=..."},
-        {2, STRICT | SET_IS_LOOSE, "Fw Fb Oc", "FOF loose"}, {2, STRICT | SET_IS_LOOSE, "Fw Fb F", "=..."},
-        {2, STRICT | SET_IS_LOOSE, "Fw- A!", "=.."}, {1, SET_IS_LOOSE, "Fw-", "O deleted"},
-        {2, STRICT | SET_IS_UNSURE, "F F!", "=.."}, {2, STRICT | SET_IS_UNSURE, "F F>", "=.T"},
-        {2, STRICT | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."}, {2, STRICT | SET_IS_DELETED, "O0", "F loose"},
+        {2, STRICT, "F Fbh", "FA strict"},
+        {2, STRICT, "F Abh", "=.."},
+        {2, STRICT, "F Ab", "FO strict"},
+        {2, STRICT, "F F Abh", "FFO strict"},
+        {2, STRICT, "Fbh Fbh", "=.."},
+        {2, STRICT, "Fsh Fbh", "FF strict"},
+        {2, STRICT, "Fsh Fz", "FF strict"},
+        {2, STRICT, "Fs Fbh", "=.."},
+        {2, STRICT, "F F Fr", "=..R"},
+        {2, STRICT, "F F? Fr", "=..."},
+        {2, STRICT, "F Fr Fr", "=..."},
+        {2, STRICT, "F F Or", "=..S"},
+        {2, STRICT, "F! F! Or", "=..."},
+        {1, STRICT, "Frs F", "OF loose"},
+        {2, STRICT, "F Fd-", "FO strict"},
+        {2, STRICT, "Fd- Fd-", "OO deleted"},
+        {2, STRICT, "Fd- F!", "=.."},
+        {1, SET_IS_UNMANAGED, "F Oc", "FI strict"},
+        {1, STRICT, "Fd- I+", "OF strict"},
+        {1, STRICT, "Fd- I-", "OI deleted"},
+        {1, SET_IS_UNMANAGED, "F-", "=."},
+        {1, SET_IS_UNMANAGED, "F- O", "OF loose"},
+        {1, STRICT | SET_IS_UNMANAGED, "F- O<", "=.."},
+        {2, STRICT, "F Fw I", "FFO loose"},
+        {2, STRICT, "F Aw", "FA loose"},
+        {2, STRICT, "F Aw#", "=.."},
+        {2, STRICT | SET_IS_UNMANAGED, "F Aw", "FF loose"},
+        {2, STRICT | SET_IS_UNMANAGED, "F Aw#", "FA strict"},
+        {2, STRICT | SET_IS_UNMANAGED, "Fw F! Oc", "FOF loose"},
+        {2, SET_IS_PUBLISHED | SET_IS_UNMANAGED, "Fw F F", "FFF loose"},
+        {3, STRICT | SET_IS_UNMANAGED, "F F! F! Oc", "FFFF loose"},
+        {2, STRICT | SET_IS_UNMANAGED, "F F! Oc", "FAI strict"},
+        {2, STRICT | SET_IS_UNMANAGED, "Fw F F", "FFO loose"},
+        {2, STRICT | SET_IS_UNMANAGED, "Fw F Fc", "=..."},
+        {2, STRICT | SET_IS_UNMANAGED, "Fw Fb Oc", "FOF loose"},
+        {2, STRICT | SET_IS_UNMANAGED, "Fw Fb F", "=..."},
+        {2, STRICT | SET_IS_UNMANAGED, "Fw- A!", "=.."},
+        {1, SET_IS_UNMANAGED, "Fw-", "O deleted"},
+        {2, STRICT | SET_IS_UNCONFIRMED, "F F!", "=.."},
+        {2, STRICT | SET_IS_UNCONFIRMED, "F F>", "=.T"},
+        {2, STRICT | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."},
+        {2, STRICT | SET_IS_DELETED, "O0", "F loose"},
     };
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char letters[COPIES + 1] = "", got[32];
-        struct verdict v;
+        struct decision v;
 
-        survey(rows[i].wanted, rows[i].flags, rows[i].copies);
+        set_view(rows[i].wanted, rows[i].flags, rows[i].copies);
         rules_judge(&s, &v);
         for (uint32_t k = 0; k < s.count; k++)
-            letters[k] = *(v.changes ? &roles[agreed_set_role(&v.set, k + 1)] : &".RSDT"[v.orders[k]]);
+            letters[k] = *(v.changes ? &roles[set_record_role(&v.set, k + 1)] : &".RSDT"[v.orders[k]]);
         snprintf(got, sizeof got, "%s%s%s", v.changes ? "" : "=", letters,
-                 !v.changes ? "" : v.set.flags & SET_IS_DELETED ? " deleted" : v.set.flags & SET_IS_LOOSE ? " loose" : " strict");
+                 !v.changes                       ? ""
+                 : v.set.flags & SET_IS_DELETED   ? " deleted"
+                 : v.set.flags & SET_IS_UNMANAGED ? " loose"
+                                                  : " strict");
         if (strcmp(got, rows[i].then) != 0)
             fail_msg("row %zu, '%s': %s, not %s", i, rows[i].copies, got, rows[i].then);
     }
@@ -140,12 +202,12 @@ static void by_the_table(void **state)
 
 static void a_joiner_of_a_short_set_is_listed(void **state)
 {
-    struct verdict v;
+    struct decision v;
 
     (void)state;
-    survey(3, STRICT | SET_IS_LOOSE, "F! F! F Oc");
+    set_view(3, STRICT | SET_IS_UNMANAGED, "F! F! F Oc");
     rules_judge(&s, &v);
-    assert_true(v.changes && v.set.count == 4 && v.set.members[0].place == 3 && v.set.members[1].place == 4);
+    assert_true(v.changes && v.set.count == 4 && v.set.members[0].location == 3 && v.set.members[1].location == 4);
 }
 
 static void a_new_copy_settles_who_is_listed(void **state)
@@ -157,25 +219,25 @@ static void a_new_copy_settles_who_is_listed(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char order[COPIES + 1] = "";
-        struct verdict v;
+        struct decision v;
 
-        survey(3, SET_IS_LOOSE | SET_IS_TOLD, rows[i].copies);
+        set_view(3, SET_IS_UNMANAGED | SET_IS_PUBLISHED, rows[i].copies);
         rules_judge(&s, &v);
         for (uint32_t k = 0; k < v.set.count; k++)
-            order[k] = (char)('0' + v.set.members[k].place);
+            order[k] = (char)('0' + v.set.members[k].location);
         assert_string_equal(order, rows[i].order);
-        assert_true(v.set.flags & SET_WAS_STRICT);
+        assert_true(v.set.flags & SET_WAS_MANAGED);
     }
 }
 
 static void a_copy_without_a_source_settles_nothing(void **state)
 {
-    struct verdict v;
+    struct decision v;
 
     (void)state;
-    survey(2, SET_IS_LOOSE | SET_IS_TOLD, "F! F! O+");
+    set_view(2, SET_IS_UNMANAGED | SET_IS_PUBLISHED, "F! F! O+");
     rules_judge(&s, &v);
-    assert_false(v.set.flags & SET_WAS_STRICT);
+    assert_false(v.set.flags & SET_WAS_MANAGED);
 }
 
 static uint32_t below(uint32_t n)
@@ -187,8 +249,8 @@ static uint32_t below(uint32_t n)
 
 static bool random_survey(void)
 {
-    static const uint8_t kinds[] = {0, SET_IS_LOOSE, SET_IS_LOOSE | SET_IS_TOLD, SET_IS_LOOSE | STRICT, STRICT, STRICT,
-                                    STRICT | SET_IS_UNSURE, STRICT | SET_IS_DELETED};
+    static const uint8_t kinds[] = {0,      SET_IS_UNMANAGED, SET_IS_UNMANAGED | SET_IS_PUBLISHED, SET_IS_UNMANAGED | STRICT,
+                                    STRICT, STRICT,           STRICT | SET_IS_UNCONFIRMED,         STRICT | SET_IS_DELETED};
     char words[COPIES * 5 + 1] = "", *at = words;
     uint32_t members = below(COPIES + 1), count = members + below(COPIES + 1 - members);
 
@@ -198,23 +260,24 @@ static bool random_survey(void)
             *at++ = marks[below(sizeof marks - 1)];
         *at++ = ' ';
     }
-    survey((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
-    return agreed_set_is_sound(&s.set);
+    set_view((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
+    return set_record_is_valid(&s.set);
 }
 
-static bool a_full_member_is_left(const struct verdict *v)
+static bool a_full_member_is_left(const struct decision *v)
 {
-    SURVEY_EACH(c, &s)
-        if (c->role == ROLE_FULL && c->replica != NULL && v->orders[c - s.copies] == DFS_PB__ORDER_KIND__ORDER_NONE)
+    FOREACH_REPLICA (c, &s)
+        if (c->role == ROLE_FULL && c->replica != NULL && v->orders[c - s.replicas] == DFS_PB__ORDER_KIND__ORDER_NONE)
             return true;
     return false;
 }
 
 static void whatever_servers_say(void **state)
 {
-    static int (*const asked[])(const struct survey *, uint32_t, struct verdict *) = {rules_fill, rules_retire, rules_give_up, rules_accept};
+    static int (*const asked[])(const struct set_view *, uint32_t, struct decision *) = {rules_backfill, rules_retire, rules_abandon,
+                                                                                        rules_accept};
     uint32_t changes = 0;
-    struct verdict v;
+    struct decision v;
 
     (void)state;
     for (uint32_t round = 0; round < 300000; round++) {
@@ -228,7 +291,7 @@ static void whatever_servers_say(void **state)
         assert_true(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_SET_ASIDE, s.count) == NULL || a_full_member_is_left(&v));
         for (size_t i = 0; i < ARRAY_LEN(asked); i++)
             if (asked[i](&s, 1 + below(COPIES + 1), &v) == 0 && v.changes)
-                assert_true(agreed_set_count(&v.set, ROLE_FULL) > 0 && v.set.generation > GENERATION);
+                assert_true(set_record_count(&v.set, ROLE_FULL) > 0 && v.set.generation > GENERATION);
     }
     assert_true(changes > 30000);
 }

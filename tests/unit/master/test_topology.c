@@ -69,7 +69,7 @@ static struct volume_layout *layout(const char *collection, const char *rp)
 
 static struct topo_volume *pick(struct volume_layout *l, uint64_t now_ms)
 {
-    struct place_filter f = {0};
+    struct placement_filter f = {0};
 
     return volume_layout_pick(l, &f, 1, 0, now_ms);
 }
@@ -105,13 +105,13 @@ static void a_full_beat_replaces_the_list(void **state)
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
 
     (void)state;
-    a->beat_seq = 1;
+    a->heartbeat_seq = 1;
     for (uint32_t id = 1; id <= 5; id++)
         assert_int_equal(report(a, id, "c", "000", 8, false), 0);
-    a->beat_seq = 2;
+    a->heartbeat_seq = 2;
     assert_int_equal(report(a, 2, "c", "000", 8, false), 0);
     assert_int_equal(report(a, 9, "c", "000", 8, false), 0);
-    topology_full_beat_done(&topology, a);
+    topology_full_heartbeat_done(&topology, a);
     assert_int_equal(a->volume_count, 2);
     assert_int_equal(topology.volume_count, 2);
     assert_non_null(topology_find(&topology, 2));
@@ -123,7 +123,7 @@ static void a_full_beat_replaces_the_list(void **state)
 static void who_came_first_keeps_the_number(void **state)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
-    char text[REFUSED_COPY_TEXT_MAX];
+    char text[REJECTED_REPLICA_TEXT_MAX];
 
     (void)state;
     assert_int_equal(report(a, 7, "ours", "000", 8, false), 0);
@@ -131,8 +131,8 @@ static void who_came_first_keeps_the_number(void **state)
     assert_int_equal(report(b, 7, "ours", "001", 8, false), DFS_EEXIST);
     assert_int_equal(report(b, 8, "theirs", "000", 8, false), 0);
     assert_int_equal(topology_find(&topology, 7)->replica_count, 1);
-    assert_int_equal(b->refused.count, 1);
-    refused_copy_text(&b->refused.v[0], text);
+    assert_int_equal(b->rejected.count, 1);
+    rejected_replica_text(&b->rejected.v[0], text);
     assert_non_null(strstr(text, "volume 7 "));
     topology_node_down(&topology, a); /* away is not gone */
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), DFS_EEXIST);
@@ -145,7 +145,7 @@ static void who_came_first_keeps_the_number(void **state)
     assert_int_equal(report(a, 7, "ours", "000", 8, false), 0);
     topology_forget(&topology, a, 7); /* this is */
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), 0);
-    assert_int_equal(b->refused.count, 0);
+    assert_int_equal(b->rejected.count, 0);
     assert_ptr_equal(topology_find(&topology, 7)->replicas[0].node, b);
 }
 
@@ -154,13 +154,13 @@ static void a_member_is_believed_before_a_stranger(void **state)
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
 
     (void)state;
-    a->standing = STANDING_MEMBER;
-    b->standing = STANDING_STRANGER;
+    a->membership = MEMBERSHIP_MEMBER;
+    b->membership = MEMBERSHIP_PENDING;
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), 0);
     assert_int_equal(report(a, 7, "ours", "000", 8, false), 0);
     assert_ptr_equal(topology_find(&topology, 7)->replicas[0].node, a);
     assert_string_equal(topology_find(&topology, 7)->layout->collection, "ours");
-    assert_int_equal(b->refused.count, 1);
+    assert_int_equal(b->rejected.count, 1);
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), DFS_EEXIST);
     /* Alike from outside, but one copy more than there should be. */
     assert_int_equal(report(b, 9, "", "000", 8, false), 0);
@@ -171,7 +171,7 @@ static void a_member_is_believed_before_a_stranger(void **state)
     assert_int_equal(report(b, 10, "", "001", 8, false), 0); /* a copy that was wanted */
     assert_int_equal(report(a, 10, "", "001", 8, false), 0);
     assert_int_equal(topology_find(&topology, 10)->replica_count, 2);
-    b->standing = STANDING_MEMBER; /* between members a volume may be on its way */
+    b->membership = MEMBERSHIP_MEMBER; /* between members a volume may be on its way */
     topology_forget(&topology, b, 9);
     assert_int_equal(report(b, 9, "", "000", 8, false), 0);
     assert_int_equal(topology_find(&topology, 9)->replica_count, 2);
@@ -322,7 +322,7 @@ static void one_location_is_sticky_for_a_run(void **state)
 static void what_was_handed_out_counts(void **state)
 {
     struct data_node *a = add_node("h", 1, "d", "r", 10);
-    struct place_filter f = {0};
+    struct placement_filter f = {0};
     struct volume_layout *l;
     struct topo_volume *v;
 
@@ -346,8 +346,8 @@ static void what_was_handed_out_counts(void **state)
 static void a_filter_is_kept_to(void **state)
 {
     struct data_node *a = add_node("h1", 1, "east", "r1", 10), *b = add_node("h2", 1, "west", "r2", 10);
-    struct place_filter east = {.data_center = BYTES_LIT("east")}, none = {.rack = BYTES_LIT("r9")};
-    struct place_filter node = {.data_node = BYTES_LIT("h2:1")};
+    struct placement_filter east = {.data_center = BYTES_LIT("east")}, none = {.rack = BYTES_LIT("r9")};
+    struct placement_filter node = {.data_node = BYTES_LIT("h2:1")};
 
     (void)state;
     assert_int_equal(report(a, 1, "", "000", 8, false), 0);
@@ -439,9 +439,9 @@ static void random_topologies_are_placed_exactly(void **state)
     (void)state;
     for (int round = 0; round < 10000; round++) {
         unsigned nodes = 1 + rand_below(9);
-        struct place_filter f = {0};
+        struct placement_filter f = {0};
         struct replica_placement rp;
-        struct data_node *out[GROWTH_COPIES_MAX];
+        struct data_node *out[GROWTH_REPLICAS_MAX];
         uint32_t count = 0;
         char reason[1024] = "";
         int rc;
@@ -483,8 +483,8 @@ static void two_servers_on_a_host_are_one_host(void **state)
     add_node("big", 2, "d", "r", 1000);
     add_node("small", 1, "d", "r", 2);
     for (int i = 0; i < 200; i++) {
-        struct data_node *out[GROWTH_COPIES_MAX];
-        struct place_filter f = {0};
+        struct data_node *out[GROWTH_REPLICAS_MAX];
+        struct placement_filter f = {0};
         uint32_t count;
         char reason[256];
 
@@ -498,7 +498,7 @@ static void volumes_are_spread_evenly_one_by_one(void **state)
 {
     static const char *const placements[] = {"000", "001", "010", "100"};
     struct grower g = {.loop = loop, .topology = &topology};
-    struct place_filter f = {0};
+    struct placement_filter f = {0};
 
     (void)state;
     for (size_t r = 0; r < ARRAY_LEN(placements); r++) {
@@ -516,7 +516,7 @@ static void volumes_are_spread_evenly_one_by_one(void **state)
         }
         assert_int_equal(replica_placement_parse(bytes_str(placements[r]), &rp), 0);
         for (int volume = 0; volume < 200; volume++) {
-            struct data_node *out[GROWTH_COPIES_MAX];
+            struct data_node *out[GROWTH_REPLICAS_MAX];
             uint32_t count, least = UINT32_MAX, most = 0;
             char reason[1024];
 
@@ -540,12 +540,12 @@ static void slots_fill_evenly(void **state)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct replica_placement rp = {0};
-    struct place_filter f = {0};
+    struct placement_filter f = {0};
     struct data_node *small = add_node("small", 1, "d", "r", 10), *big = add_node("big", 1, "d", "r", 100);
 
     (void)state;
     for (int volume = 0; volume < 55; volume++) {
-        struct data_node *out[GROWTH_COPIES_MAX];
+        struct data_node *out[GROWTH_REPLICAS_MAX];
         uint32_t count;
         char reason[1024];
 
@@ -560,9 +560,9 @@ static void a_silent_server_is_the_last_choice(void **state)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct replica_placement rp = {0};
-    struct place_filter f = {0};
+    struct placement_filter f = {0};
     struct data_node *silent = add_node("h1", 1, "d", "r", 100), *other = add_node("h2", 1, "d", "r", 2);
-    struct data_node *out[GROWTH_COPIES_MAX];
+    struct data_node *out[GROWTH_REPLICAS_MAX];
     uint64_t now_ms = loop_now_ms(loop);
     uint32_t count;
     char reason[1024];
@@ -600,9 +600,9 @@ static void volumes_that_fail_together_are_one_failure(void **state)
 static void a_refusal_says_what_was_looked_at(void **state)
 {
     struct grower g = {.loop = loop, .topology = &topology};
-    struct place_filter f = {.data_center = BYTES_LIT("d")};
+    struct placement_filter f = {.data_center = BYTES_LIT("d")};
     struct replica_placement rp = {.same_rack = 1};
-    struct data_node *out[GROWTH_COPIES_MAX], *tired;
+    struct data_node *out[GROWTH_REPLICAS_MAX], *tired;
     uint32_t count;
     char reason[1024];
 
@@ -624,13 +624,13 @@ static void a_volume_just_made_outlives_a_beat_from_before(void **state)
     struct volume_report r = {.id = 3, .version = 3, .size_bytes = 8, .fresh = true};
 
     (void)state;
-    a->beat_seq = 5;
+    a->heartbeat_seq = 5;
     assert_int_equal(topology_report(&topology, a, &r), 0);
-    a->beat_seq++;
-    topology_full_beat_done(&topology, a);
+    a->heartbeat_seq++;
+    topology_full_heartbeat_done(&topology, a);
     assert_non_null(topology_find(&topology, 3));
-    a->beat_seq++;
-    topology_full_beat_done(&topology, a);
+    a->heartbeat_seq++;
+    topology_full_heartbeat_done(&topology, a);
     assert_null(topology_find(&topology, 3));
 }
 
@@ -738,7 +738,7 @@ static void demand_is_spread_over_disks(void **state)
     assert_non_null(pick(l, 5000));
     assert_true(volume_layout_busy(l, 5000));
     assert_false(volume_layout_busy(l, 5000 + LAYOUT_BUSY_MS));
-    assert_non_null(volume_layout_pick(l, &(struct place_filter){0}, 1, LAYOUT_BUSY_BYTES, 9000)); /* one, but large */
+    assert_non_null(volume_layout_pick(l, &(struct placement_filter){0}, 1, LAYOUT_BUSY_BYTES, 9000)); /* one, but large */
     assert_true(volume_layout_busy(l, 9000));
     assert_int_equal(volume_growth_spread(&g, l), 2);
     for (int i = 0; i < 3; i++)

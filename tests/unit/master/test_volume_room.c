@@ -18,7 +18,7 @@
 
 static struct topology topology;
 static struct loop *loop;
-static const struct place_filter anywhere;
+static const struct placement_filter anywhere;
 
 static int setup(void **state)
 {
@@ -295,7 +295,7 @@ static void who_takes_a_full_one_takes_one_that_may_not_be(void **state)
 static void places_are_crowded_each_for_itself(void **state)
 {
     struct data_node *a = add_node(1, "r1"), *b = add_node(2, "r2");
-    struct place_filter r1 = {.rack = BYTES_LIT("r1")}, r2 = {.rack = BYTES_LIT("r2")}, r3 = {.rack = BYTES_LIT("r3")};
+    struct placement_filter r1 = {.rack = BYTES_LIT("r1")}, r2 = {.rack = BYTES_LIT("r2")}, r3 = {.rack = BYTES_LIT("r3")};
     struct volume_layout *l;
 
     (void)state;
@@ -346,7 +346,7 @@ static void hope_ends_where_nothing_can_be_placed(void **state)
 static void a_node_in_maintenance_gets_nothing_new(void **state)
 {
     struct grower g = {.loop = loop, .topology = &topology};
-    struct data_node *a = add_node(1, "r"), *b = add_node(2, "r"), *c = add_node(3, "r"), *out[GROWTH_COPIES_MAX];
+    struct data_node *a = add_node(1, "r"), *b = add_node(2, "r"), *c = add_node(3, "r"), *out[GROWTH_REPLICAS_MAX];
     struct volume_layout *l, *two;
     struct topo_volume *first;
     char reason[1024];

@@ -62,10 +62,10 @@ static int teardown(void **state)
 
 static bool admits(const char *text)
 {
-    struct mandate m;
+    struct fencing_token m;
     char why[256];
 
-    assert_int_equal(mandate_parse(bytes_str(text), &m), 0);
+    assert_int_equal(fencing_token_parse(bytes_str(text), &m), 0);
     int rc = fence_admit(fence, &m, "a call", why, sizeof why);
     fence_keep_term(fence);
     return rc == 0;
@@ -123,16 +123,16 @@ static void test_texts_of_mandates(void **state)
 {
     static const char *const bad[] = {"", OURS, OURS " ", OURS "  1", OURS " -1", OURS " 1x", OURS "11", "x" OURS " 1",
                                       OURS " 1152921504606846977", OURS " 18446744073709551617"};
-    struct mandate m = {OURS, MANDATE_TERM_MAX}, back;
-    char text[MANDATE_TEXT_MAX];
+    struct fencing_token m = {OURS, FENCING_TOKEN_TERM_MAX}, back;
+    char text[FENCING_TOKEN_TEXT_MAX];
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-        assert_int_equal(mandate_parse(bytes_str(bad[i]), &back), DFS_EINVAL);
-    mandate_format(&m, text);
-    assert_int_equal(mandate_parse(bytes_str(text), &back), 0);
+        assert_int_equal(fencing_token_parse(bytes_str(bad[i]), &back), DFS_EINVAL);
+    fencing_token_format(&m, text);
+    assert_int_equal(fencing_token_parse(bytes_str(text), &back), 0);
     assert_string_equal(back.cluster_id, OURS);
-    assert_int_equal(back.term, MANDATE_TERM_MAX);
+    assert_int_equal(back.term, FENCING_TOKEN_TERM_MAX);
 }
 
 int main(void)

@@ -11,7 +11,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/cluster/mandate.h"
+#include "net/cluster/fencing_token.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
@@ -24,7 +24,7 @@ static bool parse(const char *text, struct cluster_mark *out)
 
     if (sscanf(text, "%36s %" SCNu32 " %" SCNu64, m.id, &m.volume_id, &m.term) < 1 || !uuid_is_text(bytes_str(m.id)))
         return false;
-    if (m.term > MANDATE_TERM_MAX) /* damaged: no leader could pass it */
+    if (m.term > FENCING_TOKEN_TERM_MAX) /* damaged: no leader could pass it */
         m.term = 0;
     *out = m;
     return true;

@@ -188,7 +188,7 @@ static int fetch_blocking(struct needle_read *r)
 static int locate_in_attic(struct needle_read *r)
 {
     struct volume_gen *box;
-    struct past found;
+    struct file_version found;
     int rc = segment_find(r->volume, r->fid.key, &found, &box);
 
     if (rc != 0)
@@ -197,7 +197,7 @@ static int locate_in_attic(struct needle_read *r)
     r->gen = box;
     r->value = (struct needle_value){.size = found.size, .deleted = true};
     r->pos = found.pos;
-    r->record_bytes = past_bytes(&found);
+    r->record_bytes = file_version_bytes(&found);
     return 0;
 }
 

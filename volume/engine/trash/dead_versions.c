@@ -12,12 +12,12 @@
 
 struct scan {
     struct replica_view *view;
-    const struct past_list *keys;
+    const struct version_list *keys;
     uint64_t since_ns, partition, partitions;
     uint64_t recent_pos; /* no record in front of it is as late as since_ns */
     uint64_t row, recent_row;
     struct version_reader successors; /* they lie elsewhere in the file */
-    struct past_list list;
+    struct version_list list;
 };
 
 /* Until the records are read, their places stand in for their times. */
@@ -25,7 +25,8 @@ static int add_row(struct scan *s, const struct idx_row *row)
 {
     uint64_t pos = needle_offset_bytes(row->offset);
 
-    return past_add(&s->list, &(struct past){.key = row->key, .written_ns = pos, .pos = pos, .size = row->size, .kind = PAST_DEAD});
+    return version_list_add(
+        &s->list, &(struct file_version){.key = row->key, .written_ns = pos, .pos = pos, .size = row->size, .kind = VERSION_DEAD});
 }
 
 static int collect(void *arg, const struct idx_row *row)
@@ -36,7 +37,7 @@ static int collect(void *arg, const struct idx_row *row)
     if (s->row++ >= s->recent_row)
         s->recent_pos = min_u64(s->recent_pos, needle_offset_bytes(row->offset));
     if (row->key == 0 || row->offset.units8 == 0 || rand_mix64(row->key >> NEIGHBOUR_BITS) % s->partitions != s->partition ||
-        (s->keys != NULL && past_of_key(s->keys, row->key).count == 0))
+        (s->keys != NULL && version_list_of_key(s->keys, row->key).count == 0))
         return 0;
     int rc = replica_view_find(s->view, row->key, &live);
     if (rc == 0 && live.offset.units8 == row->offset.units8)
@@ -46,13 +47,13 @@ static int collect(void *arg, const struct idx_row *row)
     return rc == 0 || rc == DFS_ENOTFOUND ? add_row(s, row) : rc;
 }
 
-static struct idx_row row_of(const struct past *p)
+static struct idx_row row_of(const struct file_version *p)
 {
     return (struct idx_row){p->key, needle_offset_of(p->pos), p->size};
 }
 
 /* One that gave way to an older version was never acknowledged; one that gave way to its own time was damaged. */
-static bool read_dead_version(struct scan *s, struct past *p, const struct past *next)
+static bool read_dead_version(struct scan *s, struct file_version *p, const struct file_version *next)
 {
     struct idx_row row = row_of(p), next_row = row_of(next);
     struct version_id id, successor;
@@ -62,29 +63,29 @@ static bool read_dead_version(struct scan *s, struct past *p, const struct past 
     if (version_read(&s->successors, &next_row, &successor) != 0 || successor.time_ns < s->since_ns ||
         version_read(&s->view->reader, &row, &id) != 0)
         return false;
-    *p = (struct past){p->key,  id.time_ns,  successor.time_ns, s->view->gen->revision, p->pos, id.cookie,
-                       id.size, id.checksum, PAST_DEAD};
+    *p = (struct file_version){p->key,  id.time_ns,  successor.time_ns, s->view->gen->revision, p->pos, id.cookie,
+                               id.size, id.checksum, VERSION_DEAD};
     return id.time_ns < successor.time_ns;
 }
 
-static int scan_partition(struct scan *s, int (*fn)(void *arg, struct past_list *dead), void *arg)
+static int scan_partition(struct scan *s, int (*fn)(void *arg, struct version_list *dead), void *arg)
 {
-    struct past_list *l = &s->list;
+    struct version_list *l = &s->list;
 
     s->row = l->count = 0;
     int rc = replica_view_each_entry(s->view, 0, s->view->rows, collect, s);
-    past_sort(l);
+    version_list_sort(l);
     for (size_t i = 0; i < l->count && rc == 0; i++) {
         if (i + 1 == l->count || !read_dead_version(s, &l->v[i], &l->v[i + 1]))
-            l->v[i].kind = PAST_NONE;
-        rc = (i + 1) % CANCEL_CHECK_ENTRIES == 0 ? fn(arg, &(struct past_list){0}) : replica_access_error(s->view->volume);
+            l->v[i].kind = VERSION_NONE;
+        rc = (i + 1) % CANCEL_CHECK_ENTRIES == 0 ? fn(arg, &(struct version_list){0}) : replica_access_error(s->view->volume);
     }
-    past_sort(l);
+    version_list_sort(l);
     return rc == 0 ? fn(arg, l) : rc;
 }
 
-int dead_versions_each(struct replica_view *view, uint64_t since_ns, const struct past_list *keys,
-                       int (*fn)(void *arg, struct past_list *dead), void *arg)
+int dead_versions_each(struct replica_view *view, uint64_t since_ns, const struct version_list *keys,
+                       int (*fn)(void *arg, struct version_list *dead), void *arg)
 {
     struct scan s = {.view = view, .keys = keys, .since_ns = since_ns, .recent_pos = UINT64_MAX, .successors.gen = view->gen};
     struct needle_map_stats stats;

@@ -20,9 +20,9 @@
 
 /* ---- writing ---- */
 
-static int write_entries(int fd, const struct past_list *list, uint8_t *buf)
+static int write_entries(int fd, const struct version_list *list, uint8_t *buf)
 {
-    uint64_t pos = HEAD_BYTES + list->count * PAST_ROW_BYTES;
+    uint64_t pos = HEAD_BYTES + list->count * VERSION_ENTRY_BYTES;
 
     be64_put(buf, MAGIC);
     be64_put(buf + 8, list->count);
@@ -31,14 +31,14 @@ static int write_entries(int fd, const struct past_list *list, uint8_t *buf)
         size_t count = min_u64(list->count - from, TRASH_SPAN_VERSIONS);
 
         for (size_t i = 0; i < count; i++) {
-            struct past p = list->v[from + i];
+            struct file_version p = list->v[from + i];
 
             p.file = 0;
             p.pos = pos;
-            pos += past_bytes(&p);
-            past_encode(&p, buf + i * PAST_ROW_BYTES);
+            pos += file_version_bytes(&p);
+            file_version_encode(&p, buf + i * VERSION_ENTRY_BYTES);
         }
-        rc = disk_write(fd, buf, count * PAST_ROW_BYTES, HEAD_BYTES + from * PAST_ROW_BYTES);
+        rc = disk_write(fd, buf, count * VERSION_ENTRY_BYTES, HEAD_BYTES + from * VERSION_ENTRY_BYTES);
     }
     return rc;
 }
@@ -49,22 +49,22 @@ static struct trash_span next_span(struct trash_span *rest)
     struct trash_span span = {.versions = rest->versions, .offset = rest->offset};
 
     while (rest->count > 0 && span.count < TRASH_SPAN_VERSIONS && span.n < TRASH_SPAN_BYTES) {
-        size_t n = min_u64(past_bytes(rest->versions) - rest->offset, TRASH_SPAN_BYTES - span.n);
+        size_t n = min_u64(file_version_bytes(rest->versions) - rest->offset, TRASH_SPAN_BYTES - span.n);
 
         span.count++;
         span.n += n;
         rest->offset += n;
-        if (rest->offset == past_bytes(rest->versions))
+        if (rest->offset == file_version_bytes(rest->versions))
             *rest = (struct trash_span){.versions = rest->versions + 1, .count = rest->count - 1};
     }
     return span;
 }
 
 /* Nobody is likely to read a box, so it leaves the page cache as it is written. */
-static int write_records(int fd, const struct past_list *list, char *buf, trash_source_fn *source, void *arg)
+static int write_records(int fd, const struct version_list *list, char *buf, trash_source_fn *source, void *arg)
 {
     struct trash_span rest = {.versions = list->v, .count = list->count};
-    uint64_t pos = HEAD_BYTES + list->count * PAST_ROW_BYTES, synced = 0;
+    uint64_t pos = HEAD_BYTES + list->count * VERSION_ENTRY_BYTES, synced = 0;
     int rc = 0;
 
     while (rest.count > 0 && rc == 0) {
@@ -83,7 +83,7 @@ static int write_records(int fd, const struct past_list *list, char *buf, trash_
     return rc;
 }
 
-static uint64_t unused_time(const struct volume *v, const struct past_list *list)
+static uint64_t unused_time(const struct volume *v, const struct version_list *list)
 {
     char path[TRASH_PATH_MAX];
     uint64_t time_ns = 0;
@@ -97,7 +97,7 @@ static uint64_t unused_time(const struct volume *v, const struct past_list *list
     return time_ns;
 }
 
-int segment_write(struct volume *v, const struct past_list *list, trash_source_fn *source, void *arg)
+int segment_write(struct volume *v, const struct version_list *list, trash_source_fn *source, void *arg)
 {
     char from[TRASH_PATH_MAX], to[TRASH_PATH_MAX], *buf = malloc(TRASH_SPAN_BYTES);
     uint64_t time_ns = unused_time(v, list);
@@ -124,15 +124,15 @@ int segment_write(struct volume *v, const struct past_list *list, trash_source_f
 
 void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns)
 {
-    struct past p = {.key = key, .written_ns = written_ns, .died_ns = written_ns, .kind = PAST_REFUSED};
-    uint8_t entry[PAST_ROW_BYTES];
+    struct file_version p = {.key = key, .written_ns = written_ns, .died_ns = written_ns, .kind = VERSION_ROLLED_BACK};
+    uint8_t entry[VERSION_ENTRY_BYTES];
     char path[TRASH_PATH_MAX];
     uint64_t bytes = 0;
     int fd = -1;
 
     if (v->shared->options.trash_ns == 0)
         return;
-    past_encode(&p, entry);
+    file_version_encode(&p, entry);
     int rc = trash_dir_create(v->location);
     if (rc == 0) /* an hour more, so that it outlasts the write, which died a little later */
         rc = disk_open(trash_dir_path(v, (written_ns / HOUR_NS + 2) * HOUR_NS, TRASH_ROLLBACK_SUFFIX, path), O_WRONLY | O_CREAT,
@@ -163,7 +163,7 @@ static int entries_open(const char *path, int flags, bool is_segment, struct ent
     int rc = disk_open(path, flags, &r->fd);
     if (rc == 0)
         rc = disk_size(r->fd, &r->bytes);
-    r->count = r->bytes / PAST_ROW_BYTES;
+    r->count = r->bytes / VERSION_ENTRY_BYTES;
     if (rc != 0 || !is_segment)
         return rc;
     rc = disk_read(r->fd, head, sizeof head, 0, NULL);
@@ -181,35 +181,36 @@ static uint64_t entries_seek(const struct entries *r, uint64_t key)
 
     while (to - from > ENTRIES_PER_READ) {
         uint64_t middle = from + (to - from) / 2;
-        uint8_t entry[PAST_ROW_BYTES];
-        struct past p;
+        uint8_t entry[VERSION_ENTRY_BYTES];
+        struct file_version p;
 
-        if (disk_read(r->fd, entry, sizeof entry, r->first_pos + middle * sizeof entry, NULL) != 0 || past_decode(entry, &p) != 0)
+        if (disk_read(r->fd, entry, sizeof entry, r->first_pos + middle * sizeof entry, NULL) != 0 ||
+            file_version_decode(entry, &p) != 0)
             break;
         *(p.key < key ? &from : &to) = middle;
     }
     return from;
 }
 
-static int entries_walk(struct entries *r, uint64_t from, uint64_t last_key, past_fn *fn, void *arg)
+static int entries_walk(struct entries *r, uint64_t from, uint64_t last_key, file_version_fn *fn, void *arg)
 {
-    uint8_t piece[ENTRIES_PER_READ * PAST_ROW_BYTES];
-    struct past p;
+    uint8_t piece[ENTRIES_PER_READ * VERSION_ENTRY_BYTES];
+    struct file_version p;
     int rc = 0;
 
     for (; from < r->count && rc == 0; from += ENTRIES_PER_READ) {
-        size_t n = min_u64(r->count - from, ENTRIES_PER_READ) * PAST_ROW_BYTES;
+        size_t n = min_u64(r->count - from, ENTRIES_PER_READ) * VERSION_ENTRY_BYTES;
 
-        r->pos = r->first_pos + from * PAST_ROW_BYTES;
+        r->pos = r->first_pos + from * VERSION_ENTRY_BYTES;
         int read_rc = disk_read(r->fd, piece, n, r->pos, NULL);
         if (r->strict && read_rc != 0 && read_rc != DFS_ESHORT)
             return read_rc;
-        for (size_t at = 0; at < n && rc == 0; at += PAST_ROW_BYTES, r->pos += PAST_ROW_BYTES) {
-            if (read_rc != 0 || past_decode(piece + at, &p) != 0 || p.pos + past_bytes(&p) > r->bytes)
+        for (size_t at = 0; at < n && rc == 0; at += VERSION_ENTRY_BYTES, r->pos += VERSION_ENTRY_BYTES) {
+            if (read_rc != 0 || file_version_decode(piece + at, &p) != 0 || p.pos + file_version_bytes(&p) > r->bytes)
                 continue;
             if (p.key > last_key)
                 return 0;
-            if (p.kind != PAST_NONE)
+            if (p.kind != VERSION_NONE)
                 rc = fn(arg, &p);
         }
     }
@@ -219,17 +220,17 @@ static int entries_walk(struct entries *r, uint64_t from, uint64_t last_key, pas
 struct search {
     const struct volume *volume;
     uint64_t since_ns, file;
-    const struct past_list *keys;
-    past_fn *fn;
+    const struct version_list *keys;
+    file_version_fn *fn;
     void *arg;
 };
 
-static int show_if_wanted(void *arg, const struct past *entry)
+static int show_if_wanted(void *arg, const struct file_version *entry)
 {
     const struct search *s = arg;
-    struct past p = *entry;
+    struct file_version p = *entry;
 
-    if ((p.kind == PAST_DEAD && p.died_ns < s->since_ns) || (s->keys != NULL && past_of_key(s->keys, p.key).count == 0))
+    if ((p.kind == VERSION_DEAD && p.died_ns < s->since_ns) || (s->keys != NULL && version_list_of_key(s->keys, p.key).count == 0))
         return 0;
     p.file = s->file;
     return s->fn(s->arg, &p);
@@ -256,27 +257,27 @@ static int search_file(void *arg, const struct trash_file *f)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-int segment_each(struct volume *v, uint64_t since_ns, const struct past_list *keys, past_fn *fn, void *arg)
+int segment_each(struct volume *v, uint64_t since_ns, const struct version_list *keys, file_version_fn *fn, void *arg)
 {
     return trash_dir_each(v->location, v->id, search_file, &(struct search){v, since_ns, 0, keys, fn, arg});
 }
 
-static int last_accepted(struct past_list *all, struct past *found)
+static int last_accepted(struct version_list *all, struct file_version *found)
 {
-    past_sort(all);
+    version_list_sort(all);
     for (size_t i = all->count; i-- > 0;) {
-        *found = all->v[past_seek(all, all->v[i].key, all->v[i].written_ns)];
-        if (found->kind == PAST_DEAD)
+        *found = all->v[version_list_seek(all, all->v[i].key, all->v[i].written_ns)];
+        if (found->kind == VERSION_DEAD)
             return 0;
     }
     return DFS_ENOTFOUND;
 }
 
-int segment_find(struct volume *v, uint64_t key, struct past *found, struct volume_gen **out)
+int segment_find(struct volume *v, uint64_t key, struct file_version *found, struct volume_gen **out)
 {
-    struct past_list all = {0}, keys = {.v = &(struct past){.key = key}, .count = 1};
+    struct version_list all = {0}, keys = {.v = &(struct file_version){.key = key}, .count = 1};
     char path[TRASH_PATH_MAX];
-    int fd = -1, rc = segment_each(v, trash_dir_horizon_ns(v->location), &keys, past_add, &all);
+    int fd = -1, rc = segment_each(v, trash_dir_horizon_ns(v->location), &keys, version_list_add, &all);
 
     if (rc == 0)
         rc = last_accepted(&all, found);
@@ -284,7 +285,7 @@ int segment_find(struct volume *v, uint64_t key, struct past *found, struct volu
     if (rc == 0)
         rc = disk_open(trash_dir_path(v, found->file, TRASH_SEGMENT_SUFFIX, path), O_RDONLY, &fd);
     if (rc == 0)
-        rc = volume_gen_new(v, fd, NULL, 0, found->pos + past_bytes(found), out);
+        rc = volume_gen_new(v, fd, NULL, 0, found->pos + file_version_bytes(found), out);
     if (rc != 0)
         disk_close(&fd);
     return rc;
@@ -294,7 +295,7 @@ int segment_find(struct volume *v, uint64_t key, struct past *found, struct volu
 
 struct wipe {
     struct entries entries;
-    const struct past_list *files;
+    const struct version_list *files;
     uint64_t done_pos;
 };
 
@@ -303,30 +304,30 @@ static int wipe_up_to(const struct wipe *w, uint64_t pos)
     return pos > w->done_pos ? disk_write_zeros(w->entries.fd, w->done_pos, pos - w->done_pos) : 0;
 }
 
-static int wipe_or_spare(void *arg, const struct past *p)
+static int wipe_or_spare(void *arg, const struct file_version *p)
 {
     struct wipe *w = arg;
-    struct past_list named = past_of_key(w->files, p->key);
-    uint8_t entry[PAST_ROW_BYTES];
+    struct version_list named = version_list_of_key(w->files, p->key);
+    uint8_t entry[VERSION_ENTRY_BYTES];
 
     for (size_t i = 0; i < named.count; i++) {
         if (named.v[i].cookie != p->cookie)
             continue;
-        past_encode(&(struct past){.key = p->key}, entry);
+        file_version_encode(&(struct file_version){.key = p->key}, entry);
         return disk_write(w->entries.fd, entry, sizeof entry, w->entries.pos);
     }
     int rc = wipe_up_to(w, p->pos);
-    w->done_pos = p->pos + past_bytes(p);
+    w->done_pos = p->pos + file_version_bytes(p);
     return rc;
 }
 
 /* All goes that no sound row of another file claims: so does what a damaged row or an interrupted purge has left. */
-int segment_wipe(const char *path, const struct past_list *files)
+int segment_wipe(const char *path, const struct version_list *files)
 {
     struct wipe w = {.files = files};
     int rc = entries_open(path, O_RDWR, true, &w.entries);
 
-    w.done_pos = HEAD_BYTES + w.entries.count * PAST_ROW_BYTES;
+    w.done_pos = HEAD_BYTES + w.entries.count * VERSION_ENTRY_BYTES;
     if (rc == 0)
         rc = entries_walk(&w.entries, 0, UINT64_MAX, wipe_or_spare, &w);
     if (rc == 0)

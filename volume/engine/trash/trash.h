@@ -8,7 +8,7 @@
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_H
 
 #include "needle/collection.h"
-#include "net/cluster/past.h"
+#include "net/cluster/file_version.h"
 
 struct store;
 
@@ -17,18 +17,18 @@ struct trash_query {
     uint32_t volume_id;
     uint64_t since_ns;            /* only what died from then on */
     bool any_age;                 /* also what is older than -undoDays and still there */
-    const struct past_list *keys; /* sorted; NULL = all */
+    const struct version_list *keys; /* sorted; NULL = all */
 };
 /* Calls fn for dead versions, for the live ones of their keys, and for refused writes: in no order, and some twice. */
-int trash_each(struct store *s, const struct trash_query *q, past_fn *fn, void *arg);
+int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn, void *arg);
 /* Finds a dead version that a vacuum has moved since it was listed.  One that is gone stays as it is. */
-int trash_relocate(struct store *s, uint32_t volume_id, struct past *p);
+int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p);
 /* Drops from a sorted list what this copy has, or has no use for. */
-int trash_keep_missing(struct store *s, uint32_t volume_id, struct past_list *list);
+int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list);
 
 /* n bytes from `offset` on, of the records of dead versions laid end to end.  They are not verified. */
 struct trash_span {
-    const struct past *versions;
+    const struct file_version *versions;
     size_t count;
     uint64_t offset;
     size_t n;
@@ -39,7 +39,7 @@ typedef int trash_source_fn(void *arg, const struct trash_span *span, char *out)
 /* What is gone or cannot be read comes as zeros.  DFS_ESTALE: a vacuum has moved one since it was listed. */
 int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *span, char *out);
 /* Keeps the dead and refused versions of a list, which is changed.  Where room is short, the oldest are left out. */
-int trash_put(struct store *s, uint32_t volume_id, struct past_list *list, trash_source_fn *source, void *arg);
+int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, trash_source_fn *source, void *arg);
 /* Counts that versions which should have come here have not.  Does not block. */
 void trash_count_loss(struct store *s, uint32_t volume_id);
 
@@ -56,6 +56,6 @@ int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_v
 int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
 /* Overwrites the versions with the keys and cookies of a sorted list in all boxes; with NULL it removes the boxes.  Dropped copies
  * of the volume are removed in both cases.  DFS_EEXIST: that is done, but a folder has a second .dat of the id, or shards. */
-int trash_purge(struct store *s, uint32_t volume_id, const struct past_list *files);
+int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files);
 
 #endif

@@ -17,7 +17,7 @@
 struct listing {
     struct replica_view view;
     uint64_t last_key;
-    past_fn *fn;
+    file_version_fn *fn;
     void *arg;
 };
 
@@ -32,18 +32,18 @@ static int show_live(struct listing *l, uint64_t key)
         rc = version_read(&l->view.reader, &row, &id);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    return l->fn(l->arg, &(struct past){key, id.time_ns, 0, 0, 0, id.cookie, id.size, id.checksum, PAST_LIVE});
+    return l->fn(l->arg, &(struct file_version){key, id.time_ns, 0, 0, 0, id.cookie, id.size, id.checksum, VERSION_LIVE});
 }
 
-static int show(void *arg, const struct past *p)
+static int show(void *arg, const struct file_version *p)
 {
     struct listing *l = arg;
-    int rc = p->kind == PAST_DEAD && p->key != l->last_key ? show_live(l, p->key) : 0;
+    int rc = p->kind == VERSION_DEAD && p->key != l->last_key ? show_live(l, p->key) : 0;
 
     return rc == 0 ? l->fn(l->arg, p) : rc;
 }
 
-static int show_all(void *arg, struct past_list *dead)
+static int show_all(void *arg, struct version_list *dead)
 {
     int rc = 0;
 
@@ -52,7 +52,7 @@ static int show_all(void *arg, struct past_list *dead)
     return rc;
 }
 
-int trash_each(struct store *s, const struct trash_query *q, past_fn *fn, void *arg)
+int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn, void *arg)
 {
     struct listing l = {.fn = fn, .arg = arg};
     int rc = replica_view_open(s, q->volume_id, &l.view);
@@ -70,24 +70,24 @@ int trash_each(struct store *s, const struct trash_query *q, past_fn *fn, void *
     return rc;
 }
 
-static bool same_write(const struct past *a, const struct past *b)
+static bool same_write(const struct file_version *a, const struct file_version *b)
 {
     return a->key == b->key && a->written_ns == b->written_ns;
 }
 
-static int take_new_place(void *arg, const struct past *p)
+static int take_new_place(void *arg, const struct file_version *p)
 {
-    struct past *wanted = arg;
+    struct file_version *wanted = arg;
 
-    if (p->kind == PAST_DEAD && same_write(p, wanted) && p->size == wanted->size)
+    if (p->kind == VERSION_DEAD && same_write(p, wanted) && p->size == wanted->size)
         *wanted = *p;
     return 0;
 }
 
 /* The boxes come first: they are searched, while the .dat costs a walk over its whole index for each file of an undo. */
-int trash_relocate(struct store *s, uint32_t volume_id, struct past *p)
+int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p)
 {
-    struct trash_query q = {.volume_id = volume_id, .keys = &(struct past_list){.v = p, .count = 1}};
+    struct trash_query q = {.volume_id = volume_id, .keys = &(struct version_list){.v = p, .count = 1}};
     struct volume *v = store_get(s, volume_id);
     int rc = v != NULL ? segment_each(v, p->died_ns, q.keys, take_new_place, p) : DFS_ENOVOLUME;
 
@@ -96,35 +96,35 @@ int trash_relocate(struct store *s, uint32_t volume_id, struct past *p)
 }
 
 /* A refused write strikes its dead version, too. */
-static int drop_if_present(void *list, const struct past *had)
+static int drop_if_present(void *list, const struct file_version *had)
 {
-    struct past_list *l = list;
+    struct version_list *l = list;
 
-    for (size_t i = past_seek(l, had->key, had->written_ns); i < l->count && same_write(&l->v[i], had); i++)
-        if (l->v[i].kind == had->kind || had->kind == PAST_REFUSED)
-            l->v[i].kind = PAST_NONE;
+    for (size_t i = version_list_seek(l, had->key, had->written_ns); i < l->count && same_write(&l->v[i], had); i++)
+        if (l->v[i].kind == had->kind || had->kind == VERSION_ROLLED_BACK)
+            l->v[i].kind = VERSION_NONE;
     return 0;
 }
 
-static uint64_t earliest_died_ns(const struct past_list *list)
+static uint64_t earliest_died_ns(const struct version_list *list)
 {
     uint64_t time_ns = UINT64_MAX;
 
     for (size_t i = 0; i < list->count; i++)
-        if (list->v[i].kind == PAST_DEAD)
+        if (list->v[i].kind == VERSION_DEAD)
             time_ns = min_u64(time_ns, list->v[i].died_ns);
     return time_ns;
 }
 
-int trash_keep_missing(struct store *s, uint32_t volume_id, struct past_list *list)
+int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list)
 {
     struct trash_query q = {.volume_id = volume_id, .since_ns = earliest_died_ns(list)};
 
     for (size_t i = list->count; i-- > 1;)
         if (same_write(&list->v[i], &list->v[i - 1]))
-            list->v[i].kind = PAST_NONE;
+            list->v[i].kind = VERSION_NONE;
     int rc = list->count > 0 ? trash_each(s, &q, drop_if_present, list) : 0;
-    past_sort(list);
+    version_list_sort(list);
     return rc;
 }
 
@@ -136,7 +136,7 @@ struct reader {
     int fd;
 };
 
-static int read_part(struct reader *r, const struct past *p, uint64_t offset, size_t n, char *out)
+static int read_part(struct reader *r, const struct file_version *p, uint64_t offset, size_t n, char *out)
 {
     char path[TRASH_PATH_MAX];
     int rc = 0;
@@ -164,8 +164,8 @@ static int read_span(struct volume_gen *g, const struct trash_span *span, char *
     size_t done = 0;
     int rc = 0;
 
-    for (size_t i = 0; i < span->count && offset < past_bytes(&span->versions[i]) && rc == 0; i++, offset = 0) {
-        size_t n = min_u64(past_bytes(&span->versions[i]) - offset, span->n - done);
+    for (size_t i = 0; i < span->count && offset < file_version_bytes(&span->versions[i]) && rc == 0; i++, offset = 0) {
+        size_t n = min_u64(file_version_bytes(&span->versions[i]) - offset, span->n - done);
 
         rc = read_part(&r, &span->versions[i], offset, n, out + done);
         done += n;
@@ -189,24 +189,24 @@ int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *spa
 
 static int by_died_ns_descending(const void *a, const void *b)
 {
-    const struct past *x = a, *y = b;
+    const struct file_version *x = a, *y = b;
 
     return (x->died_ns < y->died_ns) - (x->died_ns > y->died_ns);
 }
 
 /* Returns the bytes of those that stay. */
-static uint64_t keep_what_fits(struct past_list *list, uint64_t room)
+static uint64_t keep_what_fits(struct version_list *list, uint64_t room)
 {
     uint64_t bytes = 0;
 
     qsort(list->v, list->count, sizeof *list->v, by_died_ns_descending);
-    for (struct past *p = list->v; p < list->v + list->count; p++) {
-        if (PAST_ROW_BYTES + past_bytes(p) <= room - bytes)
-            bytes += PAST_ROW_BYTES + past_bytes(p);
+    for (struct file_version *p = list->v; p < list->v + list->count; p++) {
+        if (VERSION_ENTRY_BYTES + file_version_bytes(p) <= room - bytes)
+            bytes += VERSION_ENTRY_BYTES + file_version_bytes(p);
         else
-            p->kind = PAST_NONE;
+            p->kind = VERSION_NONE;
     }
-    past_sort(list);
+    version_list_sort(list);
     return bytes;
 }
 
@@ -217,9 +217,9 @@ static bool name_fits(const struct volume *v)
     return strlen(strrchr(trash_dir_path(v, 0, TRASH_SEGMENT_SUFFIX, path), '/') + 1) <= NAME_MAX;
 }
 
-static int put(struct volume *v, struct past_list *list, trash_source_fn *source, void *arg)
+static int put(struct volume *v, struct version_list *list, trash_source_fn *source, void *arg)
 {
-    past_sort(list);
+    version_list_sort(list);
     size_t wanted = list->count;
     if (wanted == 0)
         return 0;
@@ -238,7 +238,7 @@ static int put(struct volume *v, struct past_list *list, trash_source_fn *source
     return lasts ? 0 : rc;
 }
 
-int trash_put(struct store *s, uint32_t volume_id, struct past_list *list, trash_source_fn *source, void *arg)
+int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, trash_source_fn *source, void *arg)
 {
     struct volume *v = store_get(s, volume_id);
 
@@ -246,12 +246,12 @@ int trash_put(struct store *s, uint32_t volume_id, struct past_list *list, trash
         return DFS_ENOVOLUME;
     uint64_t horizon_ns = trash_dir_horizon_ns(v->location);
     for (size_t i = 0; i < list->count; i++) {
-        struct past *p = &list->v[i];
+        struct file_version *p = &list->v[i];
 
-        if (p->kind == PAST_REFUSED)
+        if (p->kind == VERSION_ROLLED_BACK)
             segment_record_rollback(v, p->key, p->written_ns);
-        if (p->kind != PAST_DEAD || p->died_ns < horizon_ns)
-            p->kind = PAST_NONE;
+        if (p->kind != VERSION_DEAD || p->died_ns < horizon_ns)
+            p->kind = VERSION_NONE;
     }
     int rc = put(v, list, source, arg);
     volume_unref(v);
@@ -282,7 +282,7 @@ static int read_paced(void *arg, const struct trash_span *span, char *out)
 }
 
 /* A vacuum that was not committed has left its box.  Where that may not be read, its versions are boxed twice. */
-static int take(void *arg, struct past_list *dead)
+static int take(void *arg, struct version_list *dead)
 {
     struct taking *t = arg;
     int rc =

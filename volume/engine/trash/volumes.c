@@ -151,7 +151,7 @@ int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_n
 
 static int purge_file(void *arg, const struct trash_file *f)
 {
-    const struct past_list *const *files = arg;
+    const struct version_list *const *files = arg;
 
     if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) == 0)
         return 0;
@@ -161,7 +161,7 @@ static int purge_file(void *arg, const struct trash_file *f)
     return rc == 0 ? trash_dir_sync(f->loc) : rc;
 }
 
-int trash_purge(struct store *s, uint32_t volume_id, const struct past_list *files)
+int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files)
 {
     int rc = volume_id == 0 ? DFS_EINVAL : each_file(s, volume_id, purge_file, (void *)&files);
 

@@ -1,0 +1,72 @@
+/* From the code of a refused assign to what clients act upon. */
+#include "master/assign/assign_error.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "master/lookup.h"
+#include "master/master.h"
+#include "needle/err.h"
+
+/* Servers were lost a short while ago: when they come back there will be slots, places and volumes again.  After a lost state, or
+ * where SeaweedFS ran before, nobody knows how many there were; once the start is over, all that were to come have come. */
+static bool servers_were_lost(const struct master_server *m)
+{
+    return m->fewer_since_ms != 0 && sequencer_servers(m->sequencer) != SEQUENCER_SERVERS_UNKNOWN;
+}
+
+static bool more_to_come(const struct master_server *m)
+{
+    return servers_were_lost(m) || lookup_may_miss(m);
+}
+
+static void say_try_again(struct assign *a)
+{
+    size_t n = strlen(a->reason);
+
+    a->http_status = 503;
+    if (strstr(a->reason, "try again") == NULL)
+        snprintf(a->reason + n, sizeof a->reason - n, "; try again");
+}
+
+static struct assign_error judge(const struct assign *a, int rc)
+{
+    const struct master_server *m = a->master;
+
+    switch (rc) {
+    case DFS_ECANCELLED:
+        return (struct assign_error){GRPC_UNAVAILABLE, "stopping"};
+    case DFS_ENOTFOUND: /* a place that no server is in */
+        if (lookup_may_miss(m))
+            return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
+        return (struct assign_error){servers_were_lost(m) ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT, "place"};
+    case DFS_ETIMEOUT:
+        if (lookup_may_miss(m))
+            return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
+        return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
+    case DFS_ENOSPC:
+        if (a->http_status == 503 || more_to_come(m))
+            return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
+        return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
+    case DFS_EBUSY:
+        return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "busy"};
+    case DFS_ENOMEM:
+        return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "memory"};
+    case DFS_EUNAVAILABLE: /* its disk is full or broken, which may pass; the connection is well */
+        return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "state"};
+    case DFS_EINVAL:
+    case DFS_ETOOBIG:
+        return (struct assign_error){GRPC_INVALID_ARGUMENT, "parameter"};
+    default:
+        return (struct assign_error){GRPC_UNKNOWN, "failed"};
+    }
+}
+
+struct assign_error assign_error_of(struct assign *a, int rc)
+{
+    struct assign_error r = judge(a, rc);
+
+    if (r.grpc == GRPC_RESOURCE_EXHAUSTED || r.grpc == GRPC_UNAVAILABLE)
+        say_try_again(a);
+    return r;
+}

@@ -1,0 +1,23 @@
+/* What a master tells volume servers on their heartbeat streams: limits and keys, who leads, who else is a master, and the leader's
+ * mandate.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
+#define DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "master/topology/data_node.h"
+#include "net/cluster/fencing_token.h"
+
+struct master_server;
+
+/* To a server that has a stream.  Once n->told_cluster is set, the leader adds what its folders are to keep (membership.h). */
+void heartbeat_response_send(struct master_server *m, struct data_node *n);
+/* To a server that talks only to the leader: names the leader, if that is another master.  Returns whether it did. */
+bool heartbeat_response_redirect(struct master_server *m, struct grpc_call *call);
+/* Changes when servers have to be greeted again. */
+uint32_t heartbeat_response_digest(const struct master_server *m);
+/* A data_node_token_fn; arg is the master. */
+int master_fencing_token(const void *arg, struct fencing_token *out);
+
+#endif

@@ -1,0 +1,487 @@
+#include "master/raft/bootstrap.h"
+
+#include "master/raft/link.h"
+#include "master/raft/safety_margin.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/keyring.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+/* For a master that neither answers nor refuses at the start. */
+#define ASK_MS 1000u
+/* Who has no log yet looks around again when it finds no leader after so long. */
+#define JOIN_MS 3000u
+
+static uint64_t new_id(void)
+{
+    return rand_u64() | 1;
+}
+
+static void begin_raftlog(struct node *n, uint64_t raft_cluster_id)
+{
+    node_end_log(n);
+    n->raftlog.raft_cluster_id = raft_cluster_id;
+    n->raftlog.self_id = new_id();
+    n->raftlog.self = n->options.self;
+}
+
+/* A new group of one, with that state.  Its terms go on behind those of the log that this master had. */
+static void found(struct node *n, const struct fsm *state)
+{
+    struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = n->raftlog.term + 1, .members_index = 1};
+    struct codec bytes = {0};
+
+    fsm_encode(state, &bytes);
+    s.state = codec_written(&bytes);
+    begin_raftlog(n, new_id());
+    member_list_put(&s.member_list, &(struct member){n->raftlog.self_id, MEMBER_VOTER, n->options.self});
+    raftlog_set_vote(&n->raftlog, s.term, 0);
+    n->consensus.rc = bytes.rc != 0 ? bytes.rc : raftlog_install(&n->raftlog, &s);
+    if (n->consensus.rc == 0)
+        node_start_log(n);
+    codec_release(&bytes);
+}
+
+static void apply_safety_margin(const struct node *n, struct fsm_ids *ids)
+{
+    safety_margin_apply(ids);
+    log_warning("a master ran in '%s' before, and its state is gone.  A new one begins: " MARGIN_TEXT, n->options.dir,
+                ids->key_high_water);
+}
+
+/* ---- the folder ---- */
+
+/* A program without a log may have run here since this one did: `state` counts as much as the log. */
+static int import_state_file(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
+{
+    struct entry e = {.op = ENTRY_IMPORT, .ids = state->ids};
+    struct raftlog *j = &n->raftlog;
+    struct codec bytes = {0};
+    int rc;
+
+    if (in_file == STATE_IN_LOG) /* a crash came before the entry that was to raise the level */
+        return 0;
+    if (in_file != STATE_IDS)
+        apply_safety_margin(n, &e.ids);
+    else if (!ids->open || ids->key_high_water >= state->ids.key_high_water)
+        e.ids = *ids;
+    fsm_ids_merge(&state->ids, &e.ids);
+    entry_encode(&e, &bytes);
+    raftlog_set_vote(j, j->term + 1, j->self_id); /* the only voter appends nothing in a term of before its start */
+    rc = bytes.rc;
+    if (rc == 0)
+        rc = raftlog_put(j, raftlog_last(j) + 1, &(struct raftlog_entry){j->term, RAFTLOG_COMMAND, codec_written(&bytes)});
+    codec_release(&bytes);
+    return rc;
+}
+
+static bool has_moved(const struct node *n)
+{
+    return !master_addr_equal(&n->raftlog.self, &n->options.self);
+}
+
+static int open_log(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
+{
+    struct raftlog *j = &n->raftlog;
+    bool moved = has_moved(n);
+    struct member_list member_list;
+    int rc = 0;
+
+    raftlog_members(j, raftlog_last(j), &member_list);
+    if (moved && !n->options.recover &&
+        (member_list.count > 1 || !member_list_votes(&member_list, j->self_id) || peer_list_has(&n->list, &j->self))) {
+        log_error("folder '%s' belongs to master %s:%u, and this one is %s:%u.  If the folder was copied, or a majority of the "
+                  "masters keeps its addresses, remove 'raft' and 'state' from it, so that this master joins as a new member.  If "
+                  "no majority is left at the old addresses, start only one of the masters, once, with -recover (dfs server: "
+                  "-master.recover); when it leads, remove 'raft' and 'state' on the others that have moved, and start them",
+                  n->options.dir, j->self.host, j->self.port, n->options.self.host, n->options.self.port);
+        return DFS_EINVAL;
+    }
+    if (state->feature_version == FEATURE_STATE_FILE && member_list_votes_alone(&member_list, j->self_id))
+        rc = import_state_file(n, state, in_file, ids);
+    j->recovered &= n->options.recover && !moved;
+    if (rc == 0 && moved && !n->options.recover)
+        found(n, state);
+    else if (rc == 0)
+        node_start_log(n);
+    return rc;
+}
+
+static int open_port(struct node *n)
+{
+    if (n->list.count == 1 && n->consensus.member_list.count <= 1 &&
+        (!node_has_log(n) || member_list_votes(&n->consensus.member_list, n->raftlog.self_id)))
+        return 0;
+    if (n->options.key[0] == '\0' && keyring_count() == 0 && !addr_text_is_loopback(n->options.self.host))
+        log_warning("no -master.key is set: whoever reaches port %u can pass for a master.  Give every master the same key in "
+                    "dfs.ini", peer_raft_port(&n->options, &n->options.self));
+    if (n->list.count == 2)
+        log_warning("two masters bear no more than one: with a third, any one of them could be lost");
+    else if (n->list.count % 2 == 0)
+        log_warning("%u masters bear no more than one less: with %s, %u could be lost instead of %u", n->list.count,
+                    n->list.count == 4 ? "a fifth" : "one more", n->list.count / 2, n->list.count / 2 - 1);
+    return peers_listen(&n->peers);
+}
+
+int bootstrap_open(struct node *n)
+{
+    struct fsm state = {0}, from_file = {0};
+    enum state_found in_file;
+    int rc = state_dir_read_state(&n->state_dir, &in_file, &from_file.ids);
+
+    if (rc == 0)
+        rc = state_dir_read_log(&n->state_dir, &n->raftlog, &state, in_file == STATE_IDS, &n->next.quarantine);
+    if (rc == 0 && node_has_log(n))
+        rc = open_log(n, &state, in_file, &from_file.ids);
+    else if (rc == 0 && in_file == STATE_IDS)
+        found(n, &from_file);
+    fsm_release(&state);
+    if (rc == 0 && n->options.recover && !node_has_log(n)) {
+        log_error("-recover: folder '%s' has no log to recover from; give the option to a master that has kept its folder",
+                  n->options.dir);
+        rc = DFS_EINVAL;
+    }
+    if (rc != 0 || n->consensus.rc != 0)
+        return rc != 0 ? rc : n->consensus.rc;
+    n->was_used = in_file != STATE_NONE || n->next.quarantine;
+    return open_port(n);
+}
+
+/* ---- a master that has a log ---- */
+
+static bool has_raft_cluster(const struct peer *p)
+{
+    return peer_up(p) && p->status.progress.last_index != 0;
+}
+
+static void restart_empty(struct node *n, const struct peer *p, const char *why)
+{
+    log_warning("master %s %s: this one sets its log aside and joins as a new member", p->name, why);
+    node_give_up_log(n);
+    node_set_phase(n, NODE_SEEKING);
+}
+
+/* Founds a group of one on all that this log has, committed or not, and beyond all that the others of its cluster have counted.
+ * It says nothing of that before the disk has it: others give up their logs for it. */
+static void bootstrap_again(struct node *n, bool recovered)
+{
+    struct fsm state = {0};
+    struct fsm_ids *ids = &state.ids;
+
+    n->consensus.rc = raftlog_replay(&n->raftlog, &state);
+    PEERS_EACH(p, &n->peers) {
+        struct fsm_ids theirs = *ids;
+
+        theirs.key_high_water = p->status.progress.key_high_water;
+        theirs.max_volume_id = p->status.progress.max_volume_id;
+        if (p->status.raft_cluster_id == n->raftlog.raft_cluster_id || strcmp(p->status.cluster_id, ids->cluster_id) == 0)
+            fsm_ids_merge(ids, &theirs);
+    }
+    if (n->consensus.rc == 0) {
+        safety_margin_apply(ids);
+        fsm_sets_mark_unconfirmed(&state.sets);
+        if (recovered)
+            uuid_make_successor(ids->cluster_id);
+        ids->open = false;
+        log_warning("%s: this master is the group now, as cluster %s, and the others join it.  %s" MARGIN_TEXT,
+                    recovered ? "recovered" : "a standby has counted further, so this folder is from a backup", ids->cluster_id,
+                    recovered ? "Take -recover out; " : "From here on ", ids->key_high_water);
+        found(n, &state);
+        n->raftlog.recovered = recovered;
+        n->unannounced = true;
+    }
+    fsm_release(&state);
+}
+
+static bool has_counted_further(const struct peer_status *a, const struct peer_status *b)
+{
+    return a->progress.key_high_water > b->progress.key_high_water || a->progress.max_volume_id > b->progress.max_volume_id;
+}
+
+static void check_own_cluster(struct node *n, const struct peer_status *self, const struct peer *p)
+{
+    const struct peer_status *s = &p->status;
+    bool alone = self->votes && self->voters == 1;
+
+    if (node_has_lost_entries(n, p))
+        restart_empty(n, p,
+                      s->you_were_removed ? "takes this one back" : "knows of entries that this one has lost, as a backup would");
+    else if (alone && (s->feature_version > self->feature_version || (s->leads && s->term > self->term) ||
+                       (s->voters > 1 && has_counted_further(s, self))))
+        restart_empty(n, p, "has a later state of this group, so this folder is from a backup");
+    else if (alone && has_counted_further(s, self)) /* the only voter applies every entry first */
+        bootstrap_again(n, false);
+    else if (s->leads && s->your_id == self->id && s->term >= self->term)
+        n->removed = s->you_were_removed && !alone && consensus_leader(&n->consensus) != self->id;
+}
+
+/* Of two groups that both take themselves for the masters of one cluster, whether `a` is the one to go on. */
+static bool outranks(const struct peer_status *a, const struct peer_status *b)
+{
+    if (!a->votes || (!b->votes && !b->has_leader))
+        return a->votes && a->voters >= b->voters;
+    if (a->voters != b->voters)
+        return a->voters > b->voters;
+    if (a->served != b->served)
+        return a->served;
+    if (a->progress.key_high_water != b->progress.key_high_water)
+        return a->progress.key_high_water > b->progress.key_high_water;
+    return a->raft_cluster_id < b->raft_cluster_id;
+}
+
+/* A folder was copied or put back.  Both would hand out the same ids. */
+static void meet_duplicate(struct node *n, const struct peer_status *self, const struct peer *p)
+{
+    if (!outranks(&p->status, self))
+        return;
+    if (!has_counted_further(self, &p->status))
+        restart_empty(n, p, "has another log of the same cluster, which knows all that this one does");
+    else if (p->status.has_leader)
+        node_halt(n, NODE_HALTED, "master %.100s has another log of the same cluster: a folder was lost, copied or put back.  "
+                  "This one has counted further, and hands out nothing.  Start it on an empty folder, and it joins; or once with "
+                  "-recover, if it is the other one that is out of date", p->name);
+}
+
+/* A follower may not have heard yet of the first volume. */
+static bool own_cluster_is_used(const struct node *n, const struct peer_status *self)
+{
+    bool used = self->used;
+
+    PEERS_EACH(p, &n->peers)
+        used |= p->status.raft_cluster_id == self->raft_cluster_id && p->status.used;
+    return used;
+}
+
+static void meet(struct node *n, const struct peer_status *self, const struct peer *p)
+{
+    const struct peer_status *s = &p->status;
+
+    if (uuid_succeeds(s->cluster_id, self->cluster_id) && s->raft_cluster_id != self->raft_cluster_id)
+        restart_empty(n, p, "belongs to a cluster that was recovered from this one's");
+    else if (n->phase == NODE_SUPERSEDED || s->halted)
+        return;
+    else if (s->raft_cluster_id == self->raft_cluster_id)
+        check_own_cluster(n, self, p);
+    else if (strcmp(s->cluster_id, self->cluster_id) == 0)
+        meet_duplicate(n, self, p);
+    else if (!own_cluster_is_used(n, self) && (s->used || s->raft_cluster_id < self->raft_cluster_id) &&
+             (s->has_leader || peer_list_has(&n->list, &p->addr)))
+        restart_empty(n, p, "belongs to another cluster, and this one's was never used");
+}
+
+static void meet_all(struct node *n)
+{
+    struct peer_status self;
+
+    node_status(n, &self);
+    PEERS_EACH(p, &n->peers)
+        if (node_has_log(n) && !n->unannounced && n->phase != NODE_HALTED && has_raft_cluster(p))
+            meet(n, &self, p);
+}
+
+/* ---- -recover ---- */
+
+static bool is_recovered_elsewhere(const struct node *n)
+{
+    PEERS_EACH(p, &n->peers)
+        if (has_raft_cluster(p) && uuid_succeeds(p->status.cluster_id, n->consensus.state.ids.cluster_id))
+            return true;
+    return false;
+}
+
+/* Whether to leave the recovery to another master.  A member that runs at a new address was given -recover, too, or it would not
+ * have started.  The longest log goes first, and of equal ones the greatest id. */
+static bool yields_recovery(const struct node *n)
+{
+    uint64_t last = raftlog_last(&n->raftlog);
+
+    PEERS_EACH(p, &n->peers) {
+        const struct member *m = node_is_with(n, p) ? member_list_find(&n->consensus.member_list, p->status.id) : NULL;
+        uint64_t theirs = p->status.progress.last_index;
+
+        if (m != NULL && !master_addr_equal(&m->addr, &p->addr) && (theirs != last ? theirs > last : m->id > n->raftlog.self_id))
+            return true;
+    }
+    return false;
+}
+
+/* NULL when it is needed. */
+static const char *why_not_recover(const struct node *n)
+{
+    const struct member_list *r = &n->consensus.member_list;
+    /* At another address its vote is nobody's. */
+    uint32_t up = node_voters_up(n, r, false) - (has_moved(n) && member_list_votes(r, n->raftlog.self_id));
+
+    if (n->raftlog.recovered)
+        return "it was carried out at an earlier start (to recover again, start once without it)";
+    if (is_recovered_elsewhere(n))
+        return "another master has recovered the cluster already";
+    PEERS_EACH(p, &n->peers) {
+        if (p->rc == DFS_EDENIED)
+            return "a master with another key answers, and may be part of a majority";
+        if (node_is_with(n, p) && p->status.has_leader)
+            return "the group has a leader";
+    }
+    return member_list_voters(r) > 1 && up > member_list_voters(r) / 2 ? "a majority of the masters answers" : NULL;
+}
+
+static void recover(struct node *n)
+{
+    const char *why_not = why_not_recover(n);
+
+    if (why_not == NULL) {
+        bootstrap_again(n, true);
+        return;
+    }
+    log_warning("-recover is ignored: %s.  Take the option out", why_not);
+    if (has_moved(n) && !is_recovered_elsewhere(n)) /* else meet() has it join that cluster, under a new id */
+        node_halt(n, NODE_HALTED, "folder '%.200s' belongs to another address: remove 'raft' and 'state' from it, so that this "
+                                  "master joins as a new member", n->options.dir);
+}
+
+/* ---- a master that has none ---- */
+
+static bool is_better_to_join(const struct peer_status *a, const struct peer_status *b)
+{
+    if (a->raft_cluster_id == b->raft_cluster_id)
+        return a->leads && (!b->leads || a->term > b->term);
+    if (a->halted != b->halted)
+        return b->halted;
+    if (uuid_succeeds(a->cluster_id, b->cluster_id) || uuid_succeeds(b->cluster_id, a->cluster_id))
+        return uuid_succeeds(a->cluster_id, b->cluster_id);
+    if (a->used != b->used)
+        return a->used;
+    if (a->used && a->lists_you != b->lists_you)
+        return a->lists_you;
+    return a->used && a->voters != b->voters ? a->voters > b->voters : a->raft_cluster_id < b->raft_cluster_id;
+}
+
+const struct peer *bootstrap_choice(const struct node *n)
+{
+    const struct peer *best = NULL;
+
+    PEERS_EACH(p, &n->peers)
+        if (has_raft_cluster(p) && (best == NULL || is_better_to_join(&p->status, &best->status)))
+            best = p;
+    return best;
+}
+
+/* Whether enough have answered, none has a group, all have our list, and ours is the lowest incarnation.  again: and all have said
+ * so after our last question. */
+static bool may_bootstrap(const struct node *n, bool again)
+{
+    uint32_t answers = 1;
+
+    PEERS_EACH(p, &n->peers) {
+        const struct peer_status *s = &p->status;
+
+        if (p->rc == DFS_EDENIED) /* it runs, and may have a cluster */
+            return false;
+        if (!peer_up(p))
+            continue;
+        if (s->raft_cluster_id != 0 || s->list_digest != n->list.digest || s->incarnation <= n->incarnation)
+            return false;
+        if (again && (s->your_incarnation != n->incarnation || s->your_question != n->question))
+            return false;
+        answers++;
+    }
+    return answers >= (n->options.found != 0 ? n->options.found : n->list.count);
+}
+
+/* Second answers count only from the very processes that gave the first ones. */
+static void renew_question(struct node *n)
+{
+    uint64_t asked = 0;
+
+    if (may_bootstrap(n, false))
+        PEERS_EACH(p, &n->peers)
+            asked += peer_up(p) ? p->status.incarnation : 0;
+    n->question += asked != n->asked;
+    n->asked = asked;
+}
+
+static void bootstrap_cluster(struct node *n)
+{
+    struct fsm state = {.ids = {.key_high_water = 1, .open = true}};
+
+    uuid_new(state.ids.cluster_id);
+    cluster_key_generate(state.ids.cluster_key);
+    if (n->was_used)
+        apply_safety_margin(n, &state.ids);
+    if (n->list.count > 1)
+        log_info("no master of %s belongs to a cluster: this one founds it, the others join", n->list.text);
+    found(n, &state);
+    node_set_phase(n, NODE_MEMBER);
+}
+
+static void seek(struct node *n)
+{
+    const struct peer *p = bootstrap_choice(n);
+
+    if (p != NULL && p->status.leads && p->status.feature_version <= FEATURE_LATEST) {
+        log_info("joining cluster %s, which master %s leads", p->status.cluster_id, p->name);
+        begin_raftlog(n, p->status.raft_cluster_id);
+        n->raftlog.recovered = n->options.recover; /* an option that is left in place must not recover the new group again */
+        node_start_log(n);
+        node_set_phase(n, NODE_MEMBER);
+    }
+    renew_question(n);
+    /* Who has left one group for another must not found a third because that one is out of sight for a moment. */
+    if (n->phase == NODE_SEEKING && may_bootstrap(n, true) && (n->peers.listener == NULL || n->list.count > 1))
+        bootstrap_cluster(n);
+}
+
+/* ---- each step ---- */
+
+static void keep_links(struct node *n)
+{
+    const struct member_list *r = &n->consensus.member_list;
+
+    for (uint32_t i = 0; i < n->list.count; i++)
+        peers_want(&n->peers, &n->list.all[i]);
+    for (uint32_t i = 0; i < r->count; i++)
+        peers_want(&n->peers, &r->members[i].addr);
+    PEERS_EACH(p, &n->peers) {
+        if (peer_up(p) && p->status.has_leader)
+            peers_want(&n->peers, &p->status.leader);
+        if (node_runs(n) && peer_gone(p) && p->status.id != 0 && p->status.id == consensus_leader(&n->consensus))
+            consensus_leader_gone(&n->consensus);
+    }
+    peers_step(&n->peers);
+}
+
+static bool has_asked_all(const struct node *n)
+{
+    uint64_t waited_ms = loop_now_ms(n->loop) - n->phase_ms;
+    bool patient = n->options.recover || n->options.found != 0; /* these go on without the silent ones for good */
+    bool moved = n->options.recover && has_moved(n);            /* the others may be starting with -recover right now */
+
+    PEERS_EACH(p, &n->peers) {
+        if (peer_up(p) || (p->tried && !peer_reached(p) && !moved))
+            continue;
+        if (waited_ms < (patient || peer_reached(p) ? ASK_MS + LINK_TIMEOUT_MS : ASK_MS))
+            return false;
+    }
+    return true;
+}
+
+void bootstrap_step(struct node *n)
+{
+    if (n->peers.listener != NULL)
+        keep_links(n);
+    if (n->phase == NODE_ASKING) {
+        if (!has_asked_all(n) || (n->options.recover && yields_recovery(n)))
+            return;
+        node_set_phase(n, node_has_log(n) ? NODE_MEMBER : NODE_SEEKING);
+        if (n->options.recover)
+            recover(n);
+    }
+    meet_all(n);
+    if (node_runs(n) && !node_has_log(n) && node_leader(n) == NULL && loop_now_ms(n->loop) > n->phase_ms + JOIN_MS) {
+        node_end_log(n);
+        node_set_phase(n, NODE_SEEKING);
+    }
+    if (n->phase == NODE_SEEKING)
+        seek(n);
+}

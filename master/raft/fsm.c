@@ -1,0 +1,388 @@
+#include "master/raft/fsm.h"
+
+#include <stdlib.h>
+
+#include "needle/crc.h"
+#include "needle/err.h"
+
+#define ENTRY_VERSION 1u
+
+/* ---- bytes ---- */
+
+static void code_ids(struct codec *c, struct fsm_ids *ids)
+{
+    codec_u64(c, &ids->key_high_water);
+    codec_u32(c, &ids->max_volume_id);
+    codec_u64(c, &ids->term_base);
+    codec_u32(c, &ids->servers);
+    codec_bool(c, &ids->unconfirmed);
+    codec_bool(c, &ids->open);
+    codec_text(c, ids->cluster_id, sizeof ids->cluster_id);
+    codec_text(c, ids->cluster_key, sizeof ids->cluster_key);
+    /* Both go into headers and files as they are. */
+    codec_require(c, ids->cluster_id[0] == '\0' || uuid_is_text(bytes_str(ids->cluster_id)));
+    codec_require(c, ids->cluster_key[0] == '\0' || cluster_key_is_text(ids->cluster_key));
+}
+
+static void code_location(struct codec *c, struct fsm_location *p)
+{
+    codec_u32(c, &p->number);
+    codec_u8(c, &p->use);
+    codec_text(c, p->uuid, sizeof p->uuid);
+    codec_text(c, p->server, sizeof p->server);
+    codec_require(c, p->use <= LOCATION_REPLACED);
+}
+
+static void code_plan(struct codec *c, struct fsm_plan *p)
+{
+    codec_u32(c, &p->volume_id);
+    codec_count(c, &p->count, FSM_REPLICAS_MAX);
+    for (uint32_t i = 0; i < p->count; i++)
+        codec_u32(c, &p->locations[i]);
+}
+
+static void code_lock(struct codec *c, struct fsm_lock *l)
+{
+    codec_text(c, l->name, sizeof l->name);
+    codec_text(c, l->client, sizeof l->client);
+    codec_text(c, l->message, sizeof l->message);
+    codec_u64(c, &l->token);
+    codec_u64(c, &l->time_ns);
+}
+
+static void code_changes(struct codec *c, struct bytes *changes)
+{
+    struct set_record set;
+    uint32_t replaces;
+
+    if (!c->reads) {
+        codec_append(c, *changes);
+        return;
+    }
+    *changes = c->in;
+    while (c->rc == 0 && c->in.n != 0)
+        set_change_code(c, &replaces, &set);
+}
+
+static void code_body(struct codec *c, struct entry *e)
+{
+    switch (e->op) {
+    case ENTRY_IMPORT:
+    case ENTRY_KEYS:
+        code_ids(c, &e->ids);
+        break;
+    case ENTRY_LOCATION:
+        code_location(c, &e->location);
+        break;
+    case ENTRY_PLAN:
+        code_plan(c, &e->plan);
+        break;
+    case ENTRY_MADE:
+    case ENTRY_VOID:
+        codec_u32(c, &e->volume_id);
+        break;
+    case ENTRY_LOCK:
+    case ENTRY_UNLOCK:
+        code_lock(c, &e->lock);
+        break;
+    case ENTRY_FEATURE:
+        codec_u32(c, &e->feature_version);
+        break;
+    case ENTRY_SETS:
+        code_changes(c, &e->changes);
+        break;
+    case ENTRY_DROP:
+        codec_u64(c, &e->collection);
+        break;
+    }
+}
+
+void entry_encode(const struct entry *e, struct codec *out)
+{
+    struct entry replica = *e;
+    uint16_t op = (uint16_t)e->op, version = ENTRY_VERSION;
+    uint32_t length = 0;
+    size_t body_at;
+
+    codec_u16(out, &op);
+    codec_u16(out, &version);
+    codec_u32(out, &length);
+    body_at = out->n;
+    code_body(out, &replica);
+    if (out->rc == 0)
+        be32_put(out->out + body_at - sizeof length, (uint32_t)(out->n - body_at));
+}
+
+int entry_decode(struct bytes in, struct entry *out)
+{
+    struct codec c = codec_reader(in);
+    uint16_t op, version;
+    uint32_t length;
+
+    codec_u16(&c, &op);
+    codec_u16(&c, &version);
+    codec_u32(&c, &length);
+    if (c.rc != 0 || op == 0 || length != c.in.n)
+        return DFS_ECORRUPT;
+    if (op > ENTRY_DROP || version != ENTRY_VERSION)
+        return DFS_EVERSION;
+    memset(out, 0, sizeof *out);
+    out->op = op;
+    code_body(&c, out);
+    codec_require(&c, c.in.n == 0);
+    return c.rc;
+}
+
+/* ---- applying ---- */
+
+/* The array with room for one more element; NULL when there is no memory, and it is as it was. */
+static void *with_room(void *array, uint32_t count, uint32_t *cap, size_t element_bytes)
+{
+    uint32_t more = count + count / 2 + 4;
+
+    if (count < *cap)
+        return array;
+    array = reallocarray(array, more, element_bytes);
+    if (array != NULL)
+        *cap = more;
+    return array;
+}
+
+void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
+{
+    struct fsm_ids old = *ids;
+
+    *ids = *newer;
+    if (ids->key_high_water < old.key_high_water)
+        ids->key_high_water = old.key_high_water;
+    if (ids->max_volume_id < old.max_volume_id)
+        ids->max_volume_id = old.max_volume_id;
+    if (ids->term_base < old.term_base)
+        ids->term_base = old.term_base;
+}
+
+static int put_location(struct fsm *a, const struct fsm_location *location)
+{
+    struct fsm_location *locations;
+
+    if (location->number == 0 || location->number > a->location_count + 1 || location->number > FSM_LOCATIONS_MAX)
+        return 0;
+    locations = with_room(a->locations, a->location_count, &a->location_cap, sizeof *locations);
+    if (locations == NULL)
+        return DFS_ENOMEM;
+    a->locations = locations;
+    a->location_count += location->number > a->location_count;
+    locations[location->number - 1] = *location;
+    return 0;
+}
+
+/* Where the plan of that volume stands, or would. */
+static uint32_t plan_position(const struct fsm *a, uint32_t volume_id)
+{
+    uint32_t low = 0, high = a->plan_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (a->plans[middle].volume_id < volume_id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+const struct fsm_plan *fsm_plan(const struct fsm *a, uint32_t volume_id)
+{
+    uint32_t at = plan_position(a, volume_id);
+
+    return at < a->plan_count && a->plans[at].volume_id == volume_id ? &a->plans[at] : NULL;
+}
+
+static void drop_plan(struct fsm *a, uint32_t volume_id)
+{
+    uint32_t at = plan_position(a, volume_id);
+
+    if (at == a->plan_count || a->plans[at].volume_id != volume_id)
+        return;
+    a->plan_count--;
+    memmove(&a->plans[at], &a->plans[at + 1], (a->plan_count - at) * sizeof *a->plans);
+}
+
+static int put_plan(struct fsm *a, const struct fsm_plan *plan)
+{
+    struct fsm_plan *plans = with_room(a->plans, a->plan_count, &a->plan_cap, sizeof *plans);
+    uint32_t at;
+
+    if (plans == NULL)
+        return DFS_ENOMEM;
+    a->plans = plans;
+    for (uint32_t i = 0; i < plan->count; i++)
+        if (plan->locations[i] == 0 || plan->locations[i] > a->location_count)
+            return 0;
+    drop_plan(a, plan->volume_id);
+    if (a->plan_count == FSM_PLANS_MAX)
+        return 0;
+    at = plan_position(a, plan->volume_id);
+    memmove(&plans[at + 1], &plans[at], (a->plan_count - at) * sizeof *plans);
+    plans[at] = *plan;
+    a->plan_count++;
+    if (a->ids.max_volume_id < plan->volume_id)
+        a->ids.max_volume_id = plan->volume_id;
+    return 0;
+}
+
+/* lock_count when there is none. */
+static uint32_t lock_position(const struct fsm *a, const char *name)
+{
+    uint32_t at = 0;
+
+    while (at < a->lock_count && strcmp(a->locks[at].name, name) != 0)
+        at++;
+    return at;
+}
+
+const struct fsm_lock *fsm_lock(const struct fsm *a, const char *name)
+{
+    uint32_t at = lock_position(a, name);
+
+    return at < a->lock_count ? &a->locks[at] : NULL;
+}
+
+static int put_lock(struct fsm *a, const struct fsm_lock *lock)
+{
+    uint32_t at = lock_position(a, lock->name);
+    struct fsm_lock *locks;
+
+    if (at == FSM_LOCKS_MAX)
+        return 0;
+    locks = with_room(a->locks, a->lock_count, &a->lock_cap, sizeof *locks);
+    if (locks == NULL)
+        return DFS_ENOMEM;
+    a->locks = locks;
+    a->lock_count += at == a->lock_count;
+    locks[at] = *lock;
+    return 0;
+}
+
+static void drop_lock(struct fsm *a, const struct fsm_lock *lock)
+{
+    uint32_t at = lock_position(a, lock->name);
+
+    if (at < a->lock_count && a->locks[at].token == lock->token)
+        a->locks[at] = a->locks[--a->lock_count];
+}
+
+int fsm_apply(struct fsm *a, const struct entry *e)
+{
+    switch (e->op) {
+    case ENTRY_IMPORT:
+    case ENTRY_KEYS:
+        /* Servers have told of volumes or terms that this log lacks: it is from a backup. */
+        if (e->ids.unconfirmed > a->ids.unconfirmed || e->ids.term_base > a->ids.term_base)
+            fsm_sets_mark_unconfirmed(&a->sets);
+        fsm_ids_merge(&a->ids, &e->ids);
+        break;
+    case ENTRY_LOCATION:
+        return a->brief ? 0 : put_location(a, &e->location);
+    case ENTRY_PLAN:
+        return put_plan(a, &e->plan);
+    case ENTRY_MADE:
+    case ENTRY_VOID:
+        drop_plan(a, e->volume_id);
+        break;
+    case ENTRY_LOCK:
+        return put_lock(a, &e->lock);
+    case ENTRY_UNLOCK:
+        drop_lock(a, &e->lock);
+        break;
+    case ENTRY_FEATURE:
+        if (e->feature_version > FEATURE_LATEST)
+            return DFS_EVERSION;
+        if (e->feature_version > a->feature_version)
+            a->feature_version = e->feature_version;
+        break;
+    case ENTRY_SETS:
+        return a->feature_version >= FEATURE_SETS && !a->brief ? fsm_sets_change(&a->sets, e->changes, a->location_count) : 0;
+    case ENTRY_DROP:
+        fsm_sets_drop(&a->sets, e->collection);
+        break;
+    }
+    return 0;
+}
+
+/* ---- snapshots: the fewest entries that make the state, one behind the other ---- */
+
+static void encode_without_sets(const struct fsm *a, struct codec *out)
+{
+    entry_encode(&(struct entry){.op = ENTRY_FEATURE, .feature_version = a->feature_version}, out);
+    entry_encode(&(struct entry){.op = ENTRY_IMPORT, .ids = a->ids}, out);
+    for (uint32_t i = 0; i < a->location_count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_LOCATION, .location = a->locations[i]}, out);
+    for (uint32_t i = 0; i < a->plan_count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_PLAN, .plan = a->plans[i]}, out);
+    for (uint32_t i = 0; i < a->lock_count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_LOCK, .lock = a->locks[i]}, out);
+}
+
+bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
+{
+    struct codec changes = {0};
+    struct set_record set;
+    bool more;
+
+    if (*cursor == 0)
+        encode_without_sets(a, out);
+    while ((more = fsm_sets_next(&a->sets, *cursor, &set)) && changes.n < SET_CHANGES_BYTES_MAX) {
+        set_change_code(&changes, &(uint32_t){0}, &set);
+        *cursor = set.volume_id;
+    }
+    if (changes.rc != 0)
+        out->rc = changes.rc;
+    else if (changes.n != 0)
+        entry_encode(&(struct entry){.op = ENTRY_SETS, .changes = codec_written(&changes)}, out);
+    codec_release(&changes);
+    return more && out->rc == 0;
+}
+
+void fsm_encode(const struct fsm *a, struct codec *out)
+{
+    for (uint32_t cursor = 0; fsm_encode_part(a, &cursor, out);)
+        continue;
+}
+
+int fsm_apply_bytes(struct fsm *a, struct bytes in)
+{
+    while (in.n != 0) {
+        size_t n = ENTRY_HEAD_BYTES + (in.n >= ENTRY_HEAD_BYTES ? (size_t)be32_get(in.p + 4) : 0);
+        struct entry e;
+        int rc = n <= in.n ? entry_decode(bytes_of(in.p, n), &e) : DFS_ECORRUPT;
+
+        if (rc == 0)
+            rc = fsm_apply(a, &e);
+        if (rc != 0)
+            return rc;
+        in = bytes_of(in.p + n, in.n - n);
+    }
+    return 0;
+}
+
+uint32_t fsm_digest(const struct fsm *a)
+{
+    struct codec c = {0};
+    uint32_t crc;
+
+    encode_without_sets(a, &c);
+    crc = c.rc == 0 ? crc32c(0, c.out, c.n) + a->sets.digest : 0;
+    codec_release(&c);
+    return crc;
+}
+
+void fsm_release(struct fsm *a)
+{
+    free(a->locations);
+    free(a->plans);
+    free(a->locks);
+    fsm_sets_release(&a->sets);
+    *a = (struct fsm){0};
+}

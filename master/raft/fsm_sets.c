@@ -1,0 +1,276 @@
+#include "master/raft/fsm_sets.h"
+
+#include <sodium.h>
+#include <stdlib.h>
+
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "needle/replica_placement.h"
+
+#define ROW_MEMBERS 3u
+
+struct row {
+    uint32_t volume_id, generation;
+    uint64_t collection;
+    union __attribute__((packed, aligned(4))) {
+        struct set_member few[ROW_MEMBERS];
+        struct set_member *many;
+    };
+    uint8_t replication, flags, count;
+};
+_Static_assert(sizeof(struct row) == 32, "there may be millions");
+
+/* ---- one set ---- */
+
+uint64_t fsm_collection_hash(const char *name)
+{
+    uint8_t hash[crypto_generichash_BYTES_MIN];
+
+    if (name[0] == '\0')
+        return 0;
+    crypto_generichash(hash, sizeof hash, (const uint8_t *)name, strlen(name), NULL, 0);
+    return be64_get(hash);
+}
+
+uint32_t fsm_replica_count(uint8_t replication)
+{
+    struct replica_placement placement = {0};
+
+    replica_placement_from_byte(replication, &placement);
+    return replica_placement_copies(placement);
+}
+
+/* set->count when it is not named. */
+static uint32_t position(const struct set_record *set, uint32_t location)
+{
+    uint32_t at = 0;
+
+    while (at < set->count && set->members[at].location != location)
+        at++;
+    return at;
+}
+
+enum replica_role set_record_role(const struct set_record *set, uint32_t location)
+{
+    uint32_t at = position(set, location);
+
+    return at < set->count ? set->members[at].role : ROLE_OUTSIDE;
+}
+
+uint32_t set_record_count(const struct set_record *set, enum replica_role role)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < set->count; i++)
+        count += set->members[i].role == role;
+    return count;
+}
+
+bool set_record_put(struct set_record *set, uint32_t location, enum replica_role role)
+{
+    uint32_t at = position(set, location);
+
+    if (role == ROLE_OUTSIDE) {
+        set->count -= at < set->count;
+        for (; at < set->count; at++)
+            set->members[at] = set->members[at + 1];
+        return true;
+    }
+    if (at == FSM_MEMBERS_MAX)
+        return false;
+    if (at == set->count)
+        set->members[set->count++] = (struct set_member){.location = location & 0xffffff};
+    set->members[at].role = role & 3;
+    return true;
+}
+
+bool set_record_is_valid(const struct set_record *set)
+{
+    struct replica_placement placement;
+
+    if (set->volume_id == 0 || (set->flags & ~SET_FLAGS) != 0 || replica_placement_from_byte(set->replication, &placement) != 0)
+        return false;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->members[i].location == 0 || set->members[i].role == ROLE_OUTSIDE || position(set, set->members[i].location) != i)
+            return false;
+    if (set->generation == 0)
+        return set->count == 0;
+    if (set->flags & SET_IS_DELETED)
+        return true;
+    return set_record_count(set, ROLE_FULL) > 0 &&
+           !((set->flags & SET_IS_UNMANAGED) && set_record_count(set, ROLE_BACKFILLING) > 0);
+}
+
+static void code_member(struct codec *c, struct set_member *m)
+{
+    uint32_t word = c->reads ? 0 : (uint32_t)m->role << 30 | (uint32_t)m->part << 24 | m->location;
+
+    codec_u32(c, &word);
+    *m = (struct set_member){.location = word & 0xffffff, .part = word >> 24 & 63, .role = word >> 30 & 3};
+}
+
+void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set)
+{
+    codec_u32(c, replaces);
+    codec_u32(c, &set->volume_id);
+    codec_u32(c, &set->generation);
+    codec_u64(c, &set->collection);
+    codec_u8(c, &set->replication);
+    codec_u8(c, &set->flags);
+    codec_u8(c, &set->count);
+    codec_require(c, set->count <= FSM_MEMBERS_MAX);
+    for (uint32_t i = 0; c->rc == 0 && i < set->count; i++)
+        code_member(c, &set->members[i]);
+    if (c->reads && c->rc == 0)
+        codec_require(c, set_record_is_valid(set) && (set->generation != 0 ? set->generation > *replaces : *replaces != 0));
+}
+
+/* ---- all of them ---- */
+
+static bool unpack(const struct row *row, struct set_record *out)
+{
+    if (row == NULL)
+        return false;
+    out->volume_id = row->volume_id;
+    out->generation = row->generation;
+    out->collection = row->collection;
+    out->replication = row->replication;
+    out->flags = row->flags;
+    out->count = row->count;
+    for (uint32_t i = 0; i < row->count; i++)
+        out->members[i] = row->count > ROW_MEMBERS ? row->many[i] : row->few[i];
+    return true;
+}
+
+bool fsm_sets_find(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out)
+{
+    *out = (struct set_record){.volume_id = volume_id};
+    return unpack(id_table_find(&s->rows, volume_id), out);
+}
+
+bool fsm_sets_next(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out)
+{
+    return unpack(id_table_next(&s->rows, volume_id), out);
+}
+
+static uint32_t bytes_of_set(const struct set_record *set)
+{
+    return set->generation != 0 ? SET_CHANGE_BYTES(set->count) : 0;
+}
+
+static uint32_t digest_of(const struct set_record *set)
+{
+    uint64_t fields[] = {set->volume_id, set->generation, set->collection, set->replication, set->flags};
+
+    return set->generation != 0 ? crc32c(crc32c(0, fields, sizeof fields), set->members, set->count * sizeof *set->members) : 0;
+}
+
+bool fsm_sets_have_room(const struct fsm_sets *s, const struct set_record *before, const struct set_record *after)
+{
+    return s->bytes - bytes_of_set(before) + bytes_of_set(after) <= FSM_SETS_BYTES_MAX;
+}
+
+static void note_change(struct fsm_sets *s, const struct set_record *before, const struct set_record *after)
+{
+    s->bytes = s->bytes - bytes_of_set(before) + bytes_of_set(after);
+    s->digest += digest_of(after) - digest_of(before);
+    if (s->watch != NULL)
+        s->watch(s->watch_arg, before, after);
+}
+
+static void release_row(struct row *row)
+{
+    if (row->count > ROW_MEMBERS)
+        free(row->many);
+}
+
+static int store(struct fsm_sets *s, const struct set_record *set)
+{
+    size_t bytes = set->count * sizeof *set->members;
+    struct set_member *many = set->count > ROW_MEMBERS ? malloc(bytes) : NULL;
+    struct row *row = many != NULL || set->count <= ROW_MEMBERS ? id_table_get(&s->rows, set->volume_id, sizeof *row) : NULL;
+
+    if (row == NULL) {
+        free(many);
+        return DFS_ENOMEM;
+    }
+    release_row(row);
+    *row = (struct row){set->volume_id, set->generation, set->collection, {.many = many}, set->replication, set->flags, set->count};
+    memcpy(many != NULL ? many : row->few, set->members, bytes);
+    if (set->generation == 0)
+        id_table_remove(&s->rows, set->volume_id);
+    return 0;
+}
+
+static bool has_locations(const struct set_record *set, uint32_t location_count)
+{
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->members[i].location > location_count)
+            return false;
+    return true;
+}
+
+int fsm_sets_change(struct fsm_sets *s, struct bytes changes, uint32_t location_count)
+{
+    struct codec c = codec_reader(changes);
+
+    while (c.in.n != 0) {
+        struct set_record before, after;
+        uint32_t replaces;
+
+        set_change_code(&c, &replaces, &after);
+        if (c.rc != 0)
+            return c.rc;
+        fsm_sets_find(s, after.volume_id, &before);
+        if (before.generation != replaces || !has_locations(&after, location_count) || !fsm_sets_have_room(s, &before, &after))
+            continue;
+        if (store(s, &after) != 0)
+            return DFS_ENOMEM;
+        note_change(s, &before, &after);
+    }
+    return 0;
+}
+
+#define ROWS_EACH(r, s) \
+    for (struct row * (r) = id_table_next(&(s)->rows, 0); (r) != NULL; (r) = id_table_next(&(s)->rows, (r)->volume_id))
+
+static void mark(struct fsm_sets *s, struct row *row, uint8_t flags, uint32_t generation)
+{
+    struct set_record before, after;
+
+    unpack(row, &before);
+    row->flags |= flags;
+    row->generation = generation;
+    unpack(row, &after);
+    note_change(s, &before, &after);
+}
+
+void fsm_sets_drop(struct fsm_sets *s, uint64_t collection)
+{
+    ROWS_EACH(row, s)
+        if (row->collection == collection && !(row->flags & SET_IS_DROPPED))
+            mark(s, row, SET_IS_DELETED | SET_IS_DROPPED, row->generation + (row->generation < UINT32_MAX));
+}
+
+void fsm_sets_mark_unconfirmed(struct fsm_sets *s)
+{
+    ROWS_EACH(row, s)
+        if (!(row->flags & (SET_IS_UNMANAGED | SET_IS_DELETED)))
+            mark(s, row, SET_IS_UNCONFIRMED, row->generation);
+}
+
+uint32_t fsm_sets_in_collection(const struct fsm_sets *s, uint64_t collection)
+{
+    ROWS_EACH(row, s)
+        if (row->collection == collection && !(row->flags & SET_IS_DELETED))
+            return row->volume_id;
+    return 0;
+}
+
+void fsm_sets_release(struct fsm_sets *s)
+{
+    ROWS_EACH(row, s)
+        release_row(row);
+    id_table_release(&s->rows);
+    *s = (struct fsm_sets){0};
+}

@@ -1,0 +1,78 @@
+#include "master/raft/peer_status.h"
+
+#include "master/raft/member_list.h"
+#include "needle/crc.h"
+
+static void code_process(struct codec *c, struct peer_status *s)
+{
+    master_addr_code(c, &s->from);
+    codec_u64(c, &s->incarnation);
+    codec_u32(c, &s->understood);
+    codec_u32(c, &s->list_digest);
+    codec_text(c, s->list_text, sizeof s->list_text);
+    codec_u64(c, &s->question);
+    codec_bool(c, &s->cannot_write);
+    codec_bool(c, &s->leaving);
+    codec_bool(c, &s->halted);
+}
+
+static void code_raft_cluster(struct codec *c, struct peer_status *s)
+{
+    codec_u64(c, &s->raft_cluster_id);
+    codec_u64(c, &s->id);
+    codec_require(c, (s->raft_cluster_id == 0) == (s->id == 0));
+    codec_u64(c, &s->term);
+    codec_u32(c, &s->voters);
+    codec_u32(c, &s->feature_version);
+    codec_bool(c, &s->votes);
+    codec_bool(c, &s->leads);
+    codec_u64(c, &s->leads_since_s);
+    codec_bool(c, &s->served);
+    codec_bool(c, &s->has_leader);
+    if (s->has_leader)
+        master_addr_code(c, &s->leader);
+    codec_text(c, s->cluster_id, sizeof s->cluster_id);
+    codec_bool(c, &s->used);
+}
+
+static void code_receiver(struct codec *c, struct peer_status *s)
+{
+    master_addr_code(c, &s->to);
+    codec_u64(c, &s->your_incarnation);
+    codec_u64(c, &s->your_question);
+    codec_u64(c, &s->your_id);
+    codec_bool(c, &s->lists_you);
+    codec_bool(c, &s->you_were_removed);
+}
+
+void peer_status_code(struct codec *c, struct peer_status *s)
+{
+    if (c->reads)
+        memset(s, 0, sizeof *s);
+    code_process(c, s);
+    code_raft_cluster(c, s);
+    code_receiver(c, s);
+    codec_u64(c, &s->progress.last_index);
+    codec_u64(c, &s->progress.key_high_water);
+    codec_u32(c, &s->progress.max_volume_id);
+    codec_u64(c, &s->progress.volumes);
+    codec_u64(c, &s->progress.you_have);
+    if (s->understood >= FEATURE_SETS) {
+        codec_u64(c, &s->progress.clock_ms);
+        codec_u64(c, &s->progress.your_clock_ms);
+    }
+    codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
+}
+
+uint32_t peer_status_digest(const struct peer_status *s)
+{
+    struct peer_status replica = *s;
+    struct codec c = {0};
+    uint32_t crc;
+
+    replica.progress = (struct peer_progress){0};
+    peer_status_code(&c, &replica);
+    crc = crc32c(0, c.out, c.n);
+    codec_release(&c);
+    return crc;
+}

@@ -1,0 +1,88 @@
+/* The other masters that this one talks to: a link to each, one from each, and what each said last.
+ *
+ * An address is dialled when the options or the log name it, or a master that has proved the key.  A frame is one byte of type
+ * and a peer_status, or the receiver's id and a message of Raft; the first frame of a link is a status.  Belongs to the log's
+ * loop. */
+#ifndef DFS_MASTER_RAFT_PEERS_H
+#define DFS_MASTER_RAFT_PEERS_H
+
+#include <sys/queue.h>
+
+#include "master/raft/peer_status.h"
+#include "net/sys/work.h"
+
+#define PEERS_MAX 32u
+/* Accepted connections that have not said who they are.  The oldest makes room, so a flood cannot keep a master out for long. */
+#define PEERS_UNKNOWN_MAX 128u
+#define PEERS_STATUS_MS   200u
+
+struct peer {
+    struct addr addr;
+    char name[ADDR_TEXT_MAX]; /* "host:port" */
+    struct addr numeric;      /* host "" until it was looked up */
+    struct peer_status status;
+    uint64_t heard_ms, heard_s; /* the second by the wall clock; 0 = never */
+    uint64_t called_ms;         /* when its present link came */
+    int rc;                     /* how the last link to it ended (link.h), or DFS_ENOTFOUND for its name; 0 while one is ready */
+    bool tried;                 /* a dial has ended, or it was heard */
+    uint32_t noticed;           /* the owner's: what was last logged about it */
+
+    struct peers *peers;
+    struct link *out, *in;
+    uint64_t in_number;
+    uint64_t wanted_ms, told_ms;
+    uint64_t dial_ms, look_up_ms; /* the earliest time for the next one */
+    uint64_t dialled_ms;
+    uint32_t told_digest, dials;
+    bool looking_up;
+    struct work look_up;
+    struct addr looked_up;
+    TAILQ_ENTRY(peer) entry;
+};
+
+struct peers {
+    TAILQ_HEAD(, peer) all;
+    uint32_t count;
+    uint64_t rejected;            /* connections that ended without a status */
+    char misnamed[RAFT_TEXT_MAX]; /* "", or that somebody has just called this master by another name */
+
+    const struct raft_options *options;
+    struct loop *loop;
+    void (*on_message)(void *arg, struct peer *from, uint64_t to_id, struct bytes message);
+    void *arg;
+    struct listener *listener;
+    struct work_pool *names;
+    struct link *unknown[PEERS_UNKNOWN_MAX];
+    uint64_t accepted; /* links so far; each has the slot of its number */
+    uint64_t misnamed_ms;
+};
+
+#define PEERS_EACH(p, peers) for (struct peer * (p) = TAILQ_FIRST(&(peers)->all); (p) != NULL; (p) = TAILQ_NEXT(p, entry))
+
+/* Knows nobody and has no port. */
+void peers_init(struct peers *ps, const struct raft_options *o, struct loop *loop,
+                void (*on_message)(void *arg, struct peer *from, uint64_t to_id, struct bytes message), void *arg);
+/* Binds the Raft port; logs why it cannot. */
+int peers_listen(struct peers *ps);
+/* After the loop has ended. */
+void peers_release(struct peers *ps);
+
+/* Keeps a link to that master for the next seconds.  NULL: it is this one, or there is no room. */
+struct peer *peers_want(struct peers *ps, const struct addr *addr);
+/* NULL when it is not known.  Peers are freed by peers_step() only. */
+struct peer *peers_find(const struct peers *ps, const struct addr *addr);
+/* Dials whom it is time for, and forgets whom nobody wants. */
+void peers_step(struct peers *ps);
+
+/* Whether its status is a present one. */
+bool peer_up(const struct peer *p);
+/* Whether its machine says that nothing listens at its port. */
+bool peer_gone(const struct peer *p);
+/* Whether it hears us, as far as we can tell. */
+bool peer_reached(const struct peer *p);
+/* Sends the status if it is news, or due. */
+void peer_send_status(struct peer *p, struct peer_status *s);
+/* May lose it. */
+void peer_send(struct peer *p, uint64_t to_id, struct bytes message);
+
+#endif

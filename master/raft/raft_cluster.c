@@ -1,0 +1,456 @@
+/* The two threads of the group, and the mail between them.  The master's loop posts requests; the log's loop posts, in this order,
+ * what it has applied, its view, and the requests that have ended. */
+#include "master/raft/raft_cluster.h"
+
+#include <malloc.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "master/raft/bootstrap.h"
+#include "master/raft/reconfig.h"
+#include "master/raft/status_report.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define TICK_MS_MAX 100u
+
+struct request {
+    struct loop_msg msg;
+    struct raft_cluster *raft;
+    uint64_t leader_epoch; /* in which it was made */
+    union {
+        struct entry entry;
+        struct reconfig order;
+    };
+    uint64_t index; /* of the entry */
+    raft_done_fn *done;
+    void *arg;
+    int rc;
+    char why[RAFT_TEXT_MAX];
+    STAILQ_ENTRY(request) next;
+};
+
+struct news {
+    struct loop_msg msg;
+    struct raft_cluster *raft;
+    struct codec entries;
+    bool from_scratch; /* the entries are for an empty state */
+    struct raft_view view;
+    uint64_t inherited;
+};
+
+struct raft_cluster {
+    /* The master's loop. */
+    struct loop *loop;
+    void (*on_change)(void *arg);
+    void *arg;
+    struct raft_view view;
+    uint64_t view_inherited;
+    struct fsm fsm;
+    bool stopped;
+
+    /* Set by either, read by the log's loop at each step. */
+    atomic_bool leaving, out_of_memory, wants_sets;
+    _Atomic uint64_t volumes;
+    struct loop_msg nudge; /* posted once */
+
+    /* Set by the log's loop at each step, in this order. */
+    _Atomic uint64_t confirmed_leader_epoch, confirmed_ms;
+
+    /* The log's loop. */
+    struct loop *log_loop;
+    struct loop_timer tick;
+    struct node node;
+    struct status_report status_report;
+    struct codec entries; /* applied, and not yet posted */
+    bool from_scratch, has_news;
+    /* Counts the times that this master has begun and ceased to serve, so it is odd while it does.  A term would not do: a leader
+     * whose heir does not take over serves twice in one. */
+    uint64_t leader_epoch;
+    uint64_t inherited; /* the last entry before that reign; after a hand-over that failed it may not be applied yet */
+    STAILQ_HEAD(, request) incoming, proposed;
+    struct request *order;
+};
+
+/* ---- on the master's loop ---- */
+
+static void take_news(struct raft_cluster *g, struct news *news)
+{
+    struct fsm_sets watched = g->fsm.sets;
+
+    if (news->from_scratch)
+        fsm_release(&g->fsm);
+    if (news->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&news->entries)) != 0)
+        g->out_of_memory = true;
+    raft_cluster_watch_sets(g, watched.watch, watched.watch_arg);
+    if (news->from_scratch && watched.watch != NULL)
+        watched.watch(watched.watch_arg, NULL, NULL);
+    g->view = news->view;
+    g->view_inherited = news->inherited;
+    if (g->out_of_memory)
+        g->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
+    codec_release(&news->entries);
+    if (news->from_scratch) /* a snapshot was read, by a thread whose freed memory no other one would use */
+        malloc_trim(0);
+    free(news);
+}
+
+static void on_news(struct loop_msg *msg)
+{
+    struct news *news = CONTAINER_OF(msg, struct news, msg);
+    struct raft_cluster *g = news->raft;
+
+    take_news(g, news);
+    if (!g->stopped)
+        g->on_change(g->arg);
+}
+
+static void on_ended(struct loop_msg *msg)
+{
+    struct request *r = CONTAINER_OF(msg, struct request, msg);
+
+    if (r->done != NULL && r->raft->stopped)
+        r->done(r->arg, DFS_ECANCELLED, "the master is stopping");
+    else if (r->done != NULL && r->raft->out_of_memory)
+        r->done(r->arg, DFS_ESTALE, NODE_NO_MEMORY_TEXT);
+    else if (r->done != NULL)
+        r->done(r->arg, r->rc, r->why);
+    free(r);
+}
+
+/* ---- on the log's loop ---- */
+
+static void end(struct request *r, int rc)
+{
+    r->rc = rc;
+    if (rc != 0 && r->why[0] == '\0')
+        snprintf(r->why, sizeof r->why, "%s", rc == DFS_ESTALE ? "this master does not lead" : dfs_err_text(rc));
+    r->msg.run = on_ended;
+    loop_post(r->raft->loop, &r->msg);
+}
+
+static void on_proposal(struct loop_msg *msg)
+{
+    struct request *r = CONTAINER_OF(msg, struct request, msg);
+
+    STAILQ_INSERT_TAIL(&r->raft->incoming, r, next);
+}
+
+static void on_order(struct loop_msg *msg)
+{
+    struct request *r = CONTAINER_OF(msg, struct request, msg);
+
+    r->rc = DFS_EAGAIN;
+    if (r->raft->order == NULL) {
+        r->raft->order = r;
+        return;
+    }
+    snprintf(r->why, sizeof r->why, "another change of the group is under way: try again");
+    end(r, DFS_EBUSY);
+}
+
+static void on_superseded(struct loop_msg *msg)
+{
+    struct request *r = CONTAINER_OF(msg, struct request, msg);
+    struct node *n = &r->raft->node;
+
+    /* It may have found the new group by now. */
+    if (node_has_log(n) && strcmp(r->entry.ids.cluster_id, n->consensus.state.ids.cluster_id) == 0)
+        node_halt(n, NODE_SUPERSEDED, "a volume server belongs to a cluster that was recovered from this master's: this one hands "
+                                      "out nothing, and joins that cluster when it reaches one of its masters (-master.peers).  "
+                                      "If those are lost for good, too, start this one once with -recover");
+    free(r);
+}
+
+static void on_applied(struct node *n, struct bytes entries, bool from_scratch)
+{
+    struct raft_cluster *g = CONTAINER_OF(n, struct raft_cluster, node);
+
+    if (from_scratch)
+        codec_release(&g->entries);
+    codec_append(&g->entries, entries);
+    g->from_scratch |= from_scratch;
+    g->has_news = true;
+}
+
+/* Whether it serves as it did when the view was last made. */
+static bool leader_epochs(const struct raft_cluster *g)
+{
+    return g->leader_epoch % 2 == 1 && node_leads(&g->node) && g->node.raftlog.term == g->status_report.view.term;
+}
+
+static void propose_incoming(struct raft_cluster *g)
+{
+    for (struct request *r = STAILQ_FIRST(&g->incoming); r != NULL; r = STAILQ_NEXT(r, next)) {
+        r->rc = r->leader_epoch == g->leader_epoch && leader_epochs(g) ? node_disk_trouble(&g->node, r->why) : DFS_ESTALE;
+        if (r->rc == 0)
+            r->rc = node_propose(&g->node, &r->entry);
+        r->index = raftlog_last(&g->node.raftlog);
+    }
+    STAILQ_CONCAT(&g->proposed, &g->incoming);
+}
+
+static void end_requests(struct raft_cluster *g)
+{
+    struct request *r;
+
+    while ((r = STAILQ_FIRST(&g->proposed)) != NULL) {
+        int rc = r->leader_epoch != g->leader_epoch ? DFS_ESTALE : r->rc;
+
+        if (rc == 0 && r->index > g->node.consensus.applied) {
+            rc = node_disk_trouble(&g->node, r->why);
+            if (rc == 0)
+                break;
+        }
+        STAILQ_REMOVE_HEAD(&g->proposed, next);
+        end(r, rc);
+    }
+    if (g->order != NULL && g->order->rc != DFS_EAGAIN) {
+        end(g->order, g->order->rc);
+        g->order = NULL;
+    }
+}
+
+static void act(struct raft_cluster *g)
+{
+    struct node *n = &g->node;
+
+    n->leaving = g->leaving;
+    n->wants_sets = g->wants_sets;
+    n->volumes = g->volumes;
+    if (g->out_of_memory)
+        node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
+    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    bootstrap_step(n);
+    propose_incoming(g);
+    if (g->order == NULL)
+        reconfig_step(n);
+    else if (g->order->rc == DFS_EAGAIN)
+        g->order->rc = reconfig_execute(n, &g->order->order, g->order->why);
+}
+
+/* NULL when there is none, or no memory: it is made at a later step then. */
+static struct news *make_news(struct raft_cluster *g)
+{
+    struct news *news;
+
+    g->leader_epoch += g->leader_epoch % 2 == 1 && !leader_epochs(g);
+    if (g->leader_epoch % 2 == 0)
+        g->inherited = raftlog_last(&g->node.raftlog);
+    g->leader_epoch += g->leader_epoch % 2 == 0 && node_leads(&g->node);
+    g->has_news |= status_report_update_view(&g->node, &g->status_report);
+    news = g->has_news ? malloc(sizeof *news) : NULL;
+    if (news == NULL)
+        return NULL;
+    *news = (struct news){{.run = on_news}, g, g->entries, g->from_scratch, g->status_report.view, g->inherited};
+    news->view.leader_epoch = leader_epochs(g) ? g->leader_epoch : 0;
+    g->entries = (struct codec){0};
+    g->from_scratch = g->has_news = false;
+    return news;
+}
+
+static void after_step(void *arg)
+{
+    struct raft_cluster *g = arg;
+    struct news *news;
+
+    act(g);
+    node_step(&g->node);
+    news = make_news(g);
+    g->confirmed_leader_epoch = g->leader_epoch;
+    g->confirmed_ms = leader_epochs(g) ? node_confirmed_ms(&g->node) : 0;
+    if (news != NULL)
+        loop_post(g->loop, &news->msg);
+    if (!g->has_news)
+        end_requests(g);
+    status_report_send(&g->node, &g->status_report);
+}
+
+static void on_tick(void *arg)
+{
+    struct raft_cluster *g = arg;
+    struct node *n = &g->node;
+
+    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    if (node_runs(n))
+        consensus_tick(&n->consensus);
+    loop_timer_set(&g->tick, n->peers.listener != NULL ? min_u64(n->options.election_timeout_ms / 10, TICK_MS_MAX) : NODE_RETRY_MS);
+}
+
+/* ---- calls ---- */
+
+static int post(struct raft_cluster *g, struct request model, void (*run)(struct loop_msg *msg))
+{
+    struct request *r;
+
+    if (g->stopped)
+        return DFS_ECANCELLED;
+    r = malloc(sizeof *r);
+    if (r == NULL)
+        return DFS_ENOMEM;
+    *r = model;
+    r->raft = g;
+    r->leader_epoch = g->view.leader_epoch;
+    r->msg.run = run;
+    loop_post(g->log_loop, &r->msg);
+    return 0;
+}
+
+int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_done_fn *done, void *arg)
+{
+    CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && (e->op < ENTRY_SETS || g->fsm.feature_version >= FEATURE_SETS));
+    return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
+}
+
+static int post_order(struct raft_cluster *g, enum reconfig_kind kind, const char *address, raft_done_fn *done, void *arg)
+{
+    struct request r = {.order = {.kind = kind}, .done = done, .arg = arg};
+
+    snprintf(r.order.address, sizeof r.order.address, "%s", address);
+    return post(g, r, on_order);
+}
+
+int raft_cluster_transfer(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
+{
+    return post_order(g, RECONFIG_TRANSFER, address, done, arg);
+}
+
+int raft_cluster_remove(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
+{
+    return post_order(g, RECONFIG_REMOVE, address, done, arg);
+}
+
+int raft_cluster_add(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
+{
+    return post_order(g, RECONFIG_ADD, address, done, arg);
+}
+
+void raft_cluster_superseded(struct raft_cluster *g)
+{
+    if (post(g, (struct request){.entry.ids = g->fsm.ids}, on_superseded) == DFS_ENOMEM)
+        g->out_of_memory = true;
+}
+
+void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, void *arg)
+{
+    g->fsm.sets.watch = fn;
+    g->fsm.sets.watch_arg = arg;
+}
+
+/* The step that follows does the work. */
+static void on_nudge(struct loop_msg *msg)
+{
+    (void)msg;
+}
+
+void raft_cluster_want_sets(struct raft_cluster *g)
+{
+    if (g->stopped || atomic_exchange(&g->wants_sets, true))
+        return;
+    g->nudge.run = on_nudge;
+    loop_post(g->log_loop, &g->nudge);
+}
+
+bool raft_cluster_is_confirmed(const struct raft_cluster *g)
+{
+    uint64_t confirmed_ms = g->confirmed_ms;
+
+    return confirmed_ms != 0 && g->confirmed_leader_epoch == g->view.leader_epoch && g->view.applied_index >= g->view_inherited &&
+           clock_mono_ms() < confirmed_ms + RAFT_CONFIRMED_MS;
+}
+
+void raft_cluster_leaving(struct raft_cluster *g)
+{
+    g->leaving = true;
+}
+
+void raft_cluster_set_volume_count(struct raft_cluster *g, uint64_t volumes)
+{
+    g->volumes = volumes;
+}
+
+const struct raft_view *raft_view(const struct raft_cluster *g)
+{
+    return &g->view;
+}
+
+const struct fsm *raft_cluster_fsm(const struct raft_cluster *g)
+{
+    return &g->fsm;
+}
+
+/* ---- start and end ---- */
+
+int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on_change)(void *arg), void *arg,
+                      struct raft_cluster **out)
+{
+    struct raft_cluster *g = calloc(1, sizeof *g);
+    struct news *news = NULL;
+    int rc = g != NULL ? loop_new("dfs-m-raft", &g->log_loop) : DFS_ENOMEM;
+
+    if (rc != 0) {
+        free(g);
+        return rc;
+    }
+    g->loop = loop;
+    g->on_change = on_change;
+    g->arg = arg;
+    STAILQ_INIT(&g->incoming);
+    STAILQ_INIT(&g->proposed);
+    rc = node_init(&g->node, o, g->log_loop, on_applied);
+    if (rc == 0)
+        rc = bootstrap_open(&g->node);
+    if (rc == 0) {
+        if (g->node.peers.listener == NULL) /* nobody to ask: it leads before the first request comes */
+            act(g);
+        news = make_news(g);
+    }
+    if (news == NULL) {
+        raft_cluster_stop(g);
+        raft_cluster_free(g);
+        return rc != 0 ? rc : DFS_ENOMEM;
+    }
+    take_news(g, news);
+    *out = g;
+    return 0;
+}
+
+int raft_cluster_start(struct raft_cluster *g)
+{
+    int rc = loop_on_step(g->log_loop, after_step, g);
+
+    g->node.phase_ms = loop_now_ms(g->log_loop);
+    loop_timer_init(&g->tick, g->log_loop, on_tick, g);
+    loop_timer_set(&g->tick, 0);
+    return rc != 0 ? rc : loop_start(g->log_loop);
+}
+
+void raft_cluster_stop(struct raft_cluster *g)
+{
+    if (g == NULL || g->stopped)
+        return;
+    g->stopped = true;
+    loop_stop(g->log_loop);
+    loop_join(g->log_loop);
+    node_release(&g->node);
+    g->leader_epoch = UINT64_MAX;
+    STAILQ_CONCAT(&g->proposed, &g->incoming);
+    if (g->order != NULL)
+        g->order->rc = DFS_ECANCELLED;
+    end_requests(g);
+    loop_run_posted(g->loop);
+}
+
+void raft_cluster_free(struct raft_cluster *g)
+{
+    if (g == NULL)
+        return;
+    CHECK(g->stopped);
+    loop_timer_release(&g->tick);
+    loop_free(g->log_loop);
+    codec_release(&g->entries);
+    fsm_release(&g->fsm);
+    free(g);
+}

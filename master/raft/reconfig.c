@@ -1,0 +1,293 @@
+#include "master/raft/reconfig.h"
+
+#include <stdio.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define ORDER_MS 10000u
+/* A standby that lacks no more entries has caught up. */
+#define LAG_ENTRIES_MAX 64u
+
+#define MEMBERS_EACH(m, r) for (const struct member *(m) = (r)->members; (m) < (r)->members + (r)->count; (m)++)
+
+static bool may_change(const struct node *n)
+{
+    return node_leads(n) && n->consensus.members_index <= n->consensus.applied &&
+           min_u64(n->feature_index, raftlog_last(&n->raftlog)) <= n->consensus.applied;
+}
+
+static void put(struct node *n, struct member m, const char *news)
+{
+    struct member_list r = n->consensus.member_list;
+
+    member_list_put(&r, &m);
+    if (consensus_change(&n->consensus, &r) == 0 && news != NULL)
+        log_info("master %s:%u %s", m.addr.host, m.addr.port, news);
+}
+
+/* DFS_EDENIED: too few of the others are up. */
+static int drop(struct node *n, struct member m, const char *news)
+{
+    struct member_list r = n->consensus.member_list;
+    int rc;
+
+    member_list_drop(&r, m.id);
+    if (node_voters_up(n, &r, true) <= member_list_voters(&r) / 2)
+        return DFS_EDENIED;
+    rc = consensus_change(&n->consensus, &r);
+    if (rc == 0)
+        log_info("master %s:%u %s", m.addr.host, m.addr.port, news);
+    return rc;
+}
+
+/* Whether another member could vote or lead now. */
+static bool is_fit(const struct node *n, const struct member *m)
+{
+    const struct peer *p = node_peer(n, m);
+    uint64_t matched = consensus_matched(&n->consensus, m->id);
+
+    return p != NULL && peer_reached(p) && !p->status.cannot_write && !p->status.leaving &&
+           p->status.understood >= FEATURE_MULTI_VOTER && matched >= n->consensus.members_index &&
+           matched + LAG_ENTRIES_MAX >= n->consensus.applied;
+}
+
+/* ---- by itself; each returns whether it has acted ---- */
+
+static bool admit(struct node *n, const struct peer *p)
+{
+    const struct member_list *r = &n->consensus.member_list;
+
+    if (!node_is_with(n, p) || !peer_reached(p) || p->status.progress.last_index != 0 ||
+        member_list_find(r, p->status.id) != NULL || p->status.understood < n->consensus.state.feature_version)
+        return false;
+    MEMBERS_EACH(m, r)
+        if (m->role != MEMBER_VOTER && master_addr_equal(&m->addr, &p->addr))
+            return drop(n, *m, "has begun anew") == 0;
+    if (r->count >= (member_list_at(r, &p->addr) != NULL ? RAFT_MEMBERS_MAX : RAFT_MASTERS_MAX))
+        return false;
+    put(n, (struct member){p->status.id, MEMBER_NEW, p->status.from}, NULL);
+    return true;
+}
+
+static bool bring_up_to_date(struct node *n, const struct member *m)
+{
+    const struct peer *p = node_peer(n, m);
+    const struct addr *now = p != NULL ? &p->status.from : m->id == n->raftlog.self_id ? &n->options.self : &m->addr;
+
+    if (m->role == MEMBER_NEW)
+        put(n, (struct member){m->id, MEMBER_STANDBY, *now}, "has joined, and stands by");
+    else if (now->grpc_port != m->addr.grpc_port)
+        put(n, (struct member){m->id, m->role, *now}, NULL);
+    else
+        return false;
+    return true;
+}
+
+/* From an odd number only with two standbys at hand: one master never becomes two that both must live. */
+static bool promote(struct node *n)
+{
+    const struct member_list *r = &n->consensus.member_list;
+    const struct member *next = NULL;
+    uint32_t fit = 0;
+
+    MEMBERS_EACH(m, r)
+        if (m->role == MEMBER_STANDBY && is_fit(n, m) && member_list_at(r, &m->addr) == m && fit++ == 0)
+            next = m;
+    if (next == NULL || fit <= member_list_voters(r) % 2)
+        return false;
+    if (n->consensus.state.feature_version >= FEATURE_MULTI_VOTER)
+        put(n, (struct member){next->id, MEMBER_VOTER, next->addr}, "votes from now on");
+    else if (n->keeps_file && node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_MULTI_VOTER}) == 0)
+        log_info("the masters go to level %d: versions of dfs without groups of masters refuse their folders from now on",
+                 FEATURE_MULTI_VOTER);
+    return true;
+}
+
+/* A member that is down may come back as an older program, and one that is about to join may be one. */
+static bool all_understand(const struct node *n, uint32_t feature_version)
+{
+    MEMBERS_EACH (m, &n->consensus.member_list)
+        if (m->id != n->raftlog.self_id && node_peer(n, m) == NULL)
+            return false;
+    PEERS_EACH(p, &n->peers)
+        if (peer_up(p) && p->status.understood < feature_version && (node_is_with(n, p) || !p->status.used))
+            return false;
+    return true;
+}
+
+static bool raise_feature_version(struct node *n)
+{
+    if (!n->wants_sets || n->consensus.state.feature_version >= FEATURE_SETS || !all_understand(n, FEATURE_SETS) ||
+        node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_SETS}) != 0)
+        return false;
+    n->feature_index = raftlog_last(&n->raftlog);
+    log_info("the masters go to level %d: versions of dfs without replica sets refuse their folders from now on", FEATURE_SETS);
+    return true;
+}
+
+/* The voter that a master was before it lost its folder goes when the new member has caught up. */
+static bool drop_former_self(struct node *n, const struct member *m)
+{
+    const struct member *former = member_list_at(&n->consensus.member_list, &m->addr);
+
+    return former != m && is_fit(n, m) && drop(n, *former, "has caught up, and its former vote is dropped") == 0;
+}
+
+/* The fit voter that has most, and of those the one that was heard last; NULL when there is none. */
+static const struct member *best_successor(const struct node *n)
+{
+    const struct member *best = NULL;
+    uint64_t best_matched = 0, best_heard_ms = 0;
+
+    MEMBERS_EACH (m, &n->consensus.member_list) {
+        const struct peer *p = node_peer(n, m);
+        uint64_t matched = consensus_matched(&n->consensus, m->id);
+
+        if (p == NULL || m->role != MEMBER_VOTER || !is_fit(n, m) || matched < best_matched ||
+            (matched == best_matched && p->heard_ms < best_heard_ms))
+            continue;
+        best = m;
+        best_matched = matched;
+        best_heard_ms = p->heard_ms;
+    }
+    return best;
+}
+
+static void leave_to_a_working_disk(struct node *n)
+{
+    const struct member_list *r = &n->consensus.member_list;
+    const struct member *successor = best_successor(n);
+
+    if (successor != NULL && node_voters_up(n, r, true) > member_list_voters(r) / 2 &&
+        consensus_transfer(&n->consensus, successor->id) == 0)
+        log_warning("this master cannot write its state, and hands over to %s:%u", successor->addr.host, successor->addr.port);
+}
+
+void reconfig_step(struct node *n)
+{
+    if (!may_change(n))
+        return;
+    if (node_disk_rc(n) != 0) {
+        leave_to_a_working_disk(n);
+        return;
+    }
+    if (n->leaving || promote(n) || raise_feature_version(n))
+        return;
+    MEMBERS_EACH (m, &n->consensus.member_list)
+        if (bring_up_to_date(n, m) || drop_former_self(n, m))
+            return;
+    PEERS_EACH(p, &n->peers)
+        if (admit(n, p))
+            return;
+}
+
+/* ---- orders ---- */
+
+static int refuse(int rc, char why[RAFT_TEXT_MAX], const char *subject, const char *rest)
+{
+    snprintf(why, RAFT_TEXT_MAX, "%s %s", subject, rest);
+    return rc;
+}
+
+/* No entry is taken meanwhile, so that the heir gets to have all. */
+static int hand_over(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
+{
+    bool serves = node_runs(n) && consensus_serves(&n->consensus);
+    const struct peer *leader = node_leader(n);
+
+    if (leader != NULL && o->kind == RECONFIG_TRANSFER && o->address[0] != '\0' && leader->status.id != o->successor_id)
+        return refuse(DFS_ESTALE, why, leader->name, "has taken over instead: ask that master");
+    if (leader != NULL)
+        return o->kind == RECONFIG_TRANSFER ? 0 : refuse(DFS_ESTALE, why, o->address, "has handed over: ask the new leader");
+    if (serves &&
+        (o->acted || o->term != n->raftlog.term || loop_now_ms(n->loop) > o->began_ms + 2ull * n->options.election_timeout_ms))
+        return refuse(DFS_ETIMEOUT, why, "the other master", "did not take over in time, and this one leads on: try again");
+    n->handing_over = true;
+    if (serves && n->consensus.applied == raftlog_last(&n->raftlog))
+        o->acted = consensus_transfer(&n->consensus, o->successor_id) == 0;
+    return DFS_EAGAIN;
+}
+
+/* wanted NULL: the best one. */
+static int begin_to_hand_over(struct node *n, struct reconfig *o, const struct member *wanted, char why[RAFT_TEXT_MAX])
+{
+    const struct member *successor = wanted != NULL ? wanted : best_successor(n);
+
+    if (successor == NULL)
+        return refuse(DFS_EDENIED, why, "no other master", "votes, is up and has caught up: there is nobody to take over");
+    if (successor->id == n->raftlog.self_id)
+        return 0;
+    if (successor->role != MEMBER_VOTER)
+        return refuse(DFS_EDENIED, why, o->address, "only stands by, and cannot lead: name one that votes");
+    if (!is_fit(n, successor))
+        return refuse(DFS_EDENIED, why, o->address, "is down, behind, or cannot write its state: name another one");
+    o->successor_id = successor->id;
+    o->began_ms = loop_now_ms(n->loop);
+    return hand_over(n, o, why);
+}
+
+static int remove_member(struct node *n, struct reconfig *o, const struct member *m, char why[RAFT_TEXT_MAX])
+{
+    /* Were it to remove itself, the last other voter would lead on in its term. */
+    if (m->id == n->raftlog.self_id)
+        return begin_to_hand_over(n, o, NULL, why);
+    if (drop(n, *m, "is removed") == DFS_EDENIED)
+        return refuse(DFS_EDENIED, why, o->address, "is needed for the majority: first start or remove the masters that are down");
+    o->acted = true;
+    return DFS_EAGAIN;
+}
+
+static int add_member(struct node *n, const struct reconfig *o, const struct peer *p, char why[RAFT_TEXT_MAX])
+{
+    if (p == NULL || !peer_up(p))
+        return refuse(DFS_ENOTFOUND, why, o->address, "has not called: start it with the group's -master.peers, and it joins");
+    if (!node_is_with(n, p) && p->status.used)
+        return refuse(DFS_EDENIED, why, o->address, "belongs to another cluster: to have it join, start it on an empty folder");
+    if (node_is_with(n, p) && p->status.progress.last_index != 0)
+        n->rejoin_id = p->status.id;
+    reconfig_step(n);
+    return DFS_EAGAIN;
+}
+
+static int carry_on(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
+{
+    const struct member *m;
+    struct addr addr;
+
+    if (o->successor_id != 0)
+        return hand_over(n, o, why);
+    if (!node_leads(n) || o->term != n->raftlog.term)
+        return refuse(DFS_ESTALE, why, "this master", "does not lead");
+    if (!may_change(n))
+        return DFS_EAGAIN;
+    if (o->kind == RECONFIG_TRANSFER && o->address[0] == '\0')
+        return begin_to_hand_over(n, o, NULL, why);
+    if (addr_parse(bytes_str(o->address), &addr) != 0)
+        return refuse(DFS_ENOTFOUND, why, o->address, "is no host:port");
+    m = member_list_at(&n->consensus.member_list, &addr);
+    if (o->kind == RECONFIG_ADD)
+        return m != NULL ? 0 : add_member(n, o, peers_find(&n->peers, &addr), why);
+    if (m == NULL)
+        return o->acted ? 0 : refuse(DFS_ENOTFOUND, why, o->address, "is no member: `dfs cluster status` lists them");
+    return o->kind == RECONFIG_TRANSFER ? begin_to_hand_over(n, o, m, why) : remove_member(n, o, m, why);
+}
+
+int reconfig_execute(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
+{
+    int rc;
+
+    if (o->began_ms == 0) {
+        o->began_ms = loop_now_ms(n->loop);
+        o->term = n->raftlog.term;
+    }
+    rc = carry_on(n, o, why);
+    if (rc == DFS_EAGAIN && loop_now_ms(n->loop) > o->began_ms + ORDER_MS)
+        rc = refuse(DFS_ETIMEOUT, why, "the masters",
+                    "have not agreed on it within 10 s: `dfs cluster status` shows how it stands");
+    if (rc != DFS_EAGAIN) {
+        n->handing_over = false;
+        n->rejoin_id = 0;
+    }
+    return rc;
+}

@@ -1,0 +1,279 @@
+#include "master/raft/state_dir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+
+#define DIR_BYTES_MAX (PATH_MAX - 32)
+#define RESERVE_PAUSE_MS 600000u
+
+static const char *path_of(const struct state_dir *f, const char *name, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/%s", f->dir, name);
+    return out;
+}
+
+/* ---- opening ---- */
+
+/* By what the system calls it: there are fewer codes than reasons, and an operator wants to tell "permission denied" from "read
+ * only file system". */
+static int cannot(int rc, const char *what, const char *path)
+{
+    log_error("cannot %s '%s' for the master's state: %s", what, path, strerror(errno));
+    return rc;
+}
+
+static int make_dir(const char *path)
+{
+    char parent[PATH_MAX];
+    const char *slash = strrchr(path, '/');
+    struct stat st;
+    int rc;
+
+    if (disk_stat(path, &st) == 0)
+        return 0;
+    rc = disk_mkdir(path);
+    if (rc != 0)
+        return cannot(rc, "make folder", path);
+    /* It must outlive a power cut like the state in it. */
+    snprintf(parent, sizeof parent, "%.*s", slash != NULL && slash != path ? (int)(slash - path) : 1, slash != NULL ? path : ".");
+    rc = disk_sync_folder(parent);
+    if (rc != 0)
+        return cannot(rc, "sync the parent of", path);
+    log_info("folder '%s' was not there: made", path);
+    return 0;
+}
+
+static int make_dirs(const char *dir)
+{
+    size_t n = strlen(dir);
+    int rc = 0;
+
+    if (n == 0 || n > DIR_BYTES_MAX) {
+        log_error("the name of the folder for the master's state has %zu bytes: 1 to %d are possible", n, DIR_BYTES_MAX);
+        return DFS_EINVAL;
+    }
+    for (size_t i = 1; rc == 0 && i <= n; i++) {
+        char path[PATH_MAX];
+
+        if (dir[i] != '/' && dir[i] != '\0')
+            continue;
+        snprintf(path, sizeof path, "%.*s", (int)i, dir);
+        rc = make_dir(path);
+    }
+    return rc;
+}
+
+int state_dir_open(struct state_dir *f, const char *dir)
+{
+    char path[PATH_MAX];
+    uint64_t lock_bytes = 0;
+    int rc = make_dirs(dir);
+
+    *f = (struct state_dir){.dir = dir, .lock_fd = -1, .log_fd = -1};
+    if (rc != 0)
+        return rc;
+    rc = disk_lock(path_of(f, "state.lock", path), &f->lock_fd);
+    if (rc == DFS_EBUSY) {
+        log_error("another master uses folder '%s'", dir);
+        return rc;
+    }
+    if (rc == 0)
+        rc = disk_size(f->lock_fd, &lock_bytes);
+    f->used = lock_bytes > 0;
+    return rc != 0 ? cannot(rc, "open", path) : 0;
+}
+
+void state_dir_close(struct state_dir *f)
+{
+    disk_close(&f->log_fd);
+    disk_close(&f->lock_fd);
+}
+
+/* ---- reading ---- */
+
+static void keep_damaged_state(const struct state_dir *f, const char *path)
+{
+    char as[PATH_MAX];
+    int rc = disk_unlink(path_of(f, "state.damaged", as));
+
+    if (rc == 0)
+        rc = disk_link(path, as);
+    if (rc == 0)
+        log_warning("the master's state '%s' is damaged; it is kept as '%s'", path, as);
+    else
+        log_warning("the master's state '%s' is damaged; it could not be kept: %s", path, dfs_err_text(rc));
+}
+
+int state_dir_read_state(struct state_dir *f, enum state_found *found, struct fsm_ids *ids)
+{
+    char path[PATH_MAX], *text = NULL;
+    size_t n;
+    int rc = disk_read_file(path_of(f, "state", path), STATE_FILE_MAX, &text, &n);
+
+    if (rc == DFS_ENOTFOUND) {
+        *found = f->used ? STATE_GONE : STATE_NONE;
+        return 0;
+    }
+    *found = rc == 0 ? state_file_parse(text, ids) : STATE_UNRECOGNIZED;
+    free(text);
+    if (*found == STATE_DAMAGED)
+        keep_damaged_state(f, path);
+    if (*found != STATE_UNRECOGNIZED)
+        return 0;
+    log_error("cannot use the master's state '%s': %s; it is left as it is.  If it is not a newer version's, move it away: ids "
+              "then go on behind those that volume servers report", path,
+              rc == 0 ? "its format is not known here" : rc == DFS_EINVAL ? "it is not a file" : dfs_err_text(rc));
+    return rc != 0 ? rc : DFS_ECORRUPT;
+}
+
+int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state, bool dispensable, bool *damaged)
+{
+    char path[PATH_MAX], *file = NULL;
+    size_t n = 0;
+    int rc = disk_read_file(path_of(f, "raft/log", path), RAFTLOG_FILE_MAX, &file, &n);
+
+    if (rc == 0)
+        rc = raftlog_parse(bytes_of(file, n), j);
+    free(file);
+    if (rc == 0)
+        rc = raftlog_replay(j, state);
+    *damaged = rc == DFS_ECORRUPT || rc == DFS_ETOOBIG || (rc == DFS_EIO && dispensable);
+    if (rc == 0 || rc == DFS_ENOTFOUND)
+        return 0;
+    raftlog_release(j);
+    fsm_release(state);
+    if (*damaged)
+        log_warning("the masters' log '%s' is damaged: it is set aside as 'log.aside', and this master goes on without it", path);
+    else if (rc == DFS_EVERSION)
+        log_error("the masters' log '%s' was written by a newer version of dfs, and this one understands level %d only: run the "
+                  "newer one; the log is left as it is",
+                  path, FEATURE_LATEST);
+    else
+        log_error("cannot read the masters' log '%s': %s; mend that, or move the log away to go on without it", path,
+                  rc == DFS_EINVAL ? "it is not a file" : rc == DFS_EREADONLY ? "permission denied" : dfs_err_text(rc));
+    return *damaged ? 0 : rc;
+}
+
+/* ---- writing ---- */
+
+static int quarantine_log(struct state_dir *f)
+{
+    char path[PATH_MAX], as[PATH_MAX];
+    int rc = disk_rename(path_of(f, "raft/log", path), path_of(f, "raft/log.aside", as));
+
+    disk_close(&f->log_fd);
+    if (rc == 0 || rc == DFS_ENOTFOUND)
+        rc = disk_sync_folder(path_of(f, "raft", path));
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int write_piece(void *arg, uint64_t at, struct bytes piece)
+{
+    struct state_dir *f = arg;
+
+    f->log_bytes += piece.n;
+    return disk_write(f->log_fd, piece.p, piece.n, at);
+}
+
+static int replace_log(struct state_dir *f, struct raftlog_write *log)
+{
+    char path[PATH_MAX], tmp[PATH_MAX];
+    int rc;
+
+    disk_close(&f->log_fd);
+    f->log_bytes = 0;
+    rc = disk_open(path_of(f, "raft/log.tmp", tmp), O_WRONLY | O_CREAT | O_TRUNC, &f->log_fd);
+    if (rc == 0)
+        rc = raftlog_write_whole(log, write_piece, f);
+    if (rc == 0)
+        rc = disk_sync(f->log_fd);
+    if (rc == 0)
+        rc = disk_rename(tmp, path_of(f, "raft/log", path));
+    if (rc == 0)
+        return disk_sync_folder(path_of(f, "raft", path));
+    disk_close(&f->log_fd);
+    (void)disk_unlink(tmp);
+    return rc;
+}
+
+static int append_log(struct state_dir *f, struct bytes log)
+{
+    uint8_t mark[RAFTLOG_MARK_BYTES];
+    struct stat st;
+    int rc;
+
+    CHECK(f->log_fd != -1);
+    rc = disk_fstat(f->log_fd, &st);
+    if (rc == 0 && (st.st_nlink == 0 || (uint64_t)st.st_size != f->log_bytes)) /* somebody has removed or cut it */
+        rc = DFS_ESTALE;
+    if (rc == 0)
+        rc = disk_write(f->log_fd, log.p, log.n, f->log_bytes);
+    if (rc == 0)
+        rc = disk_datasync(f->log_fd);
+    if (rc != 0)
+        return rc;
+    f->log_bytes += log.n;
+    raftlog_mark(f->log_bytes, mark);
+    return disk_write(f->log_fd, mark, sizeof mark, RAFTLOG_MARK_AT);
+}
+
+/* Only where it is a small part of what is free. */
+static void make_reserve(struct state_dir *f)
+{
+    char path[PATH_MAX];
+    struct disk_space space;
+    int fd = -1;
+
+    if (disk_space(f->dir, &space) != 0 || space.free_bytes < 8ull * STATE_DIR_RESERVE_BYTES ||
+        disk_open(path_of(f, "raft/reserve", path), O_WRONLY | O_CREAT, &fd) != 0)
+        return;
+    f->reserved = disk_preallocate(fd, 0, STATE_DIR_RESERVE_BYTES) != DFS_ENOSPC;
+    disk_close(&fd);
+}
+
+bool state_dir_release_reserve(struct state_dir *f)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    f->reserved = false;
+    if (disk_stat(path_of(f, "raft/reserve", path), &st) != 0 || disk_unlink(path) != 0)
+        return false;
+    f->reserve_ms = clock_mono_ms() + RESERVE_PAUSE_MS;
+    log_warning("the disk of the master's folder '%s' is full: the reserve of %u MB is used now; make room there", f->dir,
+                STATE_DIR_RESERVE_BYTES >> 20);
+    return true;
+}
+
+int state_dir_write(struct state_dir *f, struct state_dir_write *w)
+{
+    char path[PATH_MAX];
+    bool whole = w->log.base != NULL;
+    int rc = w->log.bytes.rc;
+
+    if (rc == 0 && whole)
+        rc = disk_mkdir(path_of(f, "raft", path));
+    if (rc == 0 && w->state[0] != '\0') /* syncs the folder, too */
+        rc = disk_replace_file(path_of(f, "state", path), w->state, strlen(w->state));
+    else if (rc == 0 && whole)
+        rc = disk_sync_folder(f->dir);
+    if (rc == 0 && w->quarantine)
+        rc = quarantine_log(f);
+    w->quarantine &= rc != 0;
+    if (rc == 0 && w->log.bytes.n != 0)
+        rc = whole ? replace_log(f, &w->log) : append_log(f, codec_written(&w->log.bytes));
+    if (rc == 0 && !f->used)
+        f->used = disk_write(f->lock_fd, "used\n", 5, 0) == 0;
+    if (rc == 0 && !f->reserved && clock_mono_ms() >= f->reserve_ms)
+        make_reserve(f);
+    return rc;
+}

@@ -1,0 +1,56 @@
+#include "master/raft/state_file.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static enum state_found read_fields(const json_t *root, struct fsm_ids *out)
+{
+    const char *id = json_string_value(json_object_get(root, "cluster_id"));
+    const char *key = json_string_value(json_object_get(root, "cluster_key"));
+    const char *high_water = json_string_value(json_object_get(root, "key_ceiling"));
+    json_int_t format = json_integer_value(json_object_get(root, "format"));
+    json_int_t volume = json_integer_value(json_object_get(root, "max_volume_id"));
+    json_int_t servers = json_integer_value(json_object_get(root, "servers"));
+    struct fsm_ids ids = {0};
+    char *end;
+
+    if (format == 2 && json_is_string(json_object_get(root, "log")))
+        return STATE_IN_LOG;
+    if (format != 1 || id == NULL || !uuid_is_text(bytes_str(id)) || high_water == NULL || high_water[0] < '0' ||
+        high_water[0] > '9' || volume < 0 || volume > UINT32_MAX)
+        return STATE_UNRECOGNIZED;
+    ids.key_high_water = strtoull(high_water, &end, 10);
+    if (*end != '\0' || ids.key_high_water == 0)
+        return STATE_UNRECOGNIZED;
+    ids.max_volume_id = (uint32_t)volume;
+    ids.servers = servers > 0 && servers < UINT32_MAX ? (uint32_t)servers : 0;
+    ids.unconfirmed = json_is_true(json_object_get(root, "unsure"));
+    ids.open = json_is_true(json_object_get(root, "open"));
+    memcpy(ids.cluster_id, id, sizeof ids.cluster_id);
+    if (key != NULL && cluster_key_is_text(key))
+        memcpy(ids.cluster_key, key, sizeof ids.cluster_key);
+    else
+        cluster_key_generate(ids.cluster_key);
+    *out = ids;
+    return STATE_IDS;
+}
+
+enum state_found state_file_parse(const char *text, struct fsm_ids *ids)
+{
+    json_t *root = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
+    enum state_found found = root != NULL ? read_fields(root, ids) : STATE_DAMAGED;
+
+    json_decref(root);
+    return found;
+}
+
+void state_file_format(const struct fsm_ids *ids, char out[STATE_TEXT_MAX])
+{
+    snprintf(out, STATE_TEXT_MAX,
+             "{\"format\": 1, \"cluster_id\": \"%s\", \"key_ceiling\": \"%" PRIu64 "\", \"max_volume_id\": %" PRIu32
+             ", \"servers\": %" PRIu32 ", \"cluster_key\": \"%s\"%s%s}\n",
+             ids->cluster_id, ids->key_high_water, ids->max_volume_id, ids->servers, ids->cluster_key,
+             ids->unconfirmed ? ", \"unsure\": true" : "", ids->open ? ", \"open\": true" : "");
+}

@@ -1,0 +1,317 @@
+#include "master/raft/status_report.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "master/raft/bootstrap.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+/* An election, or the start of the others, is no trouble yet. */
+#define TROUBLE_FIRST_MS 1500u
+#define TROUBLE_AGAIN_MS 10000u
+
+void status_report_send(struct node *n, const struct status_report *t)
+{
+    const struct member_list *r = &n->consensus.member_list;
+    struct peer_status s;
+
+    if (n->unannounced)
+        return;
+    node_status(n, &s);
+    s.leads_since_s = s.leads ? t->view.since_s : 0;
+    PEERS_EACH(p, &n->peers) {
+        s.to = p->addr;
+        s.your_incarnation = p->status.incarnation;
+        s.your_question = p->status.question;
+        s.progress.your_clock_ms = p->status.progress.clock_ms;
+        s.your_id = p->status.id;
+        s.lists_you = member_list_at(r, &p->addr) != NULL;
+        s.you_were_removed = s.leads && p->status.raft_cluster_id == s.raft_cluster_id && p->status.progress.last_index != 0 &&
+                             member_list_find(r, s.your_id) == NULL && n->consensus.members_index <= n->consensus.applied;
+        s.progress.you_have =
+            s.you_were_removed && s.your_id == n->rejoin_id ? UINT64_MAX : consensus_matched(&n->consensus, s.your_id);
+        peer_send_status(p, &s);
+    }
+}
+
+/* ---- sentences ---- */
+
+/* Appends. */
+__attribute__((format(printf, 2, 3))) static void say(char text[RAFT_TEXT_MAX], const char *fmt, ...)
+{
+    size_t n = strlen(text);
+    va_list args;
+
+    va_start(args, fmt);
+    vsnprintf(text + n, RAFT_TEXT_MAX - n, fmt, args);
+    va_end(args);
+}
+
+enum notice {
+    NOTICE_NONE,
+    NOTICE_KEY,
+    NOTICE_NO_MASTER,
+    NOTICE_NAME,
+    NOTICE_CLUSTER,
+    NOTICE_DUPLICATE,
+    NOTICE_LIST,
+    NOTICE_ONE_WAY
+};
+
+static enum notice notice_of(const struct node *n, const struct peer_status *self, const struct peer *p, char text[RAFT_TEXT_MAX])
+{
+    const struct peer_status *s = &p->status;
+    unsigned port = peer_raft_port(&n->options, &p->addr);
+
+    if (p->rc == DFS_EDENIED) {
+        say(text, "master %s has another key: give every master the same -master.key or key file", p->name);
+        return NOTICE_KEY;
+    }
+    if (p->rc == DFS_EPROTO) {
+        say(text, "what answers at port %u is not master %s: check -master.peers and -master.raftPort", port, p->name);
+        return NOTICE_NO_MASTER;
+    }
+    if (p->rc == DFS_ENOTFOUND) {
+        say(text, "the name of master %s cannot be looked up: check -master.peers and the name server", p->name);
+        return NOTICE_NAME;
+    }
+    if (!peer_up(p))
+        return NOTICE_NONE;
+    if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id && strcmp(s->cluster_id, self->cluster_id) != 0 &&
+        !uuid_succeeds(self->cluster_id, s->cluster_id) && !uuid_succeeds(s->cluster_id, self->cluster_id)) {
+        say(text, "master %s belongs to another cluster, %s with %" PRIu64 " volumes; this one is %s with %" PRIu64 " volumes.  "
+            "Two clusters are never merged: correct -master.peers, or start the master that is to change sides on an empty folder",
+            p->name, s->cluster_id, s->progress.volumes, self->cluster_id, n->volumes);
+        return NOTICE_CLUSTER;
+    }
+    if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id && strcmp(s->cluster_id, self->cluster_id) == 0) {
+        say(text, "master %s has another log of this cluster: unless one of the two joins the other now, start the master that has "
+            "no leader on an empty folder", p->name);
+        return NOTICE_DUPLICATE;
+    }
+    if (s->list_digest != n->list.digest) {
+        say(text, "master %s has another list of peers, %s; this one has %s: give every master the same -master.peers", p->name,
+            s->list_text, n->list.text);
+        return NOTICE_LIST;
+    }
+    if (p->rc != 0 && loop_now_ms(n->loop) > p->called_ms + TROUBLE_FIRST_MS) {
+        say(text, "master %s is heard, but cannot be reached at Raft port %u: check the firewall, and that -master.raftPort lies "
+            "as far from the HTTP port on every master", p->name, port);
+        return NOTICE_ONE_WAY;
+    }
+    return NOTICE_NONE;
+}
+
+static void fill_notices(struct node *n, const struct peer_status *self, struct raft_view *v)
+{
+    int disk_rc = node_disk_rc(n), create_error = disk_monitor_status(n->monitor).create_error;
+
+    if (disk_rc != 0)
+        say(v->notices[v->notice_count++], NODE_DISK_TEXT, n->options.dir, dfs_err_text(disk_rc));
+    else if (create_error != 0)
+        say(v->notices[v->notice_count++], "cannot create files in '%s' (%s): the next change of the master's state may fail",
+            n->options.dir, strerror(create_error));
+    if (n->peers.misnamed[0] != '\0')
+        say(v->notices[v->notice_count++], "%s", n->peers.misnamed);
+    PEERS_EACH(p, &n->peers) {
+        char text[RAFT_TEXT_MAX] = "";
+        enum notice notice = notice_of(n, self, p, text);
+
+        if (notice != NOTICE_NONE && notice != p->noticed)
+            log_warning("%s", text);
+        if (notice != NOTICE_NONE && v->notice_count < RAFT_NOTICES_MAX)
+            say(v->notices[v->notice_count++], "%s", text);
+        p->noticed = notice;
+    }
+}
+
+static void why_seeking(const struct node *n, struct raft_view *v)
+{
+    const struct peer *choice = bootstrap_choice(n);
+    uint32_t missing = 0;
+
+    if (choice != NULL && choice->status.feature_version > FEATURE_LATEST) {
+        say(v->trouble, "the cluster of master %s is at level %u, and this version of dfs understands level %d only: upgrade it",
+            choice->name, choice->status.feature_version, FEATURE_LATEST);
+        return;
+    }
+    if (choice != NULL) {
+        say(v->trouble, "waiting to join the cluster of master %s, which has no leader: start its other masters, or, if their "
+            "folders are lost for good, start %s once with -recover", choice->name, choice->name);
+        return;
+    }
+    PEERS_EACH(p, &n->peers)
+        if (!peer_up(p) && peer_list_has(&n->list, &p->addr))
+            say(v->trouble, "%s%s (Raft port %u)", missing++ == 0 ? "waiting for " : ", ", p->name,
+                peer_raft_port(&n->options, &p->addr));
+    if (v->notice_count > 0)
+        say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster is founded yet", v->notices[0]);
+    else if (missing > 0)
+        say(v->trouble, ": start them or, if they are running, open their Raft ports to this master.  A cluster is founded only "
+            "when all of -master.peers have answered, since a missing one may have one already; with -master.found=%u a majority "
+            "is enough", n->list.count / 2 + 1);
+    else
+        say(v->trouble, "the masters are founding their cluster");
+}
+
+static void why_no_leader(const struct node *n, struct raft_view *v)
+{
+    const struct member_list *r = &n->consensus.member_list;
+    uint32_t voters = member_list_voters(r), up = node_voters_up(n, r, false), missing = 0;
+
+    if (up > voters / 2 || voters == 0) {
+        say(v->trouble, "the masters are electing a leader");
+        return;
+    }
+    say(v->trouble, "no leader: %u of %u voting masters can be heard, and a majority is %u.  Start ", up, voters, voters / 2 + 1);
+    for (uint32_t i = 0; i < r->count; i++)
+        if (v->members[i].voter && !v->members[i].up)
+            say(v->trouble, "%s%s:%u (Raft port %u)", missing++ == 0 ? "" : ", ", r->members[i].addr.host, r->members[i].addr.port,
+                v->members[i].raft_port);
+    say(v->trouble, " or, if they are running, open their Raft ports to this master");
+    if (v->notice_count > 0)
+        say(v->trouble, "; %s", v->notices[0]);
+    else
+        say(v->trouble, "; if the majority's folders are lost for good, dfs cluster status says where to use -recover");
+}
+
+static void fill_trouble(const struct node *n, struct raft_view *v)
+{
+    const struct peer *leader = node_leader(n);
+
+    if (v->role == MASTER_HALTED)
+        say(v->trouble, "%s", n->halted);
+    else if (n->phase == NODE_ASKING)
+        say(v->trouble, "this master has just started, and is asking the others");
+    else if (n->phase == NODE_SEEKING)
+        why_seeking(n, v);
+    else if (v->role == MASTER_REMOVED)
+        say(v->trouble, "this master was removed from the group: stop it.  To have it join again, remove '%s/raft' before its next "
+            "start", n->options.dir);
+    else if (!node_has_log(n) && leader != NULL && leader->status.cannot_write)
+        say(v->trouble, "waiting for master %s to take this one in: it leads, and cannot write its state; mend its disk",
+            leader->name);
+    else if (!node_has_log(n))
+        say(v->trouble, "waiting for the leader to take this master in; a group has %u at most", RAFT_MASTERS_MAX);
+    else if (node_disk_trouble(n, v->trouble) == 0 && v->leader[0] == '\0')
+        why_no_leader(n, v);
+}
+
+/* ---- the view ---- */
+
+static enum master_role role_of(const struct node *n)
+{
+    if (n->phase >= NODE_SUPERSEDED)
+        return MASTER_HALTED;
+    if (!node_has_log(n))
+        return MASTER_SEEKING;
+    return node_leads(n) ? MASTER_LEADER : n->removed ? MASTER_REMOVED : MASTER_FOLLOWER;
+}
+
+/* Kept from the view before: another process may be heard at its address meanwhile. */
+static uint64_t down_since_s(const struct status_report *t, const struct member *m, const struct peer *p)
+{
+    for (uint32_t i = 0; i < t->view.member_count; i++)
+        if (t->view.members[i].id == m->id && !t->view.members[i].up)
+            return t->view.members[i].down_since_s;
+    return p != NULL && p->heard_s != 0 ? p->heard_s : t->started_s;
+}
+
+static void fill_member(const struct node *n, const struct status_report *t, const struct peer_status *self, const struct member *m,
+                        struct raft_member *out)
+{
+    const struct peer *p = peers_find(&n->peers, &m->addr);
+    const struct peer_status *s = m->id == self->id ? self : p != NULL && p->status.id == m->id ? &p->status : NULL;
+
+    master_addr_format(s != NULL ? &s->from : &m->addr, out->address);
+    out->raft_port = peer_raft_port(&n->options, &m->addr);
+    out->id = m->id;
+    out->voter = m->role == MEMBER_VOTER;
+    out->self = s == self;
+    out->up = out->self || node_peer(n, m) != NULL;
+    if (!out->up)
+        out->down_since_s = down_since_s(t, m, p);
+    if (s == NULL)
+        return;
+    out->cannot_write = s->cannot_write;
+    out->last_index = s->progress.last_index;
+    out->feature_version = s->understood;
+}
+
+static void fill_leader(const struct node *n, struct status_report *t, const struct peer_status *self, struct raft_view *v)
+{
+    const struct peer *p = node_leader(n);
+    uint64_t term = p != NULL ? p->status.term : self->term;
+
+    if (self->has_leader)
+        master_addr_format(&self->leader, v->leader);
+    if (p != NULL) {
+        v->leader_at = p->numeric;
+        v->leader_at.grpc_port = self->leader.grpc_port;
+    }
+    v->leader_changes = t->view.leader_changes;
+    v->since_s = t->view.since_s != 0 && strcmp(v->leader, t->view.leader) == 0 ? t->view.since_s : clock_wall_s();
+    if (p != NULL)
+        v->since_s = p->status.leads_since_s;
+    if (!self->has_leader || term == t->led_term)
+        return;
+    v->leader_changes++;
+    t->led_term = term;
+    if (n->peers.listener != NULL)
+        log_info("%s%s leads in term %" PRIu64, p != NULL ? "master " : "this master", p != NULL ? p->name : "", term);
+}
+
+static void log_trouble(const struct node *n, struct status_report *t)
+{
+    uint64_t now_ms = loop_now_ms(n->loop);
+
+    if (t->view.trouble[0] == '\0') {
+        t->log_ms = 0;
+    } else if (t->log_ms == 0) {
+        t->log_ms = now_ms + TROUBLE_FIRST_MS;
+    } else if (now_ms >= t->log_ms && n->phase != NODE_ASKING) {
+        log_warning("%s", t->view.trouble);
+        t->log_ms = now_ms + TROUBLE_AGAIN_MS;
+    }
+}
+
+static void log_members(const struct node *n, const struct raft_view *before, const struct raft_view *now)
+{
+    for (uint32_t i = 0; n->served && i < before->member_count && i < now->member_count; i++) {
+        const struct raft_member *m = &now->members[i];
+
+        if (m->id == before->members[i].id && m->up != before->members[i].up)
+            log_at(m->up ? LOG_INFO : LOG_WARNING, "master %s is %s", m->address, m->up ? "up" : "down");
+    }
+}
+
+bool status_report_update_view(struct node *n, struct status_report *t)
+{
+    const struct member_list *r = &n->consensus.member_list;
+    struct peer_status self;
+    struct raft_view v;
+    bool changed;
+
+    if (t->started_s == 0)
+        t->started_s = clock_wall_s();
+    node_status(n, &self);
+    memset(&v, 0, sizeof v); /* its padding, too: it is compared as bytes */
+    v.role = role_of(n);
+    v.term = self.term;
+    v.last_index = self.progress.last_index;
+    v.applied_index = n->consensus.applied;
+    v.refused_connections = n->peers.rejected;
+    fill_leader(n, t, &self, &v);
+    for (; v.member_count < r->count; v.member_count++)
+        fill_member(n, t, &self, &r->members[v.member_count], &v.members[v.member_count]);
+    fill_notices(n, &self, &v);
+    fill_trouble(n, &v);
+    log_members(n, &t->view, &v);
+    changed = !bytes_eq(bytes_of(&v, sizeof v), bytes_of(&t->view, sizeof v));
+    memcpy(&t->view, &v, sizeof v);
+    log_trouble(n, t);
+    return changed;
+}

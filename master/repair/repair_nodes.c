@@ -1,0 +1,210 @@
+#include "master/repair/repair_nodes.h"
+
+#include <search.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "master/topology/placement.h"
+
+#define MASS_SERVERS_MIN 3u
+#define RACKS_LOOKED_AT_MAX 32u
+/* A copy needs its bytes, and so many parts of them more: for its index, and for what is written meanwhile. */
+#define SPARE_PART 8u
+
+static int compare_urls(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+static bool grow(struct repair_nodes *ds)
+{
+    uint32_t cap = ds->cap * 2 + 16;
+    struct repair_node **all = realloc(ds->all, cap * sizeof *all);
+    struct data_node **choice;
+
+    if (all == NULL)
+        return false;
+    ds->all = all;
+    choice = realloc(ds->choice, cap * sizeof *choice);
+    if (choice == NULL)
+        return false;
+    ds->choice = choice;
+    ds->cap = cap;
+    return true;
+}
+
+struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url)
+{
+    struct repair_node **found = tfind(url, &ds->by_url, compare_urls), *d;
+
+    if (found != NULL)
+        return *found;
+    d = ds->count < ds->cap || grow(ds) ? calloc(1, sizeof *d) : NULL;
+    if (d == NULL)
+        return NULL;
+    snprintf(d->url, sizeof d->url, "%s", url);
+    if (tsearch(d, &ds->by_url, compare_urls) == NULL) {
+        free(d);
+        return NULL;
+    }
+    ds->all[ds->count++] = d;
+    return d;
+}
+
+struct repair_node *repair_nodes_of(struct repair_nodes *ds, struct data_node *n)
+{
+    if (n->repair_node == NULL)
+        n->repair_node = repair_nodes_at(ds, n->url);
+    if (n->repair_node != NULL)
+        n->repair_node->node = n;
+    return n->repair_node;
+}
+
+void repair_nodes_release(struct repair_nodes *ds)
+{
+    for (uint32_t i = 0; i < ds->count; i++)
+        if (ds->all[i]->node != NULL)
+            ds->all[i]->node->repair_node = NULL;
+    tdestroy(ds->by_url, free);
+    free(ds->all);
+    free(ds->choice);
+    *ds = (struct repair_nodes){0};
+}
+
+/* ---- room ---- */
+
+bool repair_node_is_up(const struct repair_node *d)
+{
+    return d->node != NULL && d->node->up;
+}
+
+void promises_add(struct promises *p, uint8_t disk_type, int64_t bytes, uint32_t slots)
+{
+    struct promise *share = disk_type == DISK_TYPE_ANY ? &p->any : &p->by_type[disk_type];
+
+    share->bytes += bytes;
+    share->slots += slots;
+    p->all.bytes += bytes;
+    p->all.slots += slots;
+}
+
+static struct promise promises_on(const struct promises *p, uint8_t disk_type)
+{
+    if (disk_type == DISK_TYPE_ANY)
+        return p->all;
+    return (struct promise){p->any.bytes + p->by_type[disk_type].bytes, p->any.slots + p->by_type[disk_type].slots};
+}
+
+double repair_node_capacity(const struct repair_node *d, uint8_t disk_type)
+{
+    struct node_disks disks = data_node_disks(d->node, disk_type);
+
+    return (double)disks.stored_bytes + (double)disks.free_bytes + 1;
+}
+
+double repair_node_fullness(const struct repair_node *d, uint8_t disk_type)
+{
+    double bytes = (double)data_node_disks(d->node, disk_type).stored_bytes +
+                   (double)promises_on(&d->now.promised, disk_type).bytes + (double)promises_on(&d->trial, disk_type).bytes;
+
+    return bytes / repair_node_capacity(d, disk_type);
+}
+
+static int compare_fullness(const void *a, const void *b, void *disk_type)
+{
+    const struct repair_node *x = *(struct repair_node *const *)a, *y = *(struct repair_node *const *)b;
+    uint8_t type = *(uint8_t *)disk_type;
+    double more =
+        (repair_node_is_up(x) ? repair_node_fullness(x, type) : 0) - (repair_node_is_up(y) ? repair_node_fullness(y, type) : 0);
+
+    return more < 0 ? -1 : more > 0 ? 1 : strcmp(x->url, y->url);
+}
+
+void repair_nodes_sort(struct repair_nodes *ds, uint8_t disk_type)
+{
+    if (ds->count > 0)
+        qsort_r(ds->all, ds->count, sizeof *ds->all, compare_fullness, &disk_type);
+}
+
+void repair_nodes_end_trial(struct repair_nodes *ds)
+{
+    for (uint32_t i = 0; i < ds->count; i++) {
+        ds->all[i]->trial = (struct promises){0};
+        ds->all[i]->trial_cursor = 0;
+    }
+}
+
+bool repair_node_is_open(const struct repair_node *d)
+{
+    return d->node != NULL && data_node_takes_data(d->node) && !d->node->loading;
+}
+
+static uint64_t room_on(const struct node_uuid *directory, uint8_t disk_type)
+{
+    return disk_type == DISK_TYPE_ANY || directory->disk_type == disk_type ? directory->room_bytes : 0;
+}
+
+uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type)
+{
+    uint32_t best = 0;
+
+    for (uint32_t i = 1; i < d->node->uuid_count; i++)
+        if (room_on(&d->node->uuids[i], disk_type) > room_on(&d->node->uuids[best], disk_type))
+            best = i;
+    return best;
+}
+
+bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64_t bytes)
+{
+    const struct data_node *n = d->node;
+    struct node_disks disks = data_node_disks(n, disk_type);
+    struct promise promised = promises_on(&d->now.promised, disk_type), trial = promises_on(&d->trial, disk_type);
+    double needed = (double)bytes + (double)bytes / SPARE_PART + (double)promised.bytes;
+
+    if (data_node_free_slots_on(n, disk_type) <= promised.slots + trial.slots)
+        return false;
+    if (n->keeps_sets &&
+        (n->uuid_count == 0 || (double)room_on(&n->uuids[repair_node_best_dir(d, disk_type)], disk_type) <= needed))
+        return false;
+    return disks.total_bytes == 0 || (double)disks.free_bytes > needed + (double)trial.bytes; /* 0: it does not tell */
+}
+
+/* ---- many at once ---- */
+
+static bool went_within(const struct repair_node *d, uint64_t at_ms, uint64_t window_ms)
+{
+    return d->went_ms != 0 && !d->now.draining && d->went_ms <= at_ms && at_ms - d->went_ms <= window_ms;
+}
+
+static bool rack_went(const struct repair_nodes *ds, const struct data_node *of, uint64_t at_ms, uint64_t window_ms)
+{
+    uint32_t went = 0;
+
+    for (uint32_t i = 0; i < ds->count; i++) {
+        const struct repair_node *d = ds->all[i];
+
+        if (d->node == NULL || !placement_same_rack(d->node, of))
+            continue;
+        if (d->now.heard)
+            return false;
+        went += went_within(d, at_ms, window_ms);
+    }
+    return went > 1;
+}
+
+uint32_t repair_nodes_mass_failure(const struct repair_nodes *ds, uint64_t at_ms, uint64_t window_ms)
+{
+    uint32_t went = 0, heard = 0;
+    bool rack = false;
+
+    for (uint32_t i = 0; i < ds->count; i++) {
+        const struct repair_node *d = ds->all[i];
+
+        if (!went_within(d, at_ms, window_ms))
+            heard += d->now.heard;
+        else if (went++ < RACKS_LOOKED_AT_MAX && !rack && d->node != NULL)
+            rack = rack_went(ds, d->node, at_ms, window_ms);
+    }
+    return rack || (went >= MASS_SERVERS_MIN && 4 * went >= went + heard) ? went : 0;
+}

@@ -1,0 +1,84 @@
+/* How the copies of all volumes stand: what one round of the planner has counted, and the same in sentences.  Pure; any thread. */
+#ifndef DFS_MASTER_REPAIR_REPAIR_STATS_H
+#define DFS_MASTER_REPAIR_REPAIR_STATS_H
+
+#include <stdbool.h>
+
+#include "net/addr.h"
+#include "net/text/reporter.h"
+
+#define STATS_SERVERS_MAX   6u
+#define STATS_EXAMPLES_MAX  3u
+#define STATS_EXAMPLE_BYTES 600u
+
+/* A volume may have several. */
+enum trait {
+    TRAIT_UNDER_REPLICATED, /* fewer full copies are there than it should have, but one at least */
+    TRAIT_UNAVAILABLE,      /* none is there */
+    TRAIT_BACKFILLING,
+    TRAIT_OVER_REPLICATED,
+    TRAIT_MISPLACED,
+    TRAIT_INCONSISTENT,
+    TRAIT_UNVERIFIED,
+    TRAIT_MOVING,   /* for a drain or a balance */
+    TRAIT_BLOCKED,  /* the planner can do nothing for it */
+    TRAIT_WAITING,  /* for the repair delay or the brake */
+    TRAIT_CHANGING, /* its set is, in the log */
+    TRAIT_CORRUPT,
+    TRAITS,
+};
+#define TRAIT(name) (1u << TRAIT_##name)
+
+struct stats_server {
+    char url[ADDR_TEXT_MAX];
+    uint32_t volumes;
+    uint64_t since_s; /* absent ones */
+    uint64_t bytes;   /* drained ones */
+};
+
+/* The first few of `count`. */
+struct stats_servers {
+    struct stats_server first[STATS_SERVERS_MAX];
+    uint32_t count;
+};
+
+struct stats_examples {
+    char first[STATS_EXAMPLES_MAX][STATS_EXAMPLE_BYTES];
+    uint32_t count;
+};
+
+struct repair_stats {
+    uint64_t began_ms; /* loop time at which its round began */
+    uint32_t volumes;
+    uint32_t with[TRAITS];
+    uint32_t balance_moves;
+    uint64_t corrupt_records, repaired_records;
+    uint64_t left_bytes, bytes_per_s; /* of the copies that are being made or are due */
+    uint64_t due_s;                   /* when the first wait ends; wall clock */
+    uint32_t mass_failure_servers;    /* servers that went together; 0 = the brake is off */
+    char locked_by[128];              /* who has the shell's lock */
+    bool locked;
+    char master[ADDR_TEXT_MAX + 8]; /* who has counted: for the commands that are advised */
+    struct stats_servers absent;    /* with the volumes that lack a copy because of each */
+    struct stats_servers drained;   /* with what each has still */
+    struct stats_server expected;   /* one that whole volumes wait for */
+    struct stats_examples unavailable, blocked, corrupt, doubled;
+};
+
+/* Whether every volume has its copies, compared and in their places. */
+bool repair_stats_settled(const struct repair_stats *c);
+/* Whether something is wrong that will not mend by itself. */
+bool repair_stats_needs_operator(const struct repair_stats *c);
+/* The most important first.  has_loss: a server has told of one that its sets do not show. */
+void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s);
+/* Parts of that; each may say nothing. */
+void repair_stats_say_placement(const struct repair_stats *c, const struct reporter *s);
+void repair_stats_say_repair(const struct repair_stats *c, const struct reporter *s);
+void repair_stats_say_comparisons(const struct repair_stats *c, const struct reporter *s);
+void repair_stats_say_moves(const struct repair_stats *c, const struct reporter *s);
+/* The sentence on a server that is being drained. */
+void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
+/* As `say` of a speaker: keeps the sentence in a struct stats_examples, if that has room. */
+void repair_stats_keep_example(void *examples, const char *text);
+
+#endif

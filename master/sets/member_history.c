@@ -1,0 +1,101 @@
+#include "master/sets/member_history.h"
+
+/* A cut reaches the disk with the next checkpoint, a minute later.  The one before it may be a month older, so what tells a backup
+ * from a crash is how long the server has lived with a cut, not how far it has fallen back. */
+#define SAVED_AFTER_MS 300000u
+
+struct heard_cut {
+    uint64_t ns, heard_ms;
+};
+
+struct past {
+    uint32_t volume_id, generation;
+    uint64_t saved_ns;
+    struct heard_cut next, last; /* the oldest that may not be saved yet, and the newest */
+    bool went_back;              /* kept, since it is sent the newest set, and a sole member agrees with itself */
+    bool was_stopped;            /* in this generation, and stayed a member */
+};
+
+static void follow_cuts(struct past *p, struct heard_cut now)
+{
+    if (now.ns < p->last.ns) /* those were lost */
+        p->next = p->last = now;
+    if (now.heard_ms >= p->next.heard_ms + SAVED_AFTER_MS) {
+        uint64_t ripe_ns = now.heard_ms >= p->last.heard_ms + SAVED_AFTER_MS ? p->last.ns : p->next.ns;
+
+        if (ripe_ns > p->saved_ns)
+            p->saved_ns = ripe_ns;
+        p->next = now;
+    }
+    if (now.ns > p->last.ns)
+        p->last = now;
+}
+
+void member_history_note(struct replica_note *c)
+{
+    const struct session *a = c->session;
+    const struct replica_report *r = &c->report;
+    struct controller *k = a->controller;
+    bool sound = r->state == DFS_PB__COPY_STATE__COPY_SOUND;
+    struct set_record set;
+    struct past *p;
+
+    c->known_good &= sound || r->state == DFS_PB__COPY_STATE__COPY_DIFFERS;
+    if (!k->rules || c->dir >= a->location_count || !fsm_sets_find(&k->fsm->sets, c->volume_id, &set))
+        return;
+    if ((set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)) || set_record_role(&set, a->locations[c->dir]) != ROLE_FULL) {
+        member_history_forget(k, c->volume_id, a->locations[c->dir]);
+        return;
+    }
+    p = id_table_get(&soft_state_location(k, a->locations[c->dir])->histories, c->volume_id, sizeof *p);
+    if (p == NULL)
+        return;
+    p->went_back |= (r->generation != 0 && r->generation < p->generation) || (sound && r->agreed_ns < p->saved_ns);
+    p->was_stopped &= r->generation == p->generation;
+    p->generation = r->generation;
+    if (sound && r->generation == set.generation && set_record_count(&set, ROLE_FULL) > 1) { /* compared with its sisters */
+        p->went_back = false;
+        p->saved_ns = min_u64(p->saved_ns, r->agreed_ns);
+    }
+    follow_cuts(p, (struct heard_cut){r->agreed_ns, a->heartbeat_ms});
+}
+
+void member_history_mark_known_good(const struct set_view *s)
+{
+    if (set_record_count(&s->set, ROLE_FULL) < s->set.count)
+        return;
+    FOREACH_REPLICA (c, s)
+        if (c->role == ROLE_FULL && c->reported && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND &&
+            c->report->generation == s->set.generation)
+            soft_state_find(c->node->session, s->set.volume_id)->known_good = true;
+}
+
+bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c)
+{
+    const struct past *p = id_table_find(&soft_state_location(k, c->location)->histories, volume_id);
+
+    return p != NULL && c->reported && (p->went_back || (c->replica != NULL && c->report->agreed_ns < p->saved_ns));
+}
+
+void member_history_note_stop(struct controller *k, uint32_t volume_id, uint32_t location)
+{
+    struct past *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
+
+    if (p != NULL)
+        p->was_stopped = true;
+}
+
+bool member_history_was_stopped(struct controller *k, uint32_t volume_id, uint32_t location)
+{
+    const struct past *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
+
+    return p != NULL && p->was_stopped;
+}
+
+void member_history_forget(struct controller *k, uint32_t volume_id, uint32_t location)
+{
+    struct id_table *histories = &soft_state_location(k, location)->histories;
+
+    if (id_table_find(histories, volume_id) != NULL)
+        id_table_remove(histories, volume_id);
+}

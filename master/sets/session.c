@@ -1,0 +1,306 @@
+#include "master/sets/session.h"
+
+#include <string.h>
+
+#include "master/assign/replica_calls.h"
+#include "master/master.h"
+#include "master/sets/changes.h"
+#include "master/sets/member_history.h"
+#include "master/sets/updates.h"
+#include "needle/err.h"
+#include "net/pb/volume.pb-c.h"
+#include "net/sys/log.h"
+
+#define PING_MS 1000u
+#define GET_SETS_MAX 65536u
+
+static struct controller *controller_of(struct grpc_call *call)
+{
+    return ((struct master_server *)grpc_call_server_arg(call))->controller;
+}
+
+/* ---- whether it gets new data ---- */
+
+static void review_membership(struct session *a)
+{
+    struct data_node *n = a->node;
+    const char *why = a->leaving && a->controller->rules ? "on a server that stops"
+                      : a->pinged || a->silent           ? "on a silent server"
+                                                         : NULL;
+
+    for (uint32_t i = 0; a->stream != NULL && i < a->location_count; i++)
+        soft_state_location(a->controller, a->locations[i])->left = a->leaving;
+    soft_state_check_server(a);
+    if (why == n->avoided)
+        return;
+    n->avoided = why;
+    for (uint32_t i = 0; i < n->volume_count; i++)
+        topology_refresh(a->controller->topology, n->volumes[i]);
+}
+
+static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct session *a = arg;
+    bool silent = replica_call_is_lost(status);
+
+    (void)message;
+    (void)response;
+    if (!a->pinged) /* it was dismissed meanwhile */
+        return;
+    if (silent != a->silent)
+        log_at(silent ? LOG_WARNING : LOG_INFO, "volume server %s %s", a->node->url,
+               silent ? "answers neither a sister nor this master" : "answers again");
+    a->pinged = false;
+    a->silent = silent;
+    review_membership(a);
+    updates_wake(a);
+}
+
+static void ping(struct session *a)
+{
+    VolumeServerPb__PingRequest req = VOLUME_SERVER_PB__PING_REQUEST__INIT;
+
+    if (a->pinged)
+        return;
+    a->pinged = data_node_call(a->node, a->controller->loop, "/volume_server_pb.VolumeServer/Ping", &req.base,
+                               &volume_server_pb__ping_response__descriptor, PING_MS, on_pinged, a) == 0;
+    review_membership(a);
+}
+
+void session_tick(struct session *a, uint64_t paused_ms)
+{
+    a->heartbeat_ms = min_u64(a->heartbeat_ms + paused_ms, a->controller->ticked_ms);
+    if (a->silent)
+        ping(a);
+    if (a->heartbeat != a->answered)
+        updates_wake(a);
+}
+
+/* ---- coming and going ---- */
+
+bool session_bind(struct session *a)
+{
+    struct controller *k = a->controller;
+    struct data_node *n = a->node;
+    uint32_t count = n->uuid_count > 0 ? n->uuid_count : 1;
+
+    if (a->location_count > 0)
+        return true;
+    if (k->locations->proposed < LOCATIONS_PROPOSED_MAX && raft_view(k->raft)->trouble[0] == '\0')
+        locations_enter(k->locations, n);
+    for (uint32_t i = 0; i < count; i++) {
+        a->locations[i] = locations_find(k->locations, n->uuid_count > 0 ? n->uuids[i].text : "", n->url);
+        if (a->locations[i] == 0 || strcmp(k->fsm->locations[a->locations[i] - 1].server, n->url) != 0)
+            return false;
+    }
+    while (a->location_count < count)
+        soft_state_location(k, a->locations[a->location_count++])->owner = a;
+    review_membership(a);
+    updates_add_server(a);
+    updates_wake(a);
+    return true;
+}
+
+static void forget_stream(struct session *a)
+{
+    grpc_call_set_user(a->stream, NULL);
+    a->stream = NULL;
+    a->heartbeat = a->answered = 0;
+    a->greeted = a->listed = a->briefed = a->overflowed = false;
+    updates_clear(a);
+    while (!LIST_EMPTY(&a->notes)) {
+        member_history_note(LIST_FIRST(&a->notes));
+        soft_state_forget(LIST_FIRST(&a->notes));
+    }
+    for (uint32_t i = 0; i < a->location_count; i++)
+        soft_state_location(a->controller, a->locations[i])->broken_ms = a->heartbeat_ms;
+    soft_state_check_server(a);
+}
+
+static void end_stream(struct session *a, const char *why)
+{
+    if (a->stream == NULL)
+        return;
+    grpc_call_finish(a->stream, GRPC_UNAVAILABLE, "%s", why);
+    forget_stream(a);
+}
+
+void session_reset(struct session *a, const char *why)
+{
+    uint32_t count = a->location_count;
+
+    end_stream(a, why);
+    a->location_count = 0;
+    for (uint32_t i = 0; a->controller->rules && i < count; i++) {
+        soft_state_location(a->controller, a->locations[i])->owner = NULL;
+        soft_state_check_location(a->controller, a->locations[i]);
+    }
+    a->leaving = a->pinged = a->silent = false;
+    review_membership(a);
+}
+
+static struct session *session_at(struct controller *k, const char *url)
+{
+    const struct data_node *n = topology_node_at(k->topology, bytes_str(url));
+
+    return n != NULL && n->up ? n->session : NULL;
+}
+
+static struct session *admit(struct controller *k, struct grpc_call *call, const char *url)
+{
+    struct session *a = session_at(k, url);
+
+    if (k->leader_epoch == 0 || a == NULL || !a->node->keeps_sets) {
+        grpc_call_finish(call, GRPC_UNAVAILABLE, "this master %s",
+                         k->leader_epoch == 0 ? "does not lead" : "has no heartbeat of yours");
+        return NULL;
+    }
+    end_stream(a, "this server attends a second time");
+    a->stream = call;
+    a->leaving = false;
+    grpc_call_set_user(call, a);
+    return a;
+}
+
+/* ---- sets that the log does not know ---- */
+
+/* DFS_EAGAIN: a place is being entered; DFS_EINVAL. */
+static int take_members(struct controller *k, const DfsPb__SetBeat *b, const DfsPb__ReplicaSet *told, struct set_record *out)
+{
+    int rc = 0;
+
+    if (told->n_full + told->n_filling > FSM_MEMBERS_MAX)
+        return DFS_EINVAL;
+    for (size_t i = 0; i < told->n_full + told->n_filling; i++) {
+        uint32_t index = i < told->n_full ? told->full[i] : told->filling[i - told->n_full], location;
+        const DfsPb__Place *p = index < b->n_places ? b->places[index] : NULL;
+        struct addr addr;
+
+        if (p == NULL || (p->uuid[0] != '\0' && strlen(p->uuid) != UUID_BYTES) || addr_parse(bytes_str(p->url), &addr) != 0)
+            return DFS_EINVAL;
+        location = locations_find(k->locations, p->uuid, p->url);
+        if (location != 0) {
+            set_record_put(out, location, i < told->n_full ? ROLE_FULL : ROLE_BACKFILLING);
+        } else {
+            locations_enter_absent(k->locations, p->uuid, p->url);
+            rc = DFS_EAGAIN;
+        }
+    }
+    return rc;
+}
+
+static void adopt(struct session *a, const DfsPb__SetBeat *b, const DfsPb__ReplicaSet *told)
+{
+    struct set_record set = {
+        .volume_id = told->volume_id, .generation = told->generation, .flags = told->loose ? SET_IS_UNMANAGED : 0};
+    struct replica_note *c = soft_state_find(a, told->volume_id);
+    struct set_view s;
+    struct decision v;
+    int rc;
+
+    if (c == NULL || c->order != DFS_PB__ORDER_KIND__ORDER_TELL)
+        return;
+    set_view_get(a->controller, told->volume_id, &s);
+    if (!rules_is_ahead(&s, told->generation))
+        return;
+    rc = s.changing || (s.volume == NULL && s.set.generation == 0) ? DFS_EAGAIN : take_members(a->controller, b, told, &set);
+    if (rc == 0) {
+        rules_adopt(&s, &set, &v);
+        rc = v.changes ? changes_add(a->controller, &s, &v) : DFS_EINVAL;
+    }
+    if (rc == DFS_EINVAL) {
+        log_error("volume server %s tells of a set of volume %u that cannot be", a->node->url, told->volume_id);
+    } else if (rc != 0) { /* it is asked again */
+        c->order = DFS_PB__ORDER_KIND__ORDER_NONE;
+        soft_state_defer(a->controller, told->volume_id);
+    }
+}
+
+/* ---- Attend ---- */
+
+static void take_report(struct session *a, const DfsPb__CopyReport *r)
+{
+    if (r->volume_id == 0 || r->folder >= DATA_NODE_UUIDS_MAX)
+        return;
+    if (r->generation != 0) /* a log that had sets was lost */
+        raft_cluster_want_sets(a->controller->raft);
+    if (!soft_state_report(a, r))
+        a->overflowed = true;
+    else if (!a->controller->rules && r->state == DFS_PB__COPY_STATE__COPY_DELETED)
+        soft_state_forget(soft_state_find(a, r->volume_id));
+    else
+        member_history_note(soft_state_find(a, r->volume_id));
+    updates_add_set(a, r->volume_id);
+}
+
+static void take_heartbeat(struct session *a, const DfsPb__SetBeat *b)
+{
+    a->heartbeat = b->number;
+    a->heartbeat_ms = loop_now_ms(a->controller->loop);
+    a->background_bytes_per_s = b->background_bytes_per_s;
+    a->reports_needs_out = b->reports_needs_out != 0;
+    a->listed |= !b->more;
+    a->leaving |= b->leaving != 0;
+    for (size_t i = 0; i < b->n_copies; i++)
+        take_report(a, b->copies[i]);
+    review_membership(a);
+    for (size_t i = 0; i < b->n_sets; i++)
+        adopt(a, b, b->sets[i]);
+    for (size_t i = 0; a->controller->rules && i < b->n_silent; i++) {
+        struct session *peer = session_at(a->controller, b->silent[i]);
+
+        if (peer != NULL)
+            ping(peer);
+    }
+    updates_wake(a);
+}
+
+static void on_heartbeat(struct grpc_call *call, struct bytes message)
+{
+    DfsPb__SetBeat *b = (DfsPb__SetBeat *)grpc_unpack(&dfs_pb__set_beat__descriptor, message);
+    struct session *a = grpc_call_user(call);
+
+    if (b == NULL) {
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no SetBeat");
+        return;
+    }
+    if (a == NULL)
+        a = admit(controller_of(call), call, b->url);
+    if (a != NULL)
+        take_heartbeat(a, b);
+    protobuf_c_message_free_unpacked(&b->base, NULL);
+}
+
+static void on_last_heartbeat(struct grpc_call *call)
+{
+    grpc_call_finish(call, GRPC_OK, NULL);
+}
+
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+{
+    (void)status;
+    (void)message;
+    if (grpc_call_user(call) != NULL)
+        forget_stream(grpc_call_user(call));
+}
+
+const struct grpc_call_ops attend_ops = {.on_message = on_heartbeat, .on_half_close = on_last_heartbeat, .on_closed = on_closed};
+
+/* ---- GetSets ---- */
+
+static void on_get_sets(struct grpc_call *call, struct bytes message)
+{
+    DfsPb__GetSetsRequest *req = (DfsPb__GetSetsRequest *)grpc_unpack(&dfs_pb__get_sets_request__descriptor, message);
+
+    if (req == NULL || req->n_volume_ids > GET_SETS_MAX) {
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no list of up to %u volume ids", GET_SETS_MAX);
+    } else {
+        struct id_list ids = {.ids = req->volume_ids, .count = (uint32_t)req->n_volume_ids};
+
+        id_list_tidy(&ids);
+        updates_reply(controller_of(call), call, &ids);
+    }
+    dfs_pb__get_sets_request__free_unpacked(req, NULL);
+}
+
+const struct grpc_call_ops get_sets_ops = {.on_message = on_get_sets, .on_closed = on_closed};

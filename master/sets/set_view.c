@@ -1,0 +1,189 @@
+#include "master/sets/set_view.h"
+
+#include "master/master.h"
+#include "master/sets/member_history.h"
+#include "master/sets/soft_state.h"
+#include "master/topology/volume_layout.h"
+
+/* The place of the server's copy; 0 = not known. */
+static uint32_t place_of(const struct session *a, const struct replica_note *note, const struct replica *r)
+{
+    if (a == NULL || a->location_count == 0)
+        return 0;
+    if (r != NULL && r->located && (note == NULL || replica_report_says_gone(&note->report)))
+        return a->locations[r->disk_id < a->location_count ? r->disk_id : 0];
+    if (note != NULL)
+        return a->locations[note->dir < a->location_count ? note->dir : 0];
+    return a->location_count == 1 ? a->locations[0] : 0;
+}
+
+static void add_what_it_says(struct set_view *s, struct replica_view *c, const struct session *a)
+{
+    const struct replica_note *note = soft_state_find(a, s->set.volume_id);
+    const struct replica *r = s->volume != NULL ? topo_volume_replica(s->volume, a->node) : NULL;
+    uint32_t location = place_of(a, note, r);
+
+    c->node = a->node;
+    c->reports_needs_out = a->reports_needs_out;
+    c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
+    if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
+        c->elsewhere = true;
+        return;
+    }
+    c->replica = r;
+    c->missing &= r == NULL;
+    c->brought = c->legacy && r != NULL && r->came_late;
+    if (note == NULL)
+        return;
+    c->report = &note->report;
+    c->reported = true;
+    c->retiring = note->retiring;
+    c->brought = note->brought;
+    c->out_deferred = note->out_deferred;
+    c->returned = member_history_was_stopped(a->controller, s->set.volume_id, c->location);
+    s->unverified &= !(note->known_good && c->role == ROLE_FULL);
+}
+
+static void add_replica(struct controller *k, struct set_view *s, uint32_t location, enum replica_role role)
+{
+    static const struct replica_report no_report;
+    const struct location_note *p = soft_state_location(k, location);
+    unsigned state = soft_state_location_state(k, location);
+    struct replica_view *c = &s->replicas[s->count++];
+
+    *c = (struct replica_view){
+        .location = location,
+        .role = role,
+        .url = k->fsm->locations[location - 1].server,
+        .report = &no_report,
+        .heard = state & LOCATION_HEARD,
+        .legacy = state & LOCATION_LEGACY,
+        .missing = state & LOCATION_NAMED_ALL,
+        .dir_gone = state & LOCATION_GONE,
+        .draining = state & LOCATION_OUT_OF_USE,
+        .fenced = state & LOCATION_FENCED,
+        .stopped = state & LOCATION_STOPPED,
+    };
+    if (!c->heard)
+        c->away_ms = p->state & LOCATION_HEARD ? loop_now_ms(k->loop) : p->away_ms;
+    if (p->owner != NULL)
+        add_what_it_says(s, c, p->owner);
+}
+
+const struct replica_view *set_view_replica(const struct set_view *s, uint32_t location)
+{
+    FOREACH_REPLICA (c, s)
+        if (c->location == location)
+            return c;
+    return NULL;
+}
+
+bool set_view_has_expired(const struct set_view *s)
+{
+    FOREACH_REPLICA (c, s)
+        if (c->role == ROLE_FULL && !(c->heard && c->missing && c->reported && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND))
+            return false;
+    return s->expires && s->volume == NULL;
+}
+
+static void add_if_outside(struct controller *k, struct set_view *s, uint32_t location)
+{
+    if (location == 0)
+        s->partial = true;
+    else if (set_view_replica(s, location) == NULL && s->count < VIEW_REPLICAS_MAX)
+        add_replica(k, s, location, ROLE_OUTSIDE);
+}
+
+static void add_those_outside(struct controller *k, struct set_view *s)
+{
+    uint32_t id = s->set.volume_id;
+
+    for (uint32_t i = 0; s->volume != NULL && i < s->volume->replica_count; i++) {
+        const struct replica *r = &s->volume->replicas[i];
+        const struct session *a = r->node->session;
+
+        add_if_outside(k, s, place_of(a, a != NULL ? soft_state_find(a, id) : NULL, r));
+    }
+    for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next)
+        if (!replica_report_says_gone(&c->report) && rejected_replicas_find(&c->session->node->rejected, id) == NULL)
+            add_if_outside(k, s, place_of(c->session, c, NULL));
+}
+
+/* What the volume is, its full members say; without a set, any copy. */
+static bool is_described(const struct set_view *s)
+{
+    FOREACH_REPLICA (c, s)
+        if (c->role == ROLE_FULL && c->replica != NULL && !(s->set.flags & SET_IS_DELETED))
+            return true;
+    return s->count == 0;
+}
+
+static void describe(struct set_view *s)
+{
+    const struct volume_layout *l = s->volume->layout;
+
+    s->collection = fsm_collection_hash(l->collection);
+    s->replication = replica_placement_to_byte(l->placement);
+    s->expires = ttl_to_u32(l->ttl) != 0;
+}
+
+/* Another volume has its number: none of its copies is ours to fill, to set aside or to drop. */
+static void disown(struct set_view *s)
+{
+    s->volume = NULL;
+    for (struct replica_view *c = s->replicas; c < s->replicas + s->count; c++) {
+        c->heard &= c->replica == NULL;
+        c->replica = NULL;
+    }
+}
+
+/* A sister that is here gives a backup what it lacks: a full one by the check, an awaited one by its fill. */
+static void mark_restored(struct controller *k, struct set_view *s)
+{
+    bool full_away = false, other_away = false, other_here = false;
+
+    FOREACH_REPLICA (c, s) {
+        bool here = c->heard && c->replica != NULL;
+
+        if (c->role == ROLE_OUTSIDE || (c->role == ROLE_FULL && member_history_regressed(k, s->set.volume_id, c)))
+            continue;
+        if (c->role == ROLE_FULL && here)
+            return;
+        full_away |= c->role == ROLE_FULL;
+        other_away |= c->role == ROLE_EXPECTED && !here;
+        other_here |= here;
+    }
+    for (struct replica_view *c = s->replicas; c < s->replicas + s->count; c++)
+        c->restored =
+            (full_away || (other_away && !other_here)) && c->role == ROLE_FULL && member_history_regressed(k, s->set.volume_id, c);
+}
+
+bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out)
+{
+    const struct volume_note *note = id_table_find(&k->volumes, volume_id);
+    bool found = fsm_sets_find(&k->fsm->sets, volume_id, &out->set);
+
+    out->volume = topology_find(k->topology, volume_id);
+    out->collection = out->set.collection;
+    out->replication = out->set.replication;
+    out->expires = out->set.flags & SET_EXPIRES;
+    out->changing = note != NULL && note->changing;
+    out->being_made = fsm_plan(k->fsm, volume_id) != NULL;
+    out->partial = false;
+    out->unverified = !(out->set.flags & SET_IS_UNMANAGED) && fsm_replica_count(out->replication) > 1;
+    out->count = 0;
+    for (uint32_t i = 0; i < out->set.count; i++)
+        add_replica(k, out, out->set.members[i].location, out->set.members[i].role);
+    if (out->volume != NULL && is_described(out)) {
+        describe(out);
+        add_those_outside(k, out);
+    } else if (out->volume == NULL || fsm_collection_hash(out->volume->layout->collection) == out->collection) {
+        add_those_outside(k, out);
+    } else {
+        disown(out);
+    }
+    out->wanted = fsm_replica_count(out->replication);
+    if (!(out->set.flags & SET_IS_UNMANAGED))
+        mark_restored(k, out);
+    return found && !(out->set.flags & SET_IS_DELETED);
+}

@@ -1,0 +1,83 @@
+/* All that the leader knows of one volume at one moment: its set, and each copy, member or not.  Pointers in it are good for the
+ * present step of the master's loop. */
+#ifndef DFS_MASTER_SETS_SET_VIEW_H
+#define DFS_MASTER_SETS_SET_VIEW_H
+
+#include "master/raft/fsm_sets.h"
+#include "master/topology/topology.h"
+#include "net/pb/sets.pb-c.h"
+
+#define VIEW_REPLICAS_MAX (FSM_MEMBERS_MAX + 16u)
+#define REPORT_KEYS_MAX 8u
+
+struct controller;
+
+/* The last CopyReport of a copy (net/pb/sets.proto). */
+struct replica_report {
+    uint32_t generation;
+    DfsPb__CopyState state;
+    bool needs_out;
+    bool disk_failed, stalled;
+    uint32_t corrupt, repaired;
+    uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
+    char *why;              /* or NULL */
+    uint64_t *corrupt_keys; /* REPORT_KEYS_MAX of them, 0 = none; or NULL */
+};
+
+struct replica_view {
+    uint32_t location;
+    enum replica_role role;
+    const char *url;                  /* of its server, or where that was last */
+    struct data_node *node;           /* that has the folder and is up; or NULL */
+    const struct replica *replica;    /* what heartbeats say of the copy; NULL: they do not name it */
+    const struct replica_report *report; /* never NULL; zeros when its server has said nothing, or is away */
+    uint64_t away_ms;                 /* loop time since which its server is not heard, the takeover at the earliest; 0 = heard */
+    bool heard;                       /* its server is up, answers, has told all its sets, and is not about to stop */
+    bool legacy;                      /* its server is up and names no generations */
+    bool missing;                     /* its server has named all its volumes, and not this one */
+    bool dir_gone;                    /* a server is up at its address, without that folder */
+    bool draining;
+    bool retiring;                    /* controller_retire() is under way */
+    bool brought;                     /* by an operator's VolumeCopy */
+    bool reported;
+    bool elsewhere;                   /* its server has the volume in another folder */
+    bool settled;                     /* its server has been up for more than a pulse */
+    bool fenced;                      /* its server is lost or stops, and no lease covers it any more */
+    bool stopped;                     /* forfeit because its server is down or stops, not because it hangs */
+    bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
+    bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
+    bool returned;                    /* a full member that was stopped, and has had no new generation since */
+    bool restored;                    /* a full member that is older than it was, while all who may have the rest are away */
+};
+
+struct set_view {
+    struct set_record set;      /* generation 0: the log has none */
+    struct topo_volume *volume; /* NULL: no heartbeat names it */
+    uint64_t collection;        /* these three: as its full members have them now, else as in the set */
+    uint8_t replication;
+    bool expires;
+    bool being_made;            /* its plan is open */
+    uint32_t wanted;            /* copies, by its replication */
+    bool changing;              /* a change of the set is on its way into the log */
+    bool partial;               /* a copy is left out: its folder is not known yet */
+    bool unverified;            /* no full member is a witness (past.h): all of them may stem from a backup */
+    uint32_t count;
+    struct replica_view replicas[VIEW_REPLICAS_MAX]; /* set.members in their order, then those outside */
+};
+
+#define FOREACH_REPLICA(c, s) for (const struct replica_view *(c) = (s)->replicas; (c) < (s)->replicas + (s)->count; (c)++)
+
+static inline bool replica_report_says_gone(const struct replica_report *r)
+{
+    return r->state == DFS_PB__COPY_STATE__COPY_ABSENT || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
+}
+
+/* The copy at that place, or NULL. */
+const struct replica_view *set_view_replica(const struct set_view *s, uint32_t location);
+/* Its ttl is over: every full member still has it, and names it no more.  They remove it some minutes later. */
+bool set_view_has_expired(const struct set_view *s);
+/* Only while controller_is_active().  False: the volume has no set, or was deleted; *out is filled all the same.  To meet all
+ * volumes, go through the log with fsm_sets_next(). */
+bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out);
+
+#endif

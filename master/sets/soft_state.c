@@ -1,0 +1,347 @@
+#include "master/sets/soft_state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "master/sets/updates.h"
+#include "needle/check.h"
+#include "needle/order.h"
+
+#define WHY_BYTES_MAX 300u
+#define COPIES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
+#define BLOCK_IDS 32u
+
+struct touched_block {
+    uint32_t number; /* volume id / BLOCK_IDS + 1 */
+    uint32_t bits;
+};
+
+/* ---- lists of ids ---- */
+
+bool id_list_add(struct id_list *l, uint32_t id)
+{
+    if (l->count == l->cap) {
+        uint32_t cap = l->cap + l->cap / 2 + 8, *ids = reallocarray(l->ids, cap, sizeof *ids);
+
+        if (ids == NULL)
+            return false;
+        l->ids = ids;
+        l->cap = cap;
+    }
+    l->ids[l->count++] = id;
+    return true;
+}
+
+static void id_list_remove(struct id_list *l, uint32_t id)
+{
+    for (uint32_t i = l->count; i-- > 0;) {
+        if (l->ids[i] == id) {
+            l->ids[i] = l->ids[--l->count];
+            return;
+        }
+    }
+}
+
+void id_list_tidy(struct id_list *l)
+{
+    uint32_t kept = 1;
+
+    if (l->count == 0)
+        return;
+    qsort(l->ids, l->count, sizeof *l->ids, order_by_u32);
+    for (uint32_t i = 1; i < l->count; i++)
+        if (l->ids[i] != l->ids[kept - 1])
+            l->ids[kept++] = l->ids[i];
+    l->count = kept;
+}
+
+uint32_t id_list_position(const struct id_list *l, uint32_t id)
+{
+    const uint32_t *found = bsearch(&id, l->ids, l->count, sizeof id, order_by_u32);
+
+    CHECK(found != NULL);
+    return (uint32_t)(found - l->ids);
+}
+
+void id_list_release(struct id_list *l)
+{
+    free(l->ids);
+    *l = (struct id_list){0};
+}
+
+/* ---- volumes ---- */
+
+void soft_state_wake(struct controller *k)
+{
+    if (!loop_timer_pending(&k->work))
+        loop_timer_set(&k->work, 0);
+}
+
+struct volume_note *soft_state_volume(struct controller *k, uint32_t volume_id)
+{
+    struct volume_note *v = id_table_get(&k->volumes, volume_id, sizeof *v);
+
+    k->short_of_memory |= v == NULL;
+    return v;
+}
+
+static void drop_if_blank(struct controller *k, const struct volume_note *v)
+{
+    if (!v->put_off && !v->changing && v->replicas == NULL)
+        id_table_remove(&k->volumes, v->id);
+}
+
+void soft_state_touch(struct controller *k, uint32_t volume_id)
+{
+    struct touched_block *b;
+
+    if (!k->rules)
+        return;
+    b = id_table_get(&k->touched, volume_id / BLOCK_IDS + 1, sizeof *b);
+    if (b == NULL || (b->bits == 0 && !id_list_add(&k->blocks, b->number)))
+        k->short_of_memory = true;
+    else
+        b->bits |= 1u << volume_id % BLOCK_IDS;
+    soft_state_wake(k);
+}
+
+void soft_state_defer(struct controller *k, uint32_t volume_id)
+{
+    struct volume_note *v = soft_state_volume(k, volume_id);
+
+    if (v == NULL || v->put_off)
+        return;
+    v->put_off = id_list_add(&k->put_off, volume_id);
+    k->short_of_memory |= !v->put_off;
+}
+
+/* The newest first: a new volume does not wait behind the million of a takeover. */
+uint32_t soft_state_take_touched(struct controller *k)
+{
+    struct touched_block *b;
+    const struct volume_note *v;
+    uint32_t id;
+
+    if (k->blocks.count == 0) {
+        id_list_release(&k->blocks);
+        return 0;
+    }
+    b = id_table_find(&k->touched, k->blocks.ids[k->blocks.count - 1]);
+    id = (b->number - 1) * BLOCK_IDS + (uint32_t)__builtin_ctz(b->bits);
+    b->bits &= b->bits - 1;
+    if (b->bits == 0)
+        id_table_remove(&k->touched, k->blocks.ids[--k->blocks.count]);
+    v = id_table_find(&k->volumes, id);
+    if (v != NULL)
+        drop_if_blank(k, v);
+    return id;
+}
+
+void soft_state_resume(struct controller *k)
+{
+    for (uint32_t i = 0; i < k->put_off.count; i++) {
+        struct volume_note *v = id_table_find(&k->volumes, k->put_off.ids[i]);
+
+        v->put_off = false;
+        soft_state_touch(k, v->id);
+    }
+    id_list_release(&k->put_off);
+}
+
+/* ---- copies ---- */
+
+struct replica_note *soft_state_first(const struct controller *k, uint32_t volume_id)
+{
+    const struct volume_note *v = id_table_find(&k->volumes, volume_id);
+
+    return v != NULL ? v->replicas : NULL;
+}
+
+struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id)
+{
+    struct replica_note *c = soft_state_first(a->controller, volume_id);
+
+    while (c != NULL && c->session != a)
+        c = c->next;
+    return c;
+}
+
+static struct replica_note *new_replica(struct session *a, uint32_t volume_id)
+{
+    struct volume_note *v = a->controller->replica_count < COPIES_MAX ? soft_state_volume(a->controller, volume_id) : NULL;
+    struct replica_note *c = v != NULL ? malloc(sizeof *c) : NULL;
+
+    if (c == NULL)
+        return NULL;
+    *c = (struct replica_note){.next = v->replicas, .session = a, .volume_id = volume_id};
+    v->replicas = c;
+    LIST_INSERT_HEAD(&a->notes, c, entry);
+    a->controller->replica_count++;
+    return c;
+}
+
+static void release_report(struct replica_report *r)
+{
+    free(r->why);
+    free(r->corrupt_keys);
+}
+
+bool soft_state_report(struct session *a, const DfsPb__CopyReport *r)
+{
+    struct replica_note *c = soft_state_find(a, r->volume_id);
+
+    if (c == NULL && (c = new_replica(a, r->volume_id)) == NULL)
+        return false;
+    release_report(&c->report);
+    c->dir = (uint8_t)r->folder;
+    c->brought |= r->state == DFS_PB__COPY_STATE__COPY_BROUGHT;
+    c->out_deferred &= r->state == DFS_PB__COPY_STATE__COPY_SOUND || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
+    c->report = (struct replica_report){
+        .generation = r->generation,
+        .state = r->state,
+        .needs_out = r->needs_out != 0,
+        .disk_failed = r->disk_failed,
+        .stalled = r->stalled,
+        .corrupt = r->corrupt,
+        .repaired = r->mended,
+        .done_bytes = r->done_bytes,
+        .total_bytes = r->total_bytes,
+        .agreed_ns = r->agreed_ns,
+        .scrubbed_s = r->scrubbed_s,
+        .why = r->why[0] != '\0' ? strndup(r->why, WHY_BYTES_MAX) : NULL,
+        .corrupt_keys = r->n_corrupt_keys > 0 ? calloc(REPORT_KEYS_MAX, sizeof(uint64_t)) : NULL,
+    };
+    if (c->report.corrupt_keys != NULL)
+        memcpy(c->report.corrupt_keys, r->corrupt_keys, min_u64(r->n_corrupt_keys, REPORT_KEYS_MAX) * sizeof(uint64_t));
+    soft_state_touch(a->controller, r->volume_id);
+    return true;
+}
+
+void soft_state_forget(struct replica_note *c)
+{
+    struct controller *k = c->session->controller;
+    struct volume_note *v = id_table_find(&k->volumes, c->volume_id);
+    struct replica_note **at = &v->replicas;
+
+    while (*at != c)
+        at = &(*at)->next;
+    *at = c->next;
+    soft_state_touch(k, c->volume_id);
+    drop_if_blank(k, v);
+    LIST_REMOVE(c, entry);
+    k->replica_count--;
+    release_report(&c->report);
+    free(c);
+}
+
+/* ---- places ---- */
+
+struct location_note *soft_state_location(struct controller *k, uint32_t location)
+{
+    CHECK(location != 0 && location <= FSM_LOCATIONS_MAX);
+    while (k->location_count < location)
+        k->location_notes[k->location_count++] =
+            (struct location_note){.promised_ms = k->since_ms + LEASE_GRACE_MS, .broken_ms = k->since_ms, .away_ms = k->since_ms};
+    return &k->location_notes[location - 1];
+}
+
+/* Silence is measured up to the last tick, which forgives the time that this process stood still. */
+bool controller_sees_live(const struct data_node *n)
+{
+    const struct session *a = n->session;
+
+    return a != NULL && a->stream != NULL && a->listed && a->location_count > 0 && !a->leaving && !a->silent &&
+           a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
+}
+
+static bool is_fenced(const struct controller *k, const struct location_note *p)
+{
+    const struct session *a = p->owner;
+
+    if (p->left)
+        return true;
+    if (loop_now_ms(k->loop) < p->promised_ms)
+        return false;
+    if (a == NULL || a->stream == NULL)
+        return k->ticked_ms >= p->broken_ms + LEASE_GRACE_MS;
+    return a->silent || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
+}
+
+static bool is_gone(struct controller *k, const struct fsm_location *location)
+{
+    const struct data_node *n = topology_node_at(k->topology, bytes_str(location->server));
+
+    return n != NULL && n->session != NULL && n->session->location_count > 0 &&
+           topology_uuid_owner(k->topology, NULL, bytes_str(location->uuid)) == NULL;
+}
+
+unsigned soft_state_location_state(struct controller *k, uint32_t location)
+{
+    const struct location_note *p = soft_state_location(k, location);
+    const struct fsm_location *fsm = &k->fsm->locations[location - 1];
+    const struct data_node *n = p->owner != NULL ? p->owner->node : NULL;
+    unsigned state = fsm->use != LOCATION_IN_USE ? LOCATION_OUT_OF_USE : 0;
+
+    if (n == NULL)
+        return state | (is_fenced(k, p) ? LOCATION_FENCED | LOCATION_STOPPED : 0) | (is_gone(k, fsm) ? LOCATION_GONE : 0);
+    state |= LOCATION_UP | (!n->named_all || n->loading || p->owner->leaving ? 0 : LOCATION_NAMED_ALL);
+    if (!n->keeps_sets)
+        return state | LOCATION_LEGACY | LOCATION_HEARD;
+    if (p->owner->leaving && is_fenced(k, p))
+        state |= LOCATION_STOPPED;
+    return state | (controller_sees_live(n) ? LOCATION_HEARD : is_fenced(k, p) ? LOCATION_FENCED : 0);
+}
+
+void soft_state_check_location(struct controller *k, uint32_t location)
+{
+    struct location_note *p = soft_state_location(k, location);
+    unsigned state = soft_state_location_state(k, location);
+
+    if (state == p->state)
+        return;
+    if (p->state & LOCATION_HEARD)
+        p->away_ms = loop_now_ms(k->loop);
+    if ((state ^ p->state) & LOCATION_STOPPED)
+        updates_add_location(k, location);
+    p->state = (uint8_t)state;
+    for (uint32_t i = 0; i < p->volumes.count; i++)
+        soft_state_touch(k, p->volumes.ids[i]);
+    if (p->owner == NULL || p->owner->locations[0] != location)
+        return;
+    for (uint32_t i = 0; i < p->owner->node->volume_count; i++)
+        soft_state_touch(k, p->owner->node->volumes[i]->id);
+    for (const struct replica_note *c = LIST_FIRST(&p->owner->notes); c != NULL; c = LIST_NEXT(c, entry))
+        soft_state_touch(k, c->volume_id);
+}
+
+void soft_state_check_server(struct session *a)
+{
+    for (uint32_t i = 0; a->controller->rules && i < a->location_count; i++)
+        soft_state_check_location(a->controller, a->locations[i]);
+}
+
+void soft_state_index(struct controller *k, const struct set_record *before, const struct set_record *after)
+{
+    for (uint32_t i = 0; i < before->count; i++)
+        if (set_record_role(after, before->members[i].location) == ROLE_OUTSIDE)
+            id_list_remove(&soft_state_location(k, before->members[i].location)->volumes, after->volume_id);
+    for (uint32_t i = 0; i < after->count; i++)
+        if (set_record_role(before, after->members[i].location) == ROLE_OUTSIDE)
+            k->short_of_memory |= !id_list_add(&soft_state_location(k, after->members[i].location)->volumes, after->volume_id);
+}
+
+void soft_state_clear(struct controller *k)
+{
+    CHECK(k->replica_count == 0);
+    while (k->location_count > 0) {
+        struct location_note *p = &k->location_notes[--k->location_count];
+
+        id_list_release(&p->volumes);
+        id_table_release(&p->histories);
+    }
+    id_table_release(&k->volumes);
+    id_table_release(&k->touched);
+    id_list_release(&k->blocks);
+    id_list_release(&k->put_off);
+    k->short_of_memory = false;
+}

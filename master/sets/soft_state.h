@@ -1,0 +1,163 @@
+/* What the leader notes beside the log: of servers, places, copies, and volumes that are to be looked at.  None of it outlasts a
+ * reign.  Internal to this folder; belongs to the master's loop. */
+#ifndef DFS_MASTER_SETS_SOFT_STATE_H
+#define DFS_MASTER_SETS_SOFT_STATE_H
+
+#include <sys/queue.h>
+
+#include "master/locations.h"
+#include "master/sets/controller.h"
+
+/* An answer promises that no copy goes OUT for so long.  A lease ends 2 s after its beat was sent, and a deposed leader answers for
+ * RAFT_CONFIRMED_MS at most: so this is also how long a new leader waits. */
+#define LEASE_GRACE_MS     3000u
+/* Without a beat for so long a server is not counted on, and then it is lost.  The gap is more than the time between two beats: of
+ * servers that lose their power together, none goes OUT. */
+#define SESSION_SUSPECT_MS 3000u
+#define SESSION_LOST_MS    5000u
+#define CONTROLLER_TICK_MS 200u
+
+struct id_list {
+    uint32_t *ids;
+    uint32_t count, cap;
+};
+
+/* A volume server, also one that never attends.  Lives as long as the keeper. */
+struct session {
+    struct controller *controller;
+    struct data_node *node;
+    uint32_t locations[DATA_NODE_UUIDS_MAX]; /* of its folders */
+    uint32_t location_count;                 /* 0 until the log has them all at this server */
+    struct grpc_call *stream;             /* Attend, or NULL */
+    uint64_t heartbeat, answered;         /* numbers */
+    uint64_t heartbeat_ms;
+    uint64_t background_bytes_per_s;
+    bool greeted;
+    bool listed;  /* its first list is whole */
+    bool briefed; /* every set that it lacked then is sent or in `sets` */
+    bool leaving;
+    bool reports_needs_out;
+    bool pinged, silent;
+    bool dropping;    /* a foreign one: a VolumeDelete is under way */
+    uint64_t drop_ms; /* none before */
+    LIST_HEAD(, replica_note) notes;
+    struct id_list sets, orders, moved; /* to be sent: volumes, volumes, places */
+    bool overflowed;                    /* something is missing from those, or from its notes */
+    bool due;
+    SLIST_ENTRY(session) next_due;
+};
+
+/* Goes with the stream that brought it. */
+struct replica_note {
+    struct replica_note *next; /* of the volume */
+    LIST_ENTRY(replica_note) entry;
+    struct session *session;
+    uint32_t volume_id;
+    uint32_t order_generation;
+    uint8_t order; /* DfsPb__OrderKind: the last one */
+    uint8_t dir;
+    bool retiring, brought;
+    bool known_good;   /* past.h */
+    bool out_deferred; /* survey.h */
+    struct replica_report report;
+};
+
+struct volume_note {
+    uint32_t id;
+    bool put_off, changing;
+    struct replica_note *replicas;
+};
+
+enum location_state {
+    LOCATION_UP = 1,
+    LOCATION_HEARD = 2,
+    LOCATION_LEGACY = 4,
+    LOCATION_NAMED_ALL = 8,
+    LOCATION_FENCED = 16,
+    LOCATION_GONE = 32,
+    LOCATION_OUT_OF_USE = 64,
+    LOCATION_STOPPED = 128,
+};
+
+struct location_note {
+    struct session *owner;   /* NULL: its server is down */
+    struct id_list volumes;  /* whose sets name it */
+    struct id_table histories; /* past.c */
+    uint64_t promised_ms;    /* no OUT before */
+    uint64_t broken_ms;      /* of the last beat of a stream that has ended */
+    uint64_t away_ms;
+    uint32_t outs; /* on their way into the log */
+    uint8_t state; /* when its volumes were last touched for it */
+    bool left;     /* its server has resigned everything, and has not attended since */
+};
+
+struct controller {
+    struct master_server *master;
+    struct loop *loop;
+    struct raft_cluster *raft;
+    const struct fsm *fsm;
+    struct topology *topology;
+    struct locations *locations;
+    struct controller_watch watch;
+
+    uint64_t leader_epoch;
+    bool rules;
+    bool short_of_memory; /* notes are missing: nobody is answered until they are made anew */
+    bool unbound;         /* a server may lack its places */
+    uint64_t since_ms, ticked_ms;
+    struct loop_timer work, tick;
+
+    struct id_table volumes; /* of volume_note */
+    uint64_t replica_count;
+    struct id_table touched; /* a bit for each volume, in blocks: a takeover touches millions */
+    struct id_list blocks;   /* those, in the order of their first touch */
+    struct id_list put_off;
+    struct location_note *location_notes; /* [number - 1] */
+    uint32_t location_count;
+    SLIST_HEAD(, session) due;
+
+    struct batch *batch;        /* changes.c: not proposed yet */
+    LIST_HEAD(, batch) batches; /* that one, and those on their way */
+    uint32_t batch_count;
+};
+
+/* False without memory. */
+bool id_list_add(struct id_list *l, uint32_t id);
+/* Sorts it, and keeps each id once. */
+void id_list_tidy(struct id_list *l);
+/* In a tidy list that has it. */
+uint32_t id_list_position(const struct id_list *l, uint32_t id);
+void id_list_release(struct id_list *l);
+
+/* Has k->work run in the next step. */
+void soft_state_wake(struct controller *k);
+/* Has the volume looked at in the next step; at the next tick. */
+void soft_state_touch(struct controller *k, uint32_t volume_id);
+void soft_state_defer(struct controller *k, uint32_t volume_id);
+/* The next volume that was touched; 0 = none. */
+uint32_t soft_state_take_touched(struct controller *k);
+/* Touches those that were put off. */
+void soft_state_resume(struct controller *k);
+/* Finds or makes; good until another one is made or dropped.  NULL without memory. */
+struct volume_note *soft_state_volume(struct controller *k, uint32_t volume_id);
+/* The first note of a copy of it, or NULL. */
+struct replica_note *soft_state_first(const struct controller *k, uint32_t volume_id);
+/* What that server has reported of it, or NULL. */
+struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id);
+/* Keeps the report, and touches the volume.  False: no room. */
+bool soft_state_report(struct session *a, const DfsPb__CopyReport *r);
+void soft_state_forget(struct replica_note *c);
+
+/* For any number of the log, while k->rules. */
+struct location_note *soft_state_location(struct controller *k, uint32_t location);
+/* Bits of enum location_state, as it is now. */
+unsigned soft_state_location_state(struct controller *k, uint32_t location);
+/* Touches the volumes of the place if its state has changed. */
+void soft_state_check_location(struct controller *k, uint32_t location);
+void soft_state_check_server(struct session *a);
+/* Keeps the places' lists of volumes. */
+void soft_state_index(struct controller *k, const struct set_record *before, const struct set_record *after);
+/* Forgets all volumes and places.  No stream is open. */
+void soft_state_clear(struct controller *k);
+
+#endif

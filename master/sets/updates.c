@@ -1,0 +1,323 @@
+#include "master/sets/updates.h"
+
+#include <stdlib.h>
+
+#include "master/heartbeat/heartbeat_response.h"
+#include "master/topology/volume_layout.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/grpc/pb_text.h"
+#include "net/sys/clock.h"
+
+/* ---- one message ---- */
+
+struct set_part {
+    DfsPb__ReplicaSet set;
+    DfsPb__VolumeKind kind;
+    uint32_t members[FSM_MEMBERS_MAX]; /* the full ones, then those that fill: places at first, then indexes */
+};
+
+struct letter {
+    DfsPb__SetNews news;
+    struct id_list locations;
+    bool failed;
+};
+
+/* Pointers to `count` zeroed elements, which lie behind them in the same allocation. */
+static void *new_array(struct letter *l, size_t count, size_t element_bytes)
+{
+    void **array = count > 0 ? calloc(count, sizeof *array + element_bytes) : NULL;
+
+    l->failed |= count > 0 && array == NULL;
+    for (size_t i = 0; array != NULL && i < count; i++)
+        array[i] = (char *)(array + count) + i * element_bytes;
+    return array;
+}
+
+static size_t add_members(struct letter *l, const struct set_record *set, enum replica_role role, uint32_t *out)
+{
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < set->count && !(set->flags & SET_IS_DELETED); i++) {
+        if (set->members[i].role != role)
+            continue;
+        out[count++] = set->members[i].location;
+        l->failed |= !id_list_add(&l->locations, set->members[i].location);
+    }
+    return count;
+}
+
+static void add_set(struct controller *k, struct letter *l, const struct set_record *set)
+{
+    struct set_part *p = CONTAINER_OF(l->news.sets[l->news.n_sets], struct set_part, set);
+    const struct topo_volume *v = topology_find(k->topology, set->volume_id);
+
+    l->news.n_sets++;
+    dfs_pb__replica_set__init(&p->set);
+    p->set.volume_id = set->volume_id;
+    p->set.generation = set->generation;
+    p->set.loose = (set->flags & SET_IS_UNMANAGED) != 0;
+    p->set.awaits = set_record_count(set, ROLE_EXPECTED) > 0;
+    p->set.full = p->members;
+    p->set.n_full = add_members(l, set, ROLE_FULL, p->set.full);
+    if (p->set.loose && (set->flags & SET_WAS_MANAGED) && set->replication != 0) /* latecomers get no writes, so they must relay */
+        p->set.n_full = min_u64(p->set.n_full, fsm_replica_count(set->replication));
+    p->set.filling = p->members + p->set.n_full;
+    p->set.n_filling = add_members(l, set, ROLE_BACKFILLING, p->set.filling);
+    if (p->set.n_filling == 0 || v == NULL || topo_volume_named(v) == 0)
+        return;
+    dfs_pb__volume_kind__init(&p->kind);
+    p->kind.collection = v->layout->collection;
+    p->kind.replica_placement = set->replication;
+    p->kind.ttl = ttl_to_u32(v->layout->ttl);
+    p->kind.version = v->version;
+    p->set.kind = &p->kind;
+}
+
+static void describe_place(struct controller *k, uint32_t number, DfsPb__Place *out)
+{
+    const struct fsm_location *location = &k->fsm->locations[number - 1];
+    struct data_node *n = topology_node_at(k->topology, bytes_str(location->server));
+
+    dfs_pb__place__init(out);
+    out->uuid = pb_text(location->uuid);
+    out->url = pb_text(location->server);
+    out->stopped = k->rules && (soft_state_location_state(k, number) & LOCATION_STOPPED) != 0;
+    if (n == NULL || !(n->up || n->away))
+        return;
+    out->public_url = n->public_url;
+    out->grpc_port = n->addr.grpc_port;
+    out->foreign = !n->keeps_sets;
+}
+
+static void add_locations(struct controller *k, struct letter *l)
+{
+    id_list_tidy(&l->locations);
+    l->news.places = new_array(l, l->locations.count, sizeof(DfsPb__Place));
+    if (l->failed)
+        return;
+    for (; l->news.n_places < l->locations.count; l->news.n_places++)
+        describe_place(k, l->locations.ids[l->news.n_places], l->news.places[l->news.n_places]);
+    for (size_t i = 0; i < l->news.n_sets; i++) {
+        DfsPb__ReplicaSet *set = l->news.sets[i];
+
+        for (size_t at = 0; at < set->n_full + set->n_filling; at++)
+            set->full[at] = id_list_position(&l->locations, set->full[at]);
+    }
+}
+
+/* Adds those of the sets that servers keep, and releases the letter. */
+static int send_letter(struct controller *k, struct letter *l, const uint32_t *volume_ids, uint32_t count, struct grpc_call *call)
+{
+    struct set_record set;
+    int rc;
+
+    l->news.sets = new_array(l, count, sizeof(struct set_part));
+    for (uint32_t i = 0; !l->failed && i < count; i++)
+        if (fsm_sets_find(&k->fsm->sets, volume_ids[i], &set) && (set.flags & SET_IS_PUBLISHED))
+            add_set(k, l, &set);
+    add_locations(k, l);
+    rc = l->failed ? DFS_ENOMEM : grpc_call_send(call, &l->news.base);
+    free(l->news.sets);
+    free(l->news.places);
+    free(l->news.orders);
+    id_list_release(&l->locations);
+    return rc;
+}
+
+void updates_reply(struct controller *k, struct grpc_call *call, const struct id_list *volume_ids)
+{
+    struct letter l = {.news = DFS_PB__SET_NEWS__INIT};
+
+    grpc_call_finish(call, grpc_status_from_err(send_letter(k, &l, volume_ids->ids, volume_ids->count, call)), NULL);
+}
+
+/* ---- what is due ---- */
+
+void updates_wake(struct session *a)
+{
+    if (a->stream == NULL || a->due)
+        return;
+    a->due = true;
+    SLIST_INSERT_HEAD(&a->controller->due, a, next_due);
+    soft_state_wake(a->controller);
+}
+
+static void queue(struct session *a, struct id_list *l, uint32_t id)
+{
+    if (a->stream != NULL && (l->count == 0 || l->ids[l->count - 1] != id))
+        a->overflowed |= !id_list_add(l, id);
+    updates_wake(a);
+}
+
+static bool is_member(const struct session *a, const struct set_record *set)
+{
+    for (uint32_t i = 0; i < a->location_count; i++)
+        if (set_record_role(set, a->locations[i]) <= ROLE_BACKFILLING)
+            return true;
+    return false;
+}
+
+/* A copy without a set that is put beside a loose or a deleted one may become a member, and is not told that it is none. */
+static bool affects(const struct session *a, const struct replica_note *c, const struct set_record *set)
+{
+    if (c != NULL && (c->report.generation >= set->generation || c->report.state == DFS_PB__COPY_STATE__COPY_DELETED))
+        return false;
+    if (is_member(a, set) && !(set->flags & SET_IS_DELETED))
+        return true;
+    return c != NULL && (c->report.generation != 0 || c->retiring || !(set->flags & (SET_IS_UNMANAGED | SET_IS_DELETED)));
+}
+
+void updates_add_set(struct session *a, uint32_t volume_id)
+{
+    struct set_record set;
+
+    if (a->briefed && fsm_sets_find(&a->controller->fsm->sets, volume_id, &set) && (set.flags & SET_IS_PUBLISHED) &&
+        affects(a, soft_state_find(a, volume_id), &set))
+        queue(a, &a->sets, volume_id);
+}
+
+void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t generation)
+{
+    if (c->order == kind && c->order_generation == generation)
+        return;
+    c->order = (uint8_t)kind;
+    c->order_generation = generation;
+    if (kind == DFS_PB__ORDER_KIND__ORDER_NONE)
+        return;
+    updates_add_set(c->session, c->volume_id);
+    queue(c->session, &c->session->orders, c->volume_id);
+}
+
+void updates_add_location(struct controller *k, uint32_t location)
+{
+    const struct id_list *volumes = &soft_state_location(k, location)->volumes;
+
+    for (uint32_t i = 0; i < volumes->count; i++)
+        for (struct replica_note *c = soft_state_first(k, volumes->ids[i]); c != NULL; c = c->next)
+            queue(c->session, &c->session->moved, location);
+}
+
+void updates_add_server(struct session *a)
+{
+    for (uint32_t i = 0; i < a->location_count; i++)
+        updates_add_location(a->controller, a->locations[i]);
+}
+
+/* Addresses may have changed while it was away, and no generation with them. */
+static void brief(struct session *a)
+{
+    struct set_record set;
+
+    a->briefed = true;
+    for (const struct replica_note *c = LIST_FIRST(&a->notes); c != NULL; c = LIST_NEXT(c, entry)) {
+        updates_add_set(a, c->volume_id);
+        fsm_sets_find(&a->controller->fsm->sets, c->volume_id, &set);
+        for (uint32_t i = 0; i < set.count && (set.flags & SET_IS_PUBLISHED); i++)
+            queue(a, &a->moved, set.members[i].location);
+    }
+    for (uint32_t i = 0; i < a->location_count; i++) {
+        const struct id_list *volumes = &soft_state_location(a->controller, a->locations[i])->volumes;
+
+        for (uint32_t at = 0; at < volumes->count; at++)
+            updates_add_set(a, volumes->ids[at]);
+    }
+}
+
+void updates_clear(struct session *a)
+{
+    id_list_release(&a->sets);
+    id_list_release(&a->orders);
+    id_list_release(&a->moved);
+}
+
+/* ---- the lease ---- */
+
+static bool may_answer(struct session *a)
+{
+    struct controller *k = a->controller;
+
+    if (a->heartbeat == a->answered || !a->listed || a->silent || k->short_of_memory || (k->rules && !a->briefed))
+        return false;
+    for (uint32_t i = 0; i < a->location_count; i++)
+        if (soft_state_location(k, a->locations[i])->outs > 0)
+            return false;
+    return raft_cluster_is_confirmed(k->raft);
+}
+
+static void answer(struct session *a, DfsPb__SetNews *news)
+{
+    CHECK(a->sets.count == 0 && !a->overflowed);
+    for (uint32_t i = 0; i < a->location_count; i++) {
+        struct location_note *p = soft_state_location(a->controller, a->locations[i]);
+
+        CHECK(p->outs == 0 && p->left == a->leaving);
+        p->promised_ms = clock_mono_ms() + LEASE_GRACE_MS;
+    }
+    news->answered = a->answered = a->heartbeat;
+    news->in_force = a->controller->rules;
+}
+
+static void add_orders(struct session *a, struct letter *l)
+{
+    size_t count = min_u64(a->orders.count, UPDATE_SETS_MAX);
+
+    l->news.orders = new_array(l, count, sizeof(DfsPb__CopyOrder));
+    for (size_t i = 0; !l->failed && i < count; i++) {
+        const struct replica_note *c = soft_state_find(a, a->orders.ids[--a->orders.count]);
+        DfsPb__CopyOrder *order = l->news.orders[l->news.n_orders];
+
+        if (c == NULL || c->order == DFS_PB__ORDER_KIND__ORDER_NONE)
+            continue;
+        dfs_pb__copy_order__init(order);
+        order->volume_id = c->volume_id;
+        order->generation = c->order_generation;
+        order->kind = c->order;
+        l->news.n_orders++;
+    }
+}
+
+/* Orders come behind the sets that they name, and the answer behind all. */
+static int send_next(struct session *a)
+{
+    struct letter l = {.news = DFS_PB__SET_NEWS__INIT, .locations = a->moved};
+    uint32_t count = (uint32_t)min_u64(a->sets.count, UPDATE_SETS_MAX);
+    char shown[FENCING_TOKEN_TEXT_MAX] = "";
+    struct fencing_token fencing_token;
+
+    if (!a->greeted && master_fencing_token(a->controller->master, &fencing_token) == 0)
+        fencing_token_format(&fencing_token, shown);
+    l.news.mandate = shown;
+    a->greeted = true;
+    a->moved = (struct id_list){0};
+    a->sets.count -= count;
+    if (a->sets.count == 0)
+        add_orders(a, &l);
+    if (a->sets.count + a->orders.count == 0 && may_answer(a))
+        answer(a, &l.news);
+    return send_letter(a->controller, &l, count > 0 ? a->sets.ids + a->sets.count : NULL, count, a->stream);
+}
+
+static void send_all(struct session *a)
+{
+    if (a->listed && a->location_count > 0 && !a->briefed)
+        brief(a);
+    id_list_tidy(&a->sets);
+    while (!a->overflowed && (a->sets.count + a->orders.count + a->moved.count > 0 || may_answer(a)))
+        a->overflowed = send_next(a) != 0;
+    updates_clear(a);
+    if (a->overflowed) /* it comes again, and is told everything */
+        grpc_call_cancel(a->stream);
+}
+
+void updates_send(struct controller *k)
+{
+    struct session *a;
+
+    while ((a = SLIST_FIRST(&k->due)) != NULL) {
+        SLIST_REMOVE_HEAD(&k->due, next_due);
+        if (a->stream != NULL)
+            send_all(a);
+        a->due = false;
+    }
+}

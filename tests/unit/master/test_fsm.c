@@ -1,0 +1,109 @@
+/* What each entry does to the agreed state, its bounds, and its bytes, which later versions must go on reading. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "master/raft/fsm.h"
+#include "needle/err.h"
+
+static struct fsm a;
+
+#define APPLY(...) assert_int_equal(fsm_apply(&a, &(struct entry){__VA_ARGS__}), 0)
+
+static int teardown(void **state)
+{
+    (void)state;
+    fsm_release(&a);
+    return 0;
+}
+
+static void numbers_only_rise(void **state)
+{
+    (void)state;
+    APPLY(ENTRY_IMPORT, .ids = {.key_high_water = 9, .max_volume_id = 8, .term_base = 7, .servers = 6});
+    APPLY(ENTRY_KEYS, .ids = {.key_high_water = 1, .servers = 2});
+    assert_true(a.ids.key_high_water == 9 && a.ids.max_volume_id == 8 && a.ids.term_base == 7 && a.ids.servers == 2);
+    APPLY(ENTRY_FEATURE, .feature_version = FEATURE_MULTI_VOTER);
+    APPLY(ENTRY_FEATURE, .feature_version = FEATURE_STATE_FILE);
+    assert_int_equal(fsm_apply(&a, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_LATEST + 1}), DFS_EVERSION);
+    assert_int_equal(a.feature_version, FEATURE_MULTI_VOTER);
+}
+
+static void plans_name_places_that_there_are(void **state)
+{
+    (void)state;
+    APPLY(ENTRY_LOCATION, .location = {.number = 2});
+    APPLY(ENTRY_PLAN, .plan = {5, 1, {1}});
+    assert_int_equal(a.location_count + a.plan_count, 0);
+    APPLY(ENTRY_LOCATION, .location = {.number = 1, .server = "old:1"});
+    APPLY(ENTRY_LOCATION, .location = {.number = 1, .server = "new:1"});
+    assert_int_equal(a.location_count, 1);
+    assert_string_equal(a.locations[0].server, "new:1");
+    for (uint32_t id = 1; id <= FSM_PLANS_MAX + 1; id++)
+        APPLY(ENTRY_PLAN, .plan = {id, 1, {1}});
+    APPLY(ENTRY_MADE, .volume_id = 5);
+    APPLY(ENTRY_VOID, .volume_id = 7);
+    APPLY(ENTRY_VOID, .volume_id = 7);
+    assert_int_equal(a.plan_count, FSM_PLANS_MAX - 2);
+    assert_true(fsm_plan(&a, 5) == NULL && fsm_plan(&a, 6) != NULL && fsm_plan(&a, 7) == NULL);
+}
+
+static void a_lock_goes_by_its_token(void **state)
+{
+    struct entry e = {ENTRY_LOCK, .lock.token = 1};
+
+    (void)state;
+    for (uint32_t i = 0; i <= FSM_LOCKS_MAX; i++) {
+        snprintf(e.lock.name, sizeof e.lock.name, "%u", i);
+        assert_int_equal(fsm_apply(&a, &e), 0);
+    }
+    assert_int_equal(a.lock_count, FSM_LOCKS_MAX);
+    APPLY(ENTRY_LOCK, .lock = {.name = "3", .token = 2});
+    APPLY(ENTRY_UNLOCK, .lock = {.name = "3", .token = 1});
+    assert_non_null(fsm_lock(&a, "3"));
+    APPLY(ENTRY_UNLOCK, .lock = {.name = "3", .token = 2});
+    assert_null(fsm_lock(&a, "3"));
+}
+
+static void a_newer_entry_is_told_from_a_broken_one(void **state)
+{
+    struct entry e;
+
+    (void)state;
+    assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\1\0\0\0\4\0\0\1\2"), &e), 0);
+    assert_true(e.op == ENTRY_MADE && e.volume_id == 258);
+    assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\2\0\0\0\4\0\0\1\2"), &e), DFS_EVERSION);
+    assert_int_equal(entry_decode(BYTES_LIT("\1\5\0\1\0\0\0\4\0\0\1\2"), &e), DFS_EVERSION);
+    assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\1\0\0\0\3\0\0\1"), &e), DFS_ECORRUPT);
+    assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\1\0\0\0\5\0\0\1\2"), &e), DFS_ECORRUPT);
+}
+
+static void a_recovered_cluster_names_all_before_it(void **state)
+{
+    static const char first[] = "01234567-89ab-cdef-0123-4567fffe0000";
+    char id[] = "01234567-89ab-cdef-0123-4567fffe0000";
+
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        uuid_make_successor(id);
+        assert_true(uuid_succeeds(id, first) && !uuid_succeeds(first, id) && !uuid_succeeds(id, id) && !uuid_succeeds(id, ""));
+    }
+    id[0] = '9';
+    assert_false(uuid_succeeds(id, first));
+}
+
+#define TEST(f) cmocka_unit_test_teardown(f, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(numbers_only_rise), TEST(plans_name_places_that_there_are), TEST(a_lock_goes_by_its_token),
+        TEST(a_newer_entry_is_told_from_a_broken_one), TEST(a_recovered_cluster_names_all_before_it),
+    };
+
+    return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;
+}
