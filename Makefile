@@ -6,13 +6,14 @@ Q := $(if $(filter 1,$(V)),,@)
 B ?= build/release
 VARIANT ?=
 
-PKGS := libevent_core leveldb libsodium libnghttp2 libprotobuf-c jansson zlib
-PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium 2>/dev/null; \
+PKGS := libevent_core leveldb libsodium openssl libnghttp2 libprotobuf-c jansson zlib
+PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium openssl 2>/dev/null; \
 	pkg-config --cflags raft 2>/dev/null)
 # Static, so that the program runs where the system has the 0.15 of Debian 12, which loses committed entries.
 RAFT_LIBS ?= $(shell pkg-config --libs-only-L raft 2>/dev/null) -l:libraft.a
 HAVE_RAFT := pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
-LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal -lpthread -lm
+LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
+	-lssl -lcrypto -lpthread -lm
 
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wvla \
 	-Wformat=2 -Wundef

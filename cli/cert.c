@@ -181,7 +181,7 @@ int cert_main(uint32_t days, int argc, char **argv)
     for (int i = 0; i < argc; i++)
         if (!check_node(argv[i]))
             return EXIT_USAGE;
-    const char *why = rand_init() == 0 ? openssl_load() : "no source of randomness";
+    const char *why = rand_init() == 0 ? openssl_init() : "no source of randomness";
     if (why != NULL) {
         fprintf(stderr, "dfs cert: %s\n", why);
         return EXIT_FAILURE;

@@ -2,6 +2,7 @@
 #ifndef DFS_NET_MD5_H
 #define DFS_NET_MD5_H
 
+#include <openssl/md5.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -12,9 +13,7 @@
 #define MD5_BASE64_BYTES 24
 
 struct md5 {
-    uint32_t state[4];
-    uint64_t bytes;
-    uint8_t block[64]; /* bytes % 64 of it are filled */
+    MD5_CTX state;
 };
 
 /* Bytes may come in any pieces. */

@@ -35,7 +35,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: ${DEBFULLNAME:-dfs maintainers} <${DEBEMAIL:-root@localhost}>
 Installed-Size: $(du -sk "$root" | cut -f 1)
-Depends: ${libraries#shlibs:Depends=}, libssl3, passwd, procps
+Depends: ${libraries#shlibs:Depends=}, passwd, procps
 Recommends: libgd3
 Section: net
 Priority: optional

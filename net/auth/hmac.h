@@ -1,16 +1,21 @@
-/* HMAC-SHA-256 under a key that is used again and again.  By libsodium, whose SHA-256 is plain C and costs a tenth of a small GET;
- * where the processor has instructions for it, these do the blocks.  Pure; any thread. */
+/* HMAC-SHA-256 (RFC 2104) with a long-lived key, on libcrypto's SHA-256.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_HMAC_H
 #define DFS_NET_AUTH_HMAC_H
 
-#include <sodium/crypto_auth_hmacsha256.h>
+#include <openssl/sha.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"
 
-#define HMAC_BYTES crypto_auth_hmacsha256_BYTES
+#define HMAC_BYTES SHA256_DIGEST_LENGTH
 
-/* keyed: as crypto_auth_hmacsha256_init() has left it. */
-void hmac_of(const crypto_auth_hmacsha256_state *keyed, struct bytes text, uint8_t mac[HMAC_BYTES]);
+/* The hash states after the padded key, which saves two of the five SHA-256 blocks of a token.  As secret as the key itself. */
+struct hmac_key {
+    SHA256_CTX inner, outer;
+};
+
+/* The secret may have any length.  There is nothing to release. */
+void hmac_key_init(struct hmac_key *key, struct bytes secret);
+void hmac_of(const struct hmac_key *key, struct bytes text, uint8_t mac[HMAC_BYTES]);
 
 #endif

@@ -6,7 +6,6 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "net/auth/hmac.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
@@ -16,11 +15,6 @@
 #define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* with one byte behind it */
 
 _Static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(HMAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
-
-void jwt_key_init(struct jwt_key *key, struct bytes secret)
-{
-    crypto_auth_hmacsha256_init(&key->keyed, (const uint8_t *)secret.p, secret.n);
-}
 
 /* ---- signing ---- */
 
@@ -38,7 +32,7 @@ static char *put_part(char *w, const void *p, size_t n)
     return w + strlen(sodium_bin2base64(w, ENCODED(n), p, n, BASE64URL));
 }
 
-size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX])
+size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX])
 {
     char json[CLAIMS_MAX], *w = stpcpy(stpcpy(json, "{\"fid\":\""), claims->fid);
     uint8_t mac[HMAC_BYTES];
@@ -54,7 +48,7 @@ size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char
         w = stpcpy(w, ",\"chunks\":false");
     w = stpcpy(w, claims->read_only ? ",\"read\":true}" : "}");
     w = put_part(stpcpy(out, USUAL_HEADER), json, (size_t)(w - json));
-    hmac_of(&key->keyed, bytes_of(out, (size_t)(w - out)), mac);
+    hmac_of(key, bytes_of(out, (size_t)(w - out)), mac);
     return (size_t)(put_part(w, mac, sizeof mac) - out);
 }
 
@@ -116,12 +110,12 @@ static enum jwt_verdict check_header(struct bytes encoded, char *scratch)
     return verdict;
 }
 
-static bool is_signed(const struct jwt_key *keys, size_t key_count, struct bytes text, struct bytes signature)
+static bool is_signed(const struct hmac_key *keys, size_t key_count, struct bytes text, struct bytes signature)
 {
     uint8_t mac[HMAC_BYTES];
 
     for (size_t i = 0; i < key_count && signature.n == HMAC_BYTES; i++) {
-        hmac_of(&keys[i].keyed, text, mac);
+        hmac_of(&keys[i], text, mac);
         if (crypto_verify_32(mac, (const uint8_t *)signature.p) == 0)
             return true;
     }
@@ -195,7 +189,7 @@ static bool read_any_claims(struct bytes text, struct jwt_claims *c)
     return fine;
 }
 
-enum jwt_verdict jwt_verify(const struct jwt_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
+enum jwt_verdict jwt_verify(const struct hmac_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
                             struct jwt_claims *out)
 {
     struct bytes rest = token, header, claims;

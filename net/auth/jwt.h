@@ -3,13 +3,13 @@
 #ifndef DFS_NET_AUTH_JWT_H
 #define DFS_NET_AUTH_JWT_H
 
-#include <sodium/crypto_auth_hmacsha256.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"
 #include "needle/fid.h"
+#include "net/auth/hmac.h"
 
 #define JWT_TEXT_MAX 288u   /* of a token that we sign, with its closing zero */
 #define JWT_TAKEN_MAX 4096u /* of one that we verify */
@@ -28,12 +28,6 @@ enum jwt_verdict {
     JWT_NO_MANIFEST,
 };
 
-/* The HMAC after it has taken the secret, which saves two of five SHA-256 blocks a token.  As secret as the secret itself. */
-struct jwt_key {
-    crypto_auth_hmacsha256_state keyed;
-};
-void jwt_key_init(struct jwt_key *key, struct bytes secret);
-
 struct jwt_claims {
     char fid[FID_TEXT_MAX]; /* as spelled, since SeaweedFS compares texts; "" when there is none, or it is too long */
     uint64_t expires_s;     /* Unix time, or JWT_NEVER */
@@ -45,11 +39,11 @@ struct jwt_claims {
 };
 
 /* Writes the token and a closing zero; returns its length.  claims->fid has nothing that JSON would escape. */
-size_t jwt_sign(const struct jwt_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX]);
+size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX]);
 
 /* Whether one of the keys has signed the token, which may be any bytes, and it is valid at now_s.  *out is set with JWT_GOOD,
  * JWT_EXPIRED and JWT_EARLY.  What the claims allow is for the caller to judge. */
-enum jwt_verdict jwt_verify(const struct jwt_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
+enum jwt_verdict jwt_verify(const struct hmac_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
                             struct jwt_claims *out);
 
 #endif

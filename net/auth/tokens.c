@@ -15,7 +15,7 @@
 #define COUNT_MAX UINT32_MAX
 
 struct key_pair {
-    struct jwt_key keys[2]; /* the first signs */
+    struct hmac_key keys[2]; /* the first signs */
     uint32_t count;
     uint32_t expires_s;
 };
@@ -28,8 +28,8 @@ static void set_pair(enum token_use use, const struct token_settings *s)
 {
     struct key_pair *p = &pairs[use];
 
-    jwt_key_init(&p->keys[0], bytes_str(s->key.text));
-    jwt_key_init(&p->keys[1], bytes_str(s->other_key.text));
+    hmac_key_init(&p->keys[0], bytes_str(s->key.text));
+    hmac_key_init(&p->keys[1], bytes_str(s->other_key.text));
     p->count = s->key.text[0] == '\0' ? 0 : s->other_key.text[0] == '\0' ? 1 : 2;
     p->expires_s = s->expires_s.number;
     atomic_store(&needed[use], p->count != 0);

@@ -14,8 +14,8 @@
 
 void identity_release(struct identity *id)
 {
-    ossl.X509_free(id->cert);
-    ossl.EVP_PKEY_free(id->key);
+    X509_free(id->cert);
+    EVP_PKEY_free(id->key);
     *id = (struct identity){0};
 }
 
@@ -23,10 +23,10 @@ static bool extend(X509 *cert, X509 *issuer, int nid, const char *value)
 {
     X509V3_CTX context = {0};
 
-    ossl.X509V3_set_ctx(&context, issuer, cert, NULL, NULL, 0);
-    X509_EXTENSION *e = ossl.X509V3_EXT_nconf_nid(NULL, &context, nid, value);
-    bool ok = e != NULL && ossl.X509_add_ext(cert, e, -1) == 1;
-    ossl.X509_EXTENSION_free(e);
+    X509V3_set_ctx(&context, issuer, cert, NULL, NULL, 0);
+    X509_EXTENSION *e = X509V3_EXT_nconf_nid(NULL, &context, nid, value);
+    bool ok = e != NULL && X509_add_ext(cert, e, -1) == 1;
+    X509_EXTENSION_free(e);
     return ok;
 }
 
@@ -34,23 +34,22 @@ static bool begin(struct identity *id, struct bytes name, uint32_t days)
 {
     time_t now = (time_t)clock_wall_s();
     int name_n = name.n < ub_common_name ? (int)name.n : ub_common_name;
-    X509 *c = id->cert = ossl.X509_new();
+    X509 *c = id->cert = X509_new();
 
-    id->key = ossl.EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
-    return c != NULL && id->key != NULL && ossl.X509_set_version(c, X509_VERSION_3) == 1 && ossl.X509_set_pubkey(c, id->key) == 1 &&
-           ossl.ASN1_INTEGER_set_uint64(ossl.X509_get_serialNumber(c), rand_u64() | 1) == 1 &&
-           ossl.X509_time_adj_ex(ossl.X509_getm_notBefore(c), -BACKDATED_DAYS, 0, &now) != NULL &&
-           ossl.X509_time_adj_ex(ossl.X509_getm_notAfter(c), (int)days, 0, &now) != NULL &&
-           ossl.X509_NAME_add_entry_by_NID(ossl.X509_get_subject_name(c), NID_commonName, MBSTRING_UTF8, (const void *)name.p,
-                                           name_n, -1, 0) == 1;
+    id->key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    return c != NULL && id->key != NULL && X509_set_version(c, X509_VERSION_3) == 1 && X509_set_pubkey(c, id->key) == 1 &&
+           ASN1_INTEGER_set_uint64(X509_get_serialNumber(c), rand_u64() | 1) == 1 &&
+           X509_time_adj_ex(X509_getm_notBefore(c), -BACKDATED_DAYS, 0, &now) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(c), (int)days, 0, &now) != NULL &&
+           X509_NAME_add_entry_by_NID(X509_get_subject_name(c), NID_commonName, MBSTRING_UTF8, (const void *)name.p, name_n, -1,
+                                      0) == 1;
 }
 
 static bool sign(X509 *cert, const struct identity *ca)
 {
-    return ossl.X509_set_issuer_name(cert, ossl.X509_get_subject_name(ca->cert)) == 1 &&
+    return X509_set_issuer_name(cert, X509_get_subject_name(ca->cert)) == 1 &&
            extend(cert, ca->cert, NID_subject_key_identifier, "hash") &&
-           extend(cert, ca->cert, NID_authority_key_identifier, "keyid:always") &&
-           ossl.X509_sign(cert, ca->key, ossl.EVP_sha256()) > 0;
+           extend(cert, ca->cert, NID_authority_key_identifier, "keyid:always") && X509_sign(cert, ca->key, EVP_sha256()) > 0;
 }
 
 bool ca_create(struct identity *ca, uint32_t days)
@@ -61,15 +60,15 @@ bool ca_create(struct identity *ca, uint32_t days)
 
 bool ca_read(struct identity *ca, const char *cert_path, const char *key_path)
 {
-    BIO *cert = ossl.BIO_new_file(cert_path, "r"), *key = ossl.BIO_new_file(key_path, "r");
+    BIO *cert = BIO_new_file(cert_path, "r"), *key = BIO_new_file(key_path, "r");
 
     if (cert != NULL && key != NULL) {
-        ca->cert = ossl.PEM_read_bio_X509(cert, NULL, NULL, NULL);
-        ca->key = ossl.PEM_read_bio_PrivateKey(key, NULL, NULL, NULL);
+        ca->cert = PEM_read_bio_X509(cert, NULL, NULL, NULL);
+        ca->key = PEM_read_bio_PrivateKey(key, NULL, NULL, NULL);
     }
-    ossl.BIO_free(cert);
-    ossl.BIO_free(key);
-    return ca->cert != NULL && ca->key != NULL && ossl.X509_check_private_key(ca->cert, ca->key) == 1;
+    BIO_free(cert);
+    BIO_free(key);
+    return ca->cert != NULL && ca->key != NULL && X509_check_private_key(ca->cert, ca->key) == 1;
 }
 
 static int add_alt_name(struct bytes name, void *list)
@@ -100,23 +99,23 @@ bool ca_has_issued(X509 *cert)
 {
     char issuer[sizeof CA_NAME + 1];
 
-    return ossl.X509_NAME_get_text_by_NID(ossl.X509_get_issuer_name(cert), NID_commonName, issuer, sizeof issuer) > 0 &&
-           strcmp(issuer, CA_NAME) == 0 && ossl.X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
+    return X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName, issuer, sizeof issuer) > 0 &&
+           strcmp(issuer, CA_NAME) == 0 && X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
 }
 
 int identity_write(const struct identity *id, bool key, const char *path)
 {
-    BIO *pem = ossl.BIO_new(ossl.BIO_s_secmem());
+    BIO *pem = BIO_new(BIO_s_secmem());
     int rc = DFS_ENOMEM;
     char *text;
 
     if (pem == NULL)
         return rc;
-    int ok = key ? ossl.PEM_write_bio_PrivateKey(pem, id->key, NULL, NULL, 0, NULL, NULL) : ossl.PEM_write_bio_X509(pem, id->cert);
+    int ok = key ? PEM_write_bio_PrivateKey(pem, id->key, NULL, NULL, 0, NULL, NULL) : PEM_write_bio_X509(pem, id->cert);
     if (ok == 1) {
-        long n = ossl.BIO_get_mem_data(pem, &text);
+        long n = BIO_get_mem_data(pem, &text);
         rc = disk_replace_file(path, text, (size_t)n);
     }
-    ossl.BIO_free(pem);
+    BIO_free(pem);
     return rc;
 }

@@ -1,4 +1,4 @@
-/* A certificate authority, for `dfs cert`: P-256 keys, no intermediates, no revocation.  After openssl_load(); main thread. */
+/* A certificate authority, for `dfs cert`: P-256 keys, no intermediates, no revocation.  After openssl_init(); main thread. */
 #ifndef DFS_NET_TLS_CA_H
 #define DFS_NET_TLS_CA_H
 

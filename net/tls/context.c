@@ -74,12 +74,12 @@ static bool is_numeric(const char *host)
 /* SeaweedFS checks no host name in gRPC, so its sites have certificates with only a common name: those name no other host. */
 static bool names_host(const struct tls_context *c, X509 *cert, const char *host)
 {
-    if (c->plan.grpc && ossl.X509_get_ext_by_NID(cert, NID_subject_alt_name, -1) < 0)
+    if (c->plan.grpc && X509_get_ext_by_NID(cert, NID_subject_alt_name, -1) < 0)
         return true;
     if (is_numeric(host))
-        return ossl.X509_check_ip_asc(cert, host, 0) == 1;
+        return X509_check_ip_asc(cert, host, 0) == 1;
     /* With a dot in front OpenSSL would take every name below it. */
-    return host[0] != '.' && ossl.X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+    return host[0] != '.' && X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
 }
 
 static void note_misnamed_peer(const char *host)
@@ -124,31 +124,31 @@ static bool is_allowed(const struct tls_context *c, struct bytes name)
 
 static bool has_allowed_name(const struct tls_context *c, X509 *cert)
 {
-    const X509_NAME *subject = ossl.X509_get_subject_name(cert);
-    int at = ossl.X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+    const X509_NAME *subject = X509_get_subject_name(cert);
+    int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     unsigned char *name = NULL;
 
     if (c->plan.names[0] == '\0' && c->plan.domain[0] == '\0')
         return true;
-    if (at < 0 || ossl.X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
+    if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
         return false; /* none, or two */
-    int n = ossl.ASN1_STRING_to_UTF8(&name, ossl.X509_NAME_ENTRY_get_data(ossl.X509_NAME_get_entry(subject, at)));
+    int n = ASN1_STRING_to_UTF8(&name, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
     bool allowed = n > 0 && is_allowed(c, bytes_of(name, (size_t)n));
-    ossl.OPENSSL_free(name);
+    OPENSSL_free(name);
     return allowed;
 }
 
 static int verify_peer(X509_STORE_CTX *chain, void *context)
 {
-    SSL *ssl = ossl.X509_STORE_CTX_get_ex_data(chain, ossl.SSL_get_ex_data_X509_STORE_CTX_idx());
-    const char *host = ossl.SSL_get_ex_data(ssl, HOST_SLOT);
-    X509 *cert = ossl.X509_STORE_CTX_get0_cert(chain);
+    SSL *ssl = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const char *host = SSL_get_ex_data(ssl, HOST_SLOT);
+    X509 *cert = X509_STORE_CTX_get0_cert(chain);
 
-    if (ossl.X509_verify_cert(chain) != 1)
+    if (X509_verify_cert(chain) != 1)
         return 0;
     if (host != NULL ? accepts_host(context, cert, host) : has_allowed_name(context, cert))
         return 1;
-    ossl.X509_STORE_CTX_set_error(chain, host != NULL ? X509_V_ERR_HOSTNAME_MISMATCH : X509_V_ERR_APPLICATION_VERIFICATION);
+    X509_STORE_CTX_set_error(chain, host != NULL ? X509_V_ERR_HOSTNAME_MISMATCH : X509_V_ERR_APPLICATION_VERIFICATION);
     return 0;
 }
 
@@ -166,7 +166,7 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     unsigned char *chosen;
 
     (void)ssl;
-    if (ossl.SSL_select_next_proto(&chosen, out_n, (const void *)ours.p, (unsigned)ours.n, offered, n) != OPENSSL_NPN_NEGOTIATED)
+    if (SSL_select_next_proto(&chosen, out_n, (const void *)ours.p, (unsigned)ours.n, offered, n) != OPENSSL_NPN_NEGOTIATED)
         return SSL_TLSEXT_ERR_ALERT_FATAL;
     *out = chosen;
     return SSL_TLSEXT_ERR_OK;
@@ -176,19 +176,19 @@ static bool set_rules(struct tls_context *c, bool server)
 {
     struct bytes ours = protocols(c);
 
-    ossl.SSL_CTX_set_mode(c->ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
-    ossl.SSL_CTX_set_read_ahead(c->ssl, 1);
+    SSL_CTX_set_mode(c->ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
+    SSL_CTX_set_read_ahead(c->ssl, 1);
     /* No session is resumed: every connection is checked by the rules of the day. */
-    ossl.SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
-    ossl.SSL_CTX_set_session_cache_mode(c->ssl, SSL_SESS_CACHE_OFF);
-    ossl.SSL_CTX_set_num_tickets(c->ssl, 0);
-    ossl.SSL_CTX_set_cert_verify_callback(c->ssl, verify_peer, c);
-    ossl.SSL_CTX_set_verify(c->ssl, c->verifies ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, NULL);
+    SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
+    SSL_CTX_set_session_cache_mode(c->ssl, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_num_tickets(c->ssl, 0);
+    SSL_CTX_set_cert_verify_callback(c->ssl, verify_peer, c);
+    SSL_CTX_set_verify(c->ssl, c->verifies ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, NULL);
     if (server) {
         /* A request says where it ends, so a cut one is noticed without TLS's last word.  An answer may not. */
-        ossl.SSL_CTX_set_options(c->ssl, SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
-        ossl.SSL_CTX_set_alpn_select_cb(c->ssl, choose_protocol, c);
-    } else if (ossl.SSL_CTX_set_alpn_protos(c->ssl, (const void *)ours.p, (unsigned)ours.n) != 0) { /* here 0 is success */
+        SSL_CTX_set_options(c->ssl, SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+        SSL_CTX_set_alpn_select_cb(c->ssl, choose_protocol, c);
+    } else if (SSL_CTX_set_alpn_protos(c->ssl, (const void *)ours.p, (unsigned)ours.n) != 0) { /* here 0 is success */
         return false;
     }
     return true;
@@ -214,35 +214,35 @@ static bool load_ca(struct tls_context *c, const struct setting *ca)
     if (!c->verifies)
         return true;
     if (ca->text[0] == '\0')
-        return ossl.SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_fail(ca, "is needed: %s", openssl_reason());
+        return SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_fail(ca, "is needed: %s", openssl_reason());
     if (!check_file(c, ca, false))
         return false;
     /* As in Go, whatever the file holds is trusted, be it a root or not. */
-    ossl.X509_STORE_set_flags(ossl.SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
-    return ossl.SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
+    return SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
 }
 
 static int64_t unix_time(const ASN1_TIME *t)
 {
     struct tm tm;
-    return ossl.ASN1_TIME_to_tm(t, &tm) == 1 ? timegm(&tm) : 0;
+    return ASN1_TIME_to_tm(t, &tm) == 1 ? timegm(&tm) : 0;
 }
 
 /* Automatic renewal usually happens when a third of the lifetime is left, so the warning starts at a fifth.  The limit keeps a
  * certificate for ten years from warning for two of them. */
 static int64_t warning_time(X509 *cert)
 {
-    int64_t end_s = unix_time(ossl.X509_get0_notAfter(cert));
-    int64_t margin_s = (end_s - unix_time(ossl.X509_get0_notBefore(cert))) / WARNING_SHARE;
+    int64_t end_s = unix_time(X509_get0_notAfter(cert));
+    int64_t margin_s = (end_s - unix_time(X509_get0_notBefore(cert))) / WARNING_SHARE;
 
     return end_s - (margin_s < WARNING_MAX_S ? margin_s : WARNING_MAX_S);
 }
 
 static bool check_dates(struct tls_context *c, const struct setting *s, X509 *cert)
 {
-    int64_t now_s = (int64_t)clock_wall_s(), from_s = unix_time(ossl.X509_get0_notBefore(cert));
+    int64_t now_s = (int64_t)clock_wall_s(), from_s = unix_time(X509_get0_notBefore(cert));
 
-    c->expires_s = unix_time(ossl.X509_get0_notAfter(cert));
+    c->expires_s = unix_time(X509_get0_notAfter(cert));
     c->warn_s = warning_time(cert);
     if (c->expires_s <= now_s)
         return tls_fail(s, "expired %lld hours ago by this machine's clock", (long long)(now_s - c->expires_s) / 3600);
@@ -254,28 +254,28 @@ static bool check_dates(struct tls_context *c, const struct setting *s, X509 *ce
 /* gRPC has one file of authorities for both ends, so what the other end will say is known.  Of HTTP it is not. */
 static bool check_chain(struct tls_context *c, const struct tls_plan *p, X509 *cert)
 {
-    X509_STORE_CTX *check = ossl.X509_STORE_CTX_new();
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
     STACK_OF(X509) *between = NULL;
     int err = X509_V_ERR_OUT_OF_MEM;
 
-    ossl.SSL_CTX_get0_chain_certs(c->ssl, &between);
-    if (check != NULL && ossl.X509_STORE_CTX_init(check, ossl.SSL_CTX_get_cert_store(c->ssl), cert, between) == 1) {
-        ossl.X509_STORE_CTX_set_purpose(check, p->server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT);
-        err = ossl.X509_verify_cert(check) == 1 ? X509_V_OK : ossl.X509_STORE_CTX_get_error(check);
-        const OPENSSL_STACK *chain = (const OPENSSL_STACK *)ossl.X509_STORE_CTX_get0_chain(check);
-        for (int i = 0; i < ossl.OPENSSL_sk_num(chain); i++) {
-            int64_t end_s = unix_time(ossl.X509_get0_notAfter(ossl.OPENSSL_sk_value(chain, i)));
-            int64_t warn_s = warning_time(ossl.OPENSSL_sk_value(chain, i));
+    SSL_CTX_get0_chain_certs(c->ssl, &between);
+    if (check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(c->ssl), cert, between) == 1) {
+        X509_STORE_CTX_set_purpose(check, p->server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT);
+        err = X509_verify_cert(check) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(check);
+        const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
+        for (int i = 0; i < sk_X509_num(chain); i++) {
+            int64_t end_s = unix_time(X509_get0_notAfter(sk_X509_value(chain, i)));
+            int64_t warn_s = warning_time(sk_X509_value(chain, i));
             c->expires_s = end_s < c->expires_s ? end_s : c->expires_s;
             c->warn_s = warn_s < c->warn_s ? warn_s : c->warn_s;
         }
     }
-    ossl.X509_STORE_CTX_free(check);
-    ossl.ERR_clear_error();
+    X509_STORE_CTX_free(check);
+    ERR_clear_error();
     if (err == X509_V_OK || !p->grpc)
         return true;
     return tls_fail(p->cert, "does not pass %s as a %s's: %s", p->ca->name, p->server ? "server" : "client",
-                    ossl.X509_verify_cert_error_string(err));
+                    X509_verify_cert_error_string(err));
 }
 
 static bool load_key(struct tls_context *c, const struct tls_plan *p)
@@ -288,8 +288,8 @@ static bool load_key(struct tls_context *c, const struct tls_plan *p)
     disk_close(&fd);
     if (key == NULL)
         return tls_fail(p->key, "is no key in PEM form without a passphrase: %s", openssl_reason());
-    bool fits = ossl.SSL_CTX_use_PrivateKey(c->ssl, key) == 1 && ossl.SSL_CTX_check_private_key(c->ssl) == 1;
-    ossl.EVP_PKEY_free(key);
+    bool fits = SSL_CTX_use_PrivateKey(c->ssl, key) == 1 && SSL_CTX_check_private_key(c->ssl) == 1;
+    EVP_PKEY_free(key);
     return fits || tls_fail(p->key, "is not the key of '%s': %s", p->cert->text, openssl_reason());
 }
 
@@ -299,11 +299,11 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
         return true;
     if (!check_file(c, p->cert, false) || !check_file(c, p->key, true))
         return false;
-    if (ossl.SSL_CTX_use_certificate_chain_file(c->ssl, p->cert->text) != 1)
+    if (SSL_CTX_use_certificate_chain_file(c->ssl, p->cert->text) != 1)
         return tls_fail(p->cert, "cannot be used as a certificate in PEM form: %s", openssl_reason());
     if (!load_key(c, p))
         return false;
-    X509 *cert = ossl.SSL_CTX_get0_certificate(c->ssl);
+    X509 *cert = SSL_CTX_get0_certificate(c->ssl);
     c->misnamed = p->host != NULL && !names_host(c, cert, p->host);
     if (c->misnamed &&
         !tls_warn(&c->notes, p->strict, p->cert, "names another host than '%s', by which the others call this server (-ip)",
@@ -379,7 +379,7 @@ struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_c
         c->users = 1;
         c->stamp = tls_plan_stamp(p);
         c->verifies = p->server ? p->ca->text[0] != '\0' : !p->trusts_anybody;
-        c->ssl = ossl.SSL_CTX_new(ossl.TLS_method());
+        c->ssl = SSL_CTX_new(TLS_method());
     }
     if (c == NULL || c->ssl == NULL || !set_rules(c, p->server))
         tls_fail(p->cert, "cannot be used: %s", openssl_reason());
@@ -393,24 +393,24 @@ void tls_context_free(struct tls_context *c)
 {
     if (c == NULL)
         return;
-    ossl.SSL_CTX_free(c->ssl);
+    SSL_CTX_free(c->ssl);
     free(c);
 }
 
 SSL *tls_context_session(struct tls_context *c, char *host)
 {
-    SSL *ssl = ossl.SSL_new(c->ssl);
+    SSL *ssl = SSL_new(c->ssl);
 
     if (ssl == NULL)
         return NULL;
     if (host == NULL) {
-        ossl.SSL_set_accept_state(ssl);
+        SSL_set_accept_state(ssl);
         return ssl;
     }
-    ossl.SSL_set_connect_state(ssl);
+    SSL_set_connect_state(ssl);
     bool is_name = host[0] != '\0' && !is_numeric(host);
-    if (ossl.SSL_set_ex_data(ssl, HOST_SLOT, host) == 1 && (!is_name || ossl.SSL_set_tlsext_host_name(ssl, host) == 1))
+    if (SSL_set_ex_data(ssl, HOST_SLOT, host) == 1 && (!is_name || SSL_set_tlsext_host_name(ssl, host) == 1))
         return ssl;
-    ossl.SSL_free(ssl);
+    SSL_free(ssl);
     return NULL;
 }

@@ -1,11 +1,8 @@
 #include "net/tls/openssl.h"
 
-#include <dlfcn.h>
 #include <malloc.h>
 #include <stdbool.h>
 #include <string.h>
-
-#include "needle/check.h"
 
 /* Address space that core dumps leave out, for private keys: those of the certificates, and one of 32 bytes for each connection. */
 #define SECURE_HEAP_BYTES ((size_t)16 << 20)
@@ -21,8 +18,6 @@
 #define HAS_SECURE_HEAP true
 #endif
 
-struct openssl_calls ossl;
-
 /* OpenSSL's decoders free their copies of a key as they are. */
 static _Thread_local bool wiping;
 
@@ -37,51 +32,35 @@ static void free_wiped(void *p, const char *file, int line)
 EVP_PKEY *openssl_read_key(int fd)
 {
     static char no_passphrase[] = ""; /* else OpenSSL would ask the terminal for one */
-    BIO *file = ossl.BIO_new_fd(fd, BIO_NOCLOSE);
+    BIO *file = BIO_new_fd(fd, BIO_NOCLOSE);
 
     wiping = true;
-    EVP_PKEY *key = file != NULL ? ossl.PEM_read_bio_PrivateKey(file, NULL, NULL, no_passphrase) : NULL;
+    EVP_PKEY *key = file != NULL ? PEM_read_bio_PrivateKey(file, NULL, NULL, no_passphrase) : NULL;
     wiping = false;
-    ossl.BIO_free(file);
+    BIO_free(file);
     return key;
 }
 
-const char *openssl_load(void)
+const char *openssl_init(void)
 {
-    static const struct {
-        const char *name;
-        void *member;
-    } calls[] = {
-#define OPENSSL_ROW(name) {#name, &ossl.name},
-        OPENSSL_CALLS(OPENSSL_ROW)
-    };
-    static bool loaded;
+    static bool initialized;
 
-    if (loaded)
+    if (initialized)
         return NULL;
-    void *lib = dlopen("libssl.so.3", RTLD_NOW | RTLD_LOCAL);
-    if (lib == NULL)
-        return dlerror();
-    for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
-        void *at = dlsym(lib, calls[i].name);
-        if (at == NULL)
-            return dlerror();
-        memcpy(calls[i].member, &at, sizeof at);
-    }
-    (void)ossl.CRYPTO_set_mem_functions(NULL, NULL, free_wiped); /* too late only where another library uses OpenSSL */
+    (void)CRYPTO_set_mem_functions(NULL, NULL, free_wiped); /* too late only where another library uses OpenSSL */
     /* No cleaning up at exit: other threads may still be inside the library. */
-    if ((HAS_SECURE_HEAP && ossl.CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0) ||
-        ossl.OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1)
-        return "OpenSSL cannot be initialised";
-    loaded = true;
+    if ((HAS_SECURE_HEAP && CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0) ||
+        OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1)
+        return "OpenSSL cannot be initialized";
+    initialized = true;
     return NULL;
 }
 
 const char *openssl_reason(void)
 {
-    unsigned long first = ossl.ERR_peek_error();
-    const char *text = ERR_SYSTEM_ERROR(first) ? strerror(ERR_GET_REASON(first)) : ossl.ERR_reason_error_string(first);
+    unsigned long first = ERR_peek_error();
+    const char *text = ERR_SYSTEM_ERROR(first) ? strerror(ERR_GET_REASON(first)) : ERR_reason_error_string(first);
 
-    ossl.ERR_clear_error();
+    ERR_clear_error();
     return text != NULL ? text : "OpenSSL gives no reason";
 }

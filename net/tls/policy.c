@@ -25,10 +25,10 @@ struct cipher_names {
 
 static void list_ciphers(const SSL_CTX *ssl, struct ciphers *out)
 {
-    const OPENSSL_STACK *stack = (const OPENSSL_STACK *)ossl.SSL_CTX_get_ciphers(ssl);
+    const STACK_OF(SSL_CIPHER) *stack = SSL_CTX_get_ciphers(ssl);
 
-    for (out->count = 0; (int)out->count < ossl.OPENSSL_sk_num(stack) && out->count < CIPHERS_MAX; out->count++)
-        out->list[out->count] = ossl.OPENSSL_sk_value(stack, (int)out->count);
+    for (out->count = 0; (int)out->count < sk_SSL_CIPHER_num(stack) && out->count < CIPHERS_MAX; out->count++)
+        out->list[out->count] = sk_SSL_CIPHER_value(stack, (int)out->count);
 }
 
 static bool has_cipher(const struct ciphers *all, const SSL_CIPHER *cipher)
@@ -41,7 +41,7 @@ static bool has_cipher(const struct ciphers *all, const SSL_CIPHER *cipher)
 
 static int is_name_of(struct bytes entry, void *cipher)
 {
-    return bytes_eq(entry, bytes_str(ossl.SSL_CIPHER_standard_name(*(const SSL_CIPHER **)cipher)));
+    return bytes_eq(entry, bytes_str(SSL_CIPHER_standard_name(*(const SSL_CIPHER **)cipher)));
 }
 
 static bool is_listed(const char *suites, const SSL_CIPHER *cipher)
@@ -51,7 +51,7 @@ static bool is_listed(const char *suites, const SSL_CIPHER *cipher)
 
 static bool is_of_1_3(const SSL_CIPHER *cipher)
 {
-    return ossl.SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any;
+    return SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any;
 }
 
 /* In Go the list does not affect TLS 1.3, so lists usually omit its suites.  They are restricted only by a list that names one. */
@@ -68,14 +68,13 @@ static void choose_ciphers(const struct ciphers *ours, const struct ciphers *sys
         size_t n = strlen(names);
 
         if (has_cipher(system, cipher) && (!(is_of_1_3(cipher) ? limits_1_3 : limits_1_2) || is_listed(suites, cipher)))
-            snprintf(names + n, sizeof out->tls_1_2 - n, "%s%s", n != 0 ? ":" : "", ossl.SSL_CIPHER_get_name(cipher));
+            snprintf(names + n, sizeof out->tls_1_2 - n, "%s%s", n != 0 ? ":" : "", SSL_CIPHER_get_name(cipher));
     }
 }
 
 static bool set_ciphers(SSL_CTX *ssl, const char *tls_1_2, const char *tls_1_3)
 {
-    return (tls_1_2[0] == '\0' || ossl.SSL_CTX_set_cipher_list(ssl, tls_1_2) == 1) &&
-           ossl.SSL_CTX_set_ciphersuites(ssl, tls_1_3) == 1;
+    return (tls_1_2[0] == '\0' || SSL_CTX_set_cipher_list(ssl, tls_1_2) == 1) && SSL_CTX_set_ciphersuites(ssl, tls_1_3) == 1;
 }
 
 static bool narrow_ciphers(SSL_CTX *ssl, const char *suites, struct cipher_names *out)
@@ -109,7 +108,7 @@ static bool read_version(struct tls_context *c, const struct setting *s, long *o
 bool tls_policy_apply(struct tls_context *c)
 {
     const struct tls_plan *p = &c->plan;
-    long min = ossl.SSL_CTX_get_min_proto_version(c->ssl), max = ossl.SSL_CTX_get_max_proto_version(c->ssl);
+    long min = SSL_CTX_get_min_proto_version(c->ssl), max = SSL_CTX_get_max_proto_version(c->ssl);
     long wanted_min = TLS1_2_VERSION, wanted_max = TLS1_3_VERSION;
     struct cipher_names names;
 
@@ -131,6 +130,6 @@ bool tls_policy_apply(struct tls_context *c)
         return false;
     if (wanted_max < max)
         max = wanted_max > min ? wanted_max : min;
-    return (ossl.SSL_CTX_set_min_proto_version(c->ssl, min) == 1 && ossl.SSL_CTX_set_max_proto_version(c->ssl, max) == 1) ||
+    return (SSL_CTX_set_min_proto_version(c->ssl, min) == 1 && SSL_CTX_set_max_proto_version(c->ssl, max) == 1) ||
            tls_fail(p->cert, "cannot be used: %s", openssl_reason());
 }

@@ -130,9 +130,9 @@ static void wake_owner(struct session *s, bool recv, bool send)
 
 static void release_ssl(struct session *s)
 {
-    ossl.SSL_free(s->ssl);
+    SSL_free(s->ssl);
     s->ssl = NULL;
-    ossl.ERR_clear_error();
+    ERR_clear_error();
     handshake_slot_release(&s->handshake_slot);
 }
 
@@ -178,12 +178,12 @@ static const char *failure_text(const struct session *s, int reason)
         return "it does not speak TLS";
     if (reason != SSL_R_CERTIFICATE_VERIFY_FAILED)
         return openssl_reason();
-    long verdict = ossl.SSL_get_verify_result(s->ssl);
+    long verdict = SSL_get_verify_result(s->ssl);
     if (verdict == X509_V_ERR_APPLICATION_VERIFICATION)
         return "the name in its certificate is not among allowed_commonNames";
     if (verdict == X509_V_ERR_HOSTNAME_MISMATCH)
         return "its certificate names another host";
-    return ossl.X509_verify_cert_error_string(verdict);
+    return X509_verify_cert_error_string(verdict);
 }
 
 /* The response states its length because closing the socket with the request unread resets the connection, and a client cannot
@@ -216,13 +216,13 @@ static void log_failure(struct session *s, int reason)
 /* A call of OpenSSL has returned rc without success, on this thread. */
 static struct outcome outcome_of(struct session *s, int rc)
 {
-    int kind = ossl.SSL_get_error(s->ssl, rc);
+    int kind = SSL_get_error(s->ssl, rc);
 
     if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE)
         return (struct outcome){EAGAIN, kind == SSL_ERROR_WANT_READ ? IN : OUT};
     bool refused = kind == SSL_ERROR_SSL && !s->wire.ended;
     if (refused)
-        log_failure(s, ERR_GET_REASON(ossl.ERR_peek_last_error()));
+        log_failure(s, ERR_GET_REASON(ERR_peek_last_error()));
     return (struct outcome){.error = refused ? EPROTO : ECONNRESET};
 }
 
@@ -258,10 +258,10 @@ static void run_step(struct work *step)
     s->outcome = (struct outcome){.error = ENOMEM};
     if (!s->cancelled && (s->ssl != NULL || make_ssl(s))) {
         s->wire.receives_left = SPARE_RECEIVES;
-        int rc = ossl.SSL_do_handshake(s->ssl);
+        int rc = SSL_do_handshake(s->ssl);
         s->outcome = rc == 1 ? (struct outcome){0} : outcome_of(s, rc);
     }
-    ossl.ERR_clear_error();
+    ERR_clear_error();
 }
 
 static void set_open(struct session *s)
@@ -269,8 +269,8 @@ static void set_open(struct session *s)
     handshake_slot_release(&s->handshake_slot);
     event_del(&s->timer);
     s->phase = OPEN;
-    s->certified = s->context->verifies && ossl.SSL_get0_peer_certificate(s->ssl) != NULL;
-    s->buffered = ossl.SSL_has_pending(s->ssl) == 1;
+    s->certified = s->context->verifies && SSL_get0_peer_certificate(s->ssl) != NULL;
+    s->buffered = SSL_has_pending(s->ssl) == 1;
     s->layer.passes_sends = tls_wire_kernel_sends(s->ssl);
     tls_count_handshake(s->layer.passes_sends ? TLS_BY_KERNEL : TLS_BY_LIBRARY);
 }
@@ -399,10 +399,10 @@ static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
     s->send_needs = OUT; /* what a send waited for may be taken off the wire now */
     while (s->phase == OPEN && got < n && (s->buffered || s->wire.receives_left > 0)) {
         size_t more;
-        if ((peek ? ossl.SSL_peek_ex(s->ssl, buf, n, &more) : ossl.SSL_read_ex(s->ssl, buf + got, n - got, &more)) == 1) {
+        if ((peek ? SSL_peek_ex(s->ssl, buf, n, &more) : SSL_read_ex(s->ssl, buf + got, n - got, &more)) == 1) {
             got += more;
-            s->buffered = ossl.SSL_has_pending(s->ssl) == 1;
-        } else if (ossl.SSL_get_error(s->ssl, 0) == SSL_ERROR_ZERO_RETURN) {
+            s->buffered = SSL_has_pending(s->ssl) == 1;
+        } else if (SSL_get_error(s->ssl, 0) == SSL_ERROR_ZERO_RETURN) {
             s->buffered = true; /* as a socket at its end is always readable */
             keep_waiting(s);
             return (ssize_t)got;
@@ -468,7 +468,7 @@ static bool write_records(struct session *s, const char *p, size_t n, bool more)
     s->wire.receives_left = SPARE_RECEIVES;
     s->wire.more = more;
     bool gathers = n > RECORD_BYTES && s->held == NULL;
-    int rc = gathers ? tls_wire_write_gathered(&s->wire, s->ssl, p, n) : ossl.SSL_write_ex(s->ssl, p, n, &written);
+    int rc = gathers ? tls_wire_write_gathered(&s->wire, s->ssl, p, n) : SSL_write_ex(s->ssl, p, n, &written);
     s->wire.more = false;
     if (rc != 1)
         wait_or_break(s, outcome_of(s, rc), &s->send_needs);
@@ -546,8 +546,8 @@ static int send_close_notify(struct sock_layer *layer)
 
     if (s->phase != OPEN)
         return fail(ENOTCONN);
-    if (!s->sent_close_notify && s->held == NULL && ossl.SSL_shutdown(s->ssl) < 0)
-        ossl.ERR_clear_error();
+    if (!s->sent_close_notify && s->held == NULL && SSL_shutdown(s->ssl) < 0)
+        ERR_clear_error();
     s->sent_close_notify = true;
     return 0;
 }

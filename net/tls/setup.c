@@ -357,9 +357,9 @@ static bool make_context(const struct tls_plan *p, const struct tls_context *bef
         return true;
     if (before != NULL && p->server && !checks_clients_as_before(p, before))
         return false;
-    const char *why = openssl_load();
+    const char *why = openssl_init();
     if (why != NULL)
-        return tls_fail(p->cert, "needs OpenSSL 3: %s", why);
+        return tls_fail(p->cert, "cannot be used: %s", why);
     *out = tls_context_new(p, before);
     return *out != NULL;
 }

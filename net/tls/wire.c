@@ -11,9 +11,9 @@ static BIO_METHOD *method;
 
 static int wire_read(BIO *bio, char *buf, int n)
 {
-    struct tls_wire *w = ossl.BIO_get_data(bio);
+    struct tls_wire *w = BIO_get_data(bio);
 
-    ossl.BIO_clear_retry_flags(bio);
+    BIO_clear_retry_flags(bio);
     if (w->receives_left > 0) {
         ssize_t got = sock_recv(&w->sock, buf, (size_t)n);
         w->receives_left = got == n ? w->receives_left - 1 : 0;
@@ -21,7 +21,7 @@ static int wire_read(BIO *bio, char *buf, int n)
         if (got != -1 || errno != EAGAIN)
             return (int)got;
     }
-    ossl.BIO_set_retry_read(bio);
+    BIO_set_retry_read(bio);
     return -1;
 }
 
@@ -81,7 +81,7 @@ int tls_wire_write_gathered(struct tls_wire *w, SSL *ssl, const char *p, size_t 
     w->records = room;
     w->records_bytes = 0;
     w->gathering = true;
-    int rc = ossl.SSL_write_ex(ssl, p, n, &written);
+    int rc = SSL_write_ex(ssl, p, n, &written);
     w->gathering = false;
     size_t sent = put(w, room, w->records_bytes);
     keep_unsent(w, room + sent, w->records_bytes - sent);
@@ -90,17 +90,17 @@ int tls_wire_write_gathered(struct tls_wire *w, SSL *ssl, const char *p, size_t 
 
 static int wire_write(BIO *bio, const char *p, int n)
 {
-    struct tls_wire *w = ossl.BIO_get_data(bio);
+    struct tls_wire *w = BIO_get_data(bio);
     size_t taken = 0;
 
-    ossl.BIO_clear_retry_flags(bio);
+    BIO_clear_retry_flags(bio);
     if (w->gathering)
         taken = add_record(w, p, (size_t)n);
     else if (tls_wire_flush(w))
         taken = put(w, p, (size_t)n);
     if (taken > 0)
         return (int)taken;
-    ossl.BIO_set_retry_write(bio);
+    BIO_set_retry_write(bio);
     return -1;
 }
 
@@ -108,18 +108,18 @@ static long wire_control(BIO *bio, int command, long number, void *arg)
 {
     (void)number, (void)arg;
     if (command == BIO_CTRL_EOF)
-        return ((const struct tls_wire *)ossl.BIO_get_data(bio))->ended;
+        return ((const struct tls_wire *)BIO_get_data(bio))->ended;
     return command == BIO_CTRL_FLUSH;
 }
 
 static void make_method(void)
 {
-    method = ossl.BIO_meth_new(ossl.BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "sock");
+    method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "sock");
     if (method == NULL)
         return;
-    ossl.BIO_meth_set_read(method, wire_read);
-    ossl.BIO_meth_set_write(method, wire_write);
-    ossl.BIO_meth_set_ctrl(method, wire_control);
+    BIO_meth_set_read(method, wire_read);
+    BIO_meth_set_write(method, wire_write);
+    BIO_meth_set_ctrl(method, wire_control);
 }
 
 bool tls_wire_attach(struct tls_wire *w, SSL *ssl, bool offer_kernel)
@@ -127,17 +127,17 @@ bool tls_wire_attach(struct tls_wire *w, SSL *ssl, bool offer_kernel)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
     pthread_once(&once, make_method);
-    BIO *bio = method != NULL ? ossl.BIO_new(method) : NULL;
+    BIO *bio = method != NULL ? BIO_new(method) : NULL;
     if (bio == NULL)
         return false;
-    ossl.BIO_set_data(bio, w);
-    ossl.BIO_set_init(bio, 1);
-    ossl.SSL_set_bio(ssl, bio, bio);
+    BIO_set_data(bio, w);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(ssl, bio, bio);
     if (!offer_kernel)
         return true;
     /* Only a socket of OpenSSL's own kind can pass keys to the kernel. */
-    ossl.SSL_set_options(ssl, SSL_OP_ENABLE_KTLS);
-    return ossl.SSL_set_wfd(ssl, w->sock.fd) == 1;
+    SSL_set_options(ssl, SSL_OP_ENABLE_KTLS);
+    return SSL_set_wfd(ssl, w->sock.fd) == 1;
 }
 
 void tls_wire_close(struct tls_wire *w, bool reset)
@@ -149,5 +149,5 @@ void tls_wire_close(struct tls_wire *w, bool reset)
 
 bool tls_wire_kernel_sends(SSL *ssl)
 {
-    return ossl.BIO_ctrl(ossl.SSL_get_wbio(ssl), BIO_CTRL_GET_KTLS_SEND, 0, NULL) > 0;
+    return BIO_ctrl(SSL_get_wbio(ssl), BIO_CTRL_GET_KTLS_SEND, 0, NULL) > 0;
 }

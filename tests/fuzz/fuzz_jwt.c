@@ -14,10 +14,10 @@ static void as_claims(struct bytes claims)
 {
     char token[2 * JWT_TAKEN_MAX], why[TOKEN_WHY_MAX], *w = stpcpy(token, "eyJhbGciOiJIUzI1NiJ9.");
     uint8_t mac[crypto_auth_hmacsha256_BYTES];
-    struct jwt_key key;
+    struct hmac_key key;
 
     w += strlen(sodium_bin2base64(w, sodium_base64_ENCODED_LEN(claims.n, BASE64URL), (const uint8_t *)claims.p, claims.n, BASE64URL));
-    jwt_key_init(&key, BYTES_LIT(SECRET));
+    hmac_key_init(&key, BYTES_LIT(SECRET));
     crypto_auth_hmacsha256_update(&key.keyed, (const uint8_t *)token, (size_t)(w - token));
     crypto_auth_hmacsha256_final(&key.keyed, mac);
     sodium_bin2base64(stpcpy(w, "."), 2 * sizeof mac, mac, sizeof mac, BASE64URL);

@@ -24,7 +24,7 @@ static void set_up_certificates(void)
     static char folder[] = P_tmpdir "/dfs-fuzz-XXXXXX", cert[PATH_MAX], key[PATH_MAX];
     struct identity ca = {0}, node = {0};
 
-    CHECK(rand_init() == 0 && openssl_load() == NULL && mkdtemp(folder) != NULL);
+    CHECK(rand_init() == 0 && openssl_init() == NULL && mkdtemp(folder) != NULL);
     snprintf(cert, sizeof cert, "%s/cert", folder);
     snprintf(key, sizeof key, "%s/key", folder);
     CHECK(ca_create(&ca, 100) && ca_issue(&ca, "node", 100, &node));
@@ -73,6 +73,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     close(ends[1]);
     for (int i = 0; i < LAST_STEPS_MAX && s.fd != -1; i++)
         event_base_loop(base, EVLOOP_NONBLOCK);
-    CHECK(s.fd == -1 && ossl.ERR_peek_error() == 0);
+    CHECK(s.fd == -1 && ERR_peek_error() == 0);
     return 0;
 }

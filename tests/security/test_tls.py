@@ -19,7 +19,7 @@ import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.util import Master, VolumeServer, form, preload, raw, run, run_case, wait_quiet
-from kit.rig import PATIENCE_S, Checks, Server, arguments, free_port
+from kit.rig import PATIENCE_S, Checks, Server, arguments, free_port, get, temp_folder
 from kit.tls import BYTES, Site, exchange, speaks_grpc
 
 o = arguments(__doc__)
@@ -266,9 +266,15 @@ def bad_input():
 
 
 def without_tls():
-    s = Server(o.dfs)
-    with open(f'/proc/{s.pid}/maps') as f:
-        c.ok('OpenSSL is not loaded', 'libcrypto' not in f.read())
+    """openssl.cnf allows only FIPS algorithms, and there is no FIPS provider.  Content-MD5 and tokens must not depend on it."""
+    config = os.path.join(temp_folder(), 'openssl.cnf')
+    with open(config, 'w') as f:
+        f.write('openssl_conf = a\n[a]\nalg_section = b\n[b]\ndefault_properties = fips=yes\n')
+    s = Server(o.dfs, env={'OPENSSL_CONF': config, 'WEED_JWT_SIGNING_KEY': 'k' * 32})
+    for body, want in ((b'md5data', 201), (b'other data', 400)):
+        a = s.assign()
+        headers = {'Content-Type': 'x/y', 'Content-MD5': 'LVHwiJPUF0yXKOynkhSR0A==', 'Authorization': 'Bearer ' + a['auth']}
+        c.equal(f'FIPS only: Content-MD5 of {body}', get(f'http://{s.volume}/{a["fid"]}', PATIENCE_S, 'PUT', body, headers)[0], want)
     ends_well(s)
 
 

@@ -20,9 +20,9 @@
 static enum jwt_verdict verdict_of(struct bytes token, uint64_t now_s)
 {
     struct jwt_claims claims;
-    struct jwt_key key;
+    struct hmac_key key;
 
-    jwt_key_init(&key, BYTES_LIT(SECRET));
+    hmac_key_init(&key, BYTES_LIT(SECRET));
     return jwt_verify(&key, 1, token, now_s, &claims);
 }
 
@@ -30,6 +30,7 @@ static void the_mac_is_that_of_libsodium(void **state)
 {
     uint8_t bytes[300], ours[HMAC_BYTES], theirs[HMAC_BYTES], seed[randombytes_SEEDBYTES] = {0};
     crypto_auth_hmacsha256_state keyed;
+    struct hmac_key key;
 
     (void)state;
     assert_int_not_equal(sodium_init(), -1);
@@ -37,7 +38,8 @@ static void the_mac_is_that_of_libsodium(void **state)
         seed[n % sizeof seed]++;
         randombytes_buf_deterministic(bytes, sizeof bytes, seed);
         crypto_auth_hmacsha256_init(&keyed, bytes + n, sizeof bytes - n);
-        hmac_of(&keyed, bytes_of(bytes, n), ours);
+        hmac_key_init(&key, bytes_of(bytes + n, sizeof bytes - n));
+        hmac_of(&key, bytes_of(bytes, n), ours);
         crypto_auth_hmacsha256_update(&keyed, bytes, n);
         crypto_auth_hmacsha256_final(&keyed, theirs);
         assert_memory_equal(ours, theirs, sizeof ours);
@@ -48,10 +50,10 @@ static void signs_as_others_do(void **state)
 {
     struct jwt_claims longest = {"4294967295,ffffffffffffffffffffffff", UINT64_MAX - 1, 0, UINT64_MAX, true, true, true};
     char token[JWT_TEXT_MAX];
-    struct jwt_key key;
+    struct hmac_key key;
 
     (void)state;
-    jwt_key_init(&key, BYTES_LIT(SECRET));
+    hmac_key_init(&key, BYTES_LIT(SECRET));
     jwt_sign(&key, &(struct jwt_claims){.fid = "3,01637037d6", .expires_s = EXPIRES_S}, token);
     assert_string_equal(token, KNOWN);
     assert_int_equal(verdict_of(bytes_str(token), EXPIRES_S - 1), JWT_GOOD);
