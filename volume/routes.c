@@ -1,4 +1,6 @@
 /* The volume server's HTTP routes: what each needs, at which ports it is, and who answers it. */
+#include "volume/routes.h"
+
 #include "needle/check.h"
 #include "net/auth/tokens.h"
 #include "net/health/peer_probe.h"
@@ -6,12 +8,17 @@
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
-#include "volume/health/disk_clear.h"
+#include "volume/health/admin_requests.h"
 #include "volume/health/volume_status.h"
-#include "volume/http/handlers.h"
 #include "volume/http/phases.h"
-#include "volume/maintenance/scrub.h"
+#include "volume/read/handlers_read.h"
 #include "volume/replica/replica_params.h"
+#include "volume/write/handlers_write.h"
+
+static const struct routed_door *door_of(const struct http_req *r)
+{
+    return CONTAINER_OF(vs_door_of(r), struct routed_door, door);
+}
 
 static void reply_options(struct http_req *r)
 {
@@ -48,14 +55,21 @@ static void delete_file(struct http_req *r, struct bytes path)
         vs_delete_request(r, path);
 }
 
+static void delete_batch(struct http_req *r, const struct health_sources *s)
+{
+    (void)s;
+    vs_batch_delete_request(r);
+}
+
 /* What others of this kind of server have and this one does not. */
 static void reply_no_admin(struct http_req *r, struct bytes path)
 {
     vs_reply_error(r, 501, "'%.*s' is not built: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
 }
 
-static void reply_no_query(struct http_req *r)
+static void reply_no_query(struct http_req *r, const struct health_sources *s)
 {
+    (void)s;
     vs_reply_error(r, 501, "'/query' is not built: objects are read whole or in ranges, not searched");
 }
 
@@ -73,7 +87,7 @@ struct route {
     const char *path;
     enum permission permission;
     unsigned ports, methods;
-    void (*run)(struct http_req *r);                          /* for that very path, or */
+    void (*run)(struct http_req *r, const struct health_sources *s); /* for that very path, or */
     void (*run_below)(struct http_req *r, struct bytes path); /* for all that begin so */
 };
 
@@ -90,7 +104,7 @@ static const struct route routes[] = {
     {"/stats/memory", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_memory_stats, NULL},
     {"/stats/health", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_health_stats, NULL},
     {"/ui/index.html", PERM_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
-    {"/delete", PERM_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), vs_batch_delete_request, NULL},
+    {"/delete", PERM_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), delete_batch, NULL},
     {"/scrub", PERM_ADMIN, MAIN, WRITES, scrub_request, NULL},
     {"/disk/clear", PERM_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
     {"/query", PERM_PUBLIC, MAIN, ANY, reply_no_query, NULL},
@@ -147,7 +161,7 @@ static void ask_as_replica(const struct http_params *params, struct gate_request
 /* False: the request has been answered. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
-    struct volume_server *s = vs_of(r);
+    struct data_path *s = vs_of(r);
     struct gate_request q = {.permission = route->permission, .port = vs_door_of(r)->kind, .file = path};
     struct http_params *params = NULL;
     bool query_counts = route->methods == DELETES || keyring_count() != 0 || tokens_needed(TOKEN_WRITE);
@@ -160,9 +174,10 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
-    if (route->permission == PERM_WRITE && !keyring_enforced() && (gate_allowlist(&s->gate)->n != 0 || q.permission == PERM_SERVER))
-        q.has_issued_key = cluster_key_allows(&s->cluster_key, &r->head);
-    if (gate_admits(&s->gate, r, &q))
+    if (route->permission == PERM_WRITE && !keyring_enforced() &&
+        (gate_allowlist(door_of(r)->gate)->n != 0 || q.permission == PERM_SERVER))
+        q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
+    if (gate_admits(door_of(r)->gate, r, &q))
         return true;
     server_metrics_event(&s->metrics, EVENT_DENIED);
     return false;
@@ -193,7 +208,7 @@ static void on_request(struct http_req *r)
     if (!admitted(r, route, path))
         return;
     if (route->run != NULL)
-        route->run(r);
+        route->run(r, door_of(r)->health);
     else
         route->run_below(r, path);
 }
@@ -217,7 +232,7 @@ static void on_end(struct http_req *r)
 
 static void on_close(struct http_req *r)
 {
-    struct volume_server *s = vs_of(r);
+    struct data_path *s = vs_of(r);
     struct vs_request *q = r->user;
     if (q != NULL && q->on_close != NULL)
         q->on_close(r);
@@ -227,7 +242,7 @@ static void on_close(struct http_req *r)
     server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
     if (is_for_file(r))
         server_metrics_file_ended(&s->metrics, r->head.method, http_logged_status(r));
-    uint32_t slow_ms = __atomic_load_n(&s->o.slow_ms, __ATOMIC_RELAXED);
+    uint32_t slow_ms = __atomic_load_n(&s->node->o.slow_ms, __ATOMIC_RELAXED);
     if (slow_ms != 0 && took_ns / 1000000 >= slow_ms)
         phases_tell_slow(r, took_ns);
     http_log_access(r, "volume");

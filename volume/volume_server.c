@@ -1,4 +1,5 @@
-/* Start and end of the daemon: options, store, loops, ports, and all of that in reverse. */
+/* Creates the parts of the volume server, gives each what it needs, and starts and stops them in order.  No other file sees
+ * struct volume_server. */
 #include "volume/volume_server.h"
 
 #include <semaphore.h>
@@ -14,26 +15,33 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
+#include "net/version.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
 #include "volume/engine/store_health.h"
+#include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
-#include "volume/grpc/volume_grpc.h"
 #include "volume/health/health_check.h"
 #include "volume/health/page.h"
+#include "volume/health/volume_status.h"
 #include "volume/heartbeat/heartbeat.h"
-#include "volume/http/handlers.h"
 #include "volume/legacy/legacy_watch.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
+#include "volume/read/handlers_read.h"
 #include "volume/read/image_response.h"
 #include "volume/read/relay.h"
+#include "volume/repair/fetch.h"
+#include "volume/repair/peer_calls.h"
 #include "volume/repair/repairer.h"
 #include "volume/replica/peer_watch.h"
 #include "volume/replica/replicate.h"
+#include "volume/routes.h"
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
+#include "volume/undelete/trash_calls.h"
 
+#define SERVER_HEADER     "dfs Volume " DFS_VERSION
 #define WORK_THREADS_MIN 2u
 #define DELETE_READ_BYTES 4096u /* answers of a line */
 #define MAINTAIN_EVERY_MS 5000u
@@ -41,6 +49,45 @@
 /* On a machine of so few cores its own clients need them too: they share a loop up to so many connections (volume/SPEED.md). */
 #define FEW_CORES 2
 #define GATHER_LOCAL 32u
+
+struct volume_server {
+    struct volume_node node;
+    struct loop *accept_loop;
+    struct loop *control;    /* heartbeats and lookups */
+    struct loop **loop_list; /* the loops of data.loops */
+    bool control_started;
+    struct routed_door main_door, public_door, metrics_door;
+
+    struct store *store;
+    struct gate gate;
+    struct cluster_key cluster_key;
+    struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
+    struct stamps stamps;
+    struct budget *budget;
+    struct fence *fence;
+    struct work_pool *fence_writer; /* waits for the disks, so it is not data.pool, which may have only one thread free */
+    struct volume_lookup_asker *asker;
+    struct sets *sets;
+    struct data_path data;
+    struct legacy_watch *legacy;
+    struct scrub *scrub;
+    struct auto_vacuum *auto_vacuum;
+    struct repairer *repairer;
+    struct heartbeat *heartbeat;
+    struct health_sources health;
+    struct call_deps calls;
+    struct rpc_server *grpc;
+
+    struct loop_msg leave_msg; /* to the control loop and back */
+    struct loop_timer drain_timer;
+    uint64_t drain_until_ms;
+    void (*drained)(void *arg);
+    void *drained_arg;
+
+    struct loop_timer maintain_timer; /* control loop */
+    struct work maintain_work;
+    bool maintaining;
+};
 
 void volume_options_init(struct volume_options *o)
 {
@@ -80,7 +127,7 @@ void volume_options_init(struct volume_options *o)
 /* ---- new ---- */
 static int check_options(struct volume_server *s)
 {
-    struct volume_options *o = &s->o;
+    struct volume_options *o = &s->node.o;
     if (o->dir_count == 0 || o->dir_count > STORE_LOCATIONS_MAX) {
         log_error("-dir: between 1 and %u folders", STORE_LOCATIONS_MAX);
         return DFS_EINVAL;
@@ -134,24 +181,24 @@ static int check_options(struct volume_server *s)
 /* Where this process reaches itself: the address bound to, or loopback when that is every address. */
 static void find_self(struct volume_server *s)
 {
-    struct volume_options *o = &s->o;
+    struct volume_options *o = &s->node.o;
     const char *bind = o->ip_bind;
-    memset(&s->self_addr, 0, sizeof s->self_addr);
-    snprintf(s->self_addr.host, sizeof s->self_addr.host, "%s", addr_text_is_any(bind) ? "127.0.0.1,::1" : bind);
-    s->self_addr.port = o->port;
-    s->self_addr.grpc_port = o->port_grpc;
-    (void)addr_look_up(&s->self_addr); /* a name that nobody knows cannot be listened at either */
-    snprintf(s->self_addr.name, sizeof s->self_addr.name, "%s", o->ip);
-    addr_join(bytes_str(o->ip), o->port, s->self_url);
+    memset(&s->node.self_addr, 0, sizeof s->node.self_addr);
+    snprintf(s->node.self_addr.host, sizeof s->node.self_addr.host, "%s", addr_text_is_any(bind) ? "127.0.0.1,::1" : bind);
+    s->node.self_addr.port = o->port;
+    s->node.self_addr.grpc_port = o->port_grpc;
+    (void)addr_look_up(&s->node.self_addr); /* a name that nobody knows cannot be listened at either */
+    snprintf(s->node.self_addr.name, sizeof s->node.self_addr.name, "%s", o->ip);
+    addr_join(bytes_str(o->ip), o->port, s->node.self_url);
     if (o->public_url[0] != '\0')
-        snprintf(s->public_url, sizeof s->public_url, "%s", o->public_url);
+        snprintf(s->node.public_url, sizeof s->node.public_url, "%s", o->public_url);
     else
-        addr_join(bytes_str(o->ip), o->port_public != 0 ? o->port_public : o->port, s->public_url);
+        addr_join(bytes_str(o->ip), o->port_public != 0 ? o->port_public : o->port, s->node.public_url);
 }
 
 static int open_store(struct volume_server *s)
 {
-    const struct volume_options *o = &s->o;
+    const struct volume_options *o = &s->node.o;
     struct store_options so;
     store_options_init(&so);
     memcpy(so.dirs, o->dirs, sizeof so.dirs);
@@ -178,30 +225,99 @@ static int open_store(struct volume_server *s)
 
 static int new_loops(struct volume_server *s)
 {
-    uint32_t count = s->o.loops + (s->o.connections_per_ip != 0 ? s->o.loops : 0);
-    s->loops = calloc(count, sizeof *s->loops);
+    uint32_t count = s->node.o.loops + (s->node.o.connections_per_ip != 0 ? s->node.o.loops : 0);
+    s->data.loops = calloc(count, sizeof *s->data.loops);
     s->loop_list = calloc(count, sizeof *s->loop_list);
-    if (s->loops == NULL || s->loop_list == NULL)
+    if (s->data.loops == NULL || s->loop_list == NULL)
         return DFS_ENOMEM;
     int rc = loop_new("vs-control", &s->control);
     for (uint32_t i = 0; rc == 0 && i < count; i++) {
         char name[32];
-        struct vs_loop *l = &s->loops[i];
-        snprintf(name, sizeof name, "vs-%s%u", i < s->o.loops ? "" : "crowd-", i % s->o.loops);
-        l->server = s;
+        struct vs_loop *l = &s->data.loops[i];
+        snprintf(name, sizeof name, "vs-%s%u", i < s->node.o.loops ? "" : "crowd-", i % s->node.o.loops);
+        l->data = &s->data;
         rc = loop_new(name, &l->loop);
         if (rc == 0) {
             loop_set_index(l->loop, (int)i);
             s->loop_list[i] = l->loop;
-            s->loop_count++;
+            s->data.loop_count++;
         }
     }
     return rc;
 }
 
+/* The next three functions let a part reach one that lies above it. */
 static struct grpc_channel *master_channel(void *arg, uint64_t *tried)
 {
-    return heartbeat_channel(arg, tried);
+    return heartbeat_channel(((struct volume_server *)arg)->heartbeat, tried);
+}
+
+static int fetch_from_peers(void *arg, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *use_arg)
+{
+    return repair_fetch_record(((struct volume_server *)arg)->repairer, volume_id, key, use, use_arg);
+}
+
+static void on_peers(void *arg, uint32_t list_id, char *const *urls, size_t count)
+{
+    health_check_set_peers(((struct volume_server *)arg)->health.checkup, list_id, urls, count);
+}
+
+static int new_sets(struct volume_server *s)
+{
+    struct sets_deps deps = {&s->node, s->control, s->store, s->fence, s->budget, master_channel, s};
+    return sets_new(&deps, &s->sets);
+}
+
+static int new_background_work(struct volume_server *s)
+{
+    struct auto_vacuum_deps vacuum = {&s->node, s->store, s->sets, s->budget};
+    struct scrub_deps scrub = {&s->node, s->store, s->sets, s->budget, s->caller, fetch_from_peers, s};
+    int rc = auto_vacuum_new(&vacuum, &s->auto_vacuum);
+    if (rc == 0)
+        rc = scrub_new(&scrub, &s->scrub);
+    struct repair_deps repair = {&s->node, s->control, s->store, s->sets, s->budget, &s->stamps, s->scrub, s->caller};
+    return rc != 0 ? rc : repairer_new(&repair, &s->repairer);
+}
+
+static int new_heartbeat(struct volume_server *s)
+{
+    struct heartbeat_deps deps = {
+        .node = &s->node,
+        .control = s->control,
+        .store = s->store,
+        .sets = s->sets,
+        .fence = s->fence,
+        .resolvers = s->data.pool,
+        .fence_writer = s->fence_writer,
+        .cluster_key = &s->cluster_key,
+        .asker = s->asker,
+        .auto_vacuum = s->auto_vacuum,
+        .disconnections = &s->data.metrics.master_disconnections,
+        .on_peers = on_peers,
+        .arg = s,
+    };
+    return heartbeat_new(&deps, &s->heartbeat);
+}
+
+static int new_health(struct volume_server *s)
+{
+    s->health = (struct health_sources){&s->node,    s->control,   s->store, s->sets,  s->scrub, s->auto_vacuum,
+                                        s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL};
+    int rc = health_check_new(&s->health, &s->health.checkup);
+    return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
+}
+
+static void connect_data_path(struct volume_server *s)
+{
+    s->data.node = &s->node;
+    s->data.store = s->store;
+    s->data.sets = s->sets;
+    s->data.stamps = &s->stamps;
+    s->data.cluster_key = &s->cluster_key;
+    s->data.main_door = &s->main_door.door;
+    s->main_door = (struct routed_door){{&s->data, PORT_MAIN, NULL}, &s->gate, &s->health};
+    s->public_door = (struct routed_door){{&s->data, PORT_PUBLIC, NULL}, &s->gate, &s->health};
+    s->metrics_door = (struct routed_door){{&s->data, PORT_METRICS, NULL}, &s->gate, &s->health};
 }
 
 static void maintain(void *arg);
@@ -211,20 +327,17 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     struct volume_server *s = calloc(1, sizeof *s);
     if (s == NULL)
         return DFS_ENOMEM;
-    s->o = *o;
+    s->node.o = *o;
     s->accept_loop = accept_loop;
-    s->start_s = clock_wall_s();
+    s->node.start_s = clock_wall_s();
     cluster_key_init(&s->cluster_key);
     stamps_init(&s->stamps);
     int rc = check_options(s);
-    uint32_t image_threads = s->o.loops < IMAGE_THREADS_MAX ? s->o.loops : IMAGE_THREADS_MAX;
-    in_flight_init(&s->uploads, o->upload_limit_bytes, o->upload_wait_ms);
-    in_flight_init(&s->downloads, o->download_limit_bytes, o->download_wait_ms);
-    in_flight_init(&s->pictures, IMAGE_SLOTS_PER_THREAD * image_threads, IMAGE_QUEUE_MS);
-    in_flight_init(&s->image_memory, IMAGE_WORKERS_BYTES, IMAGE_QUEUE_MS);
-    s->main_door = (struct vs_door){s, PORT_MAIN, NULL};
-    s->public_door = (struct vs_door){s, PORT_PUBLIC, NULL};
-    s->metrics_door = (struct vs_door){s, PORT_METRICS, NULL};
+    uint32_t image_threads = s->node.o.loops < IMAGE_THREADS_MAX ? s->node.o.loops : IMAGE_THREADS_MAX;
+    in_flight_init(&s->data.uploads, o->upload_limit_bytes, o->upload_wait_ms);
+    in_flight_init(&s->data.downloads, o->download_limit_bytes, o->download_wait_ms);
+    in_flight_init(&s->data.pictures, IMAGE_SLOTS_PER_THREAD * image_threads, IMAGE_QUEUE_MS);
+    in_flight_init(&s->data.image_memory, IMAGE_WORKERS_BYTES, IMAGE_QUEUE_MS);
     if (rc == 0) {
         find_self(s);
         rc = open_store(s);
@@ -234,33 +347,30 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     if (rc == 0)
         rc = new_loops(s);
     if (rc == 0)
-        rc = work_pool_new("vs-work", s->o.loops < WORK_THREADS_MIN ? WORK_THREADS_MIN : s->o.loops, &s->pool);
+        rc = work_pool_new("vs-work", s->node.o.loops < WORK_THREADS_MIN ? WORK_THREADS_MIN : s->node.o.loops, &s->data.pool);
     if (rc == 0)
-        rc = work_pool_new_low_priority("vs-inflate", s->o.loops, &s->inflaters);
+        rc = work_pool_new_low_priority("vs-inflate", s->node.o.loops, &s->data.inflaters);
     if (rc == 0)
-        rc = work_pool_new("vs-images", image_threads, &s->images);
+        rc = work_pool_new("vs-images", image_threads, &s->data.images);
     if (rc == 0)
         rc = work_pool_new("vs-fence", 1, &s->fence_writer);
     if (rc == 0)
         rc = fence_new(s->store, &s->fence);
     if (rc == 0)
-        rc = heartbeat_new(s, s->control, &s->heartbeat);
+        rc = grpc_caller_new(TLS_GRPC_VOLUME_CLIENT, &s->caller);
     if (rc == 0)
-        rc = sets_new(s, master_channel, s->heartbeat, &s->sets);
+        rc = new_sets(s);
     if (rc == 0)
-        rc = repairer_new(s, &s->repairer);
+        rc = volume_lookup_asker_new(s->control, s->data.pool, master_channel, s, &s->asker);
     if (rc == 0)
-        rc = volume_lookup_asker_new(s->control, s->pool, master_channel, s->heartbeat, &s->asker);
+        rc = new_background_work(s);
     if (rc == 0)
-        rc = auto_vacuum_new(s, &s->auto_vacuum);
+        rc = new_heartbeat(s);
+    connect_data_path(s);
     if (rc == 0)
-        rc = scrub_new(s, &s->scrub);
+        rc = new_health(s);
     if (rc == 0)
-        rc = health_check_new(s, &s->checkup);
-    if (rc == 0)
-        rc = timeline_new(s->control, &volume_page_history, s, &s->timeline);
-    if (rc == 0)
-        rc = fid_turns_new(&s->turns);
+        rc = fid_turns_new(&s->data.turns);
     if (rc != 0) {
         volume_server_free(s);
         return rc;
@@ -274,6 +384,11 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
 struct store *volume_server_store(struct volume_server *s)
 {
     return s->store;
+}
+
+void volume_server_metrics(struct volume_server *s, struct text_buffer *out)
+{
+    vs_metrics(&s->health, out);
 }
 
 /* ---- start ---- */
@@ -305,17 +420,17 @@ static int new_clients(struct vs_loop *l)
     return rc;
 }
 
-static int attach_http_loop(struct vs_loop *l)
+static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
 {
-    if ((uint32_t)loop_index(l->loop) >= l->server->o.loops)
+    if ((uint32_t)loop_index(l->loop) >= s->node.o.loops)
         thread_lower_priority();
     int rc = new_clients(l);
     if (rc == 0)
-        rc = volume_lookup_new(l->loop, l->server->asker, &l->lookup);
+        rc = volume_lookup_new(l->loop, s->asker, &l->lookup);
     if (rc == 0)
         rc = rollback_queue_new(l, &l->undos);
     if (rc == 0)
-        rc = peer_watch_new(l->loop, l->server->sets, &l->watch);
+        rc = peer_watch_new(l->loop, s->sets, &l->watch);
     return rc;
 }
 
@@ -324,7 +439,7 @@ static void on_attach(struct loop_msg *msg)
     struct attach *a = CONTAINER_OF(msg, struct attach, msg);
     a->rc = store_loop_attach(a->s->store, a->l != NULL ? a->l->loop : a->s->control);
     if (a->rc == 0 && a->l != NULL)
-        a->rc = attach_http_loop(a->l);
+        a->rc = attach_http_loop(a->s, a->l);
     sem_post(a->ready);
 }
 
@@ -347,12 +462,12 @@ static int start_loops(struct volume_server *s)
         return rc;
     s->control_started = true;
     rc = run_attach(s, NULL);
-    for (uint32_t i = 0; rc == 0 && i < s->loop_count; i++) {
-        rc = loop_start(s->loops[i].loop);
+    for (uint32_t i = 0; rc == 0 && i < s->data.loop_count; i++) {
+        rc = loop_start(s->data.loops[i].loop);
         if (rc != 0)
             break;
-        s->loops[i].started = true;
-        rc = run_attach(s, &s->loops[i]);
+        s->data.loops[i].started = true;
+        rc = run_attach(s, &s->data.loops[i]);
     }
     return rc;
 }
@@ -363,21 +478,21 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     http_server_options_init(&o);
     o.accept_loop = s->accept_loop;
     o.loops = s->loop_list;
-    o.loop_count = s->loop_count;
-    o.low_priority_loops = s->loop_count - s->o.loops;
-    o.connections_per_ip = s->o.connections_per_ip;
+    o.loop_count = s->data.loop_count;
+    o.low_priority_loops = s->data.loop_count - s->node.o.loops;
+    o.connections_per_ip = s->node.o.connections_per_ip;
     o.host = host;
     o.port = port;
     o.handler = &vs_http_handler;
     o.arg = door;
     o.tls = TLS_HTTP_VOLUME;
-    o.server_header = VS_SERVER_HEADER;
+    o.server_header = SERVER_HEADER;
     o.cors = door->kind != PORT_METRICS;
-    o.max_connections = s->o.max_connections;
+    o.max_connections = s->node.o.max_connections;
     o.gather_local = get_nprocs() <= FEW_CORES ? GATHER_LOCAL : 0;
-    if (s->o.idle_timeout_s != 0) {
-        o.idle_timeout_ms = 1000 * s->o.idle_timeout_s;
-        o.body_timeout_ms = 1000 * s->o.idle_timeout_s;
+    if (s->node.o.idle_timeout_s != 0) {
+        o.idle_timeout_ms = 1000 * s->node.o.idle_timeout_s;
+        o.body_timeout_ms = 1000 * s->node.o.idle_timeout_s;
         if (o.head_timeout_ms > o.idle_timeout_ms)
             o.head_timeout_ms = o.idle_timeout_ms;
     }
@@ -387,13 +502,29 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     return rc;
 }
 
+/* Each file that has gRPC methods is listed here. */
+static int open_grpc_port(struct volume_server *s)
+{
+    struct rpc_deps deps = {&s->node, s->control, s->store, s->fence, &s->data.metrics.fenced_calls, &s->gate, &s->cluster_key};
+    struct call_deps *c = &s->calls;
+    const struct rpc_service services[] = {
+        {trash_calls, c},  {copy_calls, c},   {delete_calls, c},     {file_calls, c},
+        {record_calls, c}, {scrub_calls, c},  {server_calls, c},     {tail_calls, c},
+        {vacuum_calls, c}, {volume_calls, c}, {sets_calls, s->sets}, {peer_calls, s->repairer},
+        {0},
+    };
+    *c = (struct call_deps){&s->node,  s->control, s->store, s->sets,        s->budget,   &s->stamps,
+                            s->caller, &s->data,   s->scrub, s->auto_vacuum, s->heartbeat};
+    return rpc_server_new(&deps, services, &s->grpc);
+}
+
 static void on_control_start(struct loop_msg *msg)
 {
     struct volume_server *s = (CONTAINER_OF(msg, struct attach, msg))->s;
     sem_t *ready = (CONTAINER_OF(msg, struct attach, msg))->ready;
     sets_start(s->sets);
     heartbeat_start(s->heartbeat);
-    health_check_start(s->checkup);
+    health_check_start(s->health.checkup);
     loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
     sem_post(ready);
 }
@@ -411,31 +542,28 @@ static void start_control(struct volume_server *s)
 
 int volume_server_start(struct volume_server *s)
 {
-    const struct volume_options *o = &s->o;
-    maintenance_load(s);
-    int rc = rpc_server_new(s, volume_grpc_tables, &s->grpc);
+    const struct volume_options *o = &s->node.o;
+    maintenance_load(&s->node, s->store);
+    int rc = open_grpc_port(s);
     if (rc != 0) {
         log_error("cannot listen on %s:%u (-port.grpc): %s", o->ip_bind_cluster, o->port_grpc, listener_error_text(rc));
         return rc;
     }
-    rc = grpc_caller_new(TLS_GRPC_VOLUME_CLIENT, &s->caller);
-    if (rc != 0)
-        return rc;
     grpc_caller_set_issued_key(s->caller, &s->cluster_key);
     rc = start_loops(s);
     if (rc == 0)
         rc = rpc_server_start(s->grpc);
     if (rc == 0)
-        rc = legacy_watch_new(s, &s->foreign);
+        rc = legacy_watch_new(&(struct legacy_deps){&s->node, s->store, s->sets, s->budget, &s->stamps, s->caller}, &s->legacy);
     if (rc != 0) {
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
     }
-    rc = open_door(s, &s->main_door, o->ip_bind, o->port, "-port");
+    rc = open_door(s, &s->main_door.door, o->ip_bind, o->port, "-port");
     if (rc == 0 && o->port_public != 0)
-        rc = open_door(s, &s->public_door, o->ip_bind, o->port_public, "-port.public");
+        rc = open_door(s, &s->public_door.door, o->ip_bind, o->port_public, "-port.public");
     if (rc == 0 && o->metrics_port != 0)
-        rc = open_door(s, &s->metrics_door, o->metrics_ip, o->metrics_port, "-metricsPort");
+        rc = open_door(s, &s->metrics_door.door, o->metrics_ip, o->metrics_port, "-metricsPort");
     if (rc != 0)
         return rc;
     rc = store_monitor_disks(s->store);
@@ -448,7 +576,7 @@ int volume_server_start(struct volume_server *s)
         return rc;
     }
     start_control(s);
-    log_info("volume server %s is at %s:%u, gRPC at %u, %u loops", s->self_url, o->ip_bind, o->port, o->port_grpc, o->loops);
+    log_info("volume server %s is at %s:%u, gRPC at %u, %u loops", s->node.self_url, o->ip_bind, o->port, o->port_grpc, o->loops);
     return 0;
 }
 
@@ -462,14 +590,14 @@ static void done_maintain(struct work *w)
 {
     struct volume_server *s = CONTAINER_OF(w, struct volume_server, maintain_work);
     s->maintaining = false;
-    if (!atomic_load(&s->stopping))
+    if (!atomic_load(&s->node.stopping))
         loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
 }
 
 static void maintain(void *arg)
 {
     struct volume_server *s = arg;
-    if (s->maintaining || atomic_load(&s->stopping))
+    if (s->maintaining || atomic_load(&s->node.stopping))
         return;
     s->maintaining = true;
     s->maintain_work = (struct work){.loop = s->control, .run = run_maintain, .done = done_maintain};
@@ -493,7 +621,7 @@ static void on_control_stop(struct loop_msg *msg)
 
 static uint32_t open_connections(const struct volume_server *s)
 {
-    const struct vs_door *doors[] = {&s->main_door, &s->public_door, &s->metrics_door};
+    const struct vs_door *doors[] = {&s->main_door.door, &s->public_door.door, &s->metrics_door.door};
     uint32_t n = 0;
     for (size_t i = 0; i < ARRAY_LEN(doors); i++)
         if (doors[i]->http != NULL)
@@ -517,11 +645,11 @@ static void on_drain(void *arg)
 static void close_ports(struct volume_server *s)
 {
     struct control_stop *c = calloc(1, sizeof *c);
-    struct vs_door *doors[] = {&s->main_door, &s->public_door, &s->metrics_door};
-    atomic_store(&s->stopping, true);
-    in_flight_close(&s->uploads);
-    in_flight_close(&s->pictures);
-    in_flight_close(&s->image_memory);
+    struct vs_door *doors[] = {&s->main_door.door, &s->public_door.door, &s->metrics_door.door};
+    atomic_store(&s->node.stopping, true);
+    in_flight_close(&s->data.uploads);
+    in_flight_close(&s->data.pictures);
+    in_flight_close(&s->data.image_memory);
     if (c != NULL && s->control_started) { /* the master first: no new ids for this server */
         c->msg.run = on_control_stop;
         c->s = s;
@@ -532,7 +660,7 @@ static void close_ports(struct volume_server *s)
     for (size_t i = 0; i < ARRAY_LEN(doors); i++)
         if (doors[i]->http != NULL)
             http_server_drain(doors[i]->http);
-    s->drain_until_ms = clock_mono_ms() + 1000ull * s->o.pre_stop_s;
+    s->drain_until_ms = clock_mono_ms() + 1000ull * s->node.o.pre_stop_s;
     loop_timer_release(&s->drain_timer);
     loop_timer_init(&s->drain_timer, s->accept_loop, on_drain, s);
     loop_timer_set(&s->drain_timer, 0);
@@ -558,7 +686,7 @@ static void on_leave(struct loop_msg *msg)
 
 void volume_server_tune(struct volume_server *s, const struct volume_options *o)
 {
-    __atomic_store_n(&s->o.slow_ms, o->slow_ms, __ATOMIC_RELAXED);
+    __atomic_store_n(&s->node.o.slow_ms, o->slow_ms, __ATOMIC_RELAXED);
     budget_set(s->budget, o->background_bytes_per_s);
     scrub_set_days(s->scrub, o->scrub_days);
 }
@@ -577,10 +705,10 @@ void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void 
 /* ---- free ---- */
 static void stop_loops(struct volume_server *s)
 {
-    for (uint32_t i = 0; i < s->loop_count; i++)
-        if (s->loops[i].started) {
-            loop_stop(s->loops[i].loop);
-            loop_join(s->loops[i].loop);
+    for (uint32_t i = 0; i < s->data.loop_count; i++)
+        if (s->data.loops[i].started) {
+            loop_stop(s->data.loops[i].loop);
+            loop_join(s->data.loops[i].loop);
         }
     if (s->control_started) {
         loop_stop(s->control);
@@ -591,18 +719,18 @@ static void stop_loops(struct volume_server *s)
 /* Requests may still be held by the store or by calls to others: those end first, then the doors close what is left. */
 static void close_doors(struct volume_server *s)
 {
-    struct vs_door *doors[] = {&s->main_door, &s->public_door, &s->metrics_door};
-    if (s->images != NULL)
-        work_pool_free(s->images);
-    if (s->pool != NULL)
-        work_pool_free(s->pool);
-    work_pool_free(s->inflaters);
+    struct vs_door *doors[] = {&s->main_door.door, &s->public_door.door, &s->metrics_door.door};
+    if (s->data.images != NULL)
+        work_pool_free(s->data.images);
+    if (s->data.pool != NULL)
+        work_pool_free(s->data.pool);
+    work_pool_free(s->data.inflaters);
     work_pool_free(s->fence_writer);
-    s->images = s->pool = s->inflaters = s->fence_writer = NULL;
+    s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = NULL;
     if (s->store != NULL)
         store_stop(s->store);
-    for (uint32_t i = 0; i < s->loop_count; i++) {
-        struct http_client *clients[] = {s->loops[i].client, s->loops[i].deletes, s->loops[i].relays};
+    for (uint32_t i = 0; i < s->data.loop_count; i++) {
+        struct http_client *clients[] = {s->data.loops[i].client, s->data.loops[i].deletes, s->data.loops[i].relays};
         for (size_t k = 0; k < ARRAY_LEN(clients); k++)
             if (clients[k] != NULL)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */
@@ -616,18 +744,18 @@ void volume_server_free(struct volume_server *s)
 {
     if (s == NULL)
         return;
-    atomic_store(&s->stopping, true);
+    atomic_store(&s->node.stopping, true);
     budget_stop(s->budget);
     auto_vacuum_stop(s->auto_vacuum);
-    in_flight_close(&s->uploads);
-    in_flight_close(&s->downloads);
-    in_flight_close(&s->pictures);
-    in_flight_close(&s->image_memory);
+    in_flight_close(&s->data.uploads);
+    in_flight_close(&s->data.downloads);
+    in_flight_close(&s->data.pictures);
+    in_flight_close(&s->data.image_memory);
     grpc_caller_stop(s->caller);
     scrub_stop(s->scrub);
     repairer_stop(s->repairer);
     rpc_server_stop(s->grpc);
-    legacy_watch_free(s->foreign);
+    legacy_watch_free(s->legacy);
     stop_loops(s);
     sets_stop(s->sets);
     close_doors(s);
@@ -635,14 +763,14 @@ void volume_server_free(struct volume_server *s)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
-    timeline_free(s->timeline);
-    health_check_free(s->checkup);
+    timeline_free(s->health.timeline);
+    health_check_free(s->health.checkup);
     heartbeat_free(s->heartbeat);
     rpc_server_free(s->grpc);
     volume_lookup_asker_free(s->asker);
-    fid_turns_free(s->turns);
-    for (uint32_t i = 0; i < s->loop_count; i++) {
-        struct vs_loop *l = &s->loops[i];
+    fid_turns_free(s->data.turns);
+    for (uint32_t i = 0; i < s->data.loop_count; i++) {
+        struct vs_loop *l = &s->data.loops[i];
         http_client_free(l->client);
         http_client_free(l->deletes);
         http_client_free(l->relays);
@@ -655,19 +783,19 @@ void volume_server_free(struct volume_server *s)
     /* Its threads may still be waking a loop that has taken their message already. */
     if (s->store != NULL)
         store_free(s->store);
-    for (uint32_t i = 0; i < s->loop_count; i++)
-        loop_free(s->loops[i].loop);
+    for (uint32_t i = 0; i < s->data.loop_count; i++)
+        loop_free(s->data.loops[i].loop);
     if (s->control != NULL)
         loop_free(s->control);
-    free(s->loops);
+    free(s->data.loops);
     free(s->loop_list);
     gate_release(&s->gate);
     cluster_key_release(&s->cluster_key);
     stamps_release(&s->stamps);
-    in_flight_release(&s->uploads);
-    in_flight_release(&s->downloads);
-    in_flight_release(&s->pictures);
-    in_flight_release(&s->image_memory);
+    in_flight_release(&s->data.uploads);
+    in_flight_release(&s->data.downloads);
+    in_flight_release(&s->data.pictures);
+    in_flight_release(&s->data.image_memory);
     repairer_free(s->repairer);
     auto_vacuum_free(s->auto_vacuum);
     budget_free(s->budget);

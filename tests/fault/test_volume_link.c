@@ -20,6 +20,7 @@
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 #include "volume/replica/replica_call.h"
+#include "volume/volume_server.h"
 
 #define PATIENCE_MS 60000
 #define DEADLINE_MS 30000
@@ -33,8 +34,10 @@ static pthread_t thread;
 static char *dir;
 static uint16_t port;
 /* of the first server: what a call needs */
-static struct volume_server first;
-static struct vs_loop l = {.server = &first};
+static struct cluster_key first_key;
+static struct volume_node first_node;
+static struct data_path first = {.node = &first_node, .cluster_key = &first_key};
+static struct vs_loop l = {.data = &first};
 static struct loop_timer patience;
 static char large[3000001];
 
@@ -79,7 +82,7 @@ static int setup(void **state)
                                     (struct ttl){0}, 3, 0, reason), 0);
     assert_int_equal(store_allocate(volume_server_store(server), VOLUME, BYTES_NONE, pair, (struct ttl){0}, 3, 0, reason), 0);
 
-    cluster_key_init(&first.cluster_key);
+    cluster_key_init(&first_key);
     assert_int_equal(loop_new("first", &l.loop), 0);
     loop_timer_init(&patience, l.loop, too_late, NULL);
     http_client_options_init(&client);
@@ -88,13 +91,23 @@ static int setup(void **state)
     return 0;
 }
 
+static bool nothing_in_flight(void)
+{
+    static const char up[] = "_in_flight_upload_size 0\n", down[] = "_in_flight_download_size 0\n";
+    struct text_buffer t = {0};
+    volume_server_metrics(server, &t);
+    bool none = memmem(t.data, t.len, up, sizeof up - 1) != NULL && memmem(t.data, t.len, down, sizeof down - 1) != NULL;
+    text_release(&t);
+    return none;
+}
+
 static int teardown(void **state)
 {
     (void)state;
     http_client_free(l.client);
     loop_timer_release(&patience);
     loop_free(l.loop);
-    cluster_key_release(&first.cluster_key);
+    cluster_key_release(&first_key);
     loop_stop(main_loop);
     pthread_join(thread, NULL);
     volume_server_free(server);
@@ -309,7 +322,7 @@ static void test_cut_in_large_files(void **state)
         }
     }
     assert_true(bad_link_strikes() > 50);
-    for (int ms = 0; atomic_load(&server->uploads.bytes) + atomic_load(&server->downloads.bytes) > 0; ms++) {
+    for (int ms = 0; !nothing_in_flight(); ms++) {
         assert_true(ms < PATIENCE_MS);
         clock_sleep_ms(1);
     }

@@ -39,9 +39,14 @@ MAY_INCLUDE = {
     'conf': set(MODULES) - {'cli'},
     'cli': set(MODULES),
 }
+# The directories of the volume server, the lowest first.  Each may use those before it and the engine, never those after it.
+SERVER_ORDER = [*(f'volume/{part}' for part in (
+    'base', 'sets', 'http', 'replica', 'read', 'write', 'legacy', 'maintenance', 'repair', 'heartbeat', 'health', 'grpc',
+    'undelete')), 'volume']
+# The only files of volume/ that may name struct volume_server.
+SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
-SERVER = {'volume', *(f'volume/{part}' for part in (
-    'base', 'grpc', 'health', 'heartbeat', 'http', 'legacy', 'maintenance', 'read', 'repair', 'replica', 'sets', 'undelete', 'write'))}
+SERVER = set(SERVER_ORDER)
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
     'append', 'location', 'map', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
@@ -75,7 +80,7 @@ FOLDER_MAY_INCLUDE = {
     'net/sys': {'net/text/ascii.h'},
     'net/text': set(),
     'net/tls': {'net', 'net/auth/security_notes.h', 'net/auth/security_options.h', 'net/sys', 'net/text'},
-    **dict.fromkeys(SERVER, SERVER | ENGINE_FACE),
+    **{folder: {*SERVER_ORDER[:i]} | ENGINE_FACE for i, folder in enumerate(SERVER_ORDER)},
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
     'volume/engine/tools': ENGINE,
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
@@ -531,6 +536,19 @@ def check_walls(t):
                 yield f'{path}:{line}: "{name}" is inside the engine'
 
 
+def check_walls_of_server(t):
+    """each part of the volume server takes what it needs, not the whole server"""
+    for path in sorted(set(t.c_files('volume')) - SERVER_OWNERS):
+        if re.search(r'\bstruct\s+volume_server\b', csource.strip(t.text[path])):
+            yield f'{path}: only volume_server.c may see struct volume_server'
+
+
+def points_up(path, home):
+    """Whether `home` is in a higher directory of the volume server than `path`."""
+    here, there = os.path.dirname(path), os.path.dirname(home)
+    return {here, there} <= SERVER and SERVER_ORDER.index(here) < SERVER_ORDER.index(there)
+
+
 def check_walls_in_objects(t):
     """calls go the way that includes do, also where a file declares the function itself"""
     defined, used = symbols(t)
@@ -541,6 +559,8 @@ def check_walls_in_objects(t):
             home = defined[name][1]
             if home.split('/')[0] not in MAY_INCLUDE[path.split('/')[0]] or (in_engine(path) and os.path.dirname(home) in SERVER):
                 yield f'{path}: uses {name} of {home}'
+            elif points_up(path, home):
+                yield f'{path}: uses {name} of {home}, which is above it'
             elif in_engine(home) and not in_engine(path) and name not in shown:
                 yield f'{path}: {name} is inside the engine'
 

@@ -38,6 +38,10 @@ def probes():
     yield 'the server calls into the engine', {SERVER: function('probe', 'of_engine')}, 'of_engine is inside the engine'
     for path in ('volume/extra.h', 'volume/read/extra.h', 'conf/extra.h', *sorted(lint.ENGINE_FACE), 'volume/engine/volume_info.h'):
         yield f'{path} shows a fourth header', {path: include('volume/engine/volume.h')}, 'volume.h" is inside the engine'
+    yield 'the sets include repair', {'volume/sets/extra.h': include('volume/repair/state.h')}, 'volume/sets includes "volume/repair/'
+    yield 'a read includes the server', {'volume/read/extra.h': include('volume/volume_server.h')}, 'volume/read includes "volume/vol'
+    yield 'the sets call upwards', {'volume/sets/probe.c': function('probe', 'of_server')}, 'which is above it'
+    yield 'a part takes the whole server', {'volume/repair/extra.h': 'struct volume_server;\n'}, 'may see struct volume_server'
     yield 'the options include a command', {'conf/extra.h': include('cli/admin/tool.h')}, 'conf includes "cli/'
     yield 'the master includes volume', {'master/extra.h': include('volume/engine/store.h')}, 'master includes "volume/'
     yield 'the master calls volume', {MASTER: function('probe', 'of_server')}, f'uses of_server of {SERVER}'

@@ -10,21 +10,24 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/grpc/grpc_packed.h"
+#include "net/http/cluster_key.h"
 #include "net/sys/thread.h"
 #include "volume/base/fence.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
 
 #define METHODS_MAX 96u
 #define UNSENT_BYTES_MAX (1u << 20) /* in the job, and as much in the call: from there on it promises on_writable */
 #define UNREAD_MS_MAX 600000u
 
 struct rpc_server {
-    struct volume_server *s;
+    struct rpc_deps deps;
     struct loop *loop;
     struct grpc_server *server;
     struct grpc_method rows[METHODS_MAX];
     const struct rpc_method *methods[METHODS_MAX];
+    void *args[METHODS_MAX];
     struct loop_msg drain, stop;
     uint32_t threads, waiting_count;
     STAILQ_HEAD(, job) waiting; /* for a thread */
@@ -137,7 +140,7 @@ static void on_passed_control(struct loop_msg *msg)
 void rpc_end(struct rpc *c, int rc)
 {
     job_of(c)->rc = rc;
-    job_post(job_of(c), c->s->control, on_passed_control);
+    job_post(job_of(c), job_of(c)->g->deps.control, on_passed_control);
 }
 
 static void post_flush_locked(struct job *j)
@@ -224,11 +227,11 @@ int rpc_sleep(struct rpc *c, uint32_t ms)
 static int pass_fence(struct job *j)
 {
     struct rpc *c = &j->rpc;
-    if (j->method->place != RPC_ON_CONTROL && fence_hear(c->s->fence, &j->mandate))
-        fence_keep_term(c->s->fence);
-    int rc = fence_admit(c->s->fence, &j->mandate, strrchr(j->method->path, '/') + 1, c->error, sizeof c->error);
+    if (j->method->place != RPC_ON_CONTROL && fence_hear(j->g->deps.fence, &j->mandate))
+        fence_keep_term(j->g->deps.fence);
+    int rc = fence_admit(j->g->deps.fence, &j->mandate, strrchr(j->method->path, '/') + 1, c->error, sizeof c->error);
     if (rc != 0)
-        metric_add(&c->s->metrics.fenced_calls, 1);
+        metric_add(j->g->deps.fenced_calls, 1);
     return rc;
 }
 
@@ -236,8 +239,8 @@ static void job_run(struct job *j)
 {
     struct rpc *c = &j->rpc;
     int rc = j->fenced ? pass_fence(j) : 0;
-    if (rc == 0 && j->method->effect == RPC_WRITES && atomic_load(&c->s->maintenance))
-        rc = rpc_fail(c, DFS_EREADONLY, "volume server %s is in maintenance mode: try again later", c->s->self_url);
+    if (rc == 0 && j->method->effect == RPC_WRITES && atomic_load(&j->g->deps.node->maintenance))
+        rc = rpc_fail(c, DFS_EREADONLY, "volume server %s is in maintenance mode: try again later", j->g->deps.node->self_url);
     if (rc == 0)
         rc = j->method->run(c);
     if (rc != RPC_LATER)
@@ -286,10 +289,10 @@ static int job_start(struct job *j)
     switch (j->method->place) {
     case RPC_ON_STORE:
         j->work = (struct work){.privileged = true, .run = run_on_store};
-        work_submit(store_pool(g->s->store), &j->work);
+        work_submit(store_pool(g->deps.store), &j->work);
         break;
     case RPC_ON_CONTROL:
-        job_post(j, g->s->control, run_on_control);
+        job_post(j, g->deps.control, run_on_control);
         break;
     case RPC_ON_THREAD:
     case RPC_ON_RECEIVER:
@@ -321,7 +324,8 @@ static void hand_on(struct job *j, struct bytes message)
 static void on_message(struct grpc_call *call, struct bytes message)
 {
     struct rpc_server *g = grpc_call_server_arg(call);
-    const struct rpc_method *m = g->methods[grpc_call_method(call) - g->rows];
+    ptrdiff_t row = grpc_call_method(call) - g->rows;
+    const struct rpc_method *m = g->methods[row];
     if (grpc_call_user(call) != NULL) {
         if (m->place == RPC_ON_RECEIVER)
             hand_on(grpc_call_user(call), message);
@@ -336,7 +340,8 @@ static void on_message(struct grpc_call *call, struct bytes message)
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "not a %s", m->request->name);
         return;
     }
-    *j = (struct job){.rpc = {.s = g->s, .request = q}, .g = g, .method = m, .request = q, .call = call, .flush.run = on_flush};
+    *j = (struct job){
+        .rpc = {.arg = g->args[row], .request = q}, .g = g, .method = m, .request = q, .call = call, .flush.run = on_flush};
     pthread_mutex_init(&j->lock, NULL);
     pthread_cond_init(&j->news, NULL);
     grpc_call_set_user(call, j);
@@ -380,51 +385,52 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 }
 
 /* Older servers show no told key, and are believed only while a dfs master knows of one.  SeaweedFS's masters tell no key. */
-static bool is_from_server(struct volume_server *s, const struct grpc_call *call)
+static bool is_from_server(struct cluster_key *cluster_key, const struct grpc_call *call)
 {
     char key[CLUSTER_KEY_BYTES + 1];
-    return cluster_key_accepts(&s->cluster_key, grpc_call_issued_key(call)) ||
-           (grpc_call_is_legacy(call) && proof_legacy_in_use() && cluster_key_text(&s->cluster_key, key)[0] != '\0');
+    return cluster_key_accepts(cluster_key, grpc_call_issued_key(call)) ||
+           (grpc_call_is_legacy(call) && proof_legacy_in_use() && cluster_key_text(cluster_key, key)[0] != '\0');
 }
 
 static bool admits(struct grpc_call *call)
 {
     struct rpc_server *g = grpc_call_server_arg(call);
-    return gate_admits_call(&g->s->gate, call, is_from_server(g->s, call));
+    return gate_admits_call(g->deps.gate, call, is_from_server(g->deps.cluster_key, call));
 }
 
 /* ---- life ---- */
 
-static uint32_t list_methods(struct rpc_server *g, const struct rpc_method *const *tables)
+static uint32_t list_methods(struct rpc_server *g, const struct rpc_service *services)
 {
     static const struct grpc_call_ops ops = {
         .on_message = on_message, .on_half_close = on_half_close, .on_writable = on_writable, .on_closed = on_closed};
     uint32_t n = 0;
-    for (; *tables != NULL; tables++)
-        for (const struct rpc_method *m = *tables; m->path != NULL; m++) {
+    for (; services->methods != NULL; services++)
+        for (const struct rpc_method *m = services->methods; m->path != NULL; m++) {
             CHECK(n < METHODS_MAX);
             g->methods[n] = m;
+            g->args[n] = services->arg;
             bool changes = m->effect != RPC_LOOKS && m->permission != PERM_UNSET;
             g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, changes ? PERM_ADMIN_ALLOWLISTED : m->permission};
         }
     return n;
 }
 
-int rpc_server_new(struct volume_server *s, const struct rpc_method *const *tables, struct rpc_server **out)
+int rpc_server_new(const struct rpc_deps *deps, const struct rpc_service *services, struct rpc_server **out)
 {
     struct rpc_server *g = calloc(1, sizeof *g);
     if (g == NULL)
         return DFS_ENOMEM;
-    g->s = s;
+    g->deps = *deps;
     STAILQ_INIT(&g->waiting);
     int rc = loop_new("dfs-grpc", &g->loop);
     struct grpc_server_options o = {
         .loop = g->loop,
-        .host = s->o.ip_bind_cluster,
-        .port = s->o.port_grpc,
+        .host = deps->node->o.ip_bind_cluster,
+        .port = deps->node->o.port_grpc,
         .tls = TLS_GRPC_VOLUME,
         .methods = g->rows,
-        .method_count = list_methods(g, tables),
+        .method_count = list_methods(g, services),
         .admits = admits,
         .arg = g,
     };
@@ -480,7 +486,7 @@ void rpc_server_free(struct rpc_server *g)
 {
     if (g == NULL)
         return;
-    loop_run_posted(g->s->control);
+    loop_run_posted(g->deps.control);
     if (g->loop != NULL)
         loop_run_posted(g->loop);
     grpc_server_free(g->server);

@@ -1,4 +1,4 @@
-/* How a file serves gRPC calls of the volume server: it has a table of methods, which volume_grpc.c lists.
+/* How a file serves gRPC calls of the volume server: it has a table of methods, which volume_server.c lists.
  *
  * A method is one function.  It sends its answer with rpc_send(), once or as a stream, and returns 0 or an error, which ends the
  * call.  The connections are on a loop of their own, so that copies of volumes do not hold up heartbeats.  When a caller goes
@@ -15,12 +15,17 @@
 /* From a method of the control loop: it has handed the call on, to a pool of its choice for example, and rpc_end() follows. */
 #define RPC_LATER 1
 
-struct volume_server;
+struct cluster_key;
+struct fence;
+struct gate;
+struct metric_counter;
 struct rpc_server;
+struct store;
+struct volume_node;
 
 /* One call, from its request to its end. */
 struct rpc {
-    struct volume_server *s;
+    void *arg;                 /* of the method's service */
     const void *request;       /* of the method's type */
     enum grpc_status status;   /* of a failure; GRPC_OK = what grpc_status_from_err() says */
     char error[RPC_ERROR_MAX]; /* of a failure; "" = the text of its code */
@@ -65,8 +70,25 @@ int rpc_sleep(struct rpc *c, uint32_t ms);
 /* Ends a call whose method returns RPC_LATER, and frees it.  Any thread. */
 void rpc_end(struct rpc *c, int rc);
 
-/* Listens at once and serves the tables, a list that ends with NULL.  DFS_EBUSY and so on; logs nothing. */
-int rpc_server_new(struct volume_server *s, const struct rpc_method *const *tables, struct rpc_server **out);
+/* A table of methods, and the value that they find in rpc.arg. */
+struct rpc_service {
+    const struct rpc_method *methods;
+    void *arg;
+};
+
+/* All of it is borrowed until rpc_server_free(). */
+struct rpc_deps {
+    const struct volume_node *node;
+    struct loop *control;
+    struct store *store;
+    struct fence *fence;
+    struct metric_counter *fenced_calls;
+    struct gate *gate;
+    struct cluster_key *cluster_key;
+};
+
+/* Listens at once.  `services` ends with a row of zeros; it and `deps` are copied.  DFS_EBUSY and so on; logs nothing. */
+int rpc_server_new(const struct rpc_deps *deps, const struct rpc_service *services, struct rpc_server **out);
 /* Begins to take calls, once the control loop runs.  DFS_ENOTHREAD. */
 int rpc_server_start(struct rpc_server *g);
 /* Takes no new connections.  Control loop. */

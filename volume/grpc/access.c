@@ -54,15 +54,15 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
     for (uint32_t waited_ms = 0;; waited_ms += POLL_MS) {
         struct volume_info info;
         struct set_view set;
-        if (!store_volume_info(c->s->store, volume_id, &info))
+        if (!store_volume_info(deps_of(c)->store, volume_id, &info))
             return access_failed(c, volume_id, DFS_ENOVOLUME);
-        sets_view(c->s->sets, volume_id, &set);
+        sets_view(deps_of(c)->sets, volume_id, &set);
         *generation = set.role == SET_LEGACY ? 0 : set.generation;
         const char *why = access_is_legacy(&set) ? NULL : why_not_whole(&set);
         if (why == NULL)
             return 0;
         if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)
-            return rpc_fail(c, DFS_ESTALE, "the copy of volume %u on %s %s", volume_id, c->s->self_url, why);
+            return rpc_fail(c, DFS_ESTALE, "the copy of volume %u on %s %s", volume_id, deps_of(c)->node->self_url, why);
     }
 }
 
@@ -72,7 +72,7 @@ int access_read(struct rpc *c, uint32_t volume_id, int (*use)(struct rpc *c, str
     uint32_t generation;
     int rc = access_whole(c, volume_id, &generation);
     if (rc == 0)
-        rc = raw_open(c->s->store, volume_id, &r);
+        rc = raw_open(deps_of(c)->store, volume_id, &r);
     if (rc == 0)
         rc = use(c, r, arg);
     raw_close(r);
@@ -86,13 +86,14 @@ static int merge(struct rpc *c, uint32_t volume_id, struct replica_version *v, b
     struct volume_info info;
     int rc = access_whole(c, volume_id, &terms.generation);
     if (rc == 0)
-        rc = store_volume_info(c->s->store, volume_id, &info) ? store_replica_facts(c->s->store, volume_id, &facts) : DFS_ENOVOLUME;
+        rc = store_volume_info(deps_of(c)->store, volume_id, &info) ? store_replica_facts(deps_of(c)->store, volume_id, &facts)
+                                                                    : DFS_ENOVOLUME;
     if (rc != 0)
         return rc;
     if ((info.no_write & (VOLUME_READS_ONLY | (v->record.n > 0 ? VOLUME_MARKED_PUTS : 0))) != 0)
         return rpc_fail(c, DFS_EREADONLY, "volume %u is read only", volume_id);
     terms.agreed_ns = facts.agreed_ns;
-    return store_replica_merge(c->s->store, volume_id, &terms, v, 1);
+    return store_replica_merge(deps_of(c)->store, volume_id, &terms, v, 1);
 }
 
 int access_write(struct rpc *c, uint32_t volume_id, struct replica_version *v, bool overrides)
@@ -154,7 +155,7 @@ static int url_of(const char *server, char url[ADDR_TEXT_MAX])
 /* Blocks until the first loop has the master's answer. */
 static void ask(struct rpc *c, struct question *q)
 {
-    const struct vs_loop *l = &c->s->loops[0];
+    const struct vs_loop *l = &deps_of(c)->data->loops[0];
     q->msg.run = on_question;
     q->wait.done = on_located;
     q->lookup = l->lookup;
@@ -191,7 +192,7 @@ int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_
 int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out)
 {
     char url[ADDR_TEXT_MAX];
-    if (url_of(server, url) == 0 && strcmp(url, c->s->self_url) == 0)
+    if (url_of(server, url) == 0 && strcmp(url, deps_of(c)->node->self_url) == 0)
         return rpc_fail(c, DFS_EINVAL, "%s is this server: it cannot be its own source", url);
     return access_listed(c, volume_id, server, SOURCE_WAIT_MS, out);
 }

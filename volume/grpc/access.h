@@ -3,9 +3,9 @@
 #ifndef DFS_VOLUME_GRPC_ACCESS_H
 #define DFS_VOLUME_GRPC_ACCESS_H
 
-#include "volume/base/rpc.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/store_replica.h"
+#include "volume/grpc/calls.h"
 
 /* Passes rc on, and words it as a failure of that volume unless the call has a text.  Any thread. */
 int access_failed(struct rpc *c, uint32_t volume_id, int rc);

@@ -2,29 +2,31 @@
 #ifndef DFS_VOLUME_GRPC_CALLS_H
 #define DFS_VOLUME_GRPC_CALLS_H
 
-#include "net/pb/volume.pb-c.h"
+#include "volume/base/node.h"
 #include "volume/base/rpc.h"
+#include "volume/base/volume_service.h"
 
-#define SERVICE "/volume_server_pb.VolumeServer/"
-#define REQUEST(name) &volume_server_pb__##name##_request__descriptor
-#define RESPONSE(name) &volume_server_pb__##name##_response__descriptor
+/* What the calls act on: the rpc.arg of the tables below.  All of it is borrowed until rpc_server_free(). */
+struct call_deps {
+    struct volume_node *node;
+    struct loop *control;
+    struct store *store;
+    struct sets *sets;
+    struct budget *budget;
+    struct stamps *stamps;
+    struct grpc_caller *caller;
+    struct data_path *data; /* its loops look up volumes, and carry out replicated writes and deletes */
+    struct scrub *scrub;
+    struct auto_vacuum *auto_vacuum;
+    struct heartbeat *heartbeat;
+};
 
-/* The largest needle that goes in one message, and that message: below GRPC_SEND_BUFFER_MAX with what may wait in front. */
-#define RECORD_BODY_MAX (60u << 20)
-#define RECORD_MESSAGE_MAX (RECORD_BODY_MAX + 4096u)
+static inline const struct call_deps *deps_of(const struct rpc *c)
+{
+    return c->arg;
+}
 
 extern const struct rpc_method copy_calls[], delete_calls[], file_calls[], record_calls[], scrub_calls[], server_calls[],
     tail_calls[], vacuum_calls[], volume_calls[];
-
-/* A field of bytes that borrows b, and back. */
-static inline ProtobufCBinaryData binary_of(struct bytes b)
-{
-    return (ProtobufCBinaryData){b.n, (uint8_t *)(uintptr_t)b.p};
-}
-
-static inline struct bytes bytes_in(ProtobufCBinaryData field)
-{
-    return bytes_of(field.data, field.len);
-}
 
 #endif

@@ -9,7 +9,6 @@
 #include "volume/engine/store_quarantine.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 #define PROGRESS_BYTES (128u << 20)
@@ -47,7 +46,7 @@ static int pace(struct copy *k, size_t n)
     m.processed_bytes = (int64_t)k->bytes;
     int rc = k->bytes % PROGRESS_BYTES < n ? rpc_send(k->call, &m.base) : 0;
     if (rc == 0)
-        rc = budget_spend(k->call->s->budget, k->arrival.dir_index, BUDGET_REPAIR, n);
+        rc = budget_spend(deps_of(k->call)->budget, k->arrival.dir_index, BUDGET_REPAIR, n);
     uint64_t due_ms = k->q->io_byte_per_second > 0 ? k->bytes * 1000 / (uint64_t)k->q->io_byte_per_second : 0;
     uint64_t early_ms = due_ms - min_u64(due_ms, clock_mono_ms() - k->began_ms);
     return rc != 0 ? rc : rpc_sleep(k->call, (uint32_t)min_u64(early_ms, UINT32_MAX));
@@ -74,7 +73,7 @@ static int fetch_file(struct copy *k, enum arrival_file file, const char *suffix
     q.stop_offset = k->file_bytes_max = bytes;
     q.ignore_source_file_not_found = file == ARRIVAL_VIF;
     k->file = file;
-    int rc = grpc_caller_each(k->call->s->caller, &ask, take_piece, k);
+    int rc = grpc_caller_each(deps_of(k->call)->caller, &ask, take_piece, k);
     if (rc == 0 && file != ARRIVAL_VIF && k->arrival.bytes[file] != bytes)
         return failed(k, DFS_ECORRUPT, "a file is shorter than was said");
     return failed(k, rc, ask.why);
@@ -85,8 +84,8 @@ static int check_no_member(struct copy *k)
 {
     struct volume_info info;
     struct set_view set;
-    sets_view(k->call->s->sets, k->q->volume_id, &set);
-    if (set.role == SET_LEGACY || set.role == SET_OUTSIDE || !store_volume_info(k->call->s->store, k->q->volume_id, &info))
+    sets_view(deps_of(k->call)->sets, k->q->volume_id, &set);
+    if (set.role == SET_LEGACY || set.role == SET_OUTSIDE || !store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info))
         return 0;
     return failed(k, DFS_EEXIST, "this server has a copy, which its set keeps up to date");
 }
@@ -95,8 +94,8 @@ static bool has_legacy_member(const struct copy *k)
 {
     struct volume_info info;
     struct set_view set;
-    sets_view(k->call->s->sets, k->q->volume_id, &set);
-    return set.role == SET_LEGACY && set.count > 0 && store_volume_info(k->call->s->store, k->q->volume_id, &info);
+    sets_view(deps_of(k->call)->sets, k->q->volume_id, &set);
+    return set.role == SET_LEGACY && set.count > 0 && store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info);
 }
 
 static bool is_cancelled(void *call)
@@ -119,7 +118,7 @@ static int receive(struct copy *k)
 /* An old copy is served until the new one is whole, and is then set aside. */
 static int install(struct copy *k)
 {
-    struct volume_server *s = k->call->s;
+    const struct call_deps *s = deps_of(k->call);
     int rc = check_no_member(k);
     if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* with it the volume may have taken writes again */
         rc = failed(k, DFS_EEXIST, "the copy on this server has come back meanwhile");
@@ -140,7 +139,7 @@ static int install(struct copy *k)
 static uint32_t replicas_elsewhere(struct copy *k)
 {
     struct volume_info info;
-    return store_volume_info(k->call->s->store, k->q->volume_id, &info) ? 0 : access_count_listed(k->call, k->q->volume_id);
+    return store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info) ? 0 : access_count_listed(k->call, k->q->volume_id);
 }
 
 static int bring(struct copy *k)
@@ -154,10 +153,10 @@ static int bring(struct copy *k)
         disk_type_name(bytes_str(status->disk_type), k->disk_type);
     k->began_ms = clock_mono_ms();
     k->arrival = (struct arrival){
-        .store = k->call->s->store,
+        .store = deps_of(k->call)->store,
         .volume_id = k->q->volume_id,
         .collection = status->collection,
-        .disk_type = store_has_disk_type(k->call->s->store, k->disk_type) ? k->disk_type : NULL,
+        .disk_type = store_has_disk_type(deps_of(k->call)->store, k->disk_type) ? k->disk_type : NULL,
         .expected_bytes = status->dat_file_size + status->idx_file_size,
         .copies = replicas_elsewhere(k),
         .cancelled = is_cancelled,
@@ -178,8 +177,8 @@ static int wait_until_it_counts(struct copy *k)
     for (;;) {
         struct set_view set;
         struct addr self;
-        int rc = access_listed(c, k->q->volume_id, c->s->self_url, LISTED_STEP_MS, &self);
-        sets_view(c->s->sets, k->q->volume_id, &set);
+        int rc = access_listed(c, k->q->volume_id, deps_of(c)->node->self_url, LISTED_STEP_MS, &self);
+        sets_view(deps_of(c)->sets, k->q->volume_id, &set);
         if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_legacy(&set)))
             return 0;
         if (rpc_gone(c) || clock_mono_ms() > until_ms)
@@ -204,7 +203,7 @@ static int copy_from_source(struct copy *k)
                                  .response_type = RESPONSE(read_volume_file_status)};
     ProtobufCMessage *status;
     q.volume_id = k->q->volume_id;
-    int rc = grpc_caller_call(k->call->s->caller, &ask, &status);
+    int rc = grpc_caller_call(deps_of(k->call)->caller, &ask, &status);
     if (rc != 0)
         return failed(k, rc, ask.why);
     k->status = (const void *)status;
@@ -219,7 +218,7 @@ static int volume_copy(struct rpc *c)
 {
     struct copy k = {.call = c, .q = c->request};
     disk_type_name(bytes_str(k.q->disk_type), k.disk_type);
-    if (k.q->disk_type[0] != '\0' && !store_has_disk_type(c->s->store, k.disk_type))
+    if (k.q->disk_type[0] != '\0' && !store_has_disk_type(deps_of(c)->store, k.disk_type))
         return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': there is none", disk_type_shown(k.disk_type));
     k.replaces_member = has_legacy_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);

@@ -6,7 +6,6 @@
 #include "volume/base/budget.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 
 #define ANY_REVISION UINT32_MAX
 
@@ -41,7 +40,8 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     struct volume_files files;
     struct replica_facts facts;
     (void)arg;
-    if (!store_volume_files(c->s->store, r->info.id, &files) || store_replica_facts(c->s->store, r->info.id, &facts) != 0)
+    if (!store_volume_files(deps_of(c)->store, r->info.id, &files) ||
+        store_replica_facts(deps_of(c)->store, r->info.id, &facts) != 0)
         return DFS_EUNAVAILABLE;
     m.volume_id = r->info.id;
     m.idx_file_timestamp_seconds = files.idx_modified_s;
@@ -51,7 +51,7 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     m.file_count = r->info.file_count;
     m.compaction_revision = r->info.compact_revision;
     m.collection = r->info.collection;
-    m.disk_type = pb_text(store_disk_type(c->s->store, r->info.location_index));
+    m.disk_type = pb_text(store_disk_type(deps_of(c)->store, r->info.location_index));
     m.version = vif.version = r->info.version;
     m.forgot_ns = facts.forgot_ns;
     m.copies_parts = true;
@@ -85,7 +85,7 @@ static int send_piece(void *arg, struct bytes piece, uint64_t modified_ns)
     if (!s->begun)
         m.modified_ts_ns = modified_ns != 0 ? (int64_t)modified_ns : 1; /* SeaweedFS drops a file that comes without a time */
     s->begun = true;
-    int rc = budget_spend(s->call->s->budget, s->folder, BUDGET_REPAIR, piece.n);
+    int rc = budget_spend(deps_of(s->call)->budget, s->folder, BUDGET_REPAIR, piece.n);
     return rc != 0 ? rc : rpc_send(s->call, &m.base);
 }
 
@@ -113,7 +113,7 @@ static int copy_file(struct rpc *c)
         return rpc_fail(c, DFS_EINVAL, "invalid collection '%.64s'", q->collection);
     if (!q->is_ec_volume)
         return access_read(c, q->volume_id, send_file, NULL);
-    if (q->ignore_source_file_not_found && !store_has_shards(c->s->store, q->volume_id))
+    if (q->ignore_source_file_not_found && !store_has_shards(deps_of(c)->store, q->volume_id))
         return 0;
     return rpc_fail(c, DFS_ENOTFOUND, "not found ec volume id %u: dfs serves no shards", q->volume_id);
 }
@@ -153,7 +153,7 @@ static int store_file(struct rpc *c, struct receiving *r)
     if (q->info->is_ec_volume)
         return rpc_fail(c, DFS_EUNSUPPORTED, "dfs takes no shards of erasure-coded volumes");
     r->announced_bytes = q->info->file_size;
-    int rc = raw_store_beside(c->s->store, q->info->volume_id, q->info->ext, next_piece, r);
+    int rc = raw_store_beside(deps_of(c)->store, q->info->volume_id, q->info->ext, next_piece, r);
     if (rc == DFS_EINVAL)
         return rpc_fail(c, rc, "invalid file extension");
     if (rc == DFS_EDENIED)

@@ -1,74 +1,76 @@
 /* The file holds the message VolumeServerState. */
 #include "volume/grpc/maintenance.h"
 
+#include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
 
 #define FILE_BYTES_MAX 256u
 
 /* Where SeaweedFS keeps it. */
-static const char *file_path(struct volume_server *s, char path[VS_PATH_MAX])
+static const char *file_path(struct volume_node *node, struct store *store, char path[PATH_MAX])
 {
     struct location_info folder;
-    store_location_info(s->store, 0, &folder);
-    snprintf(path, VS_PATH_MAX, "%s/state.pb", s->o.dir_idx[0] != '\0' ? s->o.dir_idx : folder.dir);
+    store_location_info(store, 0, &folder);
+    snprintf(path, PATH_MAX, "%s/state.pb", node->o.dir_idx[0] != '\0' ? node->o.dir_idx : folder.dir);
     return path;
 }
 
-static void take(struct volume_server *s, bool on, uint32_t version)
+static void take(struct volume_node *node, bool on, uint32_t version)
 {
-    atomic_store(&s->state_version, version);
-    if (atomic_exchange(&s->maintenance, on) != on)
+    atomic_store(&node->state_version, version);
+    if (atomic_exchange(&node->maintenance, on) != on)
         log_info("maintenance is %s", on ? "on: no new data is taken" : "off");
 }
 
-void maintenance_load(struct volume_server *s)
+void maintenance_load(struct volume_node *node, struct store *store)
 {
-    char path[VS_PATH_MAX], *packed = NULL;
+    char path[PATH_MAX], *packed = NULL;
     size_t n = 0;
-    int rc = disk_read_file(file_path(s, path), FILE_BYTES_MAX, &packed, &n);
+    int rc = disk_read_file(file_path(node, store, path), FILE_BYTES_MAX, &packed, &n);
     VolumeServerPb__VolumeServerState *m = rc == 0 ? volume_server_pb__volume_server_state__unpack(NULL, n, (void *)packed) : NULL;
     if (m != NULL)
-        take(s, m->maintenance != 0, m->version);
+        take(node, m->maintenance != 0, m->version);
     else if (rc != DFS_ENOTFOUND)
         log_warning("cannot read '%s', so maintenance is off: %s", path, dfs_err_text(rc != 0 ? rc : DFS_ECORRUPT));
     volume_server_pb__volume_server_state__free_unpacked(m, NULL);
     free(packed);
 }
 
-VolumeServerPb__VolumeServerState maintenance_state(struct volume_server *s)
+VolumeServerPb__VolumeServerState maintenance_state(const struct volume_node *node)
 {
     VolumeServerPb__VolumeServerState m = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
-    m.maintenance = atomic_load(&s->maintenance);
-    m.version = atomic_load(&s->state_version);
+    m.maintenance = atomic_load(&node->maintenance);
+    m.version = atomic_load(&node->state_version);
     return m;
 }
 
 /* A disk that fails is a reason for maintenance, so the mode holds without the file. */
-static void save(struct volume_server *s)
+static void save(struct volume_node *node, struct store *store)
 {
-    VolumeServerPb__VolumeServerState m = maintenance_state(s);
+    VolumeServerPb__VolumeServerState m = maintenance_state(node);
     uint8_t packed[FILE_BYTES_MAX];
-    char path[VS_PATH_MAX];
-    int rc = disk_replace_file(file_path(s, path), packed, protobuf_c_message_pack(&m.base, packed));
+    char path[PATH_MAX];
+    int rc = disk_replace_file(file_path(node, store, path), packed, protobuf_c_message_pack(&m.base, packed));
     if (rc != 0)
         log_warning("cannot write '%s', so a restart forgets the change: %s", path, dfs_err_text(rc));
 }
 
-int maintenance_set(struct volume_server *s, const VolumeServerPb__VolumeServerState *wanted)
+int maintenance_set(struct volume_node *node, struct store *store, const VolumeServerPb__VolumeServerState *wanted)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     pthread_mutex_lock(&lock);
-    uint32_t version = atomic_load(&s->state_version);
+    uint32_t version = atomic_load(&node->state_version);
     int rc = wanted->version == 0 || wanted->version == version ? 0 : DFS_ESTALE;
     if (rc == 0) {
-        take(s, wanted->maintenance != 0, version + 1);
-        save(s);
+        take(node, wanted->maintenance != 0, version + 1);
+        save(node, store);
     }
     pthread_mutex_unlock(&lock);
     return rc;

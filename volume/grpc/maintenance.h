@@ -4,13 +4,14 @@
 
 #include "net/pb/volume.pb-c.h"
 
-struct volume_server;
+struct store;
+struct volume_node;
 
 /* At the start.  A file that cannot be read is logged, and means no maintenance. */
-void maintenance_load(struct volume_server *s);
+void maintenance_load(struct volume_node *node, struct store *store);
 /* Any thread. */
-VolumeServerPb__VolumeServerState maintenance_state(struct volume_server *s);
+VolumeServerPb__VolumeServerState maintenance_state(const struct volume_node *node);
 /* DFS_ESTALE: `wanted` names a version, and not the present one.  Blocks. */
-int maintenance_set(struct volume_server *s, const VolumeServerPb__VolumeServerState *wanted);
+int maintenance_set(struct volume_node *node, struct store *store, const VolumeServerPb__VolumeServerState *wanted);
 
 #endif

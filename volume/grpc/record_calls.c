@@ -6,10 +6,10 @@
 #include "needle/err.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
+#include "volume/base/stamps.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/json_query.h"
-#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 static int read_record(struct rpc *c, struct raw_volume *r, uint64_t pos, uint32_t size, struct bytes *record)
@@ -164,14 +164,14 @@ static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
     if ((r->info.no_write & VOLUME_READS_ONLY) == 0 && is_here(r, v.key, v.record, size))
         return 0;
 
-    vs_stamp_seen(c->s, r->info.last_append_ns);
-    uint64_t now_ns = vs_stamp(c->s);
+    stamps_seen(deps_of(c)->stamps, r->info.last_append_ns);
+    uint64_t now_ns = stamps_next(deps_of(c)->stamps);
     bool timed = r->info.version == NEEDLE_V3, keeps_time = q->keeps_time || *(uint32_t *)generation != 0;
     if (timed && (!keeps_time || n.append_at_ns == 0 || n.append_at_ns > now_ns))
         be64_put(q->needle_blob.data + NEEDLE_HEADER_BYTES + size + NEEDLE_CHECKSUM_BYTES, now_ns);
     int rc = access_write(c, q->volume_id, &v, !timed);
     if (rc == 0)
-        sets_report_local_change(c->s->sets, q->volume_id);
+        sets_report_local_change(deps_of(c)->sets, q->volume_id);
     return rc == DFS_EEXIST ? rpc_fail(c, rc, "needle %" PRIu64 " was written or deleted later than this blob", v.key) : rc;
 }
 
@@ -190,7 +190,7 @@ static int fetch_and_write(struct rpc *c)
 {
     const VolumeServerPb__FetchAndWriteNeedleRequest *q = c->request;
     struct volume_info info;
-    if (!store_volume_info(c->s->store, q->volume_id, &info))
+    if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
         return access_failed(c, q->volume_id, DFS_ENOVOLUME);
     return rpc_fail(c, DFS_EUNSUPPORTED, "cannot get remote client: dfs connects to no address that a request names");
 }

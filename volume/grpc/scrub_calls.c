@@ -5,7 +5,6 @@
 #include "needle/err.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 
 #define DETAILS_MAX 1000u
@@ -46,7 +45,7 @@ static int scrub_one(struct report *r, uint32_t volume_id)
     const VolumeServerPb__ScrubVolumeRequest *q = c->request;
     struct scrub_order order = {.volume_id = volume_id, .found = add_detail, .cancelled = is_cancelled, .arg = r};
     order.index_only = q->mode == VOLUME_SERVER_PB__VOLUME_SCRUB_MODE__INDEX;
-    int rc = scrub_now(c->s->scrub, &order);
+    int rc = scrub_now(deps_of(c)->scrub, &order);
     if (rc == DFS_EIO)
         tell_of(r, volume_id, "cannot be read");
     else if (rc != 0)
@@ -57,7 +56,7 @@ static int scrub_one(struct report *r, uint32_t volume_id)
         return 0;
     r->m.broken_volume_ids[r->m.n_broken_volume_ids++] = volume_id;
     if (q->mark_broken_volumes_readonly) {
-        rc = store_mark(c->s->store, volume_id, VOLUME_MARK_READONLY, true);
+        rc = store_mark(deps_of(c)->store, volume_id, VOLUME_MARK_READONLY, true);
         tell_of(r, volume_id, rc == 0 ? "is now read-only" : "cannot be marked read-only");
     }
     return 0;
@@ -90,7 +89,7 @@ static int scrub_volume(struct rpc *c)
     if (q->mode != VOLUME_SERVER_PB__VOLUME_SCRUB_MODE__INDEX && q->mode != VOLUME_SERVER_PB__VOLUME_SCRUB_MODE__FULL &&
         q->mode != VOLUME_SERVER_PB__VOLUME_SCRUB_MODE__LOCAL && q->mode != VOLUME_SERVER_PB__VOLUME_SCRUB_MODE__READS)
         return rpc_fail(c, DFS_EINVAL, "unsupported volume scrub mode %d", (int)q->mode);
-    int rc = count == 0 ? store_snapshot(c->s->store, &all, &count) : 0;
+    int rc = count == 0 ? store_snapshot(deps_of(c)->store, &all, &count) : 0;
     if (rc == 0)
         rc = scrub_each(c, all, count);
     free(all);

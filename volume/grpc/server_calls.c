@@ -6,6 +6,7 @@
 #include "net/auth/tokens.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/version.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
 #include "volume/health/volume_status.h"
@@ -15,13 +16,13 @@
 static int server_status(struct rpc *c)
 {
     struct location_info locations[STORE_LOCATIONS_MAX];
-    uint32_t location_count = store_location_count(c->s->store);
+    uint32_t location_count = store_location_count(deps_of(c)->store);
     for (uint32_t i = 0; i < location_count; i++)
-        store_location_info(c->s->store, i, &locations[i]);
+        store_location_info(deps_of(c)->store, i, &locations[i]);
     VolumeServerPb__VolumeServerStatusResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_STATUS_RESPONSE__INIT;
     VolumeServerPb__DiskStatus disk[STORE_LOCATIONS_MAX], *disks[STORE_LOCATIONS_MAX];
     VolumeServerPb__MemStatus mem = VOLUME_SERVER_PB__MEM_STATUS__INIT;
-    VolumeServerPb__VolumeServerState state = maintenance_state(c->s);
+    VolumeServerPb__VolumeServerState state = maintenance_state(deps_of(c)->node);
     struct server_memory sm;
     for (uint32_t i = 0; i < location_count; i++) {
         const struct location_info *loc = &locations[i];
@@ -39,7 +40,7 @@ static int server_status(struct rpc *c)
     m.disk_statuses = disks;
     m.n_disk_statuses = location_count;
     server_memory(&sm);
-    mem.goroutines = (int32_t)c->s->loop_count + 1;
+    mem.goroutines = (int32_t)deps_of(c)->data->loop_count + 1;
     mem.all = sm.all_bytes;
     mem.free = sm.free_bytes;
     mem.used = sm.all_bytes - sm.free_bytes;
@@ -47,8 +48,8 @@ static int server_status(struct rpc *c)
     mem.heap = sm.heap_bytes;
     m.memory_status = &mem;
     m.version = (char *)(uintptr_t)DFS_NAME_AND_VERSION;
-    m.data_center = (char *)(uintptr_t)c->s->o.data_center;
-    m.rack = (char *)(uintptr_t)c->s->o.rack;
+    m.data_center = (char *)(uintptr_t)deps_of(c)->node->o.data_center;
+    m.rack = (char *)(uintptr_t)deps_of(c)->node->o.rack;
     m.state = &state;
     return rpc_send(c, &m.base);
 }
@@ -56,7 +57,7 @@ static int server_status(struct rpc *c)
 static int get_state(struct rpc *c)
 {
     VolumeServerPb__GetStateResponse m = VOLUME_SERVER_PB__GET_STATE_RESPONSE__INIT;
-    VolumeServerPb__VolumeServerState state = maintenance_state(c->s);
+    VolumeServerPb__VolumeServerState state = maintenance_state(deps_of(c)->node);
     m.state = &state;
     return rpc_send(c, &m.base);
 }
@@ -64,8 +65,9 @@ static int get_state(struct rpc *c)
 static int set_state(struct rpc *c)
 {
     const VolumeServerPb__SetStateRequest *q = c->request;
-    if (q->state != NULL && maintenance_set(c->s, q->state) != 0)
-        return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&c->s->state_version), q->state->version);
+    if (q->state != NULL && maintenance_set(deps_of(c)->node, deps_of(c)->store, q->state) != 0)
+        return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&deps_of(c)->node->state_version),
+                        q->state->version);
     return get_state(c); /* the two answers have the same field */
 }
 
@@ -98,11 +100,11 @@ static int ping(struct rpc *c)
     if (p == NULL)
         return DFS_ENOMEM;
     *p = (struct ping){c, (int64_t)clock_wall_ns()};
-    if (q->target[0] == '\0' || strcmp(q->target, c->s->self_url) == 0) {
+    if (q->target[0] == '\0' || strcmp(q->target, deps_of(c)->node->self_url) == 0) {
         on_pinged(p, 0, p->began_ns);
         return RPC_LATER;
     }
-    if (strcmp(q->target_type, "master") == 0 && heartbeat_ping(c->s->heartbeat, q->target, on_pinged, p) == 0)
+    if (strcmp(q->target_type, "master") == 0 && heartbeat_ping(deps_of(c)->heartbeat, q->target, on_pinged, p) == 0)
         return RPC_LATER;
     free(p);
     return rpc_fail(c, DFS_EINVAL, "unknown ping target %.100s of type %.20s", q->target, q->target_type);
@@ -112,7 +114,7 @@ static int leave(struct rpc *c)
 {
     VolumeServerPb__VolumeServerLeaveResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_LEAVE_RESPONSE__INIT;
     log_info("told to leave the cluster");
-    heartbeat_stop(c->s->heartbeat);
+    heartbeat_stop(deps_of(c)->heartbeat);
     return rpc_send(c, &m.base);
 }
 

@@ -8,7 +8,6 @@
 #include "volume/base/budget.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 #define TAIL_PIECE_BYTES (2u << 20)
@@ -31,7 +30,7 @@ struct sender {
 
 static int read_paced(struct sender *s, uint64_t pos, uint64_t n, struct bytes *out)
 {
-    int rc = budget_spend(s->call->s->budget, s->volume->info.location_index, BUDGET_REPAIR, n);
+    int rc = budget_spend(deps_of(s->call)->budget, s->volume->info.location_index, BUDGET_REPAIR, n);
     return rc != 0 ? rc : raw_read(s->volume, pos, n, out);
 }
 
@@ -179,7 +178,7 @@ static int begin_record(struct receiver *t, struct bytes header)
     if (header.n != NEEDLE_HEADER_BYTES)
         return DFS_EPROTO;
     needle_header_decode((const uint8_t *)header.p, &h);
-    if (h.size > NEEDLE_BODY_MAX || h.size > t->call->s->o.file_limit_bytes + NEEDLE_TRAILER_MAX)
+    if (h.size > NEEDLE_BODY_MAX || h.size > deps_of(t->call)->node->o.file_limit_bytes + NEEDLE_TRAILER_MAX)
         return DFS_ETOOBIG;
     t->record_bytes = needle_record_bytes(t->version, h.size);
     t->record = malloc(t->record_bytes);
@@ -243,7 +242,7 @@ static int follow(struct rpc *c, const struct addr *source, uint8_t version)
     tail.volume_id = q->volume_id;
     tail.since_ns = q->since_ns;
     tail.idle_timeout_seconds = q->idle_timeout_seconds;
-    int rc = grpc_caller_each(c->s->caller, &ask, take_chunk, &t);
+    int rc = grpc_caller_each(deps_of(c)->caller, &ask, take_chunk, &t);
     if (rc == 0 && t.record != NULL)
         rc = rpc_fail(c, DFS_EPROTO, "the tail of volume %u ends inside a record", q->volume_id);
     else if (rc != 0 && c->error[0] == '\0')
@@ -259,12 +258,12 @@ static int tail_receiver(struct rpc *c)
     struct addr source;
     struct set_view set;
     uint32_t generation;
-    if (!store_volume_info(c->s->store, q->volume_id, &info))
+    if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
         return rpc_fail(c, DFS_ENOVOLUME, "receiver not found volume id %u", q->volume_id);
     int rc = access_source(c, q->volume_id, q->source_volume_server, &source);
     if (rc == 0)
         rc = access_whole(c, q->volume_id, &generation);
-    sets_view(c->s->sets, q->volume_id, &set);
+    sets_view(deps_of(c)->sets, q->volume_id, &set);
     if (rc == 0 && access_is_legacy(&set)) /* a full member of a strict set has all that the source has */
         rc = follow(c, &source, info.version);
     return rc != 0 ? rc : rpc_send(c, NULL);

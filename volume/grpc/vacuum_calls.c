@@ -3,7 +3,6 @@
 #include "net/sys/log.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 
 #define PROGRESS_BYTES (64u << 20)
@@ -12,7 +11,7 @@ static int vacuum_check(struct rpc *c)
 {
     const VolumeServerPb__VacuumVolumeCheckRequest *q = c->request;
     VolumeServerPb__VacuumVolumeCheckResponse m = VOLUME_SERVER_PB__VACUUM_VOLUME_CHECK_RESPONSE__INIT;
-    int rc = store_vacuum_check(c->s->store, q->volume_id, &m.garbage_ratio);
+    int rc = store_vacuum_check(deps_of(c)->store, q->volume_id, &m.garbage_ratio);
     return rc != 0 ? access_failed(c, q->volume_id, rc) : rpc_send(c, &m.base);
 }
 
@@ -42,7 +41,7 @@ static int vacuum_compact(struct rpc *c)
     /* What it says of preallocation is not asked: the copy is sized to what is live, and a whole volume's room asked for and not
      * had would fail again and again. */
     struct vacuum_outcome out;
-    int rc = auto_vacuum_compact(c->s->auto_vacuum, q->volume_id, q->run_token, on_progress, &p, &out);
+    int rc = auto_vacuum_compact(deps_of(c)->auto_vacuum, q->volume_id, q->run_token, on_progress, &p, &out);
     if (rc != 0)
         log_warning("cannot compact volume %u: %s", q->volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
     return rc != 0 ? failed(c, q->volume_id, rc, &out) : rpc_send(c, &p.told.base);
@@ -52,7 +51,7 @@ static int vacuum_commit(struct rpc *c)
 {
     const VolumeServerPb__VacuumVolumeCommitRequest *q = c->request;
     struct vacuum_outcome out;
-    int rc = store_vacuum_commit(c->s->store, q->volume_id, q->run_token, &out);
+    int rc = store_vacuum_commit(deps_of(c)->store, q->volume_id, q->run_token, &out);
     if (rc != 0)
         return failed(c, q->volume_id, rc, &out);
     VolumeServerPb__VacuumVolumeCommitResponse m = VOLUME_SERVER_PB__VACUUM_VOLUME_COMMIT_RESPONSE__INIT;
@@ -65,7 +64,7 @@ static int vacuum_cleanup(struct rpc *c)
 {
     const VolumeServerPb__VacuumVolumeCleanupRequest *q = c->request;
     struct vacuum_outcome out;
-    int rc = store_vacuum_cleanup(c->s->store, q->volume_id, q->run_token, &out);
+    int rc = store_vacuum_cleanup(deps_of(c)->store, q->volume_id, q->run_token, &out);
     return rc != 0 ? failed(c, q->volume_id, rc, &out) : rpc_send(c, NULL);
 }
 

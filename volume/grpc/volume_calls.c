@@ -5,7 +5,6 @@
 #include "net/sys/log.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
 static int allocate(struct rpc *c)
@@ -20,15 +19,15 @@ static int allocate(struct rpc *c)
     if (q->version > NEEDLE_V3)
         return rpc_fail(c, DFS_EINVAL, "unknown version %u", q->version);
     disk_type_name(bytes_str(q->disk_type), disk_type);
-    if (q->disk_type[0] != '\0' && !store_has_disk_type(c->s->store, disk_type))
+    if (q->disk_type[0] != '\0' && !store_has_disk_type(deps_of(c)->store, disk_type))
         return rpc_fail(c, DFS_EINVAL, "no disk of type '%s'", disk_type_shown(disk_type));
     uint64_t preallocate = q->preallocate > 0 ? (uint64_t)q->preallocate : 0;
-    if (preallocate == 0 && store_preallocates(c->s->store))
-        preallocate = store_size_limit(c->s->store);
-    int rc = store_allocate_on(c->s->store, disk_type, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate,
+    if (preallocate == 0 && store_preallocates(deps_of(c)->store))
+        preallocate = store_size_limit(deps_of(c)->store);
+    int rc = store_allocate_on(deps_of(c)->store, disk_type, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate,
                                c->error);
     if (rc == DFS_ENOSPC && q->disk_type[0] == '\0') /* masters of earlier releases add up the slots of all types */
-        rc = store_allocate(c->s->store, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate, c->error);
+        rc = store_allocate(deps_of(c)->store, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate, c->error);
     if (rc != 0)
         log_warning("cannot make volume %u: %s", q->volume_id, c->error[0] != '\0' ? c->error : dfs_err_text(rc));
     return rc != 0 ? rc : rpc_send(c, NULL);
@@ -40,7 +39,7 @@ static int delete_collection(struct rpc *c)
     uint32_t n = 0;
     if (q->collection[0] == '\0')
         return rpc_fail(c, DFS_EINVAL, "the default collection is not deleted as a whole");
-    int rc = store_delete_collection(c->s->store, bytes_str(q->collection), &n);
+    int rc = store_delete_collection(deps_of(c)->store, bytes_str(q->collection), &n);
     if (rc == DFS_ENOTFOUND)
         rc = 0; /* nothing of it here */
     log_info("deleted collection '%s': %u volumes", q->collection, n);
@@ -60,14 +59,14 @@ static const char *text_of(int rc)
 static int mount(struct rpc *c)
 {
     const VolumeServerPb__VolumeMountRequest *q = c->request;
-    int rc = store_mount(c->s->store, q->volume_id);
+    int rc = store_mount(deps_of(c)->store, q->volume_id);
     return rc != 0 ? rpc_fail(c, rc, "cannot mount volume %u: %s", q->volume_id, text_of(rc)) : rpc_send(c, NULL);
 }
 
 static int unmount(struct rpc *c)
 {
     const VolumeServerPb__VolumeUnmountRequest *q = c->request;
-    int rc = store_unmount(c->s->store, q->volume_id);
+    int rc = store_unmount(deps_of(c)->store, q->volume_id);
     return answer(c, q->volume_id, rc == DFS_ENOVOLUME ? 0 : rc);
 }
 
@@ -76,10 +75,10 @@ static int delete_volume(struct rpc *c)
     const VolumeServerPb__VolumeDeleteRequest *q = c->request;
     bool only_empty = q->only_empty || q->only_garbage;
     struct set_view set;
-    sets_view(c->s->sets, q->volume_id, &set);
+    sets_view(deps_of(c)->sets, q->volume_id, &set);
     if (set.role == SET_FULL && set.full == 0 && set.count > 0 && !only_empty)
         return rpc_fail(c, DFS_EBUSY, "this is the only whole copy of volume %u: another is being filled from it", q->volume_id);
-    int rc = store_delete_volume(c->s->store, q->volume_id, only_empty);
+    int rc = store_delete_volume(deps_of(c)->store, q->volume_id, only_empty);
     if (rc == DFS_EBUSY && only_empty)
         return rpc_fail(c, rc, "cannot delete volume %u: volume not empty", q->volume_id);
     if (rc == 0)
@@ -91,16 +90,16 @@ static int mark_readonly(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkReadonlyRequest *q = c->request;
     enum volume_mark mark = q->can_delete ? VOLUME_MARK_DELETES_ONLY : VOLUME_MARK_READONLY;
-    int rc = store_mark(c->s->store, q->volume_id, mark, q->persist);
+    int rc = store_mark(deps_of(c)->store, q->volume_id, mark, q->persist);
     if (rc == 0 && q->persist)
-        sets_report_local_change(c->s->sets, q->volume_id);
+        sets_report_local_change(deps_of(c)->sets, q->volume_id);
     return answer(c, q->volume_id, rc);
 }
 
 static int mark_writable(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkWritableRequest *q = c->request;
-    return answer(c, q->volume_id, store_mark(c->s->store, q->volume_id, VOLUME_MARK_NONE, true));
+    return answer(c, q->volume_id, store_mark(deps_of(c)->store, q->volume_id, VOLUME_MARK_NONE, true));
 }
 
 static int configure(struct rpc *c)
@@ -109,9 +108,9 @@ static int configure(struct rpc *c)
     struct replica_placement rp;
     int rc = replica_placement_parse(bytes_str(q->replication), &rp);
     if (rc == 0)
-        rc = store_configure(c->s->store, q->volume_id, rp);
+        rc = store_configure(deps_of(c)->store, q->volume_id, rp);
     if (rc == 0)
-        sets_report_local_change(c->s->sets, q->volume_id);
+        sets_report_local_change(deps_of(c)->sets, q->volume_id);
     else /* told in the answer, as SeaweedFS does */
         rpc_fail(c, rc, "cannot set replication '%.32s' of volume %u: %s", q->replication, q->volume_id, text_of(rc));
     VolumeServerPb__VolumeConfigureResponse m = VOLUME_SERVER_PB__VOLUME_CONFIGURE_RESPONSE__INIT;
@@ -123,7 +122,7 @@ static int volume_status(struct rpc *c)
 {
     const VolumeServerPb__VolumeStatusRequest *q = c->request;
     struct volume_info info;
-    if (!store_volume_info(c->s->store, q->volume_id, &info))
+    if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
         return access_failed(c, q->volume_id, DFS_ENOVOLUME);
     VolumeServerPb__VolumeStatusResponse m = VOLUME_SERVER_PB__VOLUME_STATUS_RESPONSE__INIT;
     m.is_read_only = info.no_write != 0;
@@ -138,7 +137,7 @@ static int consolidate(struct rpc *c)
 {
     const VolumeServerPb__VolumeConsolidateIndexRequest *q = c->request;
     struct volume_info info;
-    return answer(c, q->volume_id, store_volume_info(c->s->store, q->volume_id, &info) ? 0 : DFS_ENOVOLUME);
+    return answer(c, q->volume_id, store_volume_info(deps_of(c)->store, q->volume_id, &info) ? 0 : DFS_ENOVOLUME);
 }
 
 const struct rpc_method volume_calls[] = {

@@ -7,7 +7,7 @@
 #include "net/health/advice.h"
 #include "net/sys/disk_monitor.h"
 #include "volume/engine/store_health.h"
-#include "volume/http/handlers.h"
+#include "volume/health/sources.h"
 
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u
@@ -163,9 +163,9 @@ static void examine_speed(const struct visit *v)
         log_warning("data folder '%s' is slow. %s", l->dir_as_given, times);
 }
 
-void dir_examine(struct volume_server *s, uint32_t index, struct dir_health *h, struct findings *out)
+void dir_examine(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out)
 {
-    struct visit v = {.health = h, .server = s->self_url, .masters = s->o.masters, .out = out};
+    struct visit v = {.health = h, .server = s->node->self_url, .masters = s->node->o.masters, .out = out};
 
     store_location_info(s->store, index, &v.folder);
     if (h->disk.state != DISK_HEALTHY)
@@ -181,7 +181,7 @@ void dir_examine(struct volume_server *s, uint32_t index, struct dir_health *h, 
     else if (h->disk.create_error != 0)
         tell_cannot_create(&v, h->disk.create_error);
     if (store_disk_of(s->store, index) == index && v.folder.total_bytes > 0)
-        examine_space(&v, s->o.min_free[index]);
+        examine_space(&v, s->node->o.min_free[index]);
     if (v.folder.flush_seconds != NULL)
         examine_speed(&v);
 }

@@ -7,7 +7,7 @@
 #include "net/sys/log.h"
 #include "volume/health/trend.h"
 
-struct volume_server;
+struct health_sources;
 
 /* Zeroed at first. */
 struct dir_health {
@@ -20,6 +20,6 @@ struct dir_health {
 };
 
 /* Once a second, after volumes_check().  Also adds its disk to the capacity. */
-void dir_examine(struct volume_server *s, uint32_t index, struct dir_health *h, struct findings *out);
+void dir_examine(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out);
 
 #endif

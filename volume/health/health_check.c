@@ -8,16 +8,16 @@
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 #include "volume/health/peers.h"
+#include "volume/health/sources.h"
 #include "volume/health/volume_findings.h"
 #include "volume/heartbeat/heartbeat.h"
-#include "volume/http/handlers.h"
 
 #define EVERY_MS 1000u
 /* Masters hear of a new kind of finding at once, and of new figures after so many rounds. */
 #define TELL_EVERY 5u
 
 struct checkup {
-    struct volume_server *server;
+    const struct health_sources *sources;
     struct loop_timer timer;
     uint32_t rounds;
     struct peer_probes *peers;
@@ -31,16 +31,16 @@ struct checkup {
 
 /* ---- a round ---- */
 
-static void examine_masters(const struct volume_server *s, struct findings *out)
+static void examine_masters(const struct health_sources *s, struct findings *out)
 {
     bool connected = heartbeat_connected(s->heartbeat);
-    struct finding f = finding_of(connected ? FINDING_NO_LEADER : FINDING_NO_MASTER, SEVERITY_AT_RISK, s->self_url);
+    struct finding f = finding_of(connected ? FINDING_NO_LEADER : FINDING_NO_MASTER, SEVERITY_AT_RISK, s->node->self_url);
 
     if (connected && heartbeat_has_leader(s->heartbeat))
         return;
-    finding_say(f.what, "%s has no %s: it gets no new files.", s->self_url, connected ? "master that leads" : "master");
+    finding_say(f.what, "%s has no %s: it gets no new files.", s->node->self_url, connected ? "master that leads" : "master");
     finding_say(f.advice, "Look at the masters, and at this server's log: %s",
-                advice_command("dfs status -master %s", s->o.masters).text);
+                advice_command("dfs status -master %s", s->node->o.masters).text);
     findings_add(out, &f);
 }
 
@@ -67,14 +67,14 @@ static void tell_masters(struct checkup *c, bool again)
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
-        heartbeat_tell_health_check(c->server->heartbeat, json, c->peer_list, again);
+        heartbeat_tell_health_check(c->sources->heartbeat, json, c->peer_list, again);
     jsonw_release(&w);
 }
 
 static void on_timer(void *arg)
 {
     struct checkup *c = arg;
-    struct volume_server *s = c->server;
+    const struct health_sources *s = c->sources;
     uint64_t now_s = loop_wall_s(s->control);
     struct volume_totals totals;
     uint32_t peer_list;
@@ -88,8 +88,8 @@ static void on_timer(void *arg)
         dir_examine(s, i, &c->folders[i], &c->next);
     examine_masters(s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
-    certificate_check(s->self_url, now_s, &c->next);
-    security_check(s->self_url, &c->next);
+    certificate_check(s->node->self_url, now_s, &c->next);
+    security_check(s->node->self_url, &c->next);
     findings_date(&c->next, &c->shown, now_s);
     sum_up(&totals, &c->next);
     news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;
@@ -115,7 +115,7 @@ void health_check_set_peers(struct checkup *c, uint32_t list_id, char *const *ur
     peer_probes_set(c->peers, list_id, urls, count);
 }
 
-struct findings *health_check_findings(struct volume_server *s)
+struct findings *health_check_findings(const struct health_sources *s)
 {
     struct findings *copy = malloc(sizeof *copy);
 
@@ -151,7 +151,7 @@ void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX])
 
 /* ---- life ---- */
 
-int health_check_new(struct volume_server *s, struct checkup **out)
+int health_check_new(const struct health_sources *s, struct checkup **out)
 {
     struct checkup *c = calloc(1, sizeof *c + store_location_count(s->store) * sizeof *c->folders);
 
@@ -159,8 +159,8 @@ int health_check_new(struct volume_server *s, struct checkup **out)
         free(c);
         return DFS_ENOMEM;
     }
-    c->server = s;
-    findings_init(&c->shown, s->self_url, s->start_s);
+    c->sources = s;
+    findings_init(&c->shown, s->node->self_url, s->node->start_s);
     pthread_mutex_init(&c->lock, NULL);
     loop_timer_init(&c->timer, s->control, on_timer, c);
     *out = c;

@@ -5,10 +5,10 @@
 #include "net/health/findings_format.h"
 
 struct checkup;
-struct volume_server;
+struct health_sources;
 
 /* DFS_ENOMEM. */
-int health_check_new(struct volume_server *s, struct checkup **out);
+int health_check_new(const struct health_sources *s, struct checkup **out);
 /* On the control loop, where it runs from then on: it waits for no disk, so it can tell of one that hangs. */
 void health_check_start(struct checkup *c);
 /* After that loop has ended.  NULL is allowed. */
@@ -23,6 +23,6 @@ void health_check_metrics(struct checkup *c, struct text_buffer *out);
 void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX]);
 
 /* A copy of the last list, for free(); NULL without memory.  Any thread; does not block. */
-struct findings *health_check_findings(struct volume_server *s);
+struct findings *health_check_findings(const struct health_sources *s);
 
 #endif

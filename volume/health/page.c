@@ -7,8 +7,8 @@
 #include "net/page/html.h"
 #include "net/sys/clock.h"
 #include "volume/health/health_check.h"
+#include "volume/health/sources.h"
 #include "volume/health/volume_findings.h"
-#include "volume/http/handlers.h"
 
 /* ---- history ---- */
 
@@ -17,8 +17,8 @@ enum { REQUESTS, TRAFFIC, FAILURES, READS, WRITES, FLUSHES };
 static void read_counters(void *arg, struct chart_reading *out)
 {
     static const enum http_method methods[] = {HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE};
-    struct volume_server *s = arg;
-    const struct server_metrics *m = &s->metrics;
+    const struct health_sources *s = arg;
+    const struct server_metrics *m = &s->data->metrics;
 
     for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
         bool writes = methods[i] != HTTP_GET && methods[i] != HTTP_HEAD;
@@ -112,7 +112,7 @@ static void offer_dir(const struct findings *all, const struct location_info *l,
     table_offer(table, &row);
 }
 
-static void offer_volume(struct volume_server *s, const struct volume_info *v, const char *folder, struct table *table)
+static void offer_volume(const struct health_sources *s, const struct volume_info *v, const char *folder, struct table *table)
 {
     struct volume_verdict verdict = volume_verdict_of(s, v);
     char replication[4] = "";
@@ -128,7 +128,8 @@ static void offer_volume(struct volume_server *s, const struct volume_info *v, c
     table_offer(table, &row);
 }
 
-static int fill_tables(struct volume_server *s, const struct findings *findings, struct table *folders, struct table *volumes)
+static int fill_tables(const struct health_sources *s, const struct findings *findings, struct table *folders,
+                       struct table *volumes)
 {
     struct volume_info *all;
     uint32_t count;
@@ -149,15 +150,23 @@ static int fill_tables(struct volume_server *s, const struct findings *findings,
     return 0;
 }
 
-int volume_page_write(struct volume_server *s, struct bytes query, struct text_buffer *out)
+int volume_page_write(const struct health_sources *s, struct bytes query, struct text_buffer *out)
 {
     static const char *const documents[] = {"/health", "/status", NULL};
     struct findings *findings = health_check_findings(s);
     struct table folders, volumes;
     struct view view;
-    struct frame f = {.role = "volume server", .server = s->self_url, .start_s = s->start_s, .now_s = clock_wall_s(), .view = &view,
-                      .findings = findings, .timeline = s->timeline, .places = &folders, .volumes = &volumes,
-                      .documents = documents, .caveat = "This is one server. A master's page tells of the whole store."};
+    struct frame f = {.role = "volume server",
+                      .server = s->node->self_url,
+                      .start_s = s->node->start_s,
+                      .now_s = clock_wall_s(),
+                      .view = &view,
+                      .findings = findings,
+                      .timeline = s->timeline,
+                      .places = &folders,
+                      .volumes = &volumes,
+                      .documents = documents,
+                      .caveat = "This is one server. A master's page tells of the whole store."};
     int rc;
 
     view_parse(&view, query);

@@ -4,12 +4,12 @@
 
 #include "net/page/frame.h"
 
-struct volume_server;
+struct health_sources;
 
-/* What its history keeps; the argument is the server. */
+/* What its history keeps; the argument is the `struct health_sources`. */
 extern const struct timeline_spec volume_page_history;
 
 /* Appends the page that the query asks for.  Not on a loop: it looks at every volume.  DFS_ENOMEM. */
-int volume_page_write(struct volume_server *s, struct bytes query, struct text_buffer *out);
+int volume_page_write(const struct health_sources *s, struct bytes query, struct text_buffer *out);
 
 #endif

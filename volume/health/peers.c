@@ -11,7 +11,7 @@
 #include "net/health/peer_probe.h"
 #include "net/http/http_client.h"
 #include "net/sys/work.h"
-#include "volume/http/handlers.h"
+#include "volume/health/sources.h"
 
 #define EVERY_MS 3000u
 #define DEADLINE_MS 3000u
@@ -30,7 +30,7 @@ struct peer {
 };
 
 struct peer_probes {
-    struct volume_server *server;
+    const struct health_sources *sources;
     struct http_client *client;
     struct loop_timer timer;
     struct work resolve;
@@ -93,7 +93,7 @@ static void probe_all(struct work *w)
 {
     struct peer_probes *p = CONTAINER_OF(w, struct peer_probes, resolve);
 
-    if (atomic_load(&p->server->stopping))
+    if (atomic_load(&p->sources->node->stopping))
         return;
     p->pending = 0;
     for (struct peer *peer = p->peers; peer < p->peers + p->list.count; peer++) {
@@ -108,7 +108,7 @@ static void resolve_all(struct work *w)
 {
     struct peer_probes *p = CONTAINER_OF(w, struct peer_probes, resolve);
 
-    for (uint32_t i = 0; i < p->list.count && !atomic_load(&p->server->stopping); i++) {
+    for (uint32_t i = 0; i < p->list.count && !atomic_load(&p->sources->node->stopping); i++) {
         struct peer *peer = &p->peers[i];
 
         peer->probes = p;
@@ -126,8 +126,8 @@ static void begin_round(void *arg)
     }
     p->list = p->wanted;
     p->pending = 1;
-    p->resolve = (struct work){.loop = p->server->control, .run = resolve_all, .done = probe_all};
-    work_submit(p->server->pool, &p->resolve);
+    p->resolve = (struct work){.loop = p->sources->control, .run = resolve_all, .done = probe_all};
+    work_submit(p->sources->data->pool, &p->resolve);
 }
 
 void peer_probes_set(struct peer_probes *p, uint32_t list_id, char *const *urls, size_t count)
@@ -144,7 +144,7 @@ void peer_probes_set(struct peer_probes *p, uint32_t list_id, char *const *urls,
 
 uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
 {
-    struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, p->server->self_url);
+    struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, p->sources->node->self_url);
 
     if (p->failed == 0)
         return p->probed_id;
@@ -157,7 +157,7 @@ uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
     return p->probed_id;
 }
 
-int peer_probes_new(struct volume_server *s, void (*on_news)(void *arg), void *arg, struct peer_probes **out)
+int peer_probes_new(const struct health_sources *s, void (*on_news)(void *arg), void *arg, struct peer_probes **out)
 {
     struct peer_probes *p = calloc(1, sizeof *p);
     struct http_client_options o;
@@ -168,7 +168,7 @@ int peer_probes_new(struct volume_server *s, void (*on_news)(void *arg), void *a
         free(p);
         return DFS_ENOMEM;
     }
-    p->server = s;
+    p->sources = s;
     p->on_news = on_news;
     p->arg = arg;
     p->wanted.id = p->list.id = p->probed_id = PEER_LIST_EMPTY;

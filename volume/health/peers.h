@@ -6,10 +6,10 @@
 #include "net/health/findings.h"
 
 struct peer_probes;
-struct volume_server;
+struct health_sources;
 
 /* on_news is called on the control loop when the result has changed, or is that of a new list.  DFS_ENOMEM. */
-int peer_probes_new(struct volume_server *s, void (*on_news)(void *arg), void *arg, struct peer_probes **out);
+int peer_probes_new(const struct health_sources *s, void (*on_news)(void *arg), void *arg, struct peer_probes **out);
 /* After the control loop and the server's work pool have ended.  NULL is allowed. */
 void peer_probes_free(struct peer_probes *p);
 

@@ -5,7 +5,7 @@
 
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-#include "volume/http/handlers.h"
+#include "volume/health/sources.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/sets/sets.h"
 
@@ -54,7 +54,7 @@ static bool is_last(const struct volume_info *v, const struct set_view *set)
     return member ? set->full == 0 : is_sole(v) && set->count == 0;
 }
 
-static bool is_last_replica(struct volume_server *s, const struct volume_info *v)
+static bool is_last_replica(const struct health_sources *s, const struct volume_info *v)
 {
     struct set_view set = {.role = SET_LEGACY};
 
@@ -63,7 +63,7 @@ static bool is_last_replica(struct volume_server *s, const struct volume_info *v
 }
 
 /* TROUBLES: none. */
-static enum trouble trouble_of(struct volume_server *s, const struct volume_info *v)
+static enum trouble trouble_of(const struct health_sources *s, const struct volume_info *v)
 {
     struct set_view set = {.role = SET_LEGACY};
 
@@ -85,7 +85,7 @@ static enum trouble trouble_of(struct volume_server *s, const struct volume_info
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : TROUBLES;
 }
 
-struct volume_verdict volume_verdict_of(struct volume_server *s, const struct volume_info *v)
+struct volume_verdict volume_verdict_of(const struct health_sources *s, const struct volume_info *v)
 {
     enum trouble t = trouble_of(s, v);
     struct volume_verdict verdict = {SEVERITY_FINE, v->no_write == 0 ? "writable" : "read-only"};
@@ -116,26 +116,27 @@ static void tell_trouble(const char *server, enum trouble t, const struct volume
     findings_add(out, &f);
 }
 
-static void examine_records(struct volume_server *s, struct findings *out)
+static void examine_records(const struct health_sources *s, struct findings *out)
 {
     struct scrub_faults faults = scrub_faults(s->scrub);
-    struct finding f = finding_of(FINDING_CORRUPT, faults.key != 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, s->self_url);
+    struct finding f = finding_of(FINDING_CORRUPT, faults.key != 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, s->node->self_url);
 
     if (faults.count == 0)
         return;
     finding_say(f.what, "%s corrupt on %s, and no sound copy has been found.",
-                phrase_count(faults.count, "record is", "records are").text, s->self_url);
+                phrase_count(faults.count, "record is", "records are").text, s->node->self_url);
     if (faults.key != 0)
         finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
     finding_say(f.doing, "Other copies, if there are any, are asked again every few minutes.");
-    finding_say(f.advice, "If a server with another copy is down, start it. If there is none, write such a file anew or delete it; "
-                          "\"Scrub\" in the server's /status has the keys. Then: %s",
-                advice_command("dfs cluster scrub %s %u", s->self_url, faults.volume_id).text);
+    finding_say(f.advice,
+                "If a server with another copy is down, start it. If there is none, write such a file anew or delete it; "
+                "\"Scrub\" in the server's /status has the keys. Then: %s",
+                advice_command("dfs cluster scrub %s %u", s->node->self_url, faults.volume_id).text);
     findings_add(out, &f);
 }
 
 /* Of a volume that has a set the masters tell. */
-static bool has_lost_its_dat(struct volume_server *s, const struct taken_id *t)
+static bool has_lost_its_dat(const struct health_sources *s, const struct taken_id *t)
 {
     struct set_view set = {.role = SET_LEGACY};
     struct volume_info served;
@@ -146,9 +147,9 @@ static bool has_lost_its_dat(struct volume_server *s, const struct taken_id *t)
     return set.generation == 0 && !store_volume_info(s->store, t->id, &served);
 }
 
-static void examine_leftovers(struct volume_server *s, struct findings *out)
+static void examine_leftovers(const struct health_sources *s, struct findings *out)
 {
-    struct finding f = finding_of(FINDING_BROKEN, SEVERITY_AT_RISK, s->self_url);
+    struct finding f = finding_of(FINDING_BROKEN, SEVERITY_AT_RISK, s->node->self_url);
     struct taken_id *taken;
     uint32_t count, lost = 0;
 
@@ -156,7 +157,7 @@ static void examine_leftovers(struct volume_server *s, struct findings *out)
         return;
     for (const struct taken_id *t = taken; t < taken + count; t++)
         if (has_lost_its_dat(s, t) && lost++ == 0)
-            finding_say(f.what, "The .dat of volume %u is gone from %s, and only its index is left.", t->id, s->self_url);
+            finding_say(f.what, "The .dat of volume %u is gone from %s, and only its index is left.", t->id, s->node->self_url);
     free(taken);
     if (lost > 1)
         finding_say(f.what, "So it is with %u more.", lost - 1);
@@ -165,7 +166,7 @@ static void examine_leftovers(struct volume_server *s, struct findings *out)
         findings_add(out, &f);
 }
 
-static void note_dirs(struct volume_server *s, struct dir_health *folders)
+static void note_dirs(const struct health_sources *s, struct dir_health *folders)
 {
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
         struct location_info folder;
@@ -177,7 +178,7 @@ static void note_dirs(struct volume_server *s, struct dir_health *folders)
     }
 }
 
-int volumes_check(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out)
+int volumes_check(const struct health_sources *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out)
 {
     const struct volume_info *first[TROUBLES + 1] = {NULL};
     uint32_t with[TROUBLES + 1] = {0}, count;
@@ -205,7 +206,7 @@ int volumes_check(struct volume_server *s, struct dir_health *folders, struct vo
     }
     for (enum trouble t = 0; t < TROUBLES; t++)
         if (first[t] != NULL)
-            tell_trouble(s->self_url, t, first[t], with[t], out);
+            tell_trouble(s->node->self_url, t, first[t], with[t], out);
     free(all);
     examine_leftovers(s, out);
     examine_records(s, out);

@@ -10,7 +10,7 @@ struct volume_totals {
 };
 
 /* Volumes whose folder is gone are only counted, in `folders`.  DFS_ENOMEM. */
-int volumes_check(struct volume_server *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out);
+int volumes_check(const struct health_sources *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out);
 
 struct volume_info;
 struct volume_verdict {
@@ -18,6 +18,6 @@ struct volume_verdict {
     const char *state; /* static, or the volume's reason */
 };
 /* The same of one volume, in a few words.  Any thread. */
-struct volume_verdict volume_verdict_of(struct volume_server *s, const struct volume_info *v);
+struct volume_verdict volume_verdict_of(const struct health_sources *s, const struct volume_info *v);
 
 #endif

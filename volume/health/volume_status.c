@@ -11,25 +11,29 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/findings_format.h"
+#include "net/health/process_metrics.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "net/tls/setup.h"
+#include "net/version.h"
 #include "volume/health/health_check.h"
 #include "volume/health/page.h"
+#include "volume/health/sources.h"
 #include "volume/heartbeat/heartbeat.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
+#include "volume/repair/repairer.h"
 #include "volume/sets/sets_lifecycle.h"
 
 /* A page that is rendered on the work pool: a thousand volumes take longer than a step of a loop may. */
 struct page {
     struct vs_request q;
     struct http_req *r;
+    const struct health_sources *sources;
     struct work work;
     const char *type;
     bool pretty;
-    int (*render)(struct volume_server *s, struct page *p);
+    int (*render)(const struct health_sources *s, struct page *p);
     struct text_buffer text;
     int rc;
 };
@@ -118,7 +122,7 @@ static void put_pacing(struct jsonw *w, const struct location_info *loc)
     jsonw_object_end(w);
 }
 
-static void put_disks(struct jsonw *w, struct volume_server *s, bool old_names)
+static void put_disks(struct jsonw *w, const struct health_sources *s, bool old_names)
 {
     jsonw_put_array(w, "DiskStatuses");
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
@@ -152,7 +156,7 @@ static void put_disks(struct jsonw *w, struct volume_server *s, bool old_names)
 }
 
 /* Files named like volumes that are none of the above. */
-static int put_taken(struct jsonw *w, struct volume_server *s)
+static int put_taken(struct jsonw *w, const struct health_sources *s)
 {
     struct taken_id *taken;
     uint32_t n;
@@ -173,7 +177,7 @@ static int put_taken(struct jsonw *w, struct volume_server *s)
     return 0;
 }
 
-static int render_status(struct volume_server *s, struct page *p)
+static int render_status(const struct health_sources *s, struct page *p)
 {
     struct volume_info *v = NULL;
     uint32_t n = 0;
@@ -183,10 +187,10 @@ static int render_status(struct volume_server *s, struct page *p)
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
-    gate_status(&s->gate, &w);
+    gate_status(s->gate, &w);
     put_disks(&w, s, false);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
-    jsonw_put_str(&w, "Durability", durability_names[s->o.durability]);
+    jsonw_put_str(&w, "Durability", durability_names[s->node->o.durability]);
     tls_status(&w);
     heartbeat_status(s->heartbeat, &w);
     auto_vacuum_status(s->auto_vacuum, &w);
@@ -196,14 +200,14 @@ static int render_status(struct volume_server *s, struct page *p)
         put_volume(&w, s->store, &v[i]);
     jsonw_array_end(&w);
     free(v);
-    sets_status(s, &w);
+    sets_status(s->sets, s->store, &w);
     rc = put_taken(&w, s);
     jsonw_object_end(&w);
     int json_rc = take_json(p, &w);
     return rc != 0 ? rc : json_rc;
 }
 
-static int render_disk(struct volume_server *s, struct page *p)
+static int render_disk(const struct health_sources *s, struct page *p)
 {
     struct jsonw w;
     jsonw_init(&w, p->pretty);
@@ -214,9 +218,9 @@ static int render_disk(struct volume_server *s, struct page *p)
     return take_json(p, &w);
 }
 
-static int render_counter(struct volume_server *s, struct page *p)
+static int render_counter(const struct health_sources *s, struct page *p)
 {
-    const struct server_metrics *m = &s->metrics;
+    const struct server_metrics *m = &s->data->metrics;
     uint64_t reads = server_metrics_requests(m, HTTP_GET) + server_metrics_requests(m, HTTP_HEAD);
     uint64_t writes = server_metrics_requests(m, HTTP_POST) + server_metrics_requests(m, HTTP_PUT);
     uint64_t deletes = server_metrics_requests(m, HTTP_DELETE);
@@ -225,7 +229,7 @@ static int render_counter(struct volume_server *s, struct page *p)
     jsonw_object(&w);
     jsonw_put_object(&w, "Counters");
     jsonw_put_u64(&w, "Requests", reads + writes + deletes);
-    jsonw_put_u64(&w, "Connections", s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
+    jsonw_put_u64(&w, "Connections", s->data->main_door->http != NULL ? http_server_connections(s->data->main_door->http) : 0);
     jsonw_put_u64(&w, "AssignRequests", 0);
     jsonw_put_u64(&w, "ReadRequests", reads);
     jsonw_put_u64(&w, "WriteRequests", writes);
@@ -252,7 +256,7 @@ void server_memory(struct server_memory *m)
     m->heap_bytes = mallinfo2().uordblks;
 }
 
-static int render_memory(struct volume_server *s, struct page *p)
+static int render_memory(const struct health_sources *s, struct page *p)
 {
     struct server_memory m;
     struct jsonw w;
@@ -260,7 +264,7 @@ static int render_memory(struct volume_server *s, struct page *p)
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
     jsonw_put_object(&w, "Memory");
-    jsonw_put_u64(&w, "Goroutines", s->loop_count + 1);
+    jsonw_put_u64(&w, "Goroutines", s->data->loop_count + 1);
     jsonw_put_u64(&w, "All", m.all_bytes);
     jsonw_put_u64(&w, "Used", m.all_bytes - m.free_bytes);
     jsonw_put_u64(&w, "Free", m.free_bytes);
@@ -274,7 +278,7 @@ static int render_memory(struct volume_server *s, struct page *p)
 }
 
 /* Says only that the process answers.  Whether it can do its work is said by /healthz and /readyz. */
-static int render_health(struct volume_server *s, struct page *p)
+static int render_health(const struct health_sources *s, struct page *p)
 {
     struct jsonw w;
     (void)s;
@@ -285,24 +289,38 @@ static int render_health(struct volume_server *s, struct page *p)
     return take_json(p, &w);
 }
 
-static int render_findings(struct volume_server *s, struct page *p)
+static int render_findings(const struct health_sources *s, struct page *p)
 {
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
     health_check_status(s->checkup, &w);
-    phases_status(s, &w);
+    phases_status(s->data, &w);
     jsonw_object_end(&w);
     return take_json(p, &w);
 }
 
-static int render_metrics(struct volume_server *s, struct page *p)
+void vs_metrics(const struct health_sources *s, struct text_buffer *out)
 {
-    volume_server_metrics(s, &p->text);
+    server_metrics_write(s->data, out);
+    gate_metrics(s->gate, out);
+    store_metrics(s->store, out);
+    auto_vacuum_metrics(s->auto_vacuum, out);
+    scrub_metrics(s->scrub, out);
+    repairer_metrics(s->repairer, out);
+    health_check_metrics(s->checkup, out);
+    phases_metrics(s->data, out);
+    tls_metrics(out);
+    process_metrics(out);
+}
+
+static int render_metrics(const struct health_sources *s, struct page *p)
+{
+    vs_metrics(s, &p->text);
     return p->text.failed ? DFS_ENOMEM : 0;
 }
 
-static int render_ui(struct volume_server *s, struct page *p)
+static int render_ui(const struct health_sources *s, struct page *p)
 {
     return volume_page_write(s, p->r->head.query, &p->text);
 }
@@ -311,7 +329,7 @@ static int render_ui(struct volume_server *s, struct page *p)
 static void run_page(struct work *w)
 {
     struct page *p = CONTAINER_OF(w, struct page, work);
-    p->rc = p->render(vs_of(p->r), p);
+    p->rc = p->render(p->sources, p);
 }
 
 static void done_page(struct work *w)
@@ -336,7 +354,8 @@ static void close_page(struct http_req *r)
     text_release(&p->text);
 }
 
-static void page_start(struct http_req *r, const char *type, int (*render)(struct volume_server *s, struct page *p))
+static void page_start(struct http_req *r, const struct health_sources *s, const char *type,
+                       int (*render)(const struct health_sources *s, struct page *p))
 {
     struct http_params *params;
     struct page *p;
@@ -352,6 +371,7 @@ static void page_start(struct http_req *r, const char *type, int (*render)(struc
     }
     p->q.on_close = close_page;
     p->r = r;
+    p->sources = s;
     p->type = type;
     p->render = render;
     p->pretty = pretty;
@@ -361,48 +381,48 @@ static void page_start(struct http_req *r, const char *type, int (*render)(struc
     work_submit(vs_of(r)->pool, &p->work);
 }
 
-void vs_page_status(struct http_req *r)
+void vs_page_status(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "application/json", render_status);
+    page_start(r, s, "application/json", render_status);
 }
 
-void vs_page_findings(struct http_req *r)
+void vs_page_findings(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "application/json", render_findings);
+    page_start(r, s, "application/json", render_findings);
 }
 
-void vs_page_disk_stats(struct http_req *r)
+void vs_page_disk_stats(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "application/json", render_disk);
+    page_start(r, s, "application/json", render_disk);
 }
 
-void vs_page_counter_stats(struct http_req *r)
+void vs_page_counter_stats(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "application/json", render_counter);
+    page_start(r, s, "application/json", render_counter);
 }
 
-void vs_page_memory_stats(struct http_req *r)
+void vs_page_memory_stats(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "application/json", render_memory);
+    page_start(r, s, "application/json", render_memory);
 }
 
-void vs_page_health_stats(struct http_req *r)
+void vs_page_health_stats(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "application/json", render_health);
+    page_start(r, s, "application/json", render_health);
 }
 
-void vs_page_ui(struct http_req *r)
+void vs_page_ui(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, FRAME_TYPE, render_ui);
+    page_start(r, s, FRAME_TYPE, render_ui);
 }
 
-void vs_page_metrics(struct http_req *r)
+void vs_page_metrics(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, "text/plain; version=0.0.4; charset=utf-8", render_metrics);
+    page_start(r, s, "text/plain; version=0.0.4; charset=utf-8", render_metrics);
 }
 
 /* ---- health: this process and its disks, nothing else ---- */
-static bool is_alive(struct volume_server *s)
+static bool is_alive(const struct health_sources *s)
 {
     uint32_t online = 0, n = store_location_count(s->store);
     for (uint32_t i = 0; i < n; i++) {
@@ -411,25 +431,25 @@ static bool is_alive(struct volume_server *s)
         store_location_info(s->store, i, &loc);
         online += !loc.offline;
     }
-    return !atomic_load(&s->stopping) && online > 0;
+    return !atomic_load(&s->node->stopping) && online > 0;
 }
 
-void vs_page_health(struct http_req *r)
+void vs_page_health(struct http_req *r, const struct health_sources *s)
 {
-    vs_reply_empty(r, is_alive(vs_of(r)) ? 200 : 503);
+    vs_reply_empty(r, is_alive(s) ? 200 : 503);
 }
 
-void vs_page_ready(struct http_req *r)
+void vs_page_ready(struct http_req *r, const struct health_sources *s)
 {
-    struct volume_server *s = vs_of(r);
     bool ready = is_alive(s) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
     char text[FINDINGS_BRIEF_MAX];
     health_check_brief(s->checkup, text);
     http_reply_text(r, ready ? 200 : 503, "%s", text);
 }
 
-void vs_page_favicon(struct http_req *r)
+void vs_page_favicon(struct http_req *r, const struct health_sources *s)
 {
+    (void)s;
     vs_reply_begin(r, 204);
     http_reply_header(r, "Cache-Control", BYTES_LIT("max-age=86400"));
     http_reply_bytes(r, BYTES_NONE);

@@ -10,18 +10,24 @@ struct server_memory {
 };
 void server_memory(struct server_memory *m);
 
-/* Each answers a request for its page, on the request's loop. */
+struct health_sources;
 struct http_req;
-void vs_page_status(struct http_req *r);
-void vs_page_findings(struct http_req *r);
-void vs_page_disk_stats(struct http_req *r);
-void vs_page_counter_stats(struct http_req *r);
-void vs_page_memory_stats(struct http_req *r);
-void vs_page_health_stats(struct http_req *r);
-void vs_page_ui(struct http_req *r);
-void vs_page_metrics(struct http_req *r);
-void vs_page_health(struct http_req *r);
-void vs_page_ready(struct http_req *r);
-void vs_page_favicon(struct http_req *r);
+struct text_buffer;
+
+/* Appends the text of /metrics. */
+void vs_metrics(const struct health_sources *s, struct text_buffer *out);
+
+/* Each answers a request for its page, on the request's loop. */
+void vs_page_status(struct http_req *r, const struct health_sources *s);
+void vs_page_findings(struct http_req *r, const struct health_sources *s);
+void vs_page_disk_stats(struct http_req *r, const struct health_sources *s);
+void vs_page_counter_stats(struct http_req *r, const struct health_sources *s);
+void vs_page_memory_stats(struct http_req *r, const struct health_sources *s);
+void vs_page_health_stats(struct http_req *r, const struct health_sources *s);
+void vs_page_ui(struct http_req *r, const struct health_sources *s);
+void vs_page_metrics(struct http_req *r, const struct health_sources *s);
+void vs_page_health(struct http_req *r, const struct health_sources *s);
+void vs_page_ready(struct http_req *r, const struct health_sources *s);
+void vs_page_favicon(struct http_req *r, const struct health_sources *s);
 
 #endif

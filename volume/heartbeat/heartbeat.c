@@ -10,11 +10,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/cluster_key.h"
 #include "volume/base/fence.h"
-#include "volume/health/health_check.h"
+#include "volume/base/node.h"
 #include "volume/heartbeat/heartbeat_message.h"
 #include "volume/heartbeat/master_link.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
@@ -46,8 +46,7 @@ struct master {
 };
 
 struct heartbeat {
-    struct volume_server *s;
-    struct loop *control;
+    struct heartbeat_deps deps;
     pthread_mutex_t lock; /* for heartbeat_status(): of `shown`, and of changes to `count` */
     struct master *masters[HEARTBEAT_MASTERS_MAX + HEARTBEAT_NAMED_MAX]; /* those of the option first */
     uint32_t count, given_count;
@@ -102,7 +101,7 @@ static struct master *add_master(struct heartbeat *h, const struct addr *a)
         if (m == NULL)
             return NULL;
         m->h = h;
-        master_link_init(&m->link, h->control, h->s->pool, &link_ops);
+        master_link_init(&m->link, h->deps.control, h->deps.resolvers, &link_ops);
         pthread_mutex_lock(&h->lock);
         h->masters[h->count++] = m;
         pthread_mutex_unlock(&h->lock);
@@ -195,7 +194,7 @@ static void beat(struct heartbeat *h, bool pulse)
         struct master *m = h->masters[i];
         if (m->link.state != LINK_UP)
             continue;
-        if (now == NULL && heartbeat_report_new(h->s, may_name_partial_replicas(h), &now) != 0)
+        if (now == NULL && heartbeat_report_new(&h->deps, may_name_partial_replicas(h), &now) != 0)
             return; /* next pulse */
         now->allegiance = &h->allegiance;
         now->duplicate = &h->duplicate;
@@ -221,15 +220,15 @@ static void on_store_change(void *arg)
 /* ---- whom we follow ---- */
 static void keep_news(struct heartbeat *h)
 {
-    if (h->keep_busy || h->stopped || !fence_has_news(h->s->fence))
+    if (h->keep_busy || h->stopped || atomic_load(&h->deps.node->stopping) || !fence_has_news(h->deps.fence))
         return;
     h->keep_busy = true;
-    work_submit(h->s->fence_writer, &h->keeping);
+    work_submit(h->deps.fence_writer, &h->keeping);
 }
 
 static void run_keep(struct work *w)
 {
-    fence_keep(CONTAINER_OF(w, struct heartbeat, keeping)->s->fence);
+    fence_keep(CONTAINER_OF(w, struct heartbeat, keeping)->deps.fence);
 }
 
 static void done_keep(struct work *w)
@@ -244,12 +243,12 @@ static void set_duplicate(struct heartbeat *h, const char *url, const char *uuid
 {
     snprintf(h->duplicate.url, sizeof h->duplicate.url, "%s", url);
     snprintf(h->duplicate.uuid, sizeof h->duplicate.uuid, "%s", uuid);
-    sets_mark_duplicate(h->s->sets, url[0] != '\0');
+    sets_mark_duplicate(h->deps.sets, url[0] != '\0');
 }
 
 static bool may_lead(const struct master *m)
 {
-    return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->s->fence, &m->stream.mandate)));
+    return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->deps.fence, &m->stream.mandate)));
 }
 
 /* The one that we follow stays while its mandate holds. */
@@ -264,8 +263,8 @@ static void choose_leader(struct heartbeat *h)
     if (h->leader == NULL)
         return;
     set_duplicate(h, "", "");
-    volume_lookup_master_is_new(h->s->asker);
-    auto_vacuum_follow(h->s->auto_vacuum, NULL);
+    volume_lookup_master_is_new(h->deps.asker);
+    auto_vacuum_follow(h->deps.auto_vacuum, NULL);
     if (h->to_all && h->count > 1)
         log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.mandate.term);
 }
@@ -273,7 +272,7 @@ static void choose_leader(struct heartbeat *h)
 static void tell_allegiance(struct heartbeat *h)
 {
     struct heartbeat_leadership *a = &h->allegiance;
-    struct fencing_token known = fence_known(h->s->fence);
+    struct fencing_token known = fence_known(h->deps.fence);
     const char *leader = h->to_all && h->leader != NULL ? h->leader->name : "";
     if (known.term == a->known.term && strcmp(known.cluster_id, a->known.cluster_id) == 0 && strcmp(leader, a->leader) == 0)
         return;
@@ -306,10 +305,10 @@ static void show(struct heartbeat *h)
 static void tell_sets(struct heartbeat *h)
 {
     const struct master *m = h->leader;
-    for (uint32_t i = 0; m == NULL && i < h->count && !sets_in_force(h->s->sets); i++)
+    for (uint32_t i = 0; m == NULL && i < h->count && !sets_in_force(h->deps.sets); i++)
         if (h->masters[i]->stream.member && !h->masters[i]->stream.keeps_sets)
             m = h->masters[i];
-    sets_follow(h->s->sets, m != NULL ? m->link.channel : NULL, m != NULL && m->stream.keeps_sets);
+    sets_follow(h->deps.sets, m != NULL ? m->link.channel : NULL, m != NULL && m->stream.keeps_sets);
 }
 
 /* While no master is connected, the last decision stands. */
@@ -323,7 +322,7 @@ static void check_legacy_proofs(struct heartbeat *h)
     if (greeted)
         h->legacy_proofs = needed;
     if (h->legacy_proofs)
-        proof_legacy_needed(1000 * h->s->o.pulse_s + PROOF_LEGACY_LINGER_MS);
+        proof_legacy_needed(1000 * h->deps.node->o.pulse_s + PROOF_LEGACY_LINGER_MS);
     if (greeted)
         proof_legacy_decided();
 }
@@ -354,8 +353,8 @@ static void on_pulse(void *arg)
     take_stock(h); /* a call may have brought a new term */
     beat(h, true);
     if (h->leader != NULL && h->leader->link.state == LINK_UP)
-        auto_vacuum_report(h->s->auto_vacuum, h->leader->link.call);
-    loop_timer_set(&h->pulse_timer, 1000ull * h->s->o.pulse_s);
+        auto_vacuum_report(h->deps.auto_vacuum, h->leader->link.call);
+    loop_timer_set(&h->pulse_timer, 1000ull * h->deps.node->o.pulse_s);
 }
 
 /* ---- who is dialled ---- */
@@ -437,9 +436,9 @@ static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatRespons
     uint64_t more;
     for (size_t i = 0; i < m->n_duplicated_uuids; i++) {
         const char *dir = "?";
-        for (uint32_t l = 0; l < store_location_count(h->s->store); l++) {
+        for (uint32_t l = 0; l < store_location_count(h->deps.store); l++) {
             struct location_info loc;
-            store_location_info(h->s->store, l, &loc);
+            store_location_info(h->deps.store, l, &loc);
             if (strcmp(loc.uuid, m->duplicated_uuids[i]) == 0)
                 dir = loc.dir;
         }
@@ -466,16 +465,16 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
     m->h->to_all = true;
     snprintf(m->name, sizeof m->name, "%s", g->self);
     st->other_name = addr_parse(bytes_str(g->self), &self) == 0 && !same_addr(&self, &m->link.addr);
-    st->leads = fencing_token_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->s->fence, &st->mandate);
+    st->leads = fencing_token_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->deps.fence, &st->mandate);
     st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
 }
 
 static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse *r)
 {
-    bool other_limit = store_size_limit(h->s->store) != r->volume_size_limit;
-    store_set_size_limit(h->s->store, r->volume_size_limit);
-    store_set_preallocates(h->s->store, r->preallocate);
-    cluster_key_set(&h->s->cluster_key, r->cluster_key);
+    bool other_limit = store_size_limit(h->deps.store) != r->volume_size_limit;
+    store_set_size_limit(h->deps.store, r->volume_size_limit);
+    store_set_preallocates(h->deps.store, r->preallocate);
+    cluster_key_set(h->deps.cluster_key, r->cluster_key);
     if (other_limit) /* the slots that were told were reckoned by another one */
         beat(h, true);
 }
@@ -492,7 +491,7 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
         beat(h, true);
     choose_leader(h);
     if (may_lead(m))
-        fence_join(h->s->fence, r->cluster_id, r->known_volume_id);
+        fence_join(h->deps.fence, r->cluster_id, r->known_volume_id);
     choose_leader(h); /* of two clusters, the first that says so is ours */
     tell_allegiance(h); /* also to masters that are about to leave the list */
     if (m == h->leader || !atomic_load(&h->connected))
@@ -514,9 +513,9 @@ static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse
     if (greets)
         take_greeting(m, r);
     if (r->vacuum != NULL && m == h->leader)
-        auto_vacuum_follow(h->s->auto_vacuum, r->vacuum);
+        auto_vacuum_follow(h->deps.auto_vacuum, r->vacuum);
     if (r->peer_list != 0 && m == h->leader)
-        health_check_set_peers(h->s->checkup, r->peer_list, r->peers, r->n_peers);
+        h->deps.on_peers(h->deps.arg, r->peer_list, r->peers, r->n_peers);
     told_duplicate(h, r);
     if (r->duplicate_of != NULL && (h->leader == NULL || h->leader == m))
         set_duplicate(h, r->duplicate_of->url, r->duplicate_of->uuid);
@@ -543,7 +542,7 @@ static void on_down(struct master_link *l, bool refused)
     struct heartbeat *h = m->h;
     uint32_t max_ms = refused || twin_of(m) != NULL ? HEARTBEAT_BACKOFF_MAX_MS : HEARTBEAT_BACKOFF_GROUP_MS;
     if (m->stream.taken)
-        metric_add(&h->s->metrics.master_disconnections, 1);
+        metric_add(h->deps.disconnections, 1);
     hang_up(m);
     if (!h->to_all)
         dial_next_in_turn(h);
@@ -582,7 +581,7 @@ void heartbeat_tell_health_check(struct heartbeat *h, struct bytes json, uint32_
 
 void heartbeat_status(struct heartbeat *h, struct jsonw *w)
 {
-    struct fencing_token known = fence_known(h->s->fence);
+    struct fencing_token known = fence_known(h->deps.fence);
     jsonw_put_str(w, "ClusterId", known.cluster_id);
     jsonw_put_u64(w, "Term", known.term);
     jsonw_put_array(w, "Masters");
@@ -681,17 +680,16 @@ int heartbeat_ping(struct heartbeat *h, const char *address, void (*done)(void *
 }
 
 /* ---- life ---- */
-int heartbeat_new(struct volume_server *s, struct loop *control, struct heartbeat **out)
+int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out)
 {
     struct heartbeat *h = calloc(1, sizeof *h);
     if (h == NULL)
         return DFS_ENOMEM;
-    h->s = s;
-    h->control = control;
-    h->keeping = (struct work){.loop = control, .run = run_keep, .done = done_keep};
+    h->deps = *deps;
+    h->keeping = (struct work){.loop = deps->control, .run = run_keep, .done = done_keep};
     pthread_mutex_init(&h->lock, NULL);
-    loop_timer_init(&h->pulse_timer, control, on_pulse, h);
-    int rc = addr_list_each(bytes_str(s->o.masters), add_given, h);
+    loop_timer_init(&h->pulse_timer, deps->control, on_pulse, h);
+    int rc = addr_list_each(bytes_str(deps->node->o.masters), add_given, h);
     if (rc == 0 && h->count == 0) {
         log_error("-master: no master given");
         rc = DFS_EINVAL;
@@ -709,7 +707,7 @@ void heartbeat_start(struct heartbeat *h)
 {
     if (h->stopped)
         return;
-    store_on_change(h->s->store, h->control, on_store_change, h);
+    store_on_change(h->deps.store, h->deps.control, on_store_change, h);
     on_pulse(h);
     dial_next_in_turn(h);
 }
@@ -718,7 +716,7 @@ void heartbeat_start(struct heartbeat *h)
 void heartbeat_stop(struct heartbeat *h)
 {
     h->stopped = true;
-    sets_follow(h->s->sets, NULL, false);
+    sets_follow(h->deps.sets, NULL, false);
     loop_timer_cancel(&h->pulse_timer);
     for (uint32_t i = 0; i < h->count; i++) {
         master_link_hang_up(&h->masters[i]->link);

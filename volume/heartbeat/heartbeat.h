@@ -28,10 +28,27 @@
 #define HEARTBEAT_FIRST_RESPONSE_MS 1000u
 
 struct heartbeat;
-struct volume_server;
+
+/* All of it is borrowed until heartbeat_free(). */
+struct heartbeat_deps {
+    const struct volume_node *node;
+    struct loop *control;
+    struct store *store;
+    struct sets *sets;
+    struct fence *fence;
+    struct work_pool *resolvers;    /* resolves the names of masters */
+    struct work_pool *fence_writer; /* runs fence_keep() */
+    struct cluster_key *cluster_key;
+    struct volume_lookup_asker *asker;
+    struct auto_vacuum *auto_vacuum;
+    struct metric_counter *disconnections;
+    /* The leader has named the peers that this server is to probe.  Called on the control loop; the urls are borrowed. */
+    void (*on_peers)(void *arg, uint32_t list_id, char *const *urls, size_t count);
+    void *arg;
+};
 
 /* Parses the list of masters: DFS_EINVAL (said in one log line), DFS_ENOMEM.  Before the loop runs. */
-int heartbeat_new(struct volume_server *s, struct loop *control, struct heartbeat **out);
+int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out);
 /* Control loop. */
 void heartbeat_start(struct heartbeat *h);
 /* Leaves the masters: the streams end, nothing is dialled any more.  Control loop; idempotent. */

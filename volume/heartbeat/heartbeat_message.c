@@ -10,7 +10,7 @@
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
 #include "volume/sets/sets_lifecycle.h"
 
 /* A volume whose superblock has not been read yet cannot be told: the master would file it under the wrong replication and ttl, and
@@ -31,7 +31,7 @@ static void count_partial(struct heartbeat_report *r, bool keep)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < r->n; i++) {
-        bool partial = sets_is_partial(r->s->sets, r->v[i].id);
+        bool partial = sets_is_partial(r->deps->sets, r->v[i].id);
         r->partial += partial;
         if (keep || !partial)
             r->v[kept++] = r->v[i];
@@ -64,7 +64,7 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct hear
     m->compact_revision = v->compact_revision;
     m->modified_at_second = (int64_t)v->last_modified_s;
     m->disk_id = v->location_index;
-    m->disk_type = pb_text(store_disk_type(r->s->store, v->location_index));
+    m->disk_type = pb_text(store_disk_type(r->deps->store, v->location_index));
 }
 
 static int add_digests(struct heartbeat_report *r)
@@ -80,15 +80,15 @@ static int add_digests(struct heartbeat_report *r)
     return 0;
 }
 
-int heartbeat_report_new(struct volume_server *s, bool with_partial, struct heartbeat_report **out)
+int heartbeat_report_new(const struct heartbeat_deps *deps, bool with_partial, struct heartbeat_report **out)
 {
     struct heartbeat_report *r = calloc(1, sizeof *r);
     if (r == NULL)
         return DFS_ENOMEM;
-    r->s = s;
-    r->limit_bytes = store_size_limit(s->store);
-    r->loading = store_loading(s->store); /* before the list: what is opened meanwhile is told twice, not never */
-    int rc = store_snapshot(s->store, &r->v, &r->n);
+    r->deps = deps;
+    r->limit_bytes = store_size_limit(deps->store);
+    r->loading = store_loading(deps->store); /* before the list: what is opened meanwhile is told twice, not never */
+    int rc = store_snapshot(deps->store, &r->v, &r->n);
     count_partial(r, with_partial);
     if (rc == 0)
         rc = drop_unknown(r);
@@ -98,8 +98,8 @@ int heartbeat_report_new(struct volume_server *s, bool with_partial, struct hear
         heartbeat_report_free(r);
         return rc;
     }
-    heartbeat_disks(s->store, &r->disks);
-    heartbeat_no_room(s->store, r->no_room);
+    heartbeat_disks(deps->store, &r->disks);
+    heartbeat_no_room(deps->store, r->no_room);
     *out = r;
     return 0;
 }
@@ -124,20 +124,20 @@ static void fill_short(MasterPb__VolumeShortInformationMessage *m, const struct 
     m->version = v->version;
     m->ttl = ttl_to_u32(v->ttl);
     m->disk_id = v->location_index;
-    m->disk_type = pb_text(store_disk_type(r->s->store, v->location_index));
+    m->disk_type = pb_text(store_disk_type(r->deps->store, v->location_index));
     m->read_only = v->no_write != 0 || full;
     m->read_only_can_delete = v->no_write != 0 ? volume_takes_deletes_only(v->no_write) : full;
 }
 
-static void fill_node(MasterPb__Heartbeat *m, const struct volume_server *s)
+static void fill_node(MasterPb__Heartbeat *m, const struct heartbeat_deps *deps)
 {
-    m->ip = pb_text(s->o.ip);
-    m->port = s->o.port;
-    m->public_url = pb_text(s->public_url);
-    m->grpc_port = s->o.port_grpc;
-    m->data_center = pb_text(s->o.data_center);
-    m->rack = pb_text(s->o.rack);
-    m->id = pb_text(s->o.id);
+    m->ip = pb_text(deps->node->o.ip);
+    m->port = deps->node->o.port;
+    m->public_url = pb_text(deps->node->public_url);
+    m->grpc_port = deps->node->o.port_grpc;
+    m->data_center = pb_text(deps->node->o.data_center);
+    m->rack = pb_text(deps->node->o.rack);
+    m->id = pb_text(deps->node->o.id);
 }
 
 static MasterPb__Allegiance allegiance_message(const struct heartbeat_leadership *a)
@@ -228,7 +228,7 @@ static void find_newest_writes(const struct heartbeat_report *now, uint64_t out_
 /* Adds all that there is to say of the server itself. */
 static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, const struct heartbeat_report *now)
 {
-    struct volume_server *s = now->s;
+    const struct heartbeat_deps *deps = now->deps;
     struct disk_maps maps;
     VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
     MasterPb__Allegiance allegiance = allegiance_message(now->allegiance);
@@ -237,24 +237,24 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     uint64_t room[STORE_LOCATIONS_MAX], newest_ns[STORE_LOCATIONS_MAX];
     MasterPb__DuplicateOf duplicate = MASTER_PB__DUPLICATE_OF__INIT;
     find_newest_writes(now, newest_ns);
-    fill_node(&m, s);
+    fill_node(&m, deps);
     m.has_no_ec_shards = true;
     m.keeps_sets = true;
     m.vacuums_itself = true;
-    m.max_file_key = store_max_key(s->store);
-    m.max_volume_id = store_max_volume_id(s->store);
-    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+    m.max_file_key = store_max_key(deps->store);
+    m.max_volume_id = store_max_volume_id(deps->store);
+    for (uint32_t i = 0; i < store_location_count(deps->store); i++) {
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
-        store_location_info(s->store, i, &loc);
+        store_location_info(deps->store, i, &loc);
         loc.free_bytes += loc.trash_bytes; /* no volume or repair is to be refused for them */
         if (loc.uuid != NULL) {
             newest_ns[m.n_location_uuids] = newest_ns[i];
             uuids[m.n_location_uuids++] = pb_text(loc.uuid);
-            disk_types[m.n_location_disk_types++] = pb_text(store_disk_type(s->store, i));
+            disk_types[m.n_location_disk_types++] = pb_text(store_disk_type(deps->store, i));
             room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
         }
-        store_cluster(s->store, i, &marks[i]);
+        store_cluster(deps->store, i, &marks[i]);
         clusters[m.n_cluster_ids++] = marks[i].id;
         if (marks[i].volume_id > m.known_volume_id)
             m.known_volume_id = marks[i].volume_id;
@@ -270,8 +270,8 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.cluster_ids = clusters;
     m.allegiance = &allegiance;
     fill_room(&m, now, &maps);
-    state.maintenance = atomic_load(&s->maintenance);
-    state.version = atomic_load(&s->state_version);
+    state.maintenance = atomic_load(&deps->node->maintenance);
+    state.version = atomic_load(&deps->node->state_version);
     m.state = &state;
     int rc = grpc_call_send(call, &m.base);
     if (rc != 0 && rc != DFS_ECLOSED)
@@ -370,7 +370,7 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
     if (n_came + n_went > 0) {
         MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
         struct disk_maps maps;
-        fill_node(&m, now->s);
+        fill_node(&m, now->deps);
         fill_room(&m, now, &maps);
         m.new_volumes = (MasterPb__VolumeShortInformationMessage **)came.pointers;
         m.n_new_volumes = n_came;

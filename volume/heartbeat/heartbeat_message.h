@@ -9,9 +9,8 @@
 #include "net/cluster/uuid.h"
 #include "net/grpc/grpc.h"
 #include "volume/engine/store.h"
+#include "volume/heartbeat/heartbeat.h"
 #include "volume/heartbeat/heartbeat_capacity.h"
-
-struct volume_server;
 
 /* Whom the server follows. */
 struct heartbeat_leadership {
@@ -26,7 +25,7 @@ struct heartbeat_duplicate {
 };
 
 struct heartbeat_report {
-    struct volume_server *s;
+    const struct heartbeat_deps *deps;
     const struct heartbeat_leadership *allegiance; /* set by the caller */
     const struct heartbeat_duplicate *duplicate;   /* the same */
     struct volume_info *v; /* by id */
@@ -42,7 +41,7 @@ struct heartbeat_report {
 };
 
 /* Remembers nothing yet, so the first message is a full one.  with_partial: half-filled copies are named.  DFS_ENOMEM. */
-int heartbeat_report_new(struct volume_server *s, bool with_partial, struct heartbeat_report **out);
+int heartbeat_report_new(const struct heartbeat_deps *deps, bool with_partial, struct heartbeat_report **out);
 void heartbeat_report_free(struct heartbeat_report *r); /* NULL is fine */
 /* All of it. */
 void heartbeat_send_full(struct grpc_call *call, const struct heartbeat_report *now);

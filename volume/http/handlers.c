@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "volume/replica/replica_body.h"
 
 #define ERROR_TEXT_MAX 1024u
 
@@ -194,13 +193,13 @@ int vs_write_status(int rc, const char **reason)
     }
 }
 
-void vs_write_failed_text(struct volume_server *s, uint32_t volume_id, int rc, char *out, size_t cap)
+void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char *out, size_t cap)
 {
     struct volume_info info = {0};
     bool here = store_volume_info(s->store, volume_id, &info);
     switch (rc) {
     case DFS_ENOVOLUME:
-        snprintf(out, cap, "volume %u not found on %s", volume_id, s->self_url);
+        snprintf(out, cap, "volume %u not found on %s", volume_id, s->node->self_url);
         return;
     case DFS_ELOADING:
         snprintf(out, cap, "volume %u is still loading", volume_id);

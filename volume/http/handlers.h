@@ -1,4 +1,4 @@
-/* Internal to the volume daemon: what its request handlers share.
+/* What the handlers of reads, writes and deletes share: the data path, its loops, and helpers for requests and responses.
  *
  * Every request runs on the loop of its connection.  What hangs on r->user begins with a struct vs_request, which says who
  * takes the body and who cleans up.  A read that is answered at once leaves r->user empty: the hot path allocates nothing. */
@@ -18,7 +18,7 @@
 #include "net/http/http_util.h"
 #include "net/metrics.h"
 #include "net/sys/work.h"
-#include "net/version.h"
+#include "volume/base/node.h"
 #include "volume/base/replica_suspects.h"
 #include "volume/base/stamps.h"
 #include "volume/base/volume_lookup.h"
@@ -26,21 +26,18 @@
 #include "volume/http/in_flight.h"
 #include "volume/http/phases.h"
 #include "volume/http/server_metrics.h"
-#include "volume/volume_server.h"
 
-#define VS_SERVER_HEADER "dfs Volume " DFS_VERSION
 #define VS_PATH_MAX 4096u
+/* "ask" in a form, "bytes" around bare bytes and in responses: see volume/replica/replica_body.h. */
+#define REPLICA_HEADER "X-Dfs-Replica"
 
-struct fence;
-struct heartbeat;
-struct rpc_server;
 struct read_op;
 struct answer_share;
 struct text_length;
 
-/* ---- the server ---- */
+/* One listening port. */
 struct vs_door {
-    struct volume_server *server;
+    struct data_path *data;
     enum gate_port kind;
     struct http_server *http;
 };
@@ -50,7 +47,7 @@ struct vs_door {
 
 /* What belongs to one HTTP loop; its thread only. */
 struct vs_loop {
-    struct volume_server *server;
+    struct data_path *data;
     struct loop *loop;
     /* One for each kind of call, because calls that wait for each other must not stand in one line. */
     struct http_client *client;  /* replica writes and undos: others wait for them, they for nobody */
@@ -69,90 +66,43 @@ struct vs_loop {
     bool started;
 };
 
-struct volume_server {
-    struct volume_options o;
-    struct loop *accept_loop;
-    struct loop *control; /* heartbeat, look-ups */
-    struct vs_loop *loops; /* o.loops of them, then as many for crowds, which give way */
-    struct loop **loop_list;
-    uint32_t loop_count;
-    bool control_started;
-
+/* What the requests of all loops share.  volume_server.c fills it in before the loops run. */
+struct data_path {
+    /* borrowed from the server */
+    const struct volume_node *node;
     struct store *store;
-    struct vs_door main_door, public_door, metrics_door;
-    struct fence *fence;
-    struct heartbeat *heartbeat;
-    struct volume_lookup_asker *asker;
-    struct fid_turns *turns;
     struct sets *sets;
-    struct budget *budget;
-    struct repairer *repairer;
-    struct scrub *scrub;
-    struct auto_vacuum *auto_vacuum;
-    struct checkup *checkup;
-    struct timeline *timeline;
-    struct legacy_watch *foreign;
-    struct rpc_server *grpc;
-    struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
-    struct gate gate;
-    struct cluster_key cluster_key;
-    struct work_pool *pool; /* compressing, resolving names, rendering status */
-    struct work_pool *inflaters; /* what a few bytes of a client can make last for seconds; they give way to the loops */
-    struct work_pool *fence_writer; /* waits for the disks, so it is not `pool`, which may have one thread to give */
-    struct work_pool *images; /* waiting for the processes that scale pictures */
+    struct stamps *stamps;
+    struct cluster_key *cluster_key;
+    const struct vs_door *main_door;
+
+    struct vs_loop *loops; /* o.loops of them, then as many low-priority ones for clients over their connection quota */
+    uint32_t loop_count;
+    /* The pools are NULL while the server is being freed. */
+    struct work_pool *pool;      /* compresses, resolves names, renders status pages */
+    struct work_pool *inflaters; /* low priority: work that a few bytes from a client can prolong for seconds */
+    struct work_pool *images;    /* waits for the processes that scale images */
+
+    struct fid_turns *turns;
+    struct in_flight uploads, downloads;
+    struct in_flight pictures;     /* images that are being fetched and scaled; each counts as one */
+    struct in_flight image_memory; /* granted to the processes that scale them */
+    _Atomic uint64_t answer_bytes; /* shares taken: answer_share.h */
     struct server_metrics metrics;
     struct slow_requests slow;
-
-    char self_url[ADDR_TEXT_MAX];   /* ip:port */
-    char public_url[ADDR_TEXT_MAX];
-    struct addr self_addr;          /* where this process reaches itself: numeric */
-    uint64_t start_s;
-
-    atomic_bool stopping;
-    atomic_bool maintenance;          /* told by SetState: no new data */
-    atomic_uint state_version;
-    struct in_flight uploads, downloads;
-    struct in_flight pictures;        /* that are fetched and scaled; each counts as one */
-    struct in_flight image_memory;    /* granted to the processes that scale them */
-    _Atomic uint64_t answer_bytes;    /* shares taken: answer_share.h */
-    struct stamps stamps;
-
-    struct loop_msg leave_msg; /* to the control loop and back */
-    struct loop_timer drain_timer;
-    uint64_t drain_until_ms;
-    void (*drained)(void *arg);
-    void *drained_arg;
-
-    struct loop_timer maintain_timer; /* control loop */
-    struct work maintain_work;
-    bool maintaining;
 };
 
 static inline struct vs_door *vs_door_of(const struct http_req *r)
 {
     return r->server_arg;
 }
-static inline struct volume_server *vs_of(const struct http_req *r)
+static inline struct data_path *vs_of(const struct http_req *r)
 {
-    return vs_door_of(r)->server;
+    return vs_door_of(r)->data;
 }
 static inline struct vs_loop *vs_loop_of(const struct http_req *r)
 {
     return &vs_of(r)->loops[loop_index(r->loop)];
-}
-
-/* The server's clock for versions: stamps.h. */
-static inline uint64_t vs_stamp(struct volume_server *s)
-{
-    return stamps_next(&s->stamps);
-}
-static inline void vs_stamp_seen(struct volume_server *s, uint64_t ns)
-{
-    stamps_seen(&s->stamps, ns);
-}
-static inline uint64_t vs_oldest_write_ns(struct volume_server *s, uint32_t volume_id)
-{
-    return stamps_oldest(&s->stamps, volume_id);
 }
 
 /* ---- requests (handlers.c) ---- */
@@ -161,8 +111,6 @@ struct vs_request {
     void (*on_end)(struct http_req *r);
     void (*on_close)(struct http_req *r);
 };
-
-extern const struct http_handler vs_http_handler; /* routes.c */
 
 /* Path without escapes, in the request's memory.  On failure the request has been answered. */
 int vs_path(struct http_req *r, struct bytes *path);
@@ -188,13 +136,6 @@ void vs_reply_refused(struct http_req *r, int status, const char *reason, const 
 void vs_reply_write_failed(struct http_req *r, uint32_t volume_id, int rc, uint64_t last_ns);
 /* The same as data, for those who answer otherwise (gRPC, batches). */
 int vs_write_status(int rc, const char **reason);
-void vs_write_failed_text(struct volume_server *s, uint32_t volume_id, int rc, char *out, size_t cap);
-
-/* ---- one entry for each kind of request ---- */
-void vs_read_request(struct http_req *r, struct bytes path);                 /* handlers_read.c */
-void vs_read_loop_release(struct vs_loop *l);
-void vs_write_request(struct http_req *r, struct bytes path);                /* handlers_write.c */
-void vs_delete_request(struct http_req *r, struct bytes path);               /* handlers_delete.c */
-void vs_batch_delete_request(struct http_req *r);                            /* handlers_delete.c */
+void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char *out, size_t cap);
 
 #endif

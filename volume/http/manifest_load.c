@@ -23,9 +23,9 @@ int manifest_load_start(struct manifest_load *x, struct vs_loop *l)
 {
     if (!x->compressed && x->stored.n <= INLINE_BYTES)
         return manifest_parse_stored(x->stored, false, &x->m);
-    if (l->server->pool == NULL) /* the server is being freed */
+    if (l->data->pool == NULL) /* the server is being freed */
         return DFS_ECANCELLED;
     x->work = (struct work){.loop = l->loop, .run = run_parse, .done = done_parse};
-    work_submit(l->server->pool, &x->work);
+    work_submit(l->data->pool, &x->work);
     return DFS_EAGAIN;
 }

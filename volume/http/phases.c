@@ -64,7 +64,7 @@ void phases_received(struct http_req *r, uint64_t now_ns)
         p->ns[PHASE_RECEIVE] += unexplained_ns(p, now_ns - r->start_ns);
 }
 
-static const char *dir_name(struct volume_server *s, uint32_t slot)
+static const char *dir_name(struct data_path *s, uint32_t slot)
 {
     struct location_info folder = {.dir_as_given = ""};
 
@@ -132,7 +132,7 @@ static void put_times(struct jsonw *w, const char *key, const struct metric_hist
     jsonw_object_end(w);
 }
 
-void phases_status(struct volume_server *s, struct jsonw *w)
+void phases_status(struct data_path *s, struct jsonw *w)
 {
     jsonw_put_array(w, "Folders");
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
@@ -155,7 +155,7 @@ void phases_status(struct volume_server *s, struct jsonw *w)
     jsonw_array_end(w);
 }
 
-void phases_metrics(struct volume_server *s, struct text_buffer *out)
+void phases_metrics(struct data_path *s, struct text_buffer *out)
 {
     struct metric_family f = metric_family(out, METRIC_COUNTER, "dfs_volume_slow_requests_total",
                                            "Requests slower than -slowMs, by directory and by their longest phase.");

@@ -6,7 +6,7 @@
 #include "volume/engine/needle_io.h"
 
 struct jsonw;
-struct volume_server;
+struct data_path;
 
 enum phase {
     PHASE_LIMIT,    /* for its turn under a limit of bytes in flight */
@@ -36,7 +36,7 @@ void phases_received(struct http_req *r, uint64_t now_ns);
 void phases_tell_slow(struct http_req *r, uint64_t took_ns);
 
 /* Adds "Folders" to an object, and samples to /metrics.  Any thread. */
-void phases_status(struct volume_server *s, struct jsonw *w);
-void phases_metrics(struct volume_server *s, struct text_buffer *out);
+void phases_status(struct data_path *s, struct jsonw *w);
+void phases_metrics(struct data_path *s, struct text_buffer *out);
 
 #endif

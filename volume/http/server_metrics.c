@@ -2,13 +2,7 @@
 #include "volume/http/server_metrics.h"
 
 #include "needle/check.h"
-#include "net/health/process_metrics.h"
-#include "net/tls/setup.h"
-#include "volume/health/health_check.h"
 #include "volume/http/handlers.h"
-#include "volume/maintenance/auto_vacuum.h"
-#include "volume/maintenance/scrub.h"
-#include "volume/repair/repairer.h"
 
 /* The last slot takes every code that is not named. */
 static const int codes[SERVER_METRICS_CODES - 1] = {
@@ -114,34 +108,25 @@ static void put_replication(const struct server_metrics *m, struct text_buffer *
             metric_put(f, LABELS("code", code_label(c).text), metric_value(&m->upload_errors[c]));
 }
 
-static void put_limits(struct volume_server *s, struct text_buffer *out)
+static void put_limits(struct data_path *s, struct text_buffer *out)
 {
-    metric_put_gauge(out, PREFIX "concurrent_upload_limit", "Limit on upload bytes; 0: none.", s->o.upload_limit_bytes);
-    metric_put_gauge(out, PREFIX "concurrent_download_limit", "Limit on download bytes; 0: none.", s->o.download_limit_bytes);
+    metric_put_gauge(out, PREFIX "concurrent_upload_limit", "Limit on upload bytes; 0: none.", s->node->o.upload_limit_bytes);
+    metric_put_gauge(out, PREFIX "concurrent_download_limit", "Limit on download bytes; 0: none.", s->node->o.download_limit_bytes);
     metric_put_gauge(out, PREFIX "in_flight_upload_size", "Upload bytes in flight.", atomic_load(&s->uploads.bytes));
     metric_put_gauge(out, PREFIX "in_flight_download_size", "Download bytes in flight.", atomic_load(&s->downloads.bytes));
-    metric_put_gauge(out, PREFIX "answer_limit_bytes", "Limit on the memory that holds responses.", s->o.pool_bytes);
+    metric_put_gauge(out, PREFIX "answer_limit_bytes", "Limit on the memory that holds responses.", s->node->o.pool_bytes);
     metric_put_gauge(out, PREFIX "answer_bytes", "Memory that holds responses for slow clients.", atomic_load(&s->answer_bytes));
-    metric_put_gauge(out, PREFIX "start_time_seconds", "Unix time at which the server started.", s->start_s);
+    metric_put_gauge(out, PREFIX "start_time_seconds", "Unix time at which the server started.", s->node->start_s);
     metric_put_gauge(out, PREFIX "connections", "Open HTTP connections.",
-                     s->main_door.http != NULL ? http_server_connections(s->main_door.http) : 0);
+                     s->main_door->http != NULL ? http_server_connections(s->main_door->http) : 0);
 }
 
-void volume_server_metrics(struct volume_server *s, struct text_buffer *out)
+void server_metrics_write(struct data_path *s, struct text_buffer *out)
 {
     put_requests(&s->metrics, out);
     put_failures(&s->metrics, out);
     put_replication(&s->metrics, out);
     put_limits(s, out);
-    gate_metrics(&s->gate, out);
-    store_metrics(s->store, out);
-    auto_vacuum_metrics(s->auto_vacuum, out);
-    scrub_metrics(s->scrub, out);
-    repairer_metrics(s->repairer, out);
-    health_check_metrics(s->checkup, out);
-    phases_metrics(s, out);
-    tls_metrics(out);
-    process_metrics(out);
 }
 
 static unsigned code_slot(int status)

@@ -24,6 +24,8 @@ enum replication_failure {
     REPLICATION_REFUSED_CONNECTION, REPLICATION_TIMEOUT, REPLICATION_CANCELLED, REPLICATION_SERVER_ERROR, REPLICATION_FAILURES,
 };
 
+struct data_path;
+
 struct server_metrics {
     struct metric_counter requests[SERVER_METRICS_METHODS][SERVER_METRICS_CODES];
     struct metric_histogram seconds[SERVER_METRICS_METHODS];
@@ -52,5 +54,8 @@ void server_metrics_event(struct server_metrics *m, enum server_event e);
 uint64_t server_metrics_requests(const struct server_metrics *m, enum http_method method);
 /* Those of them that were answered with 500, 503 or 507. */
 uint64_t server_metrics_failures(const struct server_metrics *m, enum http_method method);
+
+/* Appends the counters and the limits of the data path to /metrics. */
+void server_metrics_write(struct data_path *s, struct text_buffer *out);
 
 #endif

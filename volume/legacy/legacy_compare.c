@@ -10,7 +10,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
+#include "volume/base/stamps.h"
 #include "volume/legacy/legacy_replica.h"
 
 #define CLOCKS_APART_NS_MAX 1000000000u
@@ -25,7 +26,7 @@ struct member {
 };
 
 struct comparison {
-    struct volume_server *s;
+    const struct legacy_deps *deps;
     struct volume_info info;
     struct addr self;
     uint64_t quiet_ns; /* versions from here on may still be on their way to some member */
@@ -39,7 +40,7 @@ struct comparison {
 
 static const char *url_of(const struct comparison *k, const struct member *m)
 {
-    return m->peer != NULL ? m->peer->at.url : k->s->self_url;
+    return m->peer != NULL ? m->peer->at.url : k->deps->node->self_url;
 }
 
 static int failed_at(struct comparison *k, const struct member *m, int rc)
@@ -169,7 +170,7 @@ struct mending {
 static int put_version(void *arg, struct bytes record)
 {
     struct mending *d = arg;
-    int rc = budget_spend(d->k->s->budget, d->k->info.location_index, BUDGET_REPAIR, record.n);
+    int rc = budget_spend(d->k->deps->budget, d->k->info.location_index, BUDGET_REPAIR, record.n);
     if (rc == 0)
         rc = check_unchanged(d->k, d->source);
     if (rc != 0)
@@ -250,7 +251,7 @@ static int compare_needle(struct comparison *k)
         k->out->again = true;
         return 0;
     }
-    int rc = budget_spend(k->s->budget, k->info.location_index, BUDGET_REPAIR, CALL_COST_BYTES);
+    int rc = budget_spend(k->deps->budget, k->info.location_index, BUDGET_REPAIR, CALL_COST_BYTES);
     if (rc == 0)
         rc = settle_needle(k, trusted);
     if (trusted != NULL && (rc != 0 || k->out->young + k->out->left > open))
@@ -329,8 +330,8 @@ static int each_member(struct comparison *k, int (*fn)(struct comparison *k, str
 
 static void list_members(struct comparison *k, const struct set_view *set)
 {
-    const struct volume_options *o = &k->s->o;
-    k->self = k->s->self_addr;
+    const struct volume_options *o = &k->deps->node->o;
+    k->self = k->deps->node->self_addr;
     k->self.grpc_port = o->port_grpc;
     if (!addr_text_is_any(o->ip_bind_cluster))
         snprintf(k->self.host, sizeof k->self.host, "%s", o->ip_bind_cluster);
@@ -339,18 +340,18 @@ static void list_members(struct comparison *k, const struct set_view *set)
     for (uint32_t i = 0; i <= set->count; i++) {
         const struct peer *peer = i < set->count ? set->peers[i] : NULL;
         const struct addr *at = peer != NULL ? &peer->at.addr : &k->self;
-        *k->end++ = (struct member){.peer = peer, .copy = {.caller = k->s->caller, .at = at, .volume_id = k->info.id}};
+        *k->end++ = (struct member){.peer = peer, .copy = {.caller = k->deps->caller, .at = at, .volume_id = k->info.id}};
     }
 }
 
-int legacy_compare(struct volume_server *s, uint32_t volume_id, const struct set_view *set, struct legacy_memory *memory,
+int legacy_compare(const struct legacy_deps *deps, uint32_t volume_id, const struct set_view *set, struct legacy_memory *memory,
                    struct legacy_outcome *out)
 {
-    struct comparison k = {.s = s, .out = out, .before = memory};
+    struct comparison k = {.deps = deps, .out = out, .before = memory};
     *out = (struct legacy_outcome){0};
-    if (!store_volume_info(s->store, volume_id, &k.info))
+    if (!store_volume_info(deps->store, volume_id, &k.info))
         return DFS_ENOVOLUME;
-    k.quiet_ns = min_u64(clock_wall_ns(), vs_oldest_write_ns(s, volume_id)) - LEGACY_QUIET_MS * 1000000ull;
+    k.quiet_ns = min_u64(clock_wall_ns(), stamps_oldest(deps->stamps, volume_id)) - LEGACY_QUIET_MS * 1000000ull;
     list_members(&k, set);
     int rc = each_member(&k, add_length);
     if (rc != 0 || clock_mono_ms() < memory->rests_until_ms || k.after.lengths == memory->lengths)

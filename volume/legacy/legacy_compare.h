@@ -3,13 +3,12 @@
 #ifndef DFS_VOLUME_LEGACY_LEGACY_COMPARE_H
 #define DFS_VOLUME_LEGACY_LEGACY_COMPARE_H
 
+#include "volume/legacy/legacy_deps.h"
 #include "volume/sets/sets.h"
 
 /* A needle is left alone until its last version is so old. */
 #define LEGACY_QUIET_MS     5000u
 #define LEGACY_RECHECKS_MAX 4096u
-
-struct volume_server;
 
 /* What one comparison of a volume leaves for the next.  Zeroed at first. */
 struct legacy_memory {
@@ -33,7 +32,7 @@ struct legacy_outcome {
 };
 
 /* Blocks.  Fails unless every member answers; DFS_EUNSUPPORTED: one does not give its index. */
-int legacy_compare(struct volume_server *s, uint32_t volume_id, const struct set_view *set, struct legacy_memory *memory,
+int legacy_compare(const struct legacy_deps *deps, uint32_t volume_id, const struct set_view *set, struct legacy_memory *memory,
                    struct legacy_outcome *out);
 void legacy_memory_release(struct legacy_memory *memory);
 

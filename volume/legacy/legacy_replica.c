@@ -6,7 +6,7 @@
 
 #include "needle/err.h"
 #include "needle/fid.h"
-#include "volume/grpc/calls.h"
+#include "volume/base/volume_service.h"
 
 #define SILENCE_MS 15000u
 

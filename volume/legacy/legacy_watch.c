@@ -8,7 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
 #include "volume/legacy/legacy_compare.h"
 
 #define TICK_MS 1000u
@@ -28,7 +28,7 @@ struct watched {
 };
 
 struct legacy_watch {
-    struct volume_server *s;
+    struct legacy_deps deps;
     struct watched *volumes; /* by id */
     uint32_t count;
     struct log_gate failures;
@@ -38,12 +38,12 @@ struct legacy_watch {
     bool stop;
 };
 
-static bool is_ours(struct volume_server *s, uint32_t volume_id, struct set_view *set)
+static bool is_ours(const struct legacy_deps *deps, uint32_t volume_id, struct set_view *set)
 {
     bool foreign = false;
-    sets_view(s->sets, volume_id, set);
+    sets_view(deps->sets, volume_id, set);
     for (uint32_t i = 0; set->role == SET_LEGACY && i < set->count; i++) {
-        if (!set->peers[i]->foreign && strcmp(set->peers[i]->at.url, s->self_url) < 0)
+        if (!set->peers[i]->foreign && strcmp(set->peers[i]->at.url, deps->node->self_url) < 0)
             return false;
         foreign |= set->peers[i]->foreign;
     }
@@ -79,10 +79,10 @@ static void refresh(struct legacy_watch *w)
 {
     uint32_t *ids, all, count = 0;
     struct set_view set;
-    if (sets_list(w->s->sets, &ids, &all) != 0)
+    if (sets_list(w->deps.sets, &ids, &all) != 0)
         return;
     for (uint32_t i = 0; i < all; i++)
-        if (is_ours(w->s, ids[i], &set))
+        if (is_ours(&w->deps, ids[i], &set))
             ids[count++] = ids[i];
     watch_only(w, ids, count);
     free(ids);
@@ -95,9 +95,9 @@ static void report(struct legacy_watch *w, struct watched *v, const struct legac
     if (o->left > 0 && o->left != v->left)
         log_warning("volume %u: %u needles differ between its copies, and are left so; %s", v->id, o->left, o->why);
     if (o->left > 0)
-        sets_report(w->s->sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_DIFFERS, o->why);
+        sets_report(w->deps.sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_DIFFERS, o->why);
     else if (v->left > 0)
-        sets_report(w->s->sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_SOUND, NULL);
+        sets_report(w->deps.sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_SOUND, NULL);
     v->left = o->left;
 }
 
@@ -112,7 +112,7 @@ static uint64_t compare(struct legacy_watch *w, struct watched *v, const struct 
 {
     struct legacy_outcome o;
     uint64_t began_ms = clock_mono_ms(), unsaid;
-    int rc = legacy_compare(w->s, v->id, set, &v->memory, &o);
+    int rc = legacy_compare(&w->deps, v->id, set, &v->memory, &o);
     uint64_t took_ms = clock_mono_ms() - began_ms;
     if (rc != 0 && rc != DFS_EUNSUPPORTED && rc != DFS_ECANCELLED && log_every(&w->failures, LOG_EVERY_MS, &unsaid))
         log_info("volume %u is not compared with its other copies: %s", v->id, o.why[0] != '\0' ? o.why : dfs_err_text(rc));
@@ -135,8 +135,8 @@ static void visit(struct legacy_watch *w, struct watched *v)
 {
     struct volume_info info;
     struct set_view set;
-    if (!is_ours(w->s, v->id, &set) || !store_volume_info(w->s->store, v->id, &info) || (info.no_write & VOLUME_LOADING) != 0 ||
-        set.count + 1 < replica_placement_copies(info.placement))
+    if (!is_ours(&w->deps, v->id, &set) || !store_volume_info(w->deps.store, v->id, &info) ||
+        (info.no_write & VOLUME_LOADING) != 0 || set.count + 1 < replica_placement_copies(info.placement))
         return;
     if (set.generation != v->generation) {
         v->generation = set.generation;
@@ -165,18 +165,18 @@ static void *watch_main(void *arg)
     pthread_setname_np(pthread_self(), "dfs-foreign");
     while (wait_for_tick(w)) {
         refresh(w);
-        for (uint32_t i = 0; i < w->count && !atomic_load(&w->s->stopping); i++)
+        for (uint32_t i = 0; i < w->count && !atomic_load(&w->deps.node->stopping); i++)
             visit(w, &w->volumes[i]);
     }
     return NULL;
 }
 
-int legacy_watch_new(struct volume_server *s, struct legacy_watch **out)
+int legacy_watch_new(const struct legacy_deps *deps, struct legacy_watch **out)
 {
     struct legacy_watch *w = malloc(sizeof *w);
     if (w == NULL)
         return DFS_ENOMEM;
-    *w = (struct legacy_watch){.s = s, .lock = PTHREAD_MUTEX_INITIALIZER, .wake = PTHREAD_COND_INITIALIZER};
+    *w = (struct legacy_watch){.deps = *deps, .lock = PTHREAD_MUTEX_INITIALIZER, .wake = PTHREAD_COND_INITIALIZER};
     int rc = thread_start(&w->thread, watch_main, w);
     if (rc == 0)
         *out = w;

@@ -3,11 +3,12 @@
 #ifndef DFS_VOLUME_LEGACY_LEGACY_WATCH_H
 #define DFS_VOLUME_LEGACY_LEGACY_WATCH_H
 
+#include "volume/legacy/legacy_deps.h"
+
 struct legacy_watch;
-struct volume_server;
 
 /* When the server runs.  DFS_ENOMEM, DFS_ENOTHREAD. */
-int legacy_watch_new(struct volume_server *s, struct legacy_watch **out);
+int legacy_watch_new(const struct legacy_deps *deps, struct legacy_watch **out);
 /* After the server's caller and budget were stopped.  Blocks.  NULL is allowed. */
 void legacy_watch_free(struct legacy_watch *w);
 

@@ -15,8 +15,8 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
+#include "volume/base/node.h"
 #include "volume/engine/store_health.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/disk_threads.h"
 #include "volume/sets/sets.h"
 
@@ -40,7 +40,7 @@ struct note {
 };
 
 struct auto_vacuum {
-    struct volume_server *server;
+    struct auto_vacuum_deps deps;
     struct disk_threads *disk_threads;
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last one began; each disk's thread has its own */
 
@@ -77,7 +77,7 @@ static double garbage_of(const struct auto_vacuum *w, uint32_t volume_id)
 {
     double garbage;
 
-    return store_vacuum_check(w->server->store, volume_id, &garbage) == 0 ? garbage : 0;
+    return store_vacuum_check(w->deps.store, volume_id, &garbage) == 0 ? garbage : 0;
 }
 
 /* A failure is over when the volume needs no vacuum any more. */
@@ -119,7 +119,7 @@ int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t toke
                         void *arg, struct vacuum_outcome *out)
 {
     struct volume_info v;
-    struct pace pace = {.budget = w->server->budget, .volume = &v, .progress = progress, .arg = arg};
+    struct pace pace = {.budget = w->deps.budget, .volume = &v, .progress = progress, .arg = arg};
     struct note *n;
     int rc = DFS_ENOVOLUME;
 
@@ -133,8 +133,8 @@ int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t toke
     pthread_mutex_unlock(&w->lock);
     if (n == NULL)
         return DFS_ENOMEM;
-    if (store_volume_info(w->server->store, volume_id, &v))
-        rc = store_vacuum_compact(w->server->store, volume_id, token, keep_pace, &pace, out);
+    if (store_volume_info(w->deps.store, volume_id, &v))
+        rc = store_vacuum_compact(w->deps.store, volume_id, token, keep_pace, &pace, out);
     pthread_mutex_lock(&w->lock);
     n->callers--;
     if (rc == 0) {
@@ -158,7 +158,7 @@ static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
 {
     struct set_view set;
 
-    sets_view(w->server->sets, volume_id, &set);
+    sets_view(w->deps.sets, volume_id, &set);
     if (set.role != SET_LEGACY)
         return set.role == SET_FULL && set.full == set.count;
     for (size_t i = 0; i < w->left_alone_count; i++)
@@ -169,9 +169,9 @@ static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
 
 static bool may_go_on_locked(const struct run *r)
 {
-    const struct volume_server *s = r->auto_vacuum->server;
+    const struct volume_node *node = r->auto_vacuum->deps.node;
 
-    return !atomic_load(&s->stopping) && !atomic_load(&s->maintenance) && r->note->callers == 0 &&
+    return !atomic_load(&node->stopping) && !atomic_load(&node->maintenance) && r->note->callers == 0 &&
            set_allows_locked(r->auto_vacuum, r->volume.id);
 }
 
@@ -228,9 +228,9 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
 
 static void vacuum(struct auto_vacuum *w, uint32_t volume_id)
 {
-    struct store *store = w->server->store;
+    struct store *store = w->deps.store;
     struct run r = {.auto_vacuum = w};
-    struct pace pace = {.budget = w->server->budget, .volume = &r.volume, .progress = go_on, .arg = &r};
+    struct pace pace = {.budget = w->deps.budget, .volume = &r.volume, .progress = go_on, .arg = &r};
     struct vacuum_outcome out;
     double garbage = garbage_of(w, volume_id);
     uint64_t token = rand_u64() | 1; /* 0 would be no token */
@@ -272,7 +272,7 @@ static bool round_is_due(struct auto_vacuum *w, uint32_t disk)
     pthread_mutex_lock(&w->lock);
     interval_ms = (uint64_t)w->interval_s * 1000;
     pthread_mutex_unlock(&w->lock);
-    if (interval_ms == 0 || store_loading(w->server->store))
+    if (interval_ms == 0 || store_loading(w->deps.store))
         return false;
     if (w->round_ms[disk] == 0)
         w->round_ms[disk] = now_ms;
@@ -285,7 +285,7 @@ static bool round_is_due(struct auto_vacuum *w, uint32_t disk)
 static uint32_t step(void *arg, uint32_t disk)
 {
     struct auto_vacuum *w = arg;
-    struct store *store = w->server->store;
+    struct store *store = w->deps.store;
     struct volume_info *all;
     uint32_t count;
 
@@ -399,17 +399,17 @@ void auto_vacuum_metrics(struct auto_vacuum *w, struct text_buffer *out)
 
 /* ---- life ---- */
 
-int auto_vacuum_new(struct volume_server *s, struct auto_vacuum **out)
+int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **out)
 {
     struct auto_vacuum *w = calloc(1, sizeof *w);
     int rc;
 
     if (w == NULL)
         return DFS_ENOMEM;
-    w->server = s;
+    w->deps = *deps;
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->run_ended, NULL);
-    rc = disk_threads_start(s->store, "vs-vacuum", step, w, &w->disk_threads);
+    rc = disk_threads_start(deps->store, "vs-vacuum", step, w, &w->disk_threads);
     if (rc == 0)
         *out = w;
     else

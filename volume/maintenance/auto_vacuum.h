@@ -12,10 +12,17 @@
 #include "volume/engine/store.h"
 
 struct auto_vacuum;
-struct volume_server;
+
+/* All of it is borrowed until auto_vacuum_free(). */
+struct auto_vacuum_deps {
+    const struct volume_node *node;
+    struct store *store;
+    struct sets *sets;
+    struct budget *budget;
+};
 
 /* Starts its threads, which do nothing before auto_vacuum_follow().  DFS_ENOMEM, DFS_ENOTHREAD. */
-int auto_vacuum_new(struct volume_server *s, struct auto_vacuum **out);
+int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **out);
 /* Once the server is stopping: ends the threads.  NULL is fine for both. */
 void auto_vacuum_stop(struct auto_vacuum *w);
 void auto_vacuum_free(struct auto_vacuum *w);

@@ -14,7 +14,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/text/jsonw.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
 #include "volume/maintenance/dir_watch.h"
 #include "volume/maintenance/disk_threads.h"
 #include "volume/maintenance/scrub_state.h"
@@ -44,8 +44,7 @@ struct folder {
 };
 
 struct scrub {
-    struct volume_server *server;
-    struct store *store;
+    struct scrub_deps deps;
     struct disk_threads *disk_threads;
     _Atomic double days;
     _Atomic uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
@@ -80,7 +79,7 @@ static bool state_path(const struct scrub *s, uint32_t folder, char path[PATH_MA
 {
     struct location_info info;
 
-    store_location_info(s->store, folder, &info);
+    store_location_info(s->deps.store, folder, &info);
     return !info.offline && snprintf(path, PATH_MAX, "%s/" SCRUB_STATE_NAME, info.dir) < PATH_MAX;
 }
 
@@ -125,7 +124,7 @@ static bool order_pass(struct scrub *s, uint32_t volume_id, uint64_t within_ms)
     struct scrub_entry *e;
     struct volume_info v;
 
-    if (!store_volume_info(s->store, volume_id, &v))
+    if (!store_volume_info(s->deps.store, volume_id, &v))
         return false;
     pthread_mutex_lock(&s->lock);
     e = entry_locked(s, &v);
@@ -145,20 +144,20 @@ static void on_touched(void *arg, uint32_t volume_id, bool written)
 {
     struct scrub *s = arg;
 
-    if (written || store_files_changed(s->store, volume_id))
+    if (written || store_files_changed(s->deps.store, volume_id))
         (void)order_pass(s, volume_id, TOUCHED_DELAY_MS);
 }
 
 static void take_suspects(struct scrub *s, uint32_t folder)
 {
     struct folder *f = &s->folders[folder];
-    uint64_t suspicions = store_bad_read_count(s->store, folder);
+    uint64_t suspicions = store_bad_read_count(s->deps.store, folder);
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; suspicions != f->suspicions && i < f->ledger.count; i++) {
         struct scrub_entry *e = &f->ledger.entries[i];
 
-        if (store_take_suspects(s->store, e->volume_id, &e->part))
+        if (store_take_suspects(s->deps.store, e->volume_id, &e->part))
             due_within(&e->part_due_ms, 0);
     }
     f->suspicions = suspicions;
@@ -185,8 +184,8 @@ static void judge_file(const struct scrub *s, struct scrub_entry *e, const struc
 /* own: what has changed since the last look was the server's doing. */
 static void review_volume(struct scrub *s, const struct volume_info *v, bool own)
 {
-    uint64_t changed_ns = store_volume_changed_ns(s->store, v->id);
-    bool foreign = !own && store_files_changed(s->store, v->id);
+    uint64_t changed_ns = store_volume_changed_ns(s->deps.store, v->id);
+    bool foreign = !own && store_files_changed(s->deps.store, v->id);
     struct scrub_report first = {0};
     struct scrub_entry *e;
 
@@ -208,7 +207,7 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
     }
     pthread_mutex_unlock(&s->lock);
     if (first.scrubbed_s != 0)
-        sets_report_scrub(s->server->sets, v->id, &first);
+        sets_report_scrub(s->deps.sets, v->id, &first);
 }
 
 static void forget_gone(struct scrub *s, uint32_t folder)
@@ -219,7 +218,7 @@ static void forget_gone(struct scrub *s, uint32_t folder)
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++)
-        if (l->entries[i].running || (store_volume_info(s->store, l->entries[i].volume_id, &v) && v.location_index == folder))
+        if (l->entries[i].running || (store_volume_info(s->deps.store, l->entries[i].volume_id, &v) && v.location_index == folder))
             l->entries[kept++] = l->entries[i];
     l->count = kept;
     pthread_mutex_unlock(&s->lock);
@@ -230,7 +229,7 @@ static void review(struct scrub *s, uint32_t folder, bool own)
     struct volume_info *all;
     uint32_t count;
 
-    if (store_snapshot(s->store, &all, &count) != 0)
+    if (store_snapshot(s->deps.store, &all, &count) != 0)
         return;
     for (uint32_t i = 0; i < count; i++)
         if (all[i].location_index == folder)
@@ -244,7 +243,7 @@ static void tend(struct scrub *s, uint32_t folder)
     uint64_t now_ms = clock_mono_ms();
     struct location_info info;
 
-    store_location_info(s->store, folder, &info);
+    store_location_info(s->deps.store, folder, &info);
     if (f->reviewed_ms == 0 || info.volumes != f->volumes || now_ms - f->reviewed_ms >= REVIEW_MS) {
         f->reviewed_ms = now_ms;
         f->volumes = info.volumes;
@@ -342,16 +341,16 @@ static void end_turn(struct scrub *s, const struct turn *t, int rc)
         e->setbacks = 0;
     report = e->report;
     pthread_mutex_unlock(&s->lock);
-    sets_report_scrub(s->server->sets, j->volume.id, &report);
+    sets_report_scrub(s->deps.sets, j->volume.id, &report);
 }
 
 static int take_turn(struct scrub *s, struct scrub_order *order, bool all)
 {
-    struct turn t = {.job = {.server = s->server, .order = order, .pass.part = all ? NULL : &t.part}};
+    struct turn t = {.job = {.deps = &s->deps, .order = order, .pass.part = all ? NULL : &t.part}};
     int rc;
 
     order->corrupt = order->mended = 0;
-    if (!store_volume_info(s->store, order->volume_id, &t.job.volume))
+    if (!store_volume_info(s->deps.store, order->volume_id, &t.job.volume))
         return DFS_ENOVOLUME;
     if (order->index_only)
         return scrub_volume(&t.job);
@@ -383,7 +382,7 @@ static bool is_in_use(const struct scrub *s, const struct scrub_entry *e)
 {
     struct set_view set;
 
-    sets_view(s->server->sets, e->volume_id, &set);
+    sets_view(s->deps.sets, e->volume_id, &set);
     return set.role != SET_BACKFILLING && set.role != SET_OUTSIDE;
 }
 
@@ -406,7 +405,7 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
     for (uint32_t folder = disk; folder < s->dir_count; folder++) {
         const struct scrub_state *l = &s->folders[folder].ledger;
 
-        for (uint32_t i = 0; i < l->count && store_disk_of(s->store, folder) == disk; i++)
+        for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, folder) == disk; i++)
             if (!l->entries[i].running && is_in_use(s, &l->entries[i]))
                 consider(&p, &l->entries[i]);
     }
@@ -423,11 +422,11 @@ static uint32_t step(void *arg, uint32_t disk)
     bool all;
     int rc;
 
-    if (store_loading(s->store) || atomic_load(&s->server->stopping))
+    if (store_loading(s->deps.store) || atomic_load(&s->deps.node->stopping))
         return LOOK_MS;
     dir_watch_take(s->watch_fd, on_touched, s);
     for (uint32_t folder = disk; folder < s->dir_count; folder++)
-        if (store_disk_of(s->store, folder) == disk)
+        if (store_disk_of(s->deps.store, folder) == disk)
             tend(s, folder);
     pthread_mutex_lock(&s->lock);
     order.volume_id = pick_locked(s, disk, &all);
@@ -531,21 +530,20 @@ void scrub_set_days(struct scrub *s, double days)
     s->days = days;
     s->period_ms = days > 0 ? (uint64_t)(days * 86400e3) + 1 : 0;
     if (days > 0 && s->watch_fd == -1)
-        s->watch_fd = dir_watch_open(s->store);
+        s->watch_fd = dir_watch_open(s->deps.store);
 }
 
-int scrub_new(struct volume_server *server, struct scrub **out)
+int scrub_new(const struct scrub_deps *deps, struct scrub **out)
 {
-    uint32_t count = store_location_count(server->store);
+    uint32_t count = store_location_count(deps->store);
     struct scrub *s = calloc(1, sizeof *s + count * sizeof *s->folders);
 
     if (s == NULL)
         return DFS_ENOMEM;
-    s->server = server;
-    s->store = server->store;
+    s->deps = *deps;
     s->dir_count = count;
     s->watch_fd = -1;
-    scrub_set_days(s, server->o.scrub_days);
+    scrub_set_days(s, deps->node->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
     for (uint32_t i = 0; i < count; i++)
         load(s, i);
@@ -555,7 +553,7 @@ int scrub_new(struct volume_server *server, struct scrub **out)
 
 int scrub_start(struct scrub *s)
 {
-    return disk_threads_start(s->store, "vs-scrub", step, s, &s->disk_threads);
+    return disk_threads_start(s->deps.store, "vs-scrub", step, s, &s->disk_threads);
 }
 
 void scrub_stop(struct scrub *s)

@@ -6,15 +6,27 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct http_req;
+#include "needle/bytes.h"
+
 struct jsonw;
 struct text_buffer;
 struct scrub;
 struct volume_info;
-struct volume_server;
+
+/* All of it is borrowed until scrub_free(). */
+struct scrub_deps {
+    const struct volume_node *node;
+    struct store *store;
+    struct sets *sets;
+    struct budget *budget;
+    struct grpc_caller *caller;
+    /* Fetches a record from the peers of a managed replica, with the contract of repair_fetch_record(). */
+    int (*fetch)(void *arg, uint32_t volume_id, uint64_t key, int (*use)(void *use_arg, struct bytes record), void *use_arg);
+    void *fetch_arg;
+};
 
 /* Reads what the folders say of earlier passes.  Blocks.  DFS_ENOMEM. */
-int scrub_new(struct volume_server *server, struct scrub **out);
+int scrub_new(const struct scrub_deps *deps, struct scrub **out);
 /* Once the store is loading.  DFS_ENOMEM, DFS_ENOTHREAD. */
 int scrub_start(struct scrub *s);
 /* Another -scrubDays.  Thread of scrub_new(). */
@@ -26,8 +38,6 @@ void scrub_free(struct scrub *s);
 
 /* Puts the volume in line.  False: it is not here.  Any thread; does not block. */
 bool scrub_soon(struct scrub *s, uint32_t volume_id);
-/* The same over HTTP, for one volume or all. */
-void scrub_request(struct http_req *r);
 /* Adds "Scrub" to an object, and samples to /metrics.  Any thread. */
 void scrub_status(struct scrub *s, struct jsonw *w);
 void scrub_metrics(struct scrub *s, struct text_buffer *out);

@@ -6,9 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/base/budget.h"
-#include "volume/http/handlers.h"
 #include "volume/legacy/legacy_replica.h"
-#include "volume/repair/fetch.h"
 
 /* Faults of a pass, of each outcome, that get a line of their own. */
 #define LOGGED_MAX 20u
@@ -29,7 +27,7 @@ static int pace(void *arg, uint64_t bytes)
     j->read_bytes += bytes;
     if (j->order->cancelled != NULL && j->order->cancelled(j->order->arg))
         return DFS_ECANCELLED;
-    return budget_spend(j->server->budget, j->volume.location_index, BUDGET_SCRUB, bytes);
+    return budget_spend(j->deps->budget, j->volume.location_index, BUDGET_SCRUB, bytes);
 }
 
 static int fetch_legacy(struct visit *v, uint32_t peer, uint64_t key, scrub_use_fn *use, void *use_arg)
@@ -39,7 +37,7 @@ static int fetch_legacy(struct visit *v, uint32_t peer, uint64_t key, scrub_use_
     int rc;
 
     if (s->copy.caller == NULL) {
-        s->copy = (struct legacy_replica){v->job->server->caller, &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
+        s->copy = (struct legacy_replica){v->job->deps->caller, &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
         s->rc = legacy_replica_load(&s->copy);
     }
     if (s->rc != 0)
@@ -57,7 +55,7 @@ static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
     if (v->set.full == 0)
         return DFS_EUNAVAILABLE;
     if (v->set.role != SET_LEGACY)
-        return repair_fetch_record(v->job->server->repairer, v->job->volume.id, key, use, use_arg);
+        return v->job->deps->fetch(v->job->deps->fetch_arg, v->job->volume.id, key, use, use_arg);
     for (uint32_t i = 0; i < v->set.full && outcome != 0; i++) {
         int rc = fetch_legacy(v, i, key, use, use_arg);
 
@@ -97,7 +95,7 @@ static int recompute_sum(struct visit *v)
         j->pass.needs_all = true;
         return 0;
     }
-    rc = store_replica_compute_digest(j->server->store, j->volume.id, pace, v, &differed);
+    rc = store_replica_compute_digest(j->deps->store, j->volume.id, pace, v, &differed);
     if (rc == 0 && differed)
         log_error("scrub of volume %" PRIu32 ": its digest was not that of its files, and is computed anew.  The cookie or "
                   "time of a record had changed, and no other copy has it otherwise", j->volume.id);
@@ -110,14 +108,14 @@ int scrub_volume(struct scrub_job *j)
     struct scrub_pass *pass = &j->pass;
     int rc;
 
-    sets_view(j->server->sets, j->volume.id, &v.set);
+    sets_view(j->deps->sets, j->volume.id, &v.set);
     pass->volume_id = j->volume.id;
     pass->same_times = v.set.role != SET_LEGACY;
     pass->pace = pace;
     pass->fetch = v.set.full > 0 || replica_placement_copies(j->volume.placement) > 1 ? fetch : NULL;
     pass->found = found;
     pass->arg = &v;
-    rc = store_scrub(j->server->store, pass);
+    rc = store_scrub(j->deps->store, pass);
     pass->arg = NULL;
     for (uint32_t i = 0; i < v.set.full; i++)
         legacy_replica_release(&v.loose[i].copy);
@@ -131,7 +129,7 @@ int scrub_volume(struct scrub_job *j)
         log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->mended,
                     j->order->corrupt);
     if (pass->irreparable && v.set.role == SET_FULL && v.set.full > 0)
-        sets_report(j->server->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
+        sets_report(j->deps->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
                     "scrub found damage that cannot be mended in its place");
     return rc;
 }

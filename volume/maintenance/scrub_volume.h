@@ -8,7 +8,7 @@
 #include "volume/sets/sets.h"
 
 struct scrub_job {
-    struct volume_server *server;
+    const struct scrub_deps *deps;
     struct volume_info volume;
     struct scrub_order *order;
     bool quiet;             /* faults that are left have been logged before */

@@ -38,10 +38,10 @@ int answer_share_note(struct answer_share *s, int rc)
     return 0;
 }
 
-static bool take(struct volume_server *s, uint64_t bytes)
+static bool take(struct data_path *s, uint64_t bytes)
 {
     uint64_t before = atomic_fetch_add(&s->answer_bytes, bytes);
-    if (before == 0 || before + bytes <= s->o.pool_bytes)
+    if (before == 0 || before + bytes <= s->node->o.pool_bytes)
         return true;
     atomic_fetch_sub(&s->answer_bytes, bytes);
     return false;
@@ -54,14 +54,14 @@ static bool make_room(struct vs_loop *l)
     if (s == NULL || loop_now_ms(l->loop) - s->since_ms < ANSWER_SLOW_MS)
         return false;
     unlink_share(s);
-    server_metrics_event(&l->server->metrics, EVENT_SLOW_ANSWER_CUT);
+    server_metrics_event(&l->data->metrics, EVENT_SLOW_ANSWER_CUT);
     http_req_abort(s->r); /* gives the share back, now or when its connection's step ends */
     return true;
 }
 
 int answer_share_take(struct answer_share *s, struct vs_loop *l, struct http_req *r, uint64_t bytes)
 {
-    while (!take(l->server, bytes))
+    while (!take(l->data, bytes))
         if (!make_room(l))
             return DFS_EBUSY;
     *s = (struct answer_share){.l = l, .r = r, .bytes = bytes};
@@ -74,7 +74,7 @@ void answer_share_give(struct answer_share *s)
     if (s->l == NULL)
         return;
     unlink_share(s);
-    atomic_fetch_sub(&s->l->server->answer_bytes, s->bytes);
+    atomic_fetch_sub(&s->l->data->answer_bytes, s->bytes);
     s->l = NULL;
 }
 

@@ -268,12 +268,12 @@ static void resume_feed(struct read_op *op, int rc)
 static int submit(struct gunzip *g)
 {
     struct read_op *op = g->op;
-    if (op->l->server->inflaters == NULL) /* the server is being freed */
+    if (op->l->data->inflaters == NULL) /* the server is being freed */
         return DFS_ECANCELLED;
     op->pending = true;
     read_op_hold(op);
     g->work = (struct work){.loop = op->l->loop, .run = run_inflate, .done = done_inflate};
-    work_submit(op->l->server->inflaters, &g->work);
+    work_submit(op->l->data->inflaters, &g->work);
     return 0;
 }
 
@@ -372,7 +372,7 @@ static bool answer_little(struct read_op *op)
     uint32_t claim = t[0] | (uint32_t)t[1] << 8 | (uint32_t)t[2] << 16 | (uint32_t)t[3] << 24;
     if (claim > READ_TEXT_BYTES || (l->text == NULL && (l->text = malloc(READ_TEXT_BYTES + 1)) == NULL))
         return false;
-    if (gzip_inflate_new(l->server->o.file_limit_bytes, &z) != 0)
+    if (gzip_inflate_new(l->data->node->o.file_limit_bytes, &z) != 0)
         return false;
     int rc = gzip_inflate_step(z, &data, true, l->text, READ_TEXT_BYTES + 1, &n);
     gzip_inflate_free(z);
@@ -400,7 +400,7 @@ void gunzip_answer(struct read_op *op)
     }
     op->gz = g;
     g->op = op;
-    g->limit = op->l->server->o.file_limit_bytes;
+    g->limit = op->l->data->node->o.file_limit_bytes;
     g->counting = true;
     uint64_t held = op->nr.in_memory ? op->nr.data.n : GUNZIP_IN_BYTES;
     int rc = answer_share_take(&g->share, op->l, r, GUNZIP_STATE_BYTES + GUNZIP_OUT_BYTES + held);

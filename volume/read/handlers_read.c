@@ -1,6 +1,6 @@
 /* GET and HEAD of a needle.  The common case, a small needle in the page cache, is answered within one call and without
  * allocation. */
-#include "volume/read/read_op.h"
+#include "volume/read/handlers_read.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -13,6 +13,7 @@
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
 #include "volume/read/image_response.h"
+#include "volume/read/read_op.h"
 #include "volume/sets/sets_read.h"
 
 static void on_read(struct needle_read *nr, int rc);
@@ -49,7 +50,7 @@ void read_op_release(struct read_op *op)
     if (op->params != NULL)
         http_params_release(op->params);
     if (op->counted_bytes != 0)
-        in_flight_give(&l->server->downloads, op->counted_bytes);
+        in_flight_give(&l->data->downloads, op->counted_bytes);
     free(op->copy);
     if (l->spare_read_count >= READ_SPARES_MAX) {
         free(op);
@@ -103,7 +104,7 @@ void vs_read_loop_release(struct vs_loop *l)
 /* ---- the request ---- */
 static void start(struct read_op *op)
 {
-    op->nr.store = op->l->server->store;
+    op->nr.store = op->l->data->store;
     op->nr.loop = op->l->loop;
     op->nr.done = on_read;
     op->nr.read_attic = op->nr.read_deleted;
@@ -146,7 +147,7 @@ static void go_by_verdict(struct read_op *op, int verdict)
     op->stale = verdict == READ_SERVE_STALE;
     if (verdict == READ_FORWARD)
         proxy_response(op, volume_id, PROXY_IN_DOUBT);
-    else if (verdict == READ_REJECT || (op->stale && sets_hides(op->l->server->sets, volume_id)))
+    else if (verdict == READ_REJECT || (op->stale && sets_hides(op->l->data->sets, volume_id)))
         reply_in_doubt(op);
     else
         start(op);
@@ -164,7 +165,7 @@ static void ask_for_right(struct read_op *op)
         finish(op, DFS_ENOMEM);
         return;
     }
-    *x = (struct read_eligibility){.sets = op->l->server->sets, .relayed = op->relayed, .done = on_verdict, .arg = op};
+    *x = (struct read_eligibility){.sets = op->l->data->sets, .relayed = op->relayed, .done = on_verdict, .arg = op};
     op->pending = true;
     read_op_hold(op);
     read_eligibility_ask(x, op->l->loop, op->nr.fid.volume_id);
@@ -207,7 +208,7 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
 
 void vs_read_request(struct http_req *r, struct bytes path)
 {
-    struct volume_server *s = vs_of(r);
+    struct data_path *s = vs_of(r);
     struct read_op *op = op_of_request(r, path);
     if (op == NULL)
         return;
@@ -266,13 +267,13 @@ static void reply_missing(struct read_op *op, const char *reason)
 
 static void not_here(struct read_op *op)
 {
-    struct volume_server *s = op->l->server;
+    struct data_path *s = op->l->data;
     struct fid fid = op->nr.fid;
-    if (s->o.read_mode == VOLUME_READ_LOCAL || op->relayed) {
+    if (s->node->o.read_mode == VOLUME_READ_LOCAL || op->relayed) {
         reply_missing(op, "volume");
         return;
     }
-    if (s->o.read_mode == VOLUME_READ_REDIRECT)
+    if (s->node->o.read_mode == VOLUME_READ_REDIRECT)
         redirect_response(op, &fid);
     else
         proxy_response(op, fid.volume_id, PROXY_NOT_HERE);
@@ -282,7 +283,7 @@ static void broken(struct read_op *op, int rc)
 {
     struct http_req *r = op->r;
     uint32_t volume_id = op->nr.fid.volume_id;
-    server_metrics_event(&op->l->server->metrics, rc == DFS_ECORRUPT ? EVENT_CRC : EVENT_GET_INTERNAL);
+    server_metrics_event(&op->l->data->metrics, rc == DFS_ECORRUPT ? EVENT_CRC : EVENT_GET_INTERNAL);
     if (proxy_to_replica(op, PROXY_BROKEN))
         return;
     read_op_release(op);
@@ -317,7 +318,7 @@ static void finish(struct read_op *op, int rc)
         return;
     case DFS_ENOTFOUND:
     case DFS_ECOOKIE:
-        if (op->stale || !read_still_eligible(op->l->server->sets, op->nr.fid.volume_id))
+        if (op->stale || !read_still_eligible(op->l->data->sets, op->nr.fid.volume_id))
             reply_in_doubt(op);
         else
             reply_missing(op, "needle");

@@ -76,7 +76,7 @@ static void end_grant(struct image_read *g)
 {
     answer_share_give(&g->excess);
     if (g->granted)
-        in_flight_give(&g->op->l->server->image_memory, g->grant_bytes);
+        in_flight_give(&g->op->l->data->image_memory, g->grant_bytes);
     g->granted = false;
 }
 
@@ -84,7 +84,7 @@ static void end_turn(struct image_read *g)
 {
     end_grant(g);
     if (g->counted)
-        in_flight_give(&g->op->l->server->pictures, 1);
+        in_flight_give(&g->op->l->data->pictures, 1);
     g->counted = false;
 }
 
@@ -201,20 +201,20 @@ static void await(struct image_read *g)
 static void submit(struct image_read *g, void (*run)(struct work *w), void (*done)(struct work *w))
 {
     struct read_op *op = g->op;
-    if (op->l->server->images == NULL) { /* the server is being freed */
+    if (op->l->data->images == NULL) { /* the server is being freed */
         reject_unread(op, DFS_ECANCELLED);
         return;
     }
     await(g);
     /* Privileged, as is all that this pool gets: otherwise it would keep a thread free. */
     g->work = (struct work){.loop = op->l->loop, .privileged = true, .run = run, .done = done};
-    work_submit(op->l->server->images, &g->work);
+    work_submit(op->l->data->images, &g->work);
 }
 
 /* An eighth of the memory for responses is left to others. */
 static uint64_t grant_max(const struct image_read *g)
 {
-    uint64_t pool_bytes = g->op->l->server->o.pool_bytes, kept = pool_bytes / 8 + g->share.bytes;
+    uint64_t pool_bytes = g->op->l->data->node->o.pool_bytes, kept = pool_bytes / 8 + g->share.bytes;
     return min_u64(IMAGE_WORKERS_BYTES + pool_bytes - min_u64(pool_bytes, kept), GRANT_MAX);
 }
 
@@ -235,7 +235,7 @@ static void scaled(struct read_op *op, int rc)
 static void run_scale(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
-    bool stopping = atomic_load(&g->op->l->server->stopping);
+    bool stopping = atomic_load(&g->op->l->data->node->stopping);
     g->verdict = stopping ? IMAGE_FAILED : image_scale(g->fd, g->as, &g->wish, (uint32_t)g->grant_bytes, &g->data, &g->data_n);
 }
 
@@ -268,7 +268,7 @@ static void on_memory(struct in_flight_waiter *p, int rc)
 static void ask_for_memory(struct read_op *op)
 {
     struct image_read *g = op->image;
-    struct in_flight *f = &op->l->server->image_memory;
+    struct in_flight *f = &op->l->data->image_memory;
     g->memory_place = (struct in_flight_waiter){.turn = on_memory};
     g->granted = in_flight_try(f, g->grant_bytes);
     if (g->granted)
@@ -373,7 +373,7 @@ static int ask(struct image_read *g)
     g->relay.on_head = on_head;
     g->relay.on_failed = on_failed;
     g->relay.on_ready = on_ready;
-    int rc = relay_start(&g->relay, op->l->relays, &op->l->server->self_addr, bytes_of(target, (size_t)n), BYTES_NONE);
+    int rc = relay_start(&g->relay, op->l->relays, &op->l->data->node->self_addr, bytes_of(target, (size_t)n), BYTES_NONE);
     return rc != 0 ? rc : relay_take(&g->relay, &piece);
 }
 
@@ -428,7 +428,7 @@ static int keep(struct image_read *g)
 
 void image_response(struct read_op *op, struct bytes name, uint64_t length, bool gzip_encoding)
 {
-    struct in_flight *f = &op->l->server->pictures;
+    struct in_flight *f = &op->l->data->pictures;
     struct image_read *g = calloc(1, sizeof *g);
     if (g == NULL) {
         reject_unread(op, DFS_EBUSY);

@@ -2,7 +2,7 @@
  *
  * The whole picture is fetched over our own address like any file, so it does not matter whether it is large, compressed, in chunks
  * or damaged here and sound elsewhere.  What it takes in memory is a share of what answers may (answer_share.h).  Loop thread; the
- * waiting is done by a pool (volume_server.images), whose threads bound how many pictures are worked on at once.
+ * waiting is done by a pool (data_path.images), whose threads bound how many pictures are worked on at once.
  *
  * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted.  One that
  * needs more than all of that runs alone, and takes the rest from the memory for responses. */

@@ -160,11 +160,11 @@ static int start_fetch(struct manifest_read *g, const struct addr *addr)
 
 static int fetch_from(struct manifest_read *g, const struct volume_locations *at)
 {
-    struct volume_server *s = g->op->l->server;
+    struct data_path *s = g->op->l->data;
     if (at->count == 0)
         return DFS_EUNAVAILABLE;
     const struct volume_location *v = &at->v[g->replica++ % at->count];
-    return start_fetch(g, strcmp(v->url, s->self_url) == 0 ? &s->self_addr : &v->addr);
+    return start_fetch(g, strcmp(v->url, s->node->self_url) == 0 ? &s->node->self_addr : &v->addr);
 }
 
 static void on_locations(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
@@ -184,7 +184,7 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
 /* Starts a fetch at g->pos.  0: it runs.  DFS_EAGAIN: when the look-up is answered. */
 static int open_chunk(struct manifest_read *g)
 {
-    struct volume_server *s = g->op->l->server;
+    struct data_path *s = g->op->l->data;
     uint32_t vid = g->m.chunks[g->chunk].fid.volume_id;
     const struct volume_locations *at;
     if (!g->watches) {
@@ -195,7 +195,7 @@ static int open_chunk(struct manifest_read *g)
     g->tries++;
     g->wrong = g->gone = false; /* of the server before: another may have it whole */
     if (g->tries == 1 && store_volume_facts(s->store, vid, NULL))
-        return start_fetch(g, &s->self_addr);
+        return start_fetch(g, &s->node->self_addr);
     if (sets_may_move(s->sets))
         volume_lookup_keep_fresh(g->op->l->lookup, vid);
     g->wait.done = on_locations;

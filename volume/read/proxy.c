@@ -69,12 +69,12 @@ static void reply_nowhere(struct proxy *p)
         vs_reply_error(r, 414, "volume %" PRIu32 " is not here, and this URL is too long to be forwarded", p->fid.volume_id);
         return;
     }
-    if (p->in_doubt > 0 || ((p->unknown || p->may_exist) && !store_has_shards(p->l->server->store, p->fid.volume_id))) {
+    if (p->in_doubt > 0 || ((p->unknown || p->may_exist) && !store_has_shards(p->l->data->store, p->fid.volume_id))) {
         vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " is not here, and %s: try again", p->fid.volume_id,
                          p->unknown ? "no master says where it is" : "no server that has it answers");
         return;
     }
-    server_metrics_event(&p->l->server->metrics, EVENT_GET_NOT_FOUND);
+    server_metrics_event(&p->l->data->metrics, EVENT_GET_NOT_FOUND);
     vs_reply_begin(r, 404);
     http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("volume"));
     http_reply_bytes(r, BYTES_NONE);
@@ -198,7 +198,7 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
         if (passes(head->headers[i].name)) /* the parser has checked name and value */
             http_reply_own_header(r, head->headers[i].name, head->headers[i].value);
     if (p->why == PROXY_BROKEN)
-        server_metrics_event(&p->l->server->metrics, EVENT_REPAIR_READ);
+        server_metrics_event(&p->l->data->metrics, EVENT_REPAIR_READ);
     bool bodiless = head->status == 204 || head->status == 304;
     p->src.next = proxy_next;
     p->src.free = proxy_source_free;
@@ -286,11 +286,11 @@ static void try_next(struct proxy *p)
 static void send_away(struct proxy *p, int status, const struct volume_locations *at)
 {
     struct http_req *r = p->r;
-    struct volume_server *s = p->l->server;
+    struct data_path *s = p->l->data;
     uint32_t first = rand_below(at->count);
     for (uint32_t i = 0; i < at->count; i++) {
         const struct volume_location *v = &at->v[(first + i) % at->count];
-        if (strcmp(v->url, s->self_url) == 0)
+        if (strcmp(v->url, s->node->self_url) == 0)
             continue;
         const char *host = addr_for_redirect(v->public_url, v->url);
         vs_reply_begin(r, status);
@@ -307,7 +307,7 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
 
 static void fetch_away(struct proxy *p, const struct volume_locations *at)
 {
-    struct volume_server *s = p->l->server;
+    struct data_path *s = p->l->data;
     free(p->left);
     p->left_count = 0;
     p->left = calloc(at->count, sizeof *p->left);
@@ -316,7 +316,7 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
         return;
     }
     for (uint32_t i = 0; i < at->count; i++) {
-        if (strcmp(at->v[i].url, s->self_url) == 0 || (p->why == PROXY_IN_DOUBT && sets_is_silent(s->sets, at->v[i].url)))
+        if (strcmp(at->v[i].url, s->node->self_url) == 0 || (p->why == PROXY_IN_DOUBT && sets_is_silent(s->sets, at->v[i].url)))
             continue;
         uint32_t j = rand_below(p->left_count + 1); /* a shuffle on the way in */
         p->left[p->left_count++] = p->left[j];
@@ -335,7 +335,7 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
 {
     struct proxy *p = w->arg;
     p->unknown = rc != 0;
-    p->may_exist = sets_may_move(p->l->server->sets) && (rc != 0 || !at->no_such_volume);
+    p->may_exist = sets_may_move(p->l->data->sets) && (rc != 0 || !at->no_such_volume);
     if (rc != 0)
         p->next_source = FROM_NOWHERE;
     if (p->r->dead)
@@ -354,7 +354,7 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
 static void try_full_members(struct proxy *p)
 {
     struct set_view v;
-    sets_view(p->l->server->sets, p->fid.volume_id, &v);
+    sets_view(p->l->data->sets, p->fid.volume_id, &v);
     struct volume_locations *at = v.role != SET_LEGACY ? calloc(1, sizeof *at + v.full * sizeof at->v[0]) : NULL;
     p->next_source = v.role == SET_FULL ? FROM_NOWHERE : FROM_CACHE;
     if (at == NULL) {
@@ -371,7 +371,7 @@ static void try_full_members(struct proxy *p)
 static void look_up(struct proxy *p)
 {
     const struct volume_locations *at = NULL;
-    bool moves = sets_may_move(p->l->server->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
+    bool moves = sets_may_move(p->l->data->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
     if (anew)
         volume_lookup_forget(p->l->lookup, p->fid.volume_id);
     else if (moves)
@@ -430,13 +430,13 @@ void proxy_response(struct read_op *op, uint32_t volume_id, enum proxy_reason wh
 {
     struct fid fid = op->nr.fid;
     fid.volume_id = volume_id;
-    ask(op, &fid, why, why == PROXY_BUSY && op->l->server->o.read_mode == VOLUME_READ_REDIRECT);
+    ask(op, &fid, why, why == PROXY_BUSY && op->l->data->node->o.read_mode == VOLUME_READ_REDIRECT);
 }
 
 bool proxy_to_replica(struct read_op *op, enum proxy_reason why)
 {
     struct volume_facts v;
-    if (op->relayed || op->stale || !store_volume_facts(op->l->server->store, op->nr.fid.volume_id, &v) || v.copies < 2)
+    if (op->relayed || op->stale || !store_volume_facts(op->l->data->store, op->nr.fid.volume_id, &v) || v.copies < 2)
         return false;
     proxy_response(op, op->nr.fid.volume_id, why);
     return true;

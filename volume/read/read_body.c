@@ -81,7 +81,7 @@ static int read_fetch_needle(struct read_op *op, uint64_t off, uint64_t want, st
     int rc = needle_read_piece(&op->nr, off, want, out);
     op->pending = rc == DFS_EAGAIN;
     if (rc == DFS_ECORRUPT)
-        server_metrics_event(&op->l->server->metrics, EVENT_CRC);
+        server_metrics_event(&op->l->data->metrics, EVENT_CRC);
     return rc;
 }
 

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/read/handlers_read.h"
 
 struct read_turn {
     struct vs_request q; /* first: the request's user */
@@ -68,11 +69,11 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes)
     /* The chunks of a manifest count where they are read, perhaps here: they must not wait for their own sum. */
     if (op->head || op->mf != NULL || (t != NULL && t->in))
         return true;
-    if (in_flight_try(&op->l->server->downloads, bytes)) {
+    if (in_flight_try(&op->l->data->downloads, bytes)) {
         op->counted_bytes = bytes;
         return true;
     }
-    server_metrics_event(&op->l->server->metrics, EVENT_DOWNLOAD_LIMIT);
+    server_metrics_event(&op->l->data->metrics, EVENT_DOWNLOAD_LIMIT);
     t = http_req_alloc(r, sizeof *t);
     if (t == NULL) {
         read_op_release(op);
@@ -81,7 +82,7 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes)
     }
     *t = (struct read_turn){.q = {NULL, NULL, on_close}, .place.turn = on_turn, .r = r, .bytes = bytes};
     r->user = t;
-    if (op->l->server->o.read_mode != VOLUME_READ_LOCAL && proxy_to_replica(op, PROXY_BUSY))
+    if (op->l->data->node->o.read_mode != VOLUME_READ_LOCAL && proxy_to_replica(op, PROXY_BUSY))
         return false;
     read_op_release(op);
     read_limit_wait(r);

@@ -2,7 +2,6 @@
 #include "volume/repair/compare_step.h"
 
 #include "needle/err.h"
-#include "volume/http/handlers.h"
 
 DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t cut_ns)
 {
@@ -28,7 +27,7 @@ static bool both_are_members(struct repairer *m, const char *member, const DfsPb
 {
     struct set_view view;
 
-    sets_view(m->server->sets, q->volume_id, &view);
+    sets_view(m->deps.sets, q->volume_id, &view);
     out->generation = view.generation;
     out->leased = view.leased;
     out->checked = view.checked;
@@ -55,18 +54,19 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStandin
     return true;
 }
 
-static int take_step(struct volume_server *s, struct repair_volume *t, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
+static int take_step(const struct repair_deps *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
+                     DfsPb__CopyStanding *out)
 {
     if (!stamp_is_credible(max_u64(q->cut_ns, q->inherited_ns)))
         return DFS_ESTALE;
-    vs_stamp_seen(s, q->cut_ns);
+    stamps_seen(s->stamps, q->cut_ns);
     switch (q->step) {
     case STEP(LOOK):
         /* It waits for the writer, too: a write of an older generation goes to no filling member, so newest_ns has to cover it. */
         return store_replica_inherit(s->store, t->id, q->inherited_ns);
     case STEP(CLOSE):
-        return vs_oldest_write_ns(s, t->id) <= q->cut_ns ? DFS_EBUSY
-                                                         : store_replica_close(s->store, t->id, q->cut_ns, &out->digest);
+        return stamps_oldest(s->stamps, t->id) <= q->cut_ns ? DFS_EBUSY
+                                                            : store_replica_close(s->store, t->id, q->cut_ns, &out->digest);
     case STEP(AGREE):
         return store_replica_agree(s->store, t->id, q->generation, q->cut_ns);
     case STEP(SUM):
@@ -77,7 +77,7 @@ static int take_step(struct volume_server *s, struct repair_volume *t, const Dfs
     }
 }
 
-static DfsPb__CompareOutcome outcome_of(struct volume_server *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
+static DfsPb__CompareOutcome outcome_of(const struct repair_deps *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
                                         DfsPb__CopyStanding *out)
 {
     struct replica_facts facts;
@@ -109,7 +109,7 @@ void compare_step_run(struct repairer *m, const char *member, const DfsPb__Compa
         return;
 
     struct repair_volume *t = repair_volume_get(m, q->volume_id);
-    out->outcome = t != NULL ? outcome_of(m->server, t, q, out) : OUTCOME(NOT_OPEN);
+    out->outcome = t != NULL ? outcome_of(&m->deps, t, q, out) : OUTCOME(NOT_OPEN);
     /* The step may have taken long, and the lease has to hold at its end. */
     if (!both_are_members(m, member, q, out))
         out->outcome = OUTCOME(NO_MEMBER);

@@ -4,7 +4,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/http/handlers.h"
 
 /* A cut is closed so long after its time: a third member's write may be on its way, and would have to be sent again. */
 #define RIPE_NS               (100 * REPAIR_NS_PER_MS)
@@ -77,7 +76,7 @@ static int close_both(struct pair *p, uint64_t cut_ns)
     int rc = 0;
 
     for (unsigned i = 0; i < WRITING_TRIES && rc == 0; i++) {
-        if (vs_oldest_write_ns(p->repairer->server, p->id) > cut_ns) {
+        if (stamps_oldest(p->repairer->deps.stamps, p->id) > cut_ns) {
             rc = digest_compare_step(p, STEP(CLOSE), cut_ns);
             if (rc != 0 || !either(p, OUTCOME(WRITING)))
                 return rc;
@@ -99,7 +98,7 @@ static uint64_t await_next_step(uint64_t now_ns)
 
 int digest_compare_at_watermark(struct pair *p, bool *equal)
 {
-    struct volume_server *s = p->repairer->server;
+    struct stamps *stamps = p->repairer->deps.stamps;
     uint64_t cut_ns = max_u64(max_u64(p->cut_ns, 1), max_u64(compare_latest_ns(&p->mine), compare_latest_ns(&p->theirs)));
     int rc = digest_compare_done(p);
 
@@ -108,9 +107,9 @@ int digest_compare_at_watermark(struct pair *p, bool *equal)
         return rc;
     if (!stamp_is_credible(cut_ns))
         return pair_fail(p, DFS_ECORRUPT, "this copy has a time that is more than a year ahead of the clock");
-    vs_stamp_seen(s, cut_ns);
+    stamps_seen(stamps, cut_ns);
     for (unsigned i = 0; rc == 0 && (i == 0 || either(p, OUTCOME(OTHER_CUT))) && i < OTHER_WATERMARK_TRIES; i++) {
-        uint64_t now_ns = max_u64(vs_stamp(s), cut_ns);
+        uint64_t now_ns = max_u64(stamps_next(stamps), cut_ns);
 
         if (i > 0 || now_ns - cut_ns < RIPE_NS)
             cut_ns = await_next_step(now_ns);

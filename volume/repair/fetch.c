@@ -5,7 +5,6 @@
 
 #include "needle/err.h"
 #include "volume/base/budget.h"
-#include "volume/http/handlers.h"
 
 #define STEP_BYTES_MIN (128u << 10)
 
@@ -80,7 +79,7 @@ static int read_response(struct fetch *f, const DfsPb__CopyAnswer *answer, uint3
 /* Clients wait behind a step, on both servers, so it is small.  It grows where flushes or round trips would cost the rate. */
 static void adapt_step(struct pair *p)
 {
-    if (budget_goes_unused(p->repairer->server->budget, p->folder))
+    if (budget_goes_unused(p->repairer->deps.budget, p->folder))
         p->step_more_bytes = min_u64(p->step_more_bytes + (STEP_BYTES_MIN + p->step_more_bytes) / 4, WIRE_RECORD_BYTES_MAX);
     else
         p->step_more_bytes -= p->step_more_bytes / 16;

@@ -6,9 +6,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
-#include "volume/http/handlers.h"
+#include "volume/base/node.h"
 
 #define QUICK_QUEUE_BYTES (4u << 20)
 /* While an answer is waited for: between two looks at the set. */
@@ -22,8 +23,8 @@ int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p)
     struct replica_facts facts;
     struct volume_info info;
 
-    *p = (struct pair){.repairer = m, .store = m->server->store, .id = volume_id};
-    sets_view(m->server->sets, volume_id, &p->view);
+    *p = (struct pair){.repairer = m, .store = m->deps.store, .id = volume_id};
+    sets_view(m->deps.sets, volume_id, &p->view);
     if (store_replica_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
         return pair_fail(p, DFS_EAGAIN, "the volume is not open");
     p->opening = facts.opening;
@@ -69,7 +70,7 @@ int pair_holds(struct pair *p)
 
     if (atomic_load(&p->repairer->stopping))
         return pair_fail(p, DFS_EAGAIN, "the server stops");
-    sets_view(p->repairer->server->sets, p->id, &now);
+    sets_view(p->repairer->deps.sets, p->id, &now);
     if (now.generation != p->view.generation || now.role != p->view.role)
         return pair_fail(p, DFS_EAGAIN, "the set has changed");
     if (store_replica_facts(p->store, p->id, &facts) != 0 || facts.opening != p->opening)
@@ -104,7 +105,7 @@ static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_c
     call->ask.silence_ms = GLANCE_MS;
     call->ask.message_max = WIRE_RESPONSE_BYTES_MAX;
     metric_add(&p->repairer->sent_bytes, protobuf_c_message_get_packed_size(ask.request));
-    int rc = grpc_stream_open(p->repairer->server->caller, &call->ask, &call->stream);
+    int rc = grpc_stream_open(p->repairer->deps.caller, &call->ask, &call->stream);
     return rc == 0 ? 0 : call_failed(p, call, rc);
 }
 
@@ -132,7 +133,7 @@ int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *reques
     struct grpc_sync_call ask = {
         .path = path, .request = &request->base, .response_type = &dfs_pb__copy_answer__descriptor, .deadline_ms = deadline_ms};
 
-    request->member = p->repairer->server->self_url;
+    request->member = pb_text(p->repairer->deps.node->self_url);
     request->volume_id = p->id;
     request->generation = p->view.generation;
     return send_request(p, ask, call);
@@ -172,7 +173,7 @@ static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *answer, uin
     for (uint32_t i = 0; i < count; i++) {
         out[i] = *answer->copies[i];
         if (stamp_is_credible(compare_latest_ns(&out[i])))
-            vs_stamp_seen(p->repairer->server, compare_latest_ns(&out[i]));
+            stamps_seen(p->repairer->deps.stamps, compare_latest_ns(&out[i]));
         else
             out[i].outcome = OUTCOME(OTHER_CUT);
     }
@@ -193,7 +194,7 @@ static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uin
     CHECK(count <= WIRE_QUESTIONS_MAX);
     for (uint32_t i = 0; i < count; i++)
         list[i] = &questions[i];
-    request.member = p->repairer->server->self_url;
+    request.member = pb_text(p->repairer->deps.node->self_url);
     request.questions = list;
     request.n_questions = count;
     int rc = send_request(p, ask, &call);

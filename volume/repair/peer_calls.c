@@ -6,13 +6,17 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
-#include "volume/http/handlers.h"
 #include "volume/repair/pull.h"
+
+static struct repairer *repairer_of(const struct rpc *c)
+{
+    return c->arg;
+}
 
 static int send_counted(struct rpc *c, const ProtobufCMessage *answer)
 {
-    metric_add(&c->s->repairer->received_bytes, protobuf_c_message_get_packed_size(c->request));
-    metric_add(&c->s->repairer->sent_bytes, protobuf_c_message_get_packed_size(answer));
+    metric_add(&repairer_of(c)->received_bytes, protobuf_c_message_get_packed_size(c->request));
+    metric_add(&repairer_of(c)->sent_bytes, protobuf_c_message_get_packed_size(answer));
     return rpc_send(c, answer);
 }
 
@@ -27,7 +31,7 @@ static int run_compare(struct rpc *c)
     for (size_t i = 0; i < request->n_questions; i++) {
         if (rpc_gone(c))
             return DFS_ECANCELLED;
-        compare_step_run(c->s->repairer, request->member, request->questions[i], &copies[i]);
+        compare_step_run(repairer_of(c), request->member, request->questions[i], &copies[i]);
         list[i] = &copies[i];
     }
     answer.copies = list;
@@ -139,12 +143,12 @@ static int admit(struct repairer *m, struct visit *v)
 static int serve(struct rpc *c, int (*work)(struct visit *v))
 {
     struct visit v = {.request = c->request, .answer = DFS_PB__COPY_ANSWER__INIT};
-    int rc = admit(c->s->repairer, &v);
+    int rc = admit(repairer_of(c), &v);
 
     if (rc == 0)
         rc = work(&v);
     if (rc == 0)
-        rc = pair_pace(&v.pair, repair_count_read(c->s->repairer, &v.page));
+        rc = pair_pace(&v.pair, repair_count_read(repairer_of(c), &v.page));
     if (rc == 0)
         rc = wire_rows_pack(v.page.rows, v.page.count, &v.answer.rows);
     if (rc == 0) {

@@ -4,6 +4,7 @@
 
 #include "volume/base/rpc.h"
 
+/* Their rpc.arg is the `struct repairer`. */
 extern const struct rpc_method peer_calls[];
 
 #endif

@@ -8,7 +8,6 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/fetch.h"
 
@@ -41,7 +40,7 @@ static int merge(struct pull *u, struct replica_version *versions, uint32_t coun
     }
     metric_add(&p->repairer->versions, p->stored - before);
     if (p->view.role == SET_BACKFILLING)
-        sets_report_progress(p->repairer->server->sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
+        sets_report_progress(p->repairer->deps.sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
     return 0;
 }
 
@@ -114,7 +113,7 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no sister has it sound; it is copied as it is", p->id,
               mine.key, pair_url(p));
     rc = merge_as_it_is(r->pull, r->row, record);
-    (void)scrub_soon(p->repairer->server->scrub, p->id); /* so that the status names it, also when the source has gone */
+    (void)scrub_soon(p->repairer->deps.scrub, p->id); /* so that the status names it, also when the source has gone */
     return rc;
 }
 

@@ -10,7 +10,6 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
-#include "volume/http/handlers.h"
 #include "volume/repair/round.h"
 #include "volume/repair/worker.h"
 
@@ -64,10 +63,10 @@ static void survey_volume(struct repairer *m, uint32_t volume_id, struct survey 
     struct set_view view;
     struct replica_facts facts;
 
-    sets_view(m->server->sets, volume_id, &view);
+    sets_view(m->deps.sets, volume_id, &view);
     if (view.role != SET_FULL && view.role != SET_BACKFILLING)
         return;
-    int rc = store_replica_facts(m->server->store, volume_id, &facts);
+    int rc = store_replica_facts(m->deps.store, volume_id, &facts);
     if (rc == DFS_ELOADING || (rc == DFS_ENOVOLUME && view.role == SET_BACKFILLING))
         s->again_ms = min_u64(s->again_ms, s->now_ms + LOADING_PAUSE_MS);
 
@@ -82,7 +81,7 @@ static void survey_all(struct repairer *m, struct survey *s)
 {
     uint32_t *ids, count;
 
-    if (sets_list(m->server->sets, &ids, &count) != 0)
+    if (sets_list(m->deps.sets, &ids, &count) != 0)
         return;
     for (uint32_t i = 0; i < count; i++)
         survey_volume(m, ids[i], s);
@@ -131,7 +130,7 @@ static void start_threads(struct loop_msg *msg)
     int rc = 0;
 
     atomic_store(&m->starting, false);
-    if (!atomic_load(&m->stopping) && sets_list(m->server->sets, &ids, &count) == 0)
+    if (!atomic_load(&m->stopping) && sets_list(m->deps.sets, &ids, &count) == 0)
         free(ids);
     pthread_mutex_lock(&m->lock);
     while (count > 0 && rc == 0 && m->thread_count < ARRAY_LEN(m->threads) && !atomic_load(&m->stopping)) {
@@ -151,7 +150,7 @@ static void on_change(void *arg)
     m->changed = true;
     pthread_cond_signal(&m->news);
     if (m->thread_count < ARRAY_LEN(m->threads) && !atomic_load(&m->stopping) && !atomic_exchange(&m->starting, true))
-        loop_post(m->server->control, &m->start);
+        loop_post(m->deps.control, &m->start);
     pthread_mutex_unlock(&m->lock);
 }
 
@@ -168,18 +167,18 @@ void repairer_metrics(const struct repairer *m, struct text_buffer *out)
                        metric_value(&m->backfills));
 }
 
-int repairer_new(struct volume_server *s, struct repairer **out)
+int repairer_new(const struct repair_deps *deps, struct repairer **out)
 {
     struct repairer *m = calloc(1, sizeof *m);
 
     if (m == NULL)
         return DFS_ENOMEM;
-    m->server = s;
+    m->deps = *deps;
     m->start.run = start_threads;
     pthread_mutex_init(&m->lock, NULL);
     pthread_cond_init(&m->news, NULL);
     pthread_cond_init(&m->work, NULL);
-    sets_on_change(s->sets, on_change, m);
+    sets_on_change(deps->sets, on_change, m);
     on_change(m);
     *out = m;
     return 0;

@@ -5,10 +5,21 @@
 
 struct repairer;
 struct text_buffer;
-struct volume_server;
+
+/* All of it is borrowed until repairer_free(). */
+struct repair_deps {
+    const struct volume_node *node;
+    struct loop *control;
+    struct store *store;
+    struct sets *sets;
+    struct budget *budget;
+    struct stamps *stamps;
+    struct scrub *scrub;
+    struct grpc_caller *caller;
+};
 
 /* After the sets, before the loops run.  DFS_ENOMEM. */
-int repairer_new(struct volume_server *s, struct repairer **out);
+int repairer_new(const struct repair_deps *deps, struct repairer **out);
 /* Ends its work and its threads, while the control loop still runs.  Blocks.  NULL is allowed. */
 void repairer_stop(struct repairer *m);
 /* After the loops have ended and the sets are freed.  NULL is allowed. */

@@ -5,7 +5,6 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/http/handlers.h"
 
 /* Writes and undos from before a cut have to be sent again, so it lies further back than they take. */
 #define WATERMARK_LAG_NS   (2000 * REPAIR_NS_PER_MS)
@@ -64,7 +63,7 @@ static void hear(struct entrant *e, const DfsPb__CopyStanding *s)
 
 static void enter(struct round *r, struct repair_volume *t)
 {
-    struct volume_server *s = r->pair->repairer->server;
+    const struct repair_deps *s = &r->pair->repairer->deps;
     const struct set_view *all = &r->pair->view;
     struct set_view view;
     DfsPb__CopyStanding mine;
@@ -72,10 +71,10 @@ static void enter(struct round *r, struct repair_volume *t)
     sets_view(s->sets, t->id, &view);
     if (view.role != SET_FULL || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
         return;
-    uint64_t cut_ns = min_u64(vs_stamp(s) - WATERMARK_LAG_NS, vs_oldest_write_ns(s, t->id) - 1);
+    uint64_t cut_ns = min_u64(stamps_next(s->stamps) - WATERMARK_LAG_NS, stamps_oldest(s->stamps, t->id) - 1);
     r->questions[r->count] = compare_step_request(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % WATERMARK_STEP_NS);
     compare_step_run(r->pair->repairer, NULL, &r->questions[r->count], &mine);
-    vs_stamp_seen(s, mine.newest_ns);
+    stamps_seen(s->stamps, mine.newest_ns);
 
     struct entrant e = {.repair_volume = t, .digest = mine.digest, .unsure = !may_agree(&view)};
     hear(&e, &mine);

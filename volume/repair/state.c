@@ -5,7 +5,6 @@
 
 #include "needle/check.h"
 #include "volume/base/budget.h"
-#include "volume/http/handlers.h"
 #include "volume/repair/wire.h"
 
 #define ASK_FOR_SET_MS 2000u
@@ -69,8 +68,8 @@ void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t ge
     if (atomic_exchange(&t->asking, true))
         return;
     t->wait = (struct set_wait){
-        .loop = m->server->control, .volume_id = t->id, .generation = generation, .deadline_ms = ASK_FOR_SET_MS, .done = on_set};
-    sets_await(m->server->sets, &t->wait);
+        .loop = m->deps.control, .volume_id = t->id, .generation = generation, .deadline_ms = ASK_FOR_SET_MS, .done = on_set};
+    sets_await(m->deps.sets, &t->wait);
 }
 
 bool repair_queue_free_locked(const struct repairer *m, enum lane lane)
@@ -97,7 +96,7 @@ int repair_pace(struct repairer *m, uint32_t folder, uint64_t bytes)
 {
     if (atomic_fetch_add(&m->unbooked_bytes[folder], bytes) + bytes < BOOK_BYTES_MIN)
         return 0;
-    return budget_spend(m->server->budget, folder, BUDGET_REPAIR, atomic_exchange(&m->unbooked_bytes[folder], 0));
+    return budget_spend(m->deps.budget, folder, BUDGET_REPAIR, atomic_exchange(&m->unbooked_bytes[folder], 0));
 }
 
 /* The index is not booked: it is small beside the records, read in order, and mostly in memory. */
@@ -112,7 +111,7 @@ uint64_t repair_count_read(struct repairer *m, struct entry_page *page)
 
 uint32_t repair_step_bytes(struct repairer *m, uint32_t folder)
 {
-    return (uint32_t)min_u64(BOOK_BYTES_MIN + budget_rate(m->server->budget, folder) / STEPS_PER_S, WIRE_RECORD_BYTES_MAX);
+    return (uint32_t)min_u64(BOOK_BYTES_MIN + budget_rate(m->deps.budget, folder) / STEPS_PER_S, WIRE_RECORD_BYTES_MAX);
 }
 
 bool repair_time_likely(uint64_t time_ns)

@@ -11,6 +11,7 @@
 #include "volume/base/stamps.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_entries.h"
+#include "volume/repair/repairer.h"
 #include "volume/sets/sets.h"
 
 #define REPAIR_WORKERS      7u
@@ -60,7 +61,7 @@ struct suspect {
 };
 
 struct repairer {
-    struct volume_server *server;
+    struct repair_deps deps;
     atomic_bool starting, stopping;
     _Atomic uint64_t unbooked_bytes[STORE_LOCATIONS_MAX];
     struct metric_counter read_bytes, sent_bytes, received_bytes, versions, backfills;

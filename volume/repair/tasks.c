@@ -8,7 +8,6 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/injected_bugs.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/digest_compare.h"
 #include "volume/repair/merge_walk.h"
@@ -17,7 +16,7 @@
 
 static void report(struct pair *p, DfsPb__CopyState state, const char *why)
 {
-    sets_report(p->repairer->server->sets, p->id, p->view.generation, state, why);
+    sets_report(p->repairer->deps.sets, p->id, p->view.generation, state, why);
 }
 
 /* This copy is equal to the sister's, and may lack tombstones up to that time.  Without both times it would take what an old copy
@@ -73,7 +72,7 @@ static int pace_sum(void *arg, uint64_t bytes)
     struct pair *p = arg;
 
     metric_add(&p->repairer->read_bytes, bytes);
-    sets_view(p->repairer->server->sets, p->id, &p->view);
+    sets_view(p->repairer->deps.sets, p->id, &p->view);
     if (p->view.role == SET_FULL && !p->view.checked && !p->repair_volume->notes.check_needs_sum)
         return pair_fail(p, DFS_EAGAIN, "readers wait for its check");
     return pair_pace(p, bytes);
@@ -95,8 +94,8 @@ int task_sum(struct pair *p)
 
     p->long_queue = QUEUE_SUM;
     if (doubted)
-        rc = repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM) ? scrub_now(p->repairer->server->scrub, &order)
-                                                                           : DFS_EAGAIN;
+        rc =
+            repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM) ? scrub_now(p->repairer->deps.scrub, &order) : DFS_EAGAIN;
     if (rc == 0)
         rc = store_replica_compute_digest(p->store, p->id, pace_sum, p, &differed);
     if (doubted && !dfs_err_retryable(rc))
@@ -214,7 +213,7 @@ int task_check(struct pair *p)
         return 0;
     int rc = with_full_peers(p, check_with_peer);
     if (rc == 0)
-        sets_report_checked(p->repairer->server->sets, p->id, p->view.generation, p->opening);
+        sets_report_checked(p->repairer->deps.sets, p->id, p->view.generation, p->opening);
     return rc;
 }
 

@@ -6,9 +6,9 @@
 #include "needle/err.h"
 #include "net/pb/attic.pb-c.h"
 #include "net/sys/log.h"
+#include "volume/base/node.h"
+#include "volume/base/volume_service.h"
 #include "volume/engine/trash/trash.h"
-#include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 
 #define GLANCE_MS 200u
 #define SILENCE_MS 600000u /* a list may take a seek for each version */
@@ -46,7 +46,7 @@ static int ask(struct heir *h, const char *path, DfsPb__AtticRequest *q, int (*t
     struct grpc_stream *stream = NULL;
 
     q->volume_id = p->id;
-    int rc = grpc_stream_open(p->repairer->server->caller, &call, &stream);
+    int rc = grpc_stream_open(p->repairer->deps.caller, &call, &stream);
     while (rc == 0 && (rc = next_response(p, stream, &answer)) == 0 && answer != NULL)
         rc = take(h, bytes_in(((const DfsPb__AtticAnswer *)answer)->data));
     grpc_stream_close(stream);
@@ -88,7 +88,7 @@ static int fetch(void *arg, const struct trash_span *span, char *out)
     h->out_bytes = span->n;
     p->done_bytes += span->n; /* the leader gives up a fill that shows no progress */
     p->total_bytes += span->n;
-    sets_report_progress(p->repairer->server->sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
+    sets_report_progress(p->repairer->deps.sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
     int rc = pair_pace(p, span->n);
     if (rc == 0)
         rc = ask(h, ATTIC_SERVICE "Read", &q, take_records);
@@ -119,7 +119,7 @@ static int inherit(struct pair *p, bool *fetched)
 int trash_backfill(struct pair *p, bool *fetched)
 {
     *fetched = false;
-    int rc = p->repairer->server->o.undo_days > 0 ? inherit(p, fetched) : 0;
+    int rc = p->repairer->deps.node->o.undo_days > 0 ? inherit(p, fetched) : 0;
     if (rc == DFS_EAGAIN || pair_holds(p) != 0)
         return DFS_EAGAIN;
     if (rc == 0 || rc == DFS_EUNSUPPORTED)

@@ -5,7 +5,6 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
-#include "volume/http/handlers.h"
 #include "volume/repair/round.h"
 #include "volume/repair/tasks.h"
 
@@ -63,7 +62,7 @@ static void tell_trouble(struct pair *p, enum task task, bool stuck)
                                         [TASK_RECONCILE] = "mended",
                                         [TASK_ROUND] = "compared"};
     static struct log_gate gate;
-    struct sets *sets = p->repairer->server->sets;
+    struct sets *sets = p->repairer->deps.sets;
     uint64_t suppressed;
 
     if (log_every(&gate, LOG_EVERY_MS, &suppressed) || stuck)

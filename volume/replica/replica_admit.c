@@ -12,7 +12,7 @@ struct entry {
     void (*go_on)(struct http_req *r);
 };
 
-bool replica_is_alone(struct volume_server *s, uint32_t volume_id)
+bool replica_is_alone(struct data_path *s, uint32_t volume_id)
 {
     struct volume_facts v;
     struct set_view set;
@@ -73,18 +73,19 @@ static bool is_full_member(struct http_req *r, uint32_t volume_id)
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
 {
     if (!stamp_is_credible(t->stamp_ns)) {
-        vs_reply_refused(r, 400, "clock", "the time of this write is over a year ahead of the clock of %s", vs_of(r)->self_url);
+        vs_reply_refused(r, 400, "clock", "the time of this write is over a year ahead of the clock of %s",
+                         vs_of(r)->node->self_url);
         return DFS_EINVAL;
     }
-    if (t->recipient != 0 && t->recipient != replica_recipient(vs_of(r)->self_url)) {
-        vs_reply_refused(r, 503, "volume", "this write is not meant for %s: a DNS record is out of date", vs_of(r)->self_url);
+    if (t->recipient != 0 && t->recipient != replica_recipient(vs_of(r)->node->self_url)) {
+        vs_reply_refused(r, 503, "volume", "this write is not meant for %s: a DNS record is out of date", vs_of(r)->node->self_url);
         return DFS_EINVAL;
     }
     t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_full_member(r, volume_id);
     int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
     struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;
 
-    vs_stamp_seen(vs_of(r), t->stamp_ns);
+    stamps_seen(vs_of(r)->stamps, t->stamp_ns);
     if (e == NULL) {
         rc = rc == DFS_EAGAIN ? DFS_ENOMEM : rc;
         if (rc != 0)

@@ -10,7 +10,7 @@
 
 /* Whether a client's write concerns this server alone: one copy, and no move under way.  If one begins before the writer has it, it
  * fails with DFS_EVERSION. */
-bool replica_is_alone(struct volume_server *s, uint32_t volume_id);
+bool replica_is_alone(struct data_path *s, uint32_t volume_id);
 
 /* A replica write is let in when its time is credible, it is meant for this server, and this server is a member of the very
  * generation that it names.  0: it is.  DFS_EAGAIN: the server has yet to hear of that generation; go_on() is called if the write

@@ -10,6 +10,7 @@
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "volume/http/handlers.h"
 
 #define ESCAPED_MAX (3 * NEEDLE_NAME_MAX + 1)
 

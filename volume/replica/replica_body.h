@@ -13,8 +13,6 @@
 #include "needle/needle.h"
 #include "net/http/http_parse.h"
 
-#define REPLICA_HEADER "X-Dfs-Replica" /* "ask" in a form, "bytes" around bare bytes and in answers */
-
 struct stage;
 
 struct replica_body {

@@ -263,7 +263,7 @@ static int call_now(struct replica_call *s, bool fresh)
         .addr = &s->addr,
         .method = s->method,
         .target = bytes_of(target, (size_t)(target_end - target)),
-        .headers = bytes_str(cluster_key_line(&s->l->server->cluster_key, key)), /* of a delete; a body has its own */
+        .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, key)), /* of a delete; a body has its own */
         .deadline_ms = s->deadline_ms,
         .fresh_connection = fresh,
         .more = more,
@@ -299,7 +299,7 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
     if (body != NULL) {
         s->feed.stage = body->stage;
         s->feed.loop = l->loop;
-        s->feed.pool = l->server->pool;
+        s->feed.pool = l->data->pool;
         s->feed.ready = on_piece;
     }
     return call_now(s, false);
@@ -321,7 +321,7 @@ bool replica_call_may_be_seaweedfs(const struct replica_call *s)
     enum make make = known_make(s);
     if (s->peer != NULL || s->is_dfs || make == MAKE_DFS_FORMS || make == MAKE_DFS_BARE)
         return false;
-    sets_view(s->l->server->sets, s->owner->fid.volume_id, &set);
+    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
     for (uint32_t i = 0; i < set.count; i++)
         if (set.peers[i]->foreign && strcmp(set.peers[i]->at.url, s->url) == 0)
             return true;
@@ -388,7 +388,7 @@ static void rollback_done(struct replica_call *s)
 {
     struct undo *u = (struct undo *)s;
     if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or something newer is there, which wins */
-        if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->server->stopping)) {
+        if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->data->node->stopping)) {
             rollback_remove(u);
         } else {
             u->confirms--;
@@ -418,12 +418,12 @@ static int before_cookie(struct bytes target)
 
 static void rollback_again(struct undo *u)
 {
-    struct volume_server *s = u->queue->l->server;
-    if (u->call.peer != NULL && (u->tries >= ROLLBACK_TRIES_IN_SET || atomic_load(&s->stopping))) {
+    struct data_path *s = u->queue->l->data;
+    if (u->call.peer != NULL && (u->tries >= ROLLBACK_TRIES_IN_SET || atomic_load(&s->node->stopping))) {
         rollback_remove(u);
         return;
     }
-    if (u->tries >= ROLLBACK_TRIES_MAX || atomic_load(&s->stopping)) {
+    if (u->tries >= ROLLBACK_TRIES_MAX || atomic_load(&s->node->stopping)) {
         server_metrics_event(&s->metrics, EVENT_UNDO_LOST);
         log_error("replica at %s did not take back '%.*s': replicas differ until repaired", u->call.addr.host,
                   before_cookie(bytes_of(u->call.target, u->call.target_len)), u->call.target);
@@ -447,7 +447,7 @@ static int rollback_body(struct undo *u, const struct needle *meta, struct bytes
     copy = bytes_of(u->data, data.n);
     uint32_t crc = crc32c(0, u->data, data.n);
     char key[CLUSTER_KEY_LINE_MAX];
-    int rc = replica_body_init(&u->body, meta, cluster_key_line(&u->queue->l->server->cluster_key, key), &copy, 1, data.n, crc);
+    int rc = replica_body_init(&u->body, meta, cluster_key_line(u->queue->l->data->cluster_key, key), &copy, 1, data.n, crc);
     for (int bare = 0; bare < 2 && rc == 0; bare++)
         rc = replica_body_request(&u->body, bare != 0, &headers, &pieces, &count);
     u->body.meta = NULL; /* and the key's line: all is made of them */
@@ -486,6 +486,6 @@ void rollback_queue_add(struct rollback_queue *q, const struct replica_call *of,
     rollback_try(u);
     return;
 lost:
-    server_metrics_event(&q->l->server->metrics, EVENT_UNDO_LOST);
+    server_metrics_event(&q->l->data->metrics, EVENT_UNDO_LOST);
     log_error("no room to remember the undo of '%.*s'", before_cookie(target), target.p);
 }

@@ -21,9 +21,9 @@
 static void choose(struct replicated_write *w);
 static void judge(struct replicated_write *w);
 
-static struct volume_server *server_of(struct replicated_write *w)
+static struct data_path *data_of(struct replicated_write *w)
 {
-    return w->l->server;
+    return w->l->data;
 }
 
 static uint64_t bytes_of_body(const struct replicated_write *w)
@@ -55,8 +55,8 @@ static void finish(struct replicated_write *w, int rc)
     rollback_release(w);
     forget_replicas(w);
     replica_body_release(&w->body);
-    stamps_let_go(&server_of(w)->stamps, &w->hold);
-    fid_turn_give(server_of(w)->turns, &w->turn);
+    stamps_let_go(data_of(w)->stamps, &w->hold);
+    fid_turn_give(data_of(w)->turns, &w->turn);
     w->done(w, rc);
 }
 
@@ -64,7 +64,7 @@ static void fail(struct replicated_write *w, int rc)
 {
     w->rc = rc;
     if (rc == DFS_EUNAVAILABLE)
-        server_metrics_event(&server_of(w)->metrics, EVENT_WRITE_REPLICAS);
+        server_metrics_event(&data_of(w)->metrics, EVENT_WRITE_REPLICAS);
     if (w->rounds == 0 || w->relaying)
         finish(w, rc);
     else
@@ -81,7 +81,7 @@ static void fail_because(struct replicated_write *w, const char *why)
 static void on_set(struct set_wait *wait, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(wait, struct replicated_write, set_wait);
-    if (rc == 0 || (w->is_delete && age_ms(w) < REPLICA_OUT_WAIT_MS && !atomic_load(&server_of(w)->stopping)))
+    if (rc == 0 || (w->is_delete && age_ms(w) < REPLICA_OUT_WAIT_MS && !atomic_load(&data_of(w)->node->stopping)))
         choose(w);
     else if (w->error[0] != '\0')
         fail(w, DFS_EUNAVAILABLE);
@@ -107,14 +107,14 @@ static void await_set(struct replicated_write *w, uint32_t generation)
         .deadline_ms = patience_ms(w),
         .done = on_set,
     };
-    sets_await(server_of(w)->sets, &w->set_wait);
+    sets_await(data_of(w)->sets, &w->set_wait);
 }
 
 /* New data need every copy.  A delete needs the members that are there, so it waits until the missing one is none. */
 static void replica_is_away(struct replicated_write *w)
 {
     if (w->is_delete && w->generation != 0)
-        sets_report_needs_out(server_of(w)->sets, w->fid.volume_id, w->generation);
+        sets_report_needs_out(data_of(w)->sets, w->fid.volume_id, w->generation);
     if (w->is_delete && (w->generation != 0 || w->relaying))
         await_set(w, w->known_generation + 1);
     else
@@ -133,8 +133,8 @@ static void on_local(struct late_write *late, int rc)
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
     struct needle_write *local = &late->w;
     w->local_ns = clock_mono_ns() - w->started_ns;
-    metric_observe_ns(&server_of(w)->metrics.local_write_seconds, w->local_ns);
-    vs_stamp_seen(server_of(w), local->last_ns);
+    metric_observe_ns(&data_of(w)->metrics.local_write_seconds, w->local_ns);
+    stamps_seen(data_of(w)->stamps, local->last_ns);
     if (rc == DFS_ENOTFOUND && w->is_delete && w->local_was_done)
         rc = 0; /* the round before did it */
     if (rc == 0 && !w->local_was_done) {
@@ -154,7 +154,7 @@ static void start_local(struct replicated_write *w, const struct replica_params 
 {
     struct needle_write *n = &w->local.w;
     memset(&w->local, 0, sizeof w->local);
-    n->store = server_of(w)->store;
+    n->store = data_of(w)->store;
     n->loop = w->l->loop;
     n->fid = w->fid;
     n->is_delete = w->is_delete;
@@ -174,7 +174,7 @@ static void on_replica(struct replica_call *s)
         s->had_other = s->replaced;
         s->touched = !replica_call_did_nothing(s);
     }
-    vs_stamp_seen(server_of(w), s->last_ns);
+    stamps_seen(data_of(w)->stamps, s->last_ns);
     replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
@@ -184,11 +184,11 @@ static void on_replica(struct replica_call *s)
 static void take_stamp(struct replicated_write *w)
 {
     struct needle_undo *tried = &w->tried;
-    w->stamp_ns = w->asked.stamp_ns != 0 ? w->asked.stamp_ns : vs_stamp(server_of(w));
+    w->stamp_ns = w->asked.stamp_ns != 0 ? w->asked.stamp_ns : stamps_next(data_of(w)->stamps);
     if (tried->count == NEEDLE_UNDO_STAMPS_MAX)
         memmove(tried->stamps_ns, tried->stamps_ns + 1, --tried->count * sizeof tried->stamps_ns[0]);
     tried->stamps_ns[tried->count++] = w->stamp_ns;
-    stamps_hold(&server_of(w)->stamps, &w->hold, w->fid.volume_id, w->stamp_ns, bytes_of_body(w));
+    stamps_hold(data_of(w)->stamps, &w->hold, w->fid.volume_id, w->stamp_ns, bytes_of_body(w));
 }
 
 static int build_body(struct replicated_write *w)
@@ -207,7 +207,7 @@ static int build_body(struct replicated_write *w)
         for (uint32_t i = 0; i < count; i++)
             data[i] = stage_piece(w->stage, i);
     }
-    cluster_key_line(&server_of(w)->cluster_key, w->key_line);
+    cluster_key_line(data_of(w)->cluster_key, w->key_line);
     int rc = replica_body_init(&w->body, &w->meta, w->key_line, data, count, w->text_bytes,
                                w->stage != NULL ? stage_crc(w->stage) : 0);
     w->body.stage = w->stage;
@@ -219,7 +219,7 @@ static int build_body(struct replicated_write *w)
 static void round_start(struct replicated_write *w)
 {
     char target[REPLICA_TARGET_MAX];
-    enum durability own = (enum durability)server_of(w)->o.durability;
+    enum durability own = (enum durability)data_of(w)->node->o.durability;
     int rc = build_body(w);
     if (rc != 0) {
         fail(w, rc);
@@ -274,7 +274,7 @@ static enum replication_failure failure_kind(int rc)
 /* Failures are counted, and the first is described. */
 static enum verdict replica_verdict(struct replicated_write *w, const struct replica_call *t)
 {
-    struct server_metrics *m = &server_of(w)->metrics;
+    struct server_metrics *m = &data_of(w)->metrics;
     enum verdict v = verdict_of(t->rc);
     if (v == STORED)
         metric_add(&m->replication_ok[w->is_delete], 1);
@@ -303,7 +303,7 @@ static void finish_relayed(struct replicated_write *w, const struct replica_call
 
 static void judge(struct replicated_write *w)
 {
-    struct server_metrics *m = &server_of(w)->metrics;
+    struct server_metrics *m = &data_of(w)->metrics;
     enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc), all = here;
     uint64_t took_ns = clock_mono_ns() - w->started_ns;
     w->peers_ns += took_ns - w->local_ns;
@@ -350,7 +350,7 @@ static void judge(struct replicated_write *w)
 static int local_rejection(struct replicated_write *w)
 {
     struct volume_facts v;
-    if (!store_volume_facts(server_of(w)->store, w->fid.volume_id, &v))
+    if (!store_volume_facts(data_of(w)->store, w->fid.volume_id, &v))
         return DFS_ENOVOLUME;
     if ((v.no_write & VOLUME_DISK_FAILED) != 0)
         return DFS_EUNAVAILABLE;
@@ -418,7 +418,7 @@ static void add_replica(struct replicated_write *w, const struct volume_location
 static unsigned replicas_wanted(struct replicated_write *w)
 {
     struct volume_facts v;
-    return store_volume_facts(server_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
+    return store_volume_facts(data_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
 }
 
 static void fail_too_few(struct replicated_write *w, uint32_t found)
@@ -433,7 +433,7 @@ static uint32_t count_replicas(struct replicated_write *w, const struct volume_l
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < at->count; i++)
-        n += strcmp(at->v[i].url, server_of(w)->self_url) != 0;
+        n += strcmp(at->v[i].url, data_of(w)->node->self_url) != 0;
     return n;
 }
 
@@ -454,7 +454,7 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
     if (!new_replicas(w, at->count))
         return;
     for (uint32_t i = 0; i < at->count; i++)
-        if (strcmp(at->v[i].url, server_of(w)->self_url) != 0)
+        if (strcmp(at->v[i].url, data_of(w)->node->self_url) != 0)
             add_replica(w, &at->v[i], NULL);
     replicas_chosen(w);
 }
@@ -463,7 +463,7 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
 static bool names_a_stranger(struct replicated_write *w, const struct volume_locations *at, const struct set_view *set)
 {
     for (uint32_t i = 0; set->count > 0 && i < at->count; i++) {
-        bool known = strcmp(at->v[i].url, server_of(w)->self_url) == 0;
+        bool known = strcmp(at->v[i].url, data_of(w)->node->self_url) == 0;
         for (uint32_t k = 0; k < set->count && !known; k++)
             known = strcmp(at->v[i].url, set->peers[k]->at.url) == 0;
         if (!known)
@@ -546,7 +546,7 @@ static void choose(struct replicated_write *w)
         fail_because(w, "its copies did not take the same version in time");
         return;
     }
-    sets_view(server_of(w)->sets, w->fid.volume_id, &set);
+    sets_view(data_of(w)->sets, w->fid.volume_id, &set);
     bool same = w->rounds > 0 && !w->relaying && set.generation == w->known_generation;
     w->known_generation = set.generation;
     if (set.role == SET_UNKNOWN)
@@ -573,7 +573,7 @@ static void start_later(struct loop_msg *msg)
 {
     struct replicated_write *w = CONTAINER_OF(msg, struct replicated_write, msg);
     w->turn = (struct fid_turn){.loop = w->l->loop, .volume_id = w->fid.volume_id, .key = w->fid.key, .run = on_turn};
-    if (fid_turn_take(server_of(w)->turns, &w->turn))
+    if (fid_turn_take(data_of(w)->turns, &w->turn))
         on_turn(&w->turn);
 }
 

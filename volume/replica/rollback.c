@@ -72,7 +72,7 @@ static void on_before(struct needle_read *r, int rc)
 void rollback_prepare(struct replicated_write *w, void (*done)(struct replicated_write *w, int rc))
 {
     w->step_done = done;
-    w->before.store = w->l->server->store;
+    w->before.store = w->l->data->store;
     w->before.loop = w->l->loop;
     w->before.fid = w->fid;
     w->before.skip_cookie = w->asked.any_cookie;
@@ -98,7 +98,7 @@ static struct replica_params rollback_terms(const struct replicated_write *w)
 {
     return (struct replica_params){
         .durability = w->asked.durability,
-        .stamp_ns = vs_stamp(w->l->server),
+        .stamp_ns = stamps_next(w->l->data->stamps),
         .generation = w->generation,
         .explicit_ts = w->had_before,
         .undo = w->tried,
@@ -116,12 +116,12 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
         if (replica_call_did_nothing(t))
             continue;
         if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
-            server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+            server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
             log_error("%s keeps the new version of %u,%" PRIx64 ": it had one before, this server had none", t->url,
                       w->fid.volume_id, w->fid.key);
             continue;
         }
-        server_metrics_event(&w->l->server->metrics, EVENT_UNDO);
+        server_metrics_event(&w->l->data->metrics, EVENT_UNDO);
         rollback_queue_add(w->l->undos, t, bytes_of(target, n), restore ? &w->before.needle : NULL,
                            restore ? w->before.data : BYTES_NONE);
     }
@@ -132,7 +132,7 @@ static void on_local_rolled_back(struct late_write *late, int rc)
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
     /* After another version or another generation it is not due. */
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ESTALE && rc != DFS_EVERSION) {
-        server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+        server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
         log_error("cannot take back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
     }
     w->step_done(w, w->rc);
@@ -140,7 +140,7 @@ static void on_local_rolled_back(struct late_write *late, int rc)
 
 static void rollback_local(struct replicated_write *w, int rc)
 {
-    server_metrics_event(&w->l->server->metrics, EVENT_UNDO);
+    server_metrics_event(&w->l->data->metrics, EVENT_UNDO);
     if (rc == 0)
         rc = late_write_start(&w->local);
     if (rc != 0)
@@ -155,7 +155,7 @@ static void stage_before(void *arg)
     size_t taken = 0;
     int rc = 0;
     if (w->rollback_stage == NULL)
-        rc = stage_new(w->l->server->store, w->fid.volume_id, w->l->loop, true, UINT64_MAX, stage_before, w, &w->rollback_stage);
+        rc = stage_new(w->l->data->store, w->fid.volume_id, w->l->loop, true, UINT64_MAX, stage_before, w, &w->rollback_stage);
     if (rc == 0 && w->before_pos < data.n) {
         rc = stage_append(w->rollback_stage, bytes_of(data.p + w->before_pos, data.n - w->before_pos), &taken);
         w->before_pos = rc == 0 ? data.n : w->before_pos + taken;
@@ -187,7 +187,7 @@ static bool may_involve_seaweedfs(const struct replicated_write *w)
 /* Takes the write back: on the replicas by the queue of undos, on this server now. */
 static void rollback_all(struct replicated_write *w)
 {
-    struct volume_server *s = w->l->server;
+    struct data_path *s = w->l->data;
     struct replica_params terms = rollback_terms(w);
     struct needle_write *n = &w->local.w;
     rollback_replicas(w, terms);
@@ -239,7 +239,7 @@ static void on_read_back(struct needle_read *r, int rc)
 
 static void give_up_before(struct replicated_write *w, const char *why)
 {
-    server_metrics_event(&w->l->server->metrics, EVENT_UNDO_LOST);
+    server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
     log_warning("the version before of %u,%" PRIx64 " cannot be put back (%s): %s", w->fid.volume_id, w->fid.key, why,
                 w->generation != 0 ? "the copies will agree on the latest" : "replicas differ until repaired");
     w->step_done(w, w->rc);
@@ -257,7 +257,7 @@ static void read_back(struct replicated_write *w, int rc)
             return;
         if (rc == 0 && p->is_file) {
             w->work = (struct work){.loop = w->l->loop, .privileged = true, .run = run_read_back, .done = done_read_back};
-            work_submit(w->l->server->pool, &w->work);
+            work_submit(w->l->data->pool, &w->work);
             return;
         }
         if (rc == 0) {
@@ -290,7 +290,7 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
     }
     /* The write may yet reach a sister, and win there.  An older one must not be acknowledged after it has failed. */
     if (w->generation != 0 && w->local_rc != 0)
-        store_replica_close_async(w->l->server->store, w->fid.volume_id, w->stamp_ns);
+        store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
     /* SeaweedFS carries out an undo whatever it has by then.  In a set, the comparison would bring it one that was done here. */
     if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
         give_up_before(w, "on SeaweedFS that could remove another write");

@@ -7,11 +7,12 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
+#include "volume/base/node.h"
 #include "volume/engine/store_replica.h"
-#include "volume/http/handlers.h"
 
 #define REPORTS_MAX 512u /* in one beat */
 #define UNSENT_MAX (8u << 20)
@@ -70,7 +71,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct beat *b)
     while (a->silent_count > 0)
         b->silent[b->m.n_silent++] = a->silent[--a->silent_count];
     if (!a->greeted)
-        b->m.url = a->server->self_url;
+        b->m.url = pb_text(a->deps.node->self_url);
     b->m.copies = b->pointers;
     b->m.silent = b->silent;
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
@@ -113,7 +114,7 @@ static void give_up(struct leader_stream *a, const char *why)
     hang_up(a);
 }
 
-static uint64_t background_rate(const struct volume_server *s)
+static uint64_t background_rate(const struct sets_deps *s)
 {
     uint64_t rate = 0;
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
@@ -126,7 +127,7 @@ static void beat(struct leader_stream *a, bool even_empty)
     if (a->call == NULL || grpc_call_pending_bytes(a->call) > UNSENT_MAX)
         return;
     struct beat *b = malloc(sizeof *b);
-    uint64_t rate = background_rate(a->server);
+    uint64_t rate = background_rate(&a->deps);
     int rc = b != NULL ? 0 : DFS_ENOMEM;
     for (bool more = true; more && rc == 0;) {
         pthread_mutex_lock(&a->table->lock);
@@ -219,7 +220,7 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetNews *
 
 static bool passes_fence(struct leader_stream *a)
 {
-    if (a->has_fencing_token && fence_hear(a->server->fence, &a->mandate))
+    if (a->has_fencing_token && fence_hear(a->deps.fence, &a->mandate))
         return true;
     give_up(a, "its mandate does not hold");
     return false;
@@ -326,16 +327,16 @@ void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel)
     loop_timer_set(&a->timer, 0);
 }
 
-void leader_stream_init(struct leader_stream *a, struct volume_server *server, struct set_updates *set_updates)
+void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates)
 {
-    a->server = server;
+    a->deps = *deps;
     a->table = set_updates->table;
     a->set_updates = set_updates;
     set_updates->taken = on_taken;
     set_updates->arg = a;
-    loop_timer_init(&a->timer, server->control, on_timer, a);
-    loop_timer_init(&a->soon, server->control, on_soon, a);
-    loop_timer_init(&a->leave_timer, server->control, on_left, a);
+    loop_timer_init(&a->timer, deps->control, on_timer, a);
+    loop_timer_init(&a->soon, deps->control, on_soon, a);
+    loop_timer_init(&a->leave_timer, deps->control, on_left, a);
 }
 
 void leader_stream_stop(struct leader_stream *a)

@@ -4,6 +4,7 @@
 
 #include "net/sys/log.h"
 #include "volume/sets/set_updates.h"
+#include "volume/sets/sets_lifecycle.h"
 
 #define LEADER_STREAM_HEARTBEAT_MS    1000u
 /* From when a beat was sent.  The leader waits 3 s from its answer, so clocks may run at very different speeds. */
@@ -11,11 +12,9 @@
 #define LEADER_STREAM_HEARTBEATS_KEPT 256u
 #define LEADER_STREAM_SILENT_MAX      8u
 
-struct volume_server;
-
 /* All private; begins zeroed. */
 struct leader_stream {
-    struct volume_server *server;
+    struct sets_deps deps;
     struct copies *table;
     struct set_updates *set_updates;
     struct grpc_channel *channel; /* the heartbeat's */
@@ -40,7 +39,7 @@ struct leader_stream {
 };
 
 /* Before the loop runs; it hears what the intake has taken. */
-void leader_stream_init(struct leader_stream *a, struct volume_server *server, struct set_updates *set_updates);
+void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates);
 /* After the loop has ended; the call is left to its channel. */
 void leader_stream_stop(struct leader_stream *a);
 /* The channel to the leader, good until the next call; NULL: there is none that keeps sets. */

@@ -1,4 +1,4 @@
-/* The parts of volume/sets put together, behind sets.h, sets_read.h and sets_life.h. */
+/* The parts of volume/sets put together, behind sets.h, sets_read.h and sets_lifecycle.h. */
 #include "volume/sets/sets.h"
 
 #include <stdlib.h>
@@ -6,9 +6,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
+#include "volume/base/node.h"
 #include "volume/engine/store_quarantine.h"
-#include "volume/http/handlers.h"
 #include "volume/sets/leader_stream.h"
 #include "volume/sets/set_queries.h"
 #include "volume/sets/set_tasks.h"
@@ -293,7 +294,7 @@ static void on_deleted(void *arg, uint32_t volume_id)
 static int get_sets(struct rpc *call)
 {
     const DfsPb__GetSetsRequest *q = call->request;
-    struct sets *s = call->s->sets;
+    struct sets *s = call->arg;
     struct set_list list = {.failed = false};
     if (q->n_volume_ids > GET_SETS_MAX)
         return rpc_fail(call, DFS_ETOOBIG, "at most %u volumes in one call", GET_SETS_MAX);
@@ -347,26 +348,26 @@ void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)
     leader_stream_leave(&s->leader_stream, left, arg);
 }
 
-int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, void *arg, struct sets **out)
+int sets_new(const struct sets_deps *deps, struct sets **out)
 {
     DfsPb__Place self = DFS_PB__PLACE__INIT;
     struct sets *s = calloc(1, sizeof *s);
     if (s == NULL)
         return DFS_ENOMEM;
     *out = s;
-    s->control = server->control;
+    s->control = deps->control;
     s->wake.run = on_wake;
     s->woken = true;
-    self.url = server->self_url;
-    self.public_url = server->public_url;
-    self.grpc_port = server->o.port_grpc;
-    replica_table_init(&s->table, server->store, on_table_change);
+    self.url = pb_text(deps->node->self_url);
+    self.public_url = pb_text(deps->node->public_url);
+    self.grpc_port = deps->node->o.port_grpc;
+    replica_table_init(&s->table, deps->store, on_table_change);
     int rc = set_updates_init(&s->set_updates, &s->table, s->control, self);
-    leader_stream_init(&s->leader_stream, server, &s->set_updates);
-    set_queries_init(&s->questions, &s->set_updates, s->control, master, arg);
+    leader_stream_init(&s->leader_stream, deps, &s->set_updates);
+    set_queries_init(&s->questions, &s->set_updates, s->control, deps->master, deps->master_arg);
     replica_table_scan(&s->table);
-    store_on_delete(server->store, on_deleted, s);
-    return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(server->o.aside_hours * HOUR_S));
+    store_on_delete(deps->store, on_deleted, s);
+    return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(deps->node->o.aside_hours * HOUR_S));
 }
 
 void sets_start(struct sets *s)

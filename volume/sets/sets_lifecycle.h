@@ -6,9 +6,22 @@
 #include "volume/base/rpc.h"
 #include "volume/sets/sets.h"
 
-/* Reads the folders' sets and guards their volumes; before these are loaded.  `master` gives the masters to ask.  Blocks.
+struct budget;
+
+/* All of it is borrowed until sets_free(). */
+struct sets_deps {
+    const struct volume_node *node;
+    struct loop *control;
+    struct store *store;
+    struct fence *fence;
+    struct budget *budget;
+    volume_lookup_channel_fn *master; /* gives the masters to ask */
+    void *master_arg;
+};
+
+/* Reads the folders' sets and guards their volumes; before these are loaded.  Blocks.
  * DFS_ENOMEM, DFS_ENOTHREAD; *out has to be stopped and freed then, too. */
-int sets_new(struct volume_server *server, volume_lookup_channel_fn *master, void *arg, struct sets **out);
+int sets_new(const struct sets_deps *deps, struct sets **out);
 /* Control loop. */
 void sets_start(struct sets *s);
 /* Ends all waits and threads.  After the loops have ended, before the store stops.  NULL is fine. */
@@ -28,7 +41,8 @@ void sets_leave(struct sets *s, void (*left)(void *arg), void *arg);
 bool sets_is_partial(struct sets *s, uint32_t volume_id);
 
 /* Puts "Sets" and "SetAside" into an open object (sets_status.c).  Blocks. */
-void sets_status(struct volume_server *server, struct jsonw *w);
+void sets_status(struct sets *s, struct store *store, struct jsonw *w);
+/* Their rpc.arg is the `struct sets`. */
 extern const struct rpc_method sets_calls[];
 
 #endif

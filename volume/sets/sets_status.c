@@ -4,10 +4,9 @@
 
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
-#include "volume/http/handlers.h"
 #include "volume/sets/sets_lifecycle.h"
 
-static void put_set(struct volume_server *server, uint32_t volume_id, struct jsonw *w)
+static void put_set(struct sets *s, struct store *store, uint32_t volume_id, struct jsonw *w)
 {
     static const char *const roles[] = {
         [SET_LEGACY] = "loose",        [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside",
@@ -15,14 +14,14 @@ static void put_set(struct volume_server *server, uint32_t volume_id, struct jso
     };
     struct replica_facts facts = {.summed = false};
     struct set_view v;
-    sets_view(server->sets, volume_id, &v);
+    sets_view(s, volume_id, &v);
     jsonw_object(w);
     jsonw_put_u64(w, "Id", volume_id);
     jsonw_put_u64(w, "Generation", v.generation);
     jsonw_put_str(w, "Role", roles[v.role]);
     jsonw_put_bool(w, "Leased", v.leased);
     jsonw_put_bool(w, "Checked", v.checked);
-    if (store_replica_facts(server->store, volume_id, &facts) == 0 && facts.summed)
+    if (store_replica_facts(store, volume_id, &facts) == 0 && facts.summed)
         jsonw_put_printf(w, "Digest", "%016" PRIx64, facts.digest);
     else
         jsonw_put_str(w, "Digest", "");
@@ -30,10 +29,10 @@ static void put_set(struct volume_server *server, uint32_t volume_id, struct jso
     jsonw_object_end(w);
 }
 
-static void quarantine(struct volume_server *server, const struct quarantined *a, struct jsonw *w)
+static void put_quarantined(struct store *store, const struct quarantined *a, struct jsonw *w)
 {
     struct location_info folder;
-    store_location_info(server->store, a->dir_index, &folder);
+    store_location_info(store, a->dir_index, &folder);
     jsonw_object(w);
     jsonw_put_u64(w, "Id", a->volume_id);
     jsonw_put_str(w, "Dir", folder.dir_as_given);
@@ -43,21 +42,21 @@ static void quarantine(struct volume_server *server, const struct quarantined *a
     jsonw_object_end(w);
 }
 
-void sets_status(struct volume_server *server, struct jsonw *w)
+void sets_status(struct sets *s, struct store *store, struct jsonw *w)
 {
     struct quarantined *aside;
     uint32_t *ids, count;
-    if (sets_list(server->sets, &ids, &count) == 0) {
+    if (sets_list(s, &ids, &count) == 0) {
         jsonw_put_array(w, "Sets");
         for (uint32_t i = count; i-- > 0;)
-            put_set(server, ids[i], w);
+            put_set(s, store, ids[i], w);
         jsonw_array_end(w);
         free(ids);
     }
-    if (store_list_quarantined(server->store, &aside, &count) == 0) {
+    if (store_list_quarantined(store, &aside, &count) == 0) {
         jsonw_put_array(w, "SetAside");
         for (uint32_t i = 0; i < count; i++)
-            quarantine(server, &aside[i], w);
+            put_quarantined(store, &aside[i], w);
         jsonw_array_end(w);
         free(aside);
     }

@@ -59,7 +59,7 @@ int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n
 
     if (q->rows.len != VERSION_ENTRY_BYTES || file_version_decode(q->rows.data, &p) != 0 || p.key == 0)
         return rpc_fail(c, DFS_EINVAL, "the request names no version");
-    int rc = load_record(c->s->store, q->volume_id, &p, &record);
+    int rc = load_record(deps_of(c)->store, q->volume_id, &p, &record);
     if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))
         rc = use(c, &n, data);
     else if (rc == 0)
@@ -114,7 +114,7 @@ static void look_at_live(struct revival *r)
 {
     const struct vs_loop *l = r->write.l;
 
-    r->live = (struct needle_read){.store = l->server->store, .loop = l->loop, .fid = r->write.fid, .meta_only = true};
+    r->live = (struct needle_read){.store = l->data->store, .loop = l->loop, .fid = r->write.fid, .meta_only = true};
     r->live.done = on_live;
     int rc = needle_read_start(&r->live);
     if (rc != DFS_EAGAIN)
@@ -145,7 +145,7 @@ static void begin(struct loop_msg *msg)
         look_at_live(r);
         return;
     }
-    int rc = stage_new(w->l->server->store, w->fid.volume_id, w->l->loop, false, UINT64_MAX, stage_more, r, &w->stage);
+    int rc = stage_new(w->l->data->store, w->fid.volume_id, w->l->loop, false, UINT64_MAX, stage_more, r, &w->stage);
     if (rc == 0)
         stage_more(r);
     else
@@ -170,7 +170,8 @@ int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
 
     if (needle_expired(NEEDLE_V3, n, clock_wall_s()))
         return rpc_fail(c, DFS_ENOTFOUND, "its ttl is over");
-    r.write = (struct replicated_write){.l = &c->s->loops[0], .fid = {q->volume_id, n->cookie, n->key}, .meta = *n, .done = end};
+    r.write = (struct replicated_write){
+        .l = &deps_of(c)->data->loops[0], .fid = {q->volume_id, n->cookie, n->key}, .meta = *n, .done = end};
     r.write.text_bytes = text_bytes(n, data);
     r.write.asked = (struct replica_params){.durability = DURABILITY_GROUP, .explicit_ts = true};
     if (q->time_ns != 0) /* caches that ask If-Modified-Since must not keep what it replaces */

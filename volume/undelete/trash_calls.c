@@ -13,7 +13,6 @@
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
-#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets.h"
 #include "volume/undelete/restore.h"
@@ -83,30 +82,30 @@ static int send_all_unserved(struct rpc *c)
     struct quarantined *aside = NULL;
     struct taken_id *taken = NULL;
     uint32_t quarantined_count = 0, taken_count = 0;
-    int rc = store_list_quarantined(c->s->store, &aside, &quarantined_count);
+    int rc = store_list_quarantined(deps_of(c)->store, &aside, &quarantined_count);
 
     if (rc == 0)
-        rc = store_taken_ids(c->s->store, &taken, &taken_count);
+        rc = store_taken_ids(deps_of(c)->store, &taken, &taken_count);
     for (uint32_t i = 0; i < quarantined_count && rc == 0; i++)
         rc = send_unserved(c, aside[i].volume_id, aside[i].prefix);
     for (uint32_t i = 0; i < taken_count && rc == 0; i++)
         rc = send_unserved(c, taken[i].id, taken[i].name);
     free(aside);
     free(taken);
-    return rc == 0 ? trash_each_volume(c->s->store, send_kept, c) : rc;
+    return rc == 0 ? trash_each_volume(deps_of(c)->store, send_kept, c) : rc;
 }
 
 static int run_volumes(struct rpc *c)
 {
     struct volume_info *all = NULL;
     uint32_t count = 0;
-    int rc = store_snapshot(c->s->store, &all, &count);
+    int rc = store_snapshot(deps_of(c)->store, &all, &count);
 
     for (uint32_t i = 0; i < count && rc == 0; i++) {
         DfsPb__AtticVolume m = DFS_PB__ATTIC_VOLUME__INIT;
         struct set_view set;
 
-        sets_view(c->s->sets, all[i].id, &set);
+        sets_view(deps_of(c)->sets, all[i].id, &set);
         m.id = all[i].id;
         m.collection = all[i].collection;
         m.served = true;
@@ -120,10 +119,10 @@ static int run_volumes(struct rpc *c)
 static int run_return(struct rpc *c)
 {
     const DfsPb__AtticRequest *q = c->request;
-    int rc = q->volume_id == 0 ? DFS_EINVAL : trash_restore_volume(c->s->store, q->volume_id, q->time_ns);
+    int rc = q->volume_id == 0 ? DFS_EINVAL : trash_restore_volume(deps_of(c)->store, q->volume_id, q->time_ns);
 
     if (rc == 0)
-        rc = store_mount(c->s->store, q->volume_id);
+        rc = store_mount(deps_of(c)->store, q->volume_id);
     if (rc != 0)
         return access_failed(c, q->volume_id, rc);
     log_info("volume %u, which was dropped, is brought back", q->volume_id);
@@ -155,7 +154,7 @@ static int list(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list
     int rc = access_whole(c, q->volume_id, &generation);
 
     if (rc == 0)
-        rc = trash_each(c->s->store, &query, add_to_page, &page);
+        rc = trash_each(deps_of(c)->store, &query, add_to_page, &page);
     return rc == 0 ? send_data(c, page.rows, page.used) : rc;
 }
 
@@ -171,12 +170,12 @@ static int read_records(struct rpc *c, const DfsPb__AtticRequest *q, struct vers
 
     if (span.n == 0 || span.n > TRASH_SPAN_BYTES)
         return DFS_EINVAL;
-    if (!store_volume_info(c->s->store, q->volume_id, &info))
+    if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
         return DFS_ENOVOLUME;
     char *buf = malloc(span.n);
-    int rc = buf == NULL ? DFS_ENOMEM : budget_spend(c->s->budget, info.location_index, BUDGET_REPAIR, span.n);
+    int rc = buf == NULL ? DFS_ENOMEM : budget_spend(deps_of(c)->budget, info.location_index, BUDGET_REPAIR, span.n);
     if (rc == 0)
-        rc = trash_read(c->s->store, q->volume_id, &span, buf);
+        rc = trash_read(deps_of(c)->store, q->volume_id, &span, buf);
     if (rc == 0)
         rc = send_data(c, buf, span.n);
     free(buf);
@@ -233,9 +232,9 @@ static int vacuum(struct rpc *c, uint32_t volume_id)
     for (int i = 0; i < VACUUM_TRIES && rc == DFS_EBUSY && (i == 0 || rpc_sleep(c, VACUUM_PAUSE_MS) == 0); i++) {
         uint64_t token = rand_u64() | 1;
 
-        rc = auto_vacuum_compact(c->s->auto_vacuum, volume_id, token, while_wanted, c, &out);
+        rc = auto_vacuum_compact(deps_of(c)->auto_vacuum, volume_id, token, while_wanted, c, &out);
         if (rc == 0)
-            rc = store_vacuum_commit(c->s->store, volume_id, token, &out);
+            rc = store_vacuum_commit(deps_of(c)->store, volume_id, token, &out);
     }
     return rc == 0 ? 0 : rpc_fail(c, rc, "cannot vacuum volume %u: %s", volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
 }
@@ -246,8 +245,8 @@ static int purge_served(struct rpc *c, uint32_t volume_id)
     struct volume_info info;
     uint32_t generation;
 
-    if (!store_volume_info(c->s->store, volume_id, &info))
-        return store_has_unserved(c->s->store, volume_id) ? rpc_fail(c, DFS_EBUSY, "volume %u is not mounted", volume_id) : 0;
+    if (!store_volume_info(deps_of(c)->store, volume_id, &info))
+        return store_has_unserved(deps_of(c)->store, volume_id) ? rpc_fail(c, DFS_EBUSY, "volume %u is not mounted", volume_id) : 0;
     int rc = access_whole(c, volume_id, &generation);
     return rc == 0 ? vacuum(c, volume_id) : rc;
 }
@@ -270,9 +269,9 @@ static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct version_lis
     int rc = purge_served(c, q->volume_id);
 
     if (rc == 0)
-        rc = purge_quarantined(c->s->store, q->volume_id);
+        rc = purge_quarantined(deps_of(c)->store, q->volume_id);
     if (rc == 0)
-        rc = trash_purge(c->s->store, q->volume_id, named(rows));
+        rc = trash_purge(deps_of(c)->store, q->volume_id, named(rows));
     if (rc == DFS_EEXIST)
         return rpc_fail(c, rc, "volume %u has files that are not in use: remove those that /status names under TakenIds",
                         q->volume_id);

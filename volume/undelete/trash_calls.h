@@ -4,6 +4,7 @@
 
 #include "volume/base/rpc.h"
 
+/* Their rpc.arg is the `struct call_deps` of volume/grpc/calls.h. */
 extern const struct rpc_method trash_calls[];
 
 #endif

@@ -22,7 +22,6 @@ struct batch_slot {
     };
 };
 struct batch_delete {
-    struct volume_server *s;
     struct vs_loop *l; /* where the work is done: the control loop calls no replicas */
     struct loop *caller;
     const struct bytes *fids;
@@ -99,7 +98,7 @@ static bool batch_write(struct batch_slot *t)
 {
     struct needle_write *w = &t->write;
     memset(w, 0, sizeof *w);
-    w->store = t->owner->s->store;
+    w->store = t->owner->l->data->store;
     w->loop = t->owner->l->loop;
     w->fid = t->fid;
     w->is_delete = true;
@@ -165,7 +164,7 @@ static bool batch_look(struct batch_slot *t)
 {
     struct batch_delete *b = t->owner;
     memset(&t->look, 0, sizeof t->look);
-    t->look.store = b->s->store;
+    t->look.store = b->l->data->store;
     t->look.loop = b->l->loop;
     t->look.fid = t->fid;
     t->look.meta_only = true;
@@ -179,7 +178,7 @@ static bool batch_look(struct batch_slot *t)
 static unsigned replicas_of(const struct batch_slot *t)
 {
     struct volume_facts v;
-    return store_volume_facts(t->owner->s->store, t->fid.volume_id, &v) ? v.copies : 1;
+    return store_volume_facts(t->owner->l->data->store, t->fid.volume_id, &v) ? v.copies : 1;
 }
 
 static bool batch_located(struct batch_slot *t, int rc, const struct volume_locations *at)
@@ -210,7 +209,7 @@ static bool batch_begin(struct batch_slot *t)
         return false;
     }
     struct set_view set;
-    sets_view(b->s->sets, t->fid.volume_id, &set);
+    sets_view(b->l->data->sets, t->fid.volume_id, &set);
     t->in_set = set.role != SET_LEGACY;
     if (t->in_set && b->failed[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id) {
         batch_result(t, 503, 0, replica_away);
@@ -255,7 +254,7 @@ static void on_batch_start(struct loop_msg *msg)
     batch_more(CONTAINER_OF(msg, struct batch_delete, msg));
 }
 
-int batch_delete_start(struct volume_server *s, struct loop *loop, const struct bytes *fids, uint32_t count, bool skip_cookie,
+int batch_delete_start(struct vs_loop *l, struct loop *loop, const struct bytes *fids, uint32_t count, bool skip_cookie,
                        void (*done)(void *arg, const struct batch_result *results, uint32_t count), void *arg)
 {
     struct batch_delete *b = calloc(1, sizeof *b);
@@ -263,9 +262,8 @@ int batch_delete_start(struct volume_server *s, struct loop *loop, const struct 
         free(b);
         return DFS_ENOMEM;
     }
-    b->s = s;
     b->caller = loop;
-    b->l = &s->loops[loop == s->control ? rand_below(s->o.loops) : (uint32_t)loop_index(loop)];
+    b->l = l;
     b->fids = fids;
     b->count = count;
     b->skip_cookie = skip_cookie;

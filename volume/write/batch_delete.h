@@ -16,8 +16,9 @@ struct batch_result {
     uint32_t size;
     const char *error; /* static text, NULL when fine */
 };
-/* fids are borrowed until done; results until done returns.  done is called on `loop`, once, never inside.  DFS_ENOMEM. */
-int batch_delete_start(struct volume_server *s, struct loop *loop, const struct bytes *fids, uint32_t count, bool skip_cookie,
+/* Works on l.  fids are borrowed until done; results until done returns.  done is called on `loop`, once, never inside. DFS_ENOMEM.
+ */
+int batch_delete_start(struct vs_loop *l, struct loop *loop, const struct bytes *fids, uint32_t count, bool skip_cookie,
                        void (*done)(void *arg, const struct batch_result *results, uint32_t count), void *arg);
 
 #endif

@@ -116,20 +116,20 @@ static const struct http_call_ops call_ops = {on_call_head, NULL, on_call_done};
 
 static int slot_call(struct chunk_slot *s, const struct volume_locations *at)
 {
-    struct volume_server *server = s->owner->l->server;
+    struct data_path *server = s->owner->l->data;
     char target[MANIFEST_TARGET_MAX];
     if (at->count == 0)
         return DFS_ENOVOLUME;
     const struct volume_location *v = &at->v[rand_below(at->count)];
     struct http_call *call;
     char key[CLUSTER_KEY_LINE_MAX];
-    s->addr = strcmp(v->url, server->self_url) == 0 ? server->self_addr : v->addr;
+    s->addr = strcmp(v->url, server->node->self_url) == 0 ? server->node->self_addr : v->addr;
     s->told = s->gone = false;
     struct http_call_request req = {
         .addr = &s->addr,
         .method = HTTP_DELETE,
         .target = bytes_of(target, manifest_chunk_target(s->chunk, target)),
-        .headers = bytes_str(cluster_key_line(&server->cluster_key, key)),
+        .headers = bytes_str(cluster_key_line(server->cluster_key, key)),
         .deadline_ms = CHUNK_DELETE_DEADLINE_MS,
         .ops = &call_ops,
         .arg = s,

@@ -18,6 +18,7 @@
 #include "volume/sets/sets_read.h"
 #include "volume/write/batch_delete.h"
 #include "volume/write/chunk_delete.h"
+#include "volume/write/handlers_write.h"
 
 struct delete_op {
     struct vs_request q;
@@ -85,7 +86,7 @@ static void reply_not_here(struct delete_op *op)
 static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char *error, uint64_t last_ns)
 {
     struct http_req *r = op->r;
-    struct volume_server *s = vs_of(r);
+    struct data_path *s = vs_of(r);
     const char *reason;
     int status = vs_write_status(rc, &reason);
     if (rc == 0) {
@@ -127,7 +128,7 @@ static void on_local(struct late_write *late, int rc)
     struct needle_write *w = &late->w;
     struct http_req *r = op->r;
     phases_add_disk(r, &w->waits);
-    vs_stamp_seen(vs_of(r), w->last_ns);
+    stamps_seen(vs_of(r)->stamps, w->last_ns);
     if (r->dead)
         ;
     else if (rc == DFS_EVERSION && !op->replicate)
@@ -151,7 +152,7 @@ static void on_all(struct replicated_write *w, int rc)
 static void remove_here(struct delete_op *op)
 {
     struct needle_write *w = &op->local.w;
-    w->store = op->l->server->store;
+    w->store = op->l->data->store;
     w->loop = op->l->loop;
     w->fid = op->fid;
     w->is_delete = true;
@@ -178,7 +179,7 @@ static void remove_everywhere(struct delete_op *op)
 
 static void remove_needle(struct delete_op *op)
 {
-    if (op->replicate ? !op->terms.relayed : replica_is_alone(op->l->server, op->fid.volume_id))
+    if (op->replicate ? !op->terms.relayed : replica_is_alone(op->l->data, op->fid.volume_id))
         remove_here(op);
     else
         remove_everywhere(op);
@@ -283,7 +284,7 @@ static void on_look(struct needle_read *look, int rc);
 static int look(struct delete_op *op, bool meta_only)
 {
     memset(&op->look, 0, sizeof op->look);
-    op->look.store = op->l->server->store;
+    op->look.store = op->l->data->store;
     op->look.loop = op->l->loop;
     op->look.fid = op->fid;
     op->look.meta_only = meta_only;
@@ -484,7 +485,7 @@ static void batch_end(struct http_req *r)
         return;
     }
     http_req_hold(r);
-    rc = batch_delete_start(vs_of(r), r->loop, b->fids, b->count, false, on_batch, b);
+    rc = batch_delete_start(vs_loop_of(r), r->loop, b->fids, b->count, false, on_batch, b);
     if (rc != 0) {
         vs_reply_error(r, 503, "out of memory");
         http_req_drop(r);

@@ -1,5 +1,7 @@
 /* POST and PUT of a needle.  This file owns the order: body complete, checked, perhaps compressed, written here and on the
  * replicas, answered. */
+#include "volume/write/handlers_write.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,7 +57,7 @@ static void reply_failed(struct write_op *op, int rc);
 static void on_close(struct http_req *r)
 {
     struct write_op *op = r->user;
-    stamps_let_go(&vs_of(r)->stamps, &op->hold);
+    stamps_let_go(vs_of(r)->stamps, &op->hold);
     body_check_release(&op->check);
     upload_release(&op->u);
     free(op->text);
@@ -106,7 +108,7 @@ static bool begin(struct write_op *op)
     if (upload_begin(u) != 0)
         return false;
     u->r->direct = &direct;
-    stamps_hold(&vs_of(u->r)->stamps, &op->hold, u->path.fid.volume_id, u->terms.stamp_ns, u->r->head.content_length);
+    stamps_hold(vs_of(u->r)->stamps, &op->hold, u->path.fid.volume_id, u->terms.stamp_ns, u->r->head.content_length);
     return true;
 }
 
@@ -186,7 +188,7 @@ static void check_told(struct write_op *op, int rc)
     struct upload *u = &op->u;
     switch (rc) {
     case DFS_EAGAIN:
-        submit(op, u->replicate ? u->l->server->pool : u->l->server->inflaters, run_check, done_check);
+        submit(op, u->replicate ? u->l->data->pool : u->l->data->inflaters, run_check, done_check);
         return;
     case 0:
         op->original_bytes = body_check_text_bytes(&op->check);
@@ -325,8 +327,8 @@ static void choose_compression(struct write_op *op)
 {
     struct upload *u = &op->u;
     uint64_t n = stage_bytes(u->stage);
-    bool wanted = u->l->server->o.compress == VOLUME_COMPRESS_AUTO && !u->replicate && !u->gzip && !u->encoded && !u->manifest &&
-                  n > 128 && stage_in_memory(u->stage) && is_compressible(u->name, u->mime);
+    bool wanted = u->l->data->node->o.compress == VOLUME_COMPRESS_AUTO && !u->replicate && !u->gzip && !u->encoded &&
+                  !u->manifest && n > 128 && stage_in_memory(u->stage) && is_compressible(u->name, u->mime);
     if (wanted) {
         op->text_cap = n * 9 / 10;
         op->text = malloc(op->text_cap + 1);
@@ -334,7 +336,7 @@ static void choose_compression(struct write_op *op)
     if (op->text == NULL)
         store_needle(op);
     else
-        submit(op, op->u.l->server->pool, run_compress, done_compress);
+        submit(op, op->u.l->data->pool, run_compress, done_compress);
 }
 
 /* ---- chunk lists ---- */
@@ -380,7 +382,7 @@ static void check_manifest(struct write_op *op)
     if (op->why == NULL)
         reply_failed(op, DFS_ENOMEM);
     else
-        submit(op, op->u.l->server->pool, run_manifest, done_manifest);
+        submit(op, op->u.l->data->pool, run_manifest, done_manifest);
 }
 
 static void body_complete(struct write_op *op)
@@ -469,10 +471,10 @@ static void on_local(struct late_write *late, int rc)
     struct write_op *op = CONTAINER_OF(late, struct write_op, local);
     struct needle_write *w = &late->w;
     struct http_req *r = op->u.r;
-    struct volume_server *s = vs_of(r);
+    struct data_path *s = vs_of(r);
     metric_observe_ns(&s->metrics.local_write_seconds, clock_mono_ns() - op->started_ns);
     phases_add_disk(r, &w->waits);
-    vs_stamp_seen(s, w->last_ns);
+    stamps_seen(s->stamps, w->last_ns);
     if (!r->dead) {
         if (rc == 0)
             reply_stored(op, w->unchanged, w->data_crc);
@@ -505,7 +507,7 @@ static void on_all(struct replicated_write *w, int rc)
 static void store_here(struct write_op *op)
 {
     struct needle_write *w = &op->local.w;
-    w->store = op->u.l->server->store;
+    w->store = op->u.l->data->store;
     w->loop = op->u.l->loop;
     w->fid = op->u.path.fid;
     w->meta = op->meta;
@@ -544,7 +546,7 @@ static void store_needle(struct write_op *op)
     fill_meta(op);
     op->started_ns = clock_mono_ns();
     phases_received(op->u.r, op->started_ns);
-    if (op->u.replicate ? !op->u.terms.relayed : replica_is_alone(op->u.l->server, op->u.path.fid.volume_id))
+    if (op->u.replicate ? !op->u.terms.relayed : replica_is_alone(op->u.l->data, op->u.path.fid.volume_id))
         store_here(op);
     else
         store_everywhere(op);

@@ -293,7 +293,7 @@ static int check_ttl(struct upload *u, struct ttl most)
 
 static int check_volume(struct upload *u)
 {
-    struct volume_server *s = u->l->server;
+    struct data_path *s = u->l->data;
     uint32_t id = u->path.fid.volume_id;
     struct volume_facts v;
     int rc = 0;
@@ -307,11 +307,11 @@ static int check_volume(struct upload *u)
         vs_reply_write_failed(u->r, id, rc, 0);
         return rc;
     }
-    if (!u->replicate && atomic_load(&s->maintenance)) {
+    if (!u->replicate && atomic_load(&s->node->maintenance)) {
         vs_reply_refused(u->r, 503, "maintenance", "this server takes no new data: it is in maintenance");
         return DFS_EUNAVAILABLE;
     }
-    if (!u->replicate && atomic_load(&s->stopping)) {
+    if (!u->replicate && atomic_load(&s->node->stopping)) {
         vs_reply_refused(u->r, 503, "stopping", "this server is stopping");
         return DFS_EUNAVAILABLE;
     }
@@ -330,7 +330,7 @@ static int check_volume(struct upload *u)
 
 uint64_t upload_limit_bytes(const struct upload *u)
 {
-    uint64_t limit = u->l->server->o.file_limit_bytes;
+    uint64_t limit = u->l->data->node->o.file_limit_bytes;
     if (u->manifest && limit > MANIFEST_JSON_MAX)
         limit = MANIFEST_JSON_MAX; /* or it could not be read as one */
     return limit;
@@ -358,7 +358,7 @@ struct upload_wait {
 
 static int refuse_turn(struct upload *u, int rc)
 {
-    const struct in_flight *f = &u->l->server->uploads;
+    const struct in_flight *f = &u->l->data->uploads;
     if (rc == DFS_ECANCELLED)
         vs_reply_refused(u->r, 503, "stopping", "this server is stopping");
     else
@@ -385,7 +385,7 @@ static void on_turn(struct in_flight_waiter *p, int rc)
 static int take_turn(struct upload *u)
 {
     struct http_req *r = u->r;
-    struct in_flight *f = &u->l->server->uploads;
+    struct in_flight *f = &u->l->data->uploads;
     uint64_t n = r->head.has_length ? r->head.content_length : CHUNK_BYTES;
     /* Replica writes have a waiting client behind them: no limit holds them up. */
     if (u->replicate)
@@ -394,7 +394,7 @@ static int take_turn(struct upload *u)
         u->counted_bytes = n;
         return 0;
     }
-    server_metrics_event(&u->l->server->metrics, EVENT_UPLOAD_LIMIT);
+    server_metrics_event(&u->l->data->metrics, EVENT_UPLOAD_LIMIT);
     struct upload_wait *w = http_req_alloc(r, sizeof *w);
     if (w == NULL)
         return refuse_turn(u, DFS_EBUSY);
@@ -413,7 +413,7 @@ static void count_more(struct upload *u)
     uint64_t n = stage_bytes(u->stage);
     if (n <= u->counted_bytes)
         return;
-    in_flight_add(&u->l->server->uploads, n - u->counted_bytes);
+    in_flight_add(&u->l->data->uploads, n - u->counted_bytes);
     u->counted_bytes = n;
 }
 
@@ -587,7 +587,7 @@ int upload_parse(struct upload *u, struct http_req *r, struct bytes path)
         vs_reply_error(r, 400, "id 0 with cookie 0 marks dead bytes in a volume and can be no file's");
         return DFS_EINVAL;
     }
-    needle_prefetch(u->l->server->store, &u->path.fid);
+    needle_prefetch(u->l->data->store, &u->path.fid);
     u->last_element = path;
     for (size_t i = path.n; i > 0; i--)
         if (path.p[i - 1] == '/') {
@@ -625,7 +625,7 @@ int upload_begin(struct upload *u)
     if (rc != 0)
         return rc;
     bool privileged = u->replicate && !u->terms.relayed; /* a relayed one waits for replica writes: not in their lane */
-    rc = stage_new(u->l->server->store, u->path.fid.volume_id, r->loop, privileged, upload_limit_bytes(u), on_stage_ready, u,
+    rc = stage_new(u->l->data->store, u->path.fid.volume_id, r->loop, privileged, upload_limit_bytes(u), on_stage_ready, u,
                    &u->stage);
     if (rc != 0) {
         vs_reply_write_failed(r, u->path.fid.volume_id, rc, 0);
@@ -718,6 +718,6 @@ void upload_release(struct upload *u)
     stage_free(u->stage);
     u->stage = NULL;
     if (u->counted_bytes != 0)
-        in_flight_give(&u->l->server->uploads, u->counted_bytes);
+        in_flight_give(&u->l->data->uploads, u->counted_bytes);
     u->counted_bytes = 0;
 }

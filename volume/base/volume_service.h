@@ -1,0 +1,27 @@
+/* Names and limits of SeaweedFS's gRPC service volume_server_pb, for the code that serves it and the code that calls it. */
+#ifndef DFS_VOLUME_BASE_VOLUME_SERVICE_H
+#define DFS_VOLUME_BASE_VOLUME_SERVICE_H
+
+#include "needle/bytes.h"
+#include "net/pb/volume.pb-c.h"
+
+#define SERVICE "/volume_server_pb.VolumeServer/"
+#define REQUEST(name) &volume_server_pb__##name##_request__descriptor
+#define RESPONSE(name) &volume_server_pb__##name##_response__descriptor
+
+/* The largest needle that goes in one message, and that message: below GRPC_SEND_BUFFER_MAX with what may wait in front. */
+#define RECORD_BODY_MAX (60u << 20)
+#define RECORD_MESSAGE_MAX (RECORD_BODY_MAX + 4096u)
+
+/* A field of bytes that borrows b, and back. */
+static inline ProtobufCBinaryData binary_of(struct bytes b)
+{
+    return (ProtobufCBinaryData){b.n, (uint8_t *)(uintptr_t)b.p};
+}
+
+static inline struct bytes bytes_in(ProtobufCBinaryData field)
+{
+    return bytes_of(field.data, field.len);
+}
+
+#endif

@@ -1,0 +1,12 @@
+/* The entry point of GET and HEAD. */
+#ifndef DFS_VOLUME_READ_HANDLERS_READ_H
+#define DFS_VOLUME_READ_HANDLERS_READ_H
+
+#include "volume/http/handlers.h"
+
+/* Responds to a read of the file at `path`, which has no escapes.  On the request's loop. */
+void vs_read_request(struct http_req *r, struct bytes path);
+/* Frees what the loop keeps between reads.  After the loop has ended. */
+void vs_read_loop_release(struct vs_loop *l);
+
+#endif
