@@ -12,7 +12,7 @@ import tempfile
 import time
 import urllib.request
 
-from kit.rig import ROOT, free_port
+from kit.system import ROOT, free_port
 
 DFS = os.path.join(ROOT, 'dfs')
 BUILD_STEP = re.compile(r'  (CC|AR|LD|PROTO) ')

@@ -6,7 +6,7 @@ import os
 import subprocess
 
 from kit.release import BEFORE_SETS, COMMIT, released_program
-from kit.rig import FIXTURES, ROOT, ruff_binary, weed_binary
+from kit.system import FIXTURES, ROOT, ruff_binary, weed_binary
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument('--tier', choices=['quick', 'slow'], help='only what the tests of this tier need')

@@ -7,9 +7,9 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import run
-from kit.rig import Checks, temp_folder
+from kit.checks import Checks
 from kit.container import commands_of, output
+from kit.system import run, temp_folder
 
 MODULES = 'virtio_pci virtio_scsi sd_mod 9pnet_virtio 9p overlay crc32c_generic raid10 xfs'
 UNPACK = f'''

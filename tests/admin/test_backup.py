@@ -12,13 +12,16 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, folder_digest, run, seed_of
-from kit.rig import Checks, Server, arguments, temp_folder, wait_for, weed_binary
-from kit.cluster import side_by_side
 from kit import dat
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask
+from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
-from kit.store import Store
+from kit.files import folder_digest
+from kit.node import Server
+from kit.system import run, temp_folder, weed_binary
 from kit.tls import Site
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 checks = Checks()
@@ -57,7 +60,7 @@ def vacuum(s, volume_id):
 
 def all_is_lost(c):
     rng, folder = random.Random(seed), temp_folder() + '/backup'
-    with Store(o.dfs, masters=3).up() as s:
+    with ReplicaCluster(o.dfs, masters=3).up() as s:
         files = s.put_many(30, rng, most_bytes=20000)
         first, second, *_ = files
         volume_id = volume_of(first)
@@ -76,7 +79,7 @@ def all_is_lost(c):
         source.end()
         c.ok('so does another copy', backup(s, folder) < 15000)
         lost = [s.assign('000', f'collection=late&count={n}')[0] for n in (50_000_000, 1)]
-    with Store(o.dfs, masters=3) as s:
+    with ReplicaCluster(o.dfs, masters=3) as s:
         restore = [o.dfs, 'restore', folder, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir]
         says(c, 'a part is restored', run([*restore, f'-volumes={volume_id}']), 0, '1 volume is restored')
         says(c, 'and the rest', done := run(restore), 0, 'volumes are restored')
@@ -91,7 +94,7 @@ def all_is_lost(c):
         c.ok('no id comes twice, though an empty server is first', all(f(new) > f(x) for x in lost for f in (key_of, volume_of)), (new, lost))
         s.volume_nodes[0].start()
         s.wait('second copies', lambda: s.ask_leader('/vol/repair') and all(len(s.full(v)) == 2 for v in set(map(volume_of, files))))
-        for v in s.calm().servers():
+        for v in s.converge().servers():
             s.wait(f'all files at {v}', lambda v=v: all(v.read(fid) == data for fid, data in files.items()))
         says(c, 'the new store does not spoil the old backup', try_backup(s, folder), 1, 'another cluster')
         s.end()
@@ -100,7 +103,7 @@ def all_is_lost(c):
 
 def a_kill_before_each_rename(c):
     rng, folder = random.Random(seed), temp_folder()
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         first, *_ = s.put_many(5, rng, '000')
         server, volume_id = s.servers()[0], volume_of(first)
         name = f'{volume_id}.dat'
@@ -126,7 +129,7 @@ def a_kill_before_each_rename(c):
 
 def rot_and_absence(c):
     rng, folder = random.Random(seed), temp_folder()
-    with Store(o.dfs, server_options=['-scrubDays=0']).up() as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
         fid, *_ = s.put_many(3, rng, '000')
         dropped = s.put(b'x', '000', 'collection=old')
         server, path = s.listed(volume_of(fid))[0], pathlib.Path(folder, f'{volume_of(fid)}.dat')
@@ -170,7 +173,7 @@ def rot_and_absence(c):
 
 def rot_that_no_record_shows(c):
     folder = temp_folder()
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         fid, server = s.assign('000')
         s.wait('a write', lambda: ask(server.volume, '/' + fid, 'PUT', b'x', {'Content-Type': 'image/x-mine'})[0] == 201)
         path, note = (pathlib.Path(folder, f'{volume_of(fid)}.{x}') for x in ('dat', 'backup'))
@@ -198,7 +201,7 @@ def rot_that_no_record_shows(c):
 def a_lone_server_hides_volumes(c):
     """Its master does not list them, and has no set by which to miss them."""
     folder, disk = temp_folder(), pathlib.Path(temp_folder(), 'disk')
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         server.options = [*server.options, f'-dir={server.data},{disk}']
         s.up(0)
@@ -236,7 +239,7 @@ def with_keys_and_tls(c):
     shutil.copy(keys + '/cluster.key', site.folder)
     for cwd, start in ((site.folder, site.server), (keys, lambda: Server(o.dfs, keys, ['-dir=' + server.data]))):
         s = start()
-        command = [o.dfs, 'backup', '-verify', '-master=' + s.master_full, folder]
+        command = [o.dfs, 'backup', '-verify', '-master=' + s.full, folder]
         wait_for('a backup', lambda command=command, cwd=cwd: (r := run(command, cwd=cwd))[0] == 0 and ' 0 volumes' not in r[1])
         c.equal('none without the settings', run(command, cwd=folder)[0], 1)
         s.end()
@@ -245,7 +248,7 @@ def with_keys_and_tls(c):
 
 def from_seaweedfs(c):
     folder = temp_folder()
-    with Store(o.dfs, servers=1, master_options=['-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-pulseSeconds=5']) as s:
         server = s.volume_nodes[0].become_weed(weed_binary())
         s.up(0)
         for size in (50000, 100):
@@ -255,6 +258,6 @@ def from_seaweedfs(c):
         c.ok('what has not changed is not fetched', backup(s, folder) < 5000)
 
 
-side_by_side(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, with_keys_and_tls,
-                      a_lone_server_hides_volumes, from_seaweedfs], 7)
+run_cases(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, with_keys_and_tls,
+                   a_lone_server_hides_volumes, from_seaweedfs], 7)
 checks.done()

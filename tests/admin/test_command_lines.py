@@ -12,8 +12,13 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import benchmark, complete_and_failed, nodes_of, run
-from kit.rig import Checks, Process, Server, arguments, free_port, get, get_json, temp_folder, wait_for
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments
+from kit.client import get, get_json, nodes_of
+from kit.node import Server
+from kit.process import Process
+from kit.system import free_port, run, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -243,7 +248,7 @@ printing = {'help': 'help', 'help of a command': 'help volume', 'options': 'help
             'benchmark': 'benchmark -master=MASTER -n=50 -list=l.txt -json=o.json'}
 for name, words in printing.items():
     for out, says in (('>/dev/full', True), ('>&-', True), ('<&- >&- 2>&-', False)):
-        line = words.replace('MASTER', s.master_full).replace('FID', stored() if 'FID' in words else '')
+        line = words.replace('MASTER', s.full).replace('FID', stored() if 'FID' in words else '')
         p = subprocess.run(['sh', '-c', f'exec {o.dfs} {line} {out}'], cwd=f, capture_output=True, text=True, timeout=60)
         c.ok(f'{name} {out}: the status tells', p.returncode == 1 and ('cannot' in p.stderr) == says, (p.returncode, p.stderr[-200:]))
         if name == 'benchmark':
@@ -257,17 +262,17 @@ with open(f + '/a.txt') as h:
 # What is no file, or says nothing of its size, is not stored as an empty one.
 os.mkfifo(f + '/pipe')
 for name in ('pipe', '/dev/zero', '/proc/self/status', '.'):
-    ends(f'upload {name}', 1, ['upload', f'-master={s.master_full}', name], 'cannot', folder=f)
+    ends(f'upload {name}', 1, ['upload', f'-master={s.full}', name], 'cannot', folder=f)
 # Only what was asked for is looked at; and an id without a file is called that.
 os.mkdir(f + '/many')
 os.symlink('nowhere', f + '/many/link')
 with open(f + '/many/a.jpg', 'w') as h:
     h.write('hello')
-ends('upload of a pattern', 0, ['upload', f'-master={s.master_full}', '-dir=many', '-include=*.jpg'], 'a.jpg', folder=f)
-ends('upload of a link to nothing', 1, ['upload', f'-master={s.master_full}', '-dir=many'], 'many/link', folder=f)
+ends('upload of a pattern', 0, ['upload', f'-master={s.full}', '-dir=many', '-include=*.jpg'], 'a.jpg', folder=f)
+ends('upload of a link to nothing', 1, ['upload', f'-master={s.full}', '-dir=many'], 'many/link', folder=f)
 gone = stored()[:-8] + '00000001'
 for tool in ('download', 'delete'):
-    ends(f'{tool} of nothing', 1, [tool, f'-master={s.master_full}', gone], 'no such file', folder=f)
+    ends(f'{tool} of nothing', 1, [tool, f'-master={s.full}', gone], 'no such file', folder=f)
 c.ok('disk=HDD', 'fid' in s.assign('disk=HDD'))
 c.equal('the server ends', s.end(), 0)
 

@@ -13,8 +13,12 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import run, run_case, thread_names
-from kit.rig import PATIENCE_S, ROOT, Checks, Server, arguments, free_port, get, get_json, temp_folder, wait_for
+from kit.checks import Checks, arguments, run_cases
+from kit.client import get, get_json
+from kit.node import Server
+from kit.strace import thread_names
+from kit.system import ROOT, free_port, run, temp_folder
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -32,7 +36,7 @@ def check(text, *words):
     return run([o.dfs, 'config', 'check', *words], cwd=folder)
 
 
-def values_and_sources():
+def values_and_sources(c):
     run([o.dfs, 'key', 'new'], cwd=folder)
     status, text = check(CLEAN + f'[security]\njwt.signing.key = {KEY}\n', '-dirtyMB=8')
     c.ok('no key is shown', status == 0 and KEY not in text, text)
@@ -51,7 +55,7 @@ def values_and_sources():
     c.equal('what would end a start', (status, re.findall(r'dfs.ini:(\d)', text)), (2, ['1', '2', '3', '5']))
 
 
-def values_that_are_easy_to_misread():
+def values_that_are_easy_to_misread(c):
     for line, meaning in (('defaultReplication = 3', '003: 4 replicas'), ('defaultReplication = 10', '1 in one rack, 1 in other racks'),
                           ('defaultReplication = 0', 'no redundancy'), ('repairDelay = 5', '5 seconds'), ('repairDelay = 90m', '1.5 hours'),
                           ('volumeSizeLimitMB = 30', '30 MiB'), ('garbageThreshold = 1', '100 % of a volume'),
@@ -61,7 +65,7 @@ def values_that_are_easy_to_misread():
         c.ok(line, status == 0 and re.search(f'{line} means .*{meaning}', text), text)
 
 
-def all_mistakes_at_once():
+def all_mistakes_at_once(c):
     lines = [('logLevle = info', 'logLevel'), ('rack r1', 'name = value'), ('rack =\xa0r1', 'no-break'), ('dir = dfs.ini', 'no folder'),
              ('[mastr]', '[master]'), ('port = 99999', '65535'), ('peers = 127.0.0.1:x', 'peers'), ('[volume', "']'"),
              ('peers = a:1', '[master]'), ('max = 1,2', 'each folder'), ('minFreeSpace = much', '5GiB'), ('nonsense', 'name = value'),
@@ -74,7 +78,7 @@ def all_mistakes_at_once():
     c.equal('another kind of file fills no screen for ever', len(check('x\n' * 5000)[1].splitlines()), 100)
 
 
-def as_people_save_it():
+def as_people_save_it(c):
     clean = check(CLEAN)
     c.equal('the clean file', clean[0], 0)
     for text in (CLEAN.encode('utf-8-sig'), CLEAN.encode('cp1252'), CLEAN.rstrip(), *(CLEAN.replace(*x) for x in (
@@ -112,7 +116,7 @@ class Service(Server):
         return get_json(f'http://{self.volume}/status')['Scrub']['Days']
 
 
-def reloading():
+def reloading(c):
     s = Service(f'{folder}/notify')
     s.wait_ready()
     changed = 'scrubDays = 2\nbackgroundMBps = 3\ndefaultReplication = 002\nasideHours = 2\ndirtyMB = 8\nrack = r9\n'
@@ -134,7 +138,7 @@ def reloading():
     c.ok('the access log was switched off', pathlib.Path(folder, 'access').stat().st_size == logged)
 
 
-def one_loop_stands_still():
+def one_loop_stands_still(c):
     s = Service('@' + folder, WATCHDOG_USEC='200000')
     ptrace = ctypes.CDLL(None).ptrace
     for name in ('dfs-master', 'vs-control'):
@@ -155,7 +159,7 @@ def one_loop_stands_still():
     c.equal('a systemd that is gone does no harm', s.end(), 0)
 
 
-def which_store_a_tool_asks():
+def which_store_a_tool_asks(c):
     s, here = Server(o.dfs, temp_folder()), temp_folder()
     fid, nobody = s.put(b'kept')[1:], free_port()
     host, port = s.master.split(':')
@@ -173,7 +177,7 @@ def which_store_a_tool_asks():
     c.equal('the server ends', s.end(), 0)
 
 
-def completion():
+def completion(c):
     """Keys are typed into the shells, and a stand-in for the program's other commands shows the line that they made."""
     lines = {'conf\tch\tvol\t': 'config check volume', 'server -volume.durab\tpa\t': 'server -volume.durability paced',
              'volume -durability=pa\t-conf dfs.i\t': 'volume -durability=paced -conf dfs.ini', 'cluster tr\t': 'cluster transfer'}
@@ -189,7 +193,6 @@ def completion():
         c.equal(shell, pathlib.Path(folder, 'typed').read_text().splitlines(), list(lines.values()))
 
 
-for case in (values_and_sources, values_that_are_easy_to_misread, all_mistakes_at_once, as_people_save_it, reloading,
-             one_loop_stands_still, which_store_a_tool_asks, completion):
-    run_case(c, case)
+run_cases(c, [values_and_sources, values_that_are_easy_to_misread, all_mistakes_at_once, as_people_save_it, reloading,
+              one_loop_stands_still, which_store_a_tool_asks, completion])
 c.done()

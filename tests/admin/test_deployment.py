@@ -12,12 +12,13 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, run_case, seed_of, wait_quiet
-from kit.rig import ROOT, Checks, arguments, temp_folder, wait_for, weed_binary
-from kit.cluster import json_of
-from kit.release import BEFORE_SETS, released_program
-from kit.network import Namespaces
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask, json_of
 from kit.container import Container, commands_of, output
+from kit.network import Namespaces
+from kit.release import BEFORE_SETS, released_program
+from kit.system import ROOT, temp_folder, weed_binary
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -32,7 +33,7 @@ upgrading = commands_of('docs/upgrading.md')
 INSTALL = steps.pop('4. Install the package')
 
 
-class Network(Namespaces):
+class Hosts(Namespaces):
     NET, hosts = '10.0.0.', 10
 
 
@@ -107,7 +108,7 @@ def three_nodes():
         c.ok(path, first.path('/usr/share/' + path).exists())
 
 
-def reload():
+def reload(c):
     pid = first.show('MainPID')
     first.type(f'printf "[volume]\\nscrubDays = 3,5\\n" >>{INI}')
     c.ok('a mistake fails the reload', first.attempt('systemctl reload dfs-server')[0] != 0)
@@ -119,7 +120,7 @@ def reload():
             (pid, 3.5))
 
 
-def upgrade():
+def upgrade(c):
     script, load = upgrading['Upgrade a cluster'], Load()
     try:
         for node in nodes if WHOLE else [first]:
@@ -136,11 +137,11 @@ def upgrade():
     if WHOLE:  # beside other tests a second node may stand still meanwhile
         c.equal('no request failed twice', load.failed, [])
     missed = [x for x in load.files if not read(first, *x)]  # a server whose lease has just lapsed says to try again
-    c.ok('every file is there', wait_quiet(lambda: all(read(first, *x) for x in missed)), [fid for fid, _ in missed])
+    c.ok('every file is there', eventually(lambda: all(read(first, *x) for x in missed)), [fid for fid, _ in missed])
     c.ok('a second disk needs only dfs.ini', first.path('/disk2/dfs.cluster').exists())
 
 
-def s3():
+def s3(c):
     recipe = commands_of('docs/s3.md')
     rclone = 'export $(grep ^AWS /etc/dfs/s3.keys); rclone --retries 1 --low-level-retries 1 '
 
@@ -164,7 +165,7 @@ def s3():
     c.equal('all of s3.md was typed', recipe, {})
 
 
-def watchdog():
+def watchdog(c):
     node, folder = nodes[1], '/etc/systemd/system/dfs-server.service.d'
     node.type(f'mkdir {folder}; printf "[Service]\\nWatchdogSec=8\\nLimitCORE=0\\n" >{folder}/short.conf; systemctl daemon-reload; '
               'systemctl restart dfs-server; sleep 12')
@@ -173,7 +174,7 @@ def watchdog():
     wait_for('a new start', lambda: node.show('NRestarts') == '1' and node.show('ActiveState') == 'active')
 
 
-def purge():
+def purge(c):
     first.type(steps.pop('Uninstall'))
     c.equal('nothing listens', first.type('ss -Hltn'), '')
     c.equal('nothing is left', first.type(f'find /etc/systemd /lib/systemd /usr/bin -name "dfs*"; test ! -e {INI}'), '')
@@ -183,7 +184,7 @@ def purge():
 
 def from_released_units(units, ignored):
     """ignored: lines of dfs.ini that these units overrode."""
-    node = Container(world)
+    node = Container(network)
 
     def released(name):
         return output('git', 'show', f'{BEFORE_SETS}:conf/{name}', cwd=ROOT) + '\n'
@@ -212,16 +213,15 @@ def from_released_units(units, ignored):
     c.equal('new units: the same folders and ports', (places(), set(node.show('Type', units).split())), (before, {'notify'}))
 
 
-def from_the_last_release():
+def from_the_last_release(c):
     from_released_units('dfs-server', 'dir = /other\n')
     from_released_units('dfs-master dfs-volume', '[master]\ndir = /other\n')
 
 
-with Network() as world:
+with Hosts() as network:
     pool = concurrent.futures.ThreadPoolExecutor(4)
     packages = [pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_folder(), version, cwd=ROOT) for version in '12']
-    first, *_ = nodes = [Container(world) for _ in range(3)]
+    first, *_ = nodes = [Container(network) for _ in range(3)]
     three_nodes()
-    for case in [reload, upgrade, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge]:
-        run_case(c, case)
+    run_cases(c, [reload, upgrade, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge])
 c.done()

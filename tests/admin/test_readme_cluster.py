@@ -11,7 +11,9 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.rig import PATIENCE_S, ROOT, Checks, arguments, temp_folder
+from kit.checks import Checks, arguments
+from kit.system import ROOT, temp_folder
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()

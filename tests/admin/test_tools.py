@@ -13,9 +13,13 @@ import sys
 import tarfile
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, folder_digest, run, seed_of, volumes_of
-from kit.rig import FIXTURES, Checks, Server, arguments, temp_folder, wait_for
 from kit import dat
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, volumes_of
+from kit.files import folder_digest
+from kit.node import Server
+from kit.system import FIXTURES, run, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -47,7 +51,7 @@ def export(folder):
 
 
 s = Server(o.dfs, options=['-master.growth.copy1=1'])
-master = '-master=' + s.master_full
+master = '-master=' + s.full
 
 dfs('a plain run', 0, '', 'benchmark', master, '-n=5', '-c=1', '-read=false')
 dfs('a run of records', 0, 'left', 'benchmark', 'records', master, '-rw=write', '-size=16k', '-bs=4k', '-no-cleanup')
@@ -74,7 +78,7 @@ c.ok('as it was', tree(work / 'down') == TREE)
 c.equal('with its times', times(work / 'down'), TIMES)
 other = Server(o.dfs)
 for name, options in (('chunks', []), ('ttl', ['-ttl=5m'])):
-    there = '-master=' + other.master_full
+    there = '-master=' + other.full
     (work / 'list2').write_text(dfs(f'{name}: up', 0, '', 'upload', there, '-dir=up', '-maxMB=1', *options))
     dfs(f'{name}: down', 0, '', 'download', there, '-list=list2', f'-dir={name}')
     c.ok(f'{name}: old files come back with their times', (tree(work / name), times(work / name)) == (TREE, TIMES))

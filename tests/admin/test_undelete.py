@@ -17,13 +17,15 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Client, ask, metric, nodes_of, preload, run, small_disk, vacuum
-from kit.rig import PATIENCE_S, Checks, Process, arguments, temp_folder, weed_binary
-from kit.tokens import certificates, cluster_key, write_toml
-from kit.cluster import side_by_side
-from kit.network import preloaded
+from kit.checks import Checks, arguments, run_cases
+from kit.client import BINARY, Client, ask, metric, nodes_of, vacuum
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import BINARY, Store
+from kit.network import preloaded
+from kit.process import Process
+from kit.system import preload, run, small_disk, temp_folder, weed_binary
+from kit.tokens import certificates, cluster_key, write_toml
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 checks = Checks()
@@ -76,7 +78,7 @@ def boxed(s, data):
 
 
 def everywhere(s, fid):
-    return s.wait('copies that answer', lambda: 503 not in (got := [v.read(fid) for v in s.calm().listed(volume_of(fid))]) and got)
+    return s.wait('copies that answer', lambda: 503 not in (got := [v.read(fid) for v in s.converge().listed(volume_of(fid))]) and got)
 
 
 def attic_bytes(v):
@@ -96,7 +98,7 @@ def put_chunked(s, parts):
 
 
 def it_holds_through_vacuum_restart_repair_and_a_move(c):
-    with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s']).up() as s:
         files = {s.put(x): x for x in (b'', noise(100), noise(3 * MB), noise(101), noise(102))}
         empty, small, large, changed, late = files
         chunked, text = put_chunked(s, [noise(103), noise(104)]), s.assign()[0]
@@ -107,7 +109,7 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         vacuum_away(s, files[small])
         delete(s, late)
         a, b = (v.restart() for v in s.volume_nodes)
-        s.calm()
+        s.converge()
         s.wait('the space is shown',
                lambda: 3 * MB < attic_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
         a.kill()
@@ -134,7 +136,7 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
 
 
 def since_a_time_with_keys_and_tls(c):
-    with Store(o.dfs, servers=1, server_options=['-index=leveldb']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-index=leveldb']).up(0) as s:
         write_toml(s[0].folder, certificates(s[0].folder) | cluster_key(s[0].folder))  # for the next start
         keys = f'-security={s[0].folder}/security.toml'
         early, gone, changed = (s.put(noise(n), '000') for n in (100, 101, 102))
@@ -168,9 +170,9 @@ def since_a_time_with_keys_and_tls(c):
 def a_vacuum_comes_in_between(c):
     """The tool is held by its output.  Afterwards the server must not read its whole index for each file."""
     def bytes_read():
-        return int(re.search(r'rchar: (\d+)', pathlib.Path(f'/proc/{v.process.pid}/io').read_text())[1])
+        return int(re.search(r'rchar: (\d+)', pathlib.Path(f'/proc/{v.pid}/io').read_text())[1])
 
-    with Store(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up(0) as s:
         first_id, v = s.assign('000', 'count=1200')
         fids = [f'{first_id}_{n}' for n in range(1, 1200)]
         client = Client(v.volume)
@@ -190,9 +192,9 @@ def a_vacuum_comes_in_between(c):
 
 
 def a_refused_write_stays_away(c):
-    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         s.put(b'there')
-        fid = s.calm().assign()[0]
+        fid = s.converge().assign()[0]
         a, b = s.volume_nodes
         s[0].freeze()  # or b might be out of the set before the write
         b.kill()
@@ -200,16 +202,16 @@ def a_refused_write_stays_away(c):
         s[0].thaw()
         a.restart()
         b.start()
-        expect(c, 'undo', dfs(s.calm(), 'undo', fid), 1, 'no such version')
+        expect(c, 'undo', dfs(s.converge(), 'undo', fid), 1, 'no such version')
         vacuum_away(s, noise(100))
         c.equal('no box has it', files_with(s, noise(100)), [])
 
 
 def a_sister_is_away_for_a_moment(c):
-    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         fid = s.put(b'first')
         write(s, fid, b'second')
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         b.end()
         s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master) and a.read(fid) == b'second')
         tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.folder, 'undo')
@@ -220,14 +222,14 @@ def a_sister_is_away_for_a_moment(c):
 
 
 def a_dropped_collection_comes_back(c):
-    with Store(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s']).up() as s:
         def drop():
             s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics')[0] < 500 and dropped(a))
 
         a, b = s.volume_nodes
         kept, gone = (s.put(noise(n), '001', 'collection=pics') for n in (100, 101))
         single = s.put(b'single', '000', 'collection=pics')
-        s.calm()
+        s.converge()
         drop()
         s.wait('both', lambda: dropped(b))
         expect(c, 'a file of it', dfs(s, 'undo', kept), 1, '-collection')
@@ -252,9 +254,9 @@ def a_dropped_collection_comes_back(c):
 
 
 def a_dropped_collection_has_lost_a_server(c, fate):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         fid = s.put(b'kept', '001', 'collection=pics')
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         b.kill()
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(a))
         if fate == 'drained':
@@ -267,14 +269,14 @@ def a_dropped_collection_has_lost_a_server(c, fate):
 
 
 def a_drop_is_under_way(c):
-    with Store(o.dfs) as s:
+    with ReplicaCluster(o.dfs) as s:
         slow, quick = s.volume_nodes
         switch = pathlib.Path(slow.folder, 'slow')
         slow.env = preloaded(slow, preload('slow_disk'), SLOW_DISK=str(switch))
         s.up()
         fids = [s.put(b'x', '000', f'collection=pics&dataNode={v.volume}') for v in s.volume_nodes]
         second = volume_of(fids[1])
-        s.calm()
+        s.converge()
         switch.write_text('for good')
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
@@ -286,9 +288,9 @@ def a_drop_is_under_way(c):
 
 
 def a_drop_is_as_old_as_its_first_copy(c):
-    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         s.put(b'x', '001', 'collection=pics')
-        away, stays = sorted(s.calm().volume_nodes, key=lambda v: v.volume)
+        away, stays = sorted(s.converge().volume_nodes, key=lambda v: v.volume)
         away.end()
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(stays))
         time.sleep(1)
@@ -302,12 +304,12 @@ def a_drop_is_as_old_as_its_first_copy(c):
 
 def a_volume_that_opens_slowly_stays(c):
     """Meanwhile its server asks the master for the set of the copy that it has dropped."""
-    with Store(o.dfs, master_options=['-repairDelay=1h']) as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
         switch = pathlib.Path(s[0].folder, 'slow')
         for v in s.volume_nodes:
             v.env = preloaded(v, preload('slow_disk'), SLOW_OPEN=str(switch))
         fid = s.up().put(b'x', '001', 'collection=pics')
-        s.calm()
+        s.converge()
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and all(map(dropped, s.volume_nodes)))
         switch.touch()
         expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
@@ -317,7 +319,7 @@ def a_volume_that_opens_slowly_stays(c):
 
 
 def purge_names_a_second_dat(c):
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         v, = s.volume_nodes
         fid, other = s.put(noise(100), '000'), temp_folder()
         second = shutil.copy(v.dats()[volume_of(fid)], other)
@@ -332,7 +334,7 @@ def purge_names_a_second_dat(c):
 
 
 def purge_reaches_every_copy(c):
-    with Store(o.dfs, master_options=['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         secret, spared, live = (s.put(noise(n)) for n in (100, 101, 102))
         chunked = put_chunked(s, [noise(103), noise(104)])
         a, b = s.volume_nodes
@@ -347,7 +349,7 @@ def purge_reaches_every_copy(c):
         s.wait('it is missed', lambda: s.listed(volume_of(secret)) == [a])
         expect(c, 'it names who is away', dfs(s, 'purge', secret), 1, b.volume)
         b.start()
-        expect(c, 'then', dfs(s.calm(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there',
+        expect(c, 'then', dfs(s.converge(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there',
                'The chunk ')
         c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
         expect(c, 'an id that has nothing', dfs(s, 'purge', secret), 0, 'or the id is wrong')
@@ -356,7 +358,7 @@ def purge_reaches_every_copy(c):
 
 
 def the_oldest_make_room(c):
-    with small_disk('64m') as disk, Store(o.dfs, servers=1) as s:
+    with small_disk('64m') as disk, ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         v.data = disk
         s.up(0)
@@ -370,7 +372,7 @@ def the_oldest_make_room(c):
 
 
 def a_snapshot_holds_the_room(c):
-    with small_disk('32m') as disk, Store(o.dfs, servers=1, server_options=['-minFreeSpace=8MiB']) as s:
+    with small_disk('32m') as disk, ReplicaCluster(o.dfs, servers=1, server_options=['-minFreeSpace=8MiB']) as s:
         v, = s.volume_nodes
         v.data, attic = disk, pathlib.Path(disk, 'dfs.attic')
         s.up(0)
@@ -387,7 +389,7 @@ def a_snapshot_holds_the_room(c):
 
 
 def the_clock_jumps_a_month(c):
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         clock = pathlib.Path(v.folder, 'clock')
         clock.write_bytes(bytes(8))
@@ -398,13 +400,13 @@ def the_clock_jumps_a_month(c):
             f.write(struct.pack('q', 30 * 86400))
         vacuum_away(s, noise(101))
         for what in 'both are kept', 'also by a start':
-            s.wait('the line', lambda: 'clock has jumped' in v.process.log_text() and v.read(fids[0]) == 404)
+            s.wait('the line', lambda: 'clock has jumped' in v.last_log_text() and v.read(fids[0]) == 404)
             c.equal(what, [v.read(fid + '?readDeleted=true') for fid in fids], [noise(100), noise(101)])
             v.restart()
 
 
 def the_attic_cannot_be_written(c):
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         pathlib.Path(v.data, 'dfs.attic').touch()  # which stops root, too
         boxed(s.up(0), noise(100))
@@ -413,7 +415,7 @@ def the_attic_cannot_be_written(c):
 
 
 def a_move_counts_what_it_cannot_take(c):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         source = first(s, boxed(s, noise(100)))
         target, = set(s.volume_nodes) - {source}
         box, = pathlib.Path(source.data).glob('dfs.attic/*.box')
@@ -425,7 +427,7 @@ def a_move_counts_what_it_cannot_take(c):
 
 
 def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         v, = s.volume_nodes
         kept, gone, options = s.put(b'kept', '000'), s.put(noise(100), '000'), v.options
         delete(s, gone)
@@ -440,11 +442,11 @@ def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
         s.wait('its end', lambda: not files_with(s, noise(100)) and v.read(gone + '?readDeleted=true') == 404)
 
 
-side_by_side(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in ('drained', 'wiped')),
-                      it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
-                      a_dropped_collection_comes_back, purge_reaches_every_copy,
-                      the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
-                      the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
-                      a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
-                      a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
+run_cases(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in ('drained', 'wiped')),
+                   it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
+                   a_dropped_collection_comes_back, purge_reaches_every_copy,
+                   the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
+                   the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
+                   a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
+                   a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
 checks.done()

@@ -11,9 +11,10 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import vacuum
-from kit.rig import arguments, temp_folder
-from kit.store import Store
+from kit.checks import arguments
+from kit.client import vacuum
+from kit.cluster import ReplicaCluster
+from kit.system import temp_folder
 
 o = arguments(__doc__)
 RUNS = 3
@@ -25,11 +26,11 @@ def megabytes(server, pattern):
 
 
 def memory(server, name):
-    return int(re.search(rf'{name}:\s*(\d+)', pathlib.Path(f'/proc/{server.process.pid}/status').read_text())[1]) / 1024
+    return int(re.search(rf'{name}:\s*(\d+)', pathlib.Path(f'/proc/{server.pid}/status').read_text())[1]) / 1024
 
 
 def cpu_ms(server):
-    ticks = pathlib.Path(f'/proc/{server.process.pid}/stat').read_text().rsplit(')')[-1].split()[11:13]
+    ticks = pathlib.Path(f'/proc/{server.pid}/stat').read_text().rsplit(')')[-1].split()[11:13]
     return sum(map(int, ticks)) * 1000 / os.sysconf('SC_CLK_TCK')
 
 
@@ -56,7 +57,7 @@ def measure(s, saved, days):
     v.start(f'-undoDays={days}')
     s.wait('the volume', lambda: v.read('1,7fffffff00000001') == 404 and s.listed(1))
     before = cpu_ms(v)
-    s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.process.log_text())
+    s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.last_log_text())
     used_ms, peak = cpu_ms(v) - before, memory(v, 'VmHWM')
     v.end()
     v.start(f'-undoDays={days}')
@@ -65,7 +66,7 @@ def measure(s, saved, days):
 
 
 def table_rows(count, size):
-    with Store(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1000'],
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1000'],
                server_options=['-durability=none', '-backgroundMBps=10000', '-scrubDays=0']).up(0) as s:
         v, = s.volume_nodes
         assert v.delete(s.put(bytes(size), '000')) == 202

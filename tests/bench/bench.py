@@ -23,7 +23,8 @@ import report
 import servers
 import special
 import warm
-from servers import rig
+from kit.client import get_json
+from kit.system import weed_binary
 
 KB, MB = 1024, 1000000
 ASSIGN_ANSWER_BYTES, GRPC_ASSIGNS = 96, 15000
@@ -108,7 +109,7 @@ def ask_master(setup, sizes, kind, connections, lookup=False):
     try:
         path, line = os.path.join(setup.data, 'master.txt'), 'dir/assign?collection=benchmark'
         if lookup:
-            fid = rig.get_json(f'http://{setup.master}/{line}')['fid']
+            fid = get_json(f'http://{setup.master}/{line}')['fid']
             line = f"dir/lookup?volumeId={fid.split(',')[0]}"
         with open(path, 'w') as f:
             f.write(line + '\n')
@@ -279,7 +280,7 @@ def main():
                 sys.exit(f'no {program}: run `make deps-bench`')
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1]),) * 2)
         setup = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port)
-        setup.weed = rig.weed_binary()
+        setup.weed = weed_binary()
         sizes = Sizes(o.quick)
         sizes.rounds = o.rounds or sizes.rounds
         setup.folder()

@@ -20,10 +20,11 @@ import report
 import servers
 import special
 from bench import KB, MB
-from servers import ROOT, rig
-
-from kit.util import metric
+from servers import ROOT
+from kit.client import metric
+from kit.process import Process
 from kit.release import BEFORE_SETS, released_program
+from kit.system import weed_binary
 
 CLIENTS = 16
 LEAD_S = 0.5  # the large load begins so much earlier than the small one, and ends as much later
@@ -106,7 +107,7 @@ def burst(setup, sizes, kind):
 def writer(setup, size, seconds, per_s=0):
     """Writes meanwhile, and is waited for at the end; what it yields is filled in then."""
     name, out = f'mix-{size}', {}
-    process = rig.Process([setup.dfs, 'benchmark', 'mix', f'-master={setup.master}', '-mix=0:100:0', '-n=0', f'-t={CLIENTS}',
+    process = Process([setup.dfs, 'benchmark', 'mix', f'-master={setup.master}', '-mix=0:100:0', '-n=0', f'-t={CLIENTS}',
                            f'-sizeMedian={size}', '-sizeSigma=0', f'-rate={per_s}', f'-runtime={seconds * 1000:.0f}ms', '-idleWait=0',
                            f'-run-name={name}', '-listDir=.', f'-json={name}.json'], setup.data, name)
     try:
@@ -198,7 +199,7 @@ def measure(setup, sizes, test, kind, number):
 def run(o):
     """Yields the head, then the records."""
     setup, sizes = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port), Sizes(o.scale)
-    setup.weed, setup.before = rig.weed_binary(), released_program(BEFORE_SETS, measured=True)
+    setup.weed, setup.before = weed_binary(), released_program(BEFORE_SETS, measured=True)
     yield {'machine': report.machine(setup.folder()), 'rounds': o.rounds, 'scale': o.scale, 'before': BEFORE_SETS, 'clients': CLIENTS,
            'sizes': vars(sizes)}
     for test, kind, number in turns(o.only, o.rounds):

@@ -13,13 +13,14 @@ import time
 
 import report
 from report import Row
-from servers import ROOT, Running, rig
-
+from servers import ROOT, Running
 from kit.benchmark import Benchmark
-from kit.id_checker import WRITTEN
 from kit.cluster import Cluster
+from kit.id_checker import WRITTEN
+from kit.observer import Observer
 from kit.release import COMMIT, released_program
-from kit.witness import Witness
+from kit.system import temp_folder
+from kit.wait import PATIENCE_S
 from scale import measure as fleet
 
 AGAIN_S = 0.002
@@ -27,7 +28,7 @@ AGAIN_S = 0.002
 
 def until(test):
     """As wait_for(), for a stopwatch."""
-    end = time.monotonic() + rig.PATIENCE_S
+    end = time.monotonic() + PATIENCE_S
     while not test():
         if time.monotonic() > end:
             raise RuntimeError('no id came')
@@ -52,11 +53,11 @@ def takeover_s(w, sent):
 
 
 def takeover_rows(dfs, rounds):
-    with Cluster(dfs, 3, 'server').start() as g, Witness(g) as w:
+    with Cluster(dfs, 3, 'server').start() as g, Observer(g) as w:
         g.settled()
         w.use()
         killed, stopped = ([takeover_s(w, sent) for _ in range(rounds)] for sent in (signal.SIGKILL, signal.SIGTERM))
-    with Cluster(dfs, 3).start() as g, Witness(g) as w:
+    with Cluster(dfs, 3).start() as g, Observer(g) as w:
         g.volume_server()
         w.use()
         silent = [takeover_s(w, signal.SIGSTOP) for _ in range(rounds)]
@@ -86,7 +87,7 @@ def benchmark_row(dfs, kind):
 
 def assign_us(node):
     """CPU time of that process for each assign that it is asked for during a second."""
-    server = Running('dfs', node.process, node.master)
+    server = Running('dfs', node, node.master)
     before = server.cpu_s()
     text = subprocess.run(['wrk', '-t1', '-c16', '-d1s', f'http://{node.master}/dir/assign?dataSize=1'], capture_output=True, text=True,
                           check=True).stdout
@@ -144,7 +145,7 @@ def main():
     released_program()
     rows = [*takeover_rows(dfs, rounds), benchmark_row(dfs, 'master'), benchmark_row(dfs, 'server'), *single_rows(dfs, rounds),
             follower_row(dfs, rounds // 2), *([] if o.no_fleet else fleet.rows(o.build, o.quick))]
-    text = '\n'.join([report.MASTERS_HEADING, '', report.machine_text(report.machine(rig.temp_folder())), '',
+    text = '\n'.join([report.MASTERS_HEADING, '', report.machine_text(report.machine(temp_folder())), '',
                       f'Command: `make bench-masters`; all on loopback. "Before" is the last release, commit {COMMIT}, run in turns with this '
                       'program. Figures are medians, with the least and the greatest; a ratio is the median of those of the rounds.',
                       '', *report.table_of(rows), ''])

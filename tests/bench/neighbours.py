@@ -8,7 +8,7 @@ import time
 
 import clients
 import servers
-from servers import rig
+from kit.client import get_json
 
 BALANCE_CONNECTIONS = (4, 16, 100)
 STOPPED_CLIENTS, STOPPED_BODY_BYTES, STOPPED_SENT_BYTES = 50, 15000000, 100000
@@ -61,7 +61,7 @@ class Probe(threading.Thread):
 
 def new_ids(setup):
     """File ids that nobody has used."""
-    fid = rig.get_json(f'http://{setup.master}/dir/assign?collection=benchmark&count=1000000', 20)['fid']
+    fid = get_json(f'http://{setup.master}/dir/assign?collection=benchmark&count=1000000', 20)['fid']
     volume, rest = fid.split(',')
     first, cookie = int(rest[:-8], 16), rest[-8:]
     return (f'{volume},{first + n:x}{cookie}' for n in range(1000000))

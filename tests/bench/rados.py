@@ -7,7 +7,8 @@ import time
 import uuid
 
 import commands
-from servers import rig
+import servers  # noqa: F401 (puts tests/ on the path)
+from kit.process import Process
 from special import Unavailable
 
 POOL = 'bench'
@@ -56,7 +57,7 @@ class Ceph:
         return p.stdout
 
     def start(self, *argv):
-        self.running.append(rig.Process([argv[0], '-c', self.conf, '-f', *argv[1:]], self.folder, argv[0]))
+        self.running.append(Process([argv[0], '-c', self.conf, '-f', *argv[1:]], self.folder, argv[0]))
 
     def __enter__(self):
         fsid, osd = str(uuid.uuid4()), str(uuid.uuid4())

@@ -17,12 +17,15 @@ import clients
 import report
 from masters import ratio_row, spread
 from report import Row
-from servers import ROOT, Running, rig
-
-from kit.util import Client, Master, metric
-from kit.release import BEFORE_SETS, released_program
+from servers import ROOT, Running
+from kit.client import Client, metric
+from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import COOKIE, plant
-from kit.store import Store
+from kit.node import Master
+from kit.process import Process
+from kit.release import BEFORE_SETS, released_program
+from kit.system import free_port, temp_folder, weed_binary
+from kit.wait import wait_for
 
 MB = 1 << 20
 FILL_MBPS = 50
@@ -33,13 +36,13 @@ class Pair(Running):
 
     def __init__(self, program):
         super().__init__('pair', None, '')
-        self.folder = rig.temp_folder()
-        more = ['-peers=none', '-telemetry=false'] if program == rig.weed_binary() else []
+        self.folder = temp_folder()
+        more = ['-peers=none', '-telemetry=false'] if program == weed_binary() else []
         self.master = Master(program, self.folder, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
-        self.servers = [rig.Process([program, 'volume', '-dir', rig.temp_folder(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
-                                     f'-port={rig.free_port()}', f'-port.grpc={rig.free_port()}', f'-master={self.master.full}'],
+        self.servers = [Process([program, 'volume', '-dir', temp_folder(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
+                                     f'-port={free_port()}', f'-port.grpc={free_port()}', f'-master={self.master.full}'],
                                     self.folder, name) for name in 'ab']
-        rig.wait_for('an id', lambda: len(self.master.nodes()) == 2 and 'fid' in self.master.assign('collection=benchmark'))
+        wait_for('an id', lambda: len(self.master.nodes()) == 2 and 'fid' in self.master.assign('collection=benchmark'))
         self.write(1024, 3000)
 
     def pids(self):
@@ -82,7 +85,7 @@ def in_turns(pairs, rounds, size, n):
 
 def write_rows():
     with contextlib.ExitStack() as stack:
-        ours, before, weed = (stack.enter_context(contextlib.closing(Pair(p))) for p in (DFS, BEFORE, rig.weed_binary()))
+        ours, before, weed = (stack.enter_context(contextlib.closing(Pair(p))) for p in (DFS, BEFORE, weed_binary()))
         yield ratio_row('CPU a new file of 1 KB, with sets and digests : before', 1.02,
                         *(x['server_us'] for x in in_turns([ours, before], 15, 1024, 5000)))
         calls = ours.system_calls(), before.system_calls()
@@ -96,7 +99,7 @@ def write_rows():
 
 
 def store(*options, servers=2, delay='1h'):
-    return Store(DFS, servers=servers, master_options=[f'-repairDelay={delay}', '-volumeSizeLimitMB=1000'],
+    return ReplicaCluster(DFS, servers=servers, master_options=[f'-repairDelay={delay}', '-volumeSizeLimitMB=1000'],
                  server_options=['-scrubDays=0', '-max=2000', *options])
 
 
@@ -129,7 +132,7 @@ def fid_of(key):
 def stopped_sister_rows():
     with store(servers=3) as s:
         plant(s.volume_nodes, 1, 10, 100)
-        s.up().calm().volume_nodes[1].freeze()
+        s.up().converge().volume_nodes[1].freeze()
         began = time.monotonic()
         status = s.volume_nodes[0].write(fid_of(11), b'x')
         yield Row('a sister is stopped: until the write fails', 1, time.monotonic() - began, unit=' s', detail=f'status {status}')
@@ -144,7 +147,7 @@ def thousand_volumes_rows():
         server = s.volume_nodes[1]
 
         def memory_mb():
-            return Running('dfs', server.process, '').rss_mb('RssAnon')
+            return Running('dfs', server, '').rss_mb('RssAnon')
         server.dfs, options, server.options = BEFORE, server.options, ['-max=2000', '-loops=1']
         server.start()
         s.wait('its volumes', lambda: '1000 volumes in' in server.log_text())
@@ -222,7 +225,8 @@ def client_p99_ms(s, server, seconds=4):
 
 
 def rolling_rows():
-    said = subprocess.run([sys.executable, f'{ROOT}/tests/replication/test_rolling_restart.py', '--dfs', DFS], capture_output=True, text=True).stdout
+    said = subprocess.run([sys.executable, f'{ROOT}/tests/replication/test_rolling_restart.py', '--dfs', DFS],
+                          capture_output=True, text=True).stdout
     failed, of, again = re.search(r'(\d+) of (\d+) requests fail after one retry; (\d+) needed it', said).groups()
     yield Row('rolling restart of everything: requests that fail after one retry', 0, int(failed), digits=0,
               detail=f'of {int(of):,}; {again} needed the retry')
@@ -239,7 +243,7 @@ rows = [row for part in PARTS if o.only in part.__name__ for row in part()]
 how = (f'Command: `make bench-copies`; all on loopback and on one disk. "Before" is commit {BEFORE_SETS}. Writes have replication 001 and come '
        'from `dfs benchmark` with 16 connections, in turns; CPU is that of the master and both volume servers, a ratio the median of the '
        'rounds. A copy is made again three times; the other rows are single runs. The volumes are in the page cache.')
-text = '\n'.join([report.COPIES_HEADING, '', report.machine_text(report.machine(rig.temp_folder())), '', how, '', *report.table_of(rows), ''])
+text = '\n'.join([report.COPIES_HEADING, '', report.machine_text(report.machine(temp_folder())), '', how, '', *report.table_of(rows), ''])
 print(text)
 if o.results:
     report.write_section(o.results, text)

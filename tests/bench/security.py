@@ -17,10 +17,12 @@ import clients
 import report
 from masters import ratio_row, spread
 from report import Row
-from servers import ROOT, Running, Setup, ranges, rig, start_nginx
-
+from servers import ROOT, Running, Setup, ranges, start_nginx
 from kit.bad_clients import FULL, BadClients, bound_mb
+from kit.client import get
+from kit.node import Server
 from kit.release import COMMIT, released_program
+from kit.system import temp_folder
 from kit.tls import BYTES, Site, exchange
 
 CIPHER = 'TLS_AES_128_GCM_SHA256'
@@ -115,14 +117,14 @@ def token(key, fid):
 
 
 def store_with(dfs, read_key=None, size=1024):
-    folder = rig.temp_folder()
+    folder = temp_folder()
     key_file = os.path.join(folder, 'cluster.key')
     with open(os.open(key_file, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as f:
         f.write(os.urandom(32).hex() + '\n')
-    s = rig.Server(dfs, folder, ['-volume.max=60'],
+    s = Server(dfs, folder, ['-volume.max=60'],
                    env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
     paths = [s.put(os.urandom(size)) for _ in range(FILES)]
-    if rig.get(f'http://{s.volume}{paths[0]}')[0] != (401 if read_key else 200):
+    if get(f'http://{s.volume}{paths[0]}')[0] != (401 if read_key else 200):
         raise RuntimeError('the store does not ask for tokens as it was told to')
     return Running('dfs', s, f'http://{s.volume}'), write_list(folder, [f'{p} {token(read_key, p[1:])}' if read_key else p for p in paths])
 

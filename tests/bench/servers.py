@@ -11,7 +11,10 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, os.path.join(ROOT, 'tests'))
 import commands  # noqa: E402
-from kit import rig  # noqa: E402
+from kit.client import get, get_json  # noqa: E402
+from kit.process import Process  # noqa: E402
+from kit.system import temp_folder  # noqa: E402
+from kit.wait import wait_for  # noqa: E402
 
 VOLUME_LIMIT_MB = 2048
 IP = '127.0.0.1'
@@ -32,7 +35,7 @@ class Setup:
     def folder(self):
         """A folder of this run alone; the one before is gone."""
         if self.data is None:
-            self.data = rig.temp_folder('dfs-bench-')
+            self.data = temp_folder('dfs-bench-')
         for name in os.listdir(self.data):
             path = os.path.join(self.data, name)
             if os.path.isdir(path):
@@ -119,7 +122,6 @@ class Running:
             self.process.end()
         else:
             self.process.kill()
-        self.process.log.close()  # it may lie on a disk that is to be unmounted
 
 
 def wait_for_assign(setup, process, seconds=60):
@@ -128,10 +130,10 @@ def wait_for_assign(setup, process, seconds=60):
         if process.p.poll() is not None:
             raise RuntimeError(f'{process.name} ended: {process.log_text()[-2000:]}')
         try:
-            return 'fid' in (rig.get_json(f'http://{setup.master}/dir/assign?collection=benchmark', 20) or {})
+            return 'fid' in (get_json(f'http://{setup.master}/dir/assign?collection=benchmark', 20) or {})
         except ValueError:
             return False
-    rig.wait_for(process.name, ready, seconds)
+    wait_for(process.name, ready, seconds)
 
 
 def start_store(setup, kind, extra=()):
@@ -146,11 +148,11 @@ def start_store(setup, kind, extra=()):
     shared = ['server', '-dir', data, '-master.dir', mdir, '-ip', IP, '-ip.bind', IP, '-volume.max=60',
               f'-master.volumeSizeLimitMB={VOLUME_LIMIT_MB}', *ports]
     if kind == 'weed':
-        process = rig.Process([setup.weed, '-logdir', folder, *shared], folder, kind)
+        process = Process([setup.weed, '-logdir', folder, *shared], folder, kind)
     elif kind == 'before':
-        process = rig.Process([setup.before, *shared, *extra], folder, kind)
+        process = Process([setup.before, *shared, *extra], folder, kind)
     else:
-        process = rig.Process([setup.dfs, *shared, *COPIES_OF_DFS[kind], *extra], folder, kind)
+        process = Process([setup.dfs, *shared, *COPIES_OF_DFS[kind], *extra], folder, kind)
     commands.note(process.argv, folder)
     server = Running(kind, process, f'http://{setup.volume}', kind != 'weed')
     try:
@@ -193,7 +195,7 @@ def start_nginx(setup, size, count, certificates=None):
                                   tls=NGINX_TLS.format(certificates) if certificates else '',
                                   user='user root;' if os.getuid() == 0 else ''))
     program = shutil.which('nginx') or '/usr/sbin/nginx'
-    process = rig.Process([program, '-c', conf, '-p', folder, '-e', os.path.join(folder, 'error.log')], folder, 'nginx')
+    process = Process([program, '-c', conf, '-p', folder, '-e', os.path.join(folder, 'error.log')], folder, 'nginx')
     wait_for_port(setup.other)
     return Running('nginx', process, f"{'https' if certificates else 'http'}://{IP}:{setup.other}")
 
@@ -203,7 +205,7 @@ def start_floor(setup, body_bytes, threads=0):
     folder = setup.folder()
     with open(os.path.join(folder, 'list.txt'), 'w') as f:
         f.write(''.join(f'3,{i:x}01637037d6\n' for i in range(1, 1001)))
-    process = rig.Process([os.path.join(setup.build, 'tests/bench/floor'), str(setup.other),
+    process = Process([os.path.join(setup.build, 'tests/bench/floor'), str(setup.other),
                            str(threads or os.cpu_count()), str(body_bytes)], folder, 'floor')
     wait_for_port(setup.other)
     return Running('floor', process, f'http://{IP}:{setup.other}', False)
@@ -213,14 +215,14 @@ def wait_for_port(port):
     def open_now():
         with socket.socket() as s:
             return s.connect_ex((IP, port)) == 0
-    rig.wait_for(f'port {port}', open_now, 20)
+    wait_for(f'port {port}', open_now, 20)
 
 
 def ranges(setup, path, wanted=7):
     """Reserves 4,000,000 keys in each of some volumes, as post.lua wants them; how many volumes."""
     found = {}
     for _ in range(100):
-        answer = rig.get_json(f'http://{setup.master}/dir/assign?collection=benchmark&count=4000000', 20)
+        answer = get_json(f'http://{setup.master}/dir/assign?collection=benchmark&count=4000000', 20)
         volume, rest = answer['fid'].split(',')
         found.setdefault(volume, f'{volume} {int(rest[:-8], 16)} {rest[-8:]}\n')
         if len(found) == wanted:
@@ -231,7 +233,7 @@ def ranges(setup, path, wanted=7):
 
 
 def status(setup):
-    return json.loads(rig.get(f'http://{setup.volume}/status')[2] or b'{}')
+    return json.loads(get(f'http://{setup.volume}/status')[2] or b'{}')
 
 
 def settle():

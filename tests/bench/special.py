@@ -10,7 +10,9 @@ import time
 import clients
 import fio
 import servers
-from servers import rig
+from kit.client import get
+from kit.process import Process
+from kit.wait import wait_for
 from slowdisk import SlowDisk, Unavailable
 
 CLIFF_DIRTY_MB, CLIFF_MB_S, CLIFF_OBJECTS, CLIFF_OBJECT_BYTES = 1024, 120, 8500, 1000000
@@ -224,12 +226,12 @@ def wait_for_needle(setup, fid, process, seconds=120):
     def there():
         if process.p.poll() is not None:
             raise RuntimeError(process.log_text()[-1000:])
-        return rig.get(f'http://{setup.volume}/{fid}', 5)[0] == 200
-    rig.wait_for('the volume', there, seconds)
+        return get(f'http://{setup.volume}/{fid}', 5)[0] == 200
+    wait_for('the volume', there, seconds)
 
 
 def start_volume_server(setup, data, name):
-    process = rig.Process([setup.dfs, 'volume', '-dir', data, '-ip', servers.IP, '-ip.bind', servers.IP, f'-port={setup.vport}',
+    process = Process([setup.dfs, 'volume', '-dir', data, '-ip', servers.IP, '-ip.bind', servers.IP, f'-port={setup.vport}',
                            f'-port.grpc={setup.vgrpc}', f'-master={setup.master}'], setup.data, name)
     return process, servers.Running('dfs', process, f'http://{setup.volume}')
 

@@ -14,8 +14,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, metric, run, seed_of, volumes_of
-from kit.rig import PATIENCE_S, Checks, Server, arguments, get, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import get, metric, volumes_of
+from kit.node import Master, Server, VolumeServer
+from kit.system import run
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -27,7 +30,7 @@ ALL = '300'  # of what ends when each object is read once, however slow the mach
 
 s = Server(o.dfs, options=['-master.volumeSizeLimitMB=20000', '-master.growth=2', '-volume.max=20', '-volume.durability=none'])
 lists = os.path.join(s.folder, 'lists')
-COMMON = ['-master', s.master_full, '-listDir', lists, '-idleWait', '0', '-seed', str(seed)]
+COMMON = ['-master', s.full, '-listDir', lists, '-idleWait', '0', '-seed', str(seed)]
 
 
 def bench(*words, expect=0, name=None, timeout=400):
@@ -105,7 +108,7 @@ def write_two_names():
         head, *lines = f.read().splitlines()
     m = re.match(r'# dfs objects: host=\S+ pid=\d+ size=(\d+) count=(\d+) seed=(\d+) master=(\S+)$', head)
     c.ok('write: the head of its list',
-         m and (int(m.group(1)), int(m.group(2)), int(m.group(3)), m.group(4)) == (SIZE, made, seed, s.master_full), head)
+         m and (int(m.group(1)), int(m.group(2)), int(m.group(3)), m.group(4)) == (SIZE, made, seed, s.full), head)
     c.equal('write: an id a line', len(set(lines)), made)
     doc = json.load(open(os.path.join(s.folder, 'a.json')))
     c.equal('write: JSON has the same', [(p['name'], p['completed'], p['failed']) for p in doc['phases']], [('write', made, 0)])
@@ -202,7 +205,7 @@ def other_store(made):
     other = Server(o.dfs, options=['-volume.durability=none'])
     before = live()
     words = [o.dfs, 'benchmark', 'cleanup', '-run-name', 'a', '-listDir', lists]
-    p = subprocess.run([*words, '-master', other.master_full], capture_output=True, text=True, timeout=100)
+    p = subprocess.run([*words, '-master', other.full], capture_output=True, text=True, timeout=100)
     c.ok('cleanup of another store: exit 1, one line says that the list stays', p.returncode == 1 and p.stderr.count('\n') == 1 and
          'a.fids' in p.stderr and os.listdir(lists) == ['a.fids'], p.stdout + p.stderr)
     c.equal('and the objects', live(), before)

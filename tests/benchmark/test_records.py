@@ -14,8 +14,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, metric, seed_of
-from kit.rig import Checks, Process, Server, arguments, free_port, get_json, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, get_json, metric
+from kit.node import Server
+from kit.process import Process
+from kit.system import free_port
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -28,7 +32,7 @@ ALL = '100s'  # of what ends when each record is written once, however slow the 
 
 s = Server(o.dfs, options=['-master.volumeSizeLimitMB=20000', '-master.growth=2', '-volume.max=40', '-volume.durability=none'])
 lists = os.path.join(s.folder, 'lists')
-COMMON = ['-master', s.master_full, '-listDir', lists, '-idleWait', '0', '-seed', str(seed)]
+COMMON = ['-master', s.full, '-listDir', lists, '-idleWait', '0', '-seed', str(seed)]
 
 
 def records(*words, expect=0, name=None, timeout=240):
@@ -231,7 +235,7 @@ class Agent(Process):
     def __init__(self, number):
         self.port = free_port()
         self.address = f'127.0.0.1:{self.port}'
-        super().__init__([o.dfs, 'benchmark', 'agent', '-listen', self.address, '-master', s.master_full], s.folder, f'agent{number}')
+        super().__init__([o.dfs, 'benchmark', 'agent', '-listen', self.address, '-master', s.full], s.folder, f'agent{number}')
         wait_for('the agent', lambda: self.state() is not None)
 
     def state(self, session=''):

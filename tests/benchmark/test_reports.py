@@ -15,8 +15,11 @@ import threading
 from xml.etree import ElementTree
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import metric, seed_of
-from kit.rig import HERE, Checks, Server, arguments, free_port, get, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import get, metric
+from kit.node import Server
+from kit.system import HERE, free_port
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -43,7 +46,7 @@ RESOURCE_LINES = (r'[Ss]ervers? read from (?:disk|their disks): +\S', r'(?i)dirt
 
 
 def argv_of(name, words, more=()):
-    master = ['-server' if name == 'plain' else '-master', s.master_full]
+    master = ['-server' if name == 'plain' else '-master', s.full]
     fixed = [] if name == 'plain' else ['-seed', str(seed)]
     return [o.dfs, 'benchmark', *words, *master, *fixed, '-idleWait', '0', *more]
 
@@ -332,7 +335,7 @@ def store_dies():
 def no_master():
     """A wrong address is found before anything is written or waited for, and the report of the last run stays."""
     for name, words, _ in MODES:
-        argv = [x if x != s.master_full else f'127.0.0.1:{free_port()}' for x in
+        argv = [x if x != s.full else f'127.0.0.1:{free_port()}' for x in
                 argv_of(name, words, ['-json', name + '.json', '-svg', name + '.svg'])]
         sizes = [os.path.getsize(path(name + x)) for x in ('.json', '.svg')]
         p = subprocess.run(argv, capture_output=True, text=True, timeout=100, cwd=s.folder)
@@ -368,7 +371,7 @@ def same_name():
     c.ok('the same name: one line says that a run is under way', err.count('\n') == 1 and 'under way' in err, err)
     _, err = benchmark('objects', ['objects', '1', 'seq', '-run-name', 'same', *LISTED], expect=1)
     c.ok('the same name: it is not read meanwhile', 'same.fids' in err, err)
-    q = subprocess.run([o.dfs, 'benchmark', 'cleanup', '-run-name', 'same', '-master', s.master_full, *LISTED], capture_output=True,
+    q = subprocess.run([o.dfs, 'benchmark', 'cleanup', '-run-name', 'same', '-master', s.full, *LISTED], capture_output=True,
                        text=True, timeout=60)
     c.ok('the same name: nor cleaned up', q.returncode == 1 and 'same.fids' in q.stderr, q.stderr)
     p.send_signal(signal.SIGINT)

@@ -15,9 +15,12 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, run
+from kit.checks import Checks, arguments
+from kit.client import ask, form, get_json
 from kit.grpc_client import MASTER, Peer, message
-from kit.rig import Checks, arguments, free_port, get_json, temp_folder, wait_for
+from kit.node import Master, VolumeServer
+from kit.system import free_port, run, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

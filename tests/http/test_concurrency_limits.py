@@ -9,8 +9,10 @@ import socket
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, metric
-from kit.rig import PATIENCE_S, Checks, Server, arguments, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask, metric
+from kit.node import Master, Server, VolumeServer
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()

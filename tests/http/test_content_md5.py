@@ -13,8 +13,9 @@ import time
 import zlib
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, seed_of
-from kit.rig import Checks, Server, arguments, get_json
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, get_json
+from kit.node import Server
 
 o = arguments(__doc__)
 c = Checks()

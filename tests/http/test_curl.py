@@ -5,8 +5,9 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import run
-from kit.rig import HERE, Checks, Server, arguments, free_port, temp_folder
+from kit.checks import Checks, arguments
+from kit.node import Server
+from kit.system import HERE, free_port, run, temp_folder
 
 o = arguments(__doc__)
 c = Checks()
@@ -14,7 +15,7 @@ port = free_port()
 s = Server(o.dfs, options=['-volume.fileSizeLimitMB=8', '-volume.max=120', '-master.volumeSizeLimitMB=64',
                            f'-metricsPort={port}'])
 status, text = run(['bash', os.path.join(HERE, '../http/curl.sh')], 240, temp_folder(),
-                   {'M': s.master, 'V': s.volume, 'MV': f'127.0.0.1:{port}', 'BM': s.master_full, 'PROG': o.dfs, 'DIR': s.data})
+                   {'M': s.master, 'V': s.volume, 'MV': f'127.0.0.1:{port}', 'BM': s.full, 'PROG': o.dfs, 'DIR': s.data})
 seen = 0
 for line in text.splitlines():
     if line.startswith('PASS '):

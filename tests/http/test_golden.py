@@ -8,8 +8,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, Storm, seed_of, vacuum, wait_quiet
-from kit.rig import FIXTURES, Checks, Server, arguments, get, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import get, vacuum
+from kit.ledger import Ledger, Storm
+from kit.node import Server
+from kit.system import FIXTURES
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -30,7 +34,7 @@ storm = Storm(s.master, ledger, seed_of('http/test_golden'), threads=6)
 for _ in range(3 if full else 6):
     time.sleep(0.7)
     c.ok('vacuum in the storm ends', vacuum(s.master) is not None)
-wait_quiet(lambda: storm.errors or storm.counts['write'] > 10)
+eventually(lambda: storm.errors or storm.counts['write'] > 10)
 errors = storm.stop()
 c.ok(f'storm: {storm.counts}', not errors and storm.counts['write'] > 10, errors[:5])
 c.equal('all that was acknowledged reads back', ledger.wrong(s.volume)[:3], [])

@@ -9,9 +9,11 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, raw, split_fid, wrong_cookie
-from kit.grpc_client import Code, MASTER, VOLUME, Peer, fields_of, grpc, message
-from kit.rig import PATIENCE_S, Checks, Server, arguments
+from kit.checks import Checks, arguments
+from kit.client import ask, raw, split_fid, wrong_cookie
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, fields_of, grpc, message
+from kit.node import Server
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()
@@ -45,7 +47,7 @@ def refusals(peer, service, method, with_fields):
     c.ok('the connection is good after all that', peer.code(service + 'NoSuchMethod') == Code.UNIMPLEMENTED)
 
 
-with Peer(f'127.0.0.1:{s.mgrpc}') as m:
+with Peer(f'127.0.0.1:{s.grpc}') as m:
     refusals(m, MASTER, 'GetMasterConfiguration', 'Assign')
     a = m.unary(MASTER + 'Assign', message({1: 1}))
     c.ok('Assign gives an id', b',' in a.get(1, [b''])[0], a)
@@ -92,7 +94,7 @@ with Peer(f'127.0.0.1:{s.vgrpc}') as v:
         p.channel.close()
     c.equal('after clients that went away it answers', v.code(VOLUME + 'VolumeServerStatus'), Code.OK)
 
-for port in (s.mgrpc, s.vgrpc):
+for port in (s.grpc, s.vgrpc):
     for name, data in (('HTTP/1.1', b'GET / HTTP/1.1\r\nHost: x\r\n\r\n'), ('zeros', bytes(1000)),
                        ('half a preface', b'PRI * HTTP/2.0\r\n\r\nSM'), ('noise', random.Random(1).randbytes(5000))):
         raw_out, _ = raw(f'127.0.0.1:{port}', data, 1, True)

@@ -17,8 +17,11 @@ import sys
 import zlib
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form
-from kit.rig import Checks, Server, arguments, temp_folder, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask, form
+from kit.node import Server
+from kit.system import temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

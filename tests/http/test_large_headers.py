@@ -9,8 +9,10 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, run
-from kit.rig import Checks, arguments, get_json, temp_folder
+from kit.checks import Checks, arguments
+from kit.client import ask, form, get_json
+from kit.node import Master, VolumeServer
+from kit.system import run, temp_folder
 
 http.client._MAXHEADERS = 1000  # Python's own limit is below the server's
 o = arguments(__doc__)

@@ -8,9 +8,10 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import run
-from kit.rig import Checks, Server, arguments, temp_folder
+from kit.checks import Checks, arguments
 from kit.keys import Keys
+from kit.node import Server
+from kit.system import run, temp_folder
 
 o = arguments(__doc__)
 c = Checks()

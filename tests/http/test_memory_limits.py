@@ -10,8 +10,11 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, ask, metric, seed_of
-from kit.rig import Checks, Server, arguments, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, metric
+from kit.ledger import Ledger
+from kit.node import Server
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

@@ -16,19 +16,15 @@ import time
 import urllib.parse
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, raw, wrong_cookie
-from kit.rig import Checks, Server, arguments, free_port, temp_folder
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, raw, wrong_cookie
+from kit.node import Master, Server, VolumeServer
+from kit.system import free_port, temp_folder
 
 o = arguments(__doc__)
 c = Checks()
-CASES = []
 TEXT = b''.join(b'%d bottles of beer on the wall\n' % i for i in range(400))
 OLD = 'Mon, 30 Nov 2020 20:01:02 GMT'
-
-
-def case(f):
-    CASES.append(f)
-    return f
 
 
 def new_id(s):
@@ -50,8 +46,7 @@ def headers_of(addr, path, lines='', method='GET'):
     return [(k.lower(), v) for k, v in (x.split(': ', 1) for x in out.split(b'\r\n\r\n')[0].decode().split('\r\n')[1:])]
 
 
-@case
-def two_forms(s):
+def two_forms(c, s):
     p, up = put(s, TEXT, 'text/plain', 'beer.txt')
     plain = ask(s.volume, p)
     packed = ask(s.volume, p, headers={'Accept-Encoding': 'gzip'})
@@ -88,8 +83,7 @@ def two_forms(s):
     c.equal('an If-Range without a Range says nothing', h['content-encoding'], 'gzip')
 
 
-@case
-def accept_encoding(s):
+def accept_encoding(c, s):
     p, _ = put(s, TEXT, 'text/plain', 'beer.txt')
     rows = [('gzip', True), ('GZIP', True), ('x-gzip', True), ('br, gzip;q=0.5', True), ('gzip;q=0', False), ('gzip; q=0.000', False),
             ('br', False), ('', False), ('*', False), ('*;q=0', False), ('identity', False), ('gzip;q=0.1, identity;q=0.9', False),
@@ -101,8 +95,7 @@ def accept_encoding(s):
     c.ok('in two lines', ('content-encoding', 'gzip') in got, got)
 
 
-@case
-def gzip_files(s):
+def gzip_files(c, s):
     packed = gzip.compress(TEXT, mtime=0)
     for mime in ('application/gzip', None):
         p, _ = put(s, packed, mime, 'x.gz')
@@ -118,8 +111,7 @@ def gzip_files(s):
                 (body == packed, h.get('content-encoding'), h['content-type']), (True, None, 'application/gzip'))
 
 
-@case
-def said_once(s):
+def said_once(c, s):
     names = {'content-type': 'text/x', 'content-disposition': 'inline; filename=q', 'cache-control': 'no-store', 'expires': OLD,
              'content-language': 'de', 'content-encoding': 'identity'}
     query = '&'.join(f'response-{k}={v.replace(" ", "%20")}' for k, v in names.items())
@@ -157,8 +149,7 @@ def said_once(s):
             (None, 2))
 
 
-@case
-def conditions(s):
+def conditions(c, s):
     p, up = put(s, b'0123456789')
     etag, date = f'"{up["eTag"]}"', ask(s.volume, p)[1]['last-modified']
     some = {'Range': 'bytes=2-4'}
@@ -188,8 +179,7 @@ def conditions(s):
     c.equal('two ranges in two lines are no Range', got[9:12], b'200')
 
 
-@case
-def ranges(s):
+def ranges(c, s):
     p, _ = put(s, b'0123456789')
     rows = [('bytes=0-0', 206, b'0'), ('bytes=-3', 206, b'789'), ('bytes=-30', 206, b'0123456789'), ('bytes=8-', 206, b'89'),
             ('bytes=8-99', 206, b'89'), ('BYTES=1-2', 206, b'12'), ('bytes=0-1,50-60', 206, b'01'), ('bytes=, 0-1', 206, b'01'),
@@ -205,8 +195,7 @@ def ranges(s):
         c.equal('a HEAD has no range', (status, h['content-length'], h.get('content-range')), (200, '10', None))
 
 
-@case
-def dates(s):
+def dates(c, s):
     for ts in (int(time.time()) + 86400, 2 ** 33):
         p, _ = put(s, b'from tomorrow', query=f'?ts={ts}')
         h = ask(s.volume, p)[1]
@@ -217,8 +206,7 @@ def dates(s):
     c.equal('a time of the past is kept', ask(s.volume, p)[1]['last-modified'], 'Sun, 09 Sep 2001 01:46:40 GMT')
 
 
-@case
-def spellings(s):
+def spellings(c, s):
     forms = {'comma': '{v},{k}', 'escaped': '{v}%2C{k}', 'lower': '{v}%2c{k}', 'slash': '{v}/{k}', 'extension': '{v},{k}.txt',
              'two extensions': '{v},{k}.tar.gz', 'slash, extension': '{v}/{k}.txt', 'slash, name': '{v}/{k}/a%20b.txt', 'delta': '{v},{k}_3',
              'comma, name': '{v},{k}/a.txt', 'delta, slash, name': '{v}/{k}_2/a.txt', 'escaped, name': '{v}%2C{k}/a.txt'}
@@ -233,8 +221,7 @@ def spellings(s):
         c.equal(f'{name}: POST, GET, HEAD, PUT, DELETE', got, [201, b'one', b'one', 200, 201, b'two', 202, 404])
 
 
-@case
-def batches(s):
+def batches(c, s):
     """Ids of a batch are spelled in as many ways."""
     fids = [s.assign()['fid'] for _ in range(7)]
     for fid in fids:
@@ -248,8 +235,7 @@ def batches(s):
     c.equal('and all are gone', [ask(s.volume, '/' + x)[0] for x in fids], [404] * 7)
 
 
-@case
-def methods(s):
+def methods(c, s):
     p, _ = put(s, b'hello')
     for path in ('/status', '/healthz', '/stats/disk', '/ui/index.html'):
         got = [ask(s.volume, path, m, b'' if m in ('POST', 'PUT') else None)[0] for m in ('GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'OPTIONS')]
@@ -274,8 +260,7 @@ def methods(s):
     c.ok('405 says what there is', status == 405 and 'GET' in h.get('allow', ''), (status, h))
 
 
-@case
-def connections(s):
+def connections(c, s):
     p, _ = put(s, b'0123456789')
     for request, closes, said in (('HTTP/1.1\r\nHost: x', False, None), ('HTTP/1.1\r\nHost: x\r\nConnection: x, Close', True, b'close'),
                                   ('HTTP/1.0', True, b'close'), ('HTTP/1.0\r\nConnection: Keep-Alive', False, b'keep-alive')):
@@ -286,8 +271,7 @@ def connections(s):
         c.equal(request, (head[:12], out.count(b'HTTP/1.1 200'), m and m.group(1)), (b'HTTP/1.1 200', 1 if closes else 2, said))
 
 
-@case
-def elsewhere(s):
+def elsewhere(c, s):
     """A server that does not have the volume sends on, or fetches, what the path and the method ask for."""
     m = Master(o.dfs, options=['-growth=1', '-volumeSizeLimitMB=64'])
     v = [VolumeServer(o.dfs, m.full, name=f'v{mode}', options=['-max=4', f'-readMode={mode}']) for mode in ('redirect', 'proxy')]
@@ -320,8 +304,7 @@ def elsewhere(s):
         x.end()
 
 
-@case
-def tools(s):
+def tools(c, s):
     """Our own client checks what came by its tag, which is that of what is stored."""
     folder = temp_folder()
     for name, mime in (('beer.txt', 'text/plain'), ('beer.bin', 'application/octet-stream')):
@@ -342,7 +325,8 @@ public = free_port()
 server = Server(o.dfs, options=['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=64', '-volume.compress=auto',
                                 f'-volume.port.public={public}'])
 server.public = f'127.0.0.1:{public}'
-for f in CASES:
-    f(server)
+CASES = [two_forms, accept_encoding, gzip_files, said_once, conditions, ranges, dates, spellings, batches, methods, connections, elsewhere,
+         tools]
+run_cases(c, [(f, server) for f in CASES])
 c.equal('SIGTERM ends it with', server.end(), 0)
 c.done()

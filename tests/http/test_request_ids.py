@@ -8,9 +8,11 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form, raw
-from kit.rig import Checks, Server, arguments, free_port
+from kit.checks import Checks, arguments
+from kit.client import ask, form, raw
 from kit.grpc_client import MASTER, VOLUME, Peer, message, raw as as_is
+from kit.node import Server
+from kit.system import free_port
 
 o = arguments(__doc__)
 c = Checks()
@@ -51,7 +53,7 @@ ask(s.volume, q, 'PUT', b'y', {'Seaweed-X-Amz-Request-Id': 'stored', 'Seaweed-Co
 out = raw(s.volume, f'GET {q} HTTP/1.0\r\nX-Amz-Request-Id: asked\r\n\r\n'.encode())[0].lower()
 c.ok('a stored header does not double it', out.count(b'x-amz-request-id') == 1 and b'asked' in out and b'color: red' in out, out)
 
-for where, port, path, request in (('master', s.mgrpc, MASTER + 'Assign', message({1: 1})),
+for where, port, path, request in (('master', s.grpc, MASTER + 'Assign', message({1: 1})),
                                    ('volume server', s.vgrpc, VOLUME + 'GetState', b''),
                                    ('volume server, refused', s.vgrpc, VOLUME + 'VolumeMount', message({1: 999}))):
     with Peer(f'127.0.0.1:{port}') as g:

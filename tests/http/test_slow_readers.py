@@ -12,8 +12,11 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, metric, raw
-from kit.rig import PATIENCE_S, Checks, arguments, temp_folder, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask, metric, raw
+from kit.node import Master, VolumeServer
+from kit.system import temp_folder
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()

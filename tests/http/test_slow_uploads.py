@@ -11,8 +11,9 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask
-from kit.rig import Checks, Server, arguments
+from kit.checks import Checks, arguments
+from kit.client import ask
+from kit.node import Server
 
 o = arguments(__doc__)
 c = Checks()

@@ -4,7 +4,6 @@ encodings, pieces and conditions, types and names that are none.  Nothing that a
 scale: every
 tier: quick"""
 import concurrent.futures
-import functools
 import gzip
 import json
 import os
@@ -13,19 +12,14 @@ import sys
 import urllib.parse
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form, raw, run_case, volumes_of
-from kit.rig import Checks, Server, arguments
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, raw, volumes_of
+from kit.node import Server
 
 o = arguments(__doc__)
 c = Checks()
-CASES = []
 ONE = ['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=64']
 URLENCODED = {'Content-Type': 'application/x-www-form-urlencoded'}
-
-
-def case(f):
-    CASES.append(f)
-    return f
 
 
 def new_id(s, query=''):
@@ -43,8 +37,7 @@ def open_end(body):
     return body.removesuffix(b'------dfsB--\r\n')
 
 
-@case
-def escapes(s):
+def escapes(c, s):
     p = s.put(b'hello')
     for query in ('x=50%', '%', 'discount=5%&utm=%zz', 'n=%00', 'a;b'):
         c.equal(f'a file is readable whatever the query says: ?{query}', ask(s.volume, f'{p}?{query}')[::2], (200, b'hello'))
@@ -57,8 +50,7 @@ def escapes(s):
     c.equal('so is a time of an upload', ask(s.volume, new_id(s) + '?ts=%zz', 'PUT', b'x')[0], 400)
 
 
-@case
-def slashes(s):
+def slashes(c, s):
     p = s.put(b'hello')
     vid, key = p.lstrip('/').split(',')
     for path in ('/' + p, '//' + p, f'//{vid}/{key}', f'/{vid}//{key}', f'/{vid}/{key}//a.txt'):
@@ -74,8 +66,7 @@ def slashes(s):
     c.ok('its redirect', f'Location: http://{s.volume}{p}\r\n'.encode() in out, out[:300])
 
 
-@case
-def batch_delete(s):
+def batch_delete(c, s):
     """As operation.DeleteFiles of release 0.76 does it: the ids in a form body, as many as a server has."""
     def ids(n):
         a = s.assign(f'count={n}')['fid']
@@ -106,8 +97,7 @@ def batch_delete(s):
         c.equal(f'{name}: a form without end is 413', status, 413)
 
 
-@case
-def master_forms(s):
+def master_forms(c, s):
     pairs = [('count', 3), ('collection', 'forms'), ('ttl', '1d')]
     kinds = {'multipart': fields(pairs), 'urlencoded': (urllib.parse.urlencode(pairs), URLENCODED)}
     for kind, (body, headers) in kinds.items():
@@ -129,8 +119,7 @@ def master_forms(s):
     c.equal('300 volumes looked up at once', (status, len(json.loads(b) if status == 200 else ())), (200, 300))
 
 
-@case
-def encodings(s):
+def encodings(c, s):
     packed = gzip.compress(b'words ' * 100, mtime=0)
     twice = gzip.compress(packed, mtime=0)
     rows = [('br', b'brotli', 'br'), ('deflate', b'deflated', 'deflate'), ('zstd', b'zstd', 'zstd'), ('br, gzip', packed, 'br, gzip'),
@@ -164,8 +153,7 @@ def encodings(s):
     c.equal('through /submit', ask(s.volume, '/' + json.loads(b)['fid'])[1].get('content-encoding'), 'br')
 
 
-@case
-def never_compressed_twice(s):
+def never_compressed_twice(c, s):
     text = b'many words ' * 1000
     p = new_id(s)
     ask(s.volume, p, 'PUT', text, {'Content-Type': 'text/plain', 'Content-Encoding': 'br'})
@@ -176,8 +164,7 @@ def never_compressed_twice(s):
     c.equal('and compresses what is not', ask(s.volume, p, headers={'Accept-Encoding': 'gzip'})[1].get('content-encoding'), 'gzip')
 
 
-@case
-def pieces_and_conditions(s):
+def pieces_and_conditions(c, s):
     p = s.put(b'whole')
     for value in ('bytes 0-2/5', 'bytes 2-4/5', 'bytes 0-2/*', 'nonsense'):
         status = ask(s.volume, p, 'PUT', b'abc', {'Content-Range': value})[0]
@@ -192,8 +179,7 @@ def pieces_and_conditions(s):
             c.equal(f'{method} with {name}: not done as if without it', (status, ask(s.volume, p)[2]), (501, b'whole'))
 
 
-@case
-def no_length(s):
+def no_length(c, s):
     p = s.put(b'whole')
     for where, path in ((s.volume, p), (s.volume, new_id(s)), (s.master, '/submit')):
         for keep in ('', 'Connection: keep-alive\r\n'):
@@ -203,8 +189,7 @@ def no_length(s):
     c.equal('the file stays', ask(s.volume, p)[2], b'whole')
 
 
-@case
-def transfer_encodings(s):
+def transfer_encodings(c, s):
     p = new_id(s)
     body, headers = form(b'caf=C3=A9 =\r\n=3D 1=0A', 'a.txt', head=['Content-Transfer-Encoding: quoted-printable'])
     ask(s.volume, p, 'POST', body, headers)
@@ -221,8 +206,7 @@ def transfer_encodings(s):
         c.equal(f'{coding} is stored as it came', ask(s.volume, p)[2], b'aGk=0A')
 
 
-@case
-def types_and_names(s):
+def types_and_names(c, s):
     def stored(name, mime):
         p = new_id(s)
         ask(s.volume, p, 'POST', *form(b'\0\1\2', name, mime))
@@ -243,8 +227,7 @@ def types_and_names(s):
     c.equal('a long name without one is only cut', h['content-disposition'].count('x'), 255)
 
 
-@case
-def one_file_in_a_form(s):
+def one_file_in_a_form(c, s):
     p = new_id(s)
     one, two = open_end(form(b'one', 'a.txt')[0]), form(b'two', 'b.txt')
     for method in ('POST', 'PUT'):
@@ -257,8 +240,7 @@ def one_file_in_a_form(s):
     c.equal('the other is stored', ask(s.volume, p)[2], b'one')
 
 
-@case
-def settings(s):
+def settings(c, s):
     """What changes how a file is stored is followed or refused."""
     def refused(name, path, method, body, headers):
         status, _, b = ask(s.volume, path, method, body, headers)
@@ -277,8 +259,7 @@ def settings(s):
         c.equal(f'?{query} is clear', ask(s.volume, new_id(s) + '?' + query, 'PUT', b'data')[0], 201)
 
 
-@case
-def chunk_lists(s):
+def chunk_lists(c, s):
     a = s.put(b'A' * 10)[1:]
     good = '{"name":"x","size":10,"chunks":[{"fid":"%s","offset":0,"size":10}]}' % a
     for name, text in (('a byte order mark', '\ufeff' + good), ('a comma at the end', good.replace('}]', '},]')),
@@ -299,8 +280,7 @@ def chunk_lists(s):
     c.equal('a good one', (ask(s.volume, p + '?cm=true', 'PUT', good.encode())[0], ask(s.volume, p)[2]), (201, b'A' * 10))
 
 
-@case
-def manifests(s):
+def manifests(c, s):
     """Lists that were stored by others, who take any: given as far as they go."""
     def put(data, query='', headers=None):
         p = new_id(s)
@@ -346,13 +326,14 @@ def manifests(s):
     c.equal('with its chunks', ask(s.volume, '/' + a)[0], 404)
 
 
+CASES = [escapes, slashes, batch_delete, master_forms, encodings, never_compressed_twice, pieces_and_conditions, no_length,
+         transfer_encodings, types_and_names, one_file_in_a_form, settings, chunk_lists, manifests]
+
+
 def main():
-    only = os.environ.get('ONLY', '')
     plain = Server(o.dfs, options=ONE, name='server')
     auto = Server(o.dfs, options=[*ONE, '-volume.compress=auto'], name='auto')
-    for f in CASES:
-        if only in f.__name__:
-            run_case(c, functools.wraps(f)(functools.partial(f, auto if f is never_compressed_twice else plain)))
+    run_cases(c, [(f, auto if f is never_compressed_twice else plain) for f in CASES])
     c.equal('SIGTERM', (plain.end(), auto.end()), (0, 0))
     c.done()
 

@@ -9,9 +9,10 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form, split_fid, wrong_cookie
-from kit.rig import Checks, Server, arguments
+from kit.checks import Checks, arguments
+from kit.client import ask, form, split_fid, wrong_cookie
 from kit.grpc_client import VOLUME, Peer, fields_of, message
+from kit.node import Server
 
 o = arguments(__doc__)
 c = Checks()

@@ -5,9 +5,9 @@ import os
 import re
 import time
 
-from kit.rig import PATIENCE_S
 from kit import checker, dat
 from kit.checker import DONE, GONE, Copy, Volume
+from kit.wait import PATIENCE_S
 from kit.workload import version_in
 
 FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'vol_dir.uuid'}
@@ -31,7 +31,7 @@ def copies_of(s, server):
 
 def look_at_disks(s, h):
     """The masters must name the servers that have copies."""
-    h.unrest, h.volumes = s.unrest(), []
+    h.unrest, h.volumes = s.not_converged(), []
     h.leftovers = [x for v in s.servers() if v.dfs == s.dfs for x in leftovers(v)]
     dats, said, sets = {v: copies_of(s, v) for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
     for volume_id in sorted(set(sets).union(*dats.values())):
@@ -74,7 +74,7 @@ def audit(caller, seconds=checker.SETTLE_S):
     return checker.violations(h)
 
 
-def story(s, h, finding):
+def explain(s, h, finding):
     """The requests for its file, the records of that on each disk, and what the logs say of its volume."""
     lines, volume_id = [finding.text], dat.volume_of(finding.fid) if finding.fid else finding.volume
     until = (finding.at or time.monotonic()) + 0.5
@@ -94,5 +94,5 @@ def judge(c, caller, found):
     """A check for each rule."""
     for rule in checker.RULES:
         findings = found.get(rule, [])
-        told = [story(caller.s, caller.history, x) for x in findings[:1]] + [x.text for x in findings[1:][-FINDINGS_TOLD:]]
+        told = [explain(caller.s, caller.history, x) for x in findings[:1]] + [x.text for x in findings[1:][-FINDINGS_TOLD:]]
         c.ok(rule.__doc__, not findings, '\n    '.join([f'({len(findings)} times)', *told]))

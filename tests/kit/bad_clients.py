@@ -8,8 +8,8 @@ import socket
 import ssl
 import threading
 
-from kit.rig import PATIENCE_S
 from kit.tls import H2_PREFACE, dial
+from kit.wait import PATIENCE_S
 
 MB = 1 << 20
 Size = collections.namedtuple('Size', 'drips handshakes readers floods uploads file_mb gzip_mb pool_mb')
@@ -41,7 +41,7 @@ class BadClients:
         self.careless.load_cert_chain(site.path('tls/node.crt'), site.path('tls/node.key'))  # gRPC lets nobody else in
         self.careless.set_alpn_protocols(['h2', 'http/1.1'])
         self.http = 6 * [server.volume] + [server.master]
-        self.grpc = [f'127.0.0.1:{port}' for port in (server.mgrpc, server.vgrpc)]
+        self.grpc = [f'127.0.0.1:{port}' for port in (server.grpc, server.vgrpc)]
         self.noise = random.Random(65).randbytes(MB)
         self.bomb = gzip.compress(bytes(size.gzip_mb * MB - 1024))
         self.large = site.put(server.master, self.noise * size.file_mb)

@@ -1,11 +1,25 @@
 """`dfs benchmark` against a group, for as long as something is done to it."""
+import re
 import signal
 
-from kit.util import complete_and_failed, volumes_of
-from kit.rig import PATIENCE_S, Process, temp_folder
+from kit.client import volumes_of
+from kit.process import Process
+from kit.system import run, temp_folder
+from kit.wait import PATIENCE_S
 
 FILES_MAX = 5000000
 FILES_A_STEP = 500
+
+
+def benchmark(dfs, master, *options, cwd=None, timeout=300):
+    """(exit status, output) of `dfs benchmark`."""
+    return run([dfs, 'benchmark', f'-master={master}', *options], timeout, cwd)
+
+
+def complete_and_failed(text):
+    """[(complete, failed)] of each phase's report."""
+    return list(zip(map(int, re.findall(r'^Completed? requests: +(\d+)', text, re.M)),
+                    map(int, re.findall(r'^Failed requests: +(\d+)', text, re.M))))
 
 
 class Benchmark(Process):

@@ -9,7 +9,8 @@ import signal
 import subprocess
 import time
 
-from kit.rig import PATIENCE_S, temp_folder
+from kit.system import temp_folder
+from kit.wait import PATIENCE_S
 
 FLAGS = ['--headless', '--remote-debugging-pipe', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
          '--disable-component-update', '--disable-sync', '--disable-extensions', '--disable-dev-shm-usage', '--hide-scrollbars',

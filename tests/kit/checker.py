@@ -1,4 +1,4 @@
-"""Judges what clients were told and what the disks hold at the end.  It asks nobody: nemesis/test_checker_replicas.py feeds it histories of its own."""
+"""Judges what clients were told and what the disks hold at the end."""
 import collections
 import math
 import time

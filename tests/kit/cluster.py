@@ -1,176 +1,36 @@
-"""A group of masters, each `dfs master` or `dfs server`, to start, end, freeze and wipe.
+"""A cluster of masters and volume servers.
 
-    with Cluster(dfs, 3, 'server').start() as g:
-        g.settled().kill()
-        g.leader().assign()
+    def a_delete_reaches_a_server_that_was_offline(c):
+        with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1h']).up() as s:
+            fid = s.put(b'x', '001')
+            offline, online = s.full(volume_of(fid))
+            offline.kill()
+            s.wait('the delete', lambda: online.delete(fid) == 202)
+            offline.start()
+            s.converge()
+            c.equal('the file is gone', offline.read(fid), 404)
 
-An election may come at any time: ask for the leader when it is needed."""
-import concurrent.futures
-import contextlib
-import json
+An election may happen at any time, so ask for the leader whenever it is needed."""
 import os
-import shutil
-import signal
 import time
 
-from kit.util import VolumeServer, ask, nodes_of, run, run_case
-from kit.rig import PATIENCE_S, Process, free_port, temp_folder
+from kit.client import ask, json_of, nodes_of
+from kit.node import Node, VolumeServer
+from kit.system import run
+from kit.wait import PATIENCE_S, wait_for
 
-POLL_S = 0.05
-STATUS_TIMEOUT_S = 3
-
-
-def json_of(body):
-    """The object, or {} for anything else."""
-    with contextlib.suppress(ValueError):
-        doc = json.loads(body)
-        if isinstance(doc, dict):
-            return doc
-    return {}
-
-
-def empty_folder(path):
-    for entry in os.scandir(path):
-        (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
-
-
-def side_by_side(checks, cases, at_once=4):
-    """Runs cases, each a function or (function, arguments ...), that mostly wait for timers; each is first given its own checks.  ONLY
-    in the environment chooses by a part of the name."""
-    def one(case):
-        function, *arguments = case if isinstance(case, tuple) else (case,)
-
-        def call():
-            function(Case(checks, call.__name__), *arguments)
-        call.__name__ = ' '.join([function.__name__, *map(str, arguments)])
-        if os.environ.get('ONLY', '') in call.__name__:
-            run_case(checks, call)
-    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
-        list(pool.map(one, cases))
-
-
-class Case:
-    """Checks that begin with the name of their case."""
-
-    def __init__(self, checks, name):
-        self.checks, self.name = checks, name
-
-    def ok(self, what, good, detail=''):
-        return self.checks.ok(f'{self.name}: {what}', good, detail)
-
-    def equal(self, what, got, want):
-        return self.checks.equal(f'{self.name}: {what}', got, want)
-
-
-class Node:
-    """A folder and an address, and the process that runs there now.  What start() reads may be changed between starts: dfs, peers,
-    options, env, wrap (a command to run it under)."""
-
-    def __init__(self, dfs, name, kind='master', options=(), env=None, host='127.0.0.1'):
-        self.dfs, self.name, self.kind, self.options, self.env, self.host = dfs, name, kind, list(options), env, host
-        self.peers, self.wrap, self.process, self.frozen, self.started = [], [], None, False, 0.0
-        self.folder = temp_folder()
-        self.mdir, self.data = os.path.join(self.folder, 'm'), os.path.join(self.folder, 'data')
-        self.port, self.grpc = free_port(), free_port()
-        self.raft = self.port + 1  # free_port() gives that one to nobody
-        self.master, self.full = f'{host}:{self.port}', f'{host}:{self.port}.{self.grpc}'
-        if kind == 'server':
-            self.vport = free_port()
-            self.vgrpc = self.vport + 1
-            self.volume = f'{host}:{self.vport}'
-
-    def __repr__(self):
-        return self.name
-
-    def argv(self, *master_options):
-        """The options of the master are given as `dfs master` takes them.  Without peers it is a command of the last release, too."""
-        own = [f'-port={self.port}', f'-port.grpc={self.grpc}']
-        if self.peers:
-            own += ['-peers=' + ','.join(self.peers), f'-raftPort={self.raft}']
-        own += master_options
-        if self.kind == 'server':
-            own = [f'-dir={self.data}', f'-master.dir={self.mdir}', f'-volume.port={self.vport}', f'-volume.port.grpc={self.vgrpc}',
-                   *('-master.' + x[1:] for x in own)]
-        else:
-            own.insert(0, f'-mdir={self.mdir}')
-        return [*self.wrap, self.dfs, self.kind, f'-ip={self.host}', f'-ip.bind={self.host}', *self.options, *own]
-
-    def start(self, *master_options):
-        """Does not wait; the options are for this start only."""
-        assert not self.process, f'{self} runs already'
-        self.started = time.monotonic()
-        self.process = Process(self.argv(*master_options), self.folder, self.name, self.env)
-        return self
-
-    def kill(self):
-        """SIGKILL; an error if it had ended by itself."""
-        self.must_live()
-        process, self.process, self.frozen = self.process, None, False
-        if process:
-            process.kill()
-        return self
-
-    def end(self):
-        """SIGTERM; the exit status."""
-        self.thaw()
-        process, self.process = self.process, None
-        return process.end()
-
-    def restart(self, *master_options):
-        return self.kill().start(*master_options)
-
-    def freeze(self):
-        self.frozen = True
-        self.process.p.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)  # until its last thread stands
-        return self
-
-    def thaw(self):
-        self.process.p.send_signal(signal.SIGCONT)
-        self.frozen = False
-        return self
-
-    def wipe(self):
-        """Kills it and empties the master's folder, which may be a mount; volumes stay."""
-        empty_folder(self.kill().mdir)
-        return self
-
-    def must_live(self):
-        process = self.process
-        if process and process.p.poll() is not None and process is self.process:
-            raise RuntimeError(f'{self} ended by itself with {process.p.returncode}: {process.log_text()[-3000:]}')
-
-    def log_text(self):
-        """Of all its starts; process.log_text() has the last one."""
-        with contextlib.suppress(FileNotFoundError), open(os.path.join(self.folder, self.name + '.log'), errors='replace') as f:
-            return f.read()
-        return ''
-
-    def get(self, path, timeout=PATIENCE_S):
-        """The master's answer, {} when there is none."""
-        return json_of(ask(self.master, path, timeout=timeout)[2])
-
-    def status(self, timeout=STATUS_TIMEOUT_S):
-        return self.get('/cluster/status', timeout)
-
-    def group(self):
-        return self.status().get('Group', {})
-
-    def told(self):
-        """What its status says to an operator."""
-        g = self.group()
-        return '\n'.join([g.get('Trouble', ''), *g.get('Notices', [])])
-
-    def assign(self, query='', timeout=PATIENCE_S):
-        return self.get('/dir/assign?' + query, timeout)
+MASTER_OPTIONS = ['-volumeSizeLimitMB=64', '-pulseSeconds=1', *(f'-growth.copy{n}=1' for n in (1, 2, 3))]
+SERVER_OPTIONS = ['-max=50', '-zeroAheadMB=0', '-minFreeSpace=0', '-pulseSeconds=1', '-loops=1']
 
 
 class Cluster:
-    """Nodes that have one another as peers; one alone has none.  Leaving a `with` kills what still runs."""
+    """`nodes` are the masters, each a `dfs master` or a `dfs server`; they have one another as peers unless there is only one.
+    `volume_nodes` are the separate volume servers.  `extras` are processes that the cluster neither starts nor supervises.  Nothing runs
+    before start() or up().  Leaving a `with` block kills whatever still runs."""
 
-    def __init__(self, dfs, count=3, kind='master', options=(), env=None):
-        self.dfs, self.kind, self.options, self.env = dfs, kind, options, env
-        self.nodes, self.stores, self.made = [], [], 0
+    def __init__(self, dfs, count=3, kind='master', options=(), env=None, server_options=()):
+        self.dfs, self.kind, self.options, self.env, self.server_options = dfs, kind, options, env, list(server_options)
+        self.nodes, self.volume_nodes, self.extras, self.made = [], [], [], 0
         for _ in range(count):
             self.add()
 
@@ -178,85 +38,131 @@ class Cluster:
         return self
 
     def __exit__(self, *_):
-        for process in [n.process for n in self.everybody() if n.process] + self.stores:
-            process.kill()
+        for process in self.everybody() + self.extras:
+            process.abort()
 
     def __getitem__(self, i):
         return self.nodes[i]
 
-    def everybody(self):
-        return self.nodes
+    # ---- membership ----
 
     def add(self, host='127.0.0.1', kind=None):
-        """One more node, not started; all get the longer list at their next start."""
+        """Adds a master and does not start it.  Every node gets the longer peer list at its next start."""
         self.made += 1
-        self.nodes.append(Node(self.dfs, f'n{self.made}', kind or self.kind, self.options, self.env, host))
+        return self.enlist(self.nodes, Node(self.dfs, f'n{self.made}', kind or self.kind, self.options, self.env, host))
+
+    def add_server(self, place='r1', host='127.0.0.1'):
+        """Adds a volume server and does not start it.  `place` is a rack such as 'r1' or 'dc2/r1'."""
+        node = VolumeServer(self.dfs, options=self.server_options, env=self.env, name=f'v{len(self.volume_nodes) + 1}', host=host)
+        node.center, node.rack = ['dc1', *place.split('/')][-2:]
+        node.data = os.path.join(node.folder, 'data')
+        os.mkdir(node.data)
+        return self.enlist(self.volume_nodes, node)
+
+    def enlist(self, members, node):
+        node.supervised = True
+        members.append(node)
         self.write_lists()
-        return self.nodes[-1]
+        return node
 
     def volume_server(self):
-        """One apart, which is told all masters; does not wait."""
-        self.stores.append(VolumeServer(self.dfs, self.masters, wait=False))
-        return self.stores[-1]
-
-    def servers(self):
-        """The volume servers that run, in nodes and apart."""
-        return [n for n in self.awake() if n.kind == 'server'] + self.stores
+        """Starts a volume server as one of the extras, so it stays up through end().  Does not wait."""
+        self.extras.append(VolumeServer(self.dfs, self.masters, wait=False))
+        return self.extras[-1]
 
     def drop(self, node):
-        """Kills it and takes it off the lists; the group is not told."""
+        """Kills a master and takes it off the peer lists, without telling the other masters."""
         self.nodes.remove(node.kill())
         self.write_lists()
 
+    def remove(self, node):
+        """Runs `dfs cluster remove`, again if an election interferes.  The node is not stopped."""
+        self.nodes.remove(node)
+        self.write_lists()
+
+        def gone():
+            self.command('remove', node.master)
+            members = [m['Address'] for m in self.leader().group().get('Members', [])]
+            return members and node.full not in members
+        self.wait(f'the removal of {node}', gone)
+
     def write_lists(self):
-        for n in self.nodes:
-            n.peers = [x.full for x in self.nodes] if len(self.nodes) > 1 else []
+        addresses = [n.full for n in self.nodes]
+        for n in self.everybody():
+            n.peers = addresses[:] if len(addresses) > 1 or n.kind == 'volume' else []
 
     @property
     def masters(self):
-        """As -master takes them."""
+        """The value of -master."""
         return ','.join(n.full for n in self.nodes)
 
-    def start(self):
-        """All that do not run; does not wait."""
-        for n in self.everybody():
-            if not n.process:
-                n.start()
-        return self
-
-    def end(self):
-        """SIGTERM to all at once; {name: exit status} of those that ended badly."""
-        running = [n for n in self.everybody() if n.process]
-        for n in running:
-            n.thaw().process.p.terminate()
-        for n in running:
-            n.process.p.wait(PATIENCE_S)
-        return {n.name: status for n in running if (status := n.end()) != 0}
+    def everybody(self):
+        return self.nodes + self.volume_nodes
 
     def awake(self):
-        return [n for n in self.nodes if n.process and not n.frozen]
+        """The masters that are running and not frozen."""
+        return [n for n in self.nodes if n.running and not n.frozen]
 
     def others(self, node):
         return [n for n in self.awake() if n is not node]
 
+    def servers(self):
+        """The volume servers that are running and not frozen, including those inside a `dfs server`."""
+        return [n for n in self.everybody() if n.kind != 'master' and n.running and not n.frozen] + [
+            x for x in self.extras if isinstance(x, VolumeServer)]
+
+    def at(self, url):
+        return next(v for v in self.volume_nodes if v.volume == url)
+
+    # ---- starting and stopping ----
+
+    def start(self):
+        """Starts every node that is not running.  Does not wait."""
+        for n in self.everybody():
+            if not n.running:
+                n.start()
+        return self
+
+    def up(self, level=2):
+        """Starts every node, and waits until the Raft log has that feature level (0: any).  Level 2 needs two volume servers."""
+        self.start().settled()
+        self.wait(f'level {level}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= level)
+        return self
+
+    def end(self):
+        """Sends SIGTERM to all nodes at once.  Returns {name: exit status} of those that did not exit with 0."""
+        running = [n for n in self.everybody() if n.running]
+        for n in running:
+            n.thaw().p.terminate()
+        for n in running:
+            n.p.wait(PATIENCE_S)
+        return {n.name: status for n in running if (status := n.end()) != 0}
+
+    # ---- waiting ----
+
     def describe(self):
-        """For the reader of a failure."""
-        return '\n'.join(f'{n} {n.full} {str(n.status())[:3000] if n.process and not n.frozen else "is down or frozen"}\n    ' +
+        """The status and the last log lines of every node, for a failure message."""
+        return '\n'.join(f'{n} {n.full} {str(n.status())[:3000] if n.running and not n.frozen else "is down or frozen"}\n    ' +
                          '\n    '.join(n.log_text().splitlines()[-8:]) for n in self.everybody())
 
-    def wait(self, what, test, seconds=PATIENCE_S):
-        """The first true value of test(); an error at once when a node ends by itself."""
+    def wait(self, what, test, seconds=PATIENCE_S, explain=str):
+        """wait_for() that fails at once if a node exits by itself, and describes the cluster after a timeout."""
+        def poll():
+            if not (value := test()):
+                for n in self.everybody():
+                    n.must_live()
+            return value
+        return wait_for(what, poll, seconds, lambda: f'{self.describe()}\n{explain()}')
+
+    def holds(self, test, seconds):
+        """Whether test() stays true for that long.  This is for things that must not happen."""
         end = time.monotonic() + seconds
-        while not (value := test()):
-            for n in self.everybody():
-                n.must_live()
-            if time.monotonic() > end:
-                raise RuntimeError(f'{what} did not come within {seconds} s\n{self.describe()}')
-            time.sleep(POLL_S)
-        return value
+        return self.wait('the end', lambda: 'held' if time.monotonic() > end else not test(), seconds + PATIENCE_S) == 'held'
+
+    # ---- the masters ----
 
     def leader_now(self, among=None):
-        """The one of them that leads and that all of them name, or None."""
+        """The only leader among these masters if all of them name it, or None."""
         said = {n: n.status() for n in among or self.awake()}
         leaders = [n for n, s in said.items() if s.get('IsLeader')]
         agreed = len(leaders) == 1 and all(s.get('Leader') == said[leaders[0]].get('Leader') for s in said.values())
@@ -269,8 +175,8 @@ class Cluster:
         return self.others(self.leader())
 
     def settled(self, voters=None):
-        """Waits until the members are the nodes, so many vote (the greatest odd number), and every node that is awake has applied
-        this and knows the volume servers, which have opened their volumes; the leader."""
+        """Waits until the Raft members are exactly `nodes`, `voters` of them vote (by default the greatest odd number), and every awake
+        master has applied the log and knows the volume servers.  A `dfs server` must have opened its volumes.  Returns the leader."""
         voters = voters or (len(self.nodes) - 1) | 1
 
         def test():
@@ -285,25 +191,87 @@ class Cluster:
                 if (sorted((m['Address'], m['Id'], m['Voter']) for m in g.get('Members', [])) != want or
                         g['AppliedIndex'] < first['LastIndex'] or (servers and not servers <= set(nodes_of(n.master, '?local=true')))):
                     return None
-            return leader if all('index rows applied' in n.process.log_text() for n in self.awake() if n.kind == 'server') else None
+            return leader if all(n.is_loaded() for n in self.awake() if n.kind == 'server') else None
         return self.wait(f'a group of {len(self.nodes)} with {voters} voters', test)
 
-    def holds(self, test, seconds):
-        """Whether test() stays true so long: for what must not happen."""
-        end = time.monotonic() + seconds
-        return self.wait('the end', lambda: 'held' if time.monotonic() > end else not test(), seconds + PATIENCE_S) == 'held'
-
-    def remove(self, node):
-        """`dfs cluster remove`, again when an election came between; the node goes on running if it does."""
-        self.nodes.remove(node)
-        self.write_lists()
-
-        def gone():
-            self.command('remove', node.master)
-            members = [m['Address'] for m in self.leader().group().get('Members', [])]
-            return members and node.full not in members
-        self.wait(f'the removal of {node}', gone)
+    def ask_leader(self, path):
+        return self.leader().get(path)
 
     def command(self, *words):
         """(exit status, output) of `dfs cluster`."""
         return run([self.dfs, 'cluster', words[0], '-master=' + self.masters, *words[1:]])
+
+    # ---- replicas ----
+
+    def sets(self):
+        """{volume id: its replica set in the Raft log}."""
+        doc = self.wait('the sets', lambda: (doc := self.ask_leader('/vol/sets')) and 'Level' in doc and doc)
+        return {x['Id']: x for x in doc.get('Sets') or []}
+
+    def full(self, volume_id):
+        """The servers whose replicas are in sync."""
+        return [self.at(url) for url in self.sets().get(volume_id, {}).get('Full') or []]
+
+    def listed(self, volume_id):
+        """The servers that a lookup names."""
+        return [self.at(x['url']) for x in self.ask_leader(f'/dir/lookup?volumeId={volume_id}').get('locations') or []]
+
+    def copies(self):
+        return self.ask_leader('/cluster/status').get('Copies', {})
+
+    def is_settled(self, copies):
+        return copies.get('Settled')
+
+    def not_converged(self):
+        """Why the cluster has not converged, or ''.  The servers are asked too: the leader may not yet know that one went down."""
+        copies = self.copies()
+        if not self.is_settled(copies):
+            return f'the leader says {copies}'
+        said = {v.volume: v.sets() for v in self.servers()}
+        for x in self.sets().values():
+            for url in x['Full']:
+                if url not in said:
+                    return f'{url} is offline, and a member of {x}'
+                own = said[url].get(x['Id'], {})
+                if not x['Loose'] and not (own.get('Generation') == x['Generation'] and own['Leased'] and own['Checked']):
+                    return f'{url} says {own} of {x}'
+        return ''
+
+    def converge(self, seconds=PATIENCE_S):
+        """Waits until every volume has its replicas, and each of them is verified and holds a read lease."""
+        self.wait('convergence', lambda: not self.not_converged(), seconds, self.not_converged)
+        return self
+
+    def differences(self, volume_id):
+        """{key: [what each in-sync replica has on its disk]} where these are not equal."""
+        contents = [v.content(volume_id) for v in self.full(volume_id)]
+        versions = {key: [c.get(key) for c in contents] for key in set().union(*contents)}
+        return {key: found for key, found in versions.items() if len(set(found)) > 1}
+
+    # ---- files ----
+
+    def assign(self, replication='001', query=''):
+        """Waits until an id is assigned.  Returns (fid, server)."""
+        path = f'/dir/assign?replication={replication}&dataSize=1&{query}'
+        a = self.wait('an id', lambda: 'fid' in (a := json_of(ask(self.awake()[0].master, path)[2])) and a)
+        return a['fid'], self.at(a['url'])
+
+    def put(self, data, replication='001', query=''):
+        """Writes a new file and returns its fid.  Like a client, it asks for another id until a write is acknowledged."""
+        def once():
+            fid, server = self.assign(replication, query)
+            return server.write(fid, data) == 201 and fid
+        return self.wait('a write', once)
+
+    def put_many(self, count, rng, replication='001', query='', most_bytes=2000):
+        """{fid: data}."""
+        return {self.put(data, replication, query): data for data in (rng.randbytes(rng.randint(1, most_bytes)) for _ in range(count))}
+
+
+class ReplicaCluster(Cluster):
+    """Separate masters and volume servers, with small volumes and fast heartbeats.  `servers` is a number or a list of racks."""
+
+    def __init__(self, dfs, masters=1, servers=2, master_options=(), server_options=(), env=None):
+        super().__init__(dfs, masters, 'master', [*MASTER_OPTIONS, *master_options], env, [*SERVER_OPTIONS, *server_options])
+        for place in ['r1'] * servers if isinstance(servers, int) else servers:
+            self.add_server(place)

@@ -6,8 +6,9 @@ import re
 import subprocess
 import tempfile
 
-from kit.util import run
-from kit.rig import ROOT, Process, temp_folder, wait_for
+from kit.process import Process
+from kit.system import ROOT, run, temp_folder
+from kit.wait import wait_for
 
 ENVIRONMENT = ['PATH=/usr/local/bin:/usr/sbin:/usr/bin', 'HOME=/srv', 'LANG=C.UTF-8', 'DEBIAN_FRONTEND=noninteractive',
                'AWS_EC2_METADATA_DISABLED=true']
@@ -33,11 +34,11 @@ def remove_cgroup(top):
 class Container(contextlib.ExitStack):
     """A host of `world`, the Namespaces of cluster/world.py, which ends it."""
 
-    def __init__(self, world):
+    def __init__(self, network):
         super().__init__()
-        world.enter_context(self)
-        self.host, self.folder = world.new_host(), temp_folder()
-        world.connect(self)
+        network.enter_context(self)
+        self.host, self.folder = network.new_host(), temp_folder()
+        network.connect(self)
         own = re.search(r'^0::(.*)', pathlib.Path('/proc/self/cgroup').read_text(), re.M)[1]
         cgroup = tempfile.mkdtemp(prefix='dfs-test-', dir=output('findmnt', '-fnt', 'cgroup2', '-o', 'TARGET') + own)
         os.chmod(cgroup, 0o755)

@@ -1,10 +1,10 @@
 """Three `dfs server` nodes with a cluster key, at addresses that never change, because the Raft log of a fixture names them."""
 import os
 
-from kit.util import ask, run
+from kit.client import BINARY, ask, json_of
+from kit.cluster import Cluster
+from kit.system import run
 from kit.tokens import write_toml
-from kit.cluster import Cluster, Node, json_of
-from kit.store import BINARY
 
 OPTIONS = ['-master.volumeSizeLimitMB=64', '-master.growth=1', '-volume.max=50', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
 MASTER_PORT, VOLUME_PORT, GRPC_OFFSET = 7333, 7080, 100
@@ -14,19 +14,15 @@ class FixedCluster(Cluster):
     """`root` has cluster.key and the directories n1, n2 and n3; each of those has `m` for the master and `data` for the volumes."""
 
     def __init__(self, dfs, root, env=None):
-        super().__init__(dfs, 0, 'server', env=env)
+        super().__init__(dfs, 0, 'server', OPTIONS, env)
         os.chmod(root / 'cluster.key', 0o600)  # git does not keep the mode
         security = {'cluster': {'key_file': str(root / 'cluster.key')}, 'guard': {'white_list': '127.0.0.0/8'}}
         for i in (1, 2, 3):
-            node = Node(dfs, f'n{i}', 'server', OPTIONS, env, f'127.184.0.{i}')
+            node = self.add(f'127.184.0.{i}')
+            node.use_ports([MASTER_PORT, VOLUME_PORT, MASTER_PORT + GRPC_OFFSET, VOLUME_PORT + GRPC_OFFSET])
             self.security = '-security=' + write_toml(node.folder, security)
             node.options.append(self.security)
             node.mdir, node.data = str(root / node.name / 'm'), str(root / node.name / 'data')
-            node.port, node.raft, node.grpc = MASTER_PORT, MASTER_PORT + 1, MASTER_PORT + GRPC_OFFSET
-            node.vport, node.vgrpc = VOLUME_PORT, VOLUME_PORT + GRPC_OFFSET
-            node.master, node.volume = f'{node.host}:{node.port}', f'{node.host}:{node.vport}'
-            node.full = f'{node.master}.{node.grpc}'
-            self.nodes.append(node)
         self.write_lists()
 
     def tool(self, name, *words):

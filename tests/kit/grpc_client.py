@@ -3,7 +3,8 @@ import glob
 import os
 import sys
 
-from kit.rig import PATIENCE_S, venv_with
+from kit.system import venv_with
+from kit.wait import PATIENCE_S
 
 GRPCIO_VERSION = '1.71.0'
 sys.path += glob.glob(os.path.join(venv_with('grpcio', 'grpcio', GRPCIO_VERSION), 'lib', 'python*', 'site-packages'))

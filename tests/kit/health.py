@@ -4,8 +4,8 @@ import os
 import re
 import time
 
-from kit.util import ask, run
-from kit.cluster import json_of
+from kit.client import ask, json_of
+from kit.system import run
 
 VERDICTS = ['fine', 'at risk', 'unreadable']
 FINE, AT_RISK, UNREADABLE = range(3)
@@ -16,7 +16,7 @@ def plain(text):
     return re.sub(r'[\d.,]+', '', text)
 
 
-class Story:
+class HealthCheck:
     """Of a Cluster.  site: a tls_kit.Site, where it has TLS.  `seconds` has how long each state took to be told by all."""
     seconds = []  # noqa: RUF012
 

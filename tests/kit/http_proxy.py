@@ -4,12 +4,13 @@ import http.client
 import http.server
 import threading
 
-from kit.util import VolumeServer
-from kit.tcp_proxy import Link
-from kit.rig import PATIENCE_S, free_port
+from kit.node import VolumeServer
+from kit.system import free_port
+from kit.tcp_proxy import TcpProxy
+from kit.wait import PATIENCE_S
 
 
-class Between:
+class HttpProxy:
     """Seen under 127.0.0.1; the server itself listens at 127.0.0.2, at the same ports."""
 
     def __init__(self, dfs, master, name, options=(), **more):
@@ -18,7 +19,7 @@ class Between:
         self.request = self.answer = None  # (method, path, headers, body) -> the same; (method, path, status, headers, body) -> the last 3
         self.http = http.server.ThreadingHTTPServer(('127.0.0.1', self.ports[0]), self._handler())
         threading.Thread(target=self.http.serve_forever, daemon=True).start()
-        Link(('127.0.0.1', self.ports[1]), ('127.0.0.2', self.ports[1]))
+        TcpProxy(('127.0.0.1', self.ports[1]), ('127.0.0.2', self.ports[1]))
         self.server = VolumeServer(dfs, master, name=name, ports=self.ports, options=['-ip.bind=127.0.0.2', *options], **more)
         self.volume, self.behind = self.server.volume, f'127.0.0.2:{self.ports[0]}'
 

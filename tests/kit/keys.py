@@ -4,8 +4,7 @@ import os
 import re
 import time
 
-from kit.util import run
-from kit.rig import temp_folder
+from kit.system import run, temp_folder
 
 
 def write_private(path, text, mode=0o600):

@@ -5,9 +5,9 @@ import random
 import threading
 import time
 
-from kit.util import ask
+from kit.client import ask
 from kit.id_checker import WRITTEN, Write
-from kit.witness import KEY_BLOCK, RETRY_AFTER_S
+from kit.observer import KEY_BLOCK, RETRY_AFTER_S
 
 ASK_S = 5  # a master that is frozen or cut off holds a client up no longer
 WRITERS, WRITE_EVERY_S, GROW_EVERY_S = 3, 0.1, 0.4
@@ -17,14 +17,14 @@ COLLECTIONS_MAX = 20  # between two calls of tidy()
 class Load:
     """It ends with its witness."""
 
-    def __init__(self, witness, seed):
-        self.w, self.g, self.rng = witness, witness.g, random.Random(seed)
+    def __init__(self, observer, seed):
+        self.w, self.g, self.rng = observer, observer.g, random.Random(seed)
         self.numbers, self.collections, self.growing = itertools.count(), [], threading.Lock()
         self.put_off = collections.deque()
         self.calm_since = time.monotonic()
         for _ in range(WRITERS):
-            witness.every(WRITE_EVERY_S, self.write)
-        witness.every(GROW_EVERY_S, self.grow)
+            observer.every(WRITE_EVERY_S, self.write)
+        observer.every(GROW_EVERY_S, self.grow)
 
     def any_node(self):
         """Frozen ones too: what waits in their sockets is what they answer first."""
@@ -40,7 +40,7 @@ class Load:
         while not statuses or (len(statuses) == 1 and statuses[0] not in WRITTEN):
             time.sleep(RETRY_AFTER_S if statuses else 0)
             statuses.append(self.w.put(a, keep=not collection))
-            if statuses[-1] not in WRITTEN and (not server.process or server.started > calm_since):
+            if statuses[-1] not in WRITTEN and (not server.running or server.started > calm_since):
                 self.put_off.append((a, statuses[0], not collection))  # its server was killed: the retry is made when that is back
                 return
         self.w.history.writes.append(Write(a['fid'], statuses))

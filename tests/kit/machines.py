@@ -6,9 +6,8 @@ import pathlib
 import shutil
 import struct
 
-from kit.util import preload, run, small_disk
-from kit.rig import temp_folder
 from kit.network import Namespaces, preloaded, sh
+from kit.system import preload, run, small_disk, temp_folder
 
 DISK_MB = 128
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
@@ -17,21 +16,21 @@ EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
 class Machines(contextlib.ExitStack):
     """Loop devices are mounted in the world's own namespace, and the kernel detaches each with its mount, however the test ends."""
 
-    def __init__(self, world):
+    def __init__(self, network):
         super().__init__()
-        self.world, self.images = world, {}
+        self.network, self.images = network, {}
         self.shims = preload('node_faults') + ' ' + preload('shift_clock')
-        self.mounts = isinstance(world, Namespaces)
-        self.faults = pathlib.Path(temp_folder()) if self.mounts else world.faults
+        self.mounts = isinstance(network, Namespaces)
+        self.faults = pathlib.Path(temp_folder()) if self.mounts else network.faults
 
     def populate(self, store, masters, places):
         for _ in range(masters):
-            self.equip(store.add(self.world.new_host()))
+            self.equip(store.add(self.network.new_host()))
         for place in places:
-            self.equip(store.add_server(place, self.world.new_host()))
+            self.equip(store.add_server(place, self.network.new_host()))
 
     def equip(self, node):
-        self.world.connect(node)
+        self.network.connect(node)
         node.data = node.mdir = self.new_disk(node) if self.mounts else temp_folder()
         clock = pathlib.Path(node.folder, 'clock')
         clock.write_bytes(bytes(8))

@@ -5,11 +5,12 @@ have another.  Where it may not, WEED_FETCHES is false."""
 import atexit
 import subprocess
 
-from kit.util import nodes_of
+from kit.client import nodes_of
+from kit.cluster import ReplicaCluster
 from kit.grpc_client import VOLUME, fields_of, grpc, message, raw
-from kit.rig import PATIENCE_S, weed_binary
 from kit.network import Namespaces
-from kit.store import Store
+from kit.system import weed_binary
+from kit.wait import PATIENCE_S
 
 ANY_REVISION = (1 << 32) - 1
 WEED_MASTER = ['-volumeSizeLimitMB=64', '-telemetry=false', '-peers=none']
@@ -22,7 +23,7 @@ else:
     print('SKIP copies to weed: no network namespace can be made')
 
 
-class Refusal(Exception):
+class RpcError(Exception):
     pass
 
 
@@ -33,7 +34,7 @@ def call(server, method, *requests):
         try:
             return [fields_of(x) for x in channel.stream_stream(VOLUME + method, raw, raw)(map(message, requests), timeout=PATIENCE_S)]
         except grpc.RpcError as e:
-            raise Refusal(f'{e.code().name}: {e.details()}') from None
+            raise RpcError(f'{e.code().name}: {e.details()}') from None
 
 
 def refusal(server, method, *requests):
@@ -41,7 +42,7 @@ def refusal(server, method, *requests):
     try:
         call(server, method, *requests)
         return ''
-    except Refusal as e:
+    except RpcError as e:
         return str(e)
 
 
@@ -53,7 +54,7 @@ def file_of(server, volume_id, suffix):
     return content_of(call(server, 'CopyFile', {1: volume_id, 2: suffix, 3: ANY_REVISION, 4: 1 << 40}))
 
 
-class Mixed(Store):
+class MixedCluster(ReplicaCluster):
     """One master and some servers, each 'dfs' or 'weed'."""
 
     def __init__(self, dfs, master, servers, **more):
@@ -85,8 +86,7 @@ class Mixed(Store):
         for v in servers:
             v.start()
         for v in servers:
-            sign = 'index rows applied' if v.dfs == self.dfs else 'Heartbeat to'
-            self.wait(f'{v}', lambda v=v, sign=sign: sign in v.process.log_text() and v.status() and v.volume in nodes_of(self[0].master))
+            self.wait(f'{v}', lambda v=v: (v.dfs != self.dfs or v.is_loaded()) and v.status() and v.volume in nodes_of(self[0].master))
 
     def end_ours(self):
         """The exit statuses of the servers of dfs."""

@@ -10,14 +10,15 @@ import shutil
 import subprocess
 import time
 
-from kit.util import ask, run
-from kit.rig import PATIENCE_S
-from kit.network import sh
 from kit import checker, dat
 from kit.audit import audit, judge
-from kit.workload import Caller, Crowd, Mix, StatusCheck, version_in, watch_machine
+from kit.client import ask
+from kit.cluster import ReplicaCluster
 from kit.machines import Machines
-from kit.store import Store
+from kit.network import sh
+from kit.system import run
+from kit.wait import PATIENCE_S
+from kit.workload import Caller, Mix, StatusCheck, Workers, version_in, watch_machine
 
 REPAIR_DELAY_S = 4
 MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', f'-repairDelay={REPAIR_DELAY_S}s']
@@ -79,9 +80,9 @@ def is_rotten(volume_id, record):
 
 
 class Nemesis:
-    def __init__(self, machines, caller, crowd, monitor, seed):
-        self.crowd, self.monitor, self.backups = crowd, monitor, {}
-        self.m, self.world, self.caller, self.s = machines, machines.world, caller, caller.s
+    def __init__(self, machines, caller, workers, monitor, seed):
+        self.workers, self.monitor, self.backups = workers, monitor, {}
+        self.m, self.network, self.caller, self.s = machines, machines.network, caller, caller.s
         self.plan, self.rng = random.Random(seed), None  # each round has dice of its own, as what it finds depends on the timing
         self.counts, self.struck, self.afterwards, self.leader = collections.Counter(), [], [], None
 
@@ -170,8 +171,8 @@ class Nemesis:
         away.  No replica has missed a write, so every volume that has several must be readable without them."""
         order = self.rng.sample(self.s.everybody(), len(self.s.everybody()))
         self.struck += [[n for n in order if n in self.s.volume_nodes][-1], self.rng.choice(self.s.nodes)]
-        with self.crowd.suspended(), self.monitor.suspended():
-            replicated = {x['Id'] for x in self.s.calm().sets().values() if x['Replication'] != '000'}
+        with self.workers.suspended(), self.monitor.suspended():
+            replicated = {x['Id'] for x in self.s.converge().sets().values() if x['Replication'] != '000'}
             written = {dat.volume_of(r.fid): r.fid for r in self.caller.history.requests if r.kind == 'write' and r.outcome == checker.DONE}
             for node in order:
                 self.caller.onset()
@@ -221,7 +222,7 @@ class Nemesis:
         for way in self.rng.sample([1, -1], ways):
             for other in others:
                 if other is not node:
-                    self.world.cut(*(node, other)[::way])
+                    self.network.cut(*(node, other)[::way])
         yield
 
     @fault()
@@ -253,7 +254,7 @@ class Nemesis:
     @fault()
     def fill_disk(self):
         node = self.pick(self.ours())
-        self.world.fill(node)
+        self.network.fill(node)
         yield
 
     @fault()
@@ -313,7 +314,7 @@ class Nemesis:
             node.start()
         yield
         self.s.start()
-        self.afterwards += [self.back_up, self.s.calm]
+        self.afterwards += [self.back_up, self.s.converge]
 
     @fault('copies')
     def flip_bits(self):
@@ -343,7 +344,7 @@ class Nemesis:
 
     @fault(harms=False)
     def vacuum(self):
-        with Crowd(lambda rng: ask(rng.choice(self.s.nodes).master, '/vol/vacuum?garbageThreshold=0', timeout=1), 1, 0.3, 0):
+        with Workers(lambda rng: ask(rng.choice(self.s.nodes).master, '/vol/vacuum?garbageThreshold=0', timeout=1), 1, 0.3, 0):
             yield
 
     @fault('copies', harms=False)
@@ -378,7 +379,7 @@ class Nemesis:
                 node.dfs, node.options = self.s.dfs, self.s.options if node in self.s.nodes else self.s.server_options
                 node.start(*['-repairDelay=5m'] * (node in self.s.nodes))
                 self.s.settled()
-        self.s.up().calm()
+        self.s.up().converge()
         with self.caller.fault():
             for node in self.s.nodes:
                 node.restart()
@@ -389,13 +390,13 @@ class Nemesis:
 
     def strike(self, faults, long=False):
         if any('copies' in f.claims for f in faults):
-            self.s.calm()
+            self.s.converge()
         self.rng, self.struck, self.leader = random.Random(self.plan.random()), [], self.s.leader()
         with self.caller.fault() if any(f.harms for f in faults) else contextlib.nullcontext():
             with contextlib.ExitStack() as lasting:
                 for f in sorted(faults, key=lambda f: not f.claims):
                     taken = len(self.struck)
-                    self.crowd.rush(2 * RUSH_S)  # so that it meets requests half done
+                    self.workers.rush(2 * RUSH_S)  # so that it meets requests half done
                     time.sleep(RUSH_S)
                     if f.harms:
                         self.caller.onset()
@@ -406,8 +407,8 @@ class Nemesis:
                 time.sleep(self.plan.choice([0.5, 2.5, 4, 4.5]))  # before, about and after an OUT
                 if long:
                     self.outlast_detection()
-            self.world.heal()
-            self.crowd.rush(RUSH_S)
+            self.network.heal()
+            self.workers.rush(RUSH_S)
             say('over')
             if len(self.ours()) < len(self.s.volume_nodes):
                 self.s.settled()  # SeaweedFS takes its time to start, and to find a new leader
@@ -457,10 +458,10 @@ def keep_evidence(s, history, folder):
     (folder / 'requests').write_text(''.join(f'{r}\n' for r in sorted(history.requests, key=lambda r: r.began)))
 
 
-def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretches=True, weed=None, release=None, evidence=None):
+def run_nemesis(c, dfs, network, seed, seconds=0, faults=FAULTS, layout=0, stretches=True, weed=None, release=None, evidence=None):
     """weed: that program is one of the servers.  release: all begin as that one.  Returns how often what has happened."""
     places, placements = LAYOUTS[layout]
-    with Machines(world) as machines, Store(dfs, 0, 0, MASTER_OPTIONS, SERVER_OPTIONS) as s, contextlib.ExitStack() as at_the_end:
+    with Machines(network) as machines, ReplicaCluster(dfs, 0, 0, MASTER_OPTIONS, SERVER_OPTIONS) as s, contextlib.ExitStack() as at_the_end:
         machines.populate(s, 3, places)
         say(', '.join(f'{n} is {n.host}' for n in s.everybody()))
         if len(machines.images) < len(s.everybody()):
@@ -475,16 +476,16 @@ def run_nemesis(c, dfs, world, seed, seconds=0, faults=FAULTS, layout=0, stretch
         for node in s.everybody() if release else ():
             node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
         caller = Caller(s, TIMEOUT_S)
-        crowd = Crowd(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
-        monitor = Crowd(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
-        nemesis, h = Nemesis(machines, caller, crowd, monitor, seed), caller.history
+        workers = Workers(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
+        monitor = Workers(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
+        nemesis, h = Nemesis(machines, caller, workers, monitor, seed), caller.history
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
         with caller.fault():  # a start is the end of one
             s.up(0 if release else 2)
         with watch_machine(h, stretches):
             try:
-                with crowd, monitor:
+                with workers, monitor:
                     s.wait('the first files', lambda: len(mix.changed) > 40)
                     if release:
                         nemesis.upgrade()

@@ -14,8 +14,7 @@ import os
 import pathlib
 import subprocess
 
-from kit.util import preload, run, small_disk
-from kit.rig import temp_folder
+from kit.system import preload, run, small_disk, temp_folder
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 os.environ['PATH'] += ':/usr/sbin'
@@ -32,7 +31,7 @@ def preloaded(node, shim, **more):
             'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0', **more}
 
 
-class World(contextlib.ExitStack):
+class Network(contextlib.ExitStack):
     hosts = 1
 
     def new_host(self):
@@ -45,7 +44,7 @@ class World(contextlib.ExitStack):
         return node
 
 
-class Namespaces(World):
+class Namespaces(Network):
     """A network namespace for each node, on a bridge.  This process first moves into a network and a mount namespace of its own, so
     nothing of the machine's is touched and nothing outlives it."""
     NET = '192.0.2.'
@@ -103,7 +102,7 @@ class Namespaces(World):
             self.fillers.pop().unlink(missing_ok=True)
 
 
-class Preload(World):
+class Preload(Network):
     """The same without root: a loopback address for each node, and a library that is loaded into it."""
     NET = '127.0.0.'
 
@@ -126,7 +125,7 @@ class Preload(World):
             path.unlink()
 
 
-def make_world():
+def make_network():
     """Before any thread is started.  WORLD=preload in the environment has root do without namespaces, too."""
     kind = Namespaces if os.environ.get('WORLD') != 'preload' and Namespaces.possible() else Preload
     print(f'# faults by {kind.__name__.lower()}', flush=True)

@@ -4,10 +4,10 @@ import collections
 import random
 import time
 
-from kit.util import run
-from kit.load import Load
 from kit.cluster import Cluster
-from kit.witness import KEY_BLOCK, Witness
+from kit.load import Load
+from kit.observer import KEY_BLOCK, Observer
+from kit.system import run
 
 OPTIONS = ['-volume.max=200', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
 SNAPSHOT_GAP = 1600  # more entries than a master keeps
@@ -16,8 +16,8 @@ SNAPSHOT_GAP = 1600  # more entries than a master keeps
 class Nemesis:
     """A fault is given the leader and the two followers, and may leave nodes dead, frozen, cut off or full."""
 
-    def __init__(self, world, witness, seed):
-        self.world, self.w, self.g, self.rng = world, witness, witness.g, random.Random(seed)
+    def __init__(self, network, observer, seed):
+        self.network, self.w, self.g, self.rng = network, observer, observer.g, random.Random(seed)
         self.spares = []
 
     def pause(self, most_s=1.0):
@@ -32,8 +32,8 @@ class Nemesis:
     def part(self, node, others, raft_only=False):
         for n in others:
             ports = (node.raft, n.raft) if raft_only else ()
-            self.world.cut(node, n, ports)
-            self.world.cut(n, node, ports)
+            self.network.cut(node, n, ports)
+            self.network.cut(n, node, ports)
 
     def steps_down(self, node):
         self.g.wait(f'{node} to lead no more', lambda: node.group().get('Role') == 'follower')
@@ -101,7 +101,7 @@ class Nemesis:
 
     def cut_one_way(self, links, leader, a, b):
         for link in links:
-            self.world.cut(*link)
+            self.network.cut(*link)
         self.g.leader([a, b])
         self.steps_down(leader)
         self.go_on(a, b)
@@ -113,7 +113,7 @@ class Nemesis:
         self.cut_one_way([(leader, a), (leader, b)], leader, a, b)
 
     def fill_disk_of_leader(self, full, a, b):
-        fill_until_felt(self.world, self.w, [full])
+        fill_until_felt(self.network, self.w, [full])
         self.go_on(a, b)
 
     def fill_disk_of_follower(self, leader, a, b):
@@ -129,9 +129,9 @@ class Nemesis:
     def several_at_once(self, *nodes):
         """Nothing is waited for, and there may be no majority."""
         def start(n, _):
-            return n.thaw() if n.process else n.start()
-        blows = [self.world.cut, lambda n, other: self.part(n, [other], raft_only=True), lambda *_: self.world.heal(), start, start,
-                 lambda n, _: n.kill(), lambda n, _: n.restart(), lambda n, _: n.process and n.freeze(), lambda n, _: self.world.fill(n),
+            return n.thaw() if n.running else n.start()
+        blows = [self.network.cut, lambda n, other: self.part(n, [other], raft_only=True), lambda *_: self.network.heal(), start, start,
+                 lambda n, _: n.kill(), lambda n, _: n.restart(), lambda n, _: n.running and n.freeze(), lambda n, _: self.network.fill(n),
                  lambda n, other: run([n.dfs, 'cluster', 'transfer', '-master=' + n.full, other.master], timeout=0.3)]
         for blow in self.rng.choices(blows, k=12):
             blow(*self.rng.sample(nodes, 2))
@@ -141,7 +141,7 @@ class Nemesis:
         """Five bear the loss of two."""
         g = self.g
         g.nodes += self.spares
-        self.spares = self.spares or [self.world.add(g, 'master') for _ in range(2)]
+        self.spares = self.spares or [self.network.add(g, 'master') for _ in range(2)]
         g.write_lists()
         for n in self.spares:
             n.options = []
@@ -166,34 +166,34 @@ class Nemesis:
         followers = self.rng.sample(self.g.others(leader), 2)
         print(f"# {time.strftime('%H:%M:%S')} {fault.__name__}: {leader} leads {followers}", flush=True)
         fault(self, leader, *followers)
-        self.world.heal()
+        self.network.heal()
         for n in self.g.start().nodes:
             n.thaw()
 
 
-def move_log(witness, node, assigns):
+def move_log(observer, node, assigns):
     """By about an entry for each; whether all were served."""
-    return all('fid' in witness.assign(node, 3 * KEY_BLOCK, timeout=1) for _ in range(assigns))
+    return all('fid' in observer.assign(node, 3 * KEY_BLOCK, timeout=1) for _ in range(assigns))
 
 
-def fill_until_felt(world, witness, nodes):
+def fill_until_felt(network, observer, nodes):
     """Fills their disks and moves the log until one of them says so: it has room of its own to use up first."""
     def felt():
         for n in nodes:
-            world.fill(n)
-        move_log(witness, nodes[0], 20)
+            network.fill(n)
+        move_log(observer, nodes[0], 20)
         return any('space' in n.told() for n in nodes)
-    witness.g.wait('word of the full disk', felt)
+    observer.g.wait('word of the full disk', felt)
 
 
-def run_nemesis(c, dfs, world, seed, seconds=0, faults=Nemesis.FAULTS):
+def run_nemesis(c, dfs, network, seed, seconds=0, faults=Nemesis.FAULTS):
     """Each of the faults once, however long that takes, and more of them until the time is over."""
-    with Cluster(dfs, 0, 'server', OPTIONS) as g, Witness(g).watch() as w:
+    with Cluster(dfs, 0, 'server', OPTIONS) as g, Observer(g).watch() as w:
         for _ in range(3):
-            world.add(g)
+            network.add(g)
         g.start().settled()
         w.use()
-        nemesis, load, began = Nemesis(world, w, seed), Load(w, seed), time.monotonic()
+        nemesis, load, began = Nemesis(network, w, seed), Load(w, seed), time.monotonic()
         done, deck = [], []
         while len(done) < len(faults) or time.monotonic() < began + seconds:
             deck = deck or nemesis.rng.sample(faults, len(faults))

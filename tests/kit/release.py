@@ -3,7 +3,7 @@ import fcntl
 import os
 import subprocess
 
-from kit.rig import ROOT
+from kit.system import ROOT
 
 COMMIT = 'b64e86f'
 BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets

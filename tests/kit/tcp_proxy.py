@@ -6,7 +6,7 @@ import threading
 RESET = struct.pack('ii', 1, 0)
 
 
-class Link:
+class TcpProxy:
     """Who connects to `at` is passed on to `to`, (host, port) each."""
 
     def __init__(self, at, to):

@@ -8,8 +8,9 @@ import ssl
 import struct
 import subprocess
 
-from kit.util import preload
-from kit.rig import PATIENCE_S, Server, temp_folder, wait_for
+from kit.node import Server
+from kit.system import preload, temp_folder
+from kit.wait import PATIENCE_S, wait_for
 
 BYTES = {'Content-Type': 'application/octet-stream'}
 H2_PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])

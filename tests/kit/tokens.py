@@ -6,7 +6,7 @@ import os
 import subprocess
 import time
 
-from kit.util import ask
+from kit.client import ask
 
 WRITE_KEY, READ_KEY, STRANGE_KEY = (f'the key {x}, known to the tests only' for x in ('for writes', 'for reads', 'of nobody'))
 LIFE_S = 900  # no machine stands still for so long

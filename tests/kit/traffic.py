@@ -4,8 +4,7 @@ import json
 import os
 import threading
 
-from kit.util import ask, form, metric
-from kit.cluster import json_of
+from kit.client import ask, form, json_of, metric
 
 
 def gate_count(g, name):

@@ -7,12 +7,11 @@ import re
 import threading
 import time
 
-from kit.util import Client, Refused, run
-from kit.rig import PATIENCE_S
-from kit.cluster import json_of
 from kit import dat
 from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Green, History, Request
-from kit.store import BINARY
+from kit.client import BINARY, Client, Refused, json_of
+from kit.system import run
+from kit.wait import PATIENCE_S
 
 LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
 STRETCH_MAX = 5
@@ -114,7 +113,7 @@ class Caller:
             self.history.faults.append((began, time.monotonic()))
 
 
-class Crowd:
+class Workers:
     """Threads that each repeat a step, with pauses, until the `with` ends."""
 
     def __init__(self, step, count, pause_s, seed):
@@ -177,7 +176,7 @@ def watch_machine(history, stretches):
             history.onsets += [before, last]
         if stretches:
             history.stretch = max(history.stretch, min(STRETCH_MAX, os.getloadavg()[0] / len(os.sched_getaffinity(0))))
-    return Crowd(look, 1, 0.05, 0)
+    return Workers(look, 1, 0.05, 0)
 
 
 class StatusCheck:

@@ -26,7 +26,7 @@ import options
 
 ROOT = options.ROOT
 sys.path.append(os.path.join(ROOT, 'tests'))
-from kit.rig import ruff_binary  # noqa: E402
+from kit.system import ruff_binary  # noqa: E402
 
 MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'conf', 'cli')
 # Which folders a folder may include from.  master, volume and bench meet on the wire, never in an include.

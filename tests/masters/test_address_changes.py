@@ -14,20 +14,23 @@ import threading
 import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form, nodes_of, preload, run
-from kit.rig import Checks, Process, arguments, free_port, temp_folder, wait_for
-from kit.cluster import Cluster, json_of, side_by_side
-from kit.release import released_program
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, json_of, nodes_of
+from kit.cluster import Cluster
 from kit.network import Namespaces, sh
+from kit.process import Process
+from kit.release import released_program
+from kit.system import free_port, preload, run, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 checks = Checks()
 if not Namespaces.possible():
     checks.skip_all('network namespaces cannot be created')
-world, lock, records = Namespaces(), threading.Lock(), {}
+network, lock, records = Namespaces(), threading.Lock(), {}
 etc = pathlib.Path(temp_folder())
 OLD = released_program('184e384')
-HUB, HUB_V6 = world.NET + '1', '2001:db8::1'
+HUB, HUB_V6 = network.NET + '1', '2001:db8::1'
 
 
 def dns(changes):
@@ -47,14 +50,14 @@ sh('ip', 'address', 'add', HUB_V6 + '/64', 'dev', 'hub', 'nodad')
 
 def new_host():
     with lock:
-        return world.new_host()
+        return network.new_host()
 
 
 def machine(ipv4=True):
     """A namespace on the bridge with an IPv6 address, and usually an IPv4 address."""
     m = types.SimpleNamespace(host=new_host())
-    m.v6 = '2001:db8::' + m.host.removeprefix(world.NET)
-    world.connect(m)
+    m.v6 = '2001:db8::' + m.host.removeprefix(network.NET)
+    network.connect(m)
     sh(*m.wrap, 'ip', 'address', 'add', m.v6 + '/64', 'dev', 'eth0', 'nodad')
     if not ipv4:
         sh(*m.wrap, 'ip', '-4', 'address', 'flush', 'dev', 'eth0')
@@ -299,7 +302,7 @@ def the_raft_port_is_closed(c, when):
             g.start().settled()
         for a in g.nodes:
             for b in g.nodes:
-                world.cut(a, b, [b.raft])
+                network.cut(a, b, [b.raft])
         g.start()
         for n in g.nodes:
             for words in (f'Raft port {x.raft}' for x in g.others(n)):
@@ -320,7 +323,7 @@ def all_addresses_change(c, recover):
             n.host, n.port = '127.0.9.1', free_port()
             n.raft, n.master, n.full, n.volume = n.port + 1, f'{n.host}:{n.port}', f'{n.host}:{n.port}.{n.grpc}', f'{n.host}:{n.vport}'
         g.write_lists()
-        status, text = run(g[0].argv(), cwd=g[0].folder)
+        status, text = run(g[0].command_line(), cwd=g[0].folder)
         c.ok('the advice is for one master', status == 1 and 'only one of the masters' in text and '-master.recover' in text, text)
         if recover != 'all at once':
             g.leader([g[0].start('-recover')])
@@ -340,8 +343,8 @@ def all_addresses_change(c, recover):
         c.ok('the old one is there', g.wait('the file', lambda: all(ask(n.volume, '/' + old)[2] == b'data' for n in g.nodes)))
 
 
-with world:
-    side_by_side(checks, [
+with network:
+    run_cases(checks, [
         *((all_addresses_change, x) for x in ('one', 'all at once', 'all in turn')),
         *((two_nodes_exchange_addresses, x) for x in ('early', 'partly', 'late')),
         *((the_raft_port_is_closed, x) for x in ('from the start', 'later')),
@@ -355,5 +358,5 @@ with world:
         volume_servers_exchange_their_ip_options,
         (its_own_name_comes_late, 'master', 'unknown'), (its_own_name_comes_late, 'volume', 'unknown'),
         (its_own_name_comes_late, 'server', 'stale'),
-    ] if o.scale == 'full' else [masters_find_themselves_in_the_peer_list, (two_nodes_exchange_addresses, 'late')])
+    ] if o.scale == 'full' else [masters_find_themselves_in_the_peer_list, (two_nodes_exchange_addresses, 'late')], 4)
 checks.done()

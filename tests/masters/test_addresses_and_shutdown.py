@@ -8,9 +8,9 @@ import socket
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form
-from kit.rig import Checks, arguments
-from kit.cluster import Cluster, side_by_side
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form
+from kit.cluster import Cluster
 
 o = arguments(__doc__)
 checks = Checks()
@@ -58,5 +58,5 @@ def a_client_outstays_the_stop(c):
             c.equal('the master ends cleanly', g.end(), {})
 
 
-side_by_side(checks, [names_and_ipv6, its_own_peer_at_a_high_port, a_client_outstays_the_stop])
+run_cases(checks, [names_and_ipv6, its_own_peer_at_a_high_port, a_client_outstays_the_stop], 4)
 checks.done()

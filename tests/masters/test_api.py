@@ -11,9 +11,11 @@ import time
 from concurrent import futures
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form
-from kit.grpc_client import Code, MASTER, VOLUME, Peer, grpc, message, raw as same
-from kit.rig import PATIENCE_S, Checks, arguments, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask, form
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, grpc, message, raw as same
+from kit.node import Master, VolumeServer
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()

@@ -15,12 +15,14 @@ import socket
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import metric, raw, run, seed_of
-from kit.rig import PATIENCE_S, Checks, arguments
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import metric, raw
+from kit.cluster import Cluster
+from kit.network import make_network
+from kit.observer import KEY_BLOCK, Observer
 from kit.raft_nemesis import fill_until_felt
-from kit.cluster import Cluster, side_by_side
-from kit.witness import KEY_BLOCK, Witness
-from kit.network import make_world
+from kit.system import run
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 checks = Checks()
@@ -29,14 +31,14 @@ LOG_OF_FORMAT_99 = b'dfs-log\n' + bytes.fromhex('00000063 291a017b')  # with its
 
 
 def refused(c, what, node, status, words, *options):
-    got, text = run(node.argv(*options), PATIENCE_S, node.folder)
+    got, text = run(node.command_line(*options), PATIENCE_S, node.folder)
     lines = [x for x in text.splitlines() if not re.match(r'I\d', x)]
     c.ok(f'{what} is refused in one line', got == status and len(lines) == 1 and re.search(words, lines[0]), (got, text))
 
 
 def tells(c, g, node, what, words):
     g.wait(f'word of {what}', lambda: re.search(words, node.told()))
-    c.ok(f'{node} tells of {what}, in its log too', g.wait('the line', lambda: re.search(words, node.process.log_text())))
+    c.ok(f'{node} tells of {what}, in its log too', g.wait('the line', lambda: re.search(words, node.last_log_text())))
 
 
 def bad_lists(c, kind):
@@ -61,7 +63,7 @@ def bad_lists(c, kind):
 
 
 def one_is_unlike(c, how):
-    with Cluster(o.dfs, 3, 'server', ['-master.key=secret-one-of-the-group']) as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server', ['-master.key=secret-one-of-the-group']) as g, Observer(g).watch() as w:
         odd = g[2]
         if how == 'list':
             odd.peers = odd.peers[1:]
@@ -79,9 +81,9 @@ def one_is_unlike(c, how):
 
 
 def an_even_number(c, count, next_one):
-    with Cluster(o.dfs, count, 'server').start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, count, 'server').start() as g, Observer(g).watch() as w:
         leader = g.settled()
-        c.ok(f'the log says what a {next_one} would bring', leader.process.says(next_one))
+        c.ok(f'the log says what a {next_one} would bring', leader.says(next_one))
         c.ok('so does the status', g.wait('word of it', lambda: next_one in g.command('status')[1]))
         standby = next(m['Address'] for m in g.wait('a status', leader.group)['Members'] if not m['Voter'])
         next(n for n in g.nodes if n.full == standby).kill()
@@ -91,7 +93,7 @@ def an_even_number(c, count, next_one):
 
 
 def a_copied_folder(c):
-    with Cluster(o.dfs, 3).start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3).start() as g, Observer(g).watch() as w:
         g.volume_server()
         g.settled()
         w.use()
@@ -153,7 +155,7 @@ DAMAGES = {
 
 
 def a_damaged_folder(c, count):
-    with Cluster(o.dfs, count, 'server').start() as g, Witness(g) as w:
+    with Cluster(o.dfs, count, 'server').start() as g, Observer(g) as w:
         g.settled()
         w.use()
         for name, damage in DAMAGES.items():
@@ -162,14 +164,14 @@ def a_damaged_folder(c, count):
             g.start().settled()
             w.use(name)
             if name in ('cut', 'flipped', 'empty', 'zeros'):
-                c.ok(f'{name}: the log is named', any('raft/log' in x for x in n.process.warnings()), n.process.log_text())
+                c.ok(f'{name}: the log is named', any('raft/log' in x for x in n.warnings()), n.last_log_text())
         w.judge(c)
 
 
 def refuses_ids(c, w, when):
     def reason():
         for n in w.g.nodes:
-            world.fill(n)
+            network.fill(n)
         return 'space' in w.assign(w.g[0], KEY_BLOCK).get('error', '')
     c.ok(f'{when}: ids are refused with the reason', w.g.wait('a refusal that names the disk', reason))
 
@@ -177,22 +179,22 @@ def refuses_ids(c, w, when):
 def full_disks(c):
     """One case, for the world heals as a whole."""
     for count in (1, 3):
-        with Cluster(o.dfs, 0, 'server') as g, Witness(g).watch() as w:
+        with Cluster(o.dfs, 0, 'server') as g, Observer(g).watch() as w:
             for _ in range(count):
-                world.fill(world.add(g))
+                network.fill(network.add(g))
             g.start()
             refuses_ids(c, w, f'{count} at the first start')
-            world.heal()
+            network.heal()
             g.settled()
             a = w.use()
-            fill_until_felt(world, w, g.nodes)
+            fill_until_felt(network, w, g.nodes)
             for when in ('later', 'after a restart'):
                 refuses_ids(c, w, f'{count} {when}')
                 g.wait('lookups', lambda: all(n.get('/dir/lookup?volumeId=' + a['fid']).get('locations') for n in g.nodes))
                 c.equal(f'{count} {when}: reads go on', w.unreadable(), [])
                 for n in g.nodes if when == 'later' else []:
                     n.restart()
-            world.heal()
+            network.heal()
             g.settled()
             w.use('after')
             w.judge(c)
@@ -212,7 +214,7 @@ def overheard(g, listener):
 def bad_bytes_at_the_raft_port(c):
     rng = random.Random(SEED)
     # So long a timeout that no election comes of a busy machine: any change is the bytes' doing.
-    with Cluster(o.dfs, 3, 'server', ['-master.key=key-of-our-group', '-master.electionTimeout=10s']).start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server', ['-master.key=key-of-our-group', '-master.electionTimeout=10s']).start() as g, Observer(g).watch() as w:
         g.settled()
         w.use()
         away = next(n for n in g.followers() if n is not g[0]).kill()
@@ -247,8 +249,8 @@ def bad_bytes_at_the_raft_port(c):
         w.judge(c)
 
 
-with make_world() as world:
-    side_by_side(checks, [
+with make_network() as network:
+    run_cases(checks, [
         full_disks, (a_damaged_folder, 1), (a_damaged_folder, 3), bad_bytes_at_the_raft_port, (one_is_unlike, 'list'), (one_is_unlike, 'key'),
         (an_even_number, 2, 'third'), (an_even_number, 4, 'fifth'), a_copied_folder, a_newer_folder,
         *((case, kind) for case in (bad_lists, the_raft_port_is_in_use) for kind in ('master', 'server')),

@@ -11,11 +11,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import preload, seed_of
-from kit.rig import FIXTURES, Checks, arguments
-from kit.cluster import Cluster, side_by_side
-from kit.witness import Witness
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.cluster import Cluster
 from kit.network import preloaded
+from kit.observer import Observer
+from kit.system import FIXTURES, preload
 
 o = arguments(__doc__)
 checks = Checks()
@@ -29,7 +29,7 @@ def nobody_leads(g, seconds):
 
 def boot(c, count, pace):
     rng = random.Random(f'{SEED} {c.name}')
-    with Cluster(o.dfs, count, 'server') as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, count, 'server') as g, Observer(g).watch() as w:
         for n in g.nodes:
             n.peers = [x.full for x in rng.sample(g.nodes, count) if x is not n or rng.random() < 0.7]
         *first, last = rng.sample(g.nodes, count)
@@ -52,7 +52,7 @@ def state_of(node):
 
 
 def with_the_state_of_a_release(c, count, its_turn):
-    with Cluster(o.dfs, count, 'server') as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, count, 'server') as g, Observer(g).watch() as w:
         old = g[its_turn]
         shutil.copytree(os.path.join(FIXTURES, 'released', 'b64e86f', 'm'), old.mdir)
         past = {**state_of(old), 'servers': 1}  # else a second one is waited for
@@ -72,7 +72,7 @@ def with_the_state_of_a_release(c, count, its_turn):
 
 
 def a_single_master_gets_peers(c, order):
-    with Cluster(o.dfs, 1, 'server').start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 1, 'server').start() as g, Observer(g).watch() as w:
         w.use('before')
         old, new = g[0], [g.add(), g.add()]
         if order == 'they come first':
@@ -89,7 +89,7 @@ def a_single_master_gets_peers(c, order):
 
 
 def told_to_found_without_one(c):
-    with Cluster(o.dfs, 3, 'server') as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server') as g, Observer(g).watch() as w:
         g.wait('an answer', g[0].start('-found=2').status)
         c.ok('one is not two', nobody_leads(g, 1.5))
         g[1].start('-found=2')
@@ -102,7 +102,7 @@ def told_to_found_without_one(c):
 
 def joins_with_deaths(c, who, flush):
     """Whether somebody came as far as that flush."""
-    with Cluster(o.dfs, 1, 'server') as g, Witness(g) as w:
+    with Cluster(o.dfs, 1, 'server') as g, Observer(g) as w:
         if who != 'all':
             w.watch().use('before', [g[0].start()])
             g[0].kill()
@@ -116,17 +116,16 @@ def joins_with_deaths(c, who, flush):
                 g.start().settled()
                 break
             except RuntimeError:
-                dead = [n for n in victims if n.env and n.process.p.poll() == -signal.SIGKILL]
+                dead = [n for n in victims if n.env and n.p.poll() == -signal.SIGKILL]
                 if not dead:
                     raise
                 for n in dead:
-                    n.process = n.env = None
+                    n.abort().env = None
         if who == 'all':
             w.watch()  # a founder that dies before its log is on the disk leaves no cluster, and the next one counts terms anew
         spared = [n for n in victims if n.env]
         for n in spared:
-            n.process.kill()
-            n.process = n.env = None
+            n.abort().env = None
         g.start().settled()
         w.use('after')
         w.judge(c)
@@ -143,12 +142,12 @@ def killed_at_each_flush(c, who, first):
 
 if o.scale == 'full':
     SHIM = preload('node_faults')
-    side_by_side(checks, [
+    run_cases(checks, [
         *((killed_at_each_flush, who, first) for who in ('all', 'the founder', 'one that joins') for first in (1, 2)),
         (boot, 1, 'at once'), *((boot, count, pace) for count in (2, 3, 5) for pace in ('at once', 'staggered', 'one long after')),
         *((with_the_state_of_a_release, *x) for x in ((1, 0), (3, 0), (3, 2))),
         *((a_single_master_gets_peers, order) for order in ('they come first', 'it comes first')),
         told_to_found_without_one], 8)
 else:
-    side_by_side(checks, [(boot, 3, 'at once'), (with_the_state_of_a_release, 3, 2)])
+    run_cases(checks, [(boot, 3, 'at once'), (with_the_state_of_a_release, 3, 2)], 4)
 checks.done()

@@ -6,9 +6,11 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, metric, run_case, wait_quiet
-from kit.rig import Checks, arguments, get_json, wait_for
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, get_json, metric
 from kit.cluster import Cluster
+from kit.node import Master, VolumeServer
+from kit.wait import eventually, wait_for
 from scale.remote import Fleet
 
 o = arguments(__doc__)
@@ -35,7 +37,7 @@ def all_agree(g, fleet):
     return g.wait('every file', lambda: all(files_of(n.master) == fleet()['files'] for n in g.awake()))
 
 
-def three_masters_follow_the_fleet():
+def three_masters_follow_the_fleet(c):
     with Cluster(o.dfs, 3, 'master', [PATIENT, '-volumeSizeLimitMB=16']).start() as g:
         g.settled()
         with Fleet(BUILD, g, SERVERS, 0, pulse_s=1) as fleet:
@@ -56,7 +58,7 @@ def three_masters_follow_the_fleet():
             c.equal('they end', g.end(), {})
 
 
-def lists_and_news():
+def lists_and_news(c):
     with Cluster(o.dfs, 1, 'master', [PATIENT]).start() as g, Fleet(BUILD, g, SERVERS, 200, pulse_s=1) as fleet:
         fleet.wait_known()
         fleet.subscribe(g[0])
@@ -78,7 +80,7 @@ def lists_and_news():
         c.equal('the master ends', g.end(), {})
 
 
-def many_volumes_change_at_once():
+def many_volumes_change_at_once(c):
     volumes = 20000  # of a server: more than the planner puts on its docket for being touched
 
     def counted(unavailable):
@@ -95,7 +97,7 @@ def many_volumes_change_at_once():
         c.equal('the master ends', g.end(), {})
 
 
-def a_real_server_sends_changes():
+def a_real_server_sends_changes(c):
     m = Master(o.dfs, options=[PATIENT])
     v = VolumeServer(o.dfs, m.full, options=['-pulseSeconds=1', '-max=50'])
 
@@ -117,10 +119,9 @@ def a_real_server_sends_changes():
     m.kill()
     m = Master(o.dfs, m.folder, [PATIENT], ports=m.ports)
     c.ok('a list so long that it stands in line is taken',
-         copies > 20 and wait_quiet(lambda: metric(m.master, 'dfs_master_volume_copies') == copies), copies)
+         copies > 20 and eventually(lambda: metric(m.master, 'dfs_master_volume_copies') == copies), copies)
     c.equal('both end', (v.end(), m.end()), (0, 0))
 
 
-for case in (three_masters_follow_the_fleet, lists_and_news, many_volumes_change_at_once, a_real_server_sends_changes):
-    run_case(c, case)
+run_cases(c, [three_masters_follow_the_fleet, lists_and_news, many_volumes_change_at_once, a_real_server_sends_changes])
 c.done()

@@ -11,10 +11,13 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import VolumeServer, ask, form, metric, run, run_case, small_disk, volumes_of
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, json_of, metric, volumes_of
+from kit.cluster import Cluster
 from kit.grpc_client import MASTER, Code, Peer, fields_of, message
-from kit.rig import FIXTURES, PATIENCE_S, Checks, arguments, free_port, wait_for
-from kit.cluster import Cluster, json_of
+from kit.node import VolumeServer
+from kit.system import FIXTURES, free_port, run, small_disk
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -61,7 +64,7 @@ def subscribe(peer):
     return (t[5][0].decode() for t in told if 5 in t), requests
 
 
-def waiting_assigns_move():
+def waiting_assigns_move(c):
     """No volume server has come yet, so they wait."""
     global volume
     old, (new, other) = steady.leader(), steady.followers()
@@ -78,7 +81,7 @@ def waiting_assigns_move():
     c.equal('assigns that wait at a deposed leader get ids of the next', len(set(fids) - {None}), 7)
 
 
-def same_answers():
+def same_answers(c):
     leader, follower = steady.leader(), steady.followers()[0]
     fid = put(steady, follower, 'collection=same')
 
@@ -120,7 +123,7 @@ def same_answers():
                 [Code.OK, Code.INVALID_ARGUMENT])
 
 
-def golden_answers():
+def golden_answers(c):
     cases = os.path.join(volume.folder, 'golden.jsonl')
     with open(os.path.join(FIXTURES, 'golden.jsonl')) as of_leader, open(cases, 'w') as f:
         f.write(of_leader.read().replace('"IsLeader": true', '"IsLeader": false'))
@@ -128,7 +131,7 @@ def golden_answers():
                             '--volume', volume.volume, '--cases', cases], 300)
 
 
-def lock_and_subscribers_follow():
+def lock_and_subscribers_follow(c):
     old, (new, other) = steady.leader(), steady.followers()
     with peer_of(old) as at_old, peer_of(other) as p:
         (at_leader, first), (at_follower, second) = subscribe(at_old), subscribe(p)
@@ -148,7 +151,7 @@ def lock_and_subscribers_follow():
         c.equal('given back, it is free at the next leader', p.code(MASTER + 'LeaseAdminToken', yours), Code.OK)
 
 
-def server_without_leader():
+def server_without_leader(c):
     """It may have lost one that is not the follower's, and know no other."""
     leader, beats = steady.leader(), queue.Queue()
     beats.put(message({1: '127.0.0.1', 2: free_port(), 1050: message({3: 'former'})}))
@@ -160,7 +163,7 @@ def server_without_leader():
         c.ok('a volume server that has lost its leader is told the masters again', any(leader.full.encode() in a for a in answers))
 
 
-def vacuum_moves():
+def vacuum_moves(c):
     old, data = steady.leader(), os.urandom(600_000)
     fid = old.assign('collection=vacuumed&count=6')['fid']
     vid = int(fid.split(',')[0])
@@ -177,7 +180,7 @@ def vacuum_moves():
     c.ok('and no file is lost', all(ask(volume.volume, f'/{fid}_{i}')[2] == data for i in range(2, 6)))
 
 
-def commands():
+def commands(c):
     leader = steady.settled()
     status, text = steady.command('status')
     c.ok('status', status == 0 and text.startswith(leader.master + ' leads, since '), text)
@@ -198,7 +201,7 @@ def commands():
     c.equal('and is taken back', steady.command('add', leader.master)[0], 0)
 
 
-def leader_stops():
+def leader_stops(c):
     for _ in range(3):  # a hand-over has a second, which a machine that stands still does not give it
         leader = steady.start().settled()
         with peer_of(leader) as p:
@@ -214,7 +217,7 @@ def leader_stops():
     c.ok('the status misses it', status == 3 and f'{leader.master} does not answer' in text, text)
 
 
-def white_list():
+def white_list(c):
     def status_from(source, node, headers=None, path='/dir/status'):
         client = http.client.HTTPConnection(node.master, timeout=PATIENCE_S, source_address=(source, 0))
         client.request('GET', path, headers=headers or {})
@@ -234,7 +237,7 @@ def white_list():
         c.equal('all three end', (v.end(), g.end()), (0, {}))
 
 
-def full_disk():
+def full_disk(c):
     """What makes room must not need any."""
     with small_disk('16m') as disk, Cluster(o.dfs, 1, 'server') as g:
         g[0].mdir = disk + '/m'
@@ -251,7 +254,7 @@ def full_disk():
         c.equal('deletes a collection, and ends', (ask(node.master, '/col/delete?collection=full')[0], g.end()), (204, {}))
 
 
-def leader_freezes_then_none():
+def leader_freezes_then_none(c):
     with Cluster(o.dfs, 3).start() as g:
         v = VolumeServer(o.dfs, g.masters)
         fid = put(g, g.settled(), '')
@@ -288,15 +291,13 @@ def leader_freezes_then_none():
         c.equal('a stop answers what waits', (g.end(), waiting.result()[0], v.end()), ({}, 503, 0))
 
 
-aside = pool.submit(run_case, c, leader_freezes_then_none)
+aside = pool.submit(run_cases, c, [leader_freezes_then_none])
 volume = None
 with Cluster(o.dfs, 3, options=STEADY).start() as steady:
     steady.settled()
-    for case in (waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, server_without_leader, vacuum_moves,
-                 commands, leader_stops):
-        run_case(c, case)
+    run_cases(c, [waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, server_without_leader, vacuum_moves,
+                  commands, leader_stops])
     c.equal('all end', (steady.end(), volume.end()), ({}, 0))
-run_case(c, white_list)
-run_case(c, full_disk)
+run_cases(c, [white_list, full_disk])
 aside.result()
 c.done()

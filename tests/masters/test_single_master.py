@@ -18,8 +18,11 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, metric, volumes_of, wait_quiet, was_silent
-from kit.rig import Checks, Server, arguments, get, get_json, temp_folder, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask, form, get, get_json, metric, volumes_of
+from kit.node import Master, Server, VolumeServer, was_silent
+from kit.system import temp_folder
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -241,7 +244,7 @@ def a_silent_server_holds_no_assign_up():
         c.ok(f'{what} none takes long', slowest < 10, slowest)
         c.ok(f'{what} the log names the server', m.says(f'{servers[0].volume} has not answered'))
         os.kill(servers[0].pid, signal.SIGCONT)
-        c.ok(f'{what} what it made late is known', wait_quiet(lambda: volumes_of(servers[0].volume) and known(m, servers)))
+        c.ok(f'{what} what it made late is known', eventually(lambda: volumes_of(servers[0].volume) and known(m, servers)))
         stored = [m.assign(f'collection=c{i}&replication={replication}') for i in range(8) for _ in range(5)]
         c.equal(f'{what} and takes files', {ask(a['url'], '/' + a['fid'], 'PUT', b'x')[0] for a in stored}, {201})
         for p in (*servers, m):
@@ -260,7 +263,7 @@ def a_deletion_keeps_other_jobs_out_and_ends_without_its_server():
     c.equal('no job is under way', jobs(m), [])
     os.kill(v.pid, signal.SIGSTOP)
     threads, out = together(m.master, ['/col/delete?collection=old'])
-    c.ok('its deletion is shown', wait_quiet(lambda: jobs(m) == [('deletion', 'running', 'old')]), jobs(m))
+    c.ok('its deletion is shown', eventually(lambda: jobs(m) == [('deletion', 'running', 'old')]), jobs(m))
     status, _, body = ask(m.master, '/vol/grow?collection=old&count=1')
     c.ok('no volume of it is made meanwhile', status == 503 and b'being deleted' in body, (status, body))
     status, _, body = ask(m.master, f'/vol/vacuum?garbageThreshold=0&volumeId={a["fid"].split(",")[0]}')
@@ -270,7 +273,7 @@ def a_deletion_keeps_other_jobs_out_and_ends_without_its_server():
     c.ok('it ends when the server has been away for a while', out[0][0] == 500 and time.monotonic() - before < 40, out)
     c.equal('and is gone', jobs(m), [])
     os.kill(v.pid, signal.SIGCONT)
-    c.ok('the server comes back', wait_quiet(lambda: v.volume in m.nodes()))
+    c.ok('the server comes back', eventually(lambda: v.volume in m.nodes()))
     c.ok('and takes files of the collection', 'fid' in m.assign('collection=old'))
     for p in (v, m):
         c.equal(f'{p.name} ends', p.end(), 0)

@@ -8,9 +8,10 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.rig import Checks, arguments, temp_folder
-from kit.cluster import Cluster, side_by_side
-from kit.witness import Witness
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import Cluster
+from kit.observer import Observer
+from kit.system import temp_folder
 
 o = arguments(__doc__)
 checks = Checks()
@@ -35,7 +36,7 @@ def backup_of(node):
 
 
 def each_is_wiped_in_turn(c):
-    with Cluster(o.dfs, 3, 'server').start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server').start() as g, Observer(g).watch() as w:
         first = g.settled()
         w.use()
         cluster = cluster_id(g, first)
@@ -49,7 +50,7 @@ def each_is_wiped_in_turn(c):
 
 
 def one_is_replaced(c, lists):
-    with Cluster(o.dfs, 2, 'server') as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 2, 'server') as g, Observer(g).watch() as w:
         old = g.add(kind='master')
         g.start().settled()
         w.use()
@@ -74,7 +75,7 @@ def one_is_replaced(c, lists):
 
 
 def two_of_three_are_wiped(c):
-    with Cluster(o.dfs, 3, 'server').start() as g, Witness(g) as w:
+    with Cluster(o.dfs, 3, 'server').start() as g, Observer(g) as w:
         survivor = g.settled()
         a = w.use()
         lost = g.others(survivor.kill())
@@ -95,7 +96,7 @@ def two_of_three_are_wiped(c):
 
 
 def the_lost_majority_returns(c, survivor_is):
-    with Cluster(o.dfs, 3) as g, Witness(g) as w:
+    with Cluster(o.dfs, 3) as g, Observer(g) as w:
         g.volume_server()
         survivor, *lost = g.start().nodes
         g.settled()
@@ -129,13 +130,13 @@ def the_lost_majority_returns(c, survivor_is):
 
 
 def recover_without_need(c):
-    with Cluster(o.dfs, 3, 'server').start() as g, Witness(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server').start() as g, Observer(g).watch() as w:
         g.settled()
         w.use()
         cluster = cluster_id(g, g.settled())
         g[0].restart('-recover')
         g.settled()
-        c.ok('it says that it does not', g[0].process.says('recover'))
+        c.ok('it says that it does not', g[0].says('recover'))
         c.equal('the cluster is the same', cluster_id(g, g[0]), cluster)
         w.use()
         w.judge(c)
@@ -143,7 +144,7 @@ def recover_without_need(c):
 
 def clusters_meet(c, used):
     """Three masters have run alone."""
-    with Cluster(o.dfs, 1, 'server' if used == 'one used' else 'master') as g, Witness(g) as w:
+    with Cluster(o.dfs, 1, 'server' if used == 'one used' else 'master') as g, Observer(g) as w:
         g.add(kind='master')
         g.add(kind='master')
         for n in g.nodes:
@@ -165,7 +166,7 @@ def clusters_meet(c, used):
 
 def used_clusters_meet(c):
     with Cluster(o.dfs, 1, 'server').start() as g, Cluster(o.dfs, 1, 'server').start() as other:
-        both, witnesses = [g[0], other[0]], [Witness(g), Witness(other)]
+        both, witnesses = [g[0], other[0]], [Observer(g), Observer(other)]
         for w, volumes in zip(witnesses, (2, 3)):
             for i in range(volumes):
                 w.write(w.granted(w.g[0], collection=f'c{i}'))
@@ -183,7 +184,7 @@ def used_clusters_meet(c):
 
 
 def from_a_backup(c, count, restored):
-    with Cluster(o.dfs, count, 'server').start() as g, Witness(g) as w:
+    with Cluster(o.dfs, count, 'server').start() as g, Observer(g) as w:
         g.settled()
         w.use('before')
         backups = [backup_of(n) for n in g.nodes[:restored]]
@@ -212,7 +213,7 @@ def used(g, w):
 
 def the_only_voter_from_a_backup(c):
     """No volume server can tell: nothing was written and no volume made since."""
-    with Cluster(o.dfs, 2) as g, Witness(g) as w:
+    with Cluster(o.dfs, 2) as g, Observer(g) as w:
         voter = used(g, w)
         put_back = backup_of(voter)
         g.start().settled()
@@ -227,7 +228,7 @@ def the_only_voter_from_a_backup(c):
 
 
 def the_recovered_one_is_lost_too(c):
-    with Cluster(o.dfs, 3) as g, Witness(g) as w:
+    with Cluster(o.dfs, 3) as g, Observer(g) as w:
         used(g, w)
         for n in g.nodes:
             n.kill()
@@ -254,12 +255,12 @@ def recover_without_the_key(c):
         cluster = cluster_id(g, g.settled())
         g[0].options = []
         g[0].restart('-recover')
-        c.ok('it is not done', g[0].process.says('-recover is ignored: a master with another key'))
+        c.ok('it is not done', g[0].says('-recover is ignored: a master with another key'))
         c.equal('the others go on', cluster_id(g, g.leader(g.nodes[1:])), cluster)
 
 
 def recover_at_another_address(c):
-    with Cluster(o.dfs, 3) as g, Witness(g) as w:
+    with Cluster(o.dfs, 3) as g, Observer(g) as w:
         used(g, w)
         old, moved = g[0], g.add()
         g.drop(g[1])
@@ -272,7 +273,7 @@ def recover_at_another_address(c):
         w.judge(c)
 
 
-side_by_side(checks, [
+run_cases(checks, [
     the_only_voter_from_a_backup, the_recovered_one_is_lost_too, recover_without_the_key, recover_at_another_address,
     (from_a_backup, 1, 1), (from_a_backup, 3, 3), (from_a_backup, 3, 1), each_is_wiped_in_turn, two_of_three_are_wiped,
     (the_lost_majority_returns, 'up'), (the_lost_majority_returns, 'down'), recover_without_need,

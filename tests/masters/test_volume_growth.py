@@ -9,8 +9,12 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, benchmark, complete_and_failed, metric, preload, small_disk, volumes_of, was_silent
-from kit.rig import Checks, Server, arguments, wait_for
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments
+from kit.client import ask, metric, volumes_of
+from kit.node import Master, Server, VolumeServer, was_silent
+from kit.system import preload, small_disk
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -36,7 +40,7 @@ def a_store_has_room_for_many_collections():
 def busy_writers_leave_room():
     s = Server(o.dfs, options=['-volume.max=8'])
     for i in range(5):
-        status, text = benchmark(o.dfs, s.master_full, '-n=3000', '-size=1000', f'-collection=b{i}', '-list=l', cwd=s.folder)
+        status, text = benchmark(o.dfs, s.full, '-n=3000', '-size=1000', f'-collection=b{i}', '-list=l', cwd=s.folder)
         c.equal(f'a busy collection {i} is written and read', (status, complete_and_failed(text)), (0, [(3000, 0), (3000, 0)]))
     c.ok('and there are volumes left for others', made(s) <= 7, made(s))
     c.equal('the server ends', s.end(), 0)

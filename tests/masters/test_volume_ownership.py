@@ -10,9 +10,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form
+from kit.checks import Checks, arguments
+from kit.client import ask, form
 from kit.grpc_client import VOLUME, Peer, message
-from kit.rig import Checks, arguments, wait_for
+from kit.node import Master, VolumeServer
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -20,7 +22,7 @@ MASTER = ['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1']
 VOLUMES = ['-max=40', '-pulseSeconds=1']
 
 
-class Cluster:
+class Fixture:
     """A master and two volume servers, and what was stored there."""
 
     def __init__(self, name, servers=2):
@@ -111,7 +113,7 @@ def the_state_is_lost_or_old(a):
 
 
 def a_server_of_another_cluster_is_refused(a):
-    b = Cluster('b', 1)
+    b = Fixture('b', 1)
     for i in range(4):
         b.store(b'%d of b' % i, f'collection=b{i}')
     wait_for('the folder to know its cluster', lambda: mark(b.v[0]))
@@ -220,7 +222,7 @@ def copies_may_be_configured_one_after_the_other(a):
     c.equal('nobody was refused', refused(a.m), [])
 
 
-a = Cluster('a')
+a = Fixture('a')
 a_first_start_asks_no_questions(a)
 copies_may_be_configured_one_after_the_other(a)
 the_state_is_lost_or_old(a)

@@ -11,10 +11,13 @@ import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import VolumeServer, ask, benchmark, complete_and_failed, metric, run, run_case, volumes_of
-from kit.grpc_client import VOLUME, Code, Peer, message
-from kit.rig import Checks, arguments, get_json, temp_folder
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, get_json, metric, volumes_of
 from kit.cluster import Cluster
+from kit.grpc_client import VOLUME, Code, Peer, message
+from kit.node import VolumeServer
+from kit.system import run, temp_folder
 
 o = arguments(__doc__)
 c = Checks()
@@ -56,7 +59,7 @@ def call(v, method, volume_id, mandate):
         return p.code(VOLUME + method, message({1: volume_id}), metadata=[('dfs-mandate', mandate)] if mandate else None)
 
 
-def takeover_and_fence():
+def takeover_and_fence(c):
     with Cluster(o.dfs, 3).start() as g:
         first = g.settled()
         v = server(g, f'localhost:{first.port}.{first.grpc}')
@@ -130,12 +133,12 @@ def unfinished(masters):
         c.equal(f'{masters}: all end well', (a.end(), b.end(), g.end()), (0, 0, {}))
 
 
-def unfinished_volumes():
+def unfinished_volumes(c):
     with concurrent.futures.ThreadPoolExecutor(2) as both:
         list(both.map(unfinished, (1, 3)))
 
 
-def deposed_in_a_growth():
+def deposed_in_a_growth(c):
     with Cluster(o.dfs, 3).start() as g:
         g.settled()
         v = server(g)
@@ -150,7 +153,7 @@ def deposed_in_a_growth():
         v.kill()
 
 
-def lost_logs():
+def lost_logs(c):
     with Cluster(o.dfs, 3).start() as g:
         g.settled()
         v = server(g)
@@ -184,7 +187,7 @@ def lost_logs():
         c.equal('all end well', (v.end(), g.end()), (0, {}))
 
 
-def two_leaders():
+def two_leaders(c):
     """Masters that know nothing of each other: the cluster's, one on a copy of its folder, and a new one."""
     with Cluster(o.dfs, 3) as g:
         ours, copy, new = g.nodes
@@ -202,7 +205,7 @@ def two_leaders():
         term = g.wait('a raised term', lambda: (t := status(v)['Term']) > before + 10 and t)
         g.start().wait('the copy to take the server', lambda: streams(v) == 2)
         c.ok('a new master does not take the id of a cluster that has a leader',
-             new.process.says('is refused') and new.status()['TopologyId'] != kept(v)[0])
+             new.says('is refused') and new.status()['TopologyId'] != kept(v)[0])
         refusal = copy.get('/vol/grow?count=1')
         c.ok('the copy makes no volume', 'refused AllocateVolume' in refusal.get('error', ''), refusal)
         c.equal('and does not outbid the leader', status(v)['Term'], term)
@@ -211,7 +214,7 @@ def two_leaders():
         c.equal('all end well', (v.end(), g.end()), (0, {}))
 
 
-def clients():
+def clients(c):
     with Cluster(o.dfs, 3, 'server', ['-volume.max=30', '-master.defaultReplication=001']).start() as g:
         g.settled()
         vid, _ = write(g)
@@ -240,6 +243,5 @@ def clients():
         c.equal('all end well', (a.end(), b.end(), g.end()), (0, 0, {}))
 
 
-for case in (takeover_and_fence, unfinished_volumes, deposed_in_a_growth, lost_logs, two_leaders, clients):
-    run_case(c, case)
+run_cases(c, [takeover_and_fence, unfinished_volumes, deposed_in_a_growth, lost_logs, two_leaders, clients])
 c.done()

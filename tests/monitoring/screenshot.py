@@ -7,14 +7,16 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.rig import ROOT, arguments, wait_for
-from kit.store import Store
 from kit.browser import Browser
+from kit.checks import arguments
+from kit.cluster import ReplicaCluster
+from kit.system import ROOT
+from kit.wait import wait_for
 
 WIDTH = 1000
 
 o = arguments(__doc__)
-with Store(o.dfs, 3, 3).up() as s, Browser() as b:
+with ReplicaCluster(o.dfs, 3, 3).up() as s, Browser() as b:
     masters = '-master=' + ','.join(node.master for node in s.nodes)
     subprocess.run([o.dfs, 'benchmark', masters, '-n=5000', '-replication=001', '-writeOnly'], check=True, capture_output=True)
     wait_for('a healthy cluster with all files counted',

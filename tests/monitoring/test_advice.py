@@ -8,10 +8,10 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, metric, run
-from kit.rig import Checks, arguments, free_port, temp_folder
-from kit.cluster import json_of, side_by_side
-from kit.store import Store
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, json_of, metric
+from kit.cluster import ReplicaCluster
+from kit.system import free_port, run, temp_folder
 from kit.tls import Site
 
 o = arguments(__doc__)
@@ -27,7 +27,7 @@ def commands_work(c, setup):
     """With admin ports on loopback.  With TLS the certificates name no address of those, and the operator's files are in a directory
     that the shell would split."""
     host, cwd, before, after = '::1' if setup == 'ipv6' else HOST, temp_folder(), [], []
-    with Store(o.dfs, 0, 0, ['-repairDelay=1h']) as s:
+    with ReplicaCluster(o.dfs, 0, 0, ['-repairDelay=1h']) as s:
         for _ in range(3):
             s.add(host).options += [f'-port.admin={free_port()}', '-ip.admin=127.0.0.8', '-key=' + 'k' * 32]
             s.add_server(host=host)
@@ -66,7 +66,7 @@ def commands_work(c, setup):
 
 def a_collection_keeps_its_name(c, servers):
     """A single server has no replica sets in the log."""
-    with Store(o.dfs, 1, servers, ['-repairDelay=1h']).up(2 if servers > 1 else 0) as s:
+    with ReplicaCluster(o.dfs, 1, servers, ['-repairDelay=1h']).up(2 if servers > 1 else 0) as s:
         master, (fid, owner) = s[0].master, s.assign('000', 'collection=invoices')
         s.wait('a write', lambda: owner.write(fid, b'x') == 201)
         if servers > 1:
@@ -90,7 +90,7 @@ def a_collection_keeps_its_name(c, servers):
 
 
 def a_new_leader_knows_the_name(c):
-    with Store(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
         _, owner = s.assign('000', 'collection=invoices')
         s.wait('its set', s.sets)
         s.wait('every master', lambda: all('invoices' in str(n.get('/dir/status?local=true')) for n in s.nodes))
@@ -100,6 +100,6 @@ def a_new_leader_knows_the_name(c):
 
 
 checks = Checks()
-side_by_side(checks, [a_new_leader_knows_the_name, *((a_collection_keeps_its_name, n) for n in (2, 1)),
-                      *((commands_work, x) for x in ('plain', 'ipv6', '-security', '-config_dir'))])
+run_cases(checks, [a_new_leader_knows_the_name, *((a_collection_keeps_its_name, n) for n in (2, 1)),
+                   *((commands_work, x) for x in ('plain', 'ipv6', '-security', '-config_dir'))], 4)
 checks.done()

@@ -19,12 +19,13 @@ import time
 import urllib.parse
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, metric, preload, raw, run, small_disk
-from kit.rig import ROOT, Checks, Process, arguments, free_port, temp_folder
-from kit.cluster import Cluster, json_of, side_by_side
 from kit import dat
-from kit.store import BINARY, Store
-from kit.health import AT_RISK, UNREADABLE, Story
+from kit.checks import Checks, arguments, run_cases
+from kit.client import BINARY, ask, json_of, metric, raw
+from kit.cluster import Cluster, ReplicaCluster
+from kit.health import AT_RISK, UNREADABLE, HealthCheck
+from kit.process import Process
+from kit.system import ROOT, free_port, preload, run, small_disk, temp_folder
 from kit.tls import Site
 
 o = arguments(__doc__)
@@ -34,7 +35,7 @@ USUAL_PULSE = '-pulseSeconds=5'
 
 
 def store(masters=1, servers=2, *options):
-    return Store(o.dfs, masters, servers, [USUAL_PULSE, '-repairDelay=1h'], [USUAL_PULSE, *options])
+    return ReplicaCluster(o.dfs, masters, servers, [USUAL_PULSE, '-repairDelay=1h'], [USUAL_PULSE, *options])
 
 
 def fill(s, count=5, replication='001'):
@@ -62,7 +63,7 @@ def lone(c, *options, data=None, env=None):
         g.start().settled()
         fid = g.wait('an id', lambda: node.assign().get('fid'))
         c.equal('a write', write(node, fid), 201)
-        yield Story(c, g), node, fid
+        yield HealthCheck(c, g), node, fid
 
 
 def write(node, fid):
@@ -83,184 +84,184 @@ def dat_of(node, fid):
 def a_server_is_down(c, which):
     """The first has the only copy of some files, the second a second copy, the third nothing."""
     with store(3).up() as s:
-        story, volume = Story(c, s), fill_two_of_three(s)
-        first, second = s.calm().full(volume)
+        health, volume = HealthCheck(c, s), fill_two_of_three(s)
+        first, second = s.converge().full(volume)
         s.put_many(2, random.Random(80), '000', f'dataNode={first.volume}')
-        story.fine(f'Of 7 files, 5 have 2 checked copies. If {first.volume} dies now, 2 files have none left: they were written with '
+        health.fine(f'Of 7 files, 5 have 2 checked copies. If {first.volume} dies now, 2 files have none left: they were written with '
                    'replication 000.')
         victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
-        said = story.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
+        said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
                               (AT_RISK, 'server_down few_copies', '7 files have none left', 'begins in 5', 'dfs cluster repair -now'),
                               (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
         if which == 1:  # a second look may fall into the change of the replica set, during which no repair is scheduled
             c.ok('the delay is the hour that was set', re.search(r'begins in 5\d min', said), said)
-        c.equal('each command names a master', [x for x in re.findall(': dfs .*', story.status()[1]) if ' -master ' not in x], [])
-        story.fine('5 have 2 checked copies', server=victim.start().volume)
+        c.equal('each command names a master', [x for x in re.findall(': dfs .*', health.status()[1]) if ' -master ' not in x], [])
+        health.fine('5 have 2 checked copies', server=victim.start().volume)
 
 
 def a_server_stands_still_and_is_given_up(c):
     with store().up() as s:
-        story, volume = Story(c, s), fill_two_of_three(s)
-        victim = s.calm().full(volume)[0].freeze()
-        said = story.expect(AT_RISK, 'server_down few_copies', victim.volume)
+        health, volume = HealthCheck(c, s), fill_two_of_three(s)
+        victim = s.converge().full(volume)[0].freeze()
+        said = health.expect(AT_RISK, 'server_down few_copies', victim.volume)
         victim.kill()
         c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (volume drain .*)', said)[1].split()])[0], 0)
-        story.fine('All 5 files have 2 checked copies.')
+        health.fine('All 5 files have 2 checked copies.')
 
 
 def a_copy_is_missing(c):
     with store().up() as s:
-        story, _ = Story(c, s), fill(s)
-        emptied = s.calm().servers()[0].wipe().start('-rack=r2')
-        story.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has come back without',
+        health, _ = HealthCheck(c, s), fill(s)
+        emptied = s.converge().servers()[0].wipe().start('-rack=r2')
+        health.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has come back without',
                      '1 volume with 5 files has too few')
-        story.fine('All 5 files have 2 checked copies.', server=emptied.restart().volume)
+        health.fine('All 5 files have 2 checked copies.', server=emptied.restart().volume)
 
 
 def an_old_copy_returns(c):
     with store().up() as s:
-        story, (fid, volume) = Story(c, s), fill(s)
-        old, new = s.calm().servers()
+        health, (fid, volume) = HealthCheck(c, s), fill(s)
+        old, new = s.converge().servers()
         old.kill()
         s.wait('the delete', lambda: new.delete(fid) in (202, 404))
         new.kill()
         old.start()
-        story.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'out of date',
+        health.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'out of date',
                      server=(old.volume, AT_RISK, 'behind', 200))
         new.start()
-        story.fine('All 4 files have 2 checked copies.', server=old.volume)
+        health.fine('All 4 files have 2 checked copies.', server=old.volume)
 
 
 def the_last_copy_goes_under_its_server(c, kind):
     with store().up() as s:
-        story, (fid, volume) = Story(c, s), fill(s)
-        first, second = s.calm().servers()
+        health, (fid, volume) = HealthCheck(c, s), fill(s)
+        first, second = s.converge().servers()
         whole = kind == 'folder_gone'
         os.rename(first.data, first.data + '.away') if whole else first.kill()
         s.wait('the set', lambda: second.delete(fid) and s.full(volume) == [second])
         os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
-        story.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current copy',
+        health.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current copy',
                      server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
-        c.ok('the part on copies does not deny it', 'Nothing is lost' not in story.get(s[0].master, '/')[1])
+        c.ok('the part on copies does not deny it', 'Nothing is lost' not in health.get(s[0].master, '/')[1])
 
 
 def masters_go(c):
     with store(3).up() as s:
-        story, server = Story(c, s), s.servers()[0].volume
+        health, server = HealthCheck(c, s), s.servers()[0].volume
         first = s.leader().kill()
-        story.expect(AT_RISK, 'masters', f'The master {first.master} is down', 'If one more master fails')
+        health.expect(AT_RISK, 'masters', f'The master {first.master} is down', 'If one more master fails')
         s.leader().kill()
-        story.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503,
+        health.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503,
                      server=(server, AT_RISK, 'no_leader', 200))
         s.wait('their rows', lambda: marked(s.awake()[0].master) == ['down'] * 2)
         s.awake()[0].kill()
-        story.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
+        health.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
         s.start()
-        story.fine(server=server)
+        health.fine(server=server)
 
 
 def a_master_is_given_up(c):
     with store(3, 1).up(0) as s:
-        story, victim = Story(c, s), s.followers()[0].kill()
-        said = story.expect(AT_RISK, 'masters', f'The master {victim.master} is down')
+        health, victim = HealthCheck(c, s), s.followers()[0].kill()
+        said = health.expect(AT_RISK, 'masters', f'The master {victim.master} is down')
         s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0] == 0)
-        story.fine('There are two masters')
+        health.fine('There are two masters')
 
 
 # ---- one `dfs server` and its disk ----
 
 def a_record_is_corrupt(c):
-    with lone(c) as (story, node, fid):
+    with lone(c) as (health, node, fid):
         dat.flip_bit(dat_of(node, fid), dat.last_records(dat_of(node, fid))[dat.key_of(fid)])
         c.equal('a read', ask(node.volume, '/' + fid)[0], 500)
-        said = story.expect(UNREADABLE, 'corrupt', f'begins with {fid[:-8]} ', server=(node.volume, UNREADABLE, 'corrupt', 200))
+        said = health.expect(UNREADABLE, 'corrupt', f'begins with {fid[:-8]} ', server=(node.volume, UNREADABLE, 'corrupt', 200))
         c.ok('its row', 'corrupt records' in marked(node.volume))
         c.equal('what it says to do', (write(node, fid), run([o.dfs, *re.search('dfs (cluster scrub .*)', said)[1].split()])[0]),
                 (201, 0))
-        story.fine(f'The one file has one copy. If {node.volume} dies now', server=node.volume)
+        health.fine(f'The one file has one copy. If {node.volume} dies now', server=node.volume)
 
 
 def a_folder_is_gone(c):
-    with lone(c) as (story, node, _):
+    with lone(c) as (health, node, _):
         os.rename(node.data, node.data + '.away')
-        story.expect(UNREADABLE, 'folder_gone no_writes', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
-        story.cluster.wait("the volume's row", lambda: 'may be lost: see its server' in marked(node.master))
+        health.expect(UNREADABLE, 'folder_gone no_writes', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
+        health.cluster.wait("the volume's row", lambda: 'may be lost: see its server' in marked(node.master))
         os.rename(node.data + '.away', node.data)
-        story.fine(server=node.volume)
+        health.fine(server=node.volume)
 
 
 def a_disk_is_not_mounted(c):
-    with lone(c) as (story, node, _):
+    with lone(c) as (health, node, _):
         os.rename(node.kill().data, node.data + '.away')
         node.start()
         for verdict in (UNREADABLE, AT_RISK, UNREADABLE):  # the empty one and the old one in turn: each misses the other
-            said = story.expect(verdict, 'folder_gone', 'has come back without a folder')
+            said = health.expect(verdict, 'folder_gone', 'has come back without a folder')
             c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster repair .*)', said)[1].split()])[0], 0)
-            story.fine(server=node.volume)
+            health.fine(server=node.volume)
             for old, new in (('', '.x'), ('.away', ''), ('.x', '.away')):
                 os.rename(node.kill().data + old, node.data + new)
             node.start()
 
 
 def a_volume_is_broken(c):
-    with lone(c) as (story, node, fid):
+    with lone(c) as (health, node, fid):
         node.end()
         whole = dat_of(node, fid).read_bytes()
         dat_of(node, fid).write_bytes(b'\xff' * len(whole))
-        story.expect(UNREADABLE, 'broken', 'no other current copy', server=(node.start().volume, UNREADABLE, 'broken', 200))
+        health.expect(UNREADABLE, 'broken', 'no other current copy', server=(node.start().volume, UNREADABLE, 'broken', 200))
         c.equal('it is counted', metric(node.volume, 'dfs_volume_unreadable_volumes'), 1)
         dat_of(node.kill(), fid).unlink()
-        story.expect(AT_RISK, 'broken', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
+        health.expect(AT_RISK, 'broken', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
         dat_of(node.kill(), fid).write_bytes(whole)
-        story.fine(server=node.start().volume)
+        health.fine(server=node.start().volume)
 
 
 def a_disk_is_full(c):
-    with small_disk('32m') as disk, lone(c, data=disk) as (story, node, _):
+    with small_disk('32m') as disk, lone(c, data=disk) as (health, node, _):
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
-        story.expect(AT_RISK, 'disk_full no_writes', f"'{disk}' on {node.volume} is full",
+        health.expect(AT_RISK, 'disk_full no_writes', f"'{disk}' on {node.volume} is full",
                      server=(node.volume, AT_RISK, 'disk_full', 200))
         pathlib.Path(disk, 'other').unlink()
-        story.fine(server=node.volume)
+        health.fine(server=node.volume)
 
 
 def a_disk_fills_up(c):
     ahead = pathlib.Path(temp_folder(), 'ahead')
     ahead.write_bytes(bytes(8))
-    with small_disk() as disk, lone(c, data=disk, env={'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}) as (story, node, _):
-        story.cluster.wait('its reserve', lambda: 0 < metric(node.volume, 'dfs_volume_space_free_bytes') < 55 << 20)
+    with small_disk() as disk, lone(c, data=disk, env={'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}) as (health, node, _):
+        health.cluster.wait('its reserve', lambda: 0 < metric(node.volume, 'dfs_volume_space_free_bytes') < 55 << 20)
         with ahead.open('r+b') as f:
             f.write(struct.pack('q', 86400))
         pathlib.Path(disk, 'other').write_bytes(bytes(10 << 20))
-        story.expect(AT_RISK, 'space', 'MB a day that lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
+        health.expect(AT_RISK, 'space', 'MB a day that lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
         c.equal('the days left', int(metric(node.master, 'dfs_cluster_space_days_left')), 4)
         pathlib.Path(disk, 'other').unlink()
-        story.fine(server=node.volume)
+        health.fine(server=node.volume)
 
 
 def a_volume_is_read_only(c):
-    with lone(c) as (story, node, fid):
+    with lone(c) as (health, node, fid):
         watch = Process([o.dfs, 'status', f'-master={node.master}', '-watch', '-json'], node.folder, 'watch')
         dat_of(node, fid).chmod(0o444)
-        story.expect(AT_RISK, 'read_only', 'no write permission', server=(node.volume, AT_RISK, 'read_only', 200))
-        story.cluster.wait('-watch', lambda: 'read_only' in watch.log_text())
+        health.expect(AT_RISK, 'read_only', 'no write permission', server=(node.volume, AT_RISK, 'read_only', 200))
+        health.cluster.wait('-watch', lambda: 'read_only' in watch.log_text())
         dat_of(node, fid).chmod(0o644)
-        story.fine(server=node.volume)
-        story.cluster.wait('-watch', lambda: json_of(watch.log_text().splitlines()[-1]).get('Verdict') == 'fine')
+        health.fine(server=node.volume)
+        health.cluster.wait('-watch', lambda: json_of(watch.log_text().splitlines()[-1]).get('Verdict') == 'fine')
         watch.kill()
 
 
 def an_empty_folder_is_read_only(c):
     with store(1, 1) as s:
-        story, server = Story(c, s), s.volume_nodes[0]
+        health, server = HealthCheck(c, s), s.volume_nodes[0]
         os.makedirs(server.data, exist_ok=True)
         os.chmod(server.data, 0o555)
         s.start()
-        story.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} cannot be written",
+        health.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} cannot be written",
                      server=(server.volume, AT_RISK, 'read_only', 200))
         os.chmod(server.data, 0o755)
-        story.fine(server=server.restart().volume)
+        health.fine(server=server.restart().volume)
 
 
 # ---- why it is slow ----
@@ -281,10 +282,10 @@ def waited(server, method, phase):
 def a_disk_is_slow(c, mode):
     with store(1, 2, f'-durability={mode}', '-slowMs=200') as s:
         slow, sister = s.volume_nodes
-        switch, story, (fid, _) = with_slow_disk(slow), Story(c, s), fill(s.up())
-        s.calm()
+        switch, health, (fid, _) = with_slow_disk(slow), HealthCheck(c, s), fill(s.up())
+        s.converge()
         switch.touch()
-        story.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. A flush takes", server=(slow.volume, AT_RISK, 'slow', 200),
+        health.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. A flush takes", server=(slow.volume, AT_RISK, 'slow', 200),
                      meanwhile=lambda: s.put(b'x'))
         c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
         s.wait('a slow read', lambda: slow.read(fid) and waited(slow, 'GET', 'read'))
@@ -293,22 +294,22 @@ def a_disk_is_slow(c, mode):
         s.wait('the times of the folder', lambda: (times := slow.get('/health')['Folders'][0])['Queue']['Count'] > 0 and
                min(times[x]['P99Ms'] for x in ('Flushes', 'Reads')) >= 250)
         switch.unlink()
-        story.fine(server=slow.volume)
+        health.fine(server=slow.volume)
 
 
 def a_disk_hangs(c):
     with store(1, 1) as s:
         server, = s.volume_nodes
-        switch, story, _ = with_slow_disk(server), Story(c, s), fill(s.up(0), 1, '000')
+        switch, health, _ = with_slow_disk(server), HealthCheck(c, s), fill(s.up(0), 1, '000')
         fid, _ = s.assign('000')
         switch.write_text('for good')
         with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
             client.request('PUT', '/' + fid, b'x')
-            story.expect(AT_RISK, 'disk_failed no_writes', 'flushes do not return',
+            health.expect(AT_RISK, 'disk_failed no_writes', 'flushes do not return',
                          server=(server.volume, AT_RISK, 'disk_failed', 200))
         c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
         switch.unlink()
-        story.fine(server=server.volume)
+        health.fine(server=server.volume)
 
 
 def a_volume_is_being_made(c):
@@ -329,26 +330,26 @@ def a_volume_is_being_made(c):
 
 def requests_are_logged(c):
     log = pathlib.Path(temp_folder(), 'access')
-    with lone(c, f'-accessLog={log}') as (story, node, fid):
+    with lone(c, f'-accessLog={log}') as (health, node, fid):
         raw(node.volume, b'GET /a"b\xff?jwt=secret HTTP/1.0\r\n\r\n')
         raw(node.volume, b'GET /9%2C01637037D6_1.jpg HTTP/1.0\r\n\r\n')
         raw(node.volume, b'GET /b%3Fjwt%3Dsecret HTTP/1.0\r\n\r\n')
         raw(node.volume, b'GET /c&jwt=secret HTTP/1.0\r\n\r\n')
         for line in (rf'PUT /{fid[:-8]}xxxxxxxx HTTP/1.1" 201 \d+ 1000 [\d.]+ \w+ volume', r'GET /dir/assign HTTP/1.1" 200 .* master',
                      r'GET /a%22b%FF HTTP/1.0" 400 .*', r'GET /9%2C01xxxxxxxx_1.jpg .*', r'GET /b%3Fjwt HTTP.*', r'GET /c&jwt HTTP.*'):
-            story.cluster.wait(line, lambda line=line: re.search(rf'^127.0.0.1 - - \[\S+ \+0000\] "{line}$', log.read_text(), re.M))
+            health.cluster.wait(line, lambda line=line: re.search(rf'^127.0.0.1 - - \[\S+ \+0000\] "{line}$', log.read_text(), re.M))
         log.unlink()
-        node.process.p.send_signal(signal.SIGHUP)
-        story.cluster.wait('a new file', lambda: node.status() and log.exists() and log.read_text())
-        status, said = run([*node.kill().argv(), f'-accessLog={log}/x'])
+        node.p.send_signal(signal.SIGHUP)
+        health.cluster.wait('a new file', lambda: node.status() and log.exists() and log.read_text())
+        status, said = run([*node.kill().command_line(), f'-accessLog={log}/x'])
         c.ok('a file that cannot be opened', status != 0 and 'cannot open -accessLog' in said, said)
 
 
 def old_knowledge_is_called_old(c):
-    with Store(o.dfs, 1, 1, ['-pulseSeconds=60'], ['-pulseSeconds=60']).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1, ['-pulseSeconds=60'], ['-pulseSeconds=60']).up(0) as s:
         s.volume_nodes[0].freeze()  # or a heartbeat might come between the wait and the check
         s.wait('age', lambda: s[0].get('/cluster/health')['AgeSeconds'] > 16)  # old from 16 on, and rounding may take a second back
-        c.ok('it says so', 'This may be out of date' in Story(c, s).status()[1])
+        c.ok('it says so', 'This may be out of date' in HealthCheck(c, s).status()[1])
 
 
 # ---- certificates, Prometheus ----
@@ -363,20 +364,20 @@ def with_tls(s, days):
 
 
 def a_certificate_ends(c):
-    with Store(o.dfs, 3, 1, [USUAL_PULSE, '-key=' + 'k' * 32], [USUAL_PULSE]) as s:
+    with ReplicaCluster(o.dfs, 3, 1, [USUAL_PULSE, '-key=' + 'k' * 32], [USUAL_PULSE]) as s:
         site, server = with_tls(s, 10), s.volume_nodes[0].volume
-        story = Story(c, s, site)
+        health = HealthCheck(c, s, site)
         site.assign(s[0].master)
-        story.expect(AT_RISK, 'certificate', 'expires in 9 days', *(f'certificate of {n.master}' for n in s.everybody()),
+        health.expect(AT_RISK, 'certificate', 'expires in 9 days', *(f'certificate of {n.master}' for n in s.everybody()),
                      server=(server, AT_RISK, 'certificate', 200))
         site.cert('127.0.0.1')
         for n in s.everybody():
-            n.process.p.send_signal(signal.SIGHUP)
-        story.fine(server=server)
+            n.p.send_signal(signal.SIGHUP)
+        health.fine(server=server)
 
 
 def prometheus_answers(c):
-    with Store(o.dfs) as s, contextlib.ExitStack() as stack:
+    with ReplicaCluster(o.dfs) as s, contextlib.ExitStack() as stack:
         site, at = with_tls(s, 10), f'127.0.0.1:{free_port()}'
         pathlib.Path(site.path('prometheus.yml')).write_text(json.dumps({
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
@@ -416,8 +417,8 @@ CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_i
          *((the_last_copy_goes_under_its_server, kind) for kind in ('folder_gone', 'broken')),
          a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
 CASES += [a_master_is_given_up, an_empty_folder_is_read_only, a_volume_is_being_made]
-side_by_side(checks, CASES, at_once=len(CASES))
-if Story.seconds:  # one of them may be late because the machine was
-    print(f'{len(Story.seconds)} changes were told after {max(Story.seconds):.1f} s at most')
-    checks.ok('most changes are told within 10 s', statistics.median(Story.seconds) < 10, Story.seconds)
+run_cases(checks, CASES, at_once=len(CASES))
+if HealthCheck.seconds:  # one of them may be late because the machine was
+    print(f'{len(HealthCheck.seconds)} changes were told after {max(HealthCheck.seconds):.1f} s at most')
+    checks.ok('most changes are told within 10 s', statistics.median(HealthCheck.seconds) < 10, HealthCheck.seconds)
 checks.done()

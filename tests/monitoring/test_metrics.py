@@ -10,9 +10,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, metric, vacuum
+from kit.checks import Checks, arguments
+from kit.client import ask, metric, vacuum
 from kit.grpc_client import MASTER, Peer, message
-from kit.rig import Checks, Server, arguments, free_port, wait_for
+from kit.node import Master, Server, VolumeServer
+from kit.system import free_port
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

@@ -14,12 +14,12 @@ import sys
 import urllib.parse
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, preload, small_disk
-from kit.rig import Checks, arguments, temp_folder
-from kit.cluster import side_by_side
 from kit import dat
-from kit.store import Store
 from kit.browser import DESK, PHONE, Browser
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import ReplicaCluster
+from kit.system import preload, small_disk, temp_folder
 
 o = arguments(__doc__)
 MARKUP = '''<i x='"&amp;>'''
@@ -56,11 +56,11 @@ def look(c, name):
 
 
 def healthy_then_a_server_down(c):
-    with Store(o.dfs, 1, 2, ['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, ['-repairDelay=1h']).up() as s:
         victim = s.servers()[0]
         s.put_many(5, random.Random(81))
         sole = dat.volume_of(s.put(b'x', '000', f'dataNode={victim.volume}'))
-        s.calm().wait('its verdict', lambda: 'All is well' in (page := source(s[0].master)) and '6 files, 5 have 2 checked' in page)
+        s.converge().wait('its verdict', lambda: 'All is well' in (page := source(s[0].master)) and '6 files, 5 have 2 checked' in page)
         visit(s[0].master)
         expect(c, 'main > :first-child', 'All is well', '5 have 2 checked copies')
         expect(c, '#capacity', 'are free')
@@ -85,7 +85,7 @@ def healthy_then_a_server_down(c):
 
 
 def a_disk_is_full(c):
-    with small_disk('32m') as disk, Store(o.dfs, 1, 1, server_options=['-minFreeSpace=4MiB']) as s:
+    with small_disk('32m') as disk, ReplicaCluster(o.dfs, 1, 1, server_options=['-minFreeSpace=4MiB']) as s:
         server, = s.volume_nodes
         server.data = os.path.join(disk, MARKUP)
         os.mkdir(server.data)
@@ -105,7 +105,7 @@ def a_disk_is_full(c):
 
 def a_thousand_volumes(c):
     """A few more than the master looks at in one step."""
-    with small_disk('8g') as disk, Store(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=1200']) as s:
+    with small_disk('8g') as disk, ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=1200']) as s:
         server, = s.volume_nodes
         server.data = disk
         s.up(0)
@@ -143,7 +143,7 @@ def history(c):
             f.write(struct.pack('q', days * 86400))
     ahead, writes = pathlib.Path(temp_folder(), 'ahead'), 'Time of a write'
     ahead.write_bytes(bytes(8))
-    with Store(o.dfs, 1, 1, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}).up(0) as s:
         server, = s.volume_nodes
         c.equal('nothing before the first write', points(writes, 'hour'), [])
         s.put(bytes(300_000), '000')
@@ -160,8 +160,8 @@ def history(c):
 
 checks = Checks()
 with concurrent.futures.ThreadPoolExecutor() as beside_it, Browser() as b:
-    beside_it.submit(side_by_side, checks, [history])
-    side_by_side(checks, [healthy_then_a_server_down, a_disk_is_full, a_thousand_volumes], at_once=1)
+    beside_it.submit(run_cases, checks, [history])
+    run_cases(checks, [healthy_then_a_server_down, a_disk_is_full, a_thousand_volumes])
     asked = {x['request']['url'] for x in b.reported('Network.requestWillBeSent')}
     checks.equal('only pages were asked for', [x for x in asked if not re.match(r'http://127.0.0.1:\d+/ui/index.html|data:', x)], [])
     complaints = [x for x in b.reported('Log.entryAdded') if x['entry']['source'] != 'network' and x['entry']['level'] == 'error']

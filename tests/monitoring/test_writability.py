@@ -13,13 +13,13 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, preload, small_disk
-from kit.rig import Checks, arguments
-from kit.tcp_proxy import Link
-from kit.cluster import json_of, side_by_side
 from kit import dat
-from kit.store import Store
-from kit.health import AT_RISK, Story
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, json_of
+from kit.cluster import ReplicaCluster
+from kit.health import AT_RISK, HealthCheck
+from kit.system import preload, small_disk
+from kit.tcp_proxy import TcpProxy
 
 o = arguments(__doc__)
 ELSEWHERE = '127.0.0.9'
@@ -32,41 +32,41 @@ def writes_at_once(c, s, query=''):
 
 
 def replication_cannot_be_met(c):
-    with Store(o.dfs, 1, ['r1', 'r2', 'r3'], ['-defaultReplication=001']).up() as s:
-        story = Story(c, s)
-        story.expect(AT_RISK, 'no_writes', 'with replication 001 are refused', 'stand in 3 racks')
+    with ReplicaCluster(o.dfs, 1, ['r1', 'r2', 'r3'], ['-defaultReplication=001']).up() as s:
+        health = HealthCheck(c, s)
+        health.expect(AT_RISK, 'no_writes', 'with replication 001 are refused', 'stand in 3 racks')
         s.add_server('r1').start()
-        story.fine()
+        health.fine()
         writes_at_once(c, s)
 
 
 def a_mistyped_assign_changes_nothing(c):
-    with Store(o.dfs, 1, 2).up() as s:
-        story = Story(c, s)
-        story.fine()
+    with ReplicaCluster(o.dfs, 1, 2).up() as s:
+        health = HealthCheck(c, s)
+        health.fine()
         for query in ('replication=200', 'replication=010&collection=new', 'dataCenter=typo', 'rack=typo', 'disk=typo', 'ttl=x'):
             c.ok(f'{query} is refused', 'fid' not in s[0].assign(query))
             c.equal('and writes are not in doubt', {'no_writes', 'unknown'} & set(s[0].get('/cluster/health')['Kinds']), set())
 
 
 def a_collection_cannot_grow(c):
-    with Store(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']).up(0) as s:
-        story = Story(c, s)
+    with ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']).up(0) as s:
+        health = HealthCheck(c, s)
         s.put(b'x', '000')
         fid, server = s.assign('000', 'collection=photos')
-        story.fine('No server takes another volume')
+        health.fine('No server takes another volume')
         c.equal('a write fills its volume', server.write(fid, os.urandom(1500000)), 201)
-        story.expect(AT_RISK, 'no_writes', "in collection 'photos'", 'had no free slot')
+        health.expect(AT_RISK, 'no_writes', "in collection 'photos'", 'had no free slot')
         c.ok('assigns agree', 'fid' in s[0].assign() and 'fid' not in s[0].assign('collection=photos'))
         server.restart('-max=3')
-        story.fine()
+        health.fine()
         writes_at_once(c, s, 'collection=photos')
 
 
 def a_port_is_closed(c, port):
     """The second server listens at another address than it announces, and a relay publishes the port or does not."""
-    with Store(o.dfs, 1, 2, ['-defaultReplication=001'], ['-accessLog=access']) as s:
-        story, (first, hidden) = Story(c, s), s.volume_nodes
+    with ReplicaCluster(o.dfs, 1, 2, ['-defaultReplication=001'], ['-accessLog=access']) as s:
+        health, (first, hidden) = HealthCheck(c, s), s.volume_nodes
         hidden.options = [*hidden.options, *([f'-ip.bind.cluster={ELSEWHERE}'] if port == 'grpc' else
                                              [f'-ip.bind={ELSEWHERE}', '-ip.bind.cluster=127.0.0.1'])]
         s.start()
@@ -78,85 +78,85 @@ def a_port_is_closed(c, port):
 
         def note_verdict():
             verdicts.add(s[0].get('/cluster/health').get('Verdict'))
-        story.expect(*broken, meanwhile=note_verdict)
+        health.expect(*broken, meanwhile=note_verdict)
         c.ok('it was never fine before', 'fine' not in verdicts)
         number = hidden.grpc if port == 'grpc' else hidden.port
-        link = Link(('127.0.0.1', number), (ELSEWHERE, number))
-        story.fine()
+        link = TcpProxy(('127.0.0.1', number), (ELSEWHERE, number))
+        health.fine()
         link.break_after(0, silent=True)
-        story.expect(*broken)
+        health.expect(*broken)
         link.mend()
-        story.fine()
+        health.fine()
         writes_at_once(c, s)
         c.ok('probes stay out of the access log', '/healthz' not in pathlib.Path(first.folder, 'access').read_text())
 
 
 def the_only_http_port_is_closed(c):
-    with Store(o.dfs, 1, 1, [], [f'-ip.bind={ELSEWHERE}', '-ip.bind.cluster=127.0.0.1']).start() as s:
-        story, server, verdicts = Story(c, s), s.volume_nodes[0], set()
-        story.expect(AT_RISK, 'unreachable', f'{server.volume} at its HTTP port',
+    with ReplicaCluster(o.dfs, 1, 1, [], [f'-ip.bind={ELSEWHERE}', '-ip.bind.cluster=127.0.0.1']).start() as s:
+        health, server, verdicts = HealthCheck(c, s), s.volume_nodes[0], set()
+        health.expect(AT_RISK, 'unreachable', f'{server.volume} at its HTTP port',
                      meanwhile=lambda: verdicts.add(s[0].get('/cluster/health').get('Verdict')))
         c.ok('it was never fine before', 'fine' not in verdicts)
-        Link(('127.0.0.1', server.port), (ELSEWHERE, server.port))
-        story.fine()
+        TcpProxy(('127.0.0.1', server.port), (ELSEWHERE, server.port))
+        health.fine()
         writes_at_once(c, s)
 
 
 def stray_files_have_the_next_ids(c):
-    with Store(o.dfs, 1, 1).up(0) as s:
-        story, strays = Story(c, s), [pathlib.Path(s.volume_nodes[0].data, f'{n}.dat') for n in range(1, 3000)]
-        story.fine()
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+        health, strays = HealthCheck(c, s), [pathlib.Path(s.volume_nodes[0].data, f'{n}.dat') for n in range(1, 3000)]
+        health.fine()
         for path in strays:
             path.mkdir()
         c.ok('an assign fails', 'fid' not in s[0].assign())
-        c.equal('the status agrees at once', story.status()[0], AT_RISK)
-        s.wait('the cause', lambda: 'is taken by' in story.status()[1])
+        c.equal('the status agrees at once', health.status()[0], AT_RISK)
+        s.wait('the cause', lambda: 'is taken by' in health.status()[1])
         for path in strays:
             path.rmdir()
-        story.fine()
+        health.fine()
         c.equal('the retries have created one volume', len(s.volume_nodes[0].dats()), 1)
         writes_at_once(c, s)
 
 
 def the_masters_disk_is_full(c):
-    with small_disk('32m') as disk, Store(o.dfs, 1, 1) as s:
-        story, s[0].mdir, other = Story(c, s), disk, pathlib.Path(disk, 'other')
+    with small_disk('32m') as disk, ReplicaCluster(o.dfs, 1, 1) as s:
+        health, s[0].mdir, other = HealthCheck(c, s), disk, pathlib.Path(disk, 'other')
         s.up(0)
-        story.fine()
+        health.fine()
         with contextlib.suppress(OSError):
             other.write_bytes(bytes(32 << 20))
-        story.expect(AT_RISK, 'masters', disk)
+        health.expect(AT_RISK, 'masters', disk)
         other.unlink()
-        story.fine()
+        health.fine()
         writes_at_once(c, s)
 
 
 def an_archive_cannot_grow(c):
     """A collection counts while it is in use."""
-    with Store(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']) as s:
-        story, ahead = Story(c, s), pathlib.Path(s[0].folder, 'ahead')
+    with ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']) as s:
+        health, ahead = HealthCheck(c, s), pathlib.Path(s[0].folder, 'ahead')
         ahead.write_bytes(bytes(8))
         for n in s.everybody():
             n.env = {'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}
         s.up(0).put(b'x', '000')
         s.put(os.urandom(1500000), '000', 'collection=archive')
-        story.expect(AT_RISK, 'no_writes', "in collection 'archive'")
+        health.expect(AT_RISK, 'no_writes', "in collection 'archive'")
         s.end()
         ahead.write_bytes(struct.pack('q', 8 * 86400))
         s.start()
-        story.fine()
+        health.fine()
         c.ok('an assign fails', 'fid' not in s[0].assign('collection=archive'))
-        story.expect(AT_RISK, 'no_writes', "in collection 'archive'")
+        health.expect(AT_RISK, 'no_writes', "in collection 'archive'")
 
 
 def allocations_fail(c):
     """The server answers every probe, but cannot open another file."""
-    with Store(o.dfs, 1, 1).up(0) as s:
-        story, pid = Story(c, s), s.volume_nodes[0].process.pid
-        story.fine()
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+        health, pid = HealthCheck(c, s), s.volume_nodes[0].pid
+        health.fine()
         limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-        s.wait('a finding before any assign', lambda: 'Too many open files' in story.status()[1])
+        s.wait('a finding before any assign', lambda: 'Too many open files' in health.status()[1])
         c.ok('an assign fails', 'fid' not in s[0].assign())
         tries, kinds = s[0].status()['MaxVolumeId'], []
 
@@ -166,20 +166,20 @@ def allocations_fail(c):
         s.wait("the master's own retry", has_retried)
         c.ok('the finding outlasts the backoff', all('no_writes' in x for x in kinds), kinds)
         resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
-        story.fine()
+        health.fine()
         writes_at_once(c, s)
 
 
 def signing_keys_differ(c, masters_key):
-    with Store(o.dfs, 1, 1) as s:
-        story, server = Story(c, s), s.volume_nodes[0]
+    with ReplicaCluster(o.dfs, 1, 1) as s:
+        health, server = HealthCheck(c, s), s.volume_nodes[0]
         s[0].env = {'WEED_JWT_SIGNING_KEY': masters_key * 32} if masters_key != 'none' else None
         server.env = {'WEED_JWT_SIGNING_KEY': 'v' * 32}
         s.start()
-        story.expect(AT_RISK, 'no_writes', f'{server.volume} rejects the write tokens')
+        health.expect(AT_RISK, 'no_writes', f'{server.volume} rejects the write tokens')
         s[0].env = server.env
         s[0].restart()
-        story.fine()
+        health.fine()
 
 
 def is_fine(master, way):
@@ -191,11 +191,11 @@ def is_fine(master, way):
 
 def a_quick_restart(c):
     """The first "fine" after a restart, from any master and in any form, means that the server's replicas serve again."""
-    with Store(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
-        story, volume = Story(c, s), dat.volume_of(s.put(b'x'))
+    with ReplicaCluster(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
+        health, volume = HealthCheck(c, s), dat.volume_of(s.put(b'x'))
         for i, way in enumerate(['/cluster/health', '/metrics', '/readyz'] * 2):
-            s.calm()
-            story.fine()
+            s.converge()
+            health.fine()
             master, server = (s.leader() if i < 2 else s.followers()[0]).master, s.volume_nodes[i % 2]
             server.end() if i % 3 else server.kill()
             server.start()
@@ -206,8 +206,8 @@ def a_quick_restart(c):
 
 
 checks = Checks()
-side_by_side(checks, [a_quick_restart, replication_cannot_be_met, a_mistyped_assign_changes_nothing, a_collection_cannot_grow,
-                      (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail, the_only_http_port_is_closed,
-                      stray_files_have_the_next_ids, the_masters_disk_is_full, an_archive_cannot_grow,
-                      (signing_keys_differ, 'm'), (signing_keys_differ, 'none')])
+run_cases(checks, [a_quick_restart, replication_cannot_be_met, a_mistyped_assign_changes_nothing, a_collection_cannot_grow,
+                   (a_port_is_closed, 'grpc'), (a_port_is_closed, 'http'), allocations_fail, the_only_http_port_is_closed,
+                   stray_files_have_the_next_ids, the_masters_disk_is_full, an_archive_cannot_grow,
+                   (signing_keys_differ, 'm'), (signing_keys_differ, 'none')], 4)
 checks.done()

@@ -8,25 +8,27 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import VolumeServer, complete_and_failed, run, seed_of, sha256_of
-from kit.rig import ROOT, Checks, temp_folder
-from kit.benchmark import Benchmark
+from kit.benchmark import Benchmark, complete_and_failed
+from kit.checks import Checks, seed_of
+from kit.cluster import Cluster
+from kit.files import sha256_of
+from kit.network import make_network
+from kit.node import VolumeServer
+from kit.observer import Observer
 from kit.raft_nemesis import Nemesis, run_nemesis
-from kit.cluster import Case, Cluster
 from kit.release import released_program
-from kit.witness import Witness
-from kit.network import make_world
+from kit.system import ROOT, run, temp_folder
 
 
 def nemesis(c):
-    with make_world() as world:
-        run_nemesis(c, o.dfs, world, SEED, o.seconds, [f for f in Nemesis.FAULTS if o.faults in f.__name__])
+    with make_network() as network:
+        run_nemesis(c, o.dfs, network, SEED, o.seconds, [f for f in Nemesis.FAULTS if o.faults in f.__name__])
 
 
 def kills(c):
     kinds = itertools.cycle([Nemesis.kill_and_start, Nemesis.kill_all, Nemesis.kill_and_start, Nemesis.kill_leader])
-    with make_world() as world:
-        run_nemesis(c, o.dfs, world, SEED, faults=list(itertools.islice(kinds, o.rounds)))
+    with make_network() as network:
+        run_nemesis(c, o.dfs, network, SEED, faults=list(itertools.islice(kinds, o.rounds)))
 
 
 def read_back(c, benchmark):
@@ -38,7 +40,7 @@ def read_back(c, benchmark):
 
 def rolling(c):
     for kind in ('master', 'server'):
-        with Cluster(o.dfs, 3, kind).start() as g, Witness(g).watch() as w:
+        with Cluster(o.dfs, 3, kind).start() as g, Observer(g).watch() as w:
             if kind == 'master':
                 g.volume_server()
             g.settled()
@@ -54,7 +56,7 @@ def rolling(c):
 
 def upgrade_in_order(c, old, order):
     """One master and two volume servers of the release; forth, back and forth again, and then the master gets peers."""
-    with Cluster(old, 1).start() as g, Witness(g) as w:
+    with Cluster(old, 1).start() as g, Observer(g) as w:
         master, steps = g[0], itertools.count()
         g.volume_server()
         g.volume_server()
@@ -68,9 +70,9 @@ def upgrade_in_order(c, old, order):
                 master.dfs = program
                 master.start()
             else:
-                was = g.stores[which]
+                was = g.extras[which]
                 c.equal('a volume server ends', was.end(), 0)
-                g.stores[which] = VolumeServer(program, g.masters, was.folder, ports=was.ports)
+                g.extras[which] = VolumeServer(program, g.masters, was.folder, ports=was.ports)
             w.use(f'step{next(steps)}')
             benchmark.goes_on()
             for client in (old, o.dfs):
@@ -91,14 +93,14 @@ def upgrade_in_order(c, old, order):
         w.judge(c)
         master.dfs, master.peers = old, []
         state = sha256_of(os.path.join(master.mdir, 'state'))
-        status, text = run(master.argv(), 20)
+        status, text = run(master.command_line(), 20)
         c.ok('the release refuses the folder of a group', status == 1 and 'state' in text, (status, text))
         c.equal('and leaves it as it is', sha256_of(os.path.join(master.mdir, 'state')), state)
 
 
 def upgrade(c):
     for order in (('master', 0, 1), (0, 'master', 1), (0, 1, 'master')):
-        upgrade_in_order(Case(c, str(order)), released_program(), order)
+        upgrade_in_order(c.named(str(order)), released_program(), order)
 
 
 PARTS = {f.__name__: f for f in (nemesis, kills, rolling, upgrade)}
@@ -113,5 +115,5 @@ o.dfs = shutil.copy(o.dfs, os.path.join(temp_folder(), 'dfs'))  # a build in the
 os.environ.setdefault('SEED', str(random.randrange(1 << 31)))
 SEED = seed_of(o.part)
 checks = Checks()
-PARTS[o.part](Case(checks, o.part))
+PARTS[o.part](checks.named(o.part))
 checks.done()

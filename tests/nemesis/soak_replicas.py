@@ -13,11 +13,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import seed_of
-from kit.rig import ROOT, Checks, temp_folder, weed_binary
-from kit.release import BEFORE_SETS, released_program
-from kit.network import make_world
+from kit.checks import Checks, seed_of
 from kit.nemesis import FAULTS, LAYOUTS, Nemesis, run_nemesis
+from kit.network import make_network
+from kit.release import BEFORE_SETS, released_program
+from kit.system import ROOT, temp_folder, weed_binary
 from steps import ASAN_ENV, TSAN_ENV
 
 
@@ -28,8 +28,9 @@ def one_round(folder):
     faults = [f for f in FAULTS if any(word in f.__name__ for word in o.faults.split(','))]
     if weed:  # a copy in a set with SeaweedFS answers before it is compared, and SeaweedFS is not kept away for long
         faults = [f for f in faults if f not in (Nemesis.restore_backup, Nemesis.stop_all_and_one_stays_away)]
-    with make_world() as world:
-        counts = run_nemesis(checks, o.dfs, world, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, weed, release, folder)
+    with make_network() as network:
+        counts = run_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, weed, release,
+                             folder)
     (folder / 'counts').write_text(json.dumps(counts))
 
 

@@ -6,9 +6,8 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.rig import Checks, arguments
-
 from kit import id_checker as checker
+from kit.checks import Checks, arguments
 from kit.id_checker import Call, Copy, Grant, History, Status, Write
 
 arguments(__doc__)

@@ -6,9 +6,9 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.rig import Checks, arguments
 from kit import checker, dat
 from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Copy, Green, History, Request, Volume
+from kit.checks import Checks, arguments
 from kit.workload import bytes_of, version_in
 
 arguments(__doc__)

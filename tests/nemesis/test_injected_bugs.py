@@ -7,17 +7,17 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import wait_quiet
-from kit.grpc_client import VOLUME, Peer, message
-from kit.rig import ROOT, Checks, arguments
-from kit.cluster import side_by_side
-from kit.network import Preload
 from kit import checker, dat
 from kit.audit import audit, judge
 from kit.checker import DONE
-from kit.workload import Caller, Crowd
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import ReplicaCluster
+from kit.grpc_client import VOLUME, Peer, message
 from kit.machines import Machines
-from kit.store import Store
+from kit.network import Preload
+from kit.system import ROOT
+from kit.wait import eventually
+from kit.workload import Caller, Workers
 
 o = arguments(__doc__)
 checks = Checks()
@@ -28,15 +28,15 @@ MEND_S = 30  # what a dead first server has left is mended by then
 TRIES = 3  # a machine that stands still may let the moment pass at which a mistake shows
 
 
-class Story:
+class Scenario:
     """It begins with files in one volume, on which the servers `a` and `b` have agreed; `spare` has nothing."""
 
     def __init__(self, machines, s):
-        self.m, self.world, self.s, self.caller, self.master = machines, machines.world, s, Caller(s), s[0]
+        self.m, self.network, self.s, self.caller, self.master = machines, machines.network, s, Caller(s), s[0]
         fids = [s.assign()[0] for _ in range(5)]
         self.volume = dat.volume_of(fids[0])
         self.fids = [fid for fid in fids if dat.volume_of(fid) == self.volume]
-        self.a, self.b = s.calm().full(self.volume)
+        self.a, self.b = s.converge().full(self.volume)
         self.spare, = set(s.volume_nodes) - {self.a, self.b}
 
     def insist(self, how, server, fid):
@@ -57,8 +57,8 @@ class Story:
 
     def part(self, node, *others):
         for other in others:
-            self.world.cut(node, other)
-            self.world.cut(other, node)
+            self.network.cut(node, other)
+            self.network.cut(other, node)
 
     def no_generation_check(self):
         """A server that has not heard that it was replaced takes a write for the old set."""
@@ -74,13 +74,13 @@ class Story:
         self.miss_a_delete()
         with self.m.flushes(self.master, 'slow'):
             self.b.start()
-            self.s.wait('the last comparison', lambda: f'volume {self.volume} is filled' in self.b.process.log_text())
+            self.s.wait('the last comparison', lambda: f'volume {self.volume} is filled' in self.b.last_log_text())
             self.master.freeze()
         self.caller.put(self.a, self.fids[0])
         self.part(self.a, self.b)  # so that nothing is mended before the read
         self.master.thaw()
-        wait_quiet(lambda: self.said(self.b).get('Role') == 'full', MEND_S)
-        wait_quiet(lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE, MEND_S)
+        eventually(lambda: self.said(self.b).get('Role') == 'full', MEND_S)
+        eventually(lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE, MEND_S)
 
     def miss_a_delete(self):
         self.b.end()
@@ -90,7 +90,7 @@ class Story:
         """A server that has missed a delete is asked before it has heard the master."""
         self.miss_a_delete()
         self.part(self.b, self.master)
-        self.b.start().process.says('index rows applied')
+        self.b.start().says('index rows applied')
         self.caller.read(self.b, self.fids[0])
 
     def vacuum_drops_tombstones(self):
@@ -110,11 +110,11 @@ class Story:
         before = size().st_size
         self.master.kill()
         self.part(self.a, self.b)
-        with Crowd(lambda _: self.caller.put(self.a, self.fids[0]), 1, 0.01, 0):
+        with Workers(lambda _: self.caller.put(self.a, self.fids[0]), 1, 0.01, 0):
             self.s.wait('half a write', lambda: size().st_size > before)
             self.a.kill()
-        self.world.heal()
-        self.a.start().process.says('index rows applied')
+        self.network.heal()
+        self.a.start().says('index rows applied')
         self.master.start()
 
     def digest_blind(self):
@@ -126,14 +126,14 @@ CAUGHT_BY = {'undos_forgotten': checker.unequal_records, 'digest_blind': checker
 
 
 def play(program, name, verdict):
-    with Preload() as world, Machines(world) as machines, Store(program, 0, 0, *OPTIONS, env={'MISTAKE': name}) as s:
+    with Preload() as network, Machines(network) as machines, ReplicaCluster(program, 0, 0, *OPTIONS, env={'MISTAKE': name}) as s:
         machines.populate(s, 1, ['r1'] * 3)
-        story = Story(machines, s.up())
-        with story.caller.fault():
-            story.begin()
-            getattr(story, name)()
-            world.heal()
-        return verdict(story.caller)
+        scenario = Scenario(machines, s.up())
+        with scenario.caller.fault():
+            scenario.begin()
+            getattr(scenario, name)()
+            network.heal()
+        return verdict(scenario.caller)
 
 
 def without(c, name):
@@ -150,5 +150,5 @@ def mistake(c, name):
     c.ok(f'breaks "{rule.__doc__}"', any(play(MISTAKEN, name, caught) for _ in range(TRIES)))
 
 
-side_by_side(checks, [(case, name) for name in CAUGHT_BY for case in (mistake, without)], at_once=12)
+run_cases(checks, [(case, name) for name in CAUGHT_BY for case in (mistake, without)], at_once=12)
 checks.done()

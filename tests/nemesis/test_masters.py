@@ -6,11 +6,9 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import seed_of
-from kit.rig import Checks, arguments
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.network import make_network
 from kit.raft_nemesis import Nemesis, run_nemesis
-from kit.cluster import side_by_side
-from kit.network import make_world
 
 o = arguments(__doc__)
 checks = Checks()
@@ -18,9 +16,9 @@ FEW = (Nemesis.kill_leader, Nemesis.stop_leader, Nemesis.cut_leader_from_masters
 
 
 def nemesis(c):
-    run_nemesis(c, o.dfs, world, seed_of('nemesis'), *((60, Nemesis.FAULTS) if o.scale == 'full' else (0, FEW)))
+    run_nemesis(c, o.dfs, network, seed_of('nemesis'), *((60, Nemesis.FAULTS) if o.scale == 'full' else (0, FEW)))
 
 
-with make_world() as world:
-    side_by_side(checks, [nemesis])
+with make_network() as network:
+    run_cases(checks, [nemesis])
 checks.done()

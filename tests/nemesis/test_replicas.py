@@ -6,20 +6,18 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import seed_of
-from kit.rig import Checks, arguments
-from kit.cluster import side_by_side
-from kit.network import make_world
+from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.nemesis import run_nemesis
+from kit.network import make_network
 
 o = arguments(__doc__)
 checks = Checks()
 
 
 def nemesis(c):
-    run_nemesis(c, o.dfs, world, seed_of('nemesis'))
+    run_nemesis(c, o.dfs, network, seed_of('nemesis'))
 
 
-with make_world() as world:
-    side_by_side(checks, [nemesis])
+with make_network() as network:
+    run_cases(checks, [nemesis])
 checks.done()

@@ -12,13 +12,13 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, metric, preload, run, seed_of
-from kit.rig import Checks, arguments, weed_binary
-from kit.cluster import side_by_side
-from kit.network import preloaded
 from kit import dat
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask, metric
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import Store
+from kit.network import preloaded
+from kit.system import preload, run, weed_binary
 
 o = arguments(__doc__)
 SEED = seed_of('repair/test_planner')
@@ -36,7 +36,7 @@ def fill(s, volumes, replication='001', query='', count=4, most_bytes=2000):
 def one_volume(s, replication='001', query=''):
     """(its files, its id)."""
     files = fill(s, 1, replication, query)
-    s.calm()
+    s.converge()
     return files, volume_of(next(iter(files)))
 
 
@@ -50,7 +50,7 @@ def told(s, text):
 
 
 def check_files(c, s, files, copies):
-    sets = s.calm().sets()
+    sets = s.converge().sets()
     c.equal('copies of each volume', {len(sets[volume_of(fid)]['Full']) for fid in files}, {copies})
     c.equal('files that a member gets wrong', [(fid, url) for fid, data in files.items() for url in sets[volume_of(fid)]['Full']
                                                if s.wait('a read', lambda f=fid, u=url: (r := s.at(u).read(f)) != 503 and r) != data], [])
@@ -58,14 +58,14 @@ def check_files(c, s, files, copies):
 
 
 def five_servers_and_nobody_looks(c):
-    with Store(o.dfs, servers=5, master_options=SOON, server_options=['-scrubDays=0.00002']).up() as s:
+    with ReplicaCluster(o.dfs, servers=5, master_options=SOON, server_options=['-scrubDays=0.00002']).up() as s:
         killed, wiped, rotten, *sound = s.volume_nodes
         files = fill(s, 2, '002', f'dataNode={killed.volume}') | fill(s, 2, '002', f'dataNode={wiped.volume}')
 
         def volume_with_a_sound_sister():
             files.update(new := fill(s, 1, '002', f'dataNode={rotten.volume}'))
             volume = volume_of(next(iter(new)))
-            return set(s.calm().full(volume)) & set(sound) and volume
+            return set(s.converge().full(volume)) & set(sound) and volume
         volume = s.wait('a volume that outlives all three', volume_with_a_sound_sister)
         killed.kill()
         wiped.wipe().start()
@@ -85,7 +85,7 @@ def five_servers_and_nobody_looks(c):
 
 
 def a_server_is_waited_for_but_not_a_lost_folder(c):
-    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         files, volume = one_volume(s)
         s.full(volume)[0].wipe().start()
         told(s, 'missing cop')
@@ -100,10 +100,10 @@ def a_server_is_waited_for_but_not_a_lost_folder(c):
 
 
 def the_last_copies_go_first_and_two_at_a_time(c):
-    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         away = s.volume_nodes[0]
         three, two = fill(s, 4, '002', count=1), fill(s, 1, '001', f'dataNode={away.volume}')
-        s.calm().add_server().start()
+        s.converge().add_server().start()
         s.settled()
         away.end()
         s.wait('it to be out', lambda: not any(away.volume in x['Full'] for x in s.sets().values()))
@@ -122,24 +122,24 @@ def the_last_copies_go_first_and_two_at_a_time(c):
 
 
 def a_rack_loses_power(c):
-    with Store(o.dfs, servers=['r1', 'r1', 'r2', 'r3'], master_options=['-repairDelay=4s']).up() as s:
+    with ReplicaCluster(o.dfs, servers=['r1', 'r1', 'r2', 'r3'], master_options=['-repairDelay=4s']).up() as s:
         rack = s.volume_nodes[:2]
         two, urgent = one_volume(s, '010', f'dataNode={rack[0].volume}')
-        three, patient = one_volume(s, '020', f'dataNode={rack[1].volume}')
+        three, retrying = one_volume(s, '020', f'dataNode={rack[1].volume}')
         spare = s.add_server('r4').start()
         s.settled()
         for v in rack:
             v.kill()
         s.wait('the last copy to get a sister', lambda: len(set(s.full(urgent)) - set(rack)) == 2)
         c.equal('the brake needs an operator', told(s, '2 servers went together')[0], 3)
-        c.ok('the other volume waits', patient not in spare.dats())
+        c.ok('the other volume waits', retrying not in spare.dats())
         s.command('repair', '-now')
         check_files(c, s, two, 2)
         check_files(c, s, three, 3)
 
 
 def copies_go_where_they_belong(c):
-    with Store(o.dfs, servers=['r1', 'r2'], master_options=SOON).up() as s:
+    with ReplicaCluster(o.dfs, servers=['r1', 'r2'], master_options=SOON).up() as s:
         files, volume = one_volume(s, '010')
         s.volume_nodes[1].rack = 'r1'
         s.volume_nodes[1].restart()
@@ -154,10 +154,10 @@ def copies_go_where_they_belong(c):
 
 
 def a_drain_outlives_its_leader(c):
-    with Store(o.dfs, masters=3, servers=2, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, masters=3, servers=2, master_options=NEVER).up() as s:
         leaves = s.volume_nodes[0]
         pairs, singles = fill(s, 3), fill(s, 1, '000', f'dataNode={leaves.volume}')
-        status, said = dfs(s.calm(), 'volume drain', leaves.volume)
+        status, said = dfs(s.converge(), 'volume drain', leaves.volume)
         c.ok('refused with what is missing', status == 1 and 'needs 2 servers in one rack' in said, said)
         c.equal('no such server, and no address', [dfs(s, 'volume drain', x)[0] for x in (s[0].master, 'a b')], [1, 2])
         s.add_server().start()
@@ -175,7 +175,7 @@ def a_drain_outlives_its_leader(c):
 
 def a_balance_goes_by_bytes(c):
     """A move is given up when its server is missed, so a slow one must not be."""
-    with Store(o.dfs, servers=2, master_options=['-pulseSeconds=60']).up() as s:
+    with ReplicaCluster(o.dfs, servers=2, master_options=['-pulseSeconds=60']).up() as s:
         heavy, light = s.volume_nodes
         files = {s.put(data, '000', f'collection=big{i}&dataNode={heavy.volume}'): data for i, data in enumerate([b'x' * 500000] * 2)}
         files |= fill(s, 4, '000', f'dataNode={light.volume}', 1)
@@ -192,7 +192,7 @@ def a_balance_goes_by_bytes(c):
 
 
 def an_old_copy_is_accepted(c):
-    with Store(o.dfs, servers=2, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, servers=2, master_options=NEVER).up() as s:
         old, lost = s.volume_nodes
         files, volume = one_volume(s)
         single = one_volume(s, '000', f'dataNode={lost.volume}')[1]
@@ -218,7 +218,7 @@ def an_old_copy_is_accepted(c):
 
 
 def a_target_that_fails_is_given_up(c):
-    with Store(o.dfs, servers=2, master_options=SOON).up() as s:
+    with ReplicaCluster(o.dfs, servers=2, master_options=SOON).up() as s:
         files, volume = one_volume(s)
         bad = s.add_server().start()
         s.settled()
@@ -231,7 +231,7 @@ def a_target_that_fails_is_given_up(c):
 
 
 def an_operator_has_the_lock(c):
-    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         files, volume = one_volume(s)
         with subprocess.Popen([WEED, 'shell', '-master=' + s.masters], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True,
                               bufsize=1, cwd=s[0].folder) as shell:
@@ -250,7 +250,7 @@ def an_operator_has_the_lock(c):
 
 
 def a_mixed_set_loses(c, which):
-    with Store(o.dfs, servers=2, master_options=[*SOON, '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, servers=2, master_options=[*SOON, '-pulseSeconds=5']) as s:
         servers = {'dfs': s.volume_nodes[0], 'weed': s.volume_nodes[1].become_weed(WEED)}
         files, volume = one_volume(s.up())
         spare = s.add_server().start()
@@ -261,7 +261,7 @@ def a_mixed_set_loses(c, which):
 
 def a_mixed_set_waits_for_seaweedfs(c):
     """Nothing can bring its copy up to date, and there is no other place."""
-    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         stays, emptied, weed = s.volume_nodes
         weed.become_weed(WEED)
         files, volume = one_volume(s.up(), '002')
@@ -281,7 +281,7 @@ def a_mixed_set_waits_for_seaweedfs(c):
 
 def a_broken_member_of_a_mixed_set_stays_out(c):
     """A new leader hears SeaweedFS last, and must not take the three that it has for the set."""
-    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         stays, broken, weed = s.volume_nodes
         weed.become_weed(WEED)
         broken.mdir = broken.data  # where its flushes fail
@@ -309,7 +309,7 @@ def a_broken_member_of_a_mixed_set_stays_out(c):
 
 
 def a_corrupt_record_on_seaweedfs_bars_no_copy(c):
-    with Store(o.dfs, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         emptied, weed = s.volume_nodes
         weed.become_weed(WEED)
         files, volume = one_volume(s.up())
@@ -327,7 +327,7 @@ def a_mixed_set_is_mended_in_place(c):
         s.wait('the new copy', lambda: s.command('repair', '-now') and set(s.full(volume)) == {stays, weed, server})
         check_files(c, s, files, 3)
 
-    with Store(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         stays, hit, weed = s.volume_nodes
         weed.become_weed(WEED)
         files, volume = one_volume(s.up(), '002')
@@ -336,7 +336,7 @@ def a_mixed_set_is_mended_in_place(c):
             hit.kill()
             harm()
             hit.start()
-            s.wait('the copy', lambda: f'volume {volume} is copied from' in hit.process.log_text())
+            s.wait('the copy', lambda: f'volume {volume} is copied from' in hit.last_log_text())
             check_files(c, s, files, 3)
         s.wait('a write', lambda: stays.write(fid, b'looked up') in (201, 204))
         files[fid] = b'looked up'
@@ -353,10 +353,10 @@ def a_mixed_set_is_mended_in_place(c):
 
 
 checks = Checks()
-side_by_side(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
-                      copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
-                      a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
-                      (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
-                      a_corrupt_record_on_seaweedfs_bars_no_copy, a_broken_member_of_a_mixed_set_stays_out,
-                      the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
+run_cases(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
+                   copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
+                   a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
+                   (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
+                   a_corrupt_record_on_seaweedfs_bars_no_copy, a_broken_member_of_a_mixed_set_stays_out,
+                   the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
 checks.done()

@@ -10,8 +10,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, metric, preload, seed_of, split_fid, volumes_of, wait_quiet
-from kit.rig import Checks, arguments, temp_folder
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, metric, split_fid, volumes_of
+from kit.node import Master, VolumeServer
+from kit.system import preload, temp_folder
+from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -74,11 +77,11 @@ for call in ('preadv2', 'sendfile'):
     c.equal(f'{call}: what is there can be read', ask(a.volume, path)[::2], (200, data))
     st, h, text = ask(a.volume, path, 'PUT', b'new')
     c.ok(f'{call}: nothing is written', st >= 500 and h.get('x-dfs-reason') == 'readonly', (st, h, text))
-    c.ok(f'{call}: the master gives out no more ids there', wait_quiet(lambda: all(
+    c.ok(f'{call}: the master gives out no more ids there', eventually(lambda: all(
         int(split_fid('/' + m.assign()['fid'])[0]) != vid for _ in range(30))))
 
 marked = [v for v, x in volumes_of(a.volume).items() if 'read errors in a row' in x.get('Reason', '')]
-c.ok('it is written down', wait_quiet(lambda: all(
+c.ok('it is written down', eventually(lambda: all(
     '"readOnly": true' in open(os.path.join(a.data, f'{v}.vif')).read() for v in marked)), marked)
 c.equal('a ends', a.end(), 0)
 a = VolumeServer(o.dfs, m.full, folder=folder, name='a', ports=a.ports, options=options)

@@ -14,15 +14,15 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, metric, preload, seed_of, small_disk, vacuum, volumes_of
-from kit.grpc_client import VOLUME, Code, Peer, fields_of, message
-from kit.rig import Checks, arguments, temp_folder
-from kit.cluster import side_by_side
-from kit.network import preloaded
 from kit import dat
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import BINARY, ask, metric, vacuum, volumes_of
+from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
+from kit.grpc_client import VOLUME, Code, Peer, fields_of, message
 from kit.legacy_volumes import COOKIE, plant
-from kit.store import BINARY, Store
+from kit.network import preloaded
+from kit.system import preload, small_disk, temp_folder
 
 o = arguments(__doc__)
 checks = Checks()
@@ -33,7 +33,7 @@ SISTER = '/dfs_pb.Sister/'
 MB = 1 << 20
 
 
-class Scene(Store):
+class OneVolume(ReplicaCluster):
     """One volume with a copy on each server.  `files` has the bytes of each fid, or 404."""
 
     def __init__(self, c, servers=2, options=(), faults=False):
@@ -43,7 +43,7 @@ class Scene(Store):
             v.fault = pathlib.Path(v.folder, 'fault')
             v.env = {'LD_PRELOAD': FAULTS, 'SISTER_FAULT': str(v.fault)} if faults else None
         self.id = volume_of(self.up().assign(f'00{servers - 1}')[0])
-        self.members = self.calm().full(self.id)
+        self.members = self.converge().full(self.id)
 
     def fid(self):
         return f'{self.id},{self.rng.randrange(1 << 28, 1 << 32):x}0a0b0c0d'
@@ -97,7 +97,7 @@ class Scene(Store):
         self.wait('a vacuum that drops them', gone)
 
     def whole(self):
-        self.start().wait('all members', lambda: len(self.full(self.id)) == len(self.members) and not self.unrest())
+        self.start().wait('all members', lambda: len(self.full(self.id)) == len(self.members) and not self.not_converged())
 
     def verify(self, what):
         self.whole()
@@ -128,7 +128,7 @@ def counted(server, what):
 
 
 def half_done_writes(c):
-    with Scene(c, 3) as s:
+    with OneVolume(c, 3) as s:
         old = s.write_many(6)
         s.agreed()
         generation = s.sets()[s.id]['Generation']
@@ -144,7 +144,7 @@ def half_done_writes(c):
 
 
 def a_stale_copy(c):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         fids = s.write_many(40, 50000)
         s.agreed()
@@ -166,7 +166,7 @@ def a_stale_copy(c):
 
 
 def a_whole_copy_under_writes(c):
-    with Scene(c, options=['-backgroundMBps=6']) as s:
+    with OneVolume(c, options=['-backgroundMBps=6']) as s:
         a, b = s.members
         empty = s.backup(b)
         fids = s.write_many(60, 100000)
@@ -182,13 +182,13 @@ def a_whole_copy_under_writes(c):
         s.verify('filled')
         had = {key_of(fid) for fid in fids[:10]}
         c.equal('what it had is stored once', sum(r.key in had for r in dat.records(b.dats()[s.id])), len(had))
-        if b.process.log_text().count('is filled from') == 1 and len(s.files) > 63:
+        if b.last_log_text().count('is filled from') == 1 and len(s.files) > 63:
             c.ok('and not fetched again', counted(b, 'received_bytes') < 6000000 + 5 * MB - MB, counted(b, 'received_bytes'))
         c.equal('all end well', s.end(), {})
 
 
 def a_backup_returns(c, when):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         fids = s.write_many(6)
         backup = s.backup(b)
@@ -216,7 +216,7 @@ def a_backup_returns(c, when):
 
 
 def a_backup_beside_a_sister_that_crashed(c):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         fids = s.write_many(4)
         s.agreed()
@@ -237,7 +237,7 @@ def a_backup_beside_a_sister_that_crashed(c):
 
 def a_backup_is_believed(c, how):
     """A new leader cannot know it for one."""
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         changed, again, deleted, early = s.write_many(4)
         s.delete(early)
@@ -265,14 +265,14 @@ def a_backup_is_believed(c, how):
                    lambda: [vacuum(s[0].master)] and all(r.deletes for r in dat.records(b.dats()[s.id]) if r.key == key_of(deleted)))
             s[0].restart()
         a.start()
-        s.wait('its return', lambda: 'is filled from' in a.process.log_text() or s.id not in a.dats())
+        s.wait('its return', lambda: 'is filled from' in a.last_log_text() or s.id not in a.dats())
         s.wait('two copies', lambda: s.command('repair', '-now') and sum(s.id in v.dats() for v in s.servers()) == 2)
-        s.members = s.calm().full(s.id)
+        s.members = s.converge().full(s.id)
         s.verify('nothing is lost, nothing is back')
 
 
 def a_torn_cookie(c, rank):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         torn = s.members[rank]
         s[0].kill()
         s.wait('that no cut can be agreed on', lambda: not any(v.sets()[s.id]['Leased'] for v in s.members))
@@ -286,7 +286,7 @@ def a_torn_cookie(c, rank):
 
 
 def a_bad_sector_in_the_last_copy(c, size):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         empty = s.backup(b)
         fids = s.write_many(20, size)
@@ -308,18 +308,18 @@ def a_bad_sector_in_the_last_copy(c, size):
 
 
 def what_a_vacuum_may_have_dropped(c):
-    with Store(o.dfs, server_options=['-scrubDays=0']) as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']) as s:
         a, b = s.volume_nodes
         plant([a], 1, 10, 3)
         plant([b], 1, 9, 3, vacuums=1)
         s.up().wait('that it is said', lambda: 'lacks key a,' in a.log_text() + b.log_text() or s.sets().get(1, {}).get('Generation', 0) > 1)
         c.ok('it is neither back nor dropped', (len(a.content(1)), len(b.content(1))) == (10, 9) or s.sets()[1]['Generation'] > 1)
         s.wait('a delete', lambda: a.delete(f'1,0a{COOKIE:08x}') in (202, 404))
-        s.calm()
+        s.converge()
 
 
 def checked_without_a_master(c):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         fids = s.write_many(10)
         s[0].kill()
         with s.under_writes(fids):
@@ -329,7 +329,7 @@ def checked_without_a_master(c):
 
 
 def rot_at_the_sources(c):
-    with Scene(c, 3) as s:
+    with OneVolume(c, 3) as s:
         a, b, new = s.members
         empty = s.backup(new)
         on_a, on_b, on_both, _ = map(key_of, s.write_many(4))
@@ -351,7 +351,7 @@ def rot_at_the_sources(c):
 
 
 def rot_that_no_checksum_covers(c):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         empty = s.backup(b)
         s.write_many(4)
@@ -368,7 +368,7 @@ def rot_that_no_checksum_covers(c):
 
 
 def an_upgraded_store(c, version):
-    with Store(o.dfs, master_options=['-repairDelay=1h'], server_options=['-scrubDays=0']) as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h'], server_options=['-scrubDays=0']) as s:
         a, b = s.volume_nodes
         fids = [f'1,{key:02x}{COOKIE:08x}' for key in range(1, 101)]
         plant([a], 1, 100, 3, version)
@@ -383,12 +383,12 @@ def an_upgraded_store(c, version):
         plant([b], 1, 50, 3, version)
         b.start()
         s.wait('its IN', lambda: b in s.full(1))
-        s.calm()
+        s.converge()
         c.equal('an old copy is filled', [b.read(fid) for fid in fids[:90]], [404, b'new'] + [b'xxx'] * 88)
 
 
 def an_expired_file_is_not_fetched(c, size):
-    with Store(o.dfs, server_options=['-scrubDays=0', '-backgroundMBps=1']) as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0', '-backgroundMBps=1']) as s:
         a, b = s.volume_nodes
         plant([a], 1, 20, size, minutes=1)
         plant([b], 1, 0, 0)
@@ -398,7 +398,7 @@ def an_expired_file_is_not_fetched(c, size):
 
 
 def one_clock_ends_no_life(c):
-    with Store(o.dfs, server_options=['-scrubDays=0']) as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']) as s:
         a, ahead = s.volume_nodes
         clock = pathlib.Path(ahead.folder, 'clock')
         clock.write_bytes(struct.pack('q', 3600))
@@ -410,7 +410,7 @@ def one_clock_ends_no_life(c):
 
 
 def a_target_runs_full(c):
-    with small_disk('24m') as disk, Store(o.dfs, servers=3, master_options=['-repairDelay=0s', '-volumeSizeLimitMB=8'],
+    with small_disk('24m') as disk, ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=0s', '-volumeSizeLimitMB=8'],
                                          server_options=['-scrubDays=0', '-backgroundMBps=1']) as s:
         a, b, target = s.volume_nodes
         target.data = disk
@@ -425,7 +425,7 @@ def a_target_runs_full(c):
 
 
 def an_old_copy_that_cannot_catch_up_stays(c):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         b = s.members[1]
         fids = s.write_many(4)
         s.agreed()
@@ -444,7 +444,7 @@ def an_old_copy_that_cannot_catch_up_stays(c):
 
 
 def strangers_are_refused(c):
-    with Scene(c) as s:
+    with OneVolume(c) as s:
         a, b = s.members
         key = key_of(s.write()).to_bytes(8, 'little')
         s[0].kill()  # the generation stays
@@ -464,7 +464,7 @@ def strangers_are_refused(c):
 
 
 def a_bad_source(c, fault):
-    with Scene(c, 3, faults=True) as s:
+    with OneVolume(c, 3, faults=True) as s:
         *sources, new = s.members
         empty = s.backup(new)
         s.write_many(20, 100000)
@@ -484,7 +484,7 @@ def a_bad_source(c, fault):
 
 
 def killed_at_each_step(c, who):
-    with Scene(c, faults=True) as s:
+    with OneVolume(c, faults=True) as s:
         source, filler = s.members
         victim = source if who == 'source' else filler
         fids = s.write_many(4)
@@ -498,8 +498,8 @@ def killed_at_each_step(c, who):
             s.leave(filler)
             s.restore(filler, backup)
             victim.fault.write_text(f'k {step}')
-            process, victim.must_live = filler.start() and victim.process, lambda: None
-            s.wait('the kill or its IN', lambda p=process: p.p.poll() is not None or filler in s.full(s.id))
+            process, victim.must_live = filler.start() and victim.p, lambda: None
+            s.wait('the kill or its IN', lambda p=process: p.poll() is not None or filler in s.full(s.id))
             victim.kill()
             del victim.must_live
             spared = victim.fault.exists()
@@ -512,11 +512,11 @@ def killed_at_each_step(c, who):
 
 WITH_FAULTS = [(killed_at_each_step, 'source'), (killed_at_each_step, 'filler'), (a_bad_source, 'garbles'), (a_bad_source, 'stops'),
                (a_bad_sector_in_the_last_copy, 1000), (a_bad_sector_in_the_last_copy, 20000)]
-side_by_side(checks, [*((a_backup_is_believed, how) for how in ('and its sister replaced', 'without its checkpoint', 'for a moment')),
-                      *(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
-                      *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
-                      a_backup_beside_a_sister_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
-                      rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),
-                      (an_expired_file_is_not_fetched, 50000), (an_expired_file_is_not_fetched, 200000), one_clock_ends_no_life,
-                      a_target_runs_full, an_old_copy_that_cannot_catch_up_stays, strangers_are_refused], at_once=12)
+run_cases(checks, [*((a_backup_is_believed, how) for how in ('and its sister replaced', 'without its checkpoint', 'for a moment')),
+                   *(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
+                   *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
+                   a_backup_beside_a_sister_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
+                   rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),
+                   (an_expired_file_is_not_fetched, 50000), (an_expired_file_is_not_fetched, 200000), one_clock_ends_no_life,
+                   a_target_runs_full, an_old_copy_that_cannot_catch_up_stays, strangers_are_refused], at_once=12)
 checks.done()

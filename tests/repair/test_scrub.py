@@ -9,12 +9,12 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form, seed_of
-from kit.rig import Checks, arguments, weed_binary
-from kit.cluster import side_by_side
 from kit import dat
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask, form
+from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
-from kit.store import Store
+from kit.system import weed_binary
 
 o = arguments(__doc__)
 checks = Checks()
@@ -60,12 +60,12 @@ def fill(s, count=30, replication='001'):
     files = {f'{volume_of(first)},{key_of(first) + i:x}{first[-8:]}': rng.randbytes(1_500_000 if i == 4 else 700) for i in range(count)}
     for fid, data in files.items():
         s.wait('a write', lambda fid=fid, data=data: ask(server.volume, '/' + fid, 'POST', *form(data))[0] in (201, 204))
-    return files, [Copy(v, volume_of(first)) for v in s.calm().listed(volume_of(first))]
+    return files, [Copy(v, volume_of(first)) for v in s.converge().listed(volume_of(first))]
 
 
 def flipped_bytes_are_mended_with_nobody_asking(c):
     """With default options, in a volume that the server goes on writing to."""
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         files, (a, b) = fill(s)
         fids = list(files)
         for i, field in enumerate(FIELDS):
@@ -82,7 +82,7 @@ def flipped_bytes_are_mended_with_nobody_asking(c):
 
 
 def what_a_reader_finds_is_mended(c):
-    with Store(o.dfs, server_options=['-scrubDays=0']).up() as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
         files, (a, _) = fill(s)
         fid = list(files)[7]
         a.flip(fid)
@@ -91,7 +91,7 @@ def what_a_reader_finds_is_mended(c):
 
 
 def what_is_corrupt_everywhere_is_named_and_kept(c):
-    with Store(o.dfs, server_options=['-scrubDays=0']).up() as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
         files, (a, b) = fill(s)
         fid = list(files)[7]
         a.flip(fid)
@@ -109,7 +109,7 @@ def what_is_corrupt_everywhere_is_named_and_kept(c):
 
 
 def a_replaced_copy_gives_what_rotted_meanwhile(c):
-    with Store(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
         files, (away, rotten) = fill(s, 3)
         fid = next(iter(files))
         away.server.kill()
@@ -118,11 +118,11 @@ def a_replaced_copy_gives_what_rotted_meanwhile(c):
         s.wait('a new copy with the same rot', lambda: s.copies().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
         away.server.start()
         s.wait('the mending', lambda: s.copies().get('CorruptRecords') == 0)
-        c.equal('two copies have the file', [v.read(fid) for v in s.calm().full(away.id)], [files[fid]] * 2)
+        c.equal('two copies have the file', [v.read(fid) for v in s.converge().full(away.id)], [files[fid]] * 2)
 
 
 def progress_outlasts_a_restart(c):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         files, (a, b) = fill(s)
         c.equal('both are asked', [a.scrub(), b.scrub()], [202, 202])
         when = [s.wait('a pass', lambda x=x: x.said().get('ScrubbedAtSecond')) for x in (a, b)]
@@ -130,7 +130,7 @@ def progress_outlasts_a_restart(c):
         b.server.start()
         said = s.wait('its status', lambda: (said := b.said()).get('ScrubbedAtSecond') and said)
         c.equal('a volume that nobody touched is not read again', (said['ScrubbedAtSecond'], said['Due']), (when[1], False))
-        s.calm()
+        s.converge()
         a.server.end()
         for fid, field in zip(files, ('data', 'cookie', 'name', 'year'), strict=False):
             a.flip(fid, field)
@@ -140,7 +140,7 @@ def progress_outlasts_a_restart(c):
 
 
 def a_sister_may_be_seaweedfs(c):
-    with Store(o.dfs, master_options=['-pulseSeconds=5'], server_options=['-scrubDays=0']) as s:
+    with ReplicaCluster(o.dfs, master_options=['-pulseSeconds=5'], server_options=['-scrubDays=0']) as s:
         s.volume_nodes[1].become_weed(weed_binary())
         files, copies = fill(s.up())
         ours, = (x for x in copies if x.server is s.volume_nodes[0])
@@ -151,7 +151,7 @@ def a_sister_may_be_seaweedfs(c):
 
 
 def passes_under_writes_find_nothing(c):
-    with Store(o.dfs, server_options=['-scrubDays=0.00000001']).up() as s:
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0.00000001']).up() as s:
         files, (a, _) = fill(s)
         rng = random.Random(seed)
 
@@ -168,7 +168,7 @@ def passes_under_writes_find_nothing(c):
 
 def what_was_appended_from_outside_is_removed(c, suffix):
     """The only replica.  The next start would believe an appended tombstone or record."""
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         fid = s.put(b'stays', '000')
         server, = s.volume_nodes
         a = Copy(server, volume_of(fid))
@@ -185,7 +185,7 @@ def what_was_appended_from_outside_is_removed(c, suffix):
 
 
 def more_than_can_be_saved_stays(c):
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         server, = s.volume_nodes
         a = Copy(server, volume_of(s.put(b'stays', '000')))
         with open(a.path, 'r+b') as f:
@@ -205,18 +205,18 @@ INDEX_CHANGES = {
 
 
 def a_replica_with_a_changed_index_is_rebuilt(c, how):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         files, (a, _) = fill(s, 3)
         INDEX_CHANGES[how](a.path.with_suffix('.idx'))
         s.wait('the old files to be retired', lambda: a.server.status().get('SetAside'))
-        s.calm()
+        s.converge()
         c.equal('both replicas are whole', (len(s.full(a.id)), s.differences(a.id)), (2, {}))
         c.equal('the new one serves', {fid: a.server.read(fid) for fid in files}, files)
 
 
-side_by_side(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')), more_than_can_be_saved_stays,
-                      *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
-                      flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
-                      what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,
-                      a_replaced_copy_gives_what_rotted_meanwhile], at_once=7)
+run_cases(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')), more_than_can_be_saved_stays,
+                   *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
+                   flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
+                   what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,
+                   a_replaced_copy_gives_what_rotted_meanwhile], at_once=7)
 checks.done()

@@ -14,8 +14,13 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, Master, Strace, VolumeServer, ask, form, nodes_of, seed_of, split_fid, volumes_of, wait_quiet
-from kit.rig import Checks, arguments, get, get_json, temp_folder, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, form, get, get_json, nodes_of, split_fid, volumes_of
+from kit.ledger import Ledger
+from kit.node import Master, VolumeServer
+from kit.strace import Strace
+from kit.system import temp_folder
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -221,12 +226,12 @@ c.ok(f'G76 later writes go around it ({bad} of 30 failed)', bad <= 6)
 victim.p.send_signal(signal.SIGCONT)
 wait_for('the third server to be back', lambda: victim.volume in nodes_of(cl.m.master))
 c.ok('G78 on the stopped server the failed write ends up undone',
-     wait_quiet(lambda: ask(victim.volume, fresh[0])[0] == 404), ask(victim.volume, fresh[0])[0])
-c.ok('G78 and the overwrite too', wait_quiet(lambda: ask(victim.volume, overwrite)[2] == before[2]), ask(victim.volume, overwrite)[2][:40])
+     eventually(lambda: ask(victim.volume, fresh[0])[0] == 404), ask(victim.volume, fresh[0])[0])
+c.ok('G78 and the overwrite too', eventually(lambda: ask(victim.volume, overwrite)[2] == before[2]), ask(victim.volume, overwrite)[2][:40])
 st = ask(other, gone)[0]
 if st == 404:
     ledger.deleted(gone)
-    c.ok('G79 the delete reaches it', wait_quiet(lambda: ask(victim.volume, gone)[0] == 404), ask(victim.volume, gone)[0])
+    c.ok('G79 the delete reaches it', eventually(lambda: ask(victim.volume, gone)[0] == 404), ask(victim.volume, gone)[0])
 c.equal('all that was acknowledged is right through every server', [x for v in cl.v for x in ledger.wrong(v.volume)[:2]], [])
 
 victim.kill()
@@ -242,7 +247,7 @@ for _ in range(30):
 c.equal('with a dead server no write fails once it is known', bad[:3], [])
 c.equal('and every file is readable', [x for v in cl.v[:2] for x in ledger.wrong(v.volume)[:2]], [])
 cl.again(2)
-c.ok('it comes back', wait_quiet(lambda: not ledger.wrong(cl.v[2].volume)), ledger.wrong(cl.v[2].volume)[:2])
+c.ok('it comes back', eventually(lambda: not ledger.wrong(cl.v[2].volume)), ledger.wrong(cl.v[2].volume)[:2])
 cl.end('three servers')
 
 # ---- many at one needle ----
@@ -268,7 +273,7 @@ def agree(cl, fid):
     def answers():
         got = [ask(v.volume, '/' + fid) for v in cl.v]
         return [(st, b if st == 200 else b'') for st, _, b in got]
-    wait_quiet(lambda: len(set(answers())) == 1)
+    eventually(lambda: len(set(answers())) == 1)
     return answers()
 
 

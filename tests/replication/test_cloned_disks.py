@@ -9,12 +9,12 @@ import struct
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, nodes_of, preload
-from kit.rig import Checks, arguments
-from kit.cluster import side_by_side
-from kit.network import preloaded
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, current, nodes_of
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import Store, current
+from kit.network import preloaded
+from kit.system import preload
 
 o = arguments(__doc__)
 checks = Checks()
@@ -39,7 +39,7 @@ def has_lost(s, server, fid):
 
 
 def a_refused_clone_never_takes_over(c, masters, how):
-    with Store(o.dfs, masters, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, masters, 1).up(0) as s:
         original, = s.volume_nodes
         old = s.put(b'old', '000')
         clone = clone_of(s, original).start()
@@ -57,7 +57,7 @@ def a_refused_clone_never_takes_over(c, masters, how):
 
 
 def the_newer_one_wins_although_it_registers_later(c, masters, replication, change):
-    with Store(o.dfs, masters, 1 + int(replication[2]), ['-repairDelay=1h']).up(2 * int(replication[2])) as s:
+    with ReplicaCluster(o.dfs, masters, 1 + int(replication[2]), ['-repairDelay=1h']).up(2 * int(replication[2])) as s:
         original = s.volume_nodes[0]
         old, fid = s.put(b'old', replication), s.put(b'first', replication)
         clone = clone_of(s, original)
@@ -78,14 +78,14 @@ def the_newer_one_wins_although_it_registers_later(c, masters, replication, chan
 
 def a_clone_that_has_caught_up_does_not_win(c, volume):
     """The newest write is in a replicated volume, so the clone gets it from the peer.  It cannot get the unreplicated file."""
-    with Store(o.dfs, 1, 2, ['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, ['-repairDelay=1h']).up() as s:
         original = s.volume_nodes[0]
         here = f'dataNode={original.volume}'
         old, shared = s.put(b'old', '000', here), s.put(b'first', '001')
-        clone = clone_of(s.calm(), original)
+        clone = clone_of(s.converge(), original)
         new = s.put(b'new', '000', here + ('&collection=later' if volume == 'a new volume' else ''))
         s.wait('an overwrite', lambda: original.write(shared, b'second') in (201, 204))
-        s.calm()
+        s.converge()
         original.end()
         clone.start()
         s.wait('that the clone has caught up', lambda: clone in s.listed(volume_of(shared)) and b'second' in
@@ -96,7 +96,7 @@ def a_clone_that_has_caught_up_does_not_win(c, volume):
 
 
 def a_clock_that_was_set_back_does_not_decide(c):
-    with Store(o.dfs, 1, 1) as s:
+    with ReplicaCluster(o.dfs, 1, 1) as s:
         original, = s.volume_nodes
         ahead_s = pathlib.Path(original.folder, 'clock')
         ahead_s.write_bytes(struct.pack('q', 0))
@@ -117,7 +117,7 @@ def a_clock_that_was_set_back_does_not_decide(c):
 
 
 def the_operator_keeps_the_clone(c, way):
-    with Store(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
         original, = s.volume_nodes
         fid = s.put(b'x', '000')
         clone = clone_of(s, original).start()
@@ -131,7 +131,7 @@ def the_operator_keeps_the_clone(c, way):
 
 def a_directory_that_moves_is_no_clone(c):
     """The stream from its old address is still open, as after a power failure."""
-    with Store(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
         old, = s.volume_nodes
         fid = s.put(b'x', '000')
         moved = clone_of(s, old.freeze()).start()
@@ -139,7 +139,7 @@ def a_directory_that_moves_is_no_clone(c):
         c.equal('it serves', s.wait('a read', lambda: current(moved.volume, fid)), b'x')
 
 
-side_by_side(checks, [
+run_cases(checks, [
     (a_refused_clone_never_takes_over, 1, 'end'), (a_refused_clone_never_takes_over, 3, 'kill'),
     (the_newer_one_wins_although_it_registers_later, 1, '000', 'overwrite'),
     (the_newer_one_wins_although_it_registers_later, 3, '000', 'delete'),

@@ -12,9 +12,12 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.http_proxy import Between
-from kit.util import Master, VolumeServer, ask, form, seed_of, split_fid, volumes_of, wait_quiet
-from kit.rig import Checks, arguments, get, temp_folder, wait_for, weed_binary
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, form, get, split_fid, volumes_of
+from kit.http_proxy import HttpProxy
+from kit.node import Master, VolumeServer
+from kit.system import temp_folder, weed_binary
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -23,7 +26,7 @@ folder = temp_folder()
 m = Master(o.dfs, folder=folder, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
 options = ['-max=20', '-pulseSeconds=1', '-loops=1']
 a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=options)
-b = Between(o.dfs, m.full, 'b', options, folder=folder)
+b = HttpProxy(o.dfs, m.full, 'b', options, folder=folder)
 
 
 def new():
@@ -120,7 +123,7 @@ for what, request, answer in (('stores a byte less', cut, None), ('names another
         again, st2, _ = put(data, path=old, head=head)
         b.request = b.answer = None
         c.ok(f'a replica {what}: {len(data)} bytes are not acknowledged', st >= 500 and st2 >= 500, (st, st2, text[:200]))
-        c.ok('and taken back on both', wait_quiet(lambda: both(path) == [(404, b'')] * 2 and both(old) == [(200, b'version 0')] * 2),
+        c.ok('and taken back on both', eventually(lambda: both(path) == [(404, b'')] * 2 and both(old) == [(200, b'version 0')] * 2),
              (both(path), both(old)))
 
 # A server of another make may compress what came as it was; then it is read back.
@@ -167,7 +170,7 @@ c.equal('all end with', {a.end(), b.end(), m.end()}, {0})
 folder = temp_folder()
 m = Master(weed_binary(), folder=folder, options=['-volumeSizeLimitMB=64', '-peers=none', '-telemetry=false'])
 a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=options)
-b = Between(o.dfs, m.full, 'b', options, folder=folder)
+b = HttpProxy(o.dfs, m.full, 'b', options, folder=folder)
 
 # An older first server has one boundary for all forms: what ends there is refused, and not stored in part.
 for inside in (b'one\r\n--old--\r\ntwo', b'one\r\n--old\r\n\r\ntwo', b'one\r\n--old--'):
@@ -205,8 +208,8 @@ for make in ('dfs', 'another make'):
     shutil.rmtree(b.server.data)
     os.rename(away, b.server.data)
     b.server = VolumeServer(o.dfs, m.full, folder=folder, name='b', ports=b.ports, options=['-ip.bind=127.0.0.2', *options])
-    c.ok('with its disk it is done', wait_quiet(lambda: all(ask(a.volume, p, 'DELETE')[0] in (202, 404) for p in there)))
-    c.ok('of chunks, too', wait_quiet(lambda: ask(a.volume, whole, 'DELETE')[0] in (202, 404)) and ask(b.behind, chunk)[0] == 404)
+    c.ok('with its disk it is done', eventually(lambda: all(ask(a.volume, p, 'DELETE')[0] in (202, 404) for p in there)))
+    c.ok('of chunks, too', eventually(lambda: ask(a.volume, whole, 'DELETE')[0] in (202, 404)) and ask(b.behind, chunk)[0] == 404)
     c.equal('and stays so', [both(p) for p in there], [[(404, b'')] * 2] * len(there))
 b.answer = None
 c.equal('both end with', {a.end(), b.end()}, {0})

@@ -8,9 +8,12 @@ import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, seed_of, wait_quiet
-from kit.tcp_proxy import Link
-from kit.rig import PATIENCE_S, Checks, arguments, free_port
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask
+from kit.node import Master, VolumeServer
+from kit.system import free_port
+from kit.tcp_proxy import TcpProxy
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -19,8 +22,8 @@ rng = random.Random(seed_of('replication/test_network_faults'))
 m = Master(o.dfs, options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1'])
 near = VolumeServer(o.dfs, m.full, name='near', options=['-max=20', '-pulseSeconds=1'])
 ports = [free_port(), free_port()]
-link = Link(('127.0.0.1', ports[0]), ('127.0.0.2', ports[0]))
-Link(('127.0.0.1', ports[1]), ('127.0.0.2', ports[1]))
+link = TcpProxy(('127.0.0.1', ports[0]), ('127.0.0.2', ports[0]))
+TcpProxy(('127.0.0.1', ports[1]), ('127.0.0.2', ports[1]))
 far = VolumeServer(o.dfs, m.full, name='far', ports=ports, options=['-max=20', '-pulseSeconds=1', '-ip.bind=127.0.0.2'])
 behind = f'127.0.0.2:{ports[0]}'
 
@@ -37,7 +40,7 @@ def break_and_write(after, up, silent, n):
     """A new file and a new version of an old one, with the network breaking so many bytes later."""
     title = f'{"silence" if silent else "a cut"} after {after} bytes {"to" if up else "from"} the replica, {n} bytes written'
     old, new = ('/' + m.assign('replication=001')['fid'] for _ in range(2))
-    c.ok(f'{title}: written before', wait_quiet(lambda: write(old, b'old') in (201, 204), PATIENCE_S))
+    c.ok(f'{title}: written before', eventually(lambda: write(old, b'old') in (201, 204), PATIENCE_S))
     for path, before in (old, (200, b'old')), (new, (404, b'')):
         data = rng.randbytes(n)
         link.break_after(after, up, silent)
@@ -47,7 +50,7 @@ def break_and_write(after, up, silent, n):
             c.equal(f'{title}: both have what was answered well', copies(path), [(200, data)] * 2)
         else:
             c.ok(f'{title}: refused with {status}, and both end as they were',
-                 status >= 500 and wait_quiet(lambda: copies(path) == [before] * 2, PATIENCE_S))
+                 status >= 500 and eventually(lambda: copies(path) == [before] * 2, PATIENCE_S))
 
 
 def break_and_read(after):
@@ -59,7 +62,7 @@ def break_and_read(after):
     status, _, got = ask(near.volume, path)
     link.mend()
     c.ok(f'a cut after {after} of 300000 bytes: neither half a file nor none', status == 0 or status >= 500, (status, len(got)))
-    c.ok('and it is read when the network is back', wait_quiet(lambda: ask(near.volume, path)[::2] == (200, data), PATIENCE_S))
+    c.ok('and it is read when the network is back', eventually(lambda: ask(near.volume, path)[::2] == (200, data), PATIENCE_S))
 
 
 for after in 0, rng.randrange(1, 200), rng.randrange(1000, 299000):

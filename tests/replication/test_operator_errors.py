@@ -14,13 +14,13 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, preload
-from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
-from kit.rig import Checks, arguments
-from kit.cluster import side_by_side
-from kit.network import preloaded
+from kit.checks import Checks, arguments, run_cases
+from kit.client import BINARY, ask
+from kit.cluster import ReplicaCluster
 from kit.dat import records, volume_of
-from kit.store import BINARY, Store
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.network import preloaded
+from kit.system import preload
 
 o = arguments(__doc__)
 NEVER = ['-repairDelay=1h']
@@ -37,34 +37,34 @@ def finding(s, text):
 
 
 def a_backup_lacks_a_volume(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         server = s.volume_nodes[0]
         backup = shutil.copytree(server.freeze().data, server.data + '.old')
         server.thaw()
         fid = s.put(b'newer')
-        s.calm()
+        s.converge()
         server.kill().data = backup
-        s.start().calm()
+        s.start().converge()
         c.equal('it is made again at once', len(server.content(volume_of(fid))), 1)
         server.kill().dats()[volume_of(fid)].unlink()
-        s.start().calm()
+        s.start().converge()
         c.equal('so is a .dat that was removed', len(server.content(volume_of(fid))), 1)
 
 
 def no_volume_of_a_server_opens(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
-        fid, server = s.put(b'kept'), s.calm().volume_nodes[0]
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
+        fid, server = s.put(b'kept'), s.converge().volume_nodes[0]
         s[0].kill()
         server.kill().dats()[volume_of(fid)].write_bytes(b'')
-        s.start().calm()
+        s.start().converge()
         c.equal('its copy is made again, by a new leader too', len(server.content(volume_of(fid))), 1)
         c.ok('the status says why', 'no superblock' in str(s.copies()['History']), s.copies())
 
 
 def a_dat_loses_its_last_tombstones(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         fids = gone, again = s.put(b'old'), s.put(b'old')
-        server, volume = s.calm().volume_nodes[0], volume_of(gone)
+        server, volume = s.converge().volume_nodes[0], volume_of(gone)
         dat = server.dats()[volume]
         size = dat.stat().st_size
         for fid in fids:
@@ -72,14 +72,14 @@ def a_dat_loses_its_last_tombstones(c):
         s.wait('a write', lambda: server.write(again, b'new') == 201)
         server.kill()
         os.truncate(dat, size)
-        c.equal('the files of both say the same', s.start().calm().differences(volume), {})
+        c.equal('the files of both say the same', s.start().converge().differences(volume), {})
         server.kill()
         dat.with_suffix('.idx').unlink()
-        c.equal('a lost index brings nothing back', [v.read(f) for v in s.start().calm().servers() for f in fids], [404, b'new'] * 2)
+        c.equal('a lost index brings nothing back', [v.read(f) for v in s.start().converge().servers() for f in fids], [404, b'new'] * 2)
 
 
 def a_single_copy_is_doubled_by_hand(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         fid = s.put(b'old', '000')
         volume = volume_of(fid)
         first, = s.wait('its set', lambda: s.full(volume))
@@ -95,35 +95,35 @@ def a_single_copy_is_doubled_by_hand(c):
 
 
 def a_volume_is_carried_to_another_folder(c):
-    with Store(o.dfs, master_options=NEVER) as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER) as s:
         server = s.volume_nodes[0]
         folders = [pathlib.Path(server.data + x) for x in ('', '2')]
         folders[1].mkdir()
         server.data = ','.join(map(str, folders))
         files = f'{volume_of(s.up().put(b"carried"))}.*'
-        s.calm()
+        s.converge()
         server.end()
         new, old = sorted(folders, key=lambda f: any(f.glob(files)))
         for file in list(old.glob(files)):
             file.rename(new / file.name)
-        s.start().calm()
+        s.start().converge()
         c.equal('it counts where it lies', [*old.glob(files), *new.glob('*aside*')], [])
 
 
 def a_folder_is_removed_under_its_server(c):
-    with Store(o.dfs, servers=3, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         fid = s.put(b'kept')
-        robbed = s.calm().full(volume_of(fid))[0]
+        robbed = s.converge().full(volume_of(fid))[0]
         shutil.rmtree(robbed.freeze().data)
         robbed.thaw()
         s.wait('its OUT', lambda: robbed not in s.full(volume_of(fid)))
-        c.equal('no copy is missing or too many', [v.read(fid) for v in s.calm().full(volume_of(fid))], [b'kept'] * 2)
+        c.equal('no copy is missing or too many', [v.read(fid) for v in s.converge().full(volume_of(fid))], [b'kept'] * 2)
 
 
 def another_volume_is_put_in_its_place(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         fid, other = (s.put(b'ours', query=f'collection={name}') for name in 'ab')
-        wrong, right = s.calm().servers()
+        wrong, right = s.converge().servers()
         s.wait('a later file of that key', lambda: wrong.write(f'{volume_of(other)},{fid.split(",")[1][:-8]}0badc0de', b'theirs') == 201)
         ours = right.content(volume_of(fid))
 
@@ -133,7 +133,7 @@ def another_volume_is_put_in_its_place(c):
         for stop in wrong.end, wrong.kill:  # it returns to be filled, or as a full member
             stop()
             swap()
-            s.start().calm()
+            s.start().converge()
             c.equal('both have ours', [v.content(volume_of(fid)) for v in s.servers()], [ours] * 2)
         c.equal('the other is kept', len(list(pathlib.Path(wrong.data).glob('a_*aside*dat'))), 2)
         s[0].kill()
@@ -141,16 +141,16 @@ def another_volume_is_put_in_its_place(c):
         swap()
         wrong.start()
         right.start()
-        s.wait('the line', lambda: any('has another volume of this number' in v.process.log_text() for v in s.servers()))
+        s.wait('the line', lambda: any('has another volume of this number' in v.last_log_text() for v in s.servers()))
         c.equal('nobody can tell, so nothing is changed', right.content(volume_of(fid)), ours)
         c.ok('and the file is not denied', wrong.read(fid) in (b'ours', 503), wrong.read(fid))
 
 
 def a_twin_and_a_wrong_clock(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         first, second = s.volume_nodes
         fid = s.put(b'kept')
-        twin = s.calm().add_server()
+        twin = s.converge().add_server()
         shutil.copy(pathlib.Path(first.data, 'vol_dir.uuid'), twin.data)
         twin.start()
         is_told_once(c, s, f'{first.volume} has the uuid')
@@ -160,7 +160,7 @@ def a_twin_and_a_wrong_clock(c):
         second.env = preloaded(second, preload('shift_clock'), SHIFT_CLOCK=str(clock))
         second.restart()
         is_told_once(c, s, f'The clock of {second.volume}')
-        c.equal('the file', [v.read(fid) for v in s.calm().servers()], [b'kept'] * 2)
+        c.equal('the file', [v.read(fid) for v in s.converge().servers()], [b'kept'] * 2)
         first.end()
         s.wait('a delete that it misses', lambda: second.delete(f'{volume_of(fid)},10000badc0de') == 404)
         s.wait('its OUT', lambda: s.full(volume_of(fid)) == [second])
@@ -171,9 +171,9 @@ def a_twin_and_a_wrong_clock(c):
 
 def no_named_address_is_dialled(c):
     """The calls that fetch a volume or a file are in seaweedfs/test_shell.py."""
-    with Store(o.dfs, master_options=NEVER).up() as s, socket.create_server(('127.0.0.1', 0)) as ear:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s, socket.create_server(('127.0.0.1', 0)) as ear:
         fid, port = s.put(b'kept'), ear.getsockname()[1]
-        server, volume, url = s.calm().volume_nodes[0], volume_of(fid), f'127.0.0.1:{port}'
+        server, volume, url = s.converge().volume_nodes[0], volume_of(fid), f'127.0.0.1:{port}'
         named = f'{url}.{port}'
         pings = [{1: named, 2: kind} for kind in ('master', 'volumeServer', 'filer')]
         with Peer(f'{server.host}:{server.grpc}') as v, Peer(f'{s[0].host}:{s[0].grpc}') as m:
@@ -199,9 +199,9 @@ def days_ahead(server, volume_id):
 
 
 def a_request_sets_no_clock_years_ahead(c):
-    with Store(o.dfs, master_options=NEVER).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         fid = s.put(b'old')
-        first = s.calm().volume_nodes[0]
+        first = s.converge().volume_nodes[0]
         path = f'/{fid}?type=replicate&relayed=true&ts_ns={time.time_ns() + 20 * YEAR_S * 10**9}'
         for method, body in ('PUT', b'late'), ('DELETE', None):
             status, _, said = ask(first.volume, path, method, body, BINARY)
@@ -211,13 +211,13 @@ def a_request_sets_no_clock_years_ahead(c):
 
 
 def a_clock_years_ahead_spoils_no_sister(c):
-    with Store(o.dfs, master_options=NEVER) as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER) as s:
         sound, wrong = s.volume_nodes
         clock = pathlib.Path(wrong.folder, 'clock')
         clock.write_bytes(struct.pack('q', 0))
         wrong.env = preloaded(wrong, preload('shift_clock'), SHIFT_CLOCK=str(clock))
         fid = s.up().put(b'kept')
-        s.calm()
+        s.converge()
         with clock.open('r+b', buffering=0) as f:
             f.write(struct.pack('q', 2 * YEAR_S))
         for through in wrong, sound:
@@ -226,11 +226,11 @@ def a_clock_years_ahead_spoils_no_sister(c):
         wrong.end()
         clock.write_bytes(struct.pack('q', 0))
         s.start().wait('a write, once the clock is set', lambda: sound.write(fid, b'new') == 201)
-        c.equal('both have it', [(v.read(fid), days_ahead(v, volume_of(fid))) for v in s.calm().servers()], [(b'new', 0)] * 2)
+        c.equal('both have it', [(v.read(fid), days_ahead(v, volume_of(fid))) for v in s.converge().servers()], [(b'new', 0)] * 2)
 
 
 def all_clocks_were_years_ahead(c):
-    with Store(o.dfs, master_options=NEVER) as s:
+    with ReplicaCluster(o.dfs, master_options=NEVER) as s:
         clock = pathlib.Path(s[0].folder, 'clock')
         clock.write_bytes(struct.pack('q', 2 * YEAR_S))
         for v in s.volume_nodes:
@@ -244,12 +244,12 @@ def all_clocks_were_years_ahead(c):
         for v in s.volume_nodes:
             v.dats()[volume_of(fid)].with_suffix('.ckp').unlink()
         s.start().wait('a write', lambda: s.volume_nodes[0].write(fid, b'new') == 201)
-        c.equal('and it works', [v.read(fid) for v in s.calm().servers()], [b'new'] * 2)
+        c.equal('and it works', [v.read(fid) for v in s.converge().servers()], [b'new'] * 2)
 
 
 checks = Checks()
-side_by_side(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_folder,
-                      another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock,
-                      a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_sister, all_clocks_were_years_ahead,
-                      a_dat_loses_its_last_tombstones, a_single_copy_is_doubled_by_hand, no_named_address_is_dialled], at_once=3)
+run_cases(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_folder,
+                   another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock,
+                   a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_sister, all_clocks_were_years_ahead,
+                   a_dat_loses_its_last_tombstones, a_single_copy_is_doubled_by_hand, no_named_address_is_dialled], at_once=3)
 checks.done()

@@ -13,9 +13,12 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.http_proxy import Between
-from kit.util import Client, Master, VolumeServer, ask, form, metric, run_case, seed_of, split_fid, wait_quiet
-from kit.rig import Checks, arguments, get, get_json, temp_folder, wait_for
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import Client, ask, form, get, get_json, metric, split_fid
+from kit.http_proxy import HttpProxy
+from kit.node import Master, VolumeServer
+from kit.system import temp_folder
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -31,8 +34,7 @@ def cluster(master_options=(), options=(), wait=True):
 
 
 def again(old, m, wait=True):
-    return VolumeServer(o.dfs, m.full, folder=old.folder, name=old.name, ports=old.ports, wait=wait,
-                        options=[x for x in old.argv[old.argv.index(f'-master={m.full}') + 1:]])
+    return VolumeServer(o.dfs, m.full, folder=old.folder, name=old.name, ports=old.ports, wait=wait, options=old.options)
 
 
 def from_ip(ip, addr, path, method='GET', body=None, headers=None):
@@ -46,7 +48,7 @@ def from_ip(ip, addr, path, method='GET', body=None, headers=None):
         x.close()
 
 
-def white_list():
+def white_list(c):
     """The application alone is on the list."""
     app, other = '127.0.0.2', '127.0.0.3'
     m, v = cluster([f'-whiteList={app}'], [f'-whiteList={app}'], wait=False)
@@ -101,16 +103,16 @@ def white_list():
     c.ok('the key that they know each other by is on no page', len(key) == 32 and key.encode() not in seen)
     # It is the same after the master's return, and a server that came first knows it, too.
     m.end()
-    m = Master(o.dfs, folder=m.folder, ports=m.ports, options=m.argv[m.argv.index(f'-port.grpc={m.grpc}') + 1:])
+    m = Master(o.dfs, folder=m.folder, ports=m.ports, options=m.options)
     v[1].end()
     v[1] = again(v[1], m, wait=False)
     wait_for('both', both_up)
     c.ok('writes go on after returns',
-         wait_quiet(lambda: from_ip(app, v[0].volume, path, 'PUT', b'new', {'Content-Type': 'a/b'})[0] in (201, 204)))
+         eventually(lambda: from_ip(app, v[0].volume, path, 'PUT', b'new', {'Content-Type': 'a/b'})[0] in (201, 204)))
     c.equal('all end with', {x.end() for x in (*v, m)}, {0})
 
 
-def without_master():
+def without_master(c):
     m, v = cluster()
     a, b = v
     files = ['/' + m.assign('replication=001')['fid'] for _ in range(6)]
@@ -147,7 +149,7 @@ def without_master():
     c.equal('all end with', {x.end() for x in (a, b, m)}, {0})
 
 
-def after_a_return():
+def after_a_return(c):
     m, v = cluster()
     a, b = v
     wait_for('volumes', lambda: get(f'http://{m.master}/vol/grow?count=4&replication=001')[0] == 200)
@@ -168,7 +170,7 @@ def after_a_return():
     def batch(at):
         return [(x['status'], 'try again' in x.get('error', '')) for x in
                 get_json(f'http://{at}/delete?fid=' + '&fid='.join(p[1:] for p in files))]
-    c.ok('deletes in a batch go on', wait_quiet(lambda: set(batch(a.volume)) == {(202, False)}))
+    c.ok('deletes in a batch go on', eventually(lambda: set(batch(a.volume)) == {(202, False)}))
     b = again(b, m)
     wait_for('its volumes', lambda: all(len(get_json(f'http://{m.master}/dir/lookup?volumeId={split_fid(p)[0]}')['locations']) == 2
                                         for p in files))
@@ -179,7 +181,7 @@ def after_a_return():
     c.equal('all end with', {x.end() for x in (a, b, m)}, {0})
 
 
-def a_folder_of_yesterday():
+def a_folder_of_yesterday(c):
     """It lacks files that the others have.  What is refused because one of the servers takes no writes takes nothing away from them."""
     m, v = cluster()
     v.append(VolumeServer(o.dfs, m.full, folder=v[0].folder, name='v2', options=['-max=20', '-pulseSeconds=1']))
@@ -210,11 +212,11 @@ def a_folder_of_yesterday():
     c.equal('all end with', {x.end() for x in (*v, m)}, {0})
 
 
-def refused_in_the_second_round():
+def refused_in_the_second_round(c):
     """One replica knows a newer time, so all are asked again, and then it cannot store the file.  What the other replaced with the second
     round is the first one's: nothing stays of it."""
     m, v = cluster()
-    b = Between(o.dfs, m.full, 'b', ['-max=20', '-pulseSeconds=1'], folder=v[0].folder)
+    b = HttpProxy(o.dfs, m.full, 'b', ['-max=20', '-pulseSeconds=1'], folder=v[0].folder)
     answers = []
 
     def at_b(method, path, headers, body):
@@ -230,11 +232,11 @@ def refused_in_the_second_round():
         answers[:] = [(409, {'x-dfs-reason': 'stale'}, b'{}'), (500, {'x-dfs-reason': 'io'}, b'{}')]
         st = ask(v[0].volume, path, 'PUT', b'new')[0]
         c.ok('a new file is refused in the second round', st >= 500 and not answers, (st, answers))
-        c.ok('and is nowhere', wait_quiet(lambda p=path: {ask(x, p)[0] for x in (v[0].volume, v[1].volume, b.behind)} == {404}))
+        c.ok('and is nowhere', eventually(lambda p=path: {ask(x, p)[0] for x in (v[0].volume, v[1].volume, b.behind)} == {404}))
     c.equal('all end with', {x.end() for x in (*v, b, m)}, {0})
 
 
-def copy_of_a_folder():
+def copy_of_a_folder(c):
     """A server's folder was copied to another one some time ago, and both are up.  Neither a vacuum nor a restart makes the older copy the
     one that is used."""
     folder = temp_folder()
@@ -262,11 +264,11 @@ def copy_of_a_folder():
     a.end()
     wait_for('the other one to stand in', lambda: used() == [b.volume])
     a = again(a, m)
-    c.ok('it is used again after a restart', wait_quiet(lambda: used() == [a.volume]), used())
+    c.ok('it is used again after a restart', eventually(lambda: used() == [a.volume]), used())
     c.equal('all end with', {a.end(), b.end(), m.end()}, {0})
 
 
-def too_busy_to_send():
+def too_busy_to_send(c):
     m, v = cluster(options=['-concurrentDownloadLimitMB=4'])
     big, small = rng.randbytes(30_000_000), rng.randbytes(3_000_000)
     paths = []
@@ -285,7 +287,7 @@ def too_busy_to_send():
     c.equal('all end with', {x.end() for x in (*v, m)}, {0})
 
 
-def many_large_uploads():
+def many_large_uploads(c):
     """Each is sent to the end, and then stored: none is refused for the others' sake, and none costs memory of its size."""
     m, v = cluster(['-volumeSizeLimitMB=2000'])
     size, n = 75_000_000, 9
@@ -312,7 +314,6 @@ def many_large_uploads():
     c.equal('all end with', {x.end() for x in (*v, m)}, {0})
 
 
-for case in (white_list, without_master, after_a_return, a_folder_of_yesterday, refused_in_the_second_round, copy_of_a_folder,
-             too_busy_to_send, many_large_uploads):
-    run_case(c, case)
+run_cases(c, [white_list, without_master, after_a_return, a_folder_of_yesterday, refused_in_the_second_round, copy_of_a_folder,
+              too_busy_to_send, many_large_uploads])
 c.done()

@@ -12,11 +12,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, nodes_of, run, small_disk
-from kit.rig import Checks, arguments, free_port, temp_folder, weed_binary
-from kit.cluster import side_by_side
+from kit.checks import Checks, arguments, run_cases
+from kit.client import BINARY, ask, nodes_of
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import BINARY, Store
+from kit.system import free_port, run, small_disk, temp_folder, weed_binary
 
 o = arguments(__doc__)
 checks = Checks()
@@ -45,9 +45,9 @@ def lose_masters(s):
 
 
 def all_goes_on_without_masters(c):
-    with Store(o.dfs, master_options=NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NO_REPAIR).up() as s:
         fid, first, second = (s.put(b'old') for _ in range(3))
-        a, b = s.calm().servers()
+        a, b = s.converge().servers()
         lose_masters(s)
         for gone, data in (first, b'new'), (second, b'after a restart'):
             s.wait('an overwrite', lambda data=data: a.write(fid, data) in (201, 204))
@@ -62,14 +62,14 @@ def all_goes_on_without_masters(c):
 
 
 def a_silent_sister_leaves_doubt(c):
-    with Store(o.dfs, master_options=NO_REPAIR) as s:
+    with ReplicaCluster(o.dfs, master_options=NO_REPAIR) as s:
         (a, b), public = s.volume_nodes, free_port()
         a.options.append(f'-port.public={public}')
         fid, (unwritten, _) = s.up().put(b'chunk'), s.assign()
         whole, home = s.assign('000', f'dataNode={a.volume}')
         manifest = json.dumps({'size': 5, 'chunks': [{'fid': fid, 'offset': 0, 'size': 5}]}).encode()
         s.wait('a manifest', lambda: ask(home.volume, f'/{whole}?cm=true', 'PUT', manifest, BINARY)[0] in (201, 204))
-        lose_masters(s.calm())
+        lose_masters(s.converge())
         b.freeze()
         c.equal('what is there is marked', [answer(a.volume, fid), answer(f'{a.host}:{public}', fid), answer(a.volume, fid, 'HEAD')],
                 [('stale', b'chunk'), ('stale', b'chunk'), ('stale', b'')])
@@ -87,9 +87,9 @@ def a_silent_sister_leaves_doubt(c):
 
 
 def a_copy_that_went_out_relays(c):
-    with Store(o.dfs, master_options=NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NO_REPAIR).up() as s:
         kept, gone = s.put(b'kept'), s.put(b'gone')
-        away, stays = s.calm().servers()
+        away, stays = s.converge().servers()
         away.freeze()
         s.wait('the delete', lambda: stays.delete(gone) in (202, 404))
         s[0].kill()
@@ -103,7 +103,7 @@ def a_copy_that_went_out_relays(c):
             file.unlink()
         away.start()
         c.equal('also when its sets are lost', s.wait('an answer', lambda: (x := answer(away.volume, kept)) != 503 and x), ('stale', b'kept'))
-        s.start().calm()
+        s.start().converge()
         c.equal('it is a member again', (len(s.full(volume_of(kept))), sure_answer(s, away, gone)), (2, 404))
         c.equal('an orderly stop', away.end(), 0)
         s.wait('its OUT', lambda: s.full(volume_of(kept)) == [stays])
@@ -112,9 +112,9 @@ def a_copy_that_went_out_relays(c):
 
 def no_tool_takes_a_stale_replica_as_current(c):
     gif = bytes.fromhex('474946383961 0200 0200 800000 000000ffffff 2c 00000000 0200 0200 00 02 02 8451 00 3b')  # 2 x 2 pixels
-    with Store(o.dfs, master_options=NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, master_options=NO_REPAIR).up() as s:
         fid, folder = s.put(gif), pathlib.Path(temp_folder())
-        away, stays = s.calm().servers()
+        away, stays = s.converge().servers()
         away.kill()
         s.wait('the delete', lambda: stays.delete(fid) in (202, 404))
         stays.kill()
@@ -127,18 +127,18 @@ def no_tool_takes_a_stale_replica_as_current(c):
             c.ok(f'dfs {words[0]} fails', got[0] == 1, got)
         c.equal('nothing has saved the deleted file', [x for x in folder.rglob('*') if x.is_file() and gif in x.read_bytes()], [])
         stays.start()
-        c.equal('it stays deleted', [sure_answer(s, v, fid) for v in s.calm().servers()], [404, 404])
+        c.equal('it stays deleted', [sure_answer(s, v, fid) for v in s.converge().servers()], [404, 404])
         c.equal('all end well', s.end(), {})
 
 
 def a_copy_beside_seaweedfs_needs_a_lease(c):
     """SeaweedFS cannot be asked whether the set has changed."""
-    with Store(o.dfs, master_options=['-repairDelay=1s', '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s', '-pulseSeconds=5']) as s:
         away, weed = s.volume_nodes
         weed.become_weed(WEED)
         changed, (later, _) = s.up().put(b'old'), s.assign()
         c.equal('with one it is sure', [sure_answer(s, away, f) for f in (changed, later)], [b'old', 404])
-        spare = s.calm().add_server().start()
+        spare = s.converge().add_server().start()
         away.kill()
         s.wait('its replacement', lambda: set(s.full(volume_of(changed))) == {weed, spare})
         for fid in changed, later:
@@ -156,7 +156,7 @@ def a_copy_beside_seaweedfs_needs_a_lease(c):
 
 
 def a_volume_that_moves_is_never_missing(c):
-    with Store(o.dfs, servers=3, server_options=['-asideHours=0.0005']).up() as s:
+    with ReplicaCluster(o.dfs, servers=3, server_options=['-asideHours=0.0005']).up() as s:
         fid, gone = (s.put(b'moves', '000', 'collection=c') for _ in range(2))
         old, = s.listed(volume_of(fid))
         seen = {sure_answer(s, v, fid) for v in s.servers()}
@@ -171,24 +171,24 @@ def a_volume_that_moves_is_never_missing(c):
         s.wait('a delete through the first server', lambda: old.delete(gone) and new.read(gone) == 404)
         s.wait('the removal', lambda: not list(pathlib.Path(old.data).glob('c_*')))
         c.ok('the old copy was set aside first', 'is set aside' in old.log_text())
-        s.calm()
+        s.converge()
         new.kill()
         s.wait('the master to miss it', lambda: not s.listed(volume_of(fid)))
         c.equal('a volume whose server is away is no 404', [v.read(fid) for v in s.servers()], [503, 503])
         c.equal('one that never was is', sure_answer(s, old, '999,01637037d6'), 404)
         s.wait('the same for a delete', lambda: old.delete('999,01637037d6') == 404)
-        s.start().calm()
+        s.start().converge()
         s.wait('the deletion', lambda: ask(s[0].master, '/col/delete?collection=c') and not new.dats())
         c.equal('and one that was deleted', [sure_answer(s, v, fid) for v in s.servers()], [404] * 3)
         c.equal('all end well', s.end(), {})
 
 
 def a_full_disk_takes_a_new_set(c):
-    with small_disk('16m') as disk, Store(o.dfs, master_options=NO_REPAIR) as s:
+    with small_disk('16m') as disk, ReplicaCluster(o.dfs, master_options=NO_REPAIR) as s:
         full, other = s.volume_nodes
         full.data = disk
         kept, gone = s.up().put(b'kept'), s.put(b'gone')
-        s.calm()
+        s.converge()
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'filler').write_bytes(bytes(16 << 20))
         other.end()
@@ -199,7 +199,7 @@ def a_full_disk_takes_a_new_set(c):
 
 
 def half_a_copy_is_hidden_from_seaweedfs(c):
-    with Store(o.dfs, server_options=['-backgroundMBps=1']).up() as s:
+    with ReplicaCluster(o.dfs, server_options=['-backgroundMBps=1']).up() as s:
         data = bytes(1 << 20)
         fids = [s.put(data, '000') for _ in range(24)]
         volume = volume_of(fids[-1])
@@ -215,7 +215,7 @@ def half_a_copy_is_hidden_from_seaweedfs(c):
         c.equal('and takes writes', whole.write(fids[-1], b'new'), 201)
 
 
-side_by_side(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
-                      a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs,
-                      a_copy_beside_seaweedfs_needs_a_lease, no_tool_takes_a_stale_replica_as_current], 8)
+run_cases(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
+                   a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs,
+                   a_copy_beside_seaweedfs_needs_a_lease, no_tool_takes_a_stale_replica_as_current], 8)
 checks.done()

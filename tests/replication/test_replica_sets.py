@@ -10,18 +10,18 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask
-from kit.rig import Checks, arguments, free_port
-from kit.cluster import side_by_side
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import Store
+from kit.system import free_port
 
 o = arguments(__doc__)
 checks = Checks()
 
 
 def store(masters=1, servers=2):
-    return Store(o.dfs, masters, servers, ['-repairDelay=1h']).up()
+    return ReplicaCluster(o.dfs, masters, servers, ['-repairDelay=1h']).up()
 
 
 def members(s, fid, *servers):
@@ -42,7 +42,7 @@ def delete_without(s, fid, away, stays):
 def a_stale_copy_is_listed_by_no_master(c):
     with store(3) as s:
         fid = s.put(b'x')
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         s.leader().restart()
         delete_without(s, fid, b, a)
         c.equal('it is awaited', s.sets()[volume_of(fid)]['Awaited'], [b.volume])
@@ -53,13 +53,13 @@ def a_stale_copy_is_listed_by_no_master(c):
         c.ok('the last full member stays', s.holds(lambda: s.full(volume_of(fid)) == [a] and not s.listed(volume_of(fid)), 4))
         a.start()
         members(s, fid, a, b)
-        c.equal('the delete has reached it', s.calm() and b.read(fid), 404)
+        c.equal('the delete has reached it', s.converge() and b.read(fid), 404)
 
 
 def no_lease_without_a_majority(c):
     with store(3) as s:
         volume = volume_of(s.put(b'x'))
-        followers = s.calm().followers()
+        followers = s.converge().followers()
         for n in followers:
             n.freeze()
 
@@ -68,13 +68,13 @@ def no_lease_without_a_majority(c):
         s.wait('the end of the leases', lambda: not leases())
         c.ok('none comes back', s.holds(lambda: not leases(), 1.5))
         followers[0].thaw()
-        s.calm()
+        s.converge()
 
 
 def a_silent_server_is_left(c):
     with store(servers=3) as s:
         fid = s.put(b'x')
-        a, b = s.calm().full(volume_of(fid))
+        a, b = s.converge().full(volume_of(fid))
         b.freeze()
         c.ok('a write fails', a.write(fid, b'y') >= 500)
         members(s, fid, a)
@@ -87,7 +87,7 @@ def a_silent_server_is_left(c):
 def a_folder_keeps_its_place_at_a_new_address(c):
     with store() as s:
         fid = s.put(b'x')
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         c.equal('it stops', b.end(), 0)
         members(s, fid, a)
         b.port, b.grpc = free_port(), free_port()
@@ -95,7 +95,7 @@ def a_folder_keeps_its_place_at_a_new_address(c):
         b.start()
         members(s, fid, a, b)
         s.wait('an overwrite', lambda: a.write(fid, b'y') == 201)
-        c.equal('the sister has it', s.calm() and b.read(fid), b'y')
+        c.equal('the sister has it', s.converge() and b.read(fid), b'y')
 
 
 def the_only_copy_is_missed_and_may_be_carried(c):
@@ -133,13 +133,13 @@ def a_deleted_collection_never_returns(c):
         b.start()
         s.wait('the end of its files', lambda: not set(map(volume_of, gone)) & set(b.dats()))
         s.wait('404', lambda: {looked_up(s[0], fid) for fid in gone} == {404})
-        c.equal('others stay', s.calm() and [b.read(kept), a.read(new)], [b'kept', b'new'])
+        c.equal('others stay', s.converge() and [b.read(kept), a.read(new)], [b'kept', b'new'])
 
 
 def the_newest_set_counts(c, log):
     with store() as s:
         fid = s.put(b'x')
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         master, backup = s[0], s[0].mdir + '.old'
         shutil.copytree(master.mdir, backup)
         if log == 'restored':  # a volume that the backup lacks gives it away
@@ -160,7 +160,7 @@ def the_newest_set_counts(c, log):
         a.start()
         s.wait('a sure set', lambda: s.sets()[volume_of(fid)]['Generation'] > generation + 1)
         members(s, fid, a, b)
-        c.equal('the delete holds', s.calm() and [a.read(fid), b.read(fid)], [404, 404])
+        c.equal('the delete holds', s.converge() and [a.read(fid), b.read(fid)], [404, 404])
 
 
 def answer(server, fid):
@@ -180,7 +180,7 @@ def accept(s, fid, server):
 
 def agreed_file(s):
     fid = s.put(b'x')
-    s.calm()
+    s.converge()
     last_ns = max(x.time_ns for x in s.volume_nodes[0].content(volume_of(fid)).values())
     s.wait('a cut behind it', lambda: all(int(v.sets()[volume_of(fid)]['AgreedNs']) >= last_ns for v in s.servers()))
     return fid
@@ -194,7 +194,7 @@ def around_a_backup(s, server):
     shutil.copytree(server.data, server.data + '.old')
     server.start()
     members(s, old, *s.volume_nodes)
-    return old, agreed_file(s.calm())
+    return old, agreed_file(s.converge())
 
 
 def restore(server):
@@ -217,7 +217,7 @@ def a_backup_does_not_count_alone(c, sister, way_out):
             accept(s, old, b)
         a.start()
         members(s, old, a, b)
-        c.equal('the sister gives it back', s.calm() and b.read(new), b'x')
+        c.equal('the sister gives it back', s.converge() and b.read(new), b'x')
 
 
 def a_crash_is_no_backup(c):
@@ -241,7 +241,7 @@ def the_sister_of_an_unnoticed_backup_is_kept(c):
         third = s.add_server()
         third.start()
         members(s, old, b, third)
-        told(s.calm(), f'dfs volume drain {a.volume}')
+        told(s.converge(), f'dfs volume drain {a.volume}')
         s.wait('that it is given up',
                lambda: s[0].get(f'/vol/drain?server={a.volume}&apply=true') and not s.sets()[volume_of(old)]['Awaited'])
         a.start()
@@ -252,7 +252,7 @@ def the_sister_of_an_unnoticed_backup_is_kept(c):
 def all_members_are_broken(c):
     with store() as s:
         first, second, _ = (s.put(bytes(5000)) for _ in range(3))
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         s[0].kill()
         for server, size in (a, 7000), (b, 12000):
             server.end()
@@ -270,19 +270,19 @@ def all_members_are_broken(c):
 def a_released_cluster_gets_sets(c):
     fixture = pathlib.Path(__file__).parents[1] / 'fixtures/released/af654dc'
     files = json.loads((fixture / 'copies.json').read_text())
-    with Store(o.dfs, 1, 2, ['-repairDelay=1h']) as s:
+    with ReplicaCluster(o.dfs, 1, 2, ['-repairDelay=1h']) as s:
         a, b = s.volume_nodes
         for name, folder in (('m', s[0].mdir), ('v1', a.data), ('v2', b.data)):
             shutil.copytree(fixture / name, folder, dirs_exist_ok=True)
         s.up().wait('a set for each volume', lambda: set(s.sets()) == set(map(volume_of, files)))
-        c.equal('strict where there are copies', {x['Replication']: (x['Loose'], len(x['Full'])) for x in s.calm().sets().values()},
+        c.equal('strict where there are copies', {x['Replication']: (x['Loose'], len(x['Full'])) for x in s.converge().sets().values()},
                 {'000': (True, 1), '001': (False, 2)})
         c.equal('every file on every member', {fid: {v.read(fid) for v in s.full(volume_of(fid))} for fid in files},
                 {fid: {text.encode() if text else 404} for fid, text in files.items()})
         c.ok('its log was read', 'damaged' not in s[0].log_text() and volume_of(s.put(b'x', '001', 'collection=new')) < 100)
 
 
-side_by_side(checks, [
+run_cases(checks, [
     *((a_backup_does_not_count_alone, sister, way_out) for sister in ('full', 'awaited') for way_out in ('return', 'accept')),
     a_crash_is_no_backup, the_sister_of_an_unnoticed_backup_is_kept, all_members_are_broken,
     a_stale_copy_is_listed_by_no_master, *((the_newest_set_counts, log) for log in ('lost', 'recovered', 'restored')),

@@ -9,14 +9,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import seed_of
-from kit.rig import Checks, arguments
-from kit.cluster import side_by_side
-from kit.witness import RETRY_AFTER_S
 from kit.audit import audit, judge
 from kit.checker import DONE, GRACE_S, clock
-from kit.workload import Caller, Crowd, watch_machine
-from kit.store import Store
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.cluster import ReplicaCluster
+from kit.observer import RETRY_AFTER_S
+from kit.workload import Caller, Workers, watch_machine
 
 o = arguments(__doc__)
 checks = Checks()
@@ -60,16 +58,16 @@ class Users:
 
 
 def rolling(c):
-    with Store(o.dfs, 3, ['r1', 'r1', 'r1', 'r2', 'r2']).up() as s:
+    with ReplicaCluster(o.dfs, 3, ['r1', 'r1', 'r1', 'r2', 'r2']).up() as s:
         caller, rng = Caller(s), random.Random(SEED)
         users, h = Users(caller), caller.history
         with caller.fault():
-            with watch_machine(h, stretches=True), Crowd(users, 12, 0.1, SEED):
+            with watch_machine(h, stretches=True), Workers(users, 12, 0.1, SEED):
                 for node in [n for _ in range(TURNS) for n in rng.sample(s.everybody(), 8)]:
                     users.go_on()
                     c.equal(f'{node} ends at {clock(time.monotonic())}', node.end(), 0)
                     users.go_on()
-                    s.up().calm()
+                    s.up().converge()
             standstills = h.faults[:]
         failed = [(clock(began), what) for began, ended, what in users.failed
                   if not any(a <= ended and began <= b + GRACE_S for a, b in standstills)]
@@ -78,5 +76,5 @@ def rolling(c):
         judge(c, caller, audit(caller))
 
 
-side_by_side(checks, [rolling])
+run_cases(checks, [rolling])
 checks.done()

@@ -11,14 +11,15 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, preload
-from kit.grpc_client import VOLUME, Peer, message
-from kit.rig import Checks, arguments
-from kit.cluster import Cluster, empty_folder, json_of, side_by_side
-from kit.release import released_program
-from kit.network import preloaded
+from kit.checks import Checks, arguments, run_cases
+from kit.client import BINARY, ask, current, json_of
+from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import records, volume_of
-from kit.store import BINARY, Store, current
+from kit.grpc_client import VOLUME, Peer, message
+from kit.network import preloaded
+from kit.node import empty_folder
+from kit.release import released_program
+from kit.system import preload
 
 o = arguments(__doc__)
 checks = Checks()
@@ -43,9 +44,9 @@ def in_sync(s, fid):
 
 
 def only_the_first_to_stop_returns(c, replicas, how):
-    with Store(o.dfs, 1, replicas, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, replicas, NO_REPAIR).up() as s:
         fid = s.put(b'x', f'00{replicas - 1}')
-        *earlier, last = s.calm().volume_nodes
+        *earlier, last = s.converge().volume_nodes
         for server in earlier:
             stop(s, server, fid, how)
             c.equal('an overwrite is refused', last.write(fid, b'y'), 500)
@@ -57,18 +58,18 @@ def only_the_first_to_stop_returns(c, replicas, how):
         c.equal('it serves', read(s, first, fid), b'x')
         s.wait('a lookup', lambda: s.listed(volume_of(fid)) == [first])
         s.wait('a delete', lambda: first.delete(fid) in (202, 404))
-        s.start().calm()
+        s.start().converge()
         c.equal('the others catch up', [read(s, v, fid) for v in s.volume_nodes], [404] * replicas)
 
 
 def a_replica_that_missed_a_delete_does_not_count(c, how, old):
     """`old`: the process that is still of the previous release."""
-    with Store(o.dfs, 1, 3, NO_REPAIR) as s:
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR) as s:
         first, second, last = s.volume_nodes
         if old:
             {'master': s[0], 'first': first, 'last': last}[old].dfs = RELEASE
         fid = s.up().put(b'x', '002')
-        stop(s.calm(), first, fid, how)
+        stop(s.converge(), first, fid, how)
         s.wait('the delete', lambda: last.delete(fid) in (202, 404))
         stop(s, second, fid, how)
         eager = old in ('master', 'last')
@@ -82,9 +83,9 @@ def a_replica_that_missed_a_delete_does_not_count(c, how, old):
 
 
 def a_deleted_volume_does_not_return_with_a_stopped_replica(c):
-    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR).up() as s:
         fid = s.put(b'x')
-        first, last = s.calm().volume_nodes
+        first, last = s.converge().volume_nodes
         stop(s, first, fid, 'end')
         with Peer(f'{last.host}:{last.grpc}') as peer:
             peer.unary(VOLUME + 'VolumeDelete', message({1: volume_of(fid)}))
@@ -95,9 +96,9 @@ def a_deleted_volume_does_not_return_with_a_stopped_replica(c):
 
 def a_replica_that_missed_an_admin_request_does_not_count(c, method, how):
     """After a kill the request comes before the leader has noticed."""
-    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR).up() as s:
         fid = s.put(b'x')
-        first, last = s.calm().volume_nodes
+        first, last = s.converge().volume_nodes
         path = last.dats()[volume_of(fid)]
         record, = records(path)
         blob = path.read_bytes()[record.offset:]
@@ -111,9 +112,9 @@ def a_replica_that_missed_an_admin_request_does_not_count(c, method, how):
 
 def deletes_do_not_call_a_stopped_server(c):
     """Its host may be switched off, and each call would time out.  Here a socket at its address accepts nothing."""
-    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR).up() as s:
         fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(12)]
-        first, last = s.calm().volume_nodes
+        first, last = s.converge().volume_nodes
         stop(s, first, fids[0], 'end')
         s.wait('that the peer knows', lambda: b'is less than' in ask(last.volume, '/' + fids[0], 'PUT', b'y', BINARY)[2])
         with socket.create_server((first.host, first.port)) as silent, concurrent.futures.ThreadPoolExecutor(len(fids)) as pool:
@@ -124,26 +125,26 @@ def deletes_do_not_call_a_stopped_server(c):
 
 
 def a_volume_expires_while_a_replica_is_stopped(c, replicas):
-    with Store(o.dfs, 1, replicas, NO_REPAIR) as s:
+    with ReplicaCluster(o.dfs, 1, replicas, NO_REPAIR) as s:
         ahead_s = pathlib.Path(s[0].folder, 'clock')
         ahead_s.write_bytes(bytes(8))
         for node in s.everybody():
             node.env = preloaded(node, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
         fid = s.up().put(b'x', f'00{replicas - 1}', 'ttl=1m')
-        first = s.calm().volume_nodes[0]
+        first = s.converge().volume_nodes[0]
         stop(s, first, fid, 'end')
         with ahead_s.open('r+b') as f:
             f.write(struct.pack('q', 3600))
         s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
         first.start()
         c.ok('its replica goes too', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
-        s.calm()
+        s.converge()
 
 
 def a_dropped_collection_does_not_return_with_a_stopped_replica(c):
-    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR).up() as s:
         fid = s.put(b'x', '001', 'collection=dropped')
-        first, last = s.calm().volume_nodes
+        first, last = s.converge().volume_nodes
         stop(s, first, fid, 'end')
         c.equal('it is dropped', ask(s[0].master, '/col/delete?collection=dropped')[0], 204)
         last.end()
@@ -154,9 +155,9 @@ def a_dropped_collection_does_not_return_with_a_stopped_replica(c):
 
 
 def no_delete_passes_a_stopped_replica_without_the_masters(c):
-    with Store(o.dfs, 1, 2, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR).up() as s:
         fid = s.put(b'x')
-        first, last = s.calm().volume_nodes
+        first, last = s.converge().volume_nodes
         stop(s, first, fid, 'end')
         s[0].kill()
         c.equal('the delete is refused', last.delete(fid), 500)
@@ -189,42 +190,42 @@ def nodes_stop_in_turn(c, replication, away):
 
 
 def a_wiped_server_is_not_waited_for(c, wiped, recover):
-    with Store(o.dfs, 1, 3, NO_REPAIR).up() as s:
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up() as s:
         fid = s.put(b'x', '002')
-        for server in s.calm().volume_nodes[:wiped]:
+        for server in s.converge().volume_nodes[:wiped]:
             server.wipe()
         if recover:
             s[0].restart('-recover')
             s.wait('an unsure set', lambda: s.sets()[volume_of(fid)].get('Unsure'))
         s.start().wait('three replicas', lambda: all(volume_of(fid) in v.made_dats() for v in s.volume_nodes))
-        c.equal('all have the file', [v.read(fid) for v in s.calm().full(volume_of(fid))], [b'x'] * 3)
+        c.equal('all have the file', [v.read(fid) for v in s.converge().full(volume_of(fid))], [b'x'] * 3)
 
 
 def a_wiped_disk_is_not_waited_for(c, recover):
-    with Store(o.dfs, 1, 2, NO_REPAIR) as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR) as s:
         server, second = s.volume_nodes[0], pathlib.Path(s.volume_nodes[0].data + '.2')
         second.mkdir()
         server.options.append(f'-dir={server.data},{second}')
         s.up()
         fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(4)]
-        s.calm()
+        s.converge()
         c.ok('both disks have volumes', server.dats() and list(second.glob('*.dat')))
         empty_folder(server.kill().data)
         if recover:
             s[0].restart('-recover')
         server.start()
         s.wait('all replicas', lambda: len(server.made_dats()) + len(list(second.glob('*.dat'))) == len(fids))
-        c.equal('all have the files', [v.read(f) for f in fids for v in s.calm().full(volume_of(f))], [b'x'] * 8)
+        c.equal('all have the files', [v.read(f) for f in fids for v in s.converge().full(volume_of(f))], [b'x'] * 8)
 
 
 def a_lease_ends_during_a_suspend(c):
-    with Store(o.dfs, 1, 2, NO_REPAIR) as s:
+    with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR) as s:
         sleeper, awake = s.volume_nodes
         seconds = pathlib.Path(sleeper.data + '.suspended')
         seconds.write_bytes(bytes(8))
         sleeper.env = preloaded(sleeper, SHIFT_CLOCK, SUSPENDED_FOR=str(seconds))
         fid = s.up().put(b'x')
-        s.calm()
+        s.converge()
         began = time.monotonic()
         sleeper.freeze()
         s.wait('the delete', lambda: awake.delete(fid) in (202, 404))
@@ -235,7 +236,7 @@ def a_lease_ends_during_a_suspend(c):
         c.ok('the deleted file is not served as current', current(sleeper.volume, fid) != b'x')
 
 
-side_by_side(checks, [
+run_cases(checks, [
     *((only_the_first_to_stop_returns, replicas, how) for replicas in (2, 3) for how in ('end', 'kill')),
     (a_replica_that_missed_a_delete_does_not_count, 'kill', ''),
     *((a_replica_that_missed_a_delete_does_not_count, 'end', old) for old in ('', 'master', 'first', 'last')),

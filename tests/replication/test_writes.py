@@ -12,12 +12,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, preload, seed_of
-from kit.rig import Checks, arguments
-from kit.cluster import side_by_side
-from kit.network import preloaded
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import BINARY, ask
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import BINARY, Store
+from kit.network import preloaded
+from kit.system import preload
 
 o = arguments(__doc__)
 checks = Checks()
@@ -31,9 +31,9 @@ def replicate(server, fid, query, method='PUT'):
 
 
 def a_member_is_away(c, how):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         kept, deleted = s.put(b'kept'), s.put(b'deleted')
-        away, stays = s.calm().full(volume_of(kept))
+        away, stays = s.converge().full(volume_of(kept))
         getattr(away, how)()
         status, headers, _ = ask(stays.volume, '/' + kept, 'PUT', b'refused', BINARY)
         c.equal('an overwrite is refused', (status, headers.get('x-dfs-reason'), 'retry-after' in headers), (500, 'replicas', True))
@@ -42,14 +42,14 @@ def a_member_is_away(c, how):
         want = [stays.read(kept), 404]
         c.ok('the file is whole', want[0] in (b'kept', b'refused'), want)
         (away.thaw if how == 'freeze' else away.start)()
-        s.calm()
+        s.converge()
         c.equal('both have the same', [[v.read(kept), v.read(deleted)] for v in (away, stays)], [want, want])
         s.wait('an overwrite', lambda: stays.write(kept, b'new') == 201)
         c.equal('which reaches the one that is back', away.read(kept), b'new')
 
 
 def a_new_volume_waits_for_its_set(c):
-    with Store(o.dfs) as s:
+    with ReplicaCluster(o.dfs) as s:
         slow, names = s.volume_nodes[0], itertools.count()
         slow.env = preloaded(slow, preload('node_faults'), FAULTS=slow.folder, NODE_HOST=slow.host,
                              NODE_FOLDER=os.path.realpath(f'{slow.data}/dfs.sets.2'))
@@ -61,10 +61,10 @@ def a_new_volume_waits_for_its_set(c):
 
 
 def late_calls_change_nothing(c):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         early_ns = time.time_ns()
         fid, gone, (never, _) = s.put(b'stands'), s.put(b'gone'), s.assign()
-        a, b = s.calm().full(volume_of(fid))
+        a, b = s.converge().full(volume_of(fid))
         for f in gone, never:
             s.wait('a delete', lambda f=f: a.delete(f) in (202, 404))
         b.end()
@@ -73,7 +73,7 @@ def late_calls_change_nothing(c):
 
         def tried(f, query, method='PUT', behind=0):
             def once():
-                generation = s.calm().sets()[volume_of(f)]['Generation']
+                generation = s.converge().sets()[volume_of(f)]['Generation']
                 said = [replicate(v, f, f'gen={generation - behind}&{query}', method) for v in (a, b)]
                 return s.sets()[volume_of(f)]['Generation'] == generation and said
             return s.wait('a try within one generation', once)
@@ -92,9 +92,9 @@ def late_calls_change_nothing(c):
 
 
 def a_batch_goes_to_each_server(c):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         fids = list(s.put_many(100, random.Random(seed)))
-        a, b = s.calm().servers()
+        a, b = s.converge().servers()
         path = '/delete?' + '&'.join(f'fid={f}' for f in [*fids, s.assign()[0]])
 
         def batch(server):
@@ -102,16 +102,16 @@ def a_batch_goes_to_each_server(c):
             return all(x['status'] < 500 for x in rows) and rows
         first = s.wait('the batch', lambda: batch(a))
         c.equal('the first deletes them', [x['status'] for x in first], [202] * 100 + [404])
-        c.equal('on both', {v.read(f) for v in s.calm().servers() for f in fids}, {404})
+        c.equal('on both', {v.read(f) for v in s.converge().servers() for f in fids}, {404})
         c.equal('the second answers alike', s.wait('the batch', lambda: batch(b)), first)
 
 
 def a_copy_that_fills_relays(c):
     rng = random.Random(seed)
-    with Store(o.dfs, master_options=['-repairDelay=1s'], server_options=['-backgroundMBps=1']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s'], server_options=['-backgroundMBps=1']).up() as s:
         fid = s.put(b'first')
         vid = volume_of(fid)
-        source, filler = s.calm().full(vid)
+        source, filler = s.converge().full(vid)
         more = [f'{vid},{0x100000 + n:x}01020304' for n in range(50)]
         for f in more:
             s.wait('a write', lambda f=f: source.write(f, rng.randbytes(1 << 20)) == 201)
@@ -125,6 +125,6 @@ def a_copy_that_fills_relays(c):
         c.equal('at the source', source.read(more[-1]), 404)
 
 
-side_by_side(checks, [(a_member_is_away, 'kill'), (a_member_is_away, 'freeze'), late_calls_change_nothing,
-                      a_batch_goes_to_each_server, a_copy_that_fills_relays, a_new_volume_waits_for_its_set], 6)
+run_cases(checks, [(a_member_is_away, 'kill'), (a_member_is_away, 'freeze'), late_calls_change_nothing,
+                   a_batch_goes_to_each_server, a_copy_that_fills_relays, a_new_volume_waits_for_its_set], 6)
 checks.done()

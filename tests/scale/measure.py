@@ -9,8 +9,8 @@ import time
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path += [TESTS, os.path.join(TESTS, 'bench')]
 
+from kit.client import ask  # noqa: E402
 from kit.cluster import Cluster  # noqa: E402
-from kit.util import ask  # noqa: E402
 from report import Row  # noqa: E402
 from scale.remote import Fleet  # noqa: E402
 
@@ -21,14 +21,14 @@ PULSE_S = 5
 
 def cpu_s(node):
     total = 0
-    for path in glob.glob(f'/proc/{node.process.pid}/task/*/schedstat'):
+    for path in glob.glob(f'/proc/{node.pid}/task/*/schedstat'):
         with open(path) as f:
             total += int(f.read().split()[0])
     return total / 1e9
 
 
 def peak_mb(group):
-    return max(n.process.rss_mb() for n in group.awake()) * 2**20 / 1e6
+    return max(n.rss_mb() for n in group.awake()) * 2**20 / 1e6
 
 
 def until_served(group, fleet):

@@ -3,8 +3,8 @@ import json
 import os
 import subprocess
 
-from kit.util import metric
-from kit.rig import free_port
+from kit.client import metric
+from kit.system import free_port
 
 
 class Fleet:

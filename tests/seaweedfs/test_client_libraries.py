@@ -7,10 +7,11 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import run
-from kit.rig import FIXTURES, ROOT, Checks, Server, arguments, temp_folder
-from kit.tokens import KEYS, cluster_key, write_toml
+from kit.checks import Checks, arguments
 from kit.cluster import Cluster
+from kit.node import Server
+from kit.system import FIXTURES, ROOT, run, temp_folder
+from kit.tokens import KEYS, cluster_key, write_toml
 
 o = arguments(__doc__)
 c = Checks()

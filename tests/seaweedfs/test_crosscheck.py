@@ -7,9 +7,15 @@ import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import (Client, Ledger, Storm, ask, benchmark, complete_and_failed, form, put_many, records_of, seed_of, split_fid, vacuum,
-                 volumes_of, wait_quiet)
-from kit.rig import FIXTURES, Checks, Process, Server, arguments, free_port, get, get_json, temp_folder, wait_for, weed_binary
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, seed_of
+from kit.client import Client, ask, form, get, get_json, split_fid, vacuum, volumes_of
+from kit.files import records_of
+from kit.ledger import Ledger, Storm, put_many
+from kit.node import Server
+from kit.process import Process
+from kit.system import FIXTURES, free_port, temp_folder, weed_binary
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -48,7 +54,7 @@ def body_of(list_file, s, ledger):
 for durability in ('group', 'none'):
     s = Server(o.dfs, options=[*OPTIONS, f'-volume.durability={durability}'])
     ledger = Ledger()
-    status, text = benchmark(o.dfs, s.master_full, '-n', '1500', '-c', '16', '-list', 'l', cwd=s.folder)
+    status, text = benchmark(o.dfs, s.full, '-n', '1500', '-c', '16', '-list', 'l', cwd=s.folder)
     c.equal(f'{durability}: benchmark', (status, complete_and_failed(text)), (0, [(1500, 0), (1500, 0)]))
     c.equal(f'{durability}: all that it listed is there', body_of(os.path.join(s.folder, 'l'), s, ledger), 1500)
     storm = Storm(s.master, ledger, SEED, threads=4, max_bytes=30000)
@@ -111,11 +117,11 @@ ledger = Ledger()
 
 class WeedServer(Process):
     def __init__(self, name):
-        self.mport, self.mgrpc, self.vport, self.vgrpc = (free_port() for _ in range(4))
-        self.master, self.volume = f'127.0.0.1:{self.mport}', f'127.0.0.1:{self.vport}'
+        self.port, self.grpc, self.vport, self.vgrpc = (free_port() for _ in range(4))
+        self.master, self.volume = f'127.0.0.1:{self.port}', f'127.0.0.1:{self.vport}'
         os.makedirs(os.path.join(folder, 'wm'), exist_ok=True)
         super().__init__([WEED, '-logtostderr', '-logdir=' + folder, 'server', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', f'-dir={data}',
-                          f'-master.dir={folder}/wm', f'-master.port={self.mport}', f'-master.port.grpc={self.mgrpc}',
+                          f'-master.dir={folder}/wm', f'-master.port={self.port}', f'-master.port.grpc={self.grpc}',
                           f'-volume.port={self.vport}', f'-volume.port.grpc={self.vgrpc}', '-volume.max=60',
                           '-master.volumeSizeLimitMB=64', '-master.telemetry=false', '-master.peers=none',
                           '-volume.preStopSeconds=0'], folder, name)
@@ -160,7 +166,7 @@ for i, (who, make) in enumerate(rounds):
     elif i == 2:
         before = bytes_of(s)
         c.equal(f'turn {i}: {who} is asked to vacuum', get(f'http://{s.master}/vol/vacuum?garbageThreshold=0.01')[0], 200)
-        c.ok(f'turn {i}: {who} vacuumed', wait_quiet(lambda: bytes_of(s) < before), before)
+        c.ok(f'turn {i}: {who} vacuumed', eventually(lambda: bytes_of(s) < before), before)
     c.equal(f'turn {i}: {who} reads it after its changes', ledger.wrong(s.volume)[:3], [])
     s.end()
 c.done()

@@ -10,8 +10,12 @@ import sys
 import urllib.parse
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask
-from kit.rig import Checks, Process, Server, arguments, free_port, temp_folder, wait_for, weed_binary
+from kit.checks import Checks, arguments
+from kit.client import ask
+from kit.node import Server
+from kit.process import Process
+from kit.system import free_port, temp_folder, weed_binary
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

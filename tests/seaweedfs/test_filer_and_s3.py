@@ -10,10 +10,14 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import metric, seed_of, volumes_of
-from kit.rig import PATIENCE_S, Checks, Process, Server, arguments, free_port, get, temp_folder, wait_for, weed_binary
+from kit.checks import Checks, arguments, seed_of
+from kit.client import get, metric, volumes_of
+from kit.cluster import ReplicaCluster
 from kit.grpc_client import VOLUME, Peer, message
-from kit.store import Store
+from kit.node import Server
+from kit.process import Process
+from kit.system import free_port, temp_folder, weed_binary
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -32,7 +36,7 @@ def weed(kind, *words):
     return w
 
 
-filer = weed('filer', f'-master={s.master_full}', f'-defaultStoreDir={folder}')
+filer = weed('filer', f'-master={s.full}', f'-defaultStoreDir={folder}')
 s3 = weed('s3', f'-filer={filer.full}', '-port.iceberg=0', '-port.lance=0')
 c.equal('a bucket', get(f'http://{s3.addr}/bucket', PATIENCE_S, 'PUT')[0], 200)
 
@@ -85,7 +89,7 @@ filer.end()
 c.equal('dfs ends with', s.end(), 0)
 
 # The gateway writes to every replica by itself if it is told of them.
-with Store(o.dfs, master_options=['-defaultReplication=001']).up() as store:
+with ReplicaCluster(o.dfs, master_options=['-defaultReplication=001']).up() as store:
     filer = weed('filer', f'-master={store.nodes[0].full}', f'-defaultStoreDir={temp_folder()}')
     s3 = weed('s3', f'-filer={filer.full}', '-port.iceberg=0', '-port.lance=0')
     url, data = f'http://{s3.addr}/two/a', rng.randbytes(9 << 20)
@@ -94,6 +98,6 @@ with Store(o.dfs, master_options=['-defaultReplication=001']).up() as store:
     c.ok('it is read back', get(url)[2] == data)
     s3.kill()
     filer.kill()
-    c.equal('its copies are equal', {(x['Loose'], len(store.differences(i))) for i, x in store.calm().sets().items()}, {(False, 0)})
+    c.equal('its copies are equal', {(x['Loose'], len(store.differences(i))) for i, x in store.converge().sets().items()}, {(False, 0)})
     c.equal('and were written once', {x['DeleteCount'] for v in store.servers() for x in volumes_of(v.volume).values()}, {0})
 c.done()

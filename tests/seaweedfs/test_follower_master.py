@@ -8,9 +8,13 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, complete_and_failed, form, nodes_of
-from kit.rig import PATIENCE_S, Checks, Process, arguments, free_port, temp_folder, weed_binary
+from kit.benchmark import complete_and_failed
+from kit.checks import Checks, arguments
+from kit.client import ask, form, nodes_of
 from kit.cluster import Cluster
+from kit.process import Process
+from kit.system import free_port, temp_folder, weed_binary
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()

@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 """A change of leader between the two programs: `weed volume` under three dfs masters, `dfs volume` under three of `weed master`.
 Both mostly wait, so they run side by side."""
-import concurrent.futures
 import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import VolumeServer, ask, nodes_of, run_case, volumes_of
-from kit.rig import Checks, Process, arguments, free_port, get_json, temp_folder, wait_for, weed_binary
-from kit.cluster import Cluster, json_of
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, get_json, json_of, nodes_of, volumes_of
+from kit.cluster import Cluster
+from kit.node import VolumeServer
+from kit.process import Process
+from kit.system import free_port, temp_folder, weed_binary
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -29,7 +32,7 @@ def put(master, query=''):
     return 'fid' in a and ask(a['url'], '/' + a['fid'], 'PUT', b'bytes')[0] == 201 and a['fid']
 
 
-def weed_volume_under_dfs():
+def weed_volume_under_dfs(c):
     with Cluster(o.dfs, 3).start() as g:
         leader = g.settled()
         theirs = weed('volume', (free_port(), free_port()), '-max=9',
@@ -47,7 +50,7 @@ def weed_volume_under_dfs():
         c.equal('dfs ends well', (ours.end(), g.end()), (0, {}))
 
 
-def dfs_volume_under_weed():
+def dfs_volume_under_weed(c):
     ports = [(free_port(), free_port()) for _ in range(3)]
     peers = ','.join(f'127.0.0.1:{p}.{g}' for p, g in ports)
     masters = [weed('master', p, f'-peers={peers}', '-volumeSizeLimitMB=64', '-electionTimeout=1s', '-heartbeatInterval=100ms',
@@ -68,6 +71,5 @@ def dfs_volume_under_weed():
     c.equal('the server ends well', v.end(), 0)
 
 
-with concurrent.futures.ThreadPoolExecutor(2) as pool:
-    list(pool.map(lambda case: run_case(c, case), (weed_volume_under_dfs, dfs_volume_under_weed)))
+run_cases(c, [weed_volume_under_dfs, dfs_volume_under_weed], 2)
 c.done()

@@ -6,12 +6,12 @@ import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, seed_of
-from kit.rig import Checks, arguments
 from kit import dat
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask
+from kit.cluster import SERVER_OPTIONS
 from kit.dat import key_of, volume_of
-from kit.mixed import Mixed
-from kit.store import SERVER_OPTIONS
+from kit.mixed import MixedCluster
 
 o = arguments(__doc__)
 c = Checks()
@@ -21,10 +21,10 @@ rng = random.Random(seed_of('heirs'))
 def agreed(servers):
     newest_ns = max(r.time_ns for v in servers for r in dat.records(v.dats()[volume_id]))
     s.wait('an agreed cut', lambda: all(int(v.sets().get(volume_id, {}).get('AgreedNs', 0)) >= newest_ns for v in servers))
-    s.calm()
+    s.converge()
 
 
-with Mixed(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=1h']).up() as s:
+with MixedCluster(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=1h']).up() as s:
     a, b = both = s.volume_nodes
     volume_id = volume_of(s.assign()[0])
     files = {f'{volume_id},{0x1000 + i:x}0a0b0c0d': rng.randbytes(3000) if i % 20 else b'a text\n' * 400 for i in range(200)}
@@ -52,8 +52,8 @@ with Mixed(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=1h']).u
     files |= {deleted: 404, rewritten: b'new'}
     agreed(both)
     a.wipe().start()
-    s.wait('a new copy', lambda: 'is filled from' in a.process.log_text())
-    s.calm()
+    s.wait('a new copy', lambda: 'is filled from' in a.last_log_text())
+    s.converge()
     c.equal('a new copy has the records of its source', s.differences(volume_id), {})
     c.equal('every file is right on both', [(v.name, fid) for v in both for fid, data in files.items() if v.read(fid) != data], [])
     c.ok('no digest was doubted', 'both are scrubbed' not in a.log_text() + b.log_text())

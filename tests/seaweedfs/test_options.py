@@ -10,11 +10,14 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, run, small_disk, volumes_of
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, get, get_json, volumes_of
+from kit.cluster import Cluster
 from kit.grpc_client import MASTER, VOLUME, Peer, message
-from kit.rig import Checks, arguments, free_port, get, get_json, temp_folder, wait_for, weed_binary
-from kit.cluster import Cluster, side_by_side
+from kit.node import Master, VolumeServer
 from kit.release import released_program
+from kit.system import free_port, run, small_disk, temp_folder, weed_binary
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 WEED = weed_binary()
@@ -349,11 +352,11 @@ def public_urls(c):
 
 checks = Checks()
 TOOLS = ['benchmark', 'benchmark objects', 'benchmark mix', 'benchmark records', 'upload', 'download']
-side_by_side(checks, [indexes_in_their_own_directory, an_index_that_cannot_be_moved, disable_http, master_toml, public_urls,
-                      an_index_directory_with_faults, maintenance_is_kept_with_the_indexes, replicas_without_http,
-                      *((an_interrupted_move, state) for state in ('copying', 'renamed', 'vacuum', 'vacuum and a failed move')),
-                      variables_and_files, every_global_option, command_lines_of_deployments,
-                      *((every_option_of_seaweedfs, command) for command in DIRECTORY),
-                      *((every_option_of_a_release, 'b64e86f', command) for command in [*DIRECTORY, *TOOLS]),
-                      (every_option_of_a_release, '184e384', 'server')])
+run_cases(checks, [indexes_in_their_own_directory, an_index_that_cannot_be_moved, disable_http, master_toml, public_urls,
+                   an_index_directory_with_faults, maintenance_is_kept_with_the_indexes, replicas_without_http,
+                   *((an_interrupted_move, state) for state in ('copying', 'renamed', 'vacuum', 'vacuum and a failed move')),
+                   variables_and_files, every_global_option, command_lines_of_deployments,
+                   *((every_option_of_seaweedfs, command) for command in DIRECTORY),
+                   *((every_option_of_a_release, 'b64e86f', command) for command in [*DIRECTORY, *TOOLS]),
+                   (every_option_of_a_release, '184e384', 'server')], 4)
 checks.done()

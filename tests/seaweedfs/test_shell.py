@@ -15,16 +15,17 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form
-from kit.grpc_client import VOLUME, grpc, message, raw
-from kit.rig import Checks, Process, arguments, free_port, temp_folder
-from kit.tokens import certificates, cluster_key, write_toml
-from kit.cluster import side_by_side
 from kit import dat
 from kit.checker import DONE, GONE, Request, wrong_reads
-from kit.workload import Caller, bytes_of
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form
 from kit.dat import key_of, volume_of
-from kit.mixed import WEED, WEED_FETCHES, Mixed, call, content_of, file_of, refusal
+from kit.grpc_client import VOLUME, grpc, message, raw
+from kit.mixed import WEED, WEED_FETCHES, MixedCluster, call, content_of, file_of, refusal
+from kit.process import Process
+from kit.system import free_port, temp_folder
+from kit.tokens import certificates, cluster_key, write_toml
+from kit.workload import Caller, bytes_of
 
 o = arguments(__doc__)
 checks = Checks()
@@ -34,7 +35,7 @@ PATIENT = ['-repairDelay=1h']
 def store(mix):
     """'master:server,server'."""
     master, servers = mix.split(':')
-    return Mixed(o.dfs, master, servers.split(','), master_options=PATIENT)
+    return MixedCluster(o.dfs, master, servers.split(','), master_options=PATIENT)
 
 
 def write(s, server, fid, data):
@@ -113,7 +114,7 @@ def fix_replication(c, mix):
         s.wait('the loss', lambda: s.listed(1) == [a] or b.dats())
         said = s.shell('volume.fix.replication -apply')
         if mix == 'dfs:dfs,dfs':  # the master may be first
-            said = s.calm() and ''
+            said = s.converge() and ''
         lies_on(c, s, [a, b], files, said)
 
 
@@ -199,7 +200,7 @@ def a_put_and_a_delete_cross(c, mix):
 
 
 def a_replaced_member_stays_out(c):
-    with Mixed(o.dfs, 'dfs', ['dfs', 'weed'], master_options=['-repairDelay=1s']).up() as s:
+    with MixedCluster(o.dfs, 'dfs', ['dfs', 'weed'], master_options=['-repairDelay=1s']).up() as s:
         old, theirs = s.volume_nodes
         s.put(b'\0first')
         s.bring_up(new := s.add_server())
@@ -231,7 +232,7 @@ def a_latecomer_relays_and_goes(c):
 
 
 def a_replaced_weed_is_unmounted(c):
-    with Mixed(o.dfs, 'dfs', ['dfs', 'weed', 'dfs'], master_options=['-repairDelay=1s']).up() as s:
+    with MixedCluster(o.dfs, 'dfs', ['dfs', 'weed', 'dfs'], master_options=['-repairDelay=1s']).up() as s:
         ours, theirs, new = s.volume_nodes
         fid = next(iter(volume_on(s, [ours, theirs])))
         s.wait('a set', lambda: len(s.full(1)) == 2)
@@ -248,7 +249,7 @@ def check_disk_and_scrub(c, mix):
         a, b = s.volume_nodes
         files, new = volume_on(s, [a, b]), '1,20c0ffee01'
         fall_behind(s, b, lambda: files.update({new: write(s, a, new, b'\0missed')}))
-        s.calm() if mix == 'dfs:dfs,dfs' else s.wait('both', lambda: len(s.listed(1)) == 2)
+        s.converge() if mix == 'dfs:dfs,dfs' else s.wait('both', lambda: len(s.listed(1)) == 2)
         lies_on(c, s, [a, b], files, s.shell('volume.check.disk -slow -resurrectMissingNeedles -apply'))
         volume_on(s, [b], 2)
         scrub = f'volume.scrub -mode full -node {a.full},{b.full}'
@@ -262,7 +263,7 @@ def check_disk_and_scrub(c, mix):
 def fsck(c, mix):
     with store(mix).up() as s:
         orphans, port, rpc = volume_on(s, s.volume_nodes), free_port(), free_port()
-        s.stores.append(Process([WEED, 'filer', '-ip=127.0.0.1', f'-port={port}', f'-port.grpc={rpc}', '-master=' + s.masters,
+        s.extras.append(Process([WEED, 'filer', '-ip=127.0.0.1', f'-port={port}', f'-port.grpc={rpc}', '-master=' + s.masters,
                                  '-defaultReplicaPlacement=001', '-defaultStoreDir=' + s[0].folder], s[0].folder, 'filer'))
         filer, data = f'127.0.0.1:{port}', random.Random(1).randbytes(5000)
         s.wait('the filer', lambda: ask(filer, '/kept', 'POST', *form(data))[0] == 201)
@@ -459,7 +460,7 @@ def a_vacuumed_delete_is_not_brought_back(c, mix):
 
 
 def with_certificates_and_a_key(c):
-    with Mixed(o.dfs, 'dfs', [], master_options=[*PATIENT, '-pulseSeconds=5']) as s:
+    with MixedCluster(o.dfs, 'dfs', [], master_options=[*PATIENT, '-pulseSeconds=5']) as s:
         a, b = s.add_server(host='127.0.0.1'), s.add_server(host='127.0.0.1').become_weed(WEED)
         sections = certificates(s[0].folder) | cluster_key(s[0].folder)
         for n in s.everybody():
@@ -493,5 +494,5 @@ else:
              *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:
     cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]
-side_by_side(checks, cases, 10)
+run_cases(checks, cases, 10)
 checks.done()

@@ -10,8 +10,14 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, VolumeServer, ask, benchmark, complete_and_failed, nodes_of, seed_of, split_fid, volumes_of
-from kit.rig import Checks, Process, Server, arguments, free_port, get, get_json, temp_folder, wait_for, weed_binary
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, get, get_json, nodes_of, split_fid, volumes_of
+from kit.ledger import Ledger
+from kit.node import Server, VolumeServer
+from kit.process import Process
+from kit.system import free_port, temp_folder, weed_binary
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -48,40 +54,40 @@ def weed_volume(master, name):
 
 # weed's clients on dfs.
 s = Server(o.dfs, options=['-volume.max=60', '-master.volumeSizeLimitMB=64'])
-status, text = weed('benchmark', '-master=' + s.master_full, '-n=3000', '-c=8', '-list=' + folder + '/list')
+status, text = weed('benchmark', '-master=' + s.full, '-n=3000', '-c=8', '-list=' + folder + '/list')
 c.equal('weed benchmark on dfs', (status, complete_and_failed(text)), (0, [(3000, 0), (3000, 0)]))
-status, text = weed('benchmark', '-master=' + s.master_full, '-n=1000', '-c=8', '-size=100000', '-deletePercent=20',
+status, text = weed('benchmark', '-master=' + s.full, '-n=1000', '-c=8', '-size=100000', '-deletePercent=20',
                     '-list=' + folder + '/list')
 c.equal('weed benchmark with deletes: none failed', (status, [f for _, f in complete_and_failed(text)]), (0, [0, 0]))
-status, text = benchmark(o.dfs, s.master_full, '-readOnly', '-n', '500', '-list', folder + '/list')
+status, text = benchmark(o.dfs, s.full, '-readOnly', '-n', '500', '-list', folder + '/list')
 c.equal('dfs benchmark reads what weed benchmark listed', (status, complete_and_failed(text)), (0, [(500, 0)]))
 
 big = rng.randbytes(9_500_000)
 with open(folder + '/up.bin', 'wb') as f:
     f.write(big)
-status, text = weed('upload', '-master=' + s.master_full, folder + '/up.bin')
+status, text = weed('upload', '-master=' + s.full, folder + '/up.bin')
 m = re.search(r'\[\{.*\}\]', text)
 fid = json.loads(m.group(0))[0].get('fid') if m else None
 c.ok('weed upload, in chunks', status == 0 and fid, text[-500:])
 os.mkdir(folder + '/down')
-status, text = weed('download', '-master=' + s.master_full, '-dir=' + folder + '/down', fid or '0,0')
+status, text = weed('download', '-master=' + s.full, '-dir=' + folder + '/down', fid or '0,0')
 got = [os.path.join(folder, 'down', f) for f in os.listdir(folder + '/down')]
 c.ok('weed download gives the same bytes', status == 0 and got and open(got[0], 'rb').read() == big, (status, got, text[-300:]))
 c.equal('GET of the chunked upload', ask(s.volume, '/' + (fid or '0,0'))[2] == big, True)
 c.equal('a range across its chunks', ask(s.volume, '/' + fid, headers={'Range': 'bytes=4194300-4194310'})[2], big[4194300:4194311])
 
-text = shell(s.master_full, 'volume.list')
+text = shell(s.full, 'volume.list')
 c.ok('weed shell volume.list', f'127.0.0.1:{s.vport}' in text and 'volume Id:1' in text.replace('volume id:', 'volume Id:'), text[-600:])
 for word, want in (('cluster.ps', f'127.0.0.1:{s.vport}'), ('cluster.check', '127.0.0.1'), ('collection.list', 'benchmark'),
                    ('lock\nvolume.vacuum -garbageThreshold=0.01\nunlock', ''),
                    ('lock\ncollection.delete -collection=benchmark -apply\nunlock', '')):
-    text = shell(s.master_full, word)
+    text = shell(s.full, word)
     c.ok('weed shell ' + word.split('\n')[1 if word.startswith('lock') else 0],
          want in text and not re.search(r'^error|unimplemented|panic', text, re.I | re.M), text[-500:])
 wait_for('the collection to be gone', lambda: not [v for v in volumes_of(s.volume).values() if v['Collection'] == 'benchmark'])
 
 # A weed volume server joins the dfs master.
-v = weed_volume(s.master_full, 'wv')
+v = weed_volume(s.full, 'wv')
 wait_for('the weed volume server', lambda: v.addr in nodes_of(s.master))
 where = {s.volume: 0, v.addr: 0}
 ledger, on_weed = Ledger(), []

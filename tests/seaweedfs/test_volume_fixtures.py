@@ -10,8 +10,12 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, folder_digest
-from kit.rig import FIXTURES, Checks, Server, arguments, temp_folder, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask
+from kit.files import folder_digest
+from kit.node import Server
+from kit.system import FIXTURES, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

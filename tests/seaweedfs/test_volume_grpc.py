@@ -15,11 +15,12 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, form
-from kit.grpc_client import VOLUME, Peer, fields_of, message
-from kit.rig import ROOT, Checks, arguments
 from kit import dat
-from kit.mixed import ANY_REVISION, WEED_FETCHES, Mixed, Refusal, call, content_of, file_of
+from kit.checks import Checks, arguments
+from kit.client import ask, form
+from kit.grpc_client import VOLUME, Peer, fields_of, message
+from kit.mixed import ANY_REVISION, WEED_FETCHES, MixedCluster, RpcError, call, content_of, file_of
+from kit.system import ROOT
 
 o = arguments(__doc__)
 checks = Checks()
@@ -99,7 +100,7 @@ class Trial:
         assert name not in self.seen, name
         try:
             self.seen[name] = view(call(self.v, name.split()[0], *requests or [{}]))
-        except Refusal as e:
+        except RpcError as e:
             self.seen[name] = 'refused' if says is not None and says in str(e).lower() else e
 
     def reads(self, name, *fids):
@@ -285,7 +286,7 @@ class Trial:
 
 def try_all(kinds, dats):
     """The source of copies is of the other kind."""
-    with Mixed(o.dfs, 'weed', kinds) as s:
+    with MixedCluster(o.dfs, 'weed', kinds) as s:
         for volume, path in dats.items():
             for suffix in '.dat', '.idx', '.vif':
                 shutil.copy(path.with_suffix(suffix), s.volume_nodes[volume == COPIED].data)
@@ -301,7 +302,7 @@ def brief(x):
     return repr(x) if len(repr(x)) < 500 else f'{x!r:.300} ... {repr(x)[-200:]}'
 
 
-with Mixed(o.dfs, 'dfs', ['dfs']).up() as first, ThreadPoolExecutor(2) as both:
+with MixedCluster(o.dfs, 'dfs', ['dfs']).up() as first, ThreadPoolExecutor(2) as both:
     ours, theirs = both.map(try_all, (['dfs', 'weed'], ['weed', 'dfs']), [make_volumes(first)] * 2)
 manual = pathlib.Path(ROOT, 'docs', 'seaweedfs.md').read_text()
 for case, got in ours.items():

@@ -14,12 +14,16 @@ import socket
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.keys import Keys, keys_in, proof, write_private
-from kit.util import Master, ask, form, metric, run, run_case
-from kit.grpc_client import MASTER, Code, Peer, message
-from kit.rig import PATIENCE_S, ROOT, Checks, Process, Server, arguments, free_port, temp_folder, wait_for
-from kit.tls import Site
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, metric
 from kit.cluster import Cluster
+from kit.grpc_client import MASTER, Code, Peer, message
+from kit.keys import Keys, keys_in, proof, write_private
+from kit.node import Master, Server
+from kit.process import Process
+from kit.system import ROOT, free_port, run, temp_folder
+from kit.tls import Site
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -54,7 +58,7 @@ def rows(source, table):
     return [row.split('"')[1] for row in found]
 
 
-def http_routes():
+def http_routes(c):
     master, volume = rows('master/api/master_http.c', 'routes'), rows('volume/routes.c', 'routes')
     for name, addr, paths in (('master', s.master, master), ('admin port', admin, master), ('volume server', s.volume, volume)):
         paths = [p or '/' + fid for p in paths]
@@ -80,7 +84,8 @@ def http_routes():
 
 def volume_methods():
     """The paths of all its tables, which spell them with macros."""
-    code = '\n'.join(x.read_text() for x in [*sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')), pathlib.Path(ROOT, 'net/cluster/file_version.h')])
+    code = '\n'.join(x.read_text() for x in [*sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')),
+                                             pathlib.Path(ROOT, 'net/cluster/file_version.h')])
     macros = dict(re.findall(r'#define (\w+) "(/\w+_pb\..*)"', code))
     tables = ''.join(re.findall(r'^const struct rpc_method \w+\[\] = \{$(.*?)^    \{0\}', code, re.S | re.M))
     found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, NEED_(?!UNSAID)', tables, re.M)
@@ -88,9 +93,9 @@ def volume_methods():
     return [macros.get(macro, '') + name for macro, name in found]
 
 
-def grpc_routes():
+def grpc_routes(c):
     """The message is none that could be parsed, so a call that gets in changes nothing."""
-    for port, paths in ((s.mgrpc, rows('master/api/master_grpc.c', 'master_grpc_methods')),
+    for port, paths in ((s.grpc, rows('master/api/master_grpc.c', 'master_grpc_methods')),
                         (s.vgrpc, volume_methods())):
         with Peer(f'127.0.0.1:{port}') as peer:
             for path in paths:
@@ -107,7 +112,7 @@ def refused_for_key():
     return json.loads(call(LISTED, s.volume, '/status')[3])['Security']['Refused']['key']
 
 
-def files():
+def files(c):
     before = refused_for_key()
     for method in ('PUT', 'DELETE'):
         for query in ('type=replicate', 'a=b&%74ype=%72eplicate', 'type=replicate&undo_ns=1'):
@@ -123,7 +128,7 @@ def files():
     c.equal('/submit', call(LISTED, s.master, '/submit', 'POST', *form(b'x'))[0], 201)
 
 
-def replicas_of_seaweedfs():
+def replicas_of_seaweedfs(c):
     one = Server(o.dfs, options=[k.option], env={**k.env, 'WEED_CLUSTER_REPLICATE_BY_TOKEN': 'true'})
     _, _, token, body = call(STRANGER, one.master, '/dir/assign')
     target = f"/{json.loads(body)['fid']}?type=replicate"
@@ -131,7 +136,7 @@ def replicas_of_seaweedfs():
     c.equal('it ends', one.end(), 0)
 
 
-def administration():
+def administration(c):
     c.equal('not at the clients\' port', [call(LISTED, s.master, p)[1] for p in ADMIN], 3 * ['admin'])
     c.equal('but at its own', [call(LISTED, admin, p)[0] for p in ADMIN], [200, 200, 400])
     c.equal('which is bound apart', ask(admin.replace('127.0.0.3', '127.0.0.1'), '/healthz')[0], 0)
@@ -153,7 +158,7 @@ def dumped_memory(pid):
                     yield os.pread(mem.fileno(), int(end, 16) - int(start, 16), int(start, 16))
 
 
-def leaks():
+def leaks(c):
     s.p.send_signal(signal.SIGHUP)
     c.ok('the keys are read anew', s.says('read anew'))
     keys = [k.key, *keys_in(k.toml)]
@@ -166,7 +171,7 @@ def leaks():
         c.equal('a core dump has the options, and no key', {x for part in dumped_memory(s.pid) for x in sought if x in part}, {sought[0]})
 
 
-def other_keys_in_core_dumps():
+def other_keys_in_core_dumps(c):
     """The ends of the keys are sought, because free() writes over the beginning."""
     def found(pid, sought):
         return {name for part in dumped_memory(pid) for name, x in sought.items() if x[-16:] in part}
@@ -190,11 +195,11 @@ def other_keys_in_core_dumps():
         g.settled()
         for n in g.nodes:
             sought = {'folder': n.folder.encode(), 'key': key.encode(), 'its hash': hashlib.blake2b(key.encode(), digest_size=32).digest()}
-            c.equal(f'-key of {n}', found(n.process.pid, sought), {'folder'})
+            c.equal(f'-key of {n}', found(n.pid, sought), {'folder'})
         c.equal('all end', g.end(), {})
 
 
-def passed_on_assigns():
+def passed_on_assigns(c):
     """The replication is none, so an assign that gets in does not wait for a volume server."""
     for options, refused in (([], 1), ([k.option], 0)):
         m = Master(o.dfs, options=['-whiteList=127.0.0.1', *options])
@@ -204,7 +209,7 @@ def passed_on_assigns():
         c.equal('counted', (metric(m.master, 'dfs_master_gate_refused_total', {'reason': 'whitelist'}), m.end()), (refused, 0))
 
 
-def warnings():
+def warnings(c):
     """Servers that listen at every address do so in a network of their own."""
     for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no key between the servers'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
                           (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
@@ -219,7 +224,7 @@ def warnings():
         c.equal('it ends', one.end(), 0)
 
 
-def bad_input():
+def bad_input(c):
     folder = temp_folder()
     named, good = f'[cluster]\nkey_file = "{folder}/k"\n', OTHER_KEY + '\n'
     for toml, text, mode, want in (
@@ -234,13 +239,13 @@ def bad_input():
         write_private(folder + '/security.toml', toml)
         write_private(folder + '/k', text, mode)
         for command in ('master', 'volume'):
-            status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.mport}'], cwd=folder)
+            status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.port}'], cwd=folder)
             c.ok(f'{command}: {want}', status == 2 and said.count('\n') == 1 and want in said and 'security.toml:2' in said and
                  '5a5a5a5a' not in said and not os.path.exists(folder + '/data'), said)
     for page in ('docs/masters.md', 'docs/man/dfs.ini.5'):
         with open(os.path.join(ROOT, page)) as f:
             write_private(folder + '/dfs.ini', '[master]\n' + re.search('^key = .*\n', f.read(), re.M)[0])
-        status, said = run([o.dfs, 'master', f'-port={s.mport}'], cwd=folder)
+        status, said = run([o.dfs, 'master', f'-port={s.port}'], cwd=folder)
         c.ok(f'the example key of {page}', status == 2 and re.search('dfs.ini:2: .*too short', said) and '...' not in said, said)
     c.equal('`dfs key` loses no key', ([k.command(v)[0] for v in ('new', 'drop', 'old')], keys_in(k.file)), ([1, 1, 2], [k.key]))
     c.equal('its files are private', [os.stat(p).st_mode & 0o777 for p in (k.file, k.toml)], 2 * [0o600])
@@ -255,9 +260,8 @@ wait_for('the server', lambda: ask(s.volume, '/readyz')[0] == 200 and call(LISTE
 _, _, write, assigned = call(LISTED, s.master, '/dir/assign')
 fid = json.loads(assigned)['fid']
 c.equal('a listed client writes with its token', call(LISTED, s.volume, '/' + fid, 'PUT', b'kept', write)[0], 201)
-for case in (http_routes, grpc_routes, files, replicas_of_seaweedfs, administration, passed_on_assigns, leaks, warnings, bad_input):
-    run_case(c, case)
+run_cases(c, [http_routes, grpc_routes, files, replicas_of_seaweedfs, administration, passed_on_assigns, leaks, warnings, bad_input])
 if o.scale == 'full':
-    run_case(c, other_keys_in_core_dumps)
+    run_cases(c, [other_keys_in_core_dumps])
 c.equal('the server ends', s.end(), 0)
 c.done()

@@ -10,11 +10,14 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.keys import Keys
-from kit.util import ask, form, metric, run_case
-from kit.rig import Checks, Server, arguments, free_port, wait_for
-from kit.cluster import Cluster
 from kit.browser import Browser
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, metric
+from kit.cluster import Cluster
+from kit.keys import Keys
+from kit.node import Server
+from kit.system import free_port
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -73,7 +76,7 @@ def pages_of(s, fid):
             (f'{at("store.test", s.volume)}/{fid}', 'store.test'), (f'{at("127.0.0.1", s.volume)}/{fid}', '127.0.0.1')]
 
 
-def with_keys():
+def with_keys(c):
     k, admin = Keys(o.dfs), f'127.0.0.1:{free_port()}'
     s = Server(o.dfs, env=k.env | {'WEED_ACCESS_UI': 'true'},
                options=[k.option, '-whiteList=127.0.0.1', '-master.port.admin=' + admin.split(':')[1], '-volume.max=40'])
@@ -106,7 +109,7 @@ def with_keys():
     c.equal('the collection is there, and the server ends', (ask(s.master, '/collection/info?collection=photos')[0], s.end()), (200, 0))
 
 
-def without_keys():
+def without_keys(c):
     s = Server(o.dfs, options=['-volume.max=40'])
     fid = uploaded(s, 'photos')
     for page, host in pages_of(s, fid):
@@ -123,7 +126,7 @@ def without_keys():
     c.equal('it ends', s.end(), 0)
 
 
-def at_followers():
+def at_followers(c):
     k = Keys(o.dfs)
     with Cluster(o.dfs, 3, 'server', [k.option, '-whiteList=127.0.0.1']) as g:
         g.start().settled()
@@ -140,7 +143,6 @@ def at_followers():
 with http.server.ThreadingHTTPServer(('127.0.0.1', 0), OtherSite) as other, Browser(NAMES) as b:
     threading.Thread(target=other.serve_forever, daemon=True).start()
     site = f'127.0.0.1:{other.server_port}'
-    for case in (with_keys, without_keys, at_followers):
-        run_case(c, case)
+    run_cases(c, [with_keys, without_keys, at_followers])
     other.shutdown()
 c.done()

@@ -8,10 +8,12 @@ import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments
+from kit.client import ask, form, json_of, metric, nodes_of
+from kit.cluster import Cluster
 from kit.keys import Keys, keys_in, proof, write_private
-from kit.util import VolumeServer, ask, form, metric, nodes_of, run
-from kit.rig import Checks, arguments, free_port
-from kit.cluster import Cluster, json_of
+from kit.node import VolumeServer
+from kit.system import free_port, run
 
 o = arguments(__doc__)
 c = Checks()
@@ -20,7 +22,7 @@ k = Keys(o.dfs)
 
 def signal_and_wait(node, words):
     before = node.log_text().count(words)
-    node.process.p.send_signal(signal.SIGHUP)
+    node.p.send_signal(signal.SIGHUP)
     g.wait(words, lambda: node.log_text().count(words) > before)
 
 

@@ -9,9 +9,13 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, thread_names, wait_quiet
-from kit.rig import PATIENCE_S, Checks, Server, arguments, temp_folder
+from kit.checks import Checks, arguments
+from kit.client import ask
+from kit.node import Master, Server, VolumeServer
+from kit.strace import thread_names
+from kit.system import temp_folder
 from kit.tls import BYTES, exchange
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -77,7 +81,7 @@ for name, addr in (('volume server', s.volume), ('master', s.master)):
     crowd = let_in(addr, CROWD, MOST + 1)
     c.ok(f'{name}: a crowd gets up to the limit', MOST - RATION <= len(crowd) <= MOST, len(crowd))
     others = []
-    c.ok(f'{name}: others still get in', wait_quiet(lambda: others.extend(let_in(addr, OTHER, 1)) or len(others) == MOST // 16))
+    c.ok(f'{name}: others still get in', eventually(lambda: others.extend(let_in(addr, OTHER, 1)) or len(others) == MOST // 16))
     others += let_in(addr, OTHER, RATION)
     c.ok(f'{name}: for a sixteenth more', len(crowd) + len(others) <= MOST + MOST // 16, len(others))
     if addr == s.volume:
@@ -96,7 +100,7 @@ def is_forgiven():
     return not apart
 
 
-c.ok('when it has left, the address is as any other', wait_quiet(is_forgiven))
+c.ok('when it has left, the address is as any other', eventually(is_forgiven))
 crowd = let_in(s.volume, '127.0.0.1', 2 * RATION)
 c.ok("the server's own address may be a crowd", read_by_crowd_threads(s, crowd[-1], path))
 c.equal('the server ends in good order beside a crowd', s.end(), 0)
@@ -115,7 +119,7 @@ def copied():
 
 
 paths = []
-c.ok('a file with two copies', wait_quiet(lambda: paths.append(copied()) or paths[-1]))
+c.ok('a file with two copies', eventually(lambda: paths.append(copied()) or paths[-1]))
 for source, apart in (('127.0.0.1', False), (CROWD, True)):
     crowd = let_in(sisters[0].volume, source, RATION + 1)
     c.equal(f'{source}: a sister is not served apart, others are', read_by_crowd_threads(sisters[0], crowd[-1], paths[-1]), apart)

@@ -7,11 +7,14 @@ import pathlib
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, run, run_case, wait_quiet
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, json_of
+from kit.cluster import Cluster
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
-from kit.rig import PATIENCE_S, Checks, Server, arguments, wait_for
-from kit.cluster import Cluster, json_of
+from kit.node import Server
 from kit.release import released_program
+from kit.system import run
+from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -39,15 +42,15 @@ def denied(port, paths, **more):
         return [p for p in paths if peer.code(p, b'\xff', **more) == Code.PERMISSION_DENIED]
 
 
-def strangers():
+def strangers(c):
     for listed, refused in ((CLIENT, True), ('localhost', True), ('127.0.0.1', False), ('', False)):
         s = Server(o.dfs, options=['-whiteList=' + listed], wait=False)
         wait_for('the server', lambda s=s: ask(s.volume, '/readyz')[0] == 200)
-        for port, paths in ((s.vgrpc, AT_VOLUME), (s.mgrpc, AT_MASTER)):
+        for port, paths in ((s.vgrpc, AT_VOLUME), (s.grpc, AT_MASTER)):
             for shown in ([], [('x-dfs-cluster-key', 32 * '0')]):
                 c.equal(f'-whiteList={listed} {shown}', denied(port, paths, metadata=shown), paths if refused else [])
         c.equal('what SeaweedFS leaves open stays so', denied(s.vgrpc, [VOLUME + 'CopyFile', VOLUME + 'Ping']) +
-                denied(s.mgrpc, [MASTER + 'Assign', MASTER + 'VolumeList', MASTER + 'CollectionDelete']), [])
+                denied(s.grpc, [MASTER + 'Assign', MASTER + 'VolumeList', MASTER + 'CollectionDelete']), [])
         c.equal('it ends', s.end(), 0)
 
 
@@ -71,7 +74,7 @@ def rebuild(g, node, path):
     g.wait(f'the replica on {node}', lambda: any(x.suffix == '.dat' and b'kept' in x.read_bytes() for x in files()))
 
 
-def rolling_upgrade():
+def rolling_upgrade(c):
     with Cluster(released_program('184e384'), 3, 'server', ['-whiteList=' + CLIENT, '-volume.max=100']) as g:
         g.start().leader()
         for i, n in enumerate(g.nodes):
@@ -84,13 +87,13 @@ def rolling_upgrade():
                 rebuild(g, n, path)
             c.equal(f'{i + 1} upgraded: a stranger is refused', denied(n.vgrpc, AT_VOLUME), AT_VOLUME)
         c.equal('a collection is dropped', as_client(g.leader().master, '/col/delete?collection=step2')[0], 204)
-        c.ok('on every server', wait_quiet(lambda: not any('step2' in x for n in g.nodes for x in os.listdir(n.data))))
-        c.ok('an older tool is no server any more', wait_quiet(lambda: all('-whiteList' in run(
+        c.ok('on every server', eventually(lambda: not any('step2' in x for n in g.nodes for x in os.listdir(n.data))))
+        c.ok('an older tool is no server any more', eventually(lambda: all('-whiteList' in run(
             [released_program('184e384'), 'cluster', 'transfer', '-master=' + n.full])[1] for n in g.nodes)))
         c.equal('all end', g.end(), {})
 
 
-def forwarded_by_a_follower():
+def forwarded_by_a_follower(c):
     with Cluster(o.dfs, 3) as g:
         for n in g.nodes:
             n.start('-whiteList=' + ('127.0.0.1' if n is g[0] else CLIENT))
@@ -101,9 +104,8 @@ def forwarded_by_a_follower():
             g.settled()
         with Peer(f'127.0.0.1:{g[0].grpc}') as peer:
             c.ok("the leader trusts the follower's list",
-                 wait_quiet(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
+                 eventually(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
 
 
-for case in (strangers, rolling_upgrade, forwarded_by_a_follower):
-    run_case(c, case)
+run_cases(c, [strangers, rolling_upgrade, forwarded_by_a_follower])
 c.done()

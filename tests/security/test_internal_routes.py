@@ -7,12 +7,14 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.keys import keys_in, proof
-from kit.util import Master, VolumeServer, ask, run, wrong_cookie
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, wrong_cookie
 from kit.grpc_client import VOLUME, Peer, message
-from kit.rig import Checks, Server, arguments, temp_folder, wait_for
+from kit.keys import keys_in, proof
+from kit.node import Master, Server, VolumeServer
+from kit.system import run, temp_folder
 from kit.tokens import KEYS, ask_signed, cluster_key, write_toml
-from kit.cluster import side_by_side
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 
@@ -74,7 +76,7 @@ def a_token_gives_what_seaweedfs_sends(c):
 
 def tools_without_certificates(c):
     def dfs(*words, cwd):
-        return run([o.dfs, words[0], '-master=' + s.master_full, *words[1:]], cwd=cwd)
+        return run([o.dfs, words[0], '-master=' + s.full, *words[1:]], cwd=cwd)
     write_toml(folder := temp_folder(), KEYS | cluster_key(folder))
     s = Server(o.dfs, folder, ['-master.growth=1'])
     fid = stored(s.master)
@@ -89,5 +91,5 @@ def tools_without_certificates(c):
 
 
 checks = Checks()
-side_by_side(checks, [in_an_open_store, with_replicas_by_token, a_token_gives_what_seaweedfs_sends, tools_without_certificates])
+run_cases(checks, [in_an_open_store, with_replicas_by_token, a_token_gives_what_seaweedfs_sends, tools_without_certificates], 4)
 checks.done()

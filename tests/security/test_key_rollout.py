@@ -7,11 +7,12 @@ import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, run
-from kit.rig import Checks, arguments, temp_folder
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import Cluster
+from kit.system import run, temp_folder
 from kit.tokens import KEYS, cluster_key, write_toml
 from kit.traffic import Traffic, gate_count
-from kit.cluster import Cluster, side_by_side
 
 o = arguments(__doc__)
 
@@ -37,7 +38,7 @@ def switch_on(c, restart, *options):
             c.equal(f'{n} ends', n.end(), 0)
             n.start()
         else:
-            n.process.p.send_signal(signal.SIGHUP)
+            n.p.send_signal(signal.SIGHUP)
         g.wait(f'the settings of {n}', lambda: security(n).get('WriteTokens') and is_optional(n) == optional)
         g.settled()
         load.goes_on()
@@ -83,5 +84,5 @@ def by_restarts(c):
 
 
 checks = Checks()
-side_by_side(checks, [by_sighup, by_restarts], at_once=1)
+run_cases(checks, [by_sighup, by_restarts], at_once=1)
 checks.done()

@@ -9,13 +9,16 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.keys import Keys, legacy_proof, proof
-from kit.util import VolumeServer, ask, form, nodes_of, run, run_case
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, json_of, nodes_of
+from kit.cluster import Cluster
 from kit.grpc_client import MASTER, Code, Peer, message
-from kit.rig import Checks, Server, arguments, wait_for
-from kit.traffic import Traffic
-from kit.cluster import Cluster, json_of
+from kit.keys import Keys, legacy_proof, proof
+from kit.node import Server, VolumeServer
 from kit.release import released_program
+from kit.system import run
+from kit.traffic import Traffic
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -40,7 +43,7 @@ class Recorder(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def one_host():
+def one_host(c):
     s = Server(o.dfs, options=[k.option], env=k.env)
     port = s.volume.split(':')[1]
     node, master = (ask(getattr(s, kind), path, headers=proof(k.key, 'store.test:1', 'GET', path))[1]['x-dfs-node']
@@ -64,7 +67,7 @@ def one_host():
     c.equal('it ends', s.end(), 0)
 
 
-def one_request():
+def one_request(c):
     s = Server(o.dfs, options=[k.option], env=k.env)
     for name in 'ab':
         s.assign('collection=' + name)
@@ -72,7 +75,7 @@ def one_request():
     c.equal('another form, and none', [ask(s.master, '/col/delete', 'POST', b'collection=b', shown | x)[0] for x in (FORM, {})], [401, 401])
     c.equal('a form where there was none', ask(s.master, '/col/delete', 'POST', b'collection=b',
                                                proof(k.key, s.master, 'POST', '/col/delete') | FORM)[0], 401)
-    with Peer(f'127.0.0.1:{s.mgrpc}') as peer:
+    with Peer(f'127.0.0.1:{s.grpc}') as peer:
         path = MASTER + 'CollectionDelete'
         metadata = list(proof(k.key, peer.addr, 'gRPC', path, body=message({1: 'c'}), covered=True).items())
         c.equal('another message', [peer.code(path, message({1: x}), metadata=metadata) == Code.UNAUTHENTICATED for x in 'bc'], [True, False])
@@ -87,23 +90,23 @@ def one_request():
     c.equal('b is still there', (ask(s.master, '/collection/info?collection=b')[0], s.end()), (200, 0))
 
 
-def older_volume_server_joins():
+def older_volume_server_joins(c):
     s = Server(o.dfs, options=[k.option], env=k.env)
     c.equal('alone, a server takes no legacy proof', takes_legacy(s), [False, False])
-    old = VolumeServer(OLD, f'{s.master}.{s.mgrpc}', options=[k.option], env=k.env)
+    old = VolumeServer(OLD, f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
     c.equal('beside an older volume server it does', takes_legacy(s), [True, True])
     c.ok('and they replicate', wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
     c.equal('both end', (old.end(), s.end()), (0, 0))
     s = Server(o.dfs, options=[k.option], env=k.env | {'WEED_CLUSTER_LEGACY_PROOFS': 'true'})
     c.equal('cluster.legacy_proofs', (takes_legacy(s), s.end()), ([True, True], 0))
     s = Server(OLD, options=[k.option], env=k.env)
-    new = VolumeServer(o.dfs, f'{s.master}.{s.mgrpc}', options=[k.option], env=k.env)
+    new = VolumeServer(o.dfs, f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
     c.ok('a volume server joins an older master', new.volume in nodes_of(s.master) and
          wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
     c.equal('both end', (new.end(), s.end()), (0, 0))
 
 
-def rolling_upgrade():
+def rolling_upgrade(c):
     with Cluster(OLD, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.max=100', '-master.growth=2', '-pulseSeconds=2'], k.env) as g:
         g.start().settled()
         with Traffic(g) as load:
@@ -125,6 +128,5 @@ def rolling_upgrade():
         c.equal('all end', g.end(), {})
 
 
-for case in (one_host, one_request, older_volume_server_joins, rolling_upgrade):
-    run_case(c, case)
+run_cases(c, [one_host, one_request, older_volume_server_joins, rolling_upgrade])
 c.done()

@@ -13,10 +13,13 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.keys import Keys
-from kit.util import VolumeServer, ask, nodes_of, raw, run, run_case
-from kit.rig import Checks, Server, arguments, wait_for
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, nodes_of, raw
 from kit.cluster import Cluster
+from kit.keys import Keys
+from kit.node import Server, VolumeServer
+from kit.system import run
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -61,9 +64,9 @@ def tool(master, *words):
     return run([o.dfs, *words[:1], k.option, '-master=' + master, *words[1:]])
 
 
-def forwarded_ports():
+def forwarded_ports(c):
     s, other = (Server(o.dfs, options=[k.option], env=k.env) for _ in range(2))
-    with Forwarder([s.mport]) as http, Forwarder([s.mgrpc]) as grpc:
+    with Forwarder([s.port]) as http, Forwarder([s.grpc]) as grpc:
         master = f'localhost:{http.port}.{grpc.port}'
         v = VolumeServer(o.dfs, master, options=[k.option, '-pulseSeconds=1'], env=k.env, wait=False)
         c.ok('a volume server joins', wait_for('the volume server', lambda: v.volume in nodes_of(s.master)))
@@ -79,7 +82,7 @@ def forwarded_ports():
         c.equal('all end', [x.end() for x in (v, s, other)], [0, 0, 0])
 
 
-def load_balancer():
+def load_balancer(c):
     with Cluster(o.dfs, 3, 'server', [k.option], k.env) as g:
         g.start().settled()
         with Forwarder([n.port for n in g.nodes], one_request=True) as http, Forwarder([n.grpc for n in g.nodes]) as grpc:
@@ -94,6 +97,5 @@ def load_balancer():
         c.equal('all end', g.end(), {})
 
 
-for case in (forwarded_ports, load_balancer):
-    run_case(c, case)
+run_cases(c, [forwarded_ports, load_balancer])
 c.done()

@@ -7,9 +7,10 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments
 from kit.keys import write_private
-from kit.util import run
-from kit.rig import PATIENCE_S, ROOT, Checks, arguments, temp_folder
+from kit.system import ROOT, run, temp_folder
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()

@@ -9,10 +9,12 @@ import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, run, wait_quiet
-from kit.rig import Checks, arguments, wait_for
-from kit.tls import BYTES, Site
 from kit import dat
+from kit.checks import Checks, arguments
+from kit.node import Master, VolumeServer
+from kit.system import run
+from kit.tls import BYTES, Site
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -56,11 +58,11 @@ new, = set(servers) - {kept}
 c.ok('it has the file', record_at(new).data == data)
 c.equal('not for a client without a certificate, or without a token',
         [site.ask(new.volume, '/' + fid, context=x)[0] for x in (site.context(), site.trust)], [0, 401])
-c.ok('but with both', wait_quiet(lambda: site.ask(new.volume, '/' + fid, headers=token('&read=yes')) == (200, data)))
+c.ok('but with both', eventually(lambda: site.ask(new.volume, '/' + fid, headers=token('&read=yes')) == (200, data)))
 
 dat.flip_bit(file_of(kept), record_at(kept))
 c.ok('a certificate may ask for a scrub', site.ask(kept.volume, '/scrub', 'POST', b'')[0] in (200, 202))
-c.ok('which fetches the damaged file from the sister', wait_quiet(lambda: record_at(kept).data == data), kept.log_text())
+c.ok('which fetches the damaged file from the sister', eventually(lambda: record_at(kept).data == data), kept.log_text())
 c.equal('dfs balance finds its keys', run([o.dfs, 'balance', f'-master={m.master}'], cwd=site.folder, env=env)[0], 0)
 pages = [site.ask(m.master, '/cluster/status'), *(site.ask(v.volume, '/status') for v in servers)]
 gates = [json.loads(page)['Security'] for _, page in pages]

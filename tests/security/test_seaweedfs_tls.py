@@ -11,12 +11,15 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.keys import Keys, write_private
-from kit.util import ask, run, run_case, wait_quiet
-from kit.rig import Checks, Server, arguments
-from kit.tls import Site, dial, speaks_grpc
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.cluster import Cluster
+from kit.keys import Keys, write_private
+from kit.node import Server
 from kit.release import released_program
+from kit.system import run
+from kit.tls import Site, dial, speaks_grpc
+from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -45,7 +48,7 @@ def negotiated(site, port):
     return suites
 
 
-def policies():
+def policies(c):
     site = Site(o.dfs)
     for system, settings, want in (
             ('MinProtocol = TLSv1', {'MIN_VERSION': 'TLS 1.0'}, ALL),
@@ -69,7 +72,7 @@ def policies():
     c.equal('it ends', s.end(), 0)
 
 
-def renewal():
+def renewal(c):
     site, other = Site(o.dfs), Site(o.dfs)
     os.rename(site.path('tls'), site.path('version0'))
     os.symlink('version0', site.path('tls'))
@@ -84,7 +87,7 @@ def renewal():
         return found
 
     def renewed(what, before):
-        c.ok(f'{what}: every port has the new certificate', wait_quiet(lambda: len(now := serials()) == 1 and now != before))
+        c.ok(f'{what}: every port has the new certificate', eventually(lambda: len(now := serials()) == 1 and now != before))
         return serials()
 
     def read_on():
@@ -115,11 +118,11 @@ def renewal():
             third = renewed('the files are overwritten', second)
             shutil.copy(other.path('tls/ca.crt'), site.path('tls'))
             rejected('a CA that would lock this node out', 'does not pass grpc.ca', third)
-            c.ok('a client of the other CA stays out', not speaks_grpc(site, s.mgrpc, other.path('tls')))
+            c.ok('a client of the other CA stays out', not speaks_grpc(site, s.grpc, other.path('tls')))
             with open(site.path('tls/ca.crt'), 'a') as bundle, open(site.path('certs/ca.crt')) as own:
                 bundle.write(own.read())
-            c.ok('it gets in once both CAs are in the file', wait_quiet(
-                lambda: all(speaks_grpc(site, port, other.path('tls')) for port in (s.mgrpc, s.vgrpc))))
+            c.ok('it gets in once both CAs are in the file', eventually(
+                lambda: all(speaks_grpc(site, port, other.path('tls')) for port in (s.grpc, s.vgrpc))))
         finally:
             stop.set()
     c.equal('no request was lost', reader.result(), {(200, b'x')})
@@ -143,13 +146,13 @@ def grpc_only_site():
     return site
 
 
-def host_names():
+def host_names(c):
     site = grpc_only_site()
     s = Server(o.dfs, site.folder)
-    c.ok('a file is stored', wait_quiet(lambda: s.put(b'x')))
-    c.ok('the status notes both weaknesses', wait_quiet(
+    c.ok('a file is stored', eventually(lambda: s.put(b'x')))
+    c.ok('the status notes both weaknesses', eventually(
         lambda: all(w in ask(s.master, '/cluster/health')[2] for w in (b'open to others', b'names another host'))))
-    purge = [o.dfs, 'purge', '-master=' + s.master_full, '-all', '-dry']
+    purge = [o.dfs, 'purge', '-master=' + s.full, '-all', '-dry']
     status, said = run(purge, cwd=site.folder)
     c.ok('a tool works, with warnings', status == 0 and 'open to others' in said and 'names another host' in said, said)
     os.chmod(site.path('tls/node.key'), 0o600)
@@ -161,10 +164,10 @@ def host_names():
     with Cluster(o.dfs, 0, 'server', ['-security=' + site.path('security.toml')]) as g:
         n = g.add('127.0.0.2').start()
         g.wait('an id', lambda: 'fid' in n.assign())
-        c.ok('the status notes an accepted name', wait_quiet(lambda: b'was accepted' in ask(n.master, '/cluster/health')[2]))
+        c.ok('the status notes an accepted name', eventually(lambda: b'was accepted' in ask(n.master, '/cluster/health')[2]))
 
 
-def https_without_its_client_section():
+def https_without_its_client_section(c):
     site, other = Site(o.dfs), Site(o.dfs)
     files = f'cert = "{site.path("tls/node.crt")}"\nkey = "{site.path("tls/node.key")}"\n'
     write_private(site.path('file'), 'content')
@@ -177,7 +180,7 @@ def https_without_its_client_section():
             for n in g.nodes:  # one of them forwards
                 upload = [o.dfs, 'upload', '-master=' + n.master, 'file']
                 c.ok(f'HTTPS on {roles}: a tool writes two replicas through {n}',
-                     wait_quiet(lambda u=upload: run(u, cwd=site.folder)[0] == 0))
+                     eventually(lambda u=upload: run(u, cwd=site.folder)[0] == 0))
             c.ok('with warnings', 'add enabled = true' in n.log_text() and ('not verified' in n.log_text()) == (not ca), n.log_text())
             for name in ('WEED_HTTPS_CLIENT_CA', 'WEED_GRPC_CA') if not ca else ():
                 c.ok(f'{name} is enforced', run([o.dfs, 'cluster', 'status', '-master=' + n.master], cwd=site.folder,
@@ -185,7 +188,7 @@ def https_without_its_client_section():
             c.equal('all end', g.end(), {})
 
 
-def rolling_upgrades():
+def rolling_upgrades(c):
     """Release 184e384 starts several masters with certificates only if they have a secret, too."""
     site, keys = Site(o.dfs), Keys(o.dfs)
     write_private(site.path('security.toml'), without_https(site))
@@ -200,11 +203,11 @@ def rolling_upgrades():
                 g.settled()
                 a = g.wait('an id', lambda i=i, n=n: 'fid' in (a := n.assign(f'replication=002&collection=c{i}')) and a)
                 c.ok(f'{list(env) or "-master.key"}, {i + 1} upgraded: three replicas are written',
-                     wait_quiet(lambda a=a: ask(a['url'], '/' + a['fid'], 'PUT', b'x')[0] in (201, 204)))
+                     eventually(lambda a=a: ask(a['url'], '/' + a['fid'], 'PUT', b'x')[0] in (201, 204)))
             c.equal('all end', g.end(), {})
 
 
-def raft_without_a_key():
+def raft_without_a_key(c):
     site, other = grpc_only_site(), Site(o.dfs)
     with Cluster(o.dfs, 3, 'master', ['-security=' + site.path('security.toml')]) as g:
         g.start().settled()
@@ -218,7 +221,7 @@ def raft_without_a_key():
                     return t.recv(8)
             except OSError:
                 return b''
-        c.ok('the Raft port greets a certificate of the CA', wait_quiet(lambda: greeting('tls') == b'dfsraft1'))
+        c.ok('the Raft port greets a certificate of the CA', eventually(lambda: greeting('tls') == b'dfsraft1'))
         c.equal('and nobody else', [greeting(None), greeting(other.path('tls'))], [b'', b''])
         with dial(f'127.0.0.1:{node.raft}') as plain:
             plain.sendall(b'dfsraft1'.ljust(64, b'\0'))
@@ -232,6 +235,5 @@ def raft_without_a_key():
         c.ok('and rejoins', json.loads(ask(node.master, '/cluster/status')[2])['Leader'])
 
 
-for case in (policies, renewal, host_names, https_without_its_client_section, rolling_upgrades, raft_without_a_key):
-    run_case(c, case)
+run_cases(c, [policies, renewal, host_names, https_without_its_client_section, rolling_upgrades, raft_without_a_key])
 c.done()

@@ -12,12 +12,17 @@ import sys
 from pathlib import Path
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import complete_and_failed, form, run
-from kit.patient import patient
-from kit.rig import PATIENCE_S, Checks, Process, Server, arguments, free_port, temp_folder, wait_for, weed_binary
-from kit.tokens import KEYS, STRANGE_KEY, bearer, certificates, cluster_key, key_for, token, write_private, write_toml
+from kit.benchmark import complete_and_failed
+from kit.checks import Checks, arguments, run_cases
+from kit.client import form, json_of
+from kit.cluster import Cluster
+from kit.node import Server
+from kit.process import Process
+from kit.retry import retrying
+from kit.system import free_port, run, temp_folder, weed_binary
 from kit.tls import exchange
-from kit.cluster import Cluster, json_of, side_by_side
+from kit.tokens import KEYS, STRANGE_KEY, bearer, certificates, cluster_key, key_for, token, write_private, write_toml
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 WEED = [weed_binary(), '-logtostderr']
@@ -40,7 +45,7 @@ class Site:
                                               '-master.defaultReplication=001', '-master.electionTimeout=10s']).start()
         self.masters = '-master=' + self.g.masters
 
-    @patient
+    @retrying
     def ask(self, addr, path, method='GET', body=None, headers=None, plain=False):
         """(status, body); status 0 when nothing answered."""
         link = (http.client.HTTPSConnection(addr, timeout=PATIENCE_S, context=self.tls) if self.tls and not plain else
@@ -74,8 +79,8 @@ def benchmark(c, s):
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
     write_toml(s.folder, s.sections)
     for n in s.g.nodes:
-        n.process.p.send_signal(signal.SIGHUP)
-    c.ok('the key for reads is added', all(n.process.says('security settings read anew') for n in s.g.nodes))
+        n.p.send_signal(signal.SIGHUP)
+    c.ok('the key for reads is added', all(n.says('security settings read anew') for n in s.g.nodes))
 
 
 def tools(c, s):
@@ -156,5 +161,5 @@ def scaffold(c):
 
 
 checks = Checks()
-side_by_side(checks, [(all_programs, 'http'), (all_programs, 'https'), scaffold])
+run_cases(checks, [(all_programs, 'http'), (all_programs, 'https'), scaffold], 4)
 checks.done()

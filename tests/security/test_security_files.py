@@ -9,10 +9,13 @@ import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.keys import write_private
-from kit.util import Master, VolumeServer, ask, run, run_case, wait_quiet
-from kit.rig import Checks, Server, arguments, temp_folder, weed_binary
+from kit.node import Master, Server, VolumeServer
+from kit.system import run, temp_folder, weed_binary
 from kit.tokens import bearer, token
+from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -42,7 +45,7 @@ def check(folder, *options, before=()):
 def writes(s, key):
     """The statuses of a write without a token and with one."""
     a = {}
-    wait_quiet(lambda: a.update(s.assign() or {}) or 'fid' in a)
+    eventually(lambda: a.update(s.assign() or {}) or 'fid' in a)
     return [ask(a['url'], '/' + a['fid'], 'PUT', os.urandom(9), h)[0] for h in ({}, bearer(token(key, a['fid'], 600)))]
 
 
@@ -51,7 +54,7 @@ def notes(address, path):
     return {f['Server']: f for f in findings if f['Kind'] == 'security'}
 
 
-def formats():
+def formats(c):
     for suffix, text in FORMATS.items():
         s = Server(o.dfs, site({'security.' + suffix: text}))
         c.equal(f'security.{suffix} is enforced', writes(s, KEY), [401, 201])
@@ -63,7 +66,7 @@ def formats():
         c.ok(f'a broken security.{suffix} is an error', status == 2 and f'security.{suffix}:1: ' in said and 'SECRET' not in said, said)
 
 
-def order():
+def order(c):
     names = [*(f'first/security.{x}' for x in FORMATS), 'security.toml', 'home/.seaweedfs/security.json']
     folder = site({name: FORMATS[name.rsplit('.', 1)[1]] for name in names})
     for i, name in enumerate(names):
@@ -77,7 +80,7 @@ def order():
     c.ok('the absence of a file is reported', 'no security file' in check(folder)[1])
 
 
-def hidden_files():
+def hidden_files(c):
     template = '[jwt.signing]\nkey = ""\n'
     for what, files, options in (
             ('an empty template', {'security.toml': template, 'etc/security.toml': TOML, 'etc/dfs.ini': ''}, ['-conf=etc/dfs.ini']),
@@ -89,7 +92,7 @@ def hidden_files():
         c.equal('it ends', s.end(), 0)
 
 
-def generated_settings():
+def generated_settings(c):
     for command, words in ((['key', 'new'], 'key_file = '), (['cert', '127.0.0.1'], '[grpc.master]')):
         folder = site({'security.yaml': FORMATS['yaml']})
         status, said = run([o.dfs, *command], cwd=folder)
@@ -97,7 +100,7 @@ def generated_settings():
              status == 0 and 'security.yaml' in said and words in said and 'security.toml' not in os.listdir(folder), said)
 
 
-def warnings():
+def warnings(c):
     for files, words in (
             ({'security.toml': '', 'home/.seaweedfs/security.toml': TOML}, "sets jwt.signing.key, but is hidden by './security.toml'"),
             ({'security.ini': TOML}, 'cannot read this format'),
@@ -123,11 +126,11 @@ def warnings():
         c.ok("SeaweedFS's template has no warning", status == 0, said)
 
 
-def white_list_with_names():
+def white_list_with_names(c):
     for entries, want in (('localhost', 401), ('localhost,127.0.0.1', 200)):
         for files, options in (({'security.toml': f'guard.white_list = "{entries}"'}, []), ({}, ['-whiteList=' + entries])):
             m = Master(o.dfs, site(files), options, wait=False)
-            c.ok(f'{files or options}: {want}', wait_quiet(lambda m=m, want=want: ask(m.master, '/dir/status')[0] == want))
+            c.ok(f'{files or options}: {want}', eventually(lambda m=m, want=want: ask(m.master, '/dir/status')[0] == want))
             c.ok('with a warning', 'match no client' in ''.join(m.warnings()), m.log_text())
             c.equal('it ends', m.end(), 0)
     for entries in (',', '10.0.0.x'):
@@ -137,7 +140,7 @@ def white_list_with_names():
                 [(0, True), (2, True), (2, True)])
 
 
-def reloads():
+def reloads(c):
     folder = site({'security.toml': ''})
     s = Server(o.dfs, folder)
 
@@ -145,7 +148,7 @@ def reloads():
         before = s.log_text().count('security settings ')
         write_private(folder + '/security.toml', text, 0o644)
         s.p.send_signal(signal.SIGHUP)
-        assert wait_quiet(lambda: s.log_text().count('security settings ') > before), s.log_text()
+        assert eventually(lambda: s.log_text().count('security settings ') > before), s.log_text()
 
     for entries, want in (('127.0.0.2', [401, 401]), ('', [401, 401]), ('name,127.0.0.1', [200, 404])):
         reload(f'guard.white_list = "{entries}"')
@@ -157,30 +160,29 @@ def reloads():
     c.equal('it ends', s.end(), 0)
 
 
-def notes_in_the_status():
+def notes_in_the_status(c):
     folder = site({'security.toml': '[jwt.signing]\nkey = "short"\n'})
     os.chmod(folder + '/security.toml', 0o644)
     m = Master(o.dfs, folder)
     volumes = [VolumeServer(o.dfs, m.full, folder, name=name) for name in 'ab']
     a = {}
-    wait_quiet(lambda: a.update(m.assign('replication=001')) or 'fid' in a)
+    eventually(lambda: a.update(m.assign('replication=001')) or 'fid' in a)
     c.equal('a replicated write needs its token, without a cluster key', [
         ask(a['url'], '/' + a['fid'], 'PUT', b'x', h)[0] for h in ({}, bearer(token('short', a['fid'], 600)))], [401, 201])
     servers = {m.master, *(v.volume for v in volumes)}
-    c.ok('each server has a note', wait_quiet(lambda: set(notes(m.master, '/cluster/health')) == servers))
+    c.ok('each server has a note', eventually(lambda: set(notes(m.master, '/cluster/health')) == servers))
     words = ('open to all users', 'too short', 'needs no token')
     c.ok('which is fine, and has the warnings', all(
         f['Severity'] == 'fine' and all(w in f['What'] for w in words) for f in notes(m.master, '/cluster/health').values()),
          notes(m.master, '/cluster/health'))
     c.ok('the logs have them too', all(w in ''.join(p.warnings()) for p in (m, *volumes) for w in words))
-    c.ok('dfs status shows them, and exits with 0', wait_quiet(
+    c.ok('dfs status shows them, and exits with 0', eventually(
         lambda: (r := run([o.dfs, 'status', '-master=' + m.master], cwd=folder))[0] == 0 and 'too short' in r[1]))
     os.chmod(folder + '/security.toml', 0o600)
     m.p.send_signal(signal.SIGHUP)
-    c.ok('a warning ends with its cause', wait_quiet(lambda: words[0] not in notes(m.master, '/cluster/health')[m.master]['What']))
+    c.ok('a warning ends with its cause', eventually(lambda: words[0] not in notes(m.master, '/cluster/health')[m.master]['What']))
     c.equal('they end', [p.end() for p in (*volumes, m)], [0, 0, 0])
 
 
-for case in (formats, order, hidden_files, generated_settings, warnings, white_list_with_names, reloads, notes_in_the_status):
-    run_case(c, case)
+run_cases(c, [formats, order, hidden_files, generated_settings, warnings, white_list_with_names, reloads, notes_in_the_status])
 c.done()

@@ -18,9 +18,12 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, form, preload, raw, run, run_case, wait_quiet
-from kit.rig import PATIENCE_S, Checks, Server, arguments, free_port, get, temp_folder
+from kit.checks import Checks, arguments, run_cases
+from kit.client import form, get, raw
+from kit.node import Master, Server, VolumeServer
+from kit.system import free_port, preload, run, temp_folder
 from kit.tls import BYTES, Site, exchange, speaks_grpc
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -50,7 +53,7 @@ def read_answer(f):
     return status, f.read(int(http.client.parse_headers(f)['Content-Length']))
 
 
-def bytes_arrive():
+def bytes_arrive(c):
     site = Site(o.dfs)
     s = site.server()
     sizes = (1, RECORD - 1, RECORD, RECORD + 1, 4 * RECORD, 300_001, 9_000_001)
@@ -98,7 +101,7 @@ def bytes_arrive():
     ends_well(s)
 
 
-def strangers():
+def strangers(c):
     site, other = Site(o.dfs, 'node', 'friend', 'friends', 'a.site.example'), Site(o.dfs, 'node')
     edit(site, r'\[grpc\.(master|volume)\]', r'\g<0>\nallowed_commonNames = "node, friend"')
     edit(site, r'\[grpc\]', r'\g<0>\nallowed_wildcard_domain = ".site.example"')
@@ -110,13 +113,13 @@ def strangers():
         s.p.send_signal(signal.SIGHUP)
         c.ok(f'a file that has lost lines opens nothing: {words}', s.says(words))
         os.rename(site.path('whole'), site.path('security.toml'))
-    for name, port in (('master', s.mgrpc), ('volume', s.vgrpc)):
+    for name, port in (('master', s.grpc), ('volume', s.vgrpc)):
         for who, shows, want in (('a name that is not listed', 'certs/friends', False), ('a listed name', 'certs/friend', True),
                                  ('a name in the domain', 'certs/a.site.example', True), ('no certificate', None, False),
                                  ('another authority', other.path('tls'), False)):
             c.equal(f'gRPC of the {name}: {who}', speaks_grpc(site, port, shows), want)
     c.ok('the log says why', s.says('not among allowed_commonNames'))
-    c.ok('gRPC: another protocol', not speaks_grpc(site, s.mgrpc, 'tls', 'http/1.1'))
+    c.ok('gRPC: another protocol', not speaks_grpc(site, s.grpc, 'tls', 'http/1.1'))
     c.equal('https.volume.ca: none, foreign, ours',
             [site.ask(s.volume, '/healthz', context=site.context(x))[0] for x in (None, other.path('tls'), 'tls')], [0, 0, 200])
     c.equal('our client shows its certificate', upload(site, s.master)[0], 0)
@@ -124,12 +127,12 @@ def strangers():
     status, text = run([o.dfs, 'cluster', 'status', f'-master={s.master}', '-timeout=60s'], cwd=other.folder)
     c.ok('our client refuses another authority', status != 0 and 'unable to get local issuer' in text, text)
     edit(site, r'\[grpc\.client\][^\[]*', '')
-    status, text = run([o.dfs, 'purge', f'-master={s.master_full}', '-all', '-dry'], cwd=site.folder)
+    status, text = run([o.dfs, 'purge', f'-master={s.full}', '-all', '-dry'], cwd=site.folder)
     c.ok('a tool without its certificate says so', status == 1 and 'lacks a certificate for gRPC' in text, text)
     ends_well(s)
 
 
-def host_names():
+def host_names(c):
     site = Site(o.dfs)
     m = Master(o.dfs, site.folder, ['-ip.bind=127.0.0.2'], wait=False)
     m.says('master at')
@@ -145,7 +148,7 @@ def host_names():
     ends_well(v, m)
 
 
-def foreign_certificates():
+def foreign_certificates(c):
     """RSA, and a common name alone: servers must call one another by the name, not by what it was looked up to."""
     site = Site(o.dfs)
     status, text = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost', '-CA', 'certs/ca.crt',
@@ -153,17 +156,17 @@ def foreign_certificates():
                         '-out', 'tls/node.crt'], cwd=site.folder)
     c.ok('openssl issues with our authority', status == 0, text)
     s = site.server('-ip=localhost')
-    v = VolumeServer(o.dfs, s.master_full, site.folder, ['-ip=localhost'], wait=False)
-    master, data = f'localhost:{s.mport}', rng.randbytes(6_000_000)
+    v = VolumeServer(o.dfs, s.full, site.folder, ['-ip=localhost'], wait=False)
+    master, data = f'localhost:{s.port}', rng.randbytes(6_000_000)
     a = site.assign(master, 'replication=001')
-    c.ok('a replicated write', wait_quiet(lambda: site.ask(a['url'], '/' + a['fid'], 'PUT', data, BYTES)[0] in (201, 204)))
+    c.ok('a replicated write', eventually(lambda: site.ask(a['url'], '/' + a['fid'], 'PUT', data, BYTES)[0] in (201, 204)))
     single = json.loads(site.ask(master, '/submit', 'POST', *form(data))[1])
     for what, fid in (('both have it', a['fid']), ('one relays what the other has', single['fid'])):
-        c.ok(what, all(wait_quiet(lambda p=p, fid=fid: site.ask(f'localhost:{p}', '/' + fid) == (200, data)) for p in (s.vport, v.port)))
+        c.ok(what, all(eventually(lambda p=p, fid=fid: site.ask(f'localhost:{p}', '/' + fid) == (200, data)) for p in (s.vport, v.port)))
     ends_well(v, s)
 
 
-def plain_master():
+def plain_master(c):
     site = Site(o.dfs)
     edit(site, r'\[https\.master\][^[]*', '')
     s = site.server()
@@ -173,7 +176,7 @@ def plain_master():
     ends_well(s)
 
 
-def reload():
+def reload(c):
     site, metrics = Site(o.dfs), free_port()
     s = site.server(f'-metricsPort={metrics}', '-idleTimeout=600')
     path, kept, stop = site.put(s.master, b'x'), site.client(s.volume), threading.Event()
@@ -191,7 +194,7 @@ def reload():
     def hang_up(text):
         before = s.log_text().count(text)
         s.p.send_signal(signal.SIGHUP)
-        c.ok(f'SIGHUP: {text}', wait_quiet(lambda: s.log_text().count(text) > before), s.log_text())
+        c.ok(f'SIGHUP: {text}', eventually(lambda: s.log_text().count(text) > before), s.log_text())
 
     def read_on():
         answers = set()
@@ -213,7 +216,7 @@ def reload():
             shutil.copy(site.path('certs/client/node.key'), site.path('tls/node.key'))
             hang_up('is not the key of')
             site.cert('127.0.0.1')
-            c.ok('whole files are taken without a signal', wait_quiet(lambda: len(now := set(serials())) == 1 and now != second))
+            c.ok('whole files are taken without a signal', eventually(lambda: len(now := set(serials())) == 1 and now != second))
             second = set(serials())
             shutil.copytree(site.path('certs/client'), site.path('elsewhere'))
             edit(site, 'tls/', 'elsewhere/')
@@ -235,7 +238,7 @@ def refused(what, site, words, options=(), env=None):
          f'{status} {text}')
 
 
-def bad_input():
+def bad_input(c):
     other = Site(o.dfs)
     for what, spoil, words in (
             ('a key that others can read', lambda x: os.chmod(x.path('tls/node.key'), 0o644), 'chmod 600'),
@@ -265,7 +268,7 @@ def bad_input():
     c.equal('and has made nothing', sorted(os.listdir(other.path('certs'))), ['127.0.0.1', 'ca.crt'])
 
 
-def without_tls():
+def without_tls(c):
     """openssl.cnf allows only FIPS algorithms, and there is no FIPS provider.  Content-MD5 and tokens must not depend on it."""
     config = os.path.join(temp_folder(), 'openssl.cnf')
     with open(config, 'w') as f:
@@ -279,6 +282,5 @@ def without_tls():
 
 
 WITH_THREADS = (bytes_arrive, foreign_certificates, reload)
-for case in WITH_THREADS + (() if o.scale == 'tsan' else (strangers, host_names, plain_master, bad_input, without_tls)):
-    run_case(c, case)
+run_cases(c, WITH_THREADS + (() if o.scale == 'tsan' else (strangers, host_names, plain_master, bad_input, without_tls)))
 c.done()

@@ -9,12 +9,14 @@ import sys
 from pathlib import Path
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form
 from kit.grpc_client import MASTER, VOLUME, Code, grpc, message, raw
-from kit.rig import PATIENCE_S, ROOT, Checks, arguments, free_port, temp_folder, wait_for, weed_binary
+from kit.node import Master, VolumeServer
+from kit.system import ROOT, free_port, temp_folder, weed_binary
 from kit.tokens import (KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, certificates, claims_of, cluster_key, key_for, token,
-                    token_in, write_toml)
-from kit.cluster import side_by_side
+                        token_in, write_toml)
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 NO_FILE = '1,7f12345678'
@@ -81,7 +83,7 @@ class Store:
         m = Master(program, folder, ['-volumeSizeLimitMB=64', *master_options])
         v = VolumeServer(program, m.full, folder, ['-max=60', f'-port.public={public}'])
         self.daemons, self.public = [v, m], f'127.0.0.1:{public}'
-        self.master, self.mgrpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
+        self.master, self.grpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
         wait_for('an id', lambda: 'fid' in m.assign())
         # SeaweedFS stalls after hundreds of assigns to small volumes.  These keys go down, since masters go on above the highest one.
         volume_id = m.assign()['fid'].split(',')[0]
@@ -143,7 +145,7 @@ class Store:
     def call_cell(self, channel, path, make, refusal):
         fid = self.new_file() if path.endswith('BatchDelete') else None
         request = message({'BatchDelete': {1: fid}, 'CollectionDelete': {1: 'none'}, 'DeleteCollection': {1: 'none'},
-                           'VacuumVolume': {2: 9999}, 'RaftAddServer': {1: f'{self.master}.{self.mgrpc}', 2: f'127.0.0.1:{self.mgrpc}'},
+                           'VacuumVolume': {2: 9999}, 'RaftAddServer': {1: f'{self.master}.{self.grpc}', 2: f'127.0.0.1:{self.grpc}'},
                            'RaftRemoveServer': {1: self.volume, 2: 1}}.get(path.split('/')[-1], {}))
         shown = [(k.lower(), v) for k, v in bearer(make(WRITE_KEY, fid or NO_FILE)).items()]
         call = channel.stream_stream(path, raw, raw)(iter([request]), timeout=PATIENCE_S, metadata=shown)
@@ -158,7 +160,7 @@ class Store:
 
     def call_rows(self, name, connect, refusal=Code.UNAUTHENTICATED):
         """The master and BatchDelete come first, while the volume server has not left."""
-        for port, service, methods in ((self.mgrpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"')),
+        for port, service, methods in ((self.grpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"')),
                                        (self.vgrpc, VOLUME, names_in('volume/grpc/*_calls.c', r'\{SERVICE "(\w+)"'))):
             with connect(f'127.0.0.1:{port}') as channel:
                 for method in sorted(methods, key=lambda x: x != 'BatchDelete'):
@@ -196,6 +198,6 @@ def with_certificates(c):
 
 
 checks, unused = Checks(), set(DIFFERENCES)
-side_by_side(checks, [with_key_file, with_certificates])
+run_cases(checks, [with_key_file, with_certificates], 4)
 checks.equal('every listed difference is one', unused, set())
 checks.done()

@@ -7,17 +7,17 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import util as kit
-from kit.util import run_case
-from kit.patient import patient
-from kit.grpc_client import MASTER, Peer, message
-from kit.rig import Checks, arguments, temp_folder
-from kit.tokens import WRITE_KEY, bearer, cluster_key, token, token_in, write_toml
+from kit import client
+from kit.checks import Checks, arguments, run_cases
 from kit.cluster import Cluster
+from kit.grpc_client import MASTER, Peer, message
+from kit.retry import retrying
+from kit.system import temp_folder
+from kit.tokens import WRITE_KEY, bearer, cluster_key, token, token_in, write_toml
 
 o = arguments(__doc__)
 c = Checks()
-ask = patient(kit.ask)
+ask = retrying(client.ask)
 SECRET = b'not yours'
 
 
@@ -60,7 +60,7 @@ def manifest_of(fid, assigned=None):
     return stored(json.dumps({'chunks': [{'fid': fid, 'offset': 0, 'size': len(SECRET)}]}).encode(), '?cm=true', assigned)
 
 
-def tokens_of_assigns():
+def tokens_of_assigns(c):
     other = stored(SECRET)[0]
     for n, how in [*((n, assign) for n in g.nodes), (g.leader(), assign_by_grpc)]:
         for replica, query in enumerate(('', '?cm=true&chunks=true')):
@@ -75,7 +75,7 @@ def tokens_of_assigns():
     c.equal('nor by an overwrite', (put(own, text, b'plain'), exists(other)), (201, True))
 
 
-def other_tokens():
+def other_tokens(c):
     for what, make, reaches in (('a lookup', lambda fid: issued(g[1], '/dir/lookup?fileId=' + fid), True),
                                 ('self-signed', lambda fid: token(WRITE_KEY, fid), True),
                                 ('self-signed with a count', lambda fid: token(WRITE_KEY, fid, count=1), True),
@@ -91,7 +91,7 @@ def other_tokens():
         c.equal(f'read=yes{query} reads a chunked file', {ask(n.volume, '/' + fid, headers=bearer(text))[2] for n in g.nodes}, {SECRET})
 
 
-def one_id():
+def one_id(c):
     first = assign(g[0], '&count=3')[0]
     ids = [first, first + '_1', first + '_2']
     for n, fid in zip(g.nodes, ids):
@@ -109,7 +109,6 @@ same_key = {'key': WRITE_KEY, 'expires_after_seconds': 600}
 write_toml(folder, {'jwt.signing': same_key, 'jwt.signing.read': same_key} | cluster_key(folder))
 with Cluster(o.dfs, 3, 'server', [f'-security={folder}/security.toml', '-volume.readMode=proxy', '-volume.max=40', '-master.growth=1']) as g:
     g.start().settled()
-    for case in (tokens_of_assigns, other_tokens, one_id):
-        run_case(c, case)
+    run_cases(c, [tokens_of_assigns, other_tokens, one_id])
     c.equal('all end', g.end(), {})
 c.done()

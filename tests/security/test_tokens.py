@@ -10,17 +10,20 @@ import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import util as kit
-from kit import tokens as signed
-from kit.util import complete_and_failed, form, nodes_of, run
-from kit.patient import patient
+from kit import client, tokens
+from kit.benchmark import complete_and_failed
+from kit.checks import Checks, arguments, run_cases
+from kit.client import form, nodes_of
+from kit.cluster import Cluster
 from kit.grpc_client import MASTER, Peer, fields_of, grpc, message
-from kit.rig import Checks, Server, arguments, free_port, temp_folder, wait_for
+from kit.node import Server
+from kit.retry import retrying
+from kit.system import free_port, run, temp_folder
 from kit.tokens import KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, bearer, claims_of, cluster_key, token, token_in, write_private, write_toml
-from kit.cluster import Cluster, side_by_side
+from kit.wait import wait_for
 
 o = arguments(__doc__)
-ask, ask_signed = patient(kit.ask), patient(signed.ask_signed)
+ask, ask_signed = retrying(client.ask), retrying(tokens.ask_signed)
 SMALL = ['-volume.max=40', '-master.volumeSizeLimitMB=64', '-master.growth=1']
 
 
@@ -198,5 +201,5 @@ def three_nodes(c):
 
 
 checks = Checks()
-side_by_side(checks, [three_nodes, bad_settings, sources_and_exchange])
+run_cases(checks, [three_nodes, bad_settings, sources_and_exchange], 4)
 checks.done()

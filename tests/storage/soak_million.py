@@ -10,8 +10,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, benchmark, complete_and_failed, volumes_of
-from kit.rig import Checks, Server, arguments, wait_for
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments
+from kit.client import ask, volumes_of
+from kit.node import Server
+from kit.wait import wait_for
 
 count = int(sys.argv.pop()) if len(sys.argv) > 1 and sys.argv[-1].isdigit() else 1_000_000
 o = arguments(__doc__)
@@ -23,7 +26,7 @@ def show(*text):
 
 
 s = Server(o.dfs, options=['-volume.max=50'])
-status, text = benchmark(o.dfs, s.master_full, '-n', str(count), '-c', '64', '-list', 'list', cwd=s.folder, timeout=3600)
+status, text = benchmark(o.dfs, s.full, '-n', str(count), '-c', '64', '-list', 'list', cwd=s.folder, timeout=3600)
 print('\n'.join(x for x in text.splitlines() if not x.startswith('Completed ')))
 c.equal(f'{count} written and read', (status, complete_and_failed(text)), (0, [(count, 0)] * 2))
 show(f'resident at the end: {s.rss_mb("VmRSS"):.0f} MB, at most {s.rss_mb():.0f} MB')
@@ -44,7 +47,7 @@ for title in ('after a clean stop', 'after kill -9'):
     show(re.search(r'data folder .* index rows applied', s.log_text()).group(0))
     s.wait_ready()
 
-status, text = benchmark(o.dfs, s.master_full, '-readOnly', '-readSequentially', '-n', str(count), '-c', '64', '-list', 'list',
+status, text = benchmark(o.dfs, s.full, '-readOnly', '-readSequentially', '-n', str(count), '-c', '64', '-list', 'list',
                          cwd=s.folder, timeout=3600)
 print('\n'.join(x for x in text.splitlines() if not x.startswith('Completed ')))
 c.equal('all of them, one after the other', (status, complete_and_failed(text)), (0, [(count, 0)]))

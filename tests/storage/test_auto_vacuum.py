@@ -13,13 +13,13 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, preload, seed_of
-from kit.grpc_client import MASTER, Peer
-from kit.rig import Checks, arguments, temp_folder, weed_binary
-from kit.cluster import side_by_side
 from kit import dat
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask
+from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
-from kit.store import Store
+from kit.grpc_client import MASTER, Peer
+from kit.system import preload, temp_folder, weed_binary
 
 o = arguments(__doc__)
 checks = Checks()
@@ -54,7 +54,7 @@ def tell_master(s, method):
 
 
 def servers_go_on_without_a_leader_and_under_writes(c):
-    with Store(o.dfs, master_options=EACH_SECOND, server_options=SLOW).up() as s:
+    with ReplicaCluster(o.dfs, master_options=EACH_SECOND, server_options=SLOW).up() as s:
         fid, data = spoil(s, 2_000_000, 2_000_000, '000')
         (server,), volume_id, files = s.listed(volume_of(fid)), volume_of(fid), {fid: data}
         s.wait('the policy', lambda: own(server).get('IntervalSeconds') == 1)
@@ -72,7 +72,7 @@ def servers_go_on_without_a_leader_and_under_writes(c):
 
 
 def the_leader_says_whether_and_the_worst_goes_first(c):
-    with Store(o.dfs, master_options=EACH_SECOND).up() as s:
+    with ReplicaCluster(o.dfs, master_options=EACH_SECOND).up() as s:
         s.wait('the policy', lambda: all(own(v).get('IntervalSeconds') == 1 for v in s.servers()))
         tell_master(s, 'DisableVacuum')
         s.wait('the word', lambda: all(own(v).get('IntervalSeconds') == 0 for v in s.servers()))
@@ -87,9 +87,9 @@ def the_leader_says_whether_and_the_worst_goes_first(c):
 
 
 def kept_tombstones_are_no_garbage(c):
-    with Store(o.dfs, master_options=[*EACH_SECOND, '-garbageThreshold=0', '-repairDelay=1h']).up() as s:
+    with ReplicaCluster(o.dfs, master_options=[*EACH_SECOND, '-garbageThreshold=0', '-repairDelay=1h']).up() as s:
         fid = s.put(b'x' * 1000)
-        away, stays = s.calm().full(volume_of(fid))
+        away, stays = s.converge().full(volume_of(fid))
         away.kill()
         delete(s, fid)
         s.wait('a vacuum', lambda: revision(stays, volume_of(fid)))
@@ -97,12 +97,12 @@ def kept_tombstones_are_no_garbage(c):
         c.equal('there is no second one', revision(stays, volume_of(fid)), 1)
         c.equal('the tombstone is all that is left', {r.deletes for r in dat.records(stays.dats()[volume_of(fid)])}, {True})
         away.start()
-        s.calm()
+        s.converge()
         c.equal('the file stays deleted', [away.read(fid), stays.read(fid)], [404, 404])
 
 
 def one_that_is_asked_for_does_not_wait_for_another_server(c):
-    with Store(o.dfs, master_options=['-pulseSeconds=60']).up() as s, concurrent.futures.ThreadPoolExecutor() as pool:
+    with ReplicaCluster(o.dfs, master_options=['-pulseSeconds=60']).up() as s, concurrent.futures.ThreadPoolExecutor() as pool:
         for stopped, other in (s.servers(), s.servers()[::-1]):
             ids = {v: volume_of(spoil(s, 10, 9000, '000', f'collection={v.name}&dataNode={v.volume}')[0]) for v in s.servers()}
             before = {v: revision(v, i) for v, i in ids.items()}
@@ -114,7 +114,7 @@ def one_that_is_asked_for_does_not_wait_for_another_server(c):
 
 
 def one_of_the_server_gives_way_to_it(c):
-    with Store(o.dfs, master_options=EACH_SECOND, server_options=SLOW).up() as s:
+    with ReplicaCluster(o.dfs, master_options=EACH_SECOND, server_options=SLOW).up() as s:
         fid, data = spoil(s, 2_000_000, 2_000_000, '000')
         server, = s.listed(volume_of(fid))
         s.wait('its own', lambda: own(server).get('Running') or revision(server, volume_of(fid)))
@@ -124,7 +124,7 @@ def one_of_the_server_gives_way_to_it(c):
 
 
 def the_clock_drives_seaweedfs_alone(c):
-    with Store(o.dfs, master_options=[*EACH_SECOND, '-pulseSeconds=5']) as s:
+    with ReplicaCluster(o.dfs, master_options=[*EACH_SECOND, '-pulseSeconds=5']) as s:
         ours, theirs = s.volume_nodes
         theirs.become_weed(weed_binary())
         fid, data = spoil(s.up(), 1000, 9000)
@@ -141,10 +141,10 @@ def a_volume_whose_ttl_is_over_is_not_made_again(c):
     def shift_minutes(minutes):
         with open(ahead, 'r+b') as f:
             f.write(struct.pack('=q', 60 * minutes))
-    with Store(o.dfs, servers=3, master_options=['-repairDelay=3s'], env=env).up() as s:
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=3s'], env=env).up() as s:
         fid = s.put(b'short', query='ttl=100m')
         volume_id = volume_of(fid)
-        s.calm()
+        s.converge()
         made = sum(v.log_text().count(' created in ') for v in s.servers())
         shift_minutes(105)
         s.wait('it to be named no more', lambda: not s.listed(volume_id))
@@ -153,11 +153,11 @@ def a_volume_whose_ttl_is_over_is_not_made_again(c):
         s.wait('its file to be gone', lambda: [v.read(fid) for v in s.servers()] == [404] * 3)
         shift_minutes(115)
         s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
-        c.equal('nothing counts as lost', s.calm().copies()['Unavailable'], 0)
+        c.equal('nothing counts as lost', s.converge().copies()['Unavailable'], 0)
         c.equal('no copy was made', sum(v.log_text().count(' created in ') for v in s.servers()), made)
 
 
-side_by_side(checks, [kept_tombstones_are_no_garbage, servers_go_on_without_a_leader_and_under_writes,
-                      the_leader_says_whether_and_the_worst_goes_first, one_that_is_asked_for_does_not_wait_for_another_server,
-                      one_of_the_server_gives_way_to_it, the_clock_drives_seaweedfs_alone, a_volume_whose_ttl_is_over_is_not_made_again], 7)
+run_cases(checks, [kept_tombstones_are_no_garbage, servers_go_on_without_a_leader_and_under_writes,
+                   the_leader_says_whether_and_the_worst_goes_first, one_that_is_asked_for_does_not_wait_for_another_server,
+                   one_of_the_server_gives_way_to_it, the_clock_drives_seaweedfs_alone, a_volume_whose_ttl_is_over_is_not_made_again], 7)
 checks.done()

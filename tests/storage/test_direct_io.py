@@ -13,8 +13,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, ask, run, run_case, seed_of, small_disk, volumes_of
-from kit.rig import FIXTURES, Checks, Server, arguments, free_port, get_json, temp_folder, wait_for, weed_binary
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask, get_json, volumes_of
+from kit.ledger import Ledger
+from kit.node import Server
+from kit.system import FIXTURES, free_port, run, small_disk, temp_folder, weed_binary
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -129,7 +133,7 @@ def write_and_kill(v):
     v.kill_under_load()
 
 
-def this_disk():
+def this_disk(c):
     with OneVolume('this disk', temp_folder()) as v:
         write_and_kill(v)
         v.show_to_weed()
@@ -143,15 +147,15 @@ def on_loop_disk(kind, *options):
                 v.fill_disk()
 
 
-def xfs():
+def xfs(c):
     on_loop_disk('xfs')
 
 
-def ext4_with_small_blocks():
+def ext4_with_small_blocks(c):
     on_loop_disk('ext4', '-m0', '-b1024')
 
 
-def through_the_cache():
+def through_the_cache(c):
     with small_disk() as memory:
         for title, disk, mode in (('tmpfs', memory, 'off'), ('-writeCache=on', temp_folder(), 'on')):
             with OneVolume(title, disk, mode) as v:
@@ -160,7 +164,7 @@ def through_the_cache():
                 c.equal(f'{title}: said so often', v.s.log_text().count('takes no direct writes'), int(mode == 'off'))
 
 
-def memory():
+def memory(c):
     with OneVolume('memory', temp_folder()) as v:
         before = v.s.rss_mb()
         c.equal('three times the pool at once', v.write([3 * MB // 2] * 2 * POOL_MB, at_once=2 * POOL_MB), {201})
@@ -168,7 +172,5 @@ def memory():
         c.ok(f'takes {grown:.0f} MB with a pool of {POOL_MB}', grown <= POOL_MB + BESIDE_POOL_MB)
 
 
-with concurrent.futures.ThreadPoolExecutor(5) as cases:
-    for case in (this_disk, xfs, ext4_with_small_blocks, through_the_cache, memory):
-        cases.submit(run_case, c, case)
+run_cases(c, [this_disk, xfs, ext4_with_small_blocks, through_the_cache, memory], 5)
 c.done()

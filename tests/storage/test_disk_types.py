@@ -9,11 +9,13 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, metric, run, volumes_of
-from kit.grpc_client import Code, MASTER, VOLUME, Peer, message
-from kit.rig import PATIENCE_S, Checks, arguments, get_json, temp_folder, wait_for, weed_binary
-from kit.cluster import side_by_side
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, get_json, metric, volumes_of
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.node import Master, VolumeServer
 from kit.release import released_program
+from kit.system import run, temp_folder, weed_binary
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 WEED, RELEASE = weed_binary(), released_program('184e384')
@@ -46,13 +48,7 @@ def put(m, query='', data=b'hello'):
     def once():
         a = m.assign(query)
         return 'fid' in a and ask(a['url'], '/' + a['fid'], 'POST', *form(data))[0] == 201 and a['fid']
-    return vid(until('a write with ' + query, once))
-
-
-def until(what, test):
-    results = []
-    wait_for(what, lambda: results.append(test()) or results[-1])
-    return results[-1]
+    return vid(wait_for('a write with ' + query, once))
 
 
 def holders(volume, *servers):
@@ -97,15 +93,15 @@ def repair_keeps_the_type(c):
     a, b, plain = server(m, 'ssd'), server(m, 'ssd'), server(m, '')
     volume = put(m, 'disk=ssd&replication=001')
     c.equal('growth', holders(volume, a, b, plain), {*a.dirs, *b.dirs})
-    status, said = until('a verdict on the drain', lambda: 'disk' in (r := dfs(m, 'volume drain', a.volume))[1] and r)
+    status, said = wait_for('a verdict on the drain', lambda: 'disk' in (r := dfs(m, 'volume drain', a.volume))[1] and r)
     c.ok('no drain onto another type', status != 0 and "without a disk of type 'ssd'" in said, said)
     b.kill()
-    until('the status to name the type', lambda: "without a disk of type 'ssd'" in dfs(m, 'cluster', 'status')[1])
+    wait_for('the status to name the type', lambda: "without a disk of type 'ssd'" in dfs(m, 'cluster', 'status')[1])
     both = server(m, 'hdd,ssd')
-    until('the repair', lambda: locations(m, volume) == {a.volume, both.volume})
+    wait_for('the repair', lambda: locations(m, volume) == {a.volume, both.volume})
     c.equal('repair', holders(volume, plain, both), {both.dirs[1]})
     last = server(m, 'ssd,hdd')
-    until('the drain', lambda: dfs(m, 'volume drain', a.volume)[0] == 0)
+    wait_for('the drain', lambda: dfs(m, 'volume drain', a.volume)[0] == 0)
     c.equal('drain', holders(volume, plain, last), {last.dirs[0]})
 
 
@@ -115,14 +111,14 @@ def repair_leaves_a_type_that_nobody_asked_for(c, disk, other):
     volume = put(m)
     spare, same = server(m, other), server(m, disk)
     b.kill()
-    until('the first repair', lambda: locations(m, volume) == {a.volume, same.volume})
+    wait_for('the first repair', lambda: locations(m, volume) == {a.volume, same.volume})
     c.equal('its own type comes first', holders(volume, spare), set())
     same.kill()
-    until('the repair on another type', lambda: locations(m, volume) == {a.volume, spare.volume})
-    until('writes to the repaired volume', lambda: put(m) == volume)
+    wait_for('the repair on another type', lambda: locations(m, volume) == {a.volume, spare.volume})
+    wait_for('writes to the repaired volume', lambda: put(m) == volume)
     last = server(m, other)
-    until('the drain', lambda: dfs(m, 'volume drain', a.volume)[0] == 0)
-    until('the move', lambda: locations(m, volume) == {spare.volume, last.volume})
+    wait_for('the drain', lambda: dfs(m, 'volume drain', a.volume)[0] == 0)
+    wait_for('the move', lambda: locations(m, volume) == {spare.volume, last.volume})
 
 
 def the_status_follows_the_fallback(c):
@@ -131,10 +127,10 @@ def the_status_follows_the_fallback(c):
     volume = put(m)
     with Peer(f'127.0.0.1:{v.grpc}') as peer:
         peer.unary(VOLUME + 'VolumeMarkReadonly', message({1: volume}))
-    until('a write to the other type', lambda: holders(put(m), v) == {v.dirs[1]})
-    until('a green status', lambda: dfs(m, 'status')[0] == 0)
+    wait_for('a write to the other type', lambda: holders(put(m), v) == {v.dirs[1]})
+    wait_for('a green status', lambda: dfs(m, 'status')[0] == 0)
     c.ok('disk=hdd is refused', 'fid' not in m.assign('disk=hdd'))
-    until('the status to name the type', lambda: "on disk type 'hdd' are refused" in dfs(m, 'status')[1])
+    wait_for('the status to name the type', lambda: "on disk type 'hdd' are refused" in dfs(m, 'status')[1])
 
 
 def balance_keeps_the_type(c):
@@ -146,7 +142,7 @@ def balance_keeps_the_type(c):
 
     def moved(disk):
         return [x for x in volumes[disk] if locations(m, x) == {empty.volume}]
-    until('moves of both types', lambda: (moved('ssd') and moved('hdd')) or dfs(m, 'balance', '-apply') is None)
+    wait_for('moves of both types', lambda: (moved('ssd') and moved('hdd')) or dfs(m, 'balance', '-apply') is None)
     for disk, d in zip(('ssd', 'hdd'), empty.dirs):
         c.equal(disk, set().union(*(holders(x, empty, other) for x in volumes[disk])), {d})
 
@@ -162,22 +158,22 @@ def plain_assigns_survive_the_upgrade(c, disks):
         c.equal('growth under the old master', len(holders(put(m, f'collection=c{i}'), *servers)), 2)
     m.end()
     m = master('-defaultReplication=001', folder=m.folder, ports=m.ports)
-    until('the old volume', lambda: len(locations(m, old)) == 2)
-    until('writes to the old volume', lambda: put(m) == old)
+    wait_for('the old volume', lambda: len(locations(m, old)) == 2)
+    wait_for('writes to the old volume', lambda: put(m) == old)
     c.equal('growth', len(holders(put(m, 'collection=new'), *servers)), 2)
     c.equal('/vol/grow', ask(m.master, '/vol/grow?count=1')[0], 200)
-    until('a green status', lambda: dfs(m, 'status')[0] == 0)
+    wait_for('a green status', lambda: dfs(m, 'status')[0] == 0)
 
 
 def the_status_with_only_ssd(c):
     m = master()
     v = server(m, 'ssd', '-max=1')
-    until('a green status without volumes', lambda: dfs(m, 'status')[0] == 0)
+    wait_for('a green status without volumes', lambda: dfs(m, 'status')[0] == 0)
     c.equal('a write', holders(put(m), v), set(v.dirs))
     c.equal('green with the last slot in use', dfs(m, 'status')[0], 0)
     m = master('-defaultReplication=001')
     server(m, 'ssd')
-    status, said = until('a verdict', lambda: "'ssd'" in (r := dfs(m, 'status'))[1] and r)
+    status, said = wait_for('a verdict', lambda: "'ssd'" in (r := dfs(m, 'status'))[1] and r)
     c.ok('not green while assigns fail', status != 0 and 'fid' not in m.assign(), said)
 
 
@@ -194,7 +190,7 @@ def the_shell_moves_a_volume_to_another_type(c):
     source_at, target_at = (f'{v.volume}.{v.grpc}' for v in (source, target))
     said = shell(m, f'lock\nvolume.move -source {source_at} -target {target_at} -volumeId {volume} -disk hdd\nunlock\n')
     c.ok('volume.move -disk', holders(volume, source, target) == {target.dirs[1]}, said)
-    until('the volume to change its layout', lambda: [x['diskType'] for x in
+    wait_for('the volume to change its layout', lambda: [x['diskType'] for x in
                                                       get_json(f'http://{m.master}/dir/status')['Topology']['Layouts']] == ['hdd'])
 
 
@@ -227,10 +223,10 @@ def rack_names_stay_distinct(c, program):
 
 
 checks = Checks()
-side_by_side(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type, the_status_with_only_ssd,
-                      (repair_leaves_a_type_that_nobody_asked_for, 'ssd', 'hdd'),
-                      (repair_leaves_a_type_that_nobody_asked_for, 'hdd', 'ssd'), the_status_follows_the_fallback,
-                      (plain_assigns_survive_the_upgrade, 'ssd ssd'), (plain_assigns_survive_the_upgrade, 'ssd hdd'),
-                      (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'), the_shell_moves_a_volume_to_another_type,
-                      (rack_names_stay_distinct, 'dfs'), (rack_names_stay_distinct, 'weed')])
+run_cases(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type, the_status_with_only_ssd,
+                   (repair_leaves_a_type_that_nobody_asked_for, 'ssd', 'hdd'),
+                   (repair_leaves_a_type_that_nobody_asked_for, 'hdd', 'ssd'), the_status_follows_the_fallback,
+                   (plain_assigns_survive_the_upgrade, 'ssd ssd'), (plain_assigns_survive_the_upgrade, 'ssd hdd'),
+                   (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'), the_shell_moves_a_volume_to_another_type,
+                   (rack_names_stay_distinct, 'dfs'), (rack_names_stay_distinct, 'weed')], 4)
 checks.done()

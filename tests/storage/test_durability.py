@@ -10,8 +10,14 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, Master, Strace, VolumeServer, ask, benchmark, idx_rows, row_offset, split_fid
-from kit.rig import Checks, Server, arguments, get_json, wait_for
+from kit.benchmark import benchmark
+from kit.checks import Checks, arguments
+from kit.client import ask, get_json, split_fid
+from kit.files import idx_rows, row_offset
+from kit.ledger import Ledger
+from kit.node import Master, Server, VolumeServer
+from kit.strace import Strace
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -248,7 +254,7 @@ p.end('paced with a replica')
 # The benchmark's -fsync raises the mode too.
 s = Server(o.dfs, options=[*one, '-volume.durability=none'])
 t = Strace(s.pid, CALLS, s.folder)
-status, text = benchmark(o.dfs, s.master_full, '-n', '40', '-c', '1', '-fsync', '-read=false', '-list', 'l', cwd=s.folder)
+status, text = benchmark(o.dfs, s.full, '-n', '40', '-c', '1', '-fsync', '-read=false', '-list', 'l', cwd=s.folder)
 events = order_of(t.stop())
 c.ok('benchmark -fsync: each answer after a flush', status == 0 and kinds(events).count('201') == 40 and unflushed(events) == [],
      (status, kinds(events).count('201'), unflushed(events)[:3]))

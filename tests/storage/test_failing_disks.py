@@ -14,12 +14,12 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, metric, preload, run
-from kit.rig import Checks, arguments
-from kit.cluster import Cluster, json_of, side_by_side
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, json_of, metric
+from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
-from kit.store import Store
-from kit.health import AT_RISK, FINE, Story
+from kit.health import AT_RISK, FINE, HealthCheck
+from kit.system import preload, run
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
@@ -54,7 +54,7 @@ def two_and_a_spare(s):
     files = s.up().put_many(3, random.Random(1))
     s.add_server().start()
     s.settled()
-    s.calm()
+    s.converge()
     return files, volume_of(next(iter(files)))
 
 
@@ -65,9 +65,9 @@ def first_try_succeeds(s):
 
 def a_bad_disk_is_repaired_around(c, fault):
     """A fault of the .dat files alone is seen only in real I/O; the others are found on an idle server."""
-    with Store(o.dfs, master_options=['-repairDelay=1s'] if 'hang' in fault else LONG_DELAY) as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s'] if 'hang' in fault else LONG_DELAY) as s:
         bad, good = s.volume_nodes
-        disk, story = Disk(bad, bad.data), Story(c, s)
+        disk, health = Disk(bad, bad.data), HealthCheck(c, s)
         files, volume = two_and_a_spare(s)
         fid = next(iter(files))
         disk.set(fault)
@@ -75,7 +75,7 @@ def a_bad_disk_is_repaired_around(c, fault):
             in_background(bad.read if 'read' in fault else lambda x: good.write(x[:-9] + 'ff' + x[-9:], b'stuck'), fid)
         s.wait('the new replica', lambda: set(s.full(volume)) == {good, s.volume_nodes[2]})
         kinds = 'disk_failed folder_gone' if fault == 'EIO all' else 'disk_failed'
-        story.expect(AT_RISK, kinds, f"'{bad.data}' on {bad.volume} has failed", 'do not return' if 'hang' in fault else 'fail with',
+        health.expect(AT_RISK, kinds, f"'{bad.data}' on {bad.volume} has failed", 'do not return' if 'hang' in fault else 'fail with',
                      server=(bad.volume, AT_RISK, kinds, 503 if 'gone' in kinds else 200))
         c.equal('/status and the metric', (disk.health(), metric(bad.volume, 'dfs_volume_disk_health', {'name': bad.data})), ('failed', 2))
         c.ok('new files are accepted', all(first_try_succeeds(s) for _ in range(10)))
@@ -83,17 +83,17 @@ def a_bad_disk_is_repaired_around(c, fault):
         s.wait('an overwrite', lambda: good.write(fid, b'newer') in (201, 204))
         c.equal('the bad server relays reads', bad.read(fid), b'newer')
         disk.fix()
-        story.fine(server=bad.volume)
+        health.fine(server=bad.volume)
         c.equal('nothing stale comes back', (bad.read(fid), s.differences(volume)), (b'newer', {}))
 
 
 def a_dead_disk_is_no_target(c, remedy):
     """There is no other server, so the volume stays under-replicated until one comes, or the disk works again."""
-    with Store(o.dfs, master_options=['-repairDelay=0s']) as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=0s']) as s:
         bad, good = s.volume_nodes
         disk = Disk(bad, bad.data)
         volume = volume_of(s.up().put(b'x'))
-        s.calm()
+        s.converge()
         disk.set('EIO write')
         s.wait('the replica to leave its set', lambda: s.full(volume) == [good])
         generation = s.sets()[volume]['Generation']
@@ -110,18 +110,18 @@ def a_dead_disk_is_no_target(c, remedy):
 
 
 def the_log_is_on_the_disk_that_hangs(c):
-    with Store(o.dfs, master_options=['-repairDelay=1s']) as s:
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s']) as s:
         bad, good = s.volume_nodes
         disk = Disk(bad, bad.data)
         _, volume = two_and_a_spare(s)
         disk.set('freeze write')
         s.wait('the new replica', lambda: set(s.full(volume)) == {good, s.volume_nodes[2]})
         disk.fix()
-        Story(c, s).fine()
+        HealthCheck(c, s).fine()
 
 
 def a_stall_moves_no_replica(c):
-    with Store(o.dfs, master_options=LONG_DELAY) as s:
+    with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
         bad, good = s.volume_nodes
         disk = Disk(bad, bad.data)
         files, volume = two_and_a_spare(s)
@@ -131,16 +131,16 @@ def a_stall_moves_no_replica(c):
         s.wait('a delete', lambda: good.delete(fid) == 202)
         c.ok('the spare gets no replica', s.holds(lambda: not s.volume_nodes[2].dats(), 4))
         disk.fix()
-        Story(c, s).fine()
+        HealthCheck(c, s).fine()
         c.equal('the old replica has caught up', (set(s.full(volume)), bad.read(fid), s.differences(volume)), ({bad, good}, 404, {}))
 
 
 def the_last_replica_returns_by_itself(c, replication):
     """With two replicas, the other one is in sync but its server has stopped."""
-    with Store(o.dfs, master_options=LONG_DELAY) as s:
+    with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
         disks = {v: Disk(v, v.data) for v in s.volume_nodes}
         fid = s.up().put(b'x', replication)
-        server, *others = s.calm().full(volume_of(fid))
+        server, *others = s.converge().full(volume_of(fid))
         for other in others:
             other.end()
         disks[server].set('hang flush')
@@ -153,7 +153,7 @@ def the_last_replica_returns_by_itself(c, replication):
 
 
 def a_probe_without_descriptors_does_not_pass(c):
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
         s.up(0)
@@ -166,32 +166,32 @@ def a_probe_without_descriptors_does_not_pass(c):
 
 
 def all_replicas_hang_and_return(c):
-    with Store(o.dfs, master_options=LONG_DELAY) as s:
+    with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
         disks = [Disk(v, v.data) for v in s.volume_nodes]
         fid = s.up().put(b'x')
-        s.calm()
+        s.converge()
         for disk in disks:
             disk.set('hang flush')
         s.wait('both to fail', lambda: all(disk.health() == 'failed' for disk in disks))
         for disk in disks:
             disk.fix()
-        Story(c, s).fine()
+        HealthCheck(c, s).fine()
         c.equal('the file is there', [v.read(fid) for v in s.volume_nodes], [b'x'] * 2)
 
 
 def threads_of(node):
-    return len(os.listdir(f'/proc/{node.process.p.pid}/task'))
+    return len(os.listdir(f'/proc/{node.p.pid}/task'))
 
 
 def the_other_disk_goes_on(c):
-    with Store(o.dfs, master_options=LONG_DELAY) as s:
+    with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
         server, peer = s.volume_nodes
         second = os.path.join(server.folder, 'second')
         server.options = [*server.options, f'-dir={server.data},{second}']
         disk = Disk(server, server.data)
         s.up()
         fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(20)]
-        s.calm()
+        s.converge()
         on_first = [f for f in fids if volume_of(f) in server.dats()]
         on_second = [f for f in fids if f not in on_first]
         c.ok('each disk has more volumes than there are repair threads', min(len(on_first), len(on_second)) > 7)
@@ -214,7 +214,7 @@ def the_other_disk_goes_on(c):
 
 
 def a_stop_does_not_wait_forever(c):
-    with Store(o.dfs, servers=1, server_options=['-stopTimeout=1']) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-stopTimeout=1']) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
         fid = s.up(0).put(b'x', '000')
@@ -228,7 +228,7 @@ def a_stop_does_not_wait_forever(c):
 
 def an_operator_clears_it(c):
     """Only real writes fail, so the disk passes its probes and fails again, and is held down for longer each time."""
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
         fid = s.up(0).put(b'x', '000')
@@ -250,7 +250,7 @@ def an_operator_clears_it(c):
 
 
 def it_is_not_condemned(c, fault):
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
         fid = s.up(0).put(b'x', '000')
@@ -268,23 +268,23 @@ def it_is_not_condemned(c, fault):
 
 
 def the_disk_of_a_master(c, masters, fault):
-    with Store(o.dfs, masters) as s:
-        disks, story = {n: Disk(n, n.mdir) for n in s.nodes}, Story(c, s)
+    with ReplicaCluster(o.dfs, masters) as s:
+        disks, health = {n: Disk(n, n.mdir) for n in s.nodes}, HealthCheck(c, s)
         s.up().put(b'x')
-        bad = s.calm().leader()
+        bad = s.converge().leader()
         disks[bad].set(fault)
-        s.wait('the status', lambda: (said := story.status())[0] == AT_RISK and f'{bad.master} cannot write' in said[1])
+        s.wait('the status', lambda: (said := health.status())[0] == AT_RISK and f'{bad.master} cannot write' in said[1])
         if masters > 1:
             s.wait('another leader', lambda: s.leader() is not bad)
             c.ok('new volumes are created', s.put(b'x', '001', 'collection=new'))
         disks[bad].fix()
-        story.fine()
+        health.fine()
 
 
 def the_only_disk_of_a_leading_server(c):
     """`dfs server`: the master's state and the volumes hang together."""
     with Cluster(o.dfs, 3, 'server') as g:
-        disks, story = {n: Disk(n, n.folder) for n in g.nodes}, Story(c, g)
+        disks, health = {n: Disk(n, n.folder) for n in g.nodes}, HealthCheck(c, g)
 
         def stored():
             a = json_of(ask(g.leader().master, '/dir/assign?replication=001', timeout=2)[2])
@@ -292,11 +292,11 @@ def the_only_disk_of_a_leading_server(c):
         bad = g.start().settled()
         g.wait('a write', stored)
         disks[bad].set('hang all')
-        g.wait('the status', lambda: (said := story.status())[0] == AT_RISK and f'{bad.volume} has failed' in said[1])
+        g.wait('the status', lambda: (said := health.status())[0] == AT_RISK and f'{bad.volume} has failed' in said[1])
         g.wait('another leader', lambda: g.leader() is not bad)
         g.wait('ten writes in a row', lambda: all(stored() for _ in range(10)))
         disks[bad].fix()
-        g.wait('the end', lambda: story.status()[0] == FINE)
+        g.wait('the end', lambda: health.status()[0] == FINE)
         c.ok('writes go on', g.wait('a write', stored))
 
 
@@ -310,5 +310,5 @@ CASES = [the_other_disk_goes_on, an_operator_clears_it, the_only_disk_of_a_leadi
          a_probe_without_descriptors_does_not_pass, the_log_is_on_the_disk_that_hangs,
          *((it_is_not_condemned, x) for x in ('slow flush', 'ENOSPC write', 'paused')),
          (the_disk_of_a_master, 1, 'hang flush'), (the_disk_of_a_master, 3, 'hang all'), (the_disk_of_a_master, 3, 'EIO write')]
-side_by_side(checks, CASES, at_once=len(CASES))
+run_cases(checks, CASES, at_once=len(CASES))
 checks.done()

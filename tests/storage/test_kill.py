@@ -11,8 +11,12 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, Storm, benchmark, complete_and_failed, seed_of
-from kit.rig import Checks, Server, arguments, temp_folder, wait_for
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, seed_of
+from kit.ledger import Ledger, Storm
+from kit.node import Server
+from kit.system import temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -44,7 +48,7 @@ class Lot:
         """The benchmark's list."""
         s = self.start(f'round{i}')
         listed = os.path.join(self.folder, f'list{i}')
-        b = subprocess.Popen([o.dfs, 'benchmark', f'-master={s.master_full}', '-n', '10000000', '-c', '16', '-size',
+        b = subprocess.Popen([o.dfs, 'benchmark', f'-master={s.full}', '-n', '10000000', '-c', '16', '-size',
                               str(rng.choice((100, 1024, 20000))), '-read=false', '-list', listed, '-timeout', '5s'],
                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         storm = Storm(s.master, self.ledger, SEED + i, threads=3, expect_down=True)
@@ -61,7 +65,7 @@ class Lot:
         s = self.again(f'check{i}')
         with open(listed) as f:
             n = len([x for x in f.read().splitlines() if x and not x.startswith('#')])
-        status, text = benchmark(o.dfs, s.master_full, '-readOnly', '-readSequentially', '-n', str(n), '-c', '16', '-list', listed)
+        status, text = benchmark(o.dfs, s.full, '-readOnly', '-readSequentially', '-n', str(n), '-c', '16', '-list', listed)
         wrong = self.ledger.wrong(s.volume)
         self.ledger.settle(s.volume)
         good = status == 0 and complete_and_failed(text) == [(n, 0)] and not wrong

@@ -24,29 +24,22 @@ import time
 import zlib
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import (Client, Ledger, Master, Storm, Strace, VolumeServer, ask, benchmark, complete_and_failed, form, idx_rows, metric,
-                 nodes_of, preload, put_many, raw, row_offset, run_case, seed_of, sha256_of, small_disk, split_fid, thread_names,
-                 vacuum, volumes_of, wrong_cookie)
-from kit.rig import Checks, Process, Server, arguments, get, get_json, temp_folder, wait_for
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import Client, ask, form, get, get_json, metric, nodes_of, raw, split_fid, vacuum, volumes_of, wrong_cookie
+from kit.files import idx_rows, row_offset, sha256_of
+from kit.ledger import Ledger, Storm, put_many
+from kit.node import Master, Server, VolumeServer
+from kit.strace import Strace, thread_names
+from kit.system import preload, small_disk, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
 SEED = seed_of('storage/test_known_faults')
 rng = random.Random(SEED)
 ONE = ['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=64']
-CASES, WAITING = [], []
 LANES = 3  # of the cases that wait
-
-
-def case(f):
-    CASES.append(f)
-    return f
-
-
-def waiting_case(f):
-    """A case that is nothing but waiting for what the servers do every few seconds: these run beside the others."""
-    WAITING.append(f)
-    return f
 
 
 def start(options=(), folder=None, ports=None, name='server', wait=True, **more):
@@ -92,8 +85,7 @@ def forget_checkpoint(s):
 
 
 # ---- A: durability and crash ----
-@case
-def g03_failed_flush():
+def g03_failed_flush(c):
     folder = temp_folder()
     count = os.path.join(folder, 'failures')
     open(count, 'w').write('0 \n')
@@ -118,8 +110,7 @@ def g03_failed_flush():
     c.equal('G03 again SIGTERM', s.end(), 0)
 
 
-@case
-def g05_drain():
+def g05_drain(c):
     s = start()
     ledger = Ledger()
     storm = Storm(s.master, ledger, SEED, threads=16, upload='fsync=true', expect_down=True, delete=0, overwrite=0)
@@ -137,8 +128,7 @@ def g05_drain():
     s.end()
 
 
-@case
-def g06_bad_record_in_the_middle():
+def g06_bad_record_in_the_middle(c):
     s, ledger, paths = filled(100)
     s.end()
     dat = first_dat(s)
@@ -160,8 +150,7 @@ def g06_bad_record_in_the_middle():
     s.end()
 
 
-@waiting_case
-def g07_file_gone():
+def g07_file_gone(c):
     s, ledger, paths = filled(20)
     os.rename(first_dat(s), first_dat(s) + '.away')
     wait_for('the loss to be seen', lambda: any(split_fid(paths[0])[0] in x for x in s.warnings()))
@@ -175,8 +164,7 @@ def g07_file_gone():
     s.end()
 
 
-@waiting_case
-def g07_disk_unmounted():
+def g07_disk_unmounted(c):
     with small_disk('96m') as d:
         ledger = Ledger()
         folder = temp_folder()
@@ -203,8 +191,7 @@ def g07_disk_unmounted():
             os.rmdir(other)
 
 
-@case
-def g08_renames_are_flushed():
+def g08_renames_are_flushed(c):
     s = start()
     trace = Strace(s.pid, 'rename,renameat,renameat2,fsync,fdatasync,openat', s.folder)
     ledger = Ledger()
@@ -229,8 +216,7 @@ def g08_renames_are_flushed():
     c.equal('G08 and after every file that was created', lost, [])
 
 
-@case
-def g10_volume_removed_while_down():
+def g10_volume_removed_while_down(c):
     s, ledger, paths = filled(10)
     s.end()
     for f in glob.glob(os.path.join(s.data, split_fid(paths[0])[0] + '.*')):
@@ -241,8 +227,7 @@ def g10_volume_removed_while_down():
     s.end()
 
 
-@case
-def g11_short_files():
+def g11_short_files(c):
     s, ledger, paths = filled(30)
     s.end()
     base = first_dat(s)[:-4]
@@ -274,8 +259,7 @@ def g11_short_files():
     c.equal('G11 SIGTERM', s.end(), 0)
 
 
-@case
-def g13_leveldb_damage():
+def g13_leveldb_damage(c):
     s, ledger, _ = filled(200, ['-volume.index=leveldb'])
     s.end()
     base = sorted(glob.glob(os.path.join(s.data, '*.ldb')))[0]
@@ -326,8 +310,7 @@ def fill_up(path, leave_bytes=0):
             f.truncate(max(0, f.tell() - leave_bytes))
 
 
-@waiting_case
-def g20_to_g25_full_disk():
+def g20_to_g25_full_disk(c):
     with small_disk('64m') as d:
         folder, options = on_small_disk(d)
         os.symlink(d, os.path.join(folder, 'data'))
@@ -381,8 +364,7 @@ def g20_to_g25_full_disk():
         c.equal('G23 SIGTERM', s.end(), 0)
 
 
-@waiting_case
-def g24_all_on_one_full_disk():
+def g24_all_on_one_full_disk(c):
     """Master and volumes share a disk that is full: both start, what is there can be read, and what is refused says why."""
     with small_disk('48m') as d:
         folder = temp_folder()  # its logs have to go somewhere
@@ -409,8 +391,7 @@ def g24_all_on_one_full_disk():
         c.equal('G24 SIGTERM of both', s.end(), 0)
 
 
-@waiting_case
-def g23_deletes_after_a_restart():
+def g23_deletes_after_a_restart(c):
     """The reserve for deletes outlives the process, and a small disk has one too."""
     for size in ('100m', '24m'):
         with small_disk(size) as d:
@@ -435,8 +416,7 @@ def g23_deletes_after_a_restart():
             c.equal('G23 SIGTERM', s.end(), 0)
 
 
-@waiting_case
-def g20_vacuum_with_the_last_bytes():
+def g20_vacuum_with_the_last_bytes(c):
     """Nothing is free; what is left alive fits into what was held back: a vacuum gives the rest back, with no operator."""
     with small_disk('48m') as d:
         folder, options = on_small_disk(d, ['-master.growth=1'])
@@ -459,8 +439,7 @@ def g20_vacuum_with_the_last_bytes():
         c.equal('G20 SIGTERM', s.end(), 0)
 
 
-@case
-def g20_many_volumes_garbage():
+def g20_many_volumes_garbage(c):
     """One volume, half garbage, without room for its copy."""
     with small_disk('48m') as d:
         folder, options = on_small_disk(d, ['-master.growth=1'])
@@ -492,8 +471,7 @@ def g20_many_volumes_garbage():
         s.end()
 
 
-@waiting_case
-def g07_folder_mounted_read_only():
+def g07_folder_mounted_read_only(c):
     """As a kernel leaves a file system after an error: what is there is served, beside a folder that is well."""
     with small_disk('64m') as d:
         folder = temp_folder()
@@ -524,8 +502,7 @@ def g07_folder_mounted_read_only():
         s.end()
 
 
-@waiting_case
-def g21_hysteresis():
+def g21_hysteresis(c):
     with small_disk('100m') as d:
         folder = temp_folder()
         os.symlink(d, os.path.join(folder, 'data'))
@@ -543,8 +520,7 @@ def g21_hysteresis():
         s.end()
 
 
-@case
-def g26_inodes():
+def g26_inodes(c):
     with small_disk('64m', ',nr_inodes=24') as d:
         folder = temp_folder()
         os.symlink(d, os.path.join(folder, 'data'))
@@ -562,8 +538,7 @@ def g26_inodes():
         s.end()
 
 
-@case
-def g27_preallocation():
+def g27_preallocation(c):
     limit = 20 << 20
     # zeros ahead of the data are not what is looked at here
     opts = ['-master.volumeSizeLimitMB=20', '-master.volumePreallocate', '-master.growth=1', '-volume.zeroAheadMB=0']
@@ -589,8 +564,7 @@ def g27_preallocation():
     s.end()
 
 
-@case
-def g29_slots_of_small_disks():
+def g29_slots_of_small_disks(c):
     for size, limit, want in (('96m', 64, 1), ('58m', 64, 0)):
         with small_disk(size) as d:
             folder = temp_folder()
@@ -604,8 +578,7 @@ def g29_slots_of_small_disks():
 
 
 # ---- C: index ----
-@case
-def g40_index_missing():
+def g40_index_missing(c):
     s, ledger, paths = filled(60)
     for p in paths[:5]:
         ask(s.volume, p, 'DELETE')
@@ -630,8 +603,7 @@ def g40_index_missing():
     s.end()
 
 
-@case
-def g41_index_sorted_by_key():
+def g41_index_sorted_by_key(c):
     s, ledger, paths = filled(50)
     data = b'newest' * 10
     ask(s.volume, paths[0], 'PUT', data)
@@ -649,8 +621,7 @@ def g41_index_sorted_by_key():
     s.end()
 
 
-@case
-def g42_delete_in_a_sealed_volume():
+def g42_delete_in_a_sealed_volume(c):
     s = start(['-master.volumeSizeLimitMB=1'])
     ledger = Ledger()
     paths = []
@@ -679,8 +650,7 @@ def g42_delete_in_a_sealed_volume():
     s.end()
 
 
-@case
-def g43_row_past_the_end():
+def g43_row_past_the_end(c):
     s, ledger, paths = filled(50)
     s.end()
     idx = first_dat(s)[:-4] + '.idx'
@@ -699,8 +669,7 @@ def g43_row_past_the_end():
     s.end()
 
 
-@case
-def g46_leveldb_checkpoint():
+def g46_leveldb_checkpoint(c):
     s, ledger, _ = filled(1500, ['-volume.index=leveldb', '-volume.durability=none'])
     s.end()
     s = again(s, ['-volume.index=leveldb'])
@@ -713,8 +682,7 @@ def g46_leveldb_checkpoint():
     s.end()
 
 
-@case
-def g47_g51_g52_odd_lengths():
+def g47_g51_g52_odd_lengths(c):
     s, ledger, paths = filled(40)
     s.end()
     base = first_dat(s)[:-4]
@@ -743,8 +711,7 @@ def g47_g51_g52_odd_lengths():
     c.ok('G47 and the cut bytes are kept', len(kept) == 1 and open(kept[0], 'rb').read() in dat, kept)
 
 
-@case
-def g156_unknown_superblock():
+def g156_unknown_superblock(c):
     s, ledger, paths = filled(5)
     s.end()
     dat = first_dat(s)
@@ -762,8 +729,7 @@ def g156_unknown_superblock():
     c.equal('G156 its files are untouched', [sha256_of(os.path.join(s.data, '900' + x)) for x in ('.dat', '.idx')], before)
 
 
-@case
-def g133_every_byte_flipped():
+def g133_every_byte_flipped(c):
     """Copies of a small volume under ids of their own, each with one byte of its records wrong."""
     s = start()
     ledger = Ledger()
@@ -799,8 +765,7 @@ def g133_every_byte_flipped():
 
 
 # ---- D: vacuum ----
-@case
-def g62_corrupt_needle_and_vacuum():
+def g62_corrupt_needle_and_vacuum(c):
     s, ledger, paths = filled(60)
     for p in paths[:20]:
         ask(s.volume, p, 'DELETE')
@@ -828,8 +793,7 @@ def g62_corrupt_needle_and_vacuum():
     s.end()
 
 
-@case
-def g67_vacuum_at_any_threshold():
+def g67_vacuum_at_any_threshold(c):
     s, ledger, paths = filled(300)
     ask(s.volume, paths[7], 'DELETE')
     ledger.deleted(paths[7])
@@ -848,8 +812,7 @@ def g67_vacuum_at_any_threshold():
     s.end()
 
 
-@case
-def g115_reads_of_what_is_being_deleted():
+def g115_reads_of_what_is_being_deleted(c):
     """Until a volume is gone there is its file, then a 404; in between it may be asked for again.  Never an error of ours."""
     s = start(['-volume.max=40'])
     for i in range(8):
@@ -915,8 +878,7 @@ def gzip_uploads(s):
 
 
 # ---- H: HTTP ----
-@case
-def http_cases():
+def http_cases(c):
     s = start(['-volume.fileSizeLimitMB=8', '-master.fileSizeLimitMB=8'])
     data = rng.randbytes(100000)
     p = s.put(data)
@@ -1042,8 +1004,7 @@ def http_cases():
 
 
 # ---- E, F, G: what one machine shows of masters and placement ----
-@case
-def g92_keys_after_a_kill():
+def g92_keys_after_a_kill(c):
     m = Master(o.dfs)
     v = VolumeServer(o.dfs, m.full, folder=m.folder)
     first = [split_fid(m.assign()['fid'])[1] for _ in range(5)]
@@ -1063,8 +1024,7 @@ def g92_keys_after_a_kill():
     c.equal('G92 master ends with', m3.end(), 0)
 
 
-@case
-def g105_unknown_places():
+def g105_unknown_places(c):
     s = start()
     for q, word in (('dataCenter=nope', 'DefaultDataCenter'), ('rack=nope', 'DefaultRack'), ('dataNode=nope:1', '')):
         t = time.monotonic()
@@ -1086,8 +1046,7 @@ def g105_unknown_places():
     s.end()
 
 
-@waiting_case
-def g151_no_volume_servers():
+def g151_no_volume_servers(c):
     m = Master(o.dfs)
     status, _, body = get(f'http://{m.master}/dir/assign')  # a new master waits for servers first
     c.ok('G151 no volume servers: the refusal says so', status >= 400 and b'server' in body, (status, body[:300]))
@@ -1095,18 +1054,15 @@ def g151_no_volume_servers():
 
 
 # ---- I: resources ----
-@case
-def g134_few_descriptors():
+def g134_few_descriptors(c):
     folder = temp_folder()
     s = start(['-volume.max=400'], folder=folder)
     get(f'http://{s.master}/vol/grow?count=150&collection=many')
     ledger = Ledger()
     paths = put_many(s, ledger, 10, SEED)
     s.end()
-    argv = ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh', *s.argv]
-    p = Process(argv, folder, 'few')
-    s.p, s.log_path, s.log_start = p.p, p.log_path, p.log_start
-    s.wait_ready()
+    s.wrap, s.name = ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh'], 'few'
+    s.start().wait_ready()
     loaded(s)
     c.equal('G134 150 volumes with 512 descriptors are served', ledger.wrong(s.volume), [])
     socks = []
@@ -1123,8 +1079,7 @@ def g134_few_descriptors():
     c.equal('G134 SIGTERM', s.end(), 0)
 
 
-@case
-def g137_slow_clients():
+def g137_slow_clients(c):
     s = start(['-idleTimeout=5'])
     p = s.put(b'hello')
     socks = []
@@ -1151,8 +1106,7 @@ def g137_slow_clients():
     s.end()
 
 
-@case
-def g138_idle_volumes():
+def g138_idle_volumes(c):
     s = start(['-volume.max=700'])
     s.put(b'x')
     threads, rss = len(thread_names(s.pid)), s.rss_mb('VmRSS')
@@ -1167,8 +1121,7 @@ def g138_idle_volumes():
 
 
 # ---- J: ttl ----
-@case
-def ttl_cases():
+def ttl_cases(c):
     folder = temp_folder()
     ahead = os.path.join(folder, 'ahead')
     with open(ahead, 'wb') as f:
@@ -1209,8 +1162,7 @@ def ttl_cases():
 
 
 # ---- K, L: operations, benchmark ----
-@case
-def g152_counters():
+def g152_counters(c):
     s, ledger, paths = filled(20)
     before = {t: metric(s.volume, 'SeaweedFS_volumeServer_handler_total', {'type': t}) for t in ('errorGetNotFound', 'errorCRC')}
     ask(s.volume, wrong_cookie(paths[0]))
@@ -1230,8 +1182,7 @@ def g152_counters():
     s.end()
 
 
-@case
-def g154_sighup():
+def g154_sighup(c):
     folder = temp_folder()
     log = os.path.join(folder, 'dfs.log')
     s = start(['-logFile', log], folder=folder)
@@ -1243,11 +1194,10 @@ def g154_sighup():
     c.ok('G154 later lines are in the new one', 'stopped cleanly' in open(log).read())
 
 
-@case
-def g160_benchmark():
+def g160_benchmark(c):
     s = start(['-volume.max=40'])
     lists = [os.path.join(s.folder, x) for x in ('l1', 'l2')]
-    status, text = benchmark(o.dfs, s.master_full, '-n', '2000', '-size', '1024', '-list', lists[0], '-collection', 'zip')
+    status, text = benchmark(o.dfs, s.full, '-n', '2000', '-size', '1024', '-list', lists[0], '-collection', 'zip')
     c.equal('G163 benchmark: counts', (status, complete_and_failed(text)), (0, [(2000, 0), (2000, 0)]))
     s.end()
     dats = glob.glob(os.path.join(s.data, 'zip_*.dat'))
@@ -1255,12 +1205,12 @@ def g160_benchmark():
     c.ok('G160 its data does not compress', len(whole) > 2000000 and len(zlib.compress(whole, 9)) > 0.94 * len(whole),
          (len(whole), len(zlib.compress(whole, 9))))
     s = again(s, ['-volume.max=40'])
-    ps = [subprocess.Popen([o.dfs, 'benchmark', f'-master={s.master_full}', '-n', '3000', '-list', x], stdout=subprocess.PIPE,
+    ps = [subprocess.Popen([o.dfs, 'benchmark', f'-master={s.full}', '-n', '3000', '-list', x], stdout=subprocess.PIPE,
                            stderr=subprocess.STDOUT, text=True) for x in lists]
     out = [(p.communicate(timeout=120)[0], p.returncode) for p in ps]
     c.equal('G162 two at the same time do not disturb each other', [(r, complete_and_failed(t)) for t, r in out],
             [(0, [(3000, 0), (3000, 0)])] * 2)
-    p = subprocess.Popen([o.dfs, 'benchmark', f'-master={s.master_full}', '-n', '100000000', '-c', '4', '-read=false', '-list', lists[0]],
+    p = subprocess.Popen([o.dfs, 'benchmark', f'-master={s.full}', '-n', '100000000', '-c', '4', '-read=false', '-list', lists[0]],
                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     lines = []
 
@@ -1289,17 +1239,23 @@ def g160_benchmark():
     c.ok('G161 with failures the exit is not 0', p.returncode != 0, p.returncode)
 
 
+CASES = [g03_failed_flush, g05_drain, g06_bad_record_in_the_middle, g08_renames_are_flushed, g10_volume_removed_while_down, g11_short_files,
+         g13_leveldb_damage, g20_many_volumes_garbage, g26_inodes, g27_preallocation, g29_slots_of_small_disks, g40_index_missing,
+         g41_index_sorted_by_key, g42_delete_in_a_sealed_volume, g43_row_past_the_end, g46_leveldb_checkpoint, g47_g51_g52_odd_lengths,
+         g156_unknown_superblock, g133_every_byte_flipped, g62_corrupt_needle_and_vacuum, g67_vacuum_at_any_threshold,
+         g115_reads_of_what_is_being_deleted, http_cases, g92_keys_after_a_kill, g105_unknown_places, g134_few_descriptors,
+         g137_slow_clients, g138_idle_volumes, ttl_cases, g152_counters, g154_sighup, g160_benchmark]
+# These only wait for what the servers do every few seconds, so they run beside the others.
+WAITING = [g07_file_gone, g07_disk_unmounted, g20_to_g25_full_disk, g24_all_on_one_full_disk, g23_deletes_after_a_restart,
+           g20_vacuum_with_the_last_bytes, g07_folder_mounted_read_only, g21_hysteresis, g151_no_volume_servers]
+
+
 def main():
-    only = os.environ.get('ONLY', '')
     os.umask(0)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(4096, resource.getrlimit(resource.RLIMIT_NOFILE)[1]),) * 2)
-    with concurrent.futures.ThreadPoolExecutor(LANES) as beside:
-        for f in WAITING:
-            if only in f.__name__:
-                beside.submit(run_case, c, f)
-        for f in CASES:
-            if only in f.__name__:
-                run_case(c, f)
+    with concurrent.futures.ThreadPoolExecutor(1) as beside:
+        beside.submit(run_cases, c, WAITING, LANES)
+        run_cases(c, CASES)
     c.done()
 
 

@@ -15,24 +15,22 @@ import sys
 import tempfile
 import threading
 import time
-from concurrent import futures
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import (Client, Ledger, Master, VolumeServer, ask, benchmark, complete_and_failed, idx_rows, put_many, run_case, seed_of,
-                 small_disk, split_fid, vacuum, volumes_of, wait_quiet)
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import Client, ask, get, get_json, split_fid, vacuum, volumes_of
+from kit.files import idx_rows
 from kit.grpc_client import MASTER, VOLUME, Peer, fields_of, grpc, message
-from kit.rig import ROOT, Checks, Server, arguments, free_port, get, get_json, temp_folder, wait_for
+from kit.ledger import Ledger, put_many
+from kit.node import Master, Server, VolumeServer
+from kit.system import ROOT, free_port, small_disk, temp_folder
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
 SEED = seed_of('storage/test_known_faults_more')
-CASES = []
 ONE = ['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=64']
-
-
-def case(f):
-    CASES.append(f)
-    return f
 
 
 def start(options=(), folder=None, ports=None, name='server', **more):
@@ -90,8 +88,7 @@ class Nonsense:
             x.close()
 
 
-@case
-def g09_folder_away():
+def g09_folder_away(c):
     """One of three folders is not mounted at start: nothing is taken for lost, nothing is given out twice."""
     folder = temp_folder()
     with small_disk('96m') as disk:
@@ -132,8 +129,7 @@ def g09_folder_away():
             os.rmdir(aside)
 
 
-@case
-def g31_peers_that_answer_nonsense():
+def g31_peers_that_answer_nonsense(c):
     n = Nonsense()
     v = VolumeServer(o.dfs, f'127.0.0.1:{n.ports[0]}.{n.ports[1]}', options=['-pulseSeconds=1'], wait=False)
     wait_for('a volume server that asks nonsense for a master', lambda: n.asked >= 3)
@@ -193,8 +189,7 @@ def beat_fields():
     return {m.group(1): int(m.group(2)) for m in re.finditer(r'(\w+) = (\d+);', body)}
 
 
-@case
-def g50_start_says_what_it_cost():
+def g50_start_says_what_it_cost(c):
     folder = temp_folder()
     dirs = [os.path.join(folder, x) for x in 'ab']
     options = ['-dir', ','.join(dirs), '-master.growth=4']
@@ -214,8 +209,7 @@ def g50_start_says_what_it_cost():
     s.end()
 
 
-@case
-def g61_readers_beside_a_vacuum():
+def g61_readers_beside_a_vacuum(c):
     s = start(['-volume.compactionMBps=4'])
     ledger = Ledger()
     paths = put_many(s, ledger, 120, SEED, 60000, 90000)
@@ -242,8 +236,7 @@ def g61_readers_beside_a_vacuum():
     c.equal('G61 SIGTERM', s.end(), 0)
 
 
-@case
-def g64_replica_missed_a_vacuum():
+def g64_replica_missed_a_vacuum(c):
     m, v = apart(2)
     ledger = Ledger()
     paths = put_many(Via(m), ledger, 60, SEED, 5000, 9000, assign='replication=001')
@@ -265,13 +258,12 @@ def g64_replica_missed_a_vacuum():
     def both_small():
         vacuum(m.master, 0.1)
         return all(x is not None and x < full[0] / 2 for x in sizes())
-    c.ok('G64 a replica that missed a vacuum is vacuumed later', wait_quiet(both_small), (full, sizes()))
+    c.ok('G64 a replica that missed a vacuum is vacuumed later', eventually(both_small), (full, sizes()))
     c.equal('G64 both have every file right', [x for y in v for x in ledger.wrong(y.volume)[:2]], [])
     c.equal('G64 all end with', {x.end() for x in [*v, m]}, {0})
 
 
-@case
-def g65_master_lost_in_a_vacuum():
+def g65_master_lost_in_a_vacuum(c):
     m, (v,) = apart(1, ['-compactionMBps=2'])
     ledger = Ledger()
     paths = put_many(Via(m), ledger, 80, SEED, 60000, 90000)
@@ -291,9 +283,9 @@ def g65_master_lost_in_a_vacuum():
 
     def vacuumed():
         return any(r['Outcome'] == 'vacuumed' for r in vacuum(m2.master, 0.01) or [])
-    c.ok('G65 and vacuumed', wait_quiet(vacuumed), vacuum(m2.master, 0.01))
+    c.ok('G65 and vacuumed', eventually(vacuumed), vacuum(m2.master, 0.01))
     c.equal('G65 every file is right', ledger.wrong(v.volume)[:3], [])
-    c.ok('G65 no copies are left', wait_quiet(lambda: not glob.glob(v.data + '/*.cp[dxc]')), os.listdir(v.data))
+    c.ok('G65 no copies are left', eventually(lambda: not glob.glob(v.data + '/*.cp[dxc]')), os.listdir(v.data))
     c.equal('G65 volume server ends with', v.end(), 0)
     c.equal('G65 master ends with', m2.end(), 0)
 
@@ -305,8 +297,7 @@ def put_some(m, ledger):
         return None
 
 
-@case
-def g132_last_needles_are_large():
+def g132_last_needles_are_large(c):
     big = 96 << 20
     options = ['-master.volumeSizeLimitMB=400', '-volume.fileSizeLimitMB=200', '-volume.durability=none', '-volume.poolMB=16']
     s = start(options)
@@ -321,15 +312,14 @@ def g132_last_needles_are_large():
     s.end()
 
 
-@case
-def g136_memory_does_not_follow_requests():
+def g136_memory_does_not_follow_requests(c):
     s = start()
     listed = os.path.join(s.folder, 'l')
-    status, text = benchmark(o.dfs, s.master_full, '-n', '4000', '-c', '16', '-read=false', '-list', listed)
+    status, text = benchmark(o.dfs, s.full, '-n', '4000', '-c', '16', '-read=false', '-list', listed)
     c.equal('G136 written', (status, complete_and_failed(text)), (0, [(4000, 0)]))
     rss = []
     for _ in range(4):
-        status, text = benchmark(o.dfs, s.master_full, '-readOnly', '-n', '20000', '-c', '16', '-list', listed)
+        status, text = benchmark(o.dfs, s.full, '-readOnly', '-n', '20000', '-c', '16', '-list', listed)
         rss.append(s.rss_mb('VmRSS'))
         c.equal('G136 read', (status, complete_and_failed(text)), (0, [(20000, 0)]))
     c.ok(f'G136 60,000 reads more cost no memory: {[round(x, 1) for x in rss]} MB', rss[-1] - rss[0] < 8)
@@ -337,8 +327,7 @@ def g136_memory_does_not_follow_requests():
     s.end()
 
 
-@case
-def g150_first_answer():
+def g150_first_answer(c):
     t = time.monotonic()
     s = start()
     path = s.put(b'first')
@@ -348,8 +337,7 @@ def g150_first_answer():
     s.end()
 
 
-@case
-def g153_drained_server():
+def g153_drained_server(c):
     m, v = apart(2)
     ledger = Ledger()
     get(f'http://{m.master}/vol/grow?count=6')
@@ -361,7 +349,7 @@ def g153_drained_server():
         peer.unary(VOLUME + 'SetState', message({1: message({1: 1})}))
         state = fields_of(peer.unary(VOLUME + 'GetState')[1][0])
         c.equal('G153 it says that it is in maintenance', state.get(1), [1])
-        c.ok('G153 no new file is given out on it', wait_quiet(lambda: not [
+        c.ok('G153 no new file is given out on it', eventually(lambda: not [
             1 for _ in range(20) if m.assign().get('url') == v[0].volume]))
         urls = {m.assign().get('url') for _ in range(60)}
         c.equal('G153 all go to the other', urls, {v[1].volume})
@@ -370,13 +358,12 @@ def g153_drained_server():
         c.ok('G153 a delete is done or refused, never half', st in (202, 503) and
              ask(v[0].volume, mine[0])[0] == (404 if st == 202 else 200), st)
         peer.unary(VOLUME + 'SetState', message({1: message({1: 0})}))
-        c.ok('G153 taken back, it is given out again', wait_quiet(lambda: any(
+        c.ok('G153 taken back, it is given out again', eventually(lambda: any(
             m.assign().get('url') == v[0].volume for _ in range(30))))
     c.equal('G153 all end with', {x.end() for x in [*v, m]}, {0})
 
 
-@case
-def g158_repeats_are_not_logged():
+def g158_repeats_are_not_logged(c):
     """A master that hangs up on each call: many tries, few lines."""
     tries = 0
     ports = [free_port(), free_port()]
@@ -402,8 +389,8 @@ def g158_repeats_are_not_logged():
         x.close()
 
 
-only = os.environ.get('ONLY', '')
 # Most of them wait for what servers do every second: two at a time.
-with futures.ThreadPoolExecutor(2) as pool:
-    list(pool.map(lambda f: run_case(c, f), [f for f in CASES if only in f.__name__]))
+run_cases(c, [g09_folder_away, g31_peers_that_answer_nonsense, g50_start_says_what_it_cost, g61_readers_beside_a_vacuum,
+              g64_replica_missed_a_vacuum, g65_master_lost_in_a_vacuum, g132_last_needles_are_large, g136_memory_does_not_follow_requests,
+              g150_first_answer, g153_drained_server, g158_repeats_are_not_logged], 2)
 c.done()

@@ -11,8 +11,13 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, Strace, ask, benchmark, complete_and_failed, put_many, run, seed_of, thread_names, vacuum
-from kit.rig import FIXTURES, Checks, Server, arguments, temp_folder
+from kit.benchmark import benchmark, complete_and_failed
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, vacuum
+from kit.ledger import Ledger, put_many
+from kit.node import Server
+from kit.strace import Strace, thread_names
+from kit.system import FIXTURES, run, temp_folder
 
 o = arguments(__doc__)
 c = Checks()
@@ -36,7 +41,7 @@ trace = Strace(s.pid, CALLS, folder)
 # Under strace every call is many times slower: a part of the cases is enough to go through every handler.
 c.add_runner('golden under strace', [sys.executable, os.path.join(FIXTURES, 'golden.py'), '--master', s.master, '--volume', s.volume],
              200)
-status, text = benchmark(o.dfs, s.master_full, '-n', '300', '-c', '8', '-list', 'l', cwd=folder)
+status, text = benchmark(o.dfs, s.full, '-n', '300', '-c', '8', '-list', 'l', cwd=folder)
 c.equal('benchmark under strace', (status, complete_and_failed(text)), (0, [(300, 0), (300, 0)]))
 live = ledger.live()
 for p in live[:60]:

@@ -9,8 +9,12 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Ledger, Storm, ask, put_many, seed_of, vacuum
-from kit.rig import Checks, Server, arguments, get, temp_folder, wait_for
+from kit.checks import Checks, arguments, seed_of
+from kit.client import ask, get, vacuum
+from kit.ledger import Ledger, Storm, put_many
+from kit.node import Server
+from kit.system import temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

@@ -11,12 +11,11 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import preload, run
-from kit.rig import FIXTURES, Checks, arguments, temp_folder
-from kit.cluster import side_by_side
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.fixed_cluster import FixedCluster
-from kit.store import Store
+from kit.system import FIXTURES, preload, run, temp_folder
 
 o = arguments(__doc__)
 checks = Checks()
@@ -67,7 +66,7 @@ def the_cluster_opens(c):
 
 
 def the_backup_is_restored(c):
-    with Store(o.dfs, servers=1) as s:
+    with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         status, output = run([o.dfs, 'restore', copy_of_fixture() / 'backup', '-dir=' + server.data, '-mdir=' + s[0].mdir])
         c.ok('dfs restore', status == 0, output)
@@ -77,5 +76,5 @@ def the_backup_is_restored(c):
         c.ok('no file key is reused', key_of(s.put(b'new', '000')) > max(map(key_of, want)))
 
 
-side_by_side(checks, [the_cluster_opens, the_backup_is_restored])
+run_cases(checks, [the_cluster_opens, the_backup_is_restored], 4)
 checks.done()

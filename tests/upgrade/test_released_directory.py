@@ -12,8 +12,11 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import Master, VolumeServer, ask, form, split_fid, vacuum, volumes_of
-from kit.rig import FIXTURES, Checks, arguments, temp_folder, wait_for
+from kit.checks import Checks, arguments
+from kit.client import ask, form, split_fid, vacuum, volumes_of
+from kit.node import Master, VolumeServer
+from kit.system import FIXTURES, temp_folder
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()

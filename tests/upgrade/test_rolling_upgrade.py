@@ -5,12 +5,12 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.util import ask, run
-from kit.rig import Checks, arguments
-from kit.cluster import side_by_side
-from kit.release import BEFORE_SETS, released_program
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.store import Store
+from kit.release import BEFORE_SETS, released_program
+from kit.system import run
 
 o = arguments(__doc__)
 checks = Checks()
@@ -43,7 +43,7 @@ def level(s):
 
 
 def servers_first(c):
-    with Store(OLD, 3).up(0) as s:
+    with ReplicaCluster(OLD, 3).up(0) as s:
         fid = s.put(b'x')
         swap(s, o.dfs, *s.volume_nodes)
         works(s, fid, b'old masters')
@@ -55,31 +55,31 @@ def servers_first(c):
         works(s, fid, b'one went back')
         swap(s, o.dfs, s[0], s[2])
         becomes(s, fid, False)
-        works(s.calm(), fid, b'all new')
+        works(s.converge(), fid, b'all new')
         s.settled()
         s[0].end()
         s[0].dfs = OLD
-        status, text = run(s[0].argv())
+        status, text = run(s[0].command_line())
         c.ok('the old program refuses the folder now', status != 0 and 'newer' in text, text)
         s[0].dfs = o.dfs
         c.ok('and leaves it whole', s.start().settled() and 'damaged' not in s[0].log_text())
 
 
 def masters_first_and_a_server_goes_back(c):
-    with Store(OLD).up(0) as s:
+    with ReplicaCluster(OLD).up(0) as s:
         fid = s.put(b'x')
         a, b = s.volume_nodes
         for program, node, loose in ((o.dfs, s[0], True), (o.dfs, a, True), (o.dfs, b, False), (OLD, a, True), (o.dfs, a, False)):
             swap(s, program, node)
             becomes(s, fid, loose)
             works(s, fid, f'{program} {node}'.encode())
-        c.equal('the copies are equal', s.calm().differences(volume_of(fid)), {})
+        c.equal('the copies are equal', s.converge().differences(volume_of(fid)), {})
 
 
 def an_old_program_brings_nothing_back(c):
-    with Store(o.dfs).up() as s:
+    with ReplicaCluster(o.dfs).up() as s:
         fid, dropped = s.put(b'x'), s.put(b'y', '001', 'collection=p')
-        a, b = s.calm().volume_nodes
+        a, b = s.converge().volume_nodes
         b.end()
         s.wait('the delete', lambda: a.delete(fid) in (202, 404))
         s.wait('the deletion', lambda: ask(s[0].master, '/col/delete?collection=p')[0] in (204, 400))
@@ -89,17 +89,17 @@ def an_old_program_brings_nothing_back(c):
         c.ok('the copy that missed a delete is not listed', s.holds(lambda: b not in s.listed(volume_of(fid)), 3))
         swap(s, o.dfs, b)
         becomes(s, fid, False)
-        c.equal('until it has caught up', s.calm() and b.read(fid), 404)
+        c.equal('until it has caught up', s.converge() and b.read(fid), 404)
 
 
 def a_lone_server_keeps_its_way_back(c):
-    with Store(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         fid = s.put(b'x', '000')
         c.ok('the level stays', s.holds(lambda: level(s) == 0, 1))
         swap(s, OLD, *s.everybody())
         s.wait('the file', lambda: s.volume_nodes[0].read(fid) == b'x')
 
 
-side_by_side(checks, [servers_first, masters_first_and_a_server_goes_back, an_old_program_brings_nothing_back,
-                      a_lone_server_keeps_its_way_back])
+run_cases(checks, [servers_first, masters_first_and_a_server_goes_back, an_old_program_brings_nothing_back,
+                   a_lone_server_keeps_its_way_back], 4)
 checks.done()

@@ -6,12 +6,11 @@ import threading
 import time
 import traceback
 
-from kit.util import Ledger, ask, split_fid, volumes_of, wait_quiet
-from kit.rig import PATIENCE_S
-
 from kit import id_checker as checker
+from kit.client import ask, json_of, split_fid, volumes_of
 from kit.id_checker import WRITTEN, Call, Copy, Grant, History, Status, Write
-from kit.cluster import json_of
+from kit.ledger import Ledger
+from kit.wait import PATIENCE_S, eventually
 
 RETRY_AFTER_S = 1
 WATCH_S = 0.2
@@ -19,7 +18,7 @@ FAILED_PRECONDITION = b'grpc-status: 9'
 KEY_BLOCK = 100000  # an assign of so many keys needs an entry in the log
 
 
-class Witness:
+class Observer:
     """Any thread.  Leaving a `with` ends the threads of every()."""
 
     def __init__(self, cluster):
@@ -148,7 +147,7 @@ class Witness:
     def judge(self, c):
         """The end of every case: the checker's verdict, all files read back, all nodes ended."""
         self.stop()
-        wait_quiet(self.at_rest)
+        eventually(self.at_rest)
         self.copies()
         self.read_calls()
         self.read_leaders()

@@ -2,10 +2,10 @@
 refuses a request and says to try again."""
 import time
 
-from kit.rig import PATIENCE_S
+from kit.wait import PATIENCE_S
 
 
-def patient(ask):
+def retrying(ask):
     """The same function, which gives (status, ..., body), but doing as the server says.  What an earlier try has done counts as done."""
     def again(*words, **more):
         end, done = time.monotonic() + PATIENCE_S, {}

@@ -1,0 +1,112 @@
+"""The command line of a script, its cases, and the count of its checks.
+
+    def a_file_is_read_back(c):
+        c.equal('its bytes', got, want)
+
+    o = arguments(__doc__)
+    checks = Checks()
+    run_cases(checks, [a_file_is_read_back])
+    checks.done()"""
+import argparse
+import collections
+import concurrent.futures
+import os
+import re
+import subprocess
+import sys
+import threading
+import time
+import traceback
+
+from kit.system import ROOT
+
+
+class Checks:
+    """Prints a line for each check and counts it.  Any thread may use it."""
+
+    def __init__(self):
+        self.name, self.counts, self.lock = '', collections.Counter(), threading.Lock()
+
+    def named(self, name):
+        """The checks of one case: they are printed with its name, and share this object's count."""
+        child = Checks()
+        child.name, child.counts, child.lock = f'{self.name}: {name}' if self.name else name, self.counts, self.lock
+        return child
+
+    @property
+    def passed(self):
+        return self.counts['passed']
+
+    @property
+    def failed(self):
+        return self.counts['failed']
+
+    def ok(self, what, good, detail=''):
+        what = f'{self.name}: {what}' if self.name else what
+        with self.lock:
+            self.counts['passed' if good else 'failed'] += 1
+            print(*(('PASS', what) if good else ('FAIL', what, detail)), flush=True)
+        return bool(good)
+
+    def equal(self, what, got, want):
+        return self.ok(what, got == want, f'got {got!r}, want {want!r}')
+
+    def add_runner(self, name, argv, timeout, env=None):
+        """Runs a script that closes with its own count and adds that; its failures are shown."""
+        p = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, env={**os.environ, **(env or {})})
+        m = re.findall(r'(\d+) passed, (\d+) failed', p.stdout)
+        if not m or (p.returncode != 0 and int(m[-1][1]) == 0):
+            self.ok(name, False, f'exit {p.returncode}: {(p.stdout + p.stderr)[-2000:]}')
+            return 0, 1
+        passed, failed = int(m[-1][0]), int(m[-1][1])
+        with self.lock:
+            self.counts.update(passed=passed, failed=failed)
+        print(f'{name}: {passed} passed here, {failed} failed here', flush=True)
+        if failed:
+            # indented, so that its closing line is not counted a second time
+            print('\n'.join('    ' + x for x in p.stdout.splitlines() if not x.startswith(('PASS', 'ok')))[-4000:], flush=True)
+        return passed, failed
+
+    def skip_all(self, why):
+        """Ends the script, because this machine or checkout cannot run it."""
+        print(f'SKIP {why}\n0 passed, 0 failed, 1 skipped')
+        sys.exit(0)
+
+    def done(self):
+        """Ends the script with the line that tests/run.py reads."""
+        print(f'{self.passed} passed, {self.failed} failed')
+        sys.exit(1 if self.failed else 0)
+
+
+def run_cases(checks, cases, at_once=1):
+    """Runs each case, which is a function or a tuple (function, arguments ...).  The function receives its own Checks first.  An exception
+    counts as a failed check and does not stop the other cases.  With at_once=1 the cases run in order on the calling thread.  ONLY in the
+    environment selects cases by a part of their name."""
+    def run_one(case):
+        function, *more = case if isinstance(case, tuple) else (case,)
+        name, began = ' '.join([function.__name__, *map(str, more)]), time.monotonic()
+        if os.environ.get('ONLY', '') not in name:
+            return
+        try:
+            function(checks.named(name), *more)
+        except Exception:
+            checks.ok(name, False, traceback.format_exc()[-12000:])
+        print(f'# {name}: {time.monotonic() - began:.1f} s', flush=True)
+    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
+        list((pool.map if at_once > 1 else map)(run_one, cases))
+
+
+def arguments(description):
+    a = argparse.ArgumentParser(description=description)
+    a.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'))
+    a.add_argument('--scale', default='full', choices=['full', 'asan', 'tsan'])
+    o = a.parse_args()
+    o.dfs = os.path.abspath(o.dfs)
+    return o
+
+
+def seed_of(name):
+    """The seed of this run: SEED in the environment, else fixed; printed, so that a run can be repeated."""
+    seed = int(os.environ.get('SEED', '20240611'))
+    print(f'{name}: seed {seed}', flush=True)
+    return seed

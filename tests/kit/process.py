@@ -1,0 +1,125 @@
+"""The class that starts, signals and stops every long-running program of a test."""
+import os
+import re
+import signal
+import subprocess
+
+from kit.system import kill_at_exit
+from kit.wait import PATIENCE_S, eventually, wait_for
+
+
+def daemon_environment(extra=None):
+    """The environment of every Process.  A setting that all daemons of all tests need belongs here."""
+    return {**os.environ, **(extra or {})}
+
+
+class Process:
+    """A program that runs in `folder` and appends its output to NAME.log there.  It is started at once unless argv is None.
+    `p` is the Popen of the latest start.  `running` is true from a start until kill() or end(), even if the program has exited."""
+
+    def __init__(self, argv, folder, name, env=None):
+        self.folder, self.name, self.env = folder, name, env
+        self.p, self.log_path, self.running, self.frozen = None, None, False, False
+        if argv:
+            self.spawn(argv)
+
+    def __repr__(self):
+        return self.name
+
+    def spawn(self, argv):
+        path = os.path.join(self.folder, self.name + '.log')
+        with open(path, 'ab') as log:
+            self.log_start = log.tell()
+            if path != self.log_path:
+                self.log_origin, self.log_path = self.log_start, path
+            self.p = subprocess.Popen(argv, cwd=self.folder, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
+                                      env=daemon_environment(self.env))
+        kill_at_exit(self.p)
+        self.argv, self.running = argv, True
+
+    @property
+    def pid(self):
+        return self.p.pid
+
+    # ---- signals ----
+
+    def end(self, timeout=PATIENCE_S):
+        """Sends SIGTERM.  Returns the exit status, or None if the program had to be killed."""
+        if self.frozen:
+            self.thaw()
+        self.running = False
+        self.p.terminate()
+        try:
+            return self.p.wait(timeout)
+        except subprocess.TimeoutExpired:
+            self.abort()
+            return None
+
+    def abort(self):
+        """Sends SIGKILL, whether or not the program is still alive."""
+        self.running = self.frozen = False
+        if self.p:
+            self.p.kill()
+            self.p.wait()
+        return self
+
+    def kill(self):
+        """The same as abort(), but the node of a cluster first checks that it is still alive."""
+        return self.abort()
+
+    def freeze(self):
+        """Sends SIGSTOP, and returns when the last thread has stopped."""
+        self.frozen = True
+        self.p.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        return self
+
+    def thaw(self):
+        self.p.send_signal(signal.SIGCONT)
+        self.frozen = False
+        return self
+
+    def hang_up(self):
+        """Sends SIGHUP to a dfs daemon, and returns when the reload is over.  The daemon handles its signals one at a time, and discards
+        SIGPIPE.  So the reload has ended when a SIGPIPE that was sent after it is no longer pending."""
+        self.p.send_signal(signal.SIGHUP)
+        self.p.send_signal(signal.SIGPIPE)
+        wait_for('the reload', lambda: self.must_live() or not int(self.proc_status('ShdPnd'), 16) & 1 << signal.SIGPIPE - 1)
+
+    # ---- state ----
+
+    def must_live(self):
+        """Raises an error if the program has exited although the test has not stopped it."""
+        p = self.p
+        if self.running and p.poll() is not None and self.running and p is self.p:  # another thread may have restarted it meanwhile
+            raise RuntimeError(f'{self} exited by itself with {p.returncode}: {self.last_log_text()[-3000:]}')
+
+    def proc_status(self, field):
+        with open(f'/proc/{self.pid}/status') as f:
+            return re.search(field + r':\s+(\w+)', f.read())[1]
+
+    def rss_mb(self, what='VmHWM'):
+        return int(self.proc_status(what)) / 1024
+
+    # ---- the log ----
+
+    def log_from(self, offset):
+        with open(self.log_path, 'rb') as f:
+            f.seek(offset)
+            return f.read().decode(errors='replace')
+
+    def log_text(self):
+        """The output of all starts of this object, but not of an earlier object that used the same file."""
+        return self.log_from(self.log_origin) if self.p else ''
+
+    def last_log_text(self):
+        """The output of the latest start."""
+        return self.log_from(self.log_start)
+
+    def warnings(self):
+        """The warnings and errors of the latest start.  Reports of slow flushes are left out, because they depend on the machine."""
+        return [x for x in self.last_log_text().splitlines() if x.startswith(('W', 'E')) and ': a flush took ' not in x]
+
+    def says(self, text, seconds=PATIENCE_S):
+        """For a check that a message is logged: whether the latest start logs it in time.  A line may trail the state that it reports."""
+        return eventually(lambda: text in self.last_log_text(), seconds)
