@@ -155,7 +155,7 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
     if (status == GRPC_OK) {
         forget_all(d, c->node);
     } else if (d->logged && (!c->node->up || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {
-        log_warning("%s does not answer: collection '%s' is deleted there when it does", c->node->url, d->name);
+        log_warning("%s does not respond: collection '%s' is deleted there when it does", c->node->url, d->name);
     } else {
         d->rc = DFS_EIO;
         snprintf(d->why, sizeof d->why, "collection '%.80s' could not be deleted at %.60s: %.*s", d->name, c->node->url,
@@ -171,8 +171,9 @@ static int reject_for_non_members(struct deletion *d, const struct data_node *n)
     if (!rejected_replicas_in_collection(&n->rejected, d->name))
         return 0;
     d->rc = DFS_EDENIED;
-    snprintf(d->why, sizeof d->why, "collection '%.80s' is not deleted at %.60s: volumes of it there are not this cluster's, see "
-             "/dir/status", d->name, n->url);
+    snprintf(d->why, sizeof d->why,
+             "collection '%.80s' is not deleted at %.60s: its volumes there are not this cluster's, see /dir/status", d->name,
+             n->url);
     log_warning("%s", d->why);
     return DFS_EDENIED;
 }

@@ -34,6 +34,6 @@ bool lookup_may_miss(const struct master_server *m);
 /* The text of the answer in that case.  Its words make clients of SeaweedFS ask again. */
 #define LOOKUP_STARTING "the master has just started and may not know it yet: it is unavailable, try again"
 /* And with DFS_EUNAVAILABLE. */
-#define LOOKUP_AWAY "no server with a current copy of it is up: it is unavailable, try again"
+#define LOOKUP_AWAY     "no server with an up-to-date replica of it is up: it is unavailable, try again"
 
 #endif

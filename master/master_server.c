@@ -125,7 +125,7 @@ void master_server_tune(struct master_server *m, const struct master_options *o)
     struct tuning *t = malloc(sizeof *t);
 
     if (t == NULL) {
-        log_error("the master keeps its options: out of memory");
+        log_error("the master keeps its previous options: out of memory");
         return;
     }
     *t = (struct tuning){.msg.run = on_tune, .master = m, .options = *o};
@@ -190,7 +190,7 @@ static int parse_options(struct master_server *m)
     memcpy(m->self_grpc, m->self, n);
     snprintf(m->self_grpc + n, sizeof m->self_grpc - n, ".%u", o->port_grpc);
     if (replica_placement_parse(bytes_str(o->default_replication), &m->default_placement) != 0) {
-        log_error("default replication '%s' is none", o->default_replication);
+        log_error("default replication '%s' is invalid", o->default_replication);
         return DFS_EINVAL;
     }
     struct gate_options gate = {
@@ -265,7 +265,7 @@ static int start_http(struct master_server *m)
     }
     rc = http_server_new(&h, &m->http_metrics);
     if (rc != 0) /* an optional listener never ends the daemon */
-        log_error("cannot listen at %s:%u (-metricsPort): %s; going on without it", h.host, h.port, listener_error_text(rc));
+        log_error("cannot listen at %s:%u (-metricsPort): %s; continuing without it", h.host, h.port, listener_error_text(rc));
     return 0;
 }
 
@@ -379,7 +379,7 @@ static void on_handed_over(void *arg, int rc, const char *why)
     if (!loop_timer_pending(&m->hand_over_timer))
         return;
     if (rc != 0)
-        log_info("no other master takes over before this one stops: %s", why);
+        log_info("cannot transfer leadership before stopping: %s", why);
     loop_timer_set(&m->hand_over_timer, 0);
 }
 

@@ -65,7 +65,7 @@ const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
     if (r->stopping)
         snprintf(out, RELAY_WHY_MAX, "the master is stopping: it is unavailable, try again");
     else if (r->leader[0] != '\0')
-        snprintf(out, RELAY_WHY_MAX, "the leader %s does not answer this master: it is unavailable, try again", r->leader);
+        snprintf(out, RELAY_WHY_MAX, "the leader %s does not respond to this master: it is unavailable, try again", r->leader);
     else
         snprintf(out, RELAY_WHY_MAX, "%s%s (unavailable now, try again)", front, trouble);
     return out;
@@ -80,9 +80,10 @@ static void give_up(struct relay_task *e, enum relay_task_failure failure)
     if (e->by == BY_LEADER_IF_ANY || e->by == BY_LEADER_FIRST)
         e->ops->handle_locally(e);
     else if (failure == RELAY_IN_DOUBT)
-        e->ops->fail(e, failure, "the leader went away before it answered: look whether this was done before you repeat it");
+        e->ops->fail(e, failure,
+                     "the leader was lost before it responded: check whether the request took effect before you repeat it");
     else if (failure == RELAY_TOO_MANY)
-        e->ops->fail(e, failure, "too many requests wait for the leader; try again");
+        e->ops->fail(e, failure, "too many requests are waiting for the leader; try again");
     else
         e->ops->fail(e, failure, relay_why_not(e->relay, why));
 }

@@ -286,8 +286,10 @@ void sequencer_saw_volume(struct sequencer *s, uint32_t volume_id)
         return;
     if (!sequencer_missed_volume(s, volume_id)) {
         if (!s->far_told)
-            log_warning("volume %" PRIu32 " is far beyond %" PRIu32 ", the greatest id so far: it is served, and new volumes go on "
-                        "from there as before; others like it are not named", volume_id, s->wanted.max_volume_id);
+            log_warning("volume id %" PRIu32 " is far above %" PRIu32
+                        ", the highest so far: the volume is served, but new ids continue from the lower one; further such volumes "
+                        "are not logged",
+                        volume_id, s->wanted.max_volume_id);
         s->far_told = true;
         return;
     }
@@ -306,8 +308,8 @@ bool sequencer_doubt(struct sequencer *s, uint32_t known_volume_id)
     safety_margin_apply(&s->wanted);
     s->seen_key = s->wanted.key_high_water - 1;
     skip_to_key(s, s->wanted.key_high_water);
-    log_warning("volume servers know more of the cluster than the master's state: it is new (folders of SeaweedFS are taken over), "
-                "or was lost, or is an old one.  So that nothing is given out twice, " MARGIN_TEXT,
+    log_warning("volume servers know more of the cluster than the master's state does: the state is new (SeaweedFS directories are "
+                "being taken over), lost or outdated.  So that no id is assigned twice, " MARGIN_TEXT,
                 s->next_key);
     return true;
 }
@@ -342,7 +344,7 @@ bool sequencer_join(struct sequencer *s, const char *cluster_id)
     if (s->role != LEADS)
         return true;
     if (!ours)
-        log_info("this is the master of cluster %s, as a volume server has it", cluster_id);
+        log_info("this master adopts cluster id %s from a volume server", cluster_id);
     memcpy(s->wanted.cluster_id, cluster_id, UUID_BYTES + 1);
     sequencer_settle(s);
     return true;

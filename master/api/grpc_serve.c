@@ -24,7 +24,7 @@ void *grpc_request(struct grpc_call *call, const ProtobufCMessageDescriptor *typ
     ProtobufCMessage *req = grpc_unpack(type, message);
 
     if (req == NULL)
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no %s", type->name);
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the request is not a valid %s", type->name);
     return req;
 }
 
@@ -52,7 +52,7 @@ void leader_method_forward(struct grpc_call *call, struct bytes message)
 void leader_method_message(struct grpc_call *call, struct bytes message)
 {
     if (grpc_call_user(call) != NULL)
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "one request at a time in a call");
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "a call may have only one request in progress");
     else if (master_leads(master_of_call(call)))
         method_of(call)->ops->on_message(call, message);
     else

@@ -47,7 +47,7 @@ static void drop(struct subscriber *s, const char *why)
 {
     s->dropped = true;
     s->master->counts[COUNT_BROADCAST_FULL]++;
-    log_warning("client %s (%s) is not told any more where volumes are: %s", grpc_call_peer(s->call), s->type, why);
+    log_warning("client %s (%s) no longer receives volume locations: %s", grpc_call_peer(s->call), s->type, why);
     grpc_call_cancel(s->call);
 }
 
@@ -58,7 +58,7 @@ static void send_to(struct subscriber *s, const ProtobufCMessage *message)
     if (s->dropped)
         return;
     if (grpc_call_pending_bytes(s->call) > SUBSCRIBER_PENDING_MAX) {
-        drop(s, "it does not read");
+        drop(s, "it is not reading them");
         return;
     }
     rc = grpc_call_send(s->call, message);
@@ -256,7 +256,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
         return; /* later messages repeat who they are */
     req = (MasterPb__KeepConnectedRequest *)grpc_unpack(&master_pb__keep_connected_request__descriptor, message);
     if (req == NULL) {
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no KeepConnectedRequest");
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the request is not a valid KeepConnectedRequest");
         return;
     }
     keep_text(s->type, sizeof s->type, req->client_type);

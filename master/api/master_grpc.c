@@ -218,7 +218,7 @@ static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest 
         return 0;
     }
     if (rc == DFS_EINVAL)
-        snprintf(s->error, sizeof s->error, "this is no volume id and no file id");
+        snprintf(s->error, sizeof s->error, "not a volume id or a file id");
     else if (rc == DFS_EAGAIN)
         snprintf(s->error, sizeof s->error, "volume id %u: %s", id, lookup_why_unsure(m, why));
     else if (rc == DFS_EUNAVAILABLE)

@@ -438,7 +438,7 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
     rc = assign_layout(a, &g.layout);
     if (rc == 0 && volume_growth_active(g.layout)) {
         rc = DFS_EBUSY;
-        snprintf(a->reason, sizeof a->reason, "these volumes are growing already: try again when that is done");
+        snprintf(a->reason, sizeof a->reason, "these volumes are already being created: try again when that is done");
     }
     if (rc == 0) {
         p->wait.fn = on_grown;

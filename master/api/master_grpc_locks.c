@@ -41,7 +41,7 @@ static void on_committed(void *arg, int rc, const char *why)
             return;
         }
     }
-    pending_finish(p, GRPC_RESOURCE_EXHAUSTED, "the lease was over before the masters had agreed on it; try again");
+    pending_finish(p, GRPC_RESOURCE_EXHAUSTED, "the lease expired before the lock was committed; try again");
 }
 
 static void take(struct grpc_call *call, struct bytes message, struct admin_lock *l)
@@ -76,7 +76,7 @@ static void on_lease_token(struct grpc_call *call, struct bytes message)
         return;
     l = strlen(req->lock_name) < sizeof l->fsm.name ? admin_lock_find(master_of_call(call), req->lock_name, true) : NULL;
     if (l == NULL) {
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for this lock");
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many locks are held");
     } else if (l->until_ms != 0 && !is_holder(l, req->previous_token, req->previous_lock_time)) {
         grpc_call_finish(call, GRPC_UNKNOWN, "already locked by %s", l->fsm.client);
     } else {

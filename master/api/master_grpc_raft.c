@@ -60,7 +60,7 @@ static void on_remove(struct grpc_call *call, struct bytes message)
         return;
     member = member_named(raft_view(master_of_call(call)->raft), req->id);
     if (member != NULL && member->up && !req->force)
-        grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "master %s is running: stop it first, or say force", req->id);
+        grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "master %s is running: stop it first, or use force", req->id);
     else
         start_change(call, message, raft_cluster_remove, req->id, pending_done);
     grpc_request_free(req);

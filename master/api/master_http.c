@@ -55,7 +55,8 @@ static void run_vol_status(struct master_req *q)
     for (const struct data_node *n = q->master->topology.nodes; n != NULL; n = n->next)
         copies += placement_filter_match(&f, n) ? n->volume_count : 0;
     if (copies > VOL_STATUS_COPIES_MAX) {
-        http_reply_error(q->http, 406, "%llu volumes are too many for one answer (%u): ask for a dataCenter, a rack or a dataNode",
+        http_reply_error(q->http, 406,
+                         "%llu volumes are too many for one response (limit %u): ask for a dataCenter, a rack or a dataNode",
                          (unsigned long long)copies, VOL_STATUS_COPIES_MAX);
         return;
     }
@@ -71,7 +72,7 @@ static void run_vol_sets(struct master_req *q)
     struct jsonw w;
 
     if (from.n != 0 && volume_id_parse(from, &first) != 0) {
-        http_reply_error(q->http, 400, "'%.*s' is no volume id", BYTES_SHOWN(from, 100));
+        http_reply_error(q->http, 400, "'%.*s' is not a volume id", BYTES_SHOWN(from, 100));
         return;
     }
     jsonw_init(&w, master_req_pretty(q));
@@ -145,7 +146,7 @@ static void run_readyz(struct master_req *q)
     char text[FINDINGS_BRIEF_MAX];
 
     if (v->role != MASTER_LEADER && v->role != MASTER_FOLLOWER)
-        master_reply_rejected(q, 503, "member", "this master takes part in no group: %s", v->trouble);
+        master_reply_rejected(q, 503, "member", "this master is not part of a Raft cluster: %s", v->trouble);
     else if (v->leader[0] == '\0' || q->master->draining)
         run_cluster_healthz(q);
     else
@@ -272,7 +273,7 @@ static void run_grow(struct master_req *q)
         return;
     }
     if (volume_growth_active(q->grow_layout)) {
-        http_reply_error(q->http, 503, "these volumes are growing already: try again when that is done");
+        http_reply_error(q->http, 503, "these volumes are already being created: try again when that is done");
         return;
     }
     if (count > GROWTH_VOLUMES_MAX) {
@@ -430,7 +431,7 @@ static void reply_unknown(struct http_req *r)
         size_t n = strlen(not_built[i].path);
 
         if (path.n >= n && memcmp(path.p, not_built[i].path, n) == 0 && (path.n == n || path.p[n] == '/')) {
-            http_reply_error(r, 501, "'%.*s' is not built: %s", BYTES_SHOWN(path, 100), not_built[i].why);
+            http_reply_error(r, 501, "'%.*s' is not implemented: %s", BYTES_SHOWN(path, 100), not_built[i].why);
             return;
         }
     }
@@ -493,8 +494,8 @@ static bool refused_at_once(struct http_req *r, const struct master_route *route
     allowed = methods_instead(route, r->head.method);
     if (allowed == NULL)
         return false;
-    http_reply_not_allowed(r, allowed, (route->flags & ROUTE_SUBMIT) != 0 ? "Only submit via POST!"
-                                                                           : "this method is not for this path");
+    http_reply_not_allowed(
+        r, allowed, (route->flags & ROUTE_SUBMIT) != 0 ? "Only submit via POST!" : "this method is not allowed for this path");
     return true;
 }
 
@@ -538,7 +539,7 @@ static void on_request(struct http_req *r)
     http_params_init(&q->params);
     rc = http_params_parse(&q->params, r->head.query);
     if (rc != 0) {
-        http_reply_error(r, 400, "the query is broken: %s", dfs_err_text(rc));
+        http_reply_error(r, 400, "malformed query: %s", dfs_err_text(rc));
         return;
     }
     if (route == NULL && master_req_file(q).n != 0) {
@@ -565,7 +566,7 @@ static int on_body(struct http_req *r, struct bytes in, size_t *taken)
     if (q->form == NULL)
         return 0; /* a body that nobody asked for is read and dropped */
     if (q->form_read.n + in.n > HTTP_FORM_BYTES_MAX) {
-        http_reply_error(r, 413, "a form of more than %u bytes", HTTP_FORM_BYTES_MAX);
+        http_reply_error(r, 413, "the form is larger than %u bytes", HTTP_FORM_BYTES_MAX);
         return DFS_ETOOBIG;
     }
     memcpy(q->form + q->form_read.n, in.p, in.n);
@@ -601,7 +602,7 @@ static void on_end(struct http_req *r)
         http_params_release(&q->params);
         rc = http_form_parse(&q->params, &r->head, q->form_read);
         if (rc != 0) {
-            http_reply_error(r, 400, "the form is broken: %s", dfs_err_text(rc));
+            http_reply_error(r, 400, "malformed form: %s", dfs_err_text(rc));
             return;
         }
     }

@@ -62,7 +62,7 @@ static void on_answer(struct grpc_call *call, struct bytes message)
     if (g == NULL)
         return;
     if (grpc_call_send_raw(g->request.call, message) != 0)
-        grpc_call_finish(g->request.call, GRPC_RESOURCE_EXHAUSTED, "no room for the leader's answer");
+        grpc_call_finish(g->request.call, GRPC_RESOURCE_EXHAUSTED, "no buffer space for the leader's response");
     else if (!g->request.goes_on)
         grpc_call_finish(g->request.call, GRPC_OK, NULL);
     end_answered(g);
@@ -176,7 +176,7 @@ void relay_grpc(struct relay *r, const struct relay_message *m)
     struct grpc_task *g;
 
     if (m->message.n >= RELAY_MARK_BYTES && memcmp(m->message.p, RELAY_MARK, RELAY_MARK_BYTES) == 0) {
-        grpc_call_finish(m->call, SENT_BACK, "this master does not lead");
+        grpc_call_finish(m->call, SENT_BACK, "this master is not the leader");
         return;
     }
     g = malloc(sizeof *g + RELAY_MARK_BYTES + m->message.n);

@@ -89,7 +89,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     if (answered)
         http_reply_bytes(h->request.http, bytes_of(h->answer, h->answer_bytes));
     else if (rc == DFS_ENOMEM)
-        refuse(h->request.http, 503, "memory", "this master has no room for the leader's answer; try again, or ask the leader");
+        refuse(h->request.http, 503, "memory",
+               "this master has no buffer space for the leader's response; try again, or ask the leader");
     free(h->answer);
     h->answer = NULL;
     h->call = NULL;
@@ -139,7 +140,7 @@ static char *put_header(char *at, struct bytes name, struct bytes value)
     return put(put(put(put(at, name), BYTES_LIT(": ")), value), BYTES_LIT("\r\n"));
 }
 
-_Static_assert(LOOP_SCRATCH_BYTES >= 2 * HTTP_HEAD_MAX, "a head and the lines that are added to it fit into the scratch");
+_Static_assert(LOOP_SCRATCH_BYTES >= 2 * HTTP_HEAD_MAX, "the headers and the added lines fit into the scratch buffer");
 
 /* Target and headers, in the loop's scratch. */
 static void write_head(const struct relay_request *q, struct http_call_request *call)
@@ -224,7 +225,7 @@ void relay_http(struct relay *r, const struct relay_request *request)
     struct http_task *h;
 
     if (http_header_get(&request->http->head, RELAY_CLIENT_HEADER).p != NULL) {
-        refuse(request->http, 503, "follower", "this master does not lead");
+        refuse(request->http, 503, "follower", "this master is not the leader");
         return;
     }
     if (request->body != NULL && refuse_large_body_headers(request->http))

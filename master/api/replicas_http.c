@@ -55,7 +55,7 @@ static bool give_up_dirs(struct master_req *q)
         return false;
     struct reporter s = begin_story(q, &w);
 
-    reportf(&s, "%s waited for no longer.", phrase_count(count, "missing folder is", "missing folders are").text);
+    reportf(&s, "%s no longer waited for.", phrase_count(count, "missing directory is", "missing directories are").text);
     end_array_and_reply(q, &w);
     return true;
 }
@@ -71,7 +71,7 @@ void master_repair(struct master_req *q)
 
     r->hurry_ms = planner_now_ms(r);
     planner_wake(r);
-    reportf(&s, "Copies that are away now are waited for no longer; `dfs cluster status` tells how their repair goes.");
+    reportf(&s, "Replicas that are offline now are no longer waited for; `dfs cluster status` shows the progress of their repair.");
     end_array_and_reply(q, &w);
 }
 
@@ -98,21 +98,22 @@ void master_balance(struct master_req *q)
     struct reporter s = begin_story(q, &w);
 
     if (asks(q, "cancel")) {
-        reportf(&s, "%s", r->balance.on ? "The balance is called off." : "No balance is under way.");
+        reportf(&s, "%s", r->balance.on ? "The balance is cancelled." : "No balance is in progress.");
         balance_cancel(r);
     } else if (r->balance.on) {
-        reportf(&s, "A balance is under way: `dfs cluster status` tells how far it is, `dfs balance -cancel` ends it.");
+        reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
     } else {
         balance_plan(r, &plan);
         balance_describe(&plan, &s);
         if (!repair_stats_settled(&r->repair_stats))
-            reportf(&s, "Volumes that are being repaired, moved or compared were left out.");
+            reportf(&s, "Volumes that are being repaired, moved or compared were skipped.");
         if (asks(q, "apply"))
             balance_apply(r, &plan);
     }
     if (plan.count > 0)
         reportf(&s, "%s",
-                r->balance.on ? "Begun: `dfs cluster status` tells how far it is." : "A dry run: -apply makes these moves.");
+                r->balance.on ? "Started: `dfs cluster status` shows the progress."
+                              : "This was a dry run: -apply makes these moves.");
     jsonw_array_end(&w);
     jsonw_put_array(&w, "Moves");
     put_moves(&w, &plan);
@@ -158,13 +159,13 @@ void master_drain(struct master_req *q)
     struct reporter s = planner_speaker(r, &missing);
 
     if (drain_is_on(r, url, &on) != 0)
-        http_reply_error(q->http, 404, "no volume server '%.100s' is known: name it as /dir/status does", url);
+        http_reply_error(q->http, 404, "unknown volume server '%.100s': use the address that /dir/status shows", url);
     else if (!cancel && !asks(q, "apply"))
         reply_drain(q, on);
     else if (!cancel && !on && !drain_is_possible(r, url, &s))
         http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (drain_set(r, url, !cancel, on_drain_set, q) != 0)
-        master_reply_rejected(q, 503, "leader", "the masters' log takes no entry now: try again");
+        master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
     else
         http_req_hold(q->http);
 }
@@ -179,7 +180,7 @@ void master_accept(struct master_req *q)
     if (r == NULL)
         return;
     if (http_params_u64(&q->params, "volumeId", 0, &id) != 0 || id == 0 || id > UINT32_MAX || server_of(q)[0] == '\0') {
-        http_reply_error(q->http, 406, "this needs a volumeId and a server");
+        http_reply_error(q->http, 406, "volumeId and server are required");
         return;
     }
     struct reporter s = planner_speaker(r, &said);

@@ -30,7 +30,7 @@ static int refuse_to_serve(struct assign *a)
 {
     if (a->master->draining)
         return refuse(a, DFS_ECANCELLED, 503, "the master is stopping");
-    return refuse(a, DFS_ESTALE, 503, "this master leads no more");
+    return refuse(a, DFS_ESTALE, 503, "this master is no longer the leader");
 }
 
 /* Names of new collections are plain.  One that was taken over from SeaweedFS may have any, and is written to by that. */
@@ -43,7 +43,7 @@ static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1
         return 0;
     if (rc == DFS_EAGAIN)
         return refuse(a, DFS_ENOTFOUND, 503, "collection '%.100s' is not known yet: " LOOKUP_STARTING, text);
-    return refuse(a, DFS_EINVAL, 400, "collection '%.*s' is no name of letters, digits, '_', '-' and '.'",
+    return refuse(a, DFS_EINVAL, 400, "invalid collection name '%.*s': use letters, digits, '_', '-' and '.'",
                   BYTES_SHOWN(a->collection, 100));
 }
 
@@ -109,11 +109,10 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (a->replication.n != 0 && replica_placement_parse(a->replication, &rp) != 0)
         return refuse(a, DFS_EINVAL, 406, "unexpected replication type: %.*s", BYTES_SHOWN(a->replication, 40));
     if (replica_placement_copies(rp) > GROWTH_REPLICAS_MAX)
-        return refuse(a, DFS_EINVAL, 406, "replication asks for %u copies: at most %d", replica_placement_copies(rp),
+        return refuse(a, DFS_EINVAL, 406, "replication asks for %u replicas: the maximum is %d", replica_placement_copies(rp),
                       GROWTH_REPLICAS_MAX);
     if (ttl_parse(a->ttl, &ttl) != 0)
-        return refuse(a, DFS_EINVAL, 406, "ttl '%.*s' is not one of 1..255 with a unit m, h, d, w, M or y",
-                      BYTES_SHOWN(a->ttl, 40));
+        return refuse(a, DFS_EINVAL, 406, "invalid ttl '%.*s': use 1..255 with a unit m, h, d, w, M or y", BYTES_SHOWN(a->ttl, 40));
     if (a->disk.n == 0)
         disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
     else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
@@ -122,7 +121,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (rc == 0 && a->disk.n != 0)
         (*out)->type_requested = true;
     if (rc == DFS_ENOSPC)
-        return refuse(a, rc, 503, "more than %u collections are asked for", TOPOLOGY_LAYOUTS_MAX);
+        return refuse(a, rc, 503, "more than %u collections have been requested", TOPOLOGY_LAYOUTS_MAX);
     return rc == 0 ? 0 : refuse(a, rc, 500, "%s", dfs_err_text(rc));
 }
 
@@ -297,8 +296,9 @@ static int wait_for_growth(struct assign *a)
     if (a->rounds > 0 && volume_growth_made(a->layout) == 0 && trouble[0] != '\0')
         return refuse(a, DFS_ENOSPC, 503, "no writable volumes: %s", trouble);
     if (++a->rounds > 3)
-        return refuse(a, DFS_ENOSPC, 503, "no writable volumes, though some were just made: they filled up or went read-only at "
-                                          "once; see /vol/status");
+        return refuse(
+            a, DFS_ENOSPC, 503,
+            "no writable volumes, although some were just created: they became full or read-only at once; see /vol/status");
     a->growth_wait.fn = on_grown;
     rc = volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason);
     if (rc == DFS_EBUSY || (rc == DFS_ENOSPC && room_may_come(a->master))) {
@@ -424,7 +424,7 @@ int assign_start(struct assign *a)
     if (rc == 0 && !placement_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
         rc = check_locations(a);
     if (rc == 0 && m->waiting_count >= ASSIGN_WAITING_MAX)
-        rc = refuse(a, DFS_EBUSY, 503, "%u assigns wait already", m->waiting_count);
+        rc = refuse(a, DFS_EBUSY, 503, "%u assigns are already waiting", m->waiting_count);
     if (rc == 0)
         rc = attempt(a);
     if (rc == DFS_EAGAIN) {

@@ -20,6 +20,6 @@ struct assign_error {
 struct assign_error assign_error_of(struct assign *a, int rc);
 
 /* The answer to a growth that was asked for and ended with DFS_ESTALE.  Passing it on would make its volumes twice. */
-#define GROWTH_IN_DOUBT "the leader changed during the growth: /vol/status shows which volumes were made"
+#define GROWTH_IN_DOUBT "the leader changed while volumes were being created: /vol/status shows which ones exist"
 
 #endif

@@ -186,7 +186,7 @@ static bool make_missing_replicas(struct plan *p, struct topo_volume *v)
     for (uint32_t i = 0; i < count; i++)
         if ((nodes[i] = server_of(&p->replicas[i])) == NULL)
             return false;
-    log_info("volume %u was left unfinished: its other copies are made", p->volume_id);
+    log_info("volume %u was left unfinished: creating its other replicas", p->volume_id);
     for (uint32_t i = 0; i < count; i++) {
         /* The log does not record disk types, and the volume may have been placed across several. */
         uint8_t disk_type = data_node_pick_disk_type(nodes[i], v->layout->disk_type);
@@ -231,7 +231,7 @@ static void take_back(struct plan *p, struct topo_volume *v)
     }
     if (!all_gone)
         return;
-    log_info("volume %u was left unfinished, and is taken back", p->volume_id);
+    log_info("volume %u was left unfinished, and is rolled back", p->volume_id);
     close_as(p, ENTRY_VOID);
 }
 

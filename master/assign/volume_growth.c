@@ -63,14 +63,14 @@ static void end_growth(struct volume_growth *g)
 
     CHECK(g->awaited == NULL);
     if (deposed && g->made < g->wanted)
-        snprintf(g->trouble, sizeof g->trouble, "this master leads no longer: try again");
+        snprintf(g->trouble, sizeof g->trouble, "this master is no longer the leader: try again");
     memcpy(why, g->trouble, sizeof why);
     g->last_made = g->made;
     g->ended_ms = loop_now_ms(g->grower->loop);
     if (g->made == 0 && !deposed)
         g->hopeless_ms[g->filtered] = g->ended_ms + GROWTH_HOPELESS_MS;
     if (g->made < g->wanted && g->trouble[0] != '\0')
-        log_warning("made %u of %u volumes for collection '%s': %s", g->made, g->wanted, g->layout->collection, g->trouble);
+        log_warning("created %u of %u volumes for collection '%s': %s", g->made, g->wanted, g->layout->collection, g->trouble);
     job_end(&g->job, g->made > 0 ? 0 : deposed ? DFS_ESTALE : DFS_ENOSPC, why);
 }
 
@@ -197,7 +197,7 @@ static void on_allocated(void *arg, enum grpc_status status, struct bytes messag
         a->growth->id_taken = status == GRPC_ALREADY_EXISTS;
         if (status != GRPC_ALREADY_EXISTS) /* a file in its folders has that id: the next id may do */
             data_node_allocation_failed(n, loop_now_ms(a->growth->grower->loop), why);
-        snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot make volume %u at %s", a->volume_id, why);
+        snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot create volume %u at %s", a->volume_id, why);
         if (a->awaited)
             go_elsewhere(a);
     }
@@ -229,7 +229,7 @@ static int call_allocate(struct allocation *a, uint32_t i)
 static void fail(struct allocation *a, int rc, const char *why)
 {
     a->failed = true;
-    snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot make volume %u: %.400s", a->volume_id,
+    snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot create volume %u: %.400s", a->volume_id,
              why != NULL && why[0] != '\0' ? why : dfs_err_text(rc));
 }
 
@@ -448,7 +448,7 @@ int volume_growth_start(struct grower *grower, const struct growth_request *r, s
         return 0;
     }
     if (r->can_wait && !has_spare_slots(grower, r->layout)) {
-        snprintf(reason, cap, "the slots that are left are kept for collections without a volume");
+        snprintf(reason, cap, "the remaining slots are reserved for collections without a volume");
         return DFS_ENOSPC;
     }
     if (job_begin(grower->jobs, &g->job, &growth_kind, r->layout->collection) != 0) {
@@ -500,10 +500,10 @@ static bool go_on_without(struct allocation *a, uint64_t now_ms)
 
     if (n == NULL)
         return false;
-    snprintf(g->trouble, sizeof g->trouble, "volume server %s has not answered for %llu ms when asked to make volume %u", n->url,
-             (unsigned long long)for_ms, a->volume_id);
+    snprintf(g->trouble, sizeof g->trouble, "volume server %s has not responded for %llu ms to the request to create volume %u",
+             n->url, (unsigned long long)for_ms, a->volume_id);
     if (go_elsewhere(a)) {
-        log_warning("%s: it is made elsewhere", g->trouble);
+        log_warning("%s: creating it elsewhere", g->trouble);
         return true;
     }
     if (g->made == 0 || for_ms < enough_ms)

@@ -199,7 +199,7 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
         t->elsewhere++;
     } else if (has_failed(p, n)) {
         t->resting++;
-        t->resting_text = !n->reachable              ? "its name cannot be looked up"
+        t->resting_text = !n->reachable              ? "its name cannot be resolved"
                           : n->last_error[0] != '\0' ? n->last_error
                                                      : "its gRPC port is unreachable";
     } else {
@@ -254,13 +254,13 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
         add(out, "%s: %.150s%s", t->no_room_at[i]->url, t->no_room_at[i]->no_room,
             i + 1 == t->no_room || i + 1 == NO_ROOM_SHOWN ? ")" : "; ");
     if (t->elsewhere > 0)
-        add(out, "%s %u were in another place than asked for", comma(out), t->elsewhere);
+        add(out, "%s %u were outside the requested location", comma(out), t->elsewhere);
     if (t->maintenance > 0)
         add(out, "%s %u were in maintenance", comma(out), t->maintenance);
     if (t->avoided > 0)
-        add(out, "%s %u were drained, stopping or silent", comma(out), t->avoided);
+        add(out, "%s %u were drained, stopping or unresponsive", comma(out), t->avoided);
     if (t->resting > 0)
-        add(out, "%s %u had just failed to make one (%s)", comma(out), t->resting, t->resting_text);
+        add(out, "%s %u had just failed to create one (%s)", comma(out), t->resting, t->resting_text);
     if (t->loading > 0)
         add(out, "%s %u were still opening their volumes", comma(out), t->loading);
     if (t->down > 0)
@@ -286,13 +286,14 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
     add_servers(&out, &t, disk_types_shown(&p->grower->topology->disk_types, p->disk_type));
     if (replica_placement_copies(rp) > 1) {
         replica_placement_format(rp, rp_text);
-        add(&out, "; those with free slots stand in %u rack%s of %u data center%s; replication %s needs %u servers with "
-                  "free slots: 1 and %u more in its rack, %u in other racks, %u in other data centers",
+        add(&out,
+            "; those with free slots are in %u rack%s of %u data center%s; replication %s needs %u servers with free slots: 1 and "
+            "%u more in its rack, %u in other racks, %u in other data centers",
             t.racks.count, t.racks.count == 1 ? "" : "s", t.centers.count, t.centers.count == 1 ? "" : "s", rp_text,
             replica_placement_copies(rp), rp.same_rack, rp.other_racks, rp.other_data_centers);
     }
     add(&out, "; add servers or disks%s%s", t.full > 0 ? ", raise -max, or free volumes" : "",
-        t.no_room > 0 ? ", or make room" : "");
+        t.no_room > 0 ? ", or free disk space" : "");
 }
 
 void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,

@@ -68,9 +68,11 @@ static void refuse(struct master_server *m, struct grpc_call *call, struct data_
     MasterPb__DuplicateOf winner = MASTER_PB__DUPLICATE_OF__INIT;
     char why[DATA_NODE_REJECTION_MAX];
 
-    snprintf(why, sizeof why, "a data directory of this server is served by another one: %.100s has the uuid %.40s too.  The one "
-             "with the newer writes is taken.  Stop the server that stays refused and give it an empty directory (keep the old "
-             "one if clients have written to it), or restart it if the other is permanently lost", other, uuids[0]);
+    snprintf(why, sizeof why,
+             "another server is serving a data directory of this one: %.100s also has the uuid %.40s.  The server with the newer "
+             "writes is accepted.  Stop the one that stays rejected and give it an empty directory (keep the old one if clients "
+             "have written to it), or restart it if the other is permanently lost",
+             other, uuids[0]);
     winner.url = pb_text(other);
     winner.uuid = uuids[0];
     resp.duplicate_of = lost && master_leads(m) ? &winner : NULL;

@@ -44,7 +44,7 @@ static void copy_public_url(struct data_node *n, const char *text)
         length--;
     if (length >= sizeof n->public_url || !addr_is_public(bytes_of(text, length))) {
         if (text[0] != '\0')
-            log_warning("volume server %s: its -publicUrl is ignored: it is no address, URL or path", n->url);
+            log_warning("volume server %s: its -publicUrl is ignored: it is not an address, URL or path", n->url);
         text = n->url;
         length = strlen(text);
     }
@@ -102,7 +102,7 @@ static void node_down(struct master_server *m, struct data_node *n, const char *
 static bool review(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     if (!membership_review(m, n, hb))
-        node_down(m, n, "it is refused");
+        node_down(m, n, "it is rejected");
     return n->up;
 }
 
@@ -147,7 +147,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
         return NULL;
     check_legacy_nodes(m, call);
     if (topology_node(&m->topology, &addr, &n) != 0) {
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room for another volume server");
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many volume servers");
         return NULL;
     }
     if (!duplicates_admit(m, call, n, hb, &loser) || !membership_admit(m, call, n, hb))
@@ -198,7 +198,7 @@ static void report(struct master_server *m, struct data_node *n, const struct vo
         return;
     }
     m->counts[COUNT_BEAT_ERROR]++;
-    log_warning("volume %u of %s is not taken up: %s", r->id, n->url, dfs_err_text(rc));
+    log_warning("volume %u of %s is not registered: %s", r->id, n->url, dfs_err_text(rc));
 }
 
 static void report_full(struct master_server *m, struct data_node *n, const MasterPb__VolumeInformationMessage *v)
@@ -316,7 +316,7 @@ static void take_state(struct master_server *m, struct data_node *n, const Maste
         return;
     n->maintenance = hb->state->maintenance != 0;
     log_info("volume server %s %s", n->url,
-             n->maintenance ? "is in maintenance: no new data is placed there" : "takes new data again");
+             n->maintenance ? "is in maintenance: no new data is placed there" : "accepts new data again");
     for (uint32_t i = 0; i < n->volume_count; i++)
         volume_layout_update(&m->topology, n->volumes[i]);
 }
@@ -404,7 +404,7 @@ static void take_message(struct grpc_call *call, struct bytes message)
     m->counts[COUNT_BEAT]++;
     if (hb == NULL) {
         m->counts[COUNT_BEAT_ERROR]++;
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no heartbeat");
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the message is not a valid heartbeat");
         return;
     }
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
@@ -484,8 +484,8 @@ static void send_to_other_masters(struct master_server *m, struct data_node *n, 
 {
     if (n->stream == NULL || n->claim.to_all || now_ms < m->led_ms + LEADERLESS_MS || now_ms < n->up_ms + LEADERLESS_MS)
         return;
-    grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "this master does not lead: try the others");
-    node_down(m, n, "it talks only to a leader, and is to try the other masters");
+    grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "this master is not the leader: try the others");
+    node_down(m, n, "it only talks to the leader, and was told to try the other masters");
 }
 
 void heartbeat_sweep(struct master_server *m)

@@ -74,8 +74,8 @@ static bool accept_cluster(struct master_server *m, const struct node_claim *c, 
         return true;
     if (uuid_succeeds(id, ours)) {
         snprintf(why, DATA_NODE_REJECTION_MAX,
-                 "it belongs to cluster %s, which was recovered from this master's, %s: this master "
-                 "serves again when it has joined the recovered group",
+                 "it belongs to cluster %s, which was recovered from this master's cluster, %s: this master serves again when it "
+                 "has joined the recovered cluster",
                  id, ours);
         raft_cluster_superseded(m->raft);
         return false;
@@ -83,16 +83,16 @@ static bool accept_cluster(struct master_server *m, const struct node_claim *c, 
     if (may_ask && sequencer_join(m->sequencer, id))
         return true;
     snprintf(why, DATA_NODE_REJECTION_MAX,
-             "its folder%s of cluster %s, and this master's is %s.  To have it join this one all the same, stop it and "
-             "remove the file 'dfs.cluster' from the folder: volumes whose numbers are taken here stay unused",
-             c->several_dirs ? "s hold one" : " is", id, ours);
+             "%s to cluster %s, but this master's cluster is %s.  To make it join this cluster anyway, stop it and remove the file "
+             "'dfs.cluster' from the directory: volumes whose ids are already taken here stay unused",
+             c->several_dirs ? "one of its directories belongs" : "its directory belongs", id, ours);
     return false;
 }
 
 void membership_reject(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why)
 {
     if (strcmp(n->rejection, why) != 0)
-        log_error("volume server %s is refused: %s", n->url, why);
+        log_error("volume server %s is rejected: %s", n->url, why);
     snprintf(n->rejection, sizeof n->rejection, "%s", why);
     n->rejected_ms = loop_now_ms(m->loop);
     grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "%s", why);

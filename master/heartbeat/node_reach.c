@@ -52,7 +52,7 @@ static void on_looked_up(struct work *w)
         if (set_reach(n, &to) && !m->draining)
             assign_retry(m);
     } else if (l->rc != 0 && !n->lookup_failed) {
-        log_warning("volume server %s: its name cannot be looked up: %s", n->url, dfs_err_text(l->rc));
+        log_warning("volume server %s: its name cannot be resolved: %s", n->url, dfs_err_text(l->rc));
     }
     n->lookup_failed = l->rc != 0;
     n->lookup_again_ms = loop_now_ms(m->loop) + NODE_REACH_RETRY_MS;

@@ -46,7 +46,7 @@ static void found(struct node *n, const struct fsm *state)
 static void apply_safety_margin(const struct node *n, struct fsm_ids *ids)
 {
     safety_margin_apply(ids);
-    log_warning("a master ran in '%s' before, and its state is gone.  A new one begins: " MARGIN_TEXT, n->options.dir,
+    log_warning("a master ran in '%s' before, but its state is missing.  Starting with a new state: " MARGIN_TEXT, n->options.dir,
                 ids->key_high_water);
 }
 
@@ -91,11 +91,12 @@ static int open_log(struct node *n, struct fsm *state, enum state_found in_file,
     raftlog_members(j, raftlog_last(j), &member_list);
     if (moved && !n->options.recover &&
         (member_list.count > 1 || !member_list_votes(&member_list, j->self_id) || peer_list_has(&n->list, &j->self))) {
-        log_error("folder '%s' belongs to master %s:%u, and this one is %s:%u.  If the folder was copied, or a majority of the "
-                  "masters keeps its addresses, remove 'raft' and 'state' from it, so that this master joins as a new member.  If "
-                  "no majority is left at the old addresses, start only one of the masters, once, with -recover (dfs server: "
-                  "-master.recover); when it leads, remove 'raft' and 'state' on the others that have moved, and start them",
-                  n->options.dir, j->self.host, j->self.port, n->options.self.host, n->options.self.port);
+        log_error(
+            "directory '%s' belongs to master %s:%u, but this master is %s:%u.  If the directory was copied, or a majority of the "
+            "masters keeps its addresses, remove 'raft' and 'state' from it, so that this master joins as a new member.  If no "
+            "majority is left at the old addresses, start only one of the masters, once, with -recover (dfs server: "
+            "-master.recover); when it is the leader, remove 'raft' and 'state' on the others that have moved, and start them",
+            n->options.dir, j->self.host, j->self.port, n->options.self.host, n->options.self.port);
         return DFS_EINVAL;
     }
     if (state->feature_version == FEATURE_STATE_FILE && member_list_votes_alone(&member_list, j->self_id))
@@ -114,13 +115,14 @@ static int open_port(struct node *n)
         (!node_has_log(n) || member_list_votes(&n->consensus.member_list, n->raftlog.self_id)))
         return 0;
     if (n->options.key[0] == '\0' && keyring_count() == 0 && !addr_text_is_loopback(n->options.self.host))
-        log_warning("no -master.key is set: whoever reaches port %u can pass for a master.  Give every master the same key in "
-                    "dfs.ini", peer_raft_port(&n->options, &n->options.self));
+        log_warning("no -master.key is set: anyone who can reach port %u can impersonate a master.  Give every master the same key "
+                    "in dfs.ini",
+                    peer_raft_port(&n->options, &n->options.self));
     if (n->list.count == 2)
-        log_warning("two masters bear no more than one: with a third, any one of them could be lost");
+        log_warning("two masters tolerate no failure: with a third, any one of them could fail");
     else if (n->list.count % 2 == 0)
-        log_warning("%u masters bear no more than one less: with %s, %u could be lost instead of %u", n->list.count,
-                    n->list.count == 4 ? "a fifth" : "one more", n->list.count / 2, n->list.count / 2 - 1);
+        log_warning("%u masters tolerate no more failures than one master fewer: with %s, %u could fail instead of %u",
+                    n->list.count, n->list.count == 4 ? "a fifth" : "one more", n->list.count / 2, n->list.count / 2 - 1);
     return peers_listen(&n->peers);
 }
 
@@ -138,8 +140,9 @@ int bootstrap_open(struct node *n)
         found(n, &from_file);
     fsm_release(&state);
     if (rc == 0 && n->options.recover && !node_has_log(n)) {
-        log_error("-recover: folder '%s' has no log to recover from; give the option to a master that has kept its folder",
-                  n->options.dir);
+        log_error(
+            "-recover: directory '%s' has no Raft log to recover from; use the option on a master that has kept its directory",
+            n->options.dir);
         rc = DFS_EINVAL;
     }
     if (rc != 0 || n->consensus.rc != 0)
@@ -157,7 +160,7 @@ static bool has_raft_cluster(const struct peer *p)
 
 static void restart_empty(struct node *n, const struct peer *p, const char *why)
 {
-    log_warning("master %s %s: this one sets its log aside and joins as a new member", p->name, why);
+    log_warning("master %s %s: this master quarantines its Raft log and joins as a new member", p->name, why);
     node_give_up_log(n);
     node_set_phase(n, NODE_SEEKING);
 }
@@ -184,9 +187,9 @@ static void bootstrap_again(struct node *n, bool recovered)
         if (recovered)
             uuid_make_successor(ids->cluster_id);
         ids->open = false;
-        log_warning("%s: this master is the group now, as cluster %s, and the others join it.  %s" MARGIN_TEXT,
-                    recovered ? "recovered" : "a standby has counted further, so this folder is from a backup", ids->cluster_id,
-                    recovered ? "Take -recover out; " : "From here on ", ids->key_high_water);
+        log_warning("%s: this master is now the only member of cluster %s, and the others will join it.  %s" MARGIN_TEXT,
+                    recovered ? "recovered" : "a standby has seen higher ids, so this directory is from a backup", ids->cluster_id,
+                    recovered ? "Remove -recover; " : "From now on, ", ids->key_high_water);
         found(n, &state);
         n->raftlog.recovered = recovered;
         n->unannounced = true;
@@ -206,10 +209,11 @@ static void check_own_cluster(struct node *n, const struct peer_status *self, co
 
     if (node_has_lost_entries(n, p))
         restart_empty(n, p,
-                      s->you_were_removed ? "takes this one back" : "knows of entries that this one has lost, as a backup would");
+                      s->you_were_removed ? "has added this master again"
+                                          : "knows of entries that this master has lost, as after a restore from a backup");
     else if (alone && (s->feature_version > self->feature_version || (s->leads && s->term > self->term) ||
                        (s->voters > 1 && has_counted_further(s, self))))
-        restart_empty(n, p, "has a later state of this group, so this folder is from a backup");
+        restart_empty(n, p, "has a newer state of this Raft cluster, so this directory is from a backup");
     else if (alone && has_counted_further(s, self)) /* the only voter applies every entry first */
         bootstrap_again(n, false);
     else if (s->leads && s->your_id == self->id && s->term >= self->term)
@@ -236,11 +240,13 @@ static void meet_duplicate(struct node *n, const struct peer_status *self, const
     if (!outranks(&p->status, self))
         return;
     if (!has_counted_further(self, &p->status))
-        restart_empty(n, p, "has another log of the same cluster, which knows all that this one does");
+        restart_empty(n, p, "has a different Raft log of the same cluster, which covers everything in this one");
     else if (p->status.has_leader)
-        node_halt(n, NODE_HALTED, "master %.100s has another log of the same cluster: a folder was lost, copied or put back.  "
-                  "This one has counted further, and hands out nothing.  Start it on an empty folder, and it joins; or once with "
-                  "-recover, if it is the other one that is out of date", p->name);
+        node_halt(n, NODE_HALTED,
+                  "master %.100s has a different Raft log of the same cluster: a directory was lost, copied or restored.  This "
+                  "master has seen higher ids, and assigns none.  Start it on an empty directory to make it join, or once with "
+                  "-recover if the other master is the one that is out of date",
+                  p->name);
 }
 
 /* A follower may not have heard yet of the first volume. */
@@ -258,7 +264,7 @@ static void meet(struct node *n, const struct peer_status *self, const struct pe
     const struct peer_status *s = &p->status;
 
     if (uuid_succeeds(s->cluster_id, self->cluster_id) && s->raft_cluster_id != self->raft_cluster_id)
-        restart_empty(n, p, "belongs to a cluster that was recovered from this one's");
+        restart_empty(n, p, "belongs to a cluster that was recovered from this master's cluster");
     else if (n->phase == NODE_SUPERSEDED || s->halted)
         return;
     else if (s->raft_cluster_id == self->raft_cluster_id)
@@ -267,7 +273,7 @@ static void meet(struct node *n, const struct peer_status *self, const struct pe
         meet_duplicate(n, self, p);
     else if (!own_cluster_is_used(n, self) && (s->used || s->raft_cluster_id < self->raft_cluster_id) &&
              (s->has_leader || peer_list_has(&n->list, &p->addr)))
-        restart_empty(n, p, "belongs to another cluster, and this one's was never used");
+        restart_empty(n, p, "belongs to another cluster, and this master's cluster was never used");
 }
 
 static void meet_all(struct node *n)
@@ -319,11 +325,11 @@ static const char *why_not_recover(const struct node *n)
         return "another master has recovered the cluster already";
     PEERS_EACH(p, &n->peers) {
         if (p->rc == DFS_EDENIED)
-            return "a master with another key answers, and may be part of a majority";
+            return "a master with a different key responds, and may be part of a majority";
         if (node_is_with(n, p) && p->status.has_leader)
-            return "the group has a leader";
+            return "the Raft cluster has a leader";
     }
-    return member_list_voters(r) > 1 && up > member_list_voters(r) / 2 ? "a majority of the masters answers" : NULL;
+    return member_list_voters(r) > 1 && up > member_list_voters(r) / 2 ? "a majority of the masters responds" : NULL;
 }
 
 static void recover(struct node *n)
@@ -334,10 +340,12 @@ static void recover(struct node *n)
         bootstrap_again(n, true);
         return;
     }
-    log_warning("-recover is ignored: %s.  Take the option out", why_not);
+    log_warning("-recover is ignored: %s.  Remove the option", why_not);
     if (has_moved(n) && !is_recovered_elsewhere(n)) /* else meet() has it join that cluster, under a new id */
-        node_halt(n, NODE_HALTED, "folder '%.200s' belongs to another address: remove 'raft' and 'state' from it, so that this "
-                                  "master joins as a new member", n->options.dir);
+        node_halt(n, NODE_HALTED,
+                  "directory '%.200s' belongs to another address: remove 'raft' and 'state' from it, so that this master joins as "
+                  "a new member",
+                  n->options.dir);
 }
 
 /* ---- a master that has none ---- */
@@ -410,7 +418,7 @@ static void bootstrap_cluster(struct node *n)
     if (n->was_used)
         apply_safety_margin(n, &state.ids);
     if (n->list.count > 1)
-        log_info("no master of %s belongs to a cluster: this one founds it, the others join", n->list.text);
+        log_info("no master of %s belongs to a cluster: this master bootstraps one, and the others will join", n->list.text);
     found(n, &state);
     node_set_phase(n, NODE_MEMBER);
 }
@@ -420,7 +428,7 @@ static void seek(struct node *n)
     const struct peer *p = bootstrap_choice(n);
 
     if (p != NULL && p->status.leads && p->status.feature_version <= FEATURE_LATEST) {
-        log_info("joining cluster %s, which master %s leads", p->status.cluster_id, p->name);
+        log_info("joining cluster %s, whose leader is master %s", p->status.cluster_id, p->name);
         begin_raftlog(n, p->status.raft_cluster_id);
         n->raftlog.recovered = n->options.recover; /* an option that is left in place must not recover the new group again */
         node_start_log(n);

@@ -144,8 +144,8 @@ int node_disk_trouble(const struct node *n, char why[RAFT_TEXT_MAX])
         return disk_rc == DFS_ENOSPC ? DFS_ENOSPC : DFS_EIO;
     }
     snprintf(why, RAFT_TEXT_MAX,
-             "%u of %u masters cannot write their state (no space left, or a broken disk), and the rest is no "
-             "majority: `dfs cluster status` names them",
+             "%u of %u masters cannot write their state (disk full or failed), and the rest are not a majority: `dfs cluster "
+             "status` lists them",
              up - writing, voters);
     return DFS_ENOSPC;
 }
@@ -340,13 +340,14 @@ void node_step(struct node *n)
         start_write(n);
     else if (n->consensus.rc == DFS_EVERSION)
         node_halt(n, NODE_HALTED,
-                  "the masters' log has an entry of a newer version of dfs, and this one understands level %d "
-                  "only: upgrade this master",
+                  "the Raft log has an entry from a newer version of dfs; this version supports only feature version %d: upgrade "
+                  "this master",
                   FEATURE_LATEST);
     else if (n->consensus.rc == DFS_ENOMEM)
         node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
     else
-        node_halt(n, NODE_HALTED, "this master's log contradicts the leader's: stop it, remove '%.200s/raft', and start it again",
+        node_halt(n, NODE_HALTED,
+                  "this master's Raft log contradicts the leader's: stop it, remove '%.200s/raft', and start it again",
                   n->options.dir);
 }
 

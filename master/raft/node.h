@@ -12,8 +12,8 @@
 /* After a write has failed. */
 #define NODE_RETRY_MS 500u
 /* Takes the folder and the reason. */
-#define NODE_DISK_TEXT "cannot write the master's state in '%.300s': %s; mend that, and it goes on by itself"
-#define NODE_NO_MEMORY_TEXT "there was no memory for the masters' log: restart this master"
+#define NODE_DISK_TEXT      "cannot write the master's state in '%.300s': %s; the master resumes when that is fixed"
+#define NODE_NO_MEMORY_TEXT "out of memory for the Raft log: restart this master"
 
 /* How it takes part.
  *   ASKING -> any other;  SEEKING <-> MEMBER;  any -> SUPERSEDED -> SEEKING;  any -> HALTED */

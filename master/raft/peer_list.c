@@ -46,7 +46,7 @@ struct parse {
 static int add(struct parse *p, const struct addr *a)
 {
     if (p->list->count == RAFT_MASTERS_MAX)
-        return refuse(p->why, "-master.peers names more than %u masters: three are usual, five bear the loss of two",
+        return refuse(p->why, "-master.peers names more than %u masters: three are usual, and five tolerate the loss of two",
                       RAFT_MASTERS_MAX);
     p->list->all[p->list->count++] = *a;
     return 0;
@@ -60,7 +60,7 @@ static int add_entry(struct bytes entry, void *arg)
     if (bytes_eq(entry, BYTES_LIT("none")))
         return 0;
     if (addr_parse(entry, &a) != 0)
-        return refuse(p->why, "option -master.peers: '%.*s' is no host:port; write 10.0.0.1:9333,10.0.0.2:9333,10.0.0.3:9333",
+        return refuse(p->why, "option -master.peers: '%.*s' is not a host:port; write 10.0.0.1:9333,10.0.0.2:9333,10.0.0.3:9333",
                       BYTES_SHOWN(entry, 200));
     if (!peer_list_has(p->list, &a))
         return add(p, &a);
@@ -155,11 +155,14 @@ static int check_master(const struct raft_options *o, const struct addr *a, char
     if (addr_text_is_any(a->host))
         return refuse(why, "-master.peers or -ip names %s, where no master can be reached: give the machine's address", a->host);
     if (peer_raft_port(o, a) == 0)
-        return refuse(why, "the port of master %s:%u leaves no room for its Raft port: give -master.raftPort, at the same distance "
-                           "from the HTTP port on every master", a->host, a->port);
+        return refuse(why,
+                      "the port of master %s:%u is too high to derive its Raft port: set -master.raftPort, at the same offset from "
+                      "the HTTP port on every master",
+                      a->host, a->port);
     if (addr_text_is_loopback(o->self.host) && !addr_text_is_loopback(a->host) && addr_sockets(a, false, &sockets) == 0)
-        return refuse(why, "-ip is %s, which master %s:%u cannot reach: give -ip the address that this machine has in "
-                           "-master.peers", o->self.host, a->host, a->port);
+        return refuse(why,
+                      "-ip is %s, which master %s:%u cannot reach: set -ip to the address that this machine has in -master.peers",
+                      o->self.host, a->host, a->port);
     return 0;
 }
 
@@ -171,7 +174,7 @@ int raft_options_check(const struct raft_options *o, char why[RAFT_TEXT_MAX])
     if (rc != 0)
         return rc;
     if (o->found > list.count)
-        return refuse(why, "-master.found is %u, and -master.peers names only %u: give %u at most", o->found, list.count,
+        return refuse(why, "-master.found is %u, but -master.peers names only %u: use at most %u", o->found, list.count,
                       list.count);
     if (list.count == 1)
         return 0;

@@ -232,9 +232,9 @@ static void note_misnamed(struct peers *ps, const struct peer_status *s)
     bool news = ps->misnamed[0] == '\0';
 
     snprintf(ps->misnamed, sizeof ps->misnamed,
-             "master %.90s:%u knows this one, %.90s:%u, by another name, %.90s:%u: -master.peers must name each master once, as "
-             "its own -ip does (after a change of addresses, this ends when DNS is up to date)", s->from.host, s->from.port,
-             ps->options->self.host, ps->options->self.port, s->to.host, s->to.port);
+             "master %.90s:%u knows this master, %.90s:%u, by another name, %.90s:%u: -master.peers must name each master once, as "
+             "its own -ip does (after an address change, this ends when DNS is up to date)",
+             s->from.host, s->from.port, ps->options->self.host, ps->options->self.port, s->to.host, s->to.port);
     ps->misnamed_ms = loop_now_ms(ps->loop);
     if (news)
         log_error("%s", ps->misnamed);

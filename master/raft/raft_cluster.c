@@ -126,7 +126,7 @@ static void end(struct request *r, int rc)
 {
     r->rc = rc;
     if (rc != 0 && r->why[0] == '\0')
-        snprintf(r->why, sizeof r->why, "%s", rc == DFS_ESTALE ? "this master does not lead" : dfs_err_text(rc));
+        snprintf(r->why, sizeof r->why, "%s", rc == DFS_ESTALE ? "this master is not the leader" : dfs_err_text(rc));
     r->msg.run = on_ended;
     loop_post(r->raft->loop, &r->msg);
 }
@@ -147,7 +147,7 @@ static void on_order(struct loop_msg *msg)
         r->raft->order = r;
         return;
     }
-    snprintf(r->why, sizeof r->why, "another change of the group is under way: try again");
+    snprintf(r->why, sizeof r->why, "another membership change is in progress: try again");
     end(r, DFS_EBUSY);
 }
 
@@ -158,9 +158,10 @@ static void on_superseded(struct loop_msg *msg)
 
     /* It may have found the new group by now. */
     if (node_has_log(n) && strcmp(r->entry.ids.cluster_id, n->consensus.state.ids.cluster_id) == 0)
-        node_halt(n, NODE_SUPERSEDED, "a volume server belongs to a cluster that was recovered from this master's: this one hands "
-                                      "out nothing, and joins that cluster when it reaches one of its masters (-master.peers).  "
-                                      "If those are lost for good, too, start this one once with -recover");
+        node_halt(n, NODE_SUPERSEDED,
+                  "a volume server belongs to a cluster that was recovered from this master's cluster: this master assigns no ids, "
+                  "and joins that cluster when it reaches one of its masters (-master.peers).  If those are permanently lost too, "
+                  "start this master once with -recover");
     free(r);
 }
 

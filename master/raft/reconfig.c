@@ -63,7 +63,7 @@ static bool admit(struct node *n, const struct peer *p)
         return false;
     MEMBERS_EACH(m, r)
         if (m->role != MEMBER_VOTER && master_addr_equal(&m->addr, &p->addr))
-            return drop(n, *m, "has begun anew") == 0;
+            return drop(n, *m, "has restarted with an empty Raft log") == 0;
     if (r->count >= (member_list_at(r, &p->addr) != NULL ? RAFT_MEMBERS_MAX : RAFT_MASTERS_MAX))
         return false;
     put(n, (struct member){p->status.id, MEMBER_NEW, p->status.from}, NULL);
@@ -76,7 +76,7 @@ static bool bring_up_to_date(struct node *n, const struct member *m)
     const struct addr *now = p != NULL ? &p->status.from : m->id == n->raftlog.self_id ? &n->options.self : &m->addr;
 
     if (m->role == MEMBER_NEW)
-        put(n, (struct member){m->id, MEMBER_STANDBY, *now}, "has joined, and stands by");
+        put(n, (struct member){m->id, MEMBER_STANDBY, *now}, "has joined as a standby");
     else if (now->grpc_port != m->addr.grpc_port)
         put(n, (struct member){m->id, m->role, *now}, NULL);
     else
@@ -97,9 +97,9 @@ static bool promote(struct node *n)
     if (next == NULL || fit <= member_list_voters(r) % 2)
         return false;
     if (n->consensus.state.feature_version >= FEATURE_MULTI_VOTER)
-        put(n, (struct member){next->id, MEMBER_VOTER, next->addr}, "votes from now on");
+        put(n, (struct member){next->id, MEMBER_VOTER, next->addr}, "is now a voter");
     else if (n->keeps_file && node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_MULTI_VOTER}) == 0)
-        log_info("the masters go to level %d: versions of dfs without groups of masters refuse their folders from now on",
+        log_info("the masters move to feature version %d: versions of dfs without Raft reject their directories from now on",
                  FEATURE_MULTI_VOTER);
     return true;
 }
@@ -122,7 +122,8 @@ static bool raise_feature_version(struct node *n)
         node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_SETS}) != 0)
         return false;
     n->feature_index = raftlog_last(&n->raftlog);
-    log_info("the masters go to level %d: versions of dfs without replica sets refuse their folders from now on", FEATURE_SETS);
+    log_info("the masters move to feature version %d: versions of dfs without replica sets reject their directories from now on",
+             FEATURE_SETS);
     return true;
 }
 
@@ -131,7 +132,7 @@ static bool drop_former_self(struct node *n, const struct member *m)
 {
     const struct member *former = member_list_at(&n->consensus.member_list, &m->addr);
 
-    return former != m && is_fit(n, m) && drop(n, *former, "has caught up, and its former vote is dropped") == 0;
+    return former != m && is_fit(n, m) && drop(n, *former, "has caught up, and its former membership is removed") == 0;
 }
 
 /* The fit voter that has most, and of those the one that was heard last; NULL when there is none. */
@@ -161,7 +162,8 @@ static void leave_to_a_working_disk(struct node *n)
 
     if (successor != NULL && node_voters_up(n, r, true) > member_list_voters(r) / 2 &&
         consensus_transfer(&n->consensus, successor->id) == 0)
-        log_warning("this master cannot write its state, and hands over to %s:%u", successor->addr.host, successor->addr.port);
+        log_warning("this master cannot write its state, and transfers leadership to %s:%u", successor->addr.host,
+                    successor->addr.port);
 }
 
 void reconfig_step(struct node *n)
@@ -197,12 +199,14 @@ static int hand_over(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX]
     const struct peer *leader = node_leader(n);
 
     if (leader != NULL && o->kind == RECONFIG_TRANSFER && o->address[0] != '\0' && leader->status.id != o->successor_id)
-        return refuse(DFS_ESTALE, why, leader->name, "has taken over instead: ask that master");
+        return refuse(DFS_ESTALE, why, leader->name, "has become the leader instead: ask that master");
     if (leader != NULL)
-        return o->kind == RECONFIG_TRANSFER ? 0 : refuse(DFS_ESTALE, why, o->address, "has handed over: ask the new leader");
+        return o->kind == RECONFIG_TRANSFER ? 0
+                                            : refuse(DFS_ESTALE, why, o->address, "has transferred leadership: ask the new leader");
     if (serves &&
         (o->acted || o->term != n->raftlog.term || loop_now_ms(n->loop) > o->began_ms + 2ull * n->options.election_timeout_ms))
-        return refuse(DFS_ETIMEOUT, why, "the other master", "did not take over in time, and this one leads on: try again");
+        return refuse(DFS_ETIMEOUT, why, "the other master",
+                      "did not take over in time, and this master remains the leader: try again");
     n->handing_over = true;
     if (serves && n->consensus.applied == raftlog_last(&n->raftlog))
         o->acted = consensus_transfer(&n->consensus, o->successor_id) == 0;
@@ -215,13 +219,13 @@ static int begin_to_hand_over(struct node *n, struct reconfig *o, const struct m
     const struct member *successor = wanted != NULL ? wanted : best_successor(n);
 
     if (successor == NULL)
-        return refuse(DFS_EDENIED, why, "no other master", "votes, is up and has caught up: there is nobody to take over");
+        return refuse(DFS_EDENIED, why, "no other master", "is a voter that is up and has caught up, so none can take over");
     if (successor->id == n->raftlog.self_id)
         return 0;
     if (successor->role != MEMBER_VOTER)
-        return refuse(DFS_EDENIED, why, o->address, "only stands by, and cannot lead: name one that votes");
+        return refuse(DFS_EDENIED, why, o->address, "is a standby, and cannot be the leader: name a voter");
     if (!is_fit(n, successor))
-        return refuse(DFS_EDENIED, why, o->address, "is down, behind, or cannot write its state: name another one");
+        return refuse(DFS_EDENIED, why, o->address, "is down, lagging, or cannot write its state: name another master");
     o->successor_id = successor->id;
     o->began_ms = loop_now_ms(n->loop);
     return hand_over(n, o, why);
@@ -241,9 +245,9 @@ static int remove_member(struct node *n, struct reconfig *o, const struct member
 static int add_member(struct node *n, const struct reconfig *o, const struct peer *p, char why[RAFT_TEXT_MAX])
 {
     if (p == NULL || !peer_up(p))
-        return refuse(DFS_ENOTFOUND, why, o->address, "has not called: start it with the group's -master.peers, and it joins");
+        return refuse(DFS_ENOTFOUND, why, o->address, "has not connected: start it with the cluster's -master.peers, and it joins");
     if (!node_is_with(n, p) && p->status.used)
-        return refuse(DFS_EDENIED, why, o->address, "belongs to another cluster: to have it join, start it on an empty folder");
+        return refuse(DFS_EDENIED, why, o->address, "belongs to another cluster: to make it join, start it on an empty directory");
     if (node_is_with(n, p) && p->status.progress.last_index != 0)
         n->rejoin_id = p->status.id;
     reconfig_step(n);
@@ -258,18 +262,18 @@ static int carry_on(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
     if (o->successor_id != 0)
         return hand_over(n, o, why);
     if (!node_leads(n) || o->term != n->raftlog.term)
-        return refuse(DFS_ESTALE, why, "this master", "does not lead");
+        return refuse(DFS_ESTALE, why, "this master", "is not the leader");
     if (!may_change(n))
         return DFS_EAGAIN;
     if (o->kind == RECONFIG_TRANSFER && o->address[0] == '\0')
         return begin_to_hand_over(n, o, NULL, why);
     if (addr_parse(bytes_str(o->address), &addr) != 0)
-        return refuse(DFS_ENOTFOUND, why, o->address, "is no host:port");
+        return refuse(DFS_ENOTFOUND, why, o->address, "is not a host:port");
     m = member_list_at(&n->consensus.member_list, &addr);
     if (o->kind == RECONFIG_ADD)
         return m != NULL ? 0 : add_member(n, o, peers_find(&n->peers, &addr), why);
     if (m == NULL)
-        return o->acted ? 0 : refuse(DFS_ENOTFOUND, why, o->address, "is no member: `dfs cluster status` lists them");
+        return o->acted ? 0 : refuse(DFS_ENOTFOUND, why, o->address, "is not a member: `dfs cluster status` lists the members");
     return o->kind == RECONFIG_TRANSFER ? begin_to_hand_over(n, o, m, why) : remove_member(n, o, m, why);
 }
 
@@ -284,7 +288,7 @@ int reconfig_execute(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX]
     rc = carry_on(n, o, why);
     if (rc == DFS_EAGAIN && loop_now_ms(n->loop) > o->began_ms + ORDER_MS)
         rc = refuse(DFS_ETIMEOUT, why, "the masters",
-                    "have not agreed on it within 10 s: `dfs cluster status` shows how it stands");
+                    "have not committed the change within 10 s: `dfs cluster status` shows its state");
     if (rc != DFS_EAGAIN) {
         n->handing_over = false;
         n->rejoin_id = 0;

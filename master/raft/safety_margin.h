@@ -19,8 +19,8 @@
 
 /* For the log; takes the next key. */
 #define MARGIN_TEXT                                                                                                                \
-    "file ids go on at %" PRIu64 ", volume ids 1000 above the greatest that volume servers report, and new volumes wait for 15 "   \
-    "s, so that all servers can be heard"
+    "file ids continue at %" PRIu64 ", volume ids continue 1000 above the highest that volume servers report, and new volumes "    \
+                                    "wait for 15 s, so that all servers can register"
 
 /* Moves the ids on; the next key is the new ceiling. */
 void safety_margin_apply(struct fsm_ids *ids);

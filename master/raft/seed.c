@@ -35,7 +35,7 @@ int master_seed(const char *dir, const char *cluster_id, uint64_t key_high_water
     if (rc == 0 && found == STATE_NONE) {
         rc = write_state(&f, cluster_id, key_high_water, max_volume_id);
     } else if (rc == 0 && strcmp(had.cluster_id, cluster_id) != 0) {
-        log_error("a master has used '%s': name an empty folder with -mdir", dir);
+        log_error("a master has already used '%s': name an empty directory with -mdir", dir);
         rc = DFS_EEXIST;
     }
     state_dir_close(&f);

@@ -42,13 +42,13 @@ static int make_dir(const char *path)
         return 0;
     rc = disk_mkdir(path);
     if (rc != 0)
-        return cannot(rc, "make folder", path);
+        return cannot(rc, "create directory", path);
     /* It must outlive a power cut like the state in it. */
     snprintf(parent, sizeof parent, "%.*s", slash != NULL && slash != path ? (int)(slash - path) : 1, slash != NULL ? path : ".");
     rc = disk_sync_folder(parent);
     if (rc != 0)
         return cannot(rc, "sync the parent of", path);
-    log_info("folder '%s' was not there: made", path);
+    log_info("directory '%s' did not exist: created", path);
     return 0;
 }
 
@@ -58,7 +58,7 @@ static int make_dirs(const char *dir)
     int rc = 0;
 
     if (n == 0 || n > DIR_BYTES_MAX) {
-        log_error("the name of the folder for the master's state has %zu bytes: 1 to %d are possible", n, DIR_BYTES_MAX);
+        log_error("the path of the master's state directory has %zu bytes: it must have 1 to %d", n, DIR_BYTES_MAX);
         return DFS_EINVAL;
     }
     for (size_t i = 1; rc == 0 && i <= n; i++) {
@@ -83,7 +83,7 @@ int state_dir_open(struct state_dir *f, const char *dir)
         return rc;
     rc = disk_lock(path_of(f, "state.lock", path), &f->lock_fd);
     if (rc == DFS_EBUSY) {
-        log_error("another master uses folder '%s'", dir);
+        log_error("another master uses directory '%s'", dir);
         return rc;
     }
     if (rc == 0)
@@ -129,9 +129,12 @@ int state_dir_read_state(struct state_dir *f, enum state_found *found, struct fs
         keep_damaged_state(f, path);
     if (*found != STATE_UNRECOGNIZED)
         return 0;
-    log_error("cannot use the master's state '%s': %s; it is left as it is.  If it is not a newer version's, move it away: ids "
-              "then go on behind those that volume servers report", path,
-              rc == 0 ? "its format is not known here" : rc == DFS_EINVAL ? "it is not a file" : dfs_err_text(rc));
+    log_error("cannot use the master's state '%s': %s; it is left unchanged.  Unless a newer version wrote it, move it away: ids "
+              "then continue above those that volume servers report",
+              path,
+              rc == 0            ? "its format is unknown"
+              : rc == DFS_EINVAL ? "it is not a file"
+                                 : dfs_err_text(rc));
     return rc != 0 ? rc : DFS_ECORRUPT;
 }
 
@@ -152,14 +155,16 @@ int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state
     raftlog_release(j);
     fsm_release(state);
     if (*damaged)
-        log_warning("the masters' log '%s' is damaged: it is set aside as 'log.aside', and this master goes on without it", path);
+        log_warning("the Raft log '%s' is damaged: it is quarantined as 'log.aside', and this master continues without it", path);
     else if (rc == DFS_EVERSION)
-        log_error("the masters' log '%s' was written by a newer version of dfs, and this one understands level %d only: run the "
-                  "newer one; the log is left as it is",
+        log_error("the Raft log '%s' was written by a newer version of dfs; this version supports only feature version %d: run the "
+                  "newer version; the log is left unchanged",
                   path, FEATURE_LATEST);
     else
-        log_error("cannot read the masters' log '%s': %s; mend that, or move the log away to go on without it", path,
-                  rc == DFS_EINVAL ? "it is not a file" : rc == DFS_EREADONLY ? "permission denied" : dfs_err_text(rc));
+        log_error("cannot read the Raft log '%s': %s; fix that, or move the log away to continue without it", path,
+                  rc == DFS_EINVAL      ? "it is not a file"
+                  : rc == DFS_EREADONLY ? "permission denied"
+                                        : dfs_err_text(rc));
     return *damaged ? 0 : rc;
 }
 
@@ -249,8 +254,8 @@ bool state_dir_release_reserve(struct state_dir *f)
     if (disk_stat(path_of(f, "raft/reserve", path), &st) != 0 || disk_unlink(path) != 0)
         return false;
     f->reserve_ms = clock_mono_ms() + RESERVE_PAUSE_MS;
-    log_warning("the disk of the master's folder '%s' is full: the reserve of %u MB is used now; make room there", f->dir,
-                STATE_DIR_RESERVE_BYTES >> 20);
+    log_warning("the disk of the master's directory '%s' is full: the reserve of %u MiB is now in use; free some space there",
+                f->dir, STATE_DIR_RESERVE_BYTES >> 20);
     return true;
 }
 

@@ -67,39 +67,45 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
     unsigned port = peer_raft_port(&n->options, &p->addr);
 
     if (p->rc == DFS_EDENIED) {
-        say(text, "master %s has another key: give every master the same -master.key or key file", p->name);
+        say(text, "master %s has a different key: give every master the same -master.key or key file", p->name);
         return NOTICE_KEY;
     }
     if (p->rc == DFS_EPROTO) {
-        say(text, "what answers at port %u is not master %s: check -master.peers and -master.raftPort", port, p->name);
+        say(text, "the process at port %u is not master %s: check -master.peers and -master.raftPort", port, p->name);
         return NOTICE_NO_MASTER;
     }
     if (p->rc == DFS_ENOTFOUND) {
-        say(text, "the name of master %s cannot be looked up: check -master.peers and the name server", p->name);
+        say(text, "the name of master %s cannot be resolved: check -master.peers and the name server", p->name);
         return NOTICE_NAME;
     }
     if (!peer_up(p))
         return NOTICE_NONE;
     if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id && strcmp(s->cluster_id, self->cluster_id) != 0 &&
         !uuid_succeeds(self->cluster_id, s->cluster_id) && !uuid_succeeds(s->cluster_id, self->cluster_id)) {
-        say(text, "master %s belongs to another cluster, %s with %" PRIu64 " volumes; this one is %s with %" PRIu64 " volumes.  "
-            "Two clusters are never merged: correct -master.peers, or start the master that is to change sides on an empty folder",
+        say(text,
+            "master %s belongs to another cluster, %s with %" PRIu64 " volumes; this one is %s with %" PRIu64
+            " volumes.  Two clusters are never merged: correct -master.peers, or start the master that should change clusters on "
+            "an empty directory",
             p->name, s->cluster_id, s->progress.volumes, self->cluster_id, n->volumes);
         return NOTICE_CLUSTER;
     }
     if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id && strcmp(s->cluster_id, self->cluster_id) == 0) {
-        say(text, "master %s has another log of this cluster: unless one of the two joins the other now, start the master that has "
-            "no leader on an empty folder", p->name);
+        say(text,
+            "master %s has a different Raft log of this cluster: unless one of the two joins the other now, start the master that "
+            "has no leader on an empty directory",
+            p->name);
         return NOTICE_DUPLICATE;
     }
     if (s->list_digest != n->list.digest) {
-        say(text, "master %s has another list of peers, %s; this one has %s: give every master the same -master.peers", p->name,
-            s->list_text, n->list.text);
+        say(text, "master %s has a different list of peers, %s; this master has %s: give every master the same -master.peers",
+            p->name, s->list_text, n->list.text);
         return NOTICE_LIST;
     }
     if (p->rc != 0 && loop_now_ms(n->loop) > p->called_ms + TROUBLE_FIRST_MS) {
-        say(text, "master %s is heard, but cannot be reached at Raft port %u: check the firewall, and that -master.raftPort lies "
-            "as far from the HTTP port on every master", p->name, port);
+        say(text,
+            "master %s connects to this master, but cannot be reached at Raft port %u: check the firewall, and that "
+            "-master.raftPort has the same offset from the HTTP port on every master",
+            p->name, port);
         return NOTICE_ONE_WAY;
     }
     return NOTICE_NONE;
@@ -134,13 +140,16 @@ static void why_seeking(const struct node *n, struct raft_view *v)
     uint32_t missing = 0;
 
     if (choice != NULL && choice->status.feature_version > FEATURE_LATEST) {
-        say(v->trouble, "the cluster of master %s is at level %u, and this version of dfs understands level %d only: upgrade it",
+        say(v->trouble,
+            "the cluster of master %s is at feature version %u, but this version of dfs supports only %d: upgrade this master",
             choice->name, choice->status.feature_version, FEATURE_LATEST);
         return;
     }
     if (choice != NULL) {
-        say(v->trouble, "waiting to join the cluster of master %s, which has no leader: start its other masters, or, if their "
-            "folders are lost for good, start %s once with -recover", choice->name, choice->name);
+        say(v->trouble,
+            "waiting to join the cluster of master %s, which has no leader: start its other masters, or, if their directories are "
+            "permanently lost, start %s once with -recover",
+            choice->name, choice->name);
         return;
     }
     PEERS_EACH(p, &n->peers)
@@ -148,13 +157,15 @@ static void why_seeking(const struct node *n, struct raft_view *v)
             say(v->trouble, "%s%s (Raft port %u)", missing++ == 0 ? "waiting for " : ", ", p->name,
                 peer_raft_port(&n->options, &p->addr));
     if (v->notice_count > 0)
-        say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster is founded yet", v->notices[0]);
+        say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster has been bootstrapped yet", v->notices[0]);
     else if (missing > 0)
-        say(v->trouble, ": start them or, if they are running, open their Raft ports to this master.  A cluster is founded only "
-            "when all of -master.peers have answered, since a missing one may have one already; with -master.found=%u a majority "
-            "is enough", n->list.count / 2 + 1);
+        say(v->trouble,
+            ": start them or, if they are running, open their Raft ports to this master.  A cluster is bootstrapped only when all "
+            "of -master.peers have responded, because a missing master may already have one; with -master.found=%u a majority is "
+            "enough",
+            n->list.count / 2 + 1);
     else
-        say(v->trouble, "the masters are founding their cluster");
+        say(v->trouble, "the masters are bootstrapping their cluster");
 }
 
 static void why_no_leader(const struct node *n, struct raft_view *v)
@@ -166,7 +177,7 @@ static void why_no_leader(const struct node *n, struct raft_view *v)
         say(v->trouble, "the masters are electing a leader");
         return;
     }
-    say(v->trouble, "no leader: %u of %u voting masters can be heard, and a majority is %u.  Start ", up, voters, voters / 2 + 1);
+    say(v->trouble, "no leader: %u of %u voting masters are reachable, and a majority is %u.  Start ", up, voters, voters / 2 + 1);
     for (uint32_t i = 0; i < r->count; i++)
         if (v->members[i].voter && !v->members[i].up)
             say(v->trouble, "%s%s:%u (Raft port %u)", missing++ == 0 ? "" : ", ", r->members[i].addr.host, r->members[i].addr.port,
@@ -175,7 +186,7 @@ static void why_no_leader(const struct node *n, struct raft_view *v)
     if (v->notice_count > 0)
         say(v->trouble, "; %s", v->notices[0]);
     else
-        say(v->trouble, "; if the majority's folders are lost for good, dfs cluster status says where to use -recover");
+        say(v->trouble, "; if the majority's directories are permanently lost, dfs cluster status says where to use -recover");
 }
 
 static void fill_trouble(const struct node *n, struct raft_view *v)
@@ -185,17 +196,19 @@ static void fill_trouble(const struct node *n, struct raft_view *v)
     if (v->role == MASTER_HALTED)
         say(v->trouble, "%s", n->halted);
     else if (n->phase == NODE_ASKING)
-        say(v->trouble, "this master has just started, and is asking the others");
+        say(v->trouble, "this master has just started, and is contacting the others");
     else if (n->phase == NODE_SEEKING)
         why_seeking(n, v);
     else if (v->role == MASTER_REMOVED)
-        say(v->trouble, "this master was removed from the group: stop it.  To have it join again, remove '%s/raft' before its next "
-            "start", n->options.dir);
+        say(v->trouble,
+            "this master was removed from the Raft cluster: stop it.  To make it join again, remove '%s/raft' before its next "
+            "start",
+            n->options.dir);
     else if (!node_has_log(n) && leader != NULL && leader->status.cannot_write)
-        say(v->trouble, "waiting for master %s to take this one in: it leads, and cannot write its state; mend its disk",
+        say(v->trouble, "waiting for master %s to admit this master: it is the leader, but cannot write its state; fix its disk",
             leader->name);
     else if (!node_has_log(n))
-        say(v->trouble, "waiting for the leader to take this master in; a group has %u at most", RAFT_MASTERS_MAX);
+        say(v->trouble, "waiting for the leader to admit this master; a Raft cluster has at most %u masters", RAFT_MASTERS_MAX);
     else if (node_disk_trouble(n, v->trouble) == 0 && v->leader[0] == '\0')
         why_no_leader(n, v);
 }
@@ -261,7 +274,7 @@ static void fill_leader(const struct node *n, struct status_report *t, const str
     v->leader_changes++;
     t->led_term = term;
     if (n->peers.listener != NULL)
-        log_info("%s%s leads in term %" PRIu64, p != NULL ? "master " : "this master", p != NULL ? p->name : "", term);
+        log_info("%s%s is the leader in term %" PRIu64, p != NULL ? "master " : "this master", p != NULL ? p->name : "", term);
 }
 
 static void log_trouble(const struct node *n, struct status_report *t)

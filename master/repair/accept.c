@@ -7,10 +7,10 @@
 static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
 {
     if (rc != 0 && rc != DFS_EBUSY) {
-        reportf(s, "The set of volume %u cannot be changed: %s.", volume_id, dfs_err_text(rc));
+        reportf(s, "The replica set of volume %u cannot be changed: %s.", volume_id, dfs_err_text(rc));
         return rc;
     }
-    reportf(s, "The set of volume %u is about to change: try again.", volume_id);
+    reportf(s, "The replica set of volume %u is about to change: try again.", volume_id);
     return DFS_EAGAIN;
 }
 
@@ -21,12 +21,12 @@ static int write_off(struct repair *r, const struct condition *v, bool apply, co
 
     FOREACH_REPLICA (c, &v->set_view) {
         if (c->replica != NULL) {
-            reportf(s, "Volume %u is not written off: %s has a copy.", id, c->url);
+            reportf(s, "Volume %u is not written off: %s has a replica.", id, c->url);
             return DFS_EDENIED;
         }
     }
     if (!apply) {
-        reportf(s, "All files of volume %u will be missing, also if a copy of it comes back.", id);
+        reportf(s, "All files of volume %u will be missing, even if a replica of it comes back.", id);
         return 0;
     }
     rc = controller_write_off(r->master->controller, id);
@@ -39,18 +39,18 @@ static void say_risk(const struct condition *v, const struct replica_view *copy,
 {
     const struct replica *has = copy->replica;
 
-    reportf(s, "The copy of volume %u on %s has %s in %s%s.", v->set_view.set.volume_id, copy->url,
+    reportf(s, "The replica of volume %u on %s has %s in %s%s.", v->set_view.set.volume_id, copy->url,
             phrase_count(replica_live_files(has), "file", "files").text, phrase_bytes(has->size_bytes).text,
-            copy->role == ROLE_BACKFILLING ? ", and was not filled to its end" : "");
+            copy->role == ROLE_BACKFILLING ? ", and its backfill did not finish" : "");
     if (copy->report->agreed_ns != 0 && copy->role != ROLE_BACKFILLING)
         reportf(s,
                 "It has not been compared with the others %s: files written since may be missing, files deleted since may be back.",
                 phrase_since(s, copy->report->agreed_ns / 1000000000).text);
     else
-        reportf(s, "Nobody knows when it last had what the others had: any file may be missing, any deleted file may be back.");
+        reportf(s, "It is unknown when it last matched the others: any file may be missing, any deleted file may be back.");
     FOREACH_REPLICA (c, &v->set_view)
         if (c != copy && c->role == ROLE_FULL)
-            reportf(s, "The copy on %s will count no more, whatever it has.", c->url);
+            reportf(s, "The replica on %s will no longer be used, whatever it holds.", c->url);
 }
 
 static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct reporter *s)
@@ -62,16 +62,16 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
         if (c->replica != NULL && strcmp(c->url, url) == 0)
             copy = c;
     if (copy == NULL) {
-        reportf(s, "%s is not up, or has no copy of volume %u.", url, set->volume_id);
+        reportf(s, "%s is not up, or has no replica of volume %u.", url, set->volume_id);
         return DFS_ENOTFOUND;
     }
     if (replica_serves(copy) && (set->flags & SET_IS_UNCONFIRMED) == 0 &&
         (!v->unmanaged || set_record_count(set, ROLE_FULL) == 1 || v->legacy)) {
-        reportf(s, "The copy of volume %u on %s counts%s.", set->volume_id, url, apply ? "" : " already");
+        reportf(s, "The replica of volume %u on %s is%s authoritative.", set->volume_id, url, apply ? "" : " already");
         return 0;
     }
     if (copy->role != ROLE_FULL && v->full > 0) {
-        reportf(s, "Volume %u has a current copy on a server that is up; the one on %s is not needed.", set->volume_id, url);
+        reportf(s, "Volume %u has an up-to-date replica on a server that is up; the one on %s is not needed.", set->volume_id, url);
         return DFS_EDENIED;
     }
     if (apply)

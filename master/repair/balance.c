@@ -135,13 +135,13 @@ void balance_describe(const struct balance_plan *p, const struct reporter *s)
     }
     if (p->count > 0)
         reportf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(bytes).text,
-                p->cut_short ? "; more are planned when these are made" : "");
+                p->cut_short ? "; more are planned when these are done" : "");
     else if (p->cut_short)
-        reportf(s, "Nothing can be moved off the fullest servers; the others were not looked at.");
+        reportf(s, "Nothing can be moved off the fullest servers; the others were not examined.");
     else if (p->unready == NULL)
         reportf(s, "Nothing to move: the servers are as even as their volumes allow.");
     if (p->unready != NULL)
-        reportf(s, "%s has not told of all its volumes yet, and was left out: ask again in a moment.", p->unready->url);
+        reportf(s, "%s has not reported all its volumes yet, and was skipped: ask again in a moment.", p->unready->url);
 }
 
 void balance_apply(struct repair *r, const struct balance_plan *p)

@@ -225,16 +225,16 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
                  disk_types_shown(&r->master->topology.disk_types, disk_type));
     replica_placement_format(v->rp, rp);
     reportf(s,
-            "Volume %u (%s) finds a place for %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or make "
-            "room%s.",
+            "Volume %u (%s) can place only %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or free some "
+            "space%s.",
             v->set_view.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
-            phrase_count(v->set_view.wanted, "copy", "copies").text, rp,
+            phrase_count(v->set_view.wanted, "replica", "replicas").text, rp,
             phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
             phrase_more(v->rp.other_racks, " more in other racks").text,
             phrase_more(v->rp.other_data_centers, " more in other data centers").text,
             phrase_count(closed + legacy + full + old + elsewhere + other_type, "other server is", "other servers are").text,
-            without_type, phrase_more(full, " without room").text, phrase_more(closed, " taking no new data").text,
-            phrase_more(legacy, " of SeaweedFS or an older dfs").text, phrase_more(old, " with an old copy").text,
-            phrase_more(elsewhere, " in no place that fits").text,
+            without_type, phrase_more(full, " without room").text, phrase_more(closed, " accepting no new data").text,
+            phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,
+            phrase_more(elsewhere, " in an unsuitable rack or data center").text,
             legacy + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

@@ -143,7 +143,7 @@ const char *condition_why_keep(const struct condition *v, const struct replica_v
     bool later = c->role == ROLE_OUTSIDE && !v->unmanaged && !replica_is_lost(c);
 
     if (c->legacy && !condition_is_unlisted(v, c))
-        return "its server is one of SeaweedFS, or of an older dfs";
+        return "its server runs SeaweedFS or an older dfs";
     if (c->role == ROLE_FULL && v->unmanaged && !condition_is_unlisted(v, c))
         return "it was never compared with the others";
     if (c->report->generation > v->set_view.set.generation)

@@ -97,9 +97,9 @@ static bool say_choice(const struct condition *v, const char *master, const stru
             best = c;
     if (best == NULL)
         return false;
-    reportf(s, "Volume %u on %s is %s, or go on with what this copy has: %s", id, best->url,
-            best->restored ? "older than it was, as a backup would be. Start the servers of its other copies"
-                           : "broken, and no sound copy is up. Mend the disks and restart the servers",
+    reportf(s, "Volume %u on %s is %s, or continue with the data of this replica: %s", id, best->url,
+            best->restored ? "older than it was, as after a restore from a backup. Start the servers of its other replicas"
+                           : "broken, and no intact replica is up. Fix the disks and restart the servers",
             advice_to_accept(id, best->url, master).text);
     return true;
 }
@@ -119,7 +119,7 @@ static bool say_any_will_do(const struct condition *v, const char *master, const
     if (v->unmanaged || first == last)
         return false;
     reportf(s,
-            "Volume %u was last on %s, which is away. Start that server. %s has missed no write either, and can serve alone. If "
+            "Volume %u was last on %s, which is offline. Start that server. %s has missed no write either, and can serve alone. If "
             "no replica will return, write the volume off: dfs volume accept %u none -master %s",
             id, last->url, first->url, id, master);
     return true;
@@ -130,7 +130,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     struct reporter s = planner_speaker(r, &r->round.repair_stats.unavailable);
     const struct replica_view *last = v->set_view.replicas, *old = NULL;
     uint32_t id = v->set_view.set.volume_id;
-    const char *fate = "which does not serve it", *unless = "If that is for good", *remedy = "write the volume off";
+    const char *fate = "which does not serve it", *unless = "If that is permanent", *remedy = "write the volume off";
     const char *collection = collection_name_of(r->master, v->set_view.collection);
     char of_collection[100] = "";
 
@@ -143,12 +143,12 @@ static void say_unavailable(struct repair *r, const struct condition *v)
             old = c;
     }
     if (old != NULL)
-        remedy = old->node != NULL ? "go on with an older copy" : "start the server of an older copy, then";
+        remedy = old->node != NULL ? "continue with an older replica" : "start the server of an older replica, then";
     if (replica_is_lost(last)) {
-        fate = last->dir_gone ? "which has lost the folder" : "where its files are broken";
+        fate = last->dir_gone ? "which has lost the directory" : "where its files are broken";
     } else if (last->away_ms != 0) {
-        fate = "which is away";
-        unless = "Start that server. If it is gone for good";
+        fate = "which is offline";
+        unless = "Start that server. If it is permanently lost";
     }
     if (collection != NULL && collection[0] != '\0')
         snprintf(of_collection, sizeof of_collection, " of collection '%.80s'", collection);
@@ -170,8 +170,8 @@ static void say_doubled(struct repair *r, const struct condition *v)
             *(topo_volume_names(v->set_view.volume, c->node) ? &listed : &other) = c;
     if (listed != NULL && other != NULL)
         reportf(&s,
-                "Volume %u has a second copy on %s: who asks there gets old files, and what is written there is not found. "
-                "To have it set aside: %s",
+                "Volume %u has a second replica on %s: reads from it return old files, and files written to it cannot be found. To "
+                "quarantine it: %s",
                 id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
 }
 

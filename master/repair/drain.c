@@ -82,8 +82,10 @@ static bool finds_a_target(struct repair *r, const struct data_node *n, const st
     struct placement goal;
 
     if (v->legacy) {
-        reportf(s, "Volume %u has a copy on a server of SeaweedFS or an older dfs: use volumeServer.evacuate of `weed shell`.",
-                v->set_view.set.volume_id);
+        reportf(
+            s,
+            "Volume %u has a replica on a server that runs SeaweedFS or an older dfs: use volumeServer.evacuate of `weed shell`.",
+            v->set_view.set.volume_id);
         return false;
     }
     choice_target(r, &choice, &goal);
@@ -112,7 +114,7 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, const st
     }
     if (bytes >= n->stored_bytes && slots >= n->volume_count)
         return true;
-    reportf(s, "It has %u copies of %s together; the other servers have %s and %s free. Add a server or make room.",
+    reportf(s, "It has %u replicas with %s in total; the other servers have %s and %s free. Add a server or free some space.",
             n->volume_count, phrase_bytes(n->stored_bytes).text, phrase_count(slots, "slot", "slots").text,
             phrase_bytes(bytes).text);
     return false;
@@ -153,12 +155,12 @@ bool drain_say(struct repair *r, const char *url, const struct reporter *s)
     struct stats_server left;
 
     if (d == NULL || !d->last.draining) {
-        reportf(s, "%s gets no new data, and its copies are moved to other servers.", url);
+        reportf(s, "%s gets no new data, and its replicas are being moved to other servers.", url);
         return false;
     }
     left = drain_left(d);
     repair_stats_say_drain(&left, s);
     if (left.volumes > 0 && (r->repair_stats.locked || repair_stats_needs_operator(&r->repair_stats)))
-        reportf(s, "It may be held up: see `dfs cluster status`.");
+        reportf(s, "The drain may be blocked: see `dfs cluster status`.");
     return left.volumes == 0;
 }

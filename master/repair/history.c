@@ -13,19 +13,19 @@ static const struct {
     bool joins;   /* the line of its like, if that is not older than JOIN_S */
     bool routine; /* forgotten first */
 } kinds[] = {
-    [EVENT_DOWN] = {"went, with ", "copy", "copies", "", false, true},
+    [EVENT_DOWN] = {"went down with ", "replica", "replicas", "", false, true},
     [EVENT_BACK] = {"came back", NULL, NULL, "", false, true},
-    [EVENT_CAUGHT_UP] = {"brought ", "copy", "copies", " up to date", true, true},
-    [EVENT_DIR_LOST] = {"lost a folder with ", "copy", "copies", "", false, false},
-    [EVENT_STEPPED_DOWN] = {"could not serve ", "copy", "copies", "", true, false},
-    [EVENT_CORRUPT] = {"found ", "corrupt record", "corrupt records", " that it could not replace at once", true, false},
-    [EVENT_REPAIRED] = {"replaced ", "corrupt record", "corrupt records", " from sound copies", true, false},
-    [EVENT_MADE] = {"made ", "missing copy", "missing copies", " again", true, true},
-    [EVENT_MOVED] = {"took over ", "copy", "copies", "", true, true},
-    [EVENT_STUCK] = {"failed ", "time", "times", " to make a copy", true, true},
-    [EVENT_QUARANTINED] = {"was told to set ", "copy", "copies", " aside", true, true},
+    [EVENT_CAUGHT_UP] = {"brought ", "replica", "replicas", " up to date", true, true},
+    [EVENT_DIR_LOST] = {"lost a directory with ", "replica", "replicas", "", false, false},
+    [EVENT_STEPPED_DOWN] = {"could not serve ", "replica", "replicas", "", true, false},
+    [EVENT_CORRUPT] = {"found ", "corrupt record", "corrupt records", " that it could not repair at once", true, false},
+    [EVENT_REPAIRED] = {"repaired ", "corrupt record", "corrupt records", " from intact replicas", true, false},
+    [EVENT_MADE] = {"rebuilt ", "missing replica", "missing replicas", "", true, true},
+    [EVENT_MOVED] = {"took over ", "replica", "replicas", "", true, true},
+    [EVENT_STUCK] = {"failed ", "time", "times", " to create a replica", true, true},
+    [EVENT_QUARANTINED] = {"was told to quarantine ", "replica", "replicas", "", true, true},
     [EVENT_DRAINED] = {"was drained", NULL, NULL, "", false, false},
-    [EVENT_ACCEPTED] = {"had its copy accepted by an operator", NULL, NULL, "", false, false},
+    [EVENT_ACCEPTED] = {"had its replica accepted by an operator", NULL, NULL, "", false, false},
     [EVENT_WRITTEN_OFF] = {"had ", "volume", "volumes", " that an operator wrote off", true, false},
 };
 

@@ -41,27 +41,27 @@ static void say_examples(const struct reporter *s, const struct stats_examples *
 static void say_under_replicated(const struct repair_stats *c, const struct reporter *s)
 {
     if (c->absent.count != 1 || c->absent.first[0].volumes != c->with[TRAIT_UNDER_REPLICATED])
-        say_count(s, c->with[TRAIT_UNDER_REPLICATED], "volume has", "volumes have", "too few copies");
+        say_count(s, c->with[TRAIT_UNDER_REPLICATED], "volume is", "volumes are", "under-replicated");
     for (uint32_t i = 0; i < c->absent.count && i < STATS_SERVERS_MAX; i++) {
         const struct stats_server *a = &c->absent.first[i];
 
-        reportf(s, "%s one copy less %s, when %s went.", phrase_count(a->volumes, "volume has", "volumes have").text,
+        reportf(s, "%s been missing a replica %s, when %s went down.", phrase_count(a->volumes, "volume has", "volumes have").text,
                 phrase_since(s, a->since_s).text, a->url);
     }
     if (c->absent.count > STATS_SERVERS_MAX)
-        say_count(s, c->absent.count - STATS_SERVERS_MAX, "more server is", "more servers are", "away");
+        say_count(s, c->absent.count - STATS_SERVERS_MAX, "more server is", "more servers are", "offline");
 }
 
 static void say_waiting(const struct repair_stats *c, const struct reporter *s)
 {
     if (c->locked && !repair_stats_settled(c))
-        reportf(s, "No copy is begun or set aside while %s has the lock of `weed shell`.", c->locked_by);
+        reportf(s, "No replica is created or quarantined while %s holds the lock of `weed shell`.", c->locked_by);
     if (c->with[TRAIT_WAITING] == 0)
         return;
     if (c->mass_failure_servers > 0)
-        reportf(s, "%u servers went together, so for an hour only volumes that are down to one copy are repaired.",
+        reportf(s, "%u servers went down together, so for an hour only volumes with a single replica left are repaired.",
                 c->mass_failure_servers);
-    reportf(s, "The repair of %s begins in %s if it is still needed and a server fits; to begin at once: %s",
+    reportf(s, "The repair of %s starts in %s if it is still needed and a suitable server exists; to start it now: %s",
             phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
             phrase_span(c->due_s > s->now_s ? c->due_s - s->now_s : 0).text,
             advice_command("dfs cluster repair -now -master %s", c->master).text);
@@ -69,13 +69,13 @@ static void say_waiting(const struct repair_stats *c, const struct reporter *s)
 
 static void say_progress(const struct repair_stats *c, const struct reporter *s)
 {
-    const char *what = c->with[TRAIT_UNDER_REPLICATED] > 0 ? "made again" : "moved";
+    const char *what = c->with[TRAIT_UNDER_REPLICATED] > 0 ? "rebuilt" : "moved";
 
     if (c->with[TRAIT_BACKFILLING] > 0 && c->bytes_per_s > 0)
-        reportf(s, "Copies are being %s at %s/s, about %s left.", what, phrase_bytes(c->bytes_per_s).text,
+        reportf(s, "Replicas are being %s at %s/s, about %s left.", what, phrase_bytes(c->bytes_per_s).text,
                 phrase_span(c->left_bytes / c->bytes_per_s + 1).text);
     else if (c->with[TRAIT_BACKFILLING] > 0)
-        reportf(s, "Copies are being %s, at most %s left.", what, phrase_bytes(c->left_bytes).text);
+        reportf(s, "Replicas are being %s, at most %s left.", what, phrase_bytes(c->left_bytes).text);
 }
 
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s)
@@ -83,14 +83,14 @@ void repair_stats_say_drain(const struct stats_server *server, const struct repo
     if (server->volumes == 0)
         reportf(s, "%s is drained and may be stopped.", server->url);
     else
-        reportf(s, "%s is being drained: %s left, %s.", server->url, phrase_count(server->volumes, "copy is", "copies are").text,
-                phrase_bytes(server->bytes).text);
+        reportf(s, "%s is being drained: %s left, %s.", server->url,
+                phrase_count(server->volumes, "replica is", "replicas are").text, phrase_bytes(server->bytes).text);
 }
 
 void repair_stats_say_placement(const struct repair_stats *c, const struct reporter *s)
 {
-    say_count(s, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a copy in the wrong place");
-    say_count(s, c->with[TRAIT_OVER_REPLICATED], "volume has", "volumes have", "a copy too many");
+    say_count(s, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a misplaced replica");
+    say_count(s, c->with[TRAIT_OVER_REPLICATED], "volume is", "volumes are", "over-replicated");
     say_examples(s, &c->doubled);
 }
 
@@ -102,13 +102,14 @@ void repair_stats_say_repair(const struct repair_stats *c, const struct reporter
 
 void repair_stats_say_comparisons(const struct repair_stats *c, const struct reporter *s)
 {
-    say_count(s, c->with[TRAIT_INCONSISTENT], "volume has", "volumes have", "copies that differ and are being mended");
-    say_count(s, c->with[TRAIT_UNVERIFIED], "volume has", "volumes have", "a copy that is yet to be compared with the others");
+    say_count(s, c->with[TRAIT_INCONSISTENT], "volume has", "volumes have", "inconsistent replicas that are being repaired");
+    say_count(s, c->with[TRAIT_UNVERIFIED], "volume has", "volumes have",
+              "a replica that has not been compared with the others yet");
 }
 
 void repair_stats_say_moves(const struct repair_stats *c, const struct reporter *s)
 {
-    say_count(s, c->balance_moves, "move is", "moves are", "left of the balance");
+    say_count(s, c->balance_moves, "move is", "moves are", "left in the balance");
     for (uint32_t i = 0; i < c->drained.count && i < STATS_SERVERS_MAX; i++)
         repair_stats_say_drain(&c->drained.first[i], s);
 }
@@ -118,16 +119,16 @@ static void say_expected(const struct repair_stats *c, const struct reporter *s)
     const struct stats_server *a = &c->expected;
 
     if (a->volumes > 0)
-        reportf(s, "%s tombstones and expired files until %s is back and compared. If it is gone for good: %s",
+        reportf(s, "%s tombstones and expired files until %s is back and compared. If it is permanently lost: %s",
                 phrase_count(a->volumes, "volume keeps", "volumes keep").text, a->url,
                 advice_command("dfs volume drain %s -master %s", a->url, c->master).text);
 }
 
 void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s)
 {
-    say_count(s, c->with[TRAIT_UNAVAILABLE], "volume has", "volumes have", "no current copy on any server that is up");
+    say_count(s, c->with[TRAIT_UNAVAILABLE], "volume has", "volumes have", "no up-to-date replica on any server that is up");
     say_examples(s, &c->unavailable);
-    say_count(s, c->corrupt_records, "record is", "records are", "corrupt and kept; no sound copy has been found so far");
+    say_count(s, c->corrupt_records, "record is", "records are", "corrupt and kept; no intact replica has been found so far");
     say_examples(s, &c->corrupt);
     say_under_replicated(c, s);
     repair_stats_say_placement(c, s);
@@ -138,7 +139,7 @@ void repair_stats_describe(const struct repair_stats *c, bool has_loss, const st
     repair_stats_say_moves(c, s);
     say_expected(c, s);
     if (repair_stats_settled(c))
-        say_count(s, c->volumes, "volume has all its", "volumes have all their", "copies, each in its place");
+        say_count(s, c->volumes, "volume has all its", "volumes have all their", "replicas, correctly placed");
     if (!has_loss && c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)
         reportf(s, "Nothing is lost.");
 }

@@ -16,7 +16,7 @@
 #define SEARCHES_MAX 2000u
 /* After so many copies in a row that failed, the status asks for an operator. */
 #define FAILURES_TOLD 3u
-#define UNMOUNTED "it is only unmounted; remove its files there once the others are scrubbed and sound"
+#define UNMOUNTED     "it is only unmounted; remove its files there once the others are scrubbed and intact"
 
 struct step {
     struct repair *repair;
@@ -111,7 +111,7 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     if (c->report->disk_failed)
         return 0;
     if (keep != NULL) {
-        reportf(&s->blocked, "Volume %u keeps its copy on %s: %s. Look at it; volume.delete of `weed shell` removes it.", s->id,
+        reportf(&s->blocked, "Volume %u keeps its replica on %s: %s. Inspect it; volume.delete of `weed shell` removes it.", s->id,
                 c->url, keep);
         return TRAIT(BLOCKED);
     }
@@ -220,8 +220,9 @@ static unsigned forget_absent_member(const struct step *s)
             continue;
         if (s->volume->set_view.wanted > 1 || c->draining)
             return controller_abandon(s->repair->master->controller, s->id, c->location) == 0 ? TRAIT(CHANGING) : 0;
-        reportf(&s->blocked, "Volume %u has a second copy on %s, which is away and may be the newer: see `dfs volume accept`.",
-                s->id, c->url);
+        reportf(&s->blocked,
+                "Volume %u has a second replica on %s, which is offline and may be the newer one: see `dfs volume accept`.", s->id,
+                c->url);
         return TRAIT(BLOCKED);
     }
     return TRAIT(WAITING);
@@ -288,9 +289,10 @@ static struct data_node *search(const struct step *s, struct choice *choice, str
 static const char *why_no_replica(const struct step *s)
 {
     if ((s->volume->set_view.set.flags & SET_IS_UNCONFIRMED) != 0)
-        return "the masters' log was lost, and a server that is away may know more. Start it, or use `dfs volume accept`";
+        return "the Raft log was lost, and an offline server may have newer state. Start it, or use `dfs volume accept`";
     if (s->volume->legacy && !unmanaged_repair_is_safe(s->repair, s->volume))
-        return "it has a copy on a server of SeaweedFS or an older dfs. Use volume.fix.replication or volume.move of `weed shell`";
+        return "it has a replica on a server that runs SeaweedFS or an older dfs. Use volume.fix.replication or volume.move of "
+               "`weed shell`";
     return NULL;
 }
 
@@ -307,7 +309,7 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return TRAIT(BLOCKED);
     }
     if (c->failures >= FAILURES_TOLD && c->retry_ms > planner_now_ms(s->repair)) {
-        reportf(&s->blocked, "Volume %u fails to be copied again and again, last to %s.", s->id, c->failed->url);
+        reportf(&s->blocked, "Volume %u repeatedly fails to be replicated, most recently to %s.", s->id, c->failed->url);
         return TRAIT(BLOCKED);
     }
     if (c->retry_ms > planner_now_ms(s->repair) || s->repair->round.searches >= SEARCHES_MAX || !sources_are_free(s->volume))

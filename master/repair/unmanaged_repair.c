@@ -164,7 +164,7 @@ static void on_unmounted(void *arg, enum grpc_status status, struct bytes messag
     (void)arg;
     (void)response;
     if (status != GRPC_OK)
-        log_warning("cannot unmount a copy that gets no writes: %.*s", BYTES_SHOWN(message, 120));
+        log_warning("cannot unmount a replica that gets no writes: %.*s", BYTES_SHOWN(message, 120));
 }
 
 int unmanaged_unmount(struct repair *r, struct work_item *c, struct data_node *n)

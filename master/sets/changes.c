@@ -45,13 +45,13 @@ static void batch_free(struct batch *b)
 static void log_moves(const struct batch *b)
 {
     static const char *const texts[] = {
-        [CAUSE_LOST] = "is out, since its server is away",
-        [CAUSE_STEPPED_DOWN] = "has resigned, and is out",
-        [CAUSE_RETIRED] = "is not needed, and is out",
-        [CAUSE_GIVEN_UP] = "is awaited no longer",
-        [CAUSE_BACK] = "is back, and catches up",
-        [CAUSE_BROUGHT] = "was brought by VolumeCopy",
-        [CAUSE_PLANNED] = "is being filled",
+        [CAUSE_LOST] = "has left the replica set, because its server is offline",
+        [CAUSE_STEPPED_DOWN] = "has stepped down, and left the replica set",
+        [CAUSE_RETIRED] = "is not needed, and has left the replica set",
+        [CAUSE_GIVEN_UP] = "is no longer expected back",
+        [CAUSE_BACK] = "is back, and is catching up",
+        [CAUSE_BROUGHT] = "was created by VolumeCopy",
+        [CAUSE_PLANNED] = "is being backfilled",
         [CAUSE_BACKFILLED] = "is a full member",
         [CAUSE_ACCEPTED] = "is accepted as it is",
     };
@@ -70,7 +70,7 @@ static void log_moves(const struct batch *b)
         if (count == 1)
             log_info("volume %u at %s %s", first->volume_id, url, texts[cause]);
         else
-            log_info("volume %u at %s %s; the same for %u more", first->volume_id, url, texts[cause], count - 1);
+            log_info("volume %u at %s %s; likewise %u more", first->volume_id, url, texts[cause], count - 1);
     }
 }
 
@@ -190,7 +190,7 @@ static int refuse_for_room(uint32_t volume_id)
     uint64_t more;
 
     if (log_every(&gate, 60000, &more))
-        log_error("the masters' log has no room for the set of volume %u: its sets take %u MB", volume_id,
+        log_error("the Raft log has no room for the replica set of volume %u: the sets take %u MiB", volume_id,
                   FSM_SETS_BYTES_MAX >> 20);
     return DFS_ENOSPC;
 }

@@ -224,7 +224,7 @@ static void on_set(void *arg, const struct set_record *before, const struct set_
     struct controller *k = arg;
 
     if (after == NULL) {
-        end_leader_epoch(k, "this master has another log now");
+        end_leader_epoch(k, "this master now has a different Raft log");
         for (uint32_t cursor = 0; topology_scan(k->topology, &cursor, relist_scanned, k->topology);)
             continue;
         return;
@@ -259,7 +259,7 @@ static void welcome_all(struct controller *k)
 void controller_server_changed(struct controller *k, struct data_node *n)
 {
     if (n->session != NULL)
-        session_reset(n->session, "the stream of this server's heartbeats has ended");
+        session_reset(n->session, "this server's heartbeat stream has ended");
     if (k->leader_epoch != 0 && n->up && !welcome(k, n))
         k->unbound = true;
 }
@@ -281,7 +281,7 @@ static void begin_to_rule(struct controller *k)
 void controller_update(struct controller *k)
 {
     if (k->leader_epoch != k->master->leader_epoch) {
-        end_leader_epoch(k, "this master leads no longer");
+        end_leader_epoch(k, "this master is no longer the leader");
         k->leader_epoch = k->master->leader_epoch;
         k->unbound = true;
     }
@@ -304,7 +304,7 @@ static void on_tick(void *arg)
     k->ticked_ms += passed_ms;
     changes_retry(k);
     if (k->short_of_memory && k->batch_count == 0)
-        end_leader_epoch(k, "this master is short of memory");
+        end_leader_epoch(k, "this master is out of memory");
     controller_update(k);
     TOPOLOGY_FOREACH_NODE(n, k->topology)
         if (n->session != NULL)
@@ -351,7 +351,7 @@ void controller_free(struct controller *k)
 {
     if (k == NULL)
         return;
-    end_leader_epoch(k, "this master stops");
+    end_leader_epoch(k, "this master is stopping");
     TOPOLOGY_FOREACH_NODE(n, k->topology) {
         free(n->session);
         n->session = NULL;

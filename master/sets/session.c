@@ -49,7 +49,7 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
         return;
     if (silent != a->silent)
         log_at(silent ? LOG_WARNING : LOG_INFO, "volume server %s %s", a->node->url,
-               silent ? "answers neither a sister nor this master" : "answers again");
+               silent ? "responds neither to a peer nor to this master" : "responds again");
     a->pinged = false;
     a->silent = silent;
     review_membership(a);
@@ -152,10 +152,10 @@ static struct session *admit(struct controller *k, struct grpc_call *call, const
 
     if (k->leader_epoch == 0 || a == NULL || !a->node->keeps_sets) {
         grpc_call_finish(call, GRPC_UNAVAILABLE, "this master %s",
-                         k->leader_epoch == 0 ? "does not lead" : "has no heartbeat of yours");
+                         k->leader_epoch == 0 ? "is not the leader" : "has no heartbeat from this server");
         return NULL;
     }
-    end_stream(a, "this server attends a second time");
+    end_stream(a, "this server has opened a second Attend stream");
     a->stream = call;
     a->leaving = false;
     grpc_call_set_user(call, a);
@@ -209,7 +209,7 @@ static void adopt(struct session *a, const DfsPb__SetBeat *b, const DfsPb__Repli
         rc = v.changes ? changes_add(a->controller, &s, &v) : DFS_EINVAL;
     }
     if (rc == DFS_EINVAL) {
-        log_error("volume server %s tells of a set of volume %u that cannot be", a->node->url, told->volume_id);
+        log_error("volume server %s reports an invalid replica set for volume %u", a->node->url, told->volume_id);
     } else if (rc != 0) { /* it is asked again */
         c->order = DFS_PB__ORDER_KIND__ORDER_NONE;
         soft_state_defer(a->controller, told->volume_id);
@@ -261,7 +261,7 @@ static void on_heartbeat(struct grpc_call *call, struct bytes message)
     struct session *a = grpc_call_user(call);
 
     if (b == NULL) {
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no SetBeat");
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the message is not a valid SetBeat");
         return;
     }
     if (a == NULL)
@@ -293,7 +293,7 @@ static void on_get_sets(struct grpc_call *call, struct bytes message)
     DfsPb__GetSetsRequest *req = (DfsPb__GetSetsRequest *)grpc_unpack(&dfs_pb__get_sets_request__descriptor, message);
 
     if (req == NULL || req->n_volume_ids > GET_SETS_MAX) {
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "this is no list of up to %u volume ids", GET_SETS_MAX);
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the request is not a list of at most %u volume ids", GET_SETS_MAX);
     } else {
         struct id_list ids = {.ids = req->volume_ids, .count = (uint32_t)req->n_volume_ids};
 

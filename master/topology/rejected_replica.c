@@ -96,8 +96,8 @@ void rejected_replica_text(const struct rejected_replica *c, char out[REJECTED_R
     replica_placement_format(c->placement, replication);
     ttl_format(c->ttl, ttl);
     snprintf(out, REJECTED_REPLICA_TEXT_MAX,
-             "its volume %u (collection '%.200s', replication %s, ttl '%s') is no copy of the volume %u that other servers have, "
-             "and is not used: move it away, or stop its server and rename its files to a free number (its file ids then begin "
-             "with that)",
+             "its volume %u (collection '%.200s', replication %s, ttl '%s') is not a replica of the volume %u that other servers "
+             "have, and is not used: move it away, or stop its server and rename its files to an unused volume id (its file ids "
+             "then begin with that id)",
              c->id, c->collection, replication, ttl, c->id);
 }

@@ -635,8 +635,8 @@ static void name_replicas(struct topo_volume *v, const struct data_node *n, bool
     if (at >= topo_volume_named(v))
         rank(v, at);
     if (new && v->replica_count > topo_volume_named(v))
-        log_warning("volume %u has %u copies, and its replication asks for %u: the one at %s is not used while the others are "
-                    "there", v->id, v->replica_count, topo_volume_named(v), v->replicas[v->replica_count - 1].node->url);
+        log_warning("volume %u has %u replicas, but its replication asks for %u: the one at %s is not used while the others are up",
+                    v->id, v->replica_count, topo_volume_named(v), v->replicas[v->replica_count - 1].node->url);
 }
 
 /* Counts what arrived: what a report shows beyond what any copy had before.  Every copy reports the same ids, so the first to do so

@@ -35,7 +35,7 @@ void vacuum_history_failed(struct master_server *m, uint32_t volume_id, const ch
     m->vacuums.any_failing = true;
     w = topo_volume_work(v);
     if (vacuum_backoff_failed(&w.vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, why))
-        log_warning("no vacuum of volume %u: %s; it is tried again less and less often", v->id, why);
+        log_warning("cannot vacuum volume %u: %s; retrying at increasing intervals", v->id, why);
     if (topo_volume_set_work(v, w) != 0)
         (void)vacuum_backoff_clear(&w.vacuum_backoff);
 }
@@ -53,7 +53,7 @@ void vacuum_history_ok(struct master_server *m, uint32_t volume_id)
     struct topo_volume *v = topology_find(&m->topology, volume_id);
 
     if (v != NULL && end_backoff(v))
-        log_info("volume %u: nothing is in the way of its vacuum any more", v->id);
+        log_info("volume %u: its vacuum is no longer blocked", v->id);
 }
 
 static void hear_failure(struct master_server *m, struct topo_volume *v, const char *url, const MasterPb__VacuumResult *told)

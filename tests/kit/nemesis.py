@@ -441,7 +441,7 @@ class Nemesis:
 def settled_beside_seaweedfs(s, weed, copies):
     """With SeaweedFS in a set, a difference stays where nothing tells which version is right.  So does a replaced copy with files that
     may have been deleted since, until somebody does what the status says."""
-    for volume_id, url in re.findall(r'Volume (\d+) keeps its copy on (\S+): it has more files', ' '.join(copies.get('Story', []))):
+    for volume_id, url in re.findall(r'Volume (\d+) keeps its replica on (\S+): it has more files', ' '.join(copies.get('Story', []))):
         say(f'the copy of volume {volume_id} on {s.at(url)} is removed by hand')
         subprocess.run([weed, 'shell', '-master=' + s.masters], capture_output=True, text=True, cwd=s[0].folder, timeout=PATIENCE_S,
                        input=f'lock\nvolume.delete -volumeId {volume_id} -node {s.at(url).full}\nunlock\n', check=False)

@@ -128,7 +128,7 @@ class Observer:
 
     def read_leaders(self):
         for n, began in self.watched.items():
-            terms = re.findall(r'this master leads in term (\d+)', n.log_text()[began:])
+            terms = re.findall(r'this master (?:leads|is the leader) in term (\d+)', n.log_text()[began:])
             self.history.logged_leaders += [(int(term), n.name) for term in terms]
 
     def unreadable(self):

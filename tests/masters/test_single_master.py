@@ -100,11 +100,11 @@ def a_vacuum_that_fails_is_tried_less_and_less_often():
     c.ok('the reason', 'compaction at' in f['Reason'], f)
     c.ok('and when it is tried again', f['NextTryInSeconds'] <= 2 ** f['Failures'], f)
     c.ok('the pause grew', f['Failures'] < 6, f)
-    c.equal('it is logged once', m.log_text().count(f'no vacuum of volume {volume_id}: '), 1)
+    c.equal('it is logged once', m.log_text().count(f'cannot vacuum volume {volume_id}: '), 1)
     shutil.rmtree(in_the_way)
     c.equal('who asks for one need not wait', ask(m.master, '/vol/vacuum?garbageThreshold=0.1')[0], 200)
     c.equal('and it is no longer failing', failing(), [])
-    c.ok('which is logged', m.says(f'volume {volume_id}: nothing is in the way of its vacuum any more'))
+    c.ok('which is logged', m.says(f'volume {volume_id}: its vacuum is no longer blocked'))
     c.equal('what was not deleted is there', ask(v.volume, '/' + fids[3])[2], b'x' * 5000)
     for p in (v, m):
         c.equal(f'{p.name} ends', p.end(), 0)
@@ -117,7 +117,7 @@ def what_is_not_built_says_so(m, v):
             for method in ('GET', 'POST'):
                 status, _, body = ask(addr, path, method, b'a=b' if method == 'POST' else None)
                 why = json.loads(body)['error']
-                c.ok(f'{method} {path}', status == 501 and f"'{path.split('?')[0]}' is not built: " in why, (status, body))
+                c.ok(f'{method} {path}', status == 501 and f"'{path.split('?')[0]}' is not implemented: " in why, (status, body))
         status, _, body = ask(addr, '/stats/health')
         c.equal('/stats/health', (status, list(json.loads(body))), (200, ['Version']))
     for path in ('/administrator', '/cluster', '/cluster/rafts', '/nonesuch'):
@@ -242,7 +242,7 @@ def a_silent_server_holds_no_assign_up():
         c.equal(f'{what} each id is for a server that answers', refused, [])
         # Two seconds are the master's patience with a server; who waited for the silent one would wait for twenty.
         c.ok(f'{what} none takes long', slowest < 10, slowest)
-        c.ok(f'{what} the log names the server', m.says(f'{servers[0].volume} has not answered'))
+        c.ok(f'{what} the log names the server', m.says(f'{servers[0].volume} has not responded'))
         os.kill(servers[0].pid, signal.SIGCONT)
         c.ok(f'{what} what it made late is known', eventually(lambda: volumes_of(servers[0].volume) and known(m, servers)))
         stored = [m.assign(f'collection=c{i}&replication={replication}') for i in range(8) for _ in range(5)]
@@ -301,7 +301,7 @@ def a_server_that_cannot_make_volumes_costs_no_assign():
             os.mkdir(os.path.join(bad.data, f'c{i}_{vid}.dat'))
     answers = [m.assign(f'collection=c{i}') for i in range(12)]
     c.equal('all ids are for the other server', [a.get('url') for a in answers], [good.volume] * 12)
-    c.ok('the one that cannot is left alone for a while', m.log_text().count('cannot make volume') < 6)
+    c.ok('the one that cannot is left alone for a while', m.log_text().count('cannot create volume') < 6)
     for p in (bad, good, m):
         c.equal(f'{p.name} ends', p.end(), 0)
 

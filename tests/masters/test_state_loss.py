@@ -255,7 +255,7 @@ def recover_without_the_key(c):
         cluster = cluster_id(g, g.settled())
         g[0].options = []
         g[0].restart('-recover')
-        c.ok('it is not done', g[0].says('-recover is ignored: a master with another key'))
+        c.ok('it is not done', g[0].says('-recover is ignored: a master with a different key'))
         c.equal('the others go on', cluster_id(g, g.leader(g.nodes[1:])), cluster)
 
 

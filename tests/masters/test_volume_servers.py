@@ -205,7 +205,7 @@ def two_leaders(c):
         term = g.wait('a raised term', lambda: (t := status(v)['Term']) > before + 10 and t)
         g.start().wait('the copy to take the server', lambda: streams(v) == 2)
         c.ok('a new master does not take the id of a cluster that has a leader',
-             new.says('is refused') and new.status()['TopologyId'] != kept(v)[0])
+             new.says('is rejected') and new.status()['TopologyId'] != kept(v)[0])
         refusal = copy.get('/vol/grow?count=1')
         c.ok('the copy makes no volume', 'refused AllocateVolume' in refusal.get('error', ''), refusal)
         c.equal('and does not outbid the leader', status(v)['Term'], term)

@@ -91,10 +91,10 @@ def a_server_is_down(c, which):
                    'replication 000.')
         victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
         said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
-                              (AT_RISK, 'server_down few_copies', '7 files have none left', 'begins in 5', 'dfs cluster repair -now'),
+                              (AT_RISK, 'server_down few_copies', '7 files have none left', 'starts in 5', 'dfs cluster repair -now'),
                               (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
         if which == 1:  # a second look may fall into the change of the replica set, during which no repair is scheduled
-            c.ok('the delay is the hour that was set', re.search(r'begins in 5\d min', said), said)
+            c.ok('the delay is the hour that was set', re.search(r'starts in 5\d min', said), said)
         c.equal('each command names a master', [x for x in re.findall(': dfs .*', health.status()[1]) if ' -master ' not in x], [])
         health.fine('5 have 2 checked copies', server=victim.start().volume)
 

@@ -34,7 +34,7 @@ def writes_at_once(c, s, query=''):
 def replication_cannot_be_met(c):
     with ReplicaCluster(o.dfs, 1, ['r1', 'r2', 'r3'], ['-defaultReplication=001']).up() as s:
         health = HealthCheck(c, s)
-        health.expect(AT_RISK, 'no_writes', 'with replication 001 are refused', 'stand in 3 racks')
+        health.expect(AT_RISK, 'no_writes', 'with replication 001 are refused', 'are in 3 racks')
         s.add_server('r1').start()
         health.fine()
         writes_at_once(c, s)

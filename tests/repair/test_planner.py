@@ -71,16 +71,16 @@ def five_servers_and_nobody_looks(c):
         wiped.wipe().start()
         for record in list(dat.records(rotten.dats()[volume]))[:2]:
             dat.flip_bit(rotten.dats()[volume], record)
-        told(s, f'{rotten.volume} replaced 2 corrupt records')
+        told(s, f'{rotten.volume} repaired 2 corrupt records')
         check_files(c, s, files, 3)
-        status, said = told(s, 'volumes have all their copies')
-        for text in f'{killed.volume} went', f'{wiped.volume} lost a folder', 'missing cop', 'Nothing is lost':
+        status, said = told(s, 'volumes have all their replicas')
+        for text in f'{killed.volume} went', f'{wiped.volume} lost a directory', 'missing replica', 'Nothing is lost':
             c.ok(f'the status says {text}', status == 0 and text in said, said)
-        c.ok('and so does the page', b'lost a folder' in ask(s.leader().master, '/')[2])
+        c.ok('and so does the page', b'lost a directory' in ask(s.leader().master, '/')[2])
         had = len(killed.dats())
         killed.start()
         s.wait('its copies to be set aside', lambda: not killed.dats())
-        told(s, f'{killed.volume} was told to set {had} copies aside')
+        told(s, f'{killed.volume} was told to quarantine {had} replicas')
         s.wait('and kept', lambda: len(killed.status()['SetAside']) == had)
 
 
@@ -88,7 +88,7 @@ def a_server_is_waited_for_but_not_a_lost_folder(c):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         files, volume = one_volume(s)
         s.full(volume)[0].wipe().start()
-        told(s, 'missing cop')
+        told(s, 'missing replica')
         check_files(c, s, files, 2)
         away = s.full(volume)[0].kill()
         status, said = told(s, 'dfs cluster repair -now')
@@ -114,7 +114,7 @@ def the_last_copies_go_first_and_two_at_a_time(c):
             at_once.add(sum(len(x['Filling']) for x in s.sets().values() if x['Replication'] == '002'))
             return s.copies()['Settled']
         s.wait('the repair', all_made)
-        first = re.search(r'volume (\d+) at \S+ is being filled', s[0].log_text()[before:])
+        first = re.search(r'volume (\d+) at \S+ is being backfilled', s[0].log_text()[before:])
         c.equal('the first', s.sets()[int(first[1])]['Replication'], '001')
         c.ok('two at a time', max(at_once) <= 2, at_once)
         check_files(c, s, three, 3)
@@ -131,7 +131,7 @@ def a_rack_loses_power(c):
         for v in rack:
             v.kill()
         s.wait('the last copy to get a sister', lambda: len(set(s.full(urgent)) - set(rack)) == 2)
-        c.equal('the brake needs an operator', told(s, '2 servers went together')[0], 3)
+        c.equal('the brake needs an operator', told(s, '2 servers went down together')[0], 3)
         c.ok('the other volume waits', retrying not in spare.dats())
         s.command('repair', '-now')
         check_files(c, s, two, 2)
@@ -201,11 +201,11 @@ def an_old_copy_is_accepted(c):
         s.wait('a delete that it misses', lambda: lost.delete(f'{volume},10000badc0de') == 404)
         s.wait('one member', lambda: s.full(volume) == [lost])
         lost.end()
-        told(s, 'which is away. Start that server.')
+        told(s, 'which is offline. Start that server.')
         lost.wipe().start()
         old.start()
-        told(s, 'which has lost the folder')
-        status, said = told(s, f'go on with an older copy: dfs volume accept {volume} {old.volume}')
+        told(s, 'which has lost the directory')
+        status, said = told(s, f'continue with an older replica: dfs volume accept {volume} {old.volume}')
         c.ok('the status promises nothing', status == 3 and 'Nothing is lost' not in said, said)
         status, said = dfs(s, 'volume accept', volume, old.volume, '-dryRun')
         c.ok('a dry run warns', status == 0 and 'may be back' in said and s.full(volume) == [lost], said)
@@ -236,9 +236,9 @@ def an_operator_has_the_lock(c):
         with subprocess.Popen([WEED, 'shell', '-master=' + s.masters], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True,
                               bufsize=1, cwd=s[0].folder) as shell:
             shell.stdin.write(f'lock\nvolume.configure.replication -volumeId {volume} -replication 002\n')
-            told(s, 'too few copies')
+            told(s, 'under-replicated')
             c.ok('nothing is copied', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 2, 1))
-            told(s, 'has the lock')
+            told(s, 'holds the lock')
             shell.stdin.write('unlock\n')
             check_files(c, s, files, 3)
             shell.stdin.write(f'lock\nvolume.configure.replication -volumeId {volume} -replication 001\nunlock\n')

@@ -88,7 +88,7 @@ def a_single_copy_is_doubled_by_hand(c):
             shutil.copy(file, second.data)
         s.wait('a write', lambda: first.write(fid, b'new') == 201)
         second.restart()
-        c.ok('the way out is named', f'dfs volume accept {volume} {first.volume}' in finding(s, f'second copy on {second.volume}'))
+        c.ok('the way out is named', f'dfs volume accept {volume} {first.volume}' in finding(s, f'second replica on {second.volume}'))
         s.wait('accept', lambda: 'Story' in s.ask_leader(f'/vol/accept?volumeId={volume}&server={first.volume}&apply=true'))
         s.wait('the new file there', lambda: second.read(fid) == b'new')
         c.equal('and where it was', first.read(fid), b'new')

@@ -210,7 +210,7 @@ def a_backup_does_not_count_alone(c, sister, way_out):
         if sister == 'awaited':
             members(s, old, b)
         restore(b)
-        told(s, 'as a backup would be')
+        told(s, 'as after a restore from a backup')
         s.wait('a stale answer', lambda: answer(b, old) == 'stale')
         c.ok('the newer file is not denied', s.holds(lambda: answer(b, new) == 503, 4))
         if way_out == 'accept':
@@ -260,7 +260,7 @@ def all_members_are_broken(c):
             server.start()
         s.wait('that both resign', lambda: all(v.sets().get(volume_of(first), {}).get('Role') == 'outside' for v in (a, b)))
         s.start().settled()
-        told(s, 'no sound copy is up')
+        told(s, 'no intact replica is up')
         s.wait('what they have', lambda: {answer(a, first), answer(b, first), answer(b, second)} == {'stale'})
         c.ok('the rest is not denied', answer(a, second) != 404)
         members(s, first, a, b)

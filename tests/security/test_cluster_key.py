@@ -90,7 +90,7 @@ with Cluster(o.dfs, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.m
 
     write_private(g[2].folder + '/cluster.key', k.key)
     g[2].restart()
-    g.wait('the notice of a master with the old key', lambda: 'has another key' in g[0].told())
+    g.wait('the notice of a master with the old key', lambda: 'has a different key' in g[0].told())
     c.equal('which finds no leader', g[2].get('/cluster/status')['Leader'], '')
     hand_to(g[2])
     g.settled()

@@ -143,8 +143,9 @@ static void a_repair_is_told_in_sentences(void **state)
 
     (void)state;
     repair_stats_describe(&c, false, listener());
-    assert_string_equal(said, "12 volumes have one copy less since 1970-01-01 00:02:00 UTC (8 min), when 10.0.0.7:8080 went.\n"
-                              "Copies are being made again at 48.0 MB/s, about 6 min left.\nNothing is lost.\n");
+    assert_string_equal(
+        said, "12 volumes have been missing a replica since 1970-01-01 00:02:00 UTC (8 min), when 10.0.0.7:8080 went down.\n"
+              "Replicas are being rebuilt at 48.0 MB/s, about 6 min left.\nNothing is lost.\n");
     assert_false(repair_stats_settled(&c) || repair_stats_needs_operator(&c));
     c.corrupt_records = 1;
     repair_stats_describe(&c, false, listener());
@@ -164,8 +165,8 @@ static void a_loss_is_remembered_through_many_restarts(void **state)
         history_note(&h, 60 + i, &(struct event){EVENT_MADE, "c:1", 7 + i, 1, NULL});
     history_describe(&h, listener());
     assert_int_equal(h.count, HISTORY_LINES_MAX);
-    assert_ptr_equal(strstr(said, "1970-01-01 00:00:01 UTC: a:1 lost a folder with 3 copies.\n"), said);
-    assert_non_null(strstr(said, "00:01:00 UTC, within 16 min: c:1 made 1000 missing copies again (first volume 7).\n"));
+    assert_ptr_equal(strstr(said, "1970-01-01 00:00:01 UTC: a:1 lost a directory with 3 replicas.\n"), said);
+    assert_non_null(strstr(said, "00:01:00 UTC, within 16 min: c:1 rebuilt 1000 missing replicas (first volume 7).\n"));
 }
 
 int main(void)
