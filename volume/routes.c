@@ -15,15 +15,15 @@
 #include "volume/replica/replica_params.h"
 #include "volume/write/handlers_write.h"
 
-static const struct routed_door *door_of(const struct http_req *r)
+static const struct routed_port *routed_port_of(const struct http_req *r)
 {
-    return CONTAINER_OF(vs_door_of(r), struct routed_door, door);
+    return CONTAINER_OF(vs_port_of(r), struct routed_port, listener);
 }
 
 static void reply_options(struct http_req *r)
 {
     vs_reply_begin(r, 200);
-    bool read_only = vs_door_of(r)->kind != PORT_MAIN;
+    bool read_only = vs_port_of(r)->kind != PORT_MAIN;
     http_reply_header(r, "Allow", read_only ? BYTES_LIT("GET, HEAD, OPTIONS") : BYTES_LIT("PUT, POST, GET, HEAD, DELETE, OPTIONS"));
     http_reply_header(r, "Access-Control-Allow-Methods",
                       read_only ? BYTES_LIT("GET, OPTIONS") : BYTES_LIT("PUT, POST, GET, DELETE, OPTIONS"));
@@ -125,7 +125,7 @@ static const struct route *find_route(const struct http_req *r, struct bytes pat
 {
     /* "/3..." can only be a file id: the common case is decided by one byte. */
     bool is_file = path.n > 1 && ascii_is_digit(path.p[1]);
-    unsigned port = 1u << vs_door_of(r)->kind, method = 1u << r->head.method;
+    unsigned port = 1u << vs_port_of(r)->kind, method = 1u << r->head.method;
     for (size_t i = is_file ? ARRAY_LEN(routes) - FILE_ROUTES : 0; i < ARRAY_LEN(routes); i++)
         if ((routes[i].ports & port) != 0 && (routes[i].methods & method) != 0 && (is_file || has_path(&routes[i], path)))
             return &routes[i];
@@ -136,9 +136,9 @@ static void reply_no_route(struct http_req *r)
 {
     if (r->head.method == HTTP_OPTIONS)
         reply_options(r);
-    else if (vs_door_of(r)->kind == PORT_METRICS)
+    else if (vs_port_of(r)->kind == PORT_METRICS)
         vs_reply_error(r, 404, "only /metrics is here");
-    else if (vs_door_of(r)->kind == PORT_PUBLIC)
+    else if (vs_port_of(r)->kind == PORT_PUBLIC)
         http_reply_not_allowed(r, "GET, HEAD, OPTIONS", "this port only reads");
     else
         vs_reply_error(r, 400, "unsupported method %.*s", BYTES_SHOWN(r->head.method_text, 64));
@@ -162,7 +162,7 @@ static void ask_as_replica(const struct http_params *params, struct gate_request
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct data_path *s = vs_of(r);
-    struct gate_request q = {.permission = route->permission, .port = vs_door_of(r)->kind, .file = path};
+    struct gate_request q = {.permission = route->permission, .port = vs_port_of(r)->kind, .file = path};
     struct http_params *params = NULL;
     bool query_counts = route->methods == DELETES || keyring_count() != 0 || tokens_needed(TOKEN_WRITE);
     /* Parsed as the handlers do, so no spelling slips by. */
@@ -175,9 +175,9 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         http_params_release(params);
     }
     if (route->permission == PERM_WRITE && !keyring_enforced() &&
-        (gate_allowlist(door_of(r)->gate)->n != 0 || q.permission == PERM_SERVER))
+        (gate_allowlist(routed_port_of(r)->gate)->n != 0 || q.permission == PERM_SERVER))
         q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
-    if (gate_admits(door_of(r)->gate, r, &q))
+    if (gate_admits(routed_port_of(r)->gate, r, &q))
         return true;
     server_metrics_event(&s->metrics, EVENT_DENIED);
     return false;
@@ -208,7 +208,7 @@ static void on_request(struct http_req *r)
     if (!admitted(r, route, path))
         return;
     if (route->run != NULL)
-        route->run(r, door_of(r)->health);
+        route->run(r, routed_port_of(r)->health);
     else
         route->run_below(r, path);
 }
@@ -244,7 +244,7 @@ static void on_close(struct http_req *r)
         server_metrics_file_ended(&s->metrics, r->head.method, http_logged_status(r));
     uint32_t slow_ms = __atomic_load_n(&s->node->o.slow_ms, __ATOMIC_RELAXED);
     if (slow_ms != 0 && took_ns / 1000000 >= slow_ms)
-        phases_tell_slow(r, took_ns);
+        phases_report_slow(r, took_ns);
     http_log_access(r, "volume");
     metric_add(&s->metrics.bytes_in, r->body_bytes);
     metric_add(&s->metrics.bytes_out, r->sent_bytes);

@@ -4,9 +4,9 @@
 
 #include "volume/health/sources.h"
 
-/* The argument of an HTTP server that runs vs_http_handler is the `door` of this struct. */
-struct routed_door {
-    struct vs_door door;
+/* The argument of an HTTP server that runs vs_http_handler is the `listener` of this struct. */
+struct routed_port {
+    struct vs_port listener;
     struct gate *gate;
     const struct health_sources *health;
 };

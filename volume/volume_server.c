@@ -56,7 +56,7 @@ struct volume_server {
     struct loop *control;    /* heartbeats and lookups */
     struct loop **loop_list; /* the loops of data.loops */
     bool control_started;
-    struct routed_door main_door, public_door, metrics_door;
+    struct routed_port main_port, public_port, metrics_port;
 
     struct store *store;
     struct gate gate;
@@ -259,7 +259,7 @@ static int fetch_from_peers(void *arg, uint32_t volume_id, uint64_t key, int (*u
 
 static void on_peers(void *arg, uint32_t list_id, char *const *urls, size_t count)
 {
-    health_check_set_peers(((struct volume_server *)arg)->health.checkup, list_id, urls, count);
+    health_check_set_peers(((struct volume_server *)arg)->health.health_check, list_id, urls, count);
 }
 
 static int new_sets(struct volume_server *s)
@@ -303,7 +303,7 @@ static int new_health(struct volume_server *s)
 {
     s->health = (struct health_sources){&s->node,    s->control,   s->store, s->sets,  s->scrub, s->auto_vacuum,
                                         s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL};
-    int rc = health_check_new(&s->health, &s->health.checkup);
+    int rc = health_check_new(&s->health, &s->health.health_check);
     return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
 }
 
@@ -314,10 +314,10 @@ static void connect_data_path(struct volume_server *s)
     s->data.sets = s->sets;
     s->data.stamps = &s->stamps;
     s->data.cluster_key = &s->cluster_key;
-    s->data.main_door = &s->main_door.door;
-    s->main_door = (struct routed_door){{&s->data, PORT_MAIN, NULL}, &s->gate, &s->health};
-    s->public_door = (struct routed_door){{&s->data, PORT_PUBLIC, NULL}, &s->gate, &s->health};
-    s->metrics_door = (struct routed_door){{&s->data, PORT_METRICS, NULL}, &s->gate, &s->health};
+    s->data.main_port = &s->main_port.listener;
+    s->main_port = (struct routed_port){{&s->data, PORT_MAIN, NULL}, &s->gate, &s->health};
+    s->public_port = (struct routed_port){{&s->data, PORT_PUBLIC, NULL}, &s->gate, &s->health};
+    s->metrics_port = (struct routed_port){{&s->data, PORT_METRICS, NULL}, &s->gate, &s->health};
 }
 
 static void maintain(void *arg);
@@ -336,7 +336,7 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     uint32_t image_threads = s->node.o.loops < IMAGE_THREADS_MAX ? s->node.o.loops : IMAGE_THREADS_MAX;
     in_flight_init(&s->data.uploads, o->upload_limit_bytes, o->upload_wait_ms);
     in_flight_init(&s->data.downloads, o->download_limit_bytes, o->download_wait_ms);
-    in_flight_init(&s->data.pictures, IMAGE_SLOTS_PER_THREAD * image_threads, IMAGE_QUEUE_MS);
+    in_flight_init(&s->data.image_slots, IMAGE_SLOTS_PER_THREAD * image_threads, IMAGE_QUEUE_MS);
     in_flight_init(&s->data.image_memory, IMAGE_WORKERS_BYTES, IMAGE_QUEUE_MS);
     if (rc == 0) {
         find_self(s);
@@ -472,7 +472,7 @@ static int start_loops(struct volume_server *s)
     return rc;
 }
 
-static int open_door(struct volume_server *s, struct vs_door *door, const char *host, uint16_t port, const char *option)
+static int open_http_port(struct volume_server *s, struct vs_port *listener, const char *host, uint16_t port, const char *option)
 {
     struct http_server_options o;
     http_server_options_init(&o);
@@ -484,10 +484,10 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
     o.host = host;
     o.port = port;
     o.handler = &vs_http_handler;
-    o.arg = door;
+    o.arg = listener;
     o.tls = TLS_HTTP_VOLUME;
     o.server_header = SERVER_HEADER;
-    o.cors = door->kind != PORT_METRICS;
+    o.cors = listener->kind != PORT_METRICS;
     o.max_connections = s->node.o.max_connections;
     o.gather_local = get_nprocs() <= FEW_CORES ? GATHER_LOCAL : 0;
     if (s->node.o.idle_timeout_s != 0) {
@@ -496,7 +496,7 @@ static int open_door(struct volume_server *s, struct vs_door *door, const char *
         if (o.head_timeout_ms > o.idle_timeout_ms)
             o.head_timeout_ms = o.idle_timeout_ms;
     }
-    int rc = http_server_new(&o, &door->http);
+    int rc = http_server_new(&o, &listener->http);
     if (rc != 0)
         log_error("cannot listen on %s:%u (%s): %s", host, port, option, listener_error_text(rc));
     return rc;
@@ -524,7 +524,7 @@ static void on_control_start(struct loop_msg *msg)
     sem_t *ready = (CONTAINER_OF(msg, struct attach, msg))->ready;
     sets_start(s->sets);
     heartbeat_start(s->heartbeat);
-    health_check_start(s->health.checkup);
+    health_check_start(s->health.health_check);
     loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
     sem_post(ready);
 }
@@ -559,11 +559,11 @@ int volume_server_start(struct volume_server *s)
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
     }
-    rc = open_door(s, &s->main_door.door, o->ip_bind, o->port, "-port");
+    rc = open_http_port(s, &s->main_port.listener, o->ip_bind, o->port, "-port");
     if (rc == 0 && o->port_public != 0)
-        rc = open_door(s, &s->public_door.door, o->ip_bind, o->port_public, "-port.public");
+        rc = open_http_port(s, &s->public_port.listener, o->ip_bind, o->port_public, "-port.public");
     if (rc == 0 && o->metrics_port != 0)
-        rc = open_door(s, &s->metrics_door.door, o->metrics_ip, o->metrics_port, "-metricsPort");
+        rc = open_http_port(s, &s->metrics_port.listener, o->metrics_ip, o->metrics_port, "-metricsPort");
     if (rc != 0)
         return rc;
     rc = store_monitor_disks(s->store);
@@ -621,11 +621,11 @@ static void on_control_stop(struct loop_msg *msg)
 
 static uint32_t open_connections(const struct volume_server *s)
 {
-    const struct vs_door *doors[] = {&s->main_door.door, &s->public_door.door, &s->metrics_door.door};
+    const struct vs_port *ports[] = {&s->main_port.listener, &s->public_port.listener, &s->metrics_port.listener};
     uint32_t n = 0;
-    for (size_t i = 0; i < ARRAY_LEN(doors); i++)
-        if (doors[i]->http != NULL)
-            n += http_server_connections(doors[i]->http);
+    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
+        if (ports[i]->http != NULL)
+            n += http_server_connections(ports[i]->http);
     return n;
 }
 
@@ -645,10 +645,10 @@ static void on_drain(void *arg)
 static void close_ports(struct volume_server *s)
 {
     struct control_stop *c = calloc(1, sizeof *c);
-    struct vs_door *doors[] = {&s->main_door.door, &s->public_door.door, &s->metrics_door.door};
+    struct vs_port *ports[] = {&s->main_port.listener, &s->public_port.listener, &s->metrics_port.listener};
     atomic_store(&s->node.stopping, true);
     in_flight_close(&s->data.uploads);
-    in_flight_close(&s->data.pictures);
+    in_flight_close(&s->data.image_slots);
     in_flight_close(&s->data.image_memory);
     if (c != NULL && s->control_started) { /* the master first: no new ids for this server */
         c->msg.run = on_control_stop;
@@ -657,9 +657,9 @@ static void close_ports(struct volume_server *s)
     } else {
         free(c);
     }
-    for (size_t i = 0; i < ARRAY_LEN(doors); i++)
-        if (doors[i]->http != NULL)
-            http_server_drain(doors[i]->http);
+    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
+        if (ports[i]->http != NULL)
+            http_server_drain(ports[i]->http);
     s->drain_until_ms = clock_mono_ms() + 1000ull * s->node.o.pre_stop_s;
     loop_timer_release(&s->drain_timer);
     loop_timer_init(&s->drain_timer, s->accept_loop, on_drain, s);
@@ -716,10 +716,10 @@ static void stop_loops(struct volume_server *s)
     }
 }
 
-/* Requests may still be held by the store or by calls to others: those end first, then the doors close what is left. */
-static void close_doors(struct volume_server *s)
+/* Requests may still be held by the store or by calls to others: those end first, then the ports close what is left. */
+static void free_ports(struct volume_server *s)
 {
-    struct vs_door *doors[] = {&s->main_door.door, &s->public_door.door, &s->metrics_door.door};
+    struct vs_port *ports[] = {&s->main_port.listener, &s->public_port.listener, &s->metrics_port.listener};
     if (s->data.images != NULL)
         work_pool_free(s->data.images);
     if (s->data.pool != NULL)
@@ -735,9 +735,9 @@ static void close_doors(struct volume_server *s)
             if (clients[k] != NULL)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */
     }
-    for (size_t i = 0; i < ARRAY_LEN(doors); i++)
-        if (doors[i]->http != NULL)
-            http_server_free(doors[i]->http);
+    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
+        if (ports[i]->http != NULL)
+            http_server_free(ports[i]->http);
 }
 
 void volume_server_free(struct volume_server *s)
@@ -749,7 +749,7 @@ void volume_server_free(struct volume_server *s)
     auto_vacuum_stop(s->auto_vacuum);
     in_flight_close(&s->data.uploads);
     in_flight_close(&s->data.downloads);
-    in_flight_close(&s->data.pictures);
+    in_flight_close(&s->data.image_slots);
     in_flight_close(&s->data.image_memory);
     grpc_caller_stop(s->caller);
     scrub_stop(s->scrub);
@@ -758,13 +758,13 @@ void volume_server_free(struct volume_server *s)
     legacy_watch_free(s->legacy);
     stop_loops(s);
     sets_stop(s->sets);
-    close_doors(s);
+    free_ports(s);
     if (s->control != NULL)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
     timeline_free(s->health.timeline);
-    health_check_free(s->health.checkup);
+    health_check_free(s->health.health_check);
     heartbeat_free(s->heartbeat);
     rpc_server_free(s->grpc);
     volume_lookup_asker_free(s->asker);
@@ -794,7 +794,7 @@ void volume_server_free(struct volume_server *s)
     stamps_release(&s->stamps);
     in_flight_release(&s->data.uploads);
     in_flight_release(&s->data.downloads);
-    in_flight_release(&s->data.pictures);
+    in_flight_release(&s->data.image_slots);
     in_flight_release(&s->data.image_memory);
     repairer_free(s->repairer);
     auto_vacuum_free(s->auto_vacuum);

@@ -1,4 +1,4 @@
-/* The volume daemon: one store, its HTTP and gRPC doors, and the stream to the master.
+/* The volume daemon: one store, its HTTP and gRPC ports, and the stream to the master.
  *
  * conf fills a struct volume_options and drives the life: new, start, drain, free.  Threads: the caller's loop accepts; L loops
  * (default min(cores, 8)) serve HTTP, each connection on one of them for life; one more loop of the server's own carries

@@ -33,7 +33,7 @@ static void check_records(uint8_t version, uint64_t offset, const struct replica
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     ProtobufCMessage *message = size > 0 ? grpc_unpack(&dfs_pb__copy_answer__descriptor, bytes_of(data + 1, size - 1)) : NULL;
-    const DfsPb__CopyAnswer *answer = (const DfsPb__CopyAnswer *)message;
+    const DfsPb__CopyAnswer *response = (const DfsPb__CopyAnswer *)message;
     struct replica_entry rows[ROWS_MAX];
     struct entry_walk walk;
     ProtobufCBinaryData again;
@@ -41,13 +41,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (message == NULL)
         return 0;
-    (void)wire_response_crc(answer);
-    if (wire_walk_unpack(answer->walk, &walk) == 0)
+    (void)wire_response_crc(response);
+    if (wire_walk_unpack(response->walk, &walk) == 0)
         CHECK(walk.next <= walk.end);
-    if (wire_rows_unpack(answer->rows, ROWS_MAX, rows, &count) == 0 && wire_rows_pack(rows, count, &again) == 0) {
-        CHECK(bytes_eq(bytes_of(again.data, again.len), bytes_of(answer->rows.data, answer->rows.len)));
+    if (wire_rows_unpack(response->rows, ROWS_MAX, rows, &count) == 0 && wire_rows_pack(rows, count, &again) == 0) {
+        CHECK(bytes_eq(bytes_of(again.data, again.len), bytes_of(response->rows.data, response->rows.len)));
         free(again.data);
-        check_records((uint8_t)(1 + data[0] % 3), data[0] / 4u, rows, count, answer->records);
+        check_records((uint8_t)(1 + data[0] % 3), data[0] / 4u, rows, count, response->records);
     }
     protobuf_c_message_free_unpacked(message, NULL);
     return 0;

@@ -9,31 +9,31 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static size_t learn(struct places *all, const DfsPb__SetNews *news, struct place **known)
+static size_t learn(struct member_locations *all, const DfsPb__SetNews *set_update, struct member_location **known)
 {
     size_t n = 0;
 
-    for (; n < news->n_places && n < PLACES; n++) {
+    for (; n < set_update->n_places && n < PLACES; n++) {
         struct addr_sockets numeric;
         struct addr a;
 
-        if (addr_parse(bytes_str(news->places[n]->url), &a) == 0 && addr_sockets(&a, false, &numeric) != 0)
+        if (addr_parse(bytes_str(set_update->places[n]->url), &a) == 0 && addr_sockets(&a, false, &numeric) != 0)
             break; /* no name server is asked */
-        if (member_locations_learn(all, news->places[n], true, &known[n]) != 0)
+        if (member_locations_learn(all, set_update->places[n], true, &known[n]) != 0)
             break;
     }
     return n;
 }
 
-static void there_and_back(struct places *all, const struct members *m)
+static void there_and_back(struct member_locations *all, const struct members *m)
 {
     struct set_list list = {0};
-    struct place *known[PLACES];
+    struct member_location *known[PLACES];
     struct members *again;
 
     set_list_add(&list, 1, m);
-    DfsPb__SetNews news = set_list_news(&list);
-    CHECK(members_from_message(news.sets[0], known, learn(all, &news, known), &again) == 0 && members_equal(m, again));
+    DfsPb__SetNews set_update = set_list_news(&list);
+    CHECK(members_from_message(set_update.sets[0], known, learn(all, &set_update, known), &again) == 0 && members_equal(m, again));
     free(again);
     set_list_release(&list);
 }
@@ -41,8 +41,8 @@ static void there_and_back(struct places *all, const struct members *m)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes body = bytes_of(data, size);
-    struct places all = {.count = 0};
-    struct place *known[PLACES];
+    struct member_locations all = {.count = 0};
+    struct member_location *known[PLACES];
     uint64_t serial;
 
     (void)set_file_decode(body, &serial, &body); /* else all of it is the body: no checksum is found by chance */

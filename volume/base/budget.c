@@ -137,9 +137,9 @@ static bool nap_locked(struct budget *b, uint64_t until_ns)
     return true;
 }
 
-int budget_spend(struct budget *b, uint32_t folder, enum budget_use use, uint64_t bytes)
+int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes)
 {
-    uint32_t disk = store_disk_of(b->store, folder);
+    uint32_t disk = store_disk_of(b->store, dir_index);
     struct disk_budget *d = &b->disks[disk];
 
     pthread_mutex_lock(&b->lock);
@@ -160,9 +160,9 @@ int budget_spend(struct budget *b, uint32_t folder, enum budget_use use, uint64_
     return atomic_load(&b->stopping) ? DFS_EUNAVAILABLE : 0;
 }
 
-uint64_t budget_rate(struct budget *b, uint32_t folder)
+uint64_t budget_rate(struct budget *b, uint32_t dir_index)
 {
-    const struct disk_budget *d = &b->disks[store_disk_of(b->store, folder)];
+    const struct disk_budget *d = &b->disks[store_disk_of(b->store, dir_index)];
     uint64_t rate;
 
     pthread_mutex_lock(&b->lock);
@@ -171,9 +171,9 @@ uint64_t budget_rate(struct budget *b, uint32_t folder)
     return rate;
 }
 
-bool budget_goes_unused(struct budget *b, uint32_t folder)
+bool budget_goes_unused(struct budget *b, uint32_t dir_index)
 {
-    const struct disk_budget *d = &b->disks[store_disk_of(b->store, folder)];
+    const struct disk_budget *d = &b->disks[store_disk_of(b->store, dir_index)];
     bool unused;
 
     pthread_mutex_lock(&b->lock);

@@ -24,10 +24,10 @@ void budget_free(struct budget *b);
 enum budget_use { BUDGET_REPAIR, BUDGET_VACUUM, BUDGET_SCRUB };
 
 /* Books bytes on the disk of that folder and sleeps until they are due; not on a loop.  DFS_EUNAVAILABLE: the server stops. */
-int budget_spend(struct budget *b, uint32_t folder, enum budget_use use, uint64_t bytes);
+int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes);
 /* Bytes a second that the disk of that folder is allowed at present. */
-uint64_t budget_rate(struct budget *b, uint32_t folder);
+uint64_t budget_rate(struct budget *b, uint32_t dir_index);
 /* Whether the work on that disk is further behind this rate than it may make up for. */
-bool budget_goes_unused(struct budget *b, uint32_t folder);
+bool budget_goes_unused(struct budget *b, uint32_t dir_index);
 
 #endif

@@ -46,7 +46,7 @@ struct job {
     pthread_t thread;
     bool has_thread;
     bool fenced; /* it changes something, and its caller shows this: */
-    struct fencing_token mandate;
+    struct fencing_token fencing_token;
     int rc;
 
     pthread_mutex_t lock;
@@ -227,9 +227,9 @@ int rpc_sleep(struct rpc *c, uint32_t ms)
 static int pass_fence(struct job *j)
 {
     struct rpc *c = &j->rpc;
-    if (j->method->place != RPC_ON_CONTROL && fence_hear(j->g->deps.fence, &j->mandate))
+    if (j->method->place != RPC_ON_CONTROL && fence_hear(j->g->deps.fence, &j->fencing_token))
         fence_keep_term(j->g->deps.fence);
-    int rc = fence_admit(j->g->deps.fence, &j->mandate, strrchr(j->method->path, '/') + 1, c->error, sizeof c->error);
+    int rc = fence_admit(j->g->deps.fence, &j->fencing_token, strrchr(j->method->path, '/') + 1, c->error, sizeof c->error);
     if (rc != 0)
         metric_add(j->g->deps.fenced_calls, 1);
     return rc;
@@ -282,9 +282,9 @@ static void start_waiting(struct rpc_server *g)
 static int job_start(struct job *j)
 {
     struct rpc_server *g = j->g;
-    struct bytes mandate = grpc_call_mandate(j->call);
-    j->fenced = j->method->effect != RPC_LOOKS && mandate.n > 0;
-    if (j->fenced && fencing_token_parse(mandate, &j->mandate) != 0)
+    struct bytes fencing_token = grpc_call_mandate(j->call);
+    j->fenced = j->method->effect != RPC_LOOKS && fencing_token.n > 0;
+    if (j->fenced && fencing_token_parse(fencing_token, &j->fencing_token) != 0)
         return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate is not the id of a cluster and a term");
     switch (j->method->place) {
     case RPC_ON_STORE:

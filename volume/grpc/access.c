@@ -117,7 +117,7 @@ struct question {
     struct addr *found;
     uint32_t listed;
     int rc;
-    sem_t answered;
+    sem_t responded;
 };
 
 static void on_located(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
@@ -130,7 +130,7 @@ static void on_located(struct volume_lookup_wait *w, int rc, const struct volume
             *q->found = at->v[i].addr;
             q->rc = 0;
         }
-    sem_post(&q->answered);
+    sem_post(&q->responded);
 }
 
 static void on_question(struct loop_msg *msg)
@@ -159,11 +159,11 @@ static void ask(struct rpc *c, struct question *q)
     q->msg.run = on_question;
     q->wait.done = on_located;
     q->lookup = l->lookup;
-    sem_init(&q->answered, 0, 0);
+    sem_init(&q->responded, 0, 0);
     loop_post(l->loop, &q->msg);
-    while (sem_wait(&q->answered) != 0) {
+    while (sem_wait(&q->responded) != 0) {
     }
-    sem_destroy(&q->answered);
+    sem_destroy(&q->responded);
 }
 
 uint32_t access_count_listed(struct rpc *c, uint32_t volume_id)

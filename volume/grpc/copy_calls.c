@@ -186,7 +186,7 @@ static int wait_until_it_counts(struct copy *k)
     }
 }
 
-static int answer(struct copy *k)
+static int response(struct copy *k)
 {
     VolumeServerPb__VolumeCopyResponse m = VOLUME_SERVER_PB__VOLUME_COPY_RESPONSE__INIT;
     m.last_append_at_ns = k->arrival.last_ns != 0 ? k->arrival.last_ns : k->status->dat_file_timestamp_seconds * 1000000000;
@@ -209,7 +209,7 @@ static int copy_from_source(struct copy *k)
     k->status = (const void *)status;
     rc = bring(k);
     if (rc == 0)
-        rc = answer(k);
+        rc = response(k);
     protobuf_c_message_free_unpacked(status, NULL);
     return rc;
 }

@@ -73,7 +73,7 @@ static int file_status(struct rpc *c)
 
 struct sending {
     struct rpc *call;
-    uint32_t folder;
+    uint32_t dir_index;
     bool begun;
 };
 
@@ -85,14 +85,14 @@ static int send_piece(void *arg, struct bytes piece, uint64_t modified_ns)
     if (!s->begun)
         m.modified_ts_ns = modified_ns != 0 ? (int64_t)modified_ns : 1; /* SeaweedFS drops a file that comes without a time */
     s->begun = true;
-    int rc = budget_spend(deps_of(s->call)->budget, s->folder, BUDGET_REPAIR, piece.n);
+    int rc = budget_spend(deps_of(s->call)->budget, s->dir_index, BUDGET_REPAIR, piece.n);
     return rc != 0 ? rc : rpc_send(s->call, &m.base);
 }
 
 static int send_file(struct rpc *c, struct raw_volume *r, void *arg)
 {
     const VolumeServerPb__CopyFileRequest *q = c->request;
-    struct sending s = {.call = c, .folder = r->info.location_index};
+    struct sending s = {.call = c, .dir_index = r->info.location_index};
     (void)arg;
     if (q->compaction_revision != ANY_REVISION && q->compaction_revision != r->info.compact_revision)
         return rpc_fail(c, DFS_ESTALE, "volume %u is compacted", q->volume_id);

@@ -16,9 +16,9 @@
 /* Where SeaweedFS keeps it. */
 static const char *file_path(struct volume_node *node, struct store *store, char path[PATH_MAX])
 {
-    struct location_info folder;
-    store_location_info(store, 0, &folder);
-    snprintf(path, PATH_MAX, "%s/state.pb", node->o.dir_idx[0] != '\0' ? node->o.dir_idx : folder.dir);
+    struct location_info location;
+    store_location_info(store, 0, &location);
+    snprintf(path, PATH_MAX, "%s/state.pb", node->o.dir_idx[0] != '\0' ? node->o.dir_idx : location.dir);
     return path;
 }
 

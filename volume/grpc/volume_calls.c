@@ -46,7 +46,7 @@ static int delete_collection(struct rpc *c)
     return rc != 0 ? rc : rpc_send(c, NULL);
 }
 
-static int answer(struct rpc *c, uint32_t volume_id, int rc)
+static int response(struct rpc *c, uint32_t volume_id, int rc)
 {
     return rc != 0 ? access_failed(c, volume_id, rc) : rpc_send(c, NULL);
 }
@@ -67,7 +67,7 @@ static int unmount(struct rpc *c)
 {
     const VolumeServerPb__VolumeUnmountRequest *q = c->request;
     int rc = store_unmount(deps_of(c)->store, q->volume_id);
-    return answer(c, q->volume_id, rc == DFS_ENOVOLUME ? 0 : rc);
+    return response(c, q->volume_id, rc == DFS_ENOVOLUME ? 0 : rc);
 }
 
 static int delete_volume(struct rpc *c)
@@ -83,7 +83,7 @@ static int delete_volume(struct rpc *c)
         return rpc_fail(c, rc, "cannot delete volume %u: volume not empty", q->volume_id);
     if (rc == 0)
         log_info("deleted volume %u", q->volume_id);
-    return answer(c, q->volume_id, rc);
+    return response(c, q->volume_id, rc);
 }
 
 static int mark_readonly(struct rpc *c)
@@ -93,13 +93,13 @@ static int mark_readonly(struct rpc *c)
     int rc = store_mark(deps_of(c)->store, q->volume_id, mark, q->persist);
     if (rc == 0 && q->persist)
         sets_report_local_change(deps_of(c)->sets, q->volume_id);
-    return answer(c, q->volume_id, rc);
+    return response(c, q->volume_id, rc);
 }
 
 static int mark_writable(struct rpc *c)
 {
     const VolumeServerPb__VolumeMarkWritableRequest *q = c->request;
-    return answer(c, q->volume_id, store_mark(deps_of(c)->store, q->volume_id, VOLUME_MARK_NONE, true));
+    return response(c, q->volume_id, store_mark(deps_of(c)->store, q->volume_id, VOLUME_MARK_NONE, true));
 }
 
 static int configure(struct rpc *c)
@@ -137,7 +137,7 @@ static int consolidate(struct rpc *c)
 {
     const VolumeServerPb__VolumeConsolidateIndexRequest *q = c->request;
     struct volume_info info;
-    return answer(c, q->volume_id, store_volume_info(deps_of(c)->store, q->volume_id, &info) ? 0 : DFS_ENOVOLUME);
+    return response(c, q->volume_id, store_volume_info(deps_of(c)->store, q->volume_id, &info) ? 0 : DFS_ENOVOLUME);
 }
 
 const struct rpc_method volume_calls[] = {

@@ -14,7 +14,7 @@
 #define LOG_EVERY_MS 60000u
 
 struct visit {
-    struct location_info folder;
+    struct location_info location;
     struct dir_health *health;
     const char *server, *masters;
     struct findings *out;
@@ -22,7 +22,7 @@ struct visit {
 
 static void add(const struct visit *v, struct finding *f)
 {
-    f->folder = v->folder.dir;
+    f->folder = v->location.dir;
     findings_add(v->out, f);
 }
 
@@ -32,7 +32,7 @@ static void tell_gone(const struct visit *v)
     struct finding f =
         finding_of(FINDING_DIRECTORY_MISSING, h->sole_volumes > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The folder '%s' of %s is gone.", v->folder.dir_as_given, v->server);
+    finding_say(f.what, "The folder '%s' of %s is gone.", v->location.dir_as_given, v->server);
     if (h->sole_volumes > 0)
         finding_say(f.what, "%s no other current copy and cannot be read.",
                     phrase_count(h->sole_volumes, "volume has", "volumes have").text);
@@ -51,7 +51,7 @@ static void tell_disk(const struct visit *v, uint32_t index)
     struct finding f = finding_of(FINDING_DISK_FAILED, unreadable ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
     char cause[DISK_STATUS_TEXT_MAX];
 
-    finding_say(f.what, "The disk of '%s' on %s has %s: %s.", v->folder.dir_as_given, v->server, disk_state_name(d->state),
+    finding_say(f.what, "The disk of '%s' on %s has %s: %s.", v->location.dir_as_given, v->server, disk_state_name(d->state),
                 disk_status_text(d, cause));
     if (h->sole_volumes > 0)
         finding_say(f.what, "%s no other current replica.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
@@ -75,7 +75,7 @@ static void tell_read_only(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The folder '%s' of %s cannot be written, and takes no new files.", v->folder.dir_as_given, v->server);
+    finding_say(f.what, "The folder '%s' of %s cannot be written, and takes no new files.", v->location.dir_as_given, v->server);
     finding_say(f.advice, "Mount its disk writable, or give the folder to the server's user (chown -R). Then restart the server.");
     findings_add(v->out, &f);
 }
@@ -85,7 +85,7 @@ static void tell_cannot_create(const struct visit *v, int error)
     struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
 
     finding_say(f.what, "%s cannot create files in '%s' (%s), so no volume can be created there.", v->server,
-                v->folder.dir_as_given, strerror(error));
+                v->location.dir_as_given, strerror(error));
     if (error == EMFILE || error == ENFILE)
         finding_say(f.advice, "Raise the server's limit on open files (LimitNOFILE, ulimit -n).");
     else if (error == ENOSPC || error == EDQUOT)
@@ -105,8 +105,8 @@ static void tell_full(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->folder.dir_as_given,
-                v->server, phrase_bytes(v->folder.free_bytes).text, phrase_bytes(v->folder.total_bytes).text);
+    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->location.dir_as_given,
+                v->server, phrase_bytes(v->location.free_bytes).text, phrase_bytes(v->location.total_bytes).text);
     finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
     advise_more_room(v, &f);
     add(v, &f);
@@ -114,7 +114,7 @@ static void tell_full(const struct visit *v)
 
 static void examine_space(const struct visit *v, struct min_free keep)
 {
-    const struct location_info *l = &v->folder;
+    const struct location_info *l = &v->location;
     uint64_t room = l->free_bytes + l->trash_bytes;
     uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
     struct capacity c = {
@@ -143,7 +143,7 @@ static void say_pace(char *text, const char *what, struct pace *p, const struct 
 
 static void examine_speed(const struct visit *v)
 {
-    const struct location_info *l = &v->folder;
+    const struct location_info *l = &v->location;
     struct finding f = finding_of(FINDING_SLOW, SEVERITY_AT_RISK, v->server);
     uint64_t stalled_s = l->stalled_ns / 1000000000;
     char times[FINDING_TEXT_MAX] = "";
@@ -167,21 +167,21 @@ void dir_examine(const struct health_sources *s, uint32_t index, struct dir_heal
 {
     struct visit v = {.health = h, .server = s->node->self_url, .masters = s->node->o.masters, .out = out};
 
-    store_location_info(s->store, index, &v.folder);
+    store_location_info(s->store, index, &v.location);
     if (h->disk.state != DISK_HEALTHY)
         tell_disk(&v, index);
     if (h->gone)
         tell_gone(&v);
     if (h->gone || h->disk.state != DISK_HEALTHY)
         return;
-    if (v.folder.read_only)
+    if (v.location.read_only)
         tell_read_only(&v);
-    if (v.folder.low_space)
+    if (v.location.low_space)
         tell_full(&v);
     else if (h->disk.create_error != 0)
         tell_cannot_create(&v, h->disk.create_error);
-    if (store_disk_of(s->store, index) == index && v.folder.total_bytes > 0)
+    if (store_disk_of(s->store, index) == index && v.location.total_bytes > 0)
         examine_space(&v, s->node->o.min_free[index]);
-    if (v.folder.flush_seconds != NULL)
+    if (v.location.flush_seconds != NULL)
         examine_speed(&v);
 }

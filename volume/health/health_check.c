@@ -16,7 +16,7 @@
 /* Masters hear of a new kind of finding at once, and of new figures after so many rounds. */
 #define TELL_EVERY 5u
 
-struct checkup {
+struct health_check {
     const struct health_sources *sources;
     struct loop_timer timer;
     uint32_t rounds;
@@ -26,7 +26,7 @@ struct checkup {
     pthread_mutex_t lock; /* of these two; the control loop, which alone writes them, reads without it */
     struct findings shown;
     uint32_t unreadable;
-    struct dir_health folders[];
+    struct dir_health dirs[];
 };
 
 /* ---- a round ---- */
@@ -56,7 +56,7 @@ static void sum_up(const struct volume_totals *t, struct findings *out)
     findings_summarize(out, text);
 }
 
-static void tell_masters(struct checkup *c, bool again)
+static void tell_masters(struct health_check *c, bool again)
 {
     struct bytes json;
     struct jsonw w;
@@ -67,13 +67,13 @@ static void tell_masters(struct checkup *c, bool again)
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
-        heartbeat_tell_health_check(c->sources->heartbeat, json, c->peer_list, again);
+        heartbeat_send_findings(c->sources->heartbeat, json, c->peer_list, again);
     jsonw_release(&w);
 }
 
 static void on_timer(void *arg)
 {
-    struct checkup *c = arg;
+    struct health_check *c = arg;
     const struct health_sources *s = c->sources;
     uint64_t now_s = loop_wall_s(s->control);
     struct volume_totals totals;
@@ -82,10 +82,10 @@ static void on_timer(void *arg)
 
     loop_timer_set(&c->timer, EVERY_MS);
     findings_clear(&c->next, now_s);
-    if (volumes_check(s, c->folders, &totals, &c->next) != 0)
+    if (volumes_check(s, c->dirs, &totals, &c->next) != 0)
         return; /* the last list grows old, and says so */
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
-        dir_examine(s, i, &c->folders[i], &c->next);
+        dir_examine(s, i, &c->dirs[i], &c->next);
     examine_masters(s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
@@ -103,14 +103,14 @@ static void on_timer(void *arg)
 
 static void on_peer_news(void *arg)
 {
-    struct checkup *c = arg;
+    struct health_check *c = arg;
 
     loop_timer_set(&c->timer, 0);
 }
 
 /* ---- for others ---- */
 
-void health_check_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count)
+void health_check_set_peers(struct health_check *c, uint32_t list_id, char *const *urls, size_t count)
 {
     peer_probes_set(c->peers, list_id, urls, count);
 }
@@ -121,20 +121,20 @@ struct findings *health_check_findings(const struct health_sources *s)
 
     if (copy == NULL)
         return NULL;
-    pthread_mutex_lock(&s->checkup->lock);
-    findings_copy(copy, &s->checkup->shown);
-    pthread_mutex_unlock(&s->checkup->lock);
+    pthread_mutex_lock(&s->health_check->lock);
+    findings_copy(copy, &s->health_check->shown);
+    pthread_mutex_unlock(&s->health_check->lock);
     return copy;
 }
 
-void health_check_status(struct checkup *c, struct jsonw *w)
+void health_check_status(struct health_check *c, struct jsonw *w)
 {
     pthread_mutex_lock(&c->lock);
     findings_json(&c->shown, clock_wall_s(), w);
     pthread_mutex_unlock(&c->lock);
 }
 
-void health_check_metrics(struct checkup *c, struct text_buffer *out)
+void health_check_metrics(struct health_check *c, struct text_buffer *out)
 {
     pthread_mutex_lock(&c->lock);
     findings_metrics(&c->shown, "volume", clock_wall_s(), out);
@@ -142,7 +142,7 @@ void health_check_metrics(struct checkup *c, struct text_buffer *out)
     pthread_mutex_unlock(&c->lock);
 }
 
-void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX])
+void health_check_brief(struct health_check *c, char out[FINDINGS_BRIEF_MAX])
 {
     pthread_mutex_lock(&c->lock);
     findings_brief(&c->shown, out);
@@ -151,9 +151,9 @@ void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX])
 
 /* ---- life ---- */
 
-int health_check_new(const struct health_sources *s, struct checkup **out)
+int health_check_new(const struct health_sources *s, struct health_check **out)
 {
-    struct checkup *c = calloc(1, sizeof *c + store_location_count(s->store) * sizeof *c->folders);
+    struct health_check *c = calloc(1, sizeof *c + store_location_count(s->store) * sizeof *c->dirs);
 
     if (c == NULL || peer_probes_new(s, on_peer_news, c, &c->peers) != 0) {
         free(c);
@@ -167,12 +167,12 @@ int health_check_new(const struct health_sources *s, struct checkup **out)
     return 0;
 }
 
-void health_check_start(struct checkup *c)
+void health_check_start(struct health_check *c)
 {
     loop_timer_set(&c->timer, EVERY_MS / 5); /* most servers have their volumes and a master by then */
 }
 
-void health_check_free(struct checkup *c)
+void health_check_free(struct health_check *c)
 {
     if (c == NULL)
         return;

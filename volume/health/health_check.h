@@ -4,23 +4,23 @@
 
 #include "net/health/findings_format.h"
 
-struct checkup;
+struct health_check;
 struct health_sources;
 
 /* DFS_ENOMEM. */
-int health_check_new(const struct health_sources *s, struct checkup **out);
+int health_check_new(const struct health_sources *s, struct health_check **out);
 /* On the control loop, where it runs from then on: it waits for no disk, so it can tell of one that hangs. */
-void health_check_start(struct checkup *c);
+void health_check_start(struct health_check *c);
 /* After that loop has ended.  NULL is allowed. */
-void health_check_free(struct checkup *c);
+void health_check_free(struct health_check *c);
 
 /* The leader names the peers to probe: see peer_probes_set().  On the control loop. */
-void health_check_set_peers(struct checkup *c, uint32_t list_id, char *const *urls, size_t count);
+void health_check_set_peers(struct health_check *c, uint32_t list_id, char *const *urls, size_t count);
 
 /* The last list in the forms of net/health/findings_format.h.  Any thread. */
-void health_check_status(struct checkup *c, struct jsonw *w);
-void health_check_metrics(struct checkup *c, struct text_buffer *out);
-void health_check_brief(struct checkup *c, char out[FINDINGS_BRIEF_MAX]);
+void health_check_status(struct health_check *c, struct jsonw *w);
+void health_check_metrics(struct health_check *c, struct text_buffer *out);
+void health_check_brief(struct health_check *c, char out[FINDINGS_BRIEF_MAX]);
 
 /* A copy of the last list, for free(); NULL without memory.  Any thread; does not block. */
 struct findings *health_check_findings(const struct health_sources *s);

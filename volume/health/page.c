@@ -29,11 +29,11 @@ static void read_counters(void *arg, struct chart_reading *out)
     }
     out[TRAFFIC] = (struct chart_reading){.count = {metric_value(&m->bytes_out), metric_value(&m->bytes_in)}};
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info folder;
+        struct location_info location;
 
-        store_location_info(s->store, i, &folder);
-        if (folder.flush_seconds != NULL)
-            histogram_snapshot_add(&out[FLUSHES].times, folder.flush_seconds);
+        store_location_info(s->store, i, &location);
+        if (location.flush_seconds != NULL)
+            histogram_snapshot_add(&out[FLUSHES].times, location.flush_seconds);
     }
 }
 
@@ -112,15 +112,21 @@ static void offer_dir(const struct findings *all, const struct location_info *l,
     table_offer(table, &row);
 }
 
-static void offer_volume(const struct health_sources *s, const struct volume_info *v, const char *folder, struct table *table)
+static void offer_volume(const struct health_sources *s, const struct volume_info *v, const char *dir, struct table *table)
 {
     struct volume_verdict verdict = volume_verdict_of(s, v);
     char replication[4] = "";
     struct table_row row = {
         .severity = verdict.severity,
         .unmeasured = (v->no_write & (VOLUME_LOADING | VOLUME_BROKEN)) != 0,
-        .cells = {{.number = v->id}, {.text = verdict.state}, {.text = v->collection}, {.text = replication}, {.text = folder},
-                  {.number = v->live_count}, {.number = v->dat_bytes}, {.number = v->deleted_bytes}},
+        .cells = {{.number = v->id},
+                  {.text = verdict.state},
+                  {.text = v->collection},
+                  {.text = replication},
+                  {.text = dir},
+                  {.number = v->live_count},
+                  {.number = v->dat_bytes},
+                  {.number = v->deleted_bytes}},
     };
 
     if (!row.unmeasured)
@@ -128,8 +134,7 @@ static void offer_volume(const struct health_sources *s, const struct volume_inf
     table_offer(table, &row);
 }
 
-static int fill_tables(const struct health_sources *s, const struct findings *findings, struct table *folders,
-                       struct table *volumes)
+static int fill_tables(const struct health_sources *s, const struct findings *findings, struct table *dirs, struct table *volumes)
 {
     struct volume_info *all;
     uint32_t count;
@@ -138,13 +143,13 @@ static int fill_tables(const struct health_sources *s, const struct findings *fi
     if (rc != 0)
         return rc;
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info folder;
+        struct location_info location;
 
-        store_location_info(s->store, i, &folder);
-        offer_dir(findings, &folder, folders);
+        store_location_info(s->store, i, &location);
+        offer_dir(findings, &location, dirs);
         for (const struct volume_info *v = all; v < all + count; v++)
             if (v->location_index == i)
-                offer_volume(s, v, folder.dir_as_given, volumes);
+                offer_volume(s, v, location.dir_as_given, volumes);
     }
     free(all);
     return 0;
@@ -154,7 +159,7 @@ int volume_page_write(const struct health_sources *s, struct bytes query, struct
 {
     static const char *const documents[] = {"/health", "/status", NULL};
     struct findings *findings = health_check_findings(s);
-    struct table folders, volumes;
+    struct table dirs, volumes;
     struct view view;
     struct frame f = {.role = "volume server",
                       .server = s->node->self_url,
@@ -163,22 +168,22 @@ int volume_page_write(const struct health_sources *s, struct bytes query, struct
                       .view = &view,
                       .findings = findings,
                       .timeline = s->timeline,
-                      .places = &folders,
+                      .places = &dirs,
                       .volumes = &volumes,
                       .documents = documents,
                       .caveat = "This is one server. A master's page tells of the whole store."};
     int rc;
 
     view_parse(&view, query);
-    table_init(&folders, &dirs_form, &view);
+    table_init(&dirs, &dirs_form, &view);
     table_init(&volumes, &volumes_form, &view);
-    rc = findings != NULL ? fill_tables(s, findings, &folders, &volumes) : DFS_ENOMEM;
+    rc = findings != NULL ? fill_tables(s, findings, &dirs, &volumes) : DFS_ENOMEM;
     if (rc == 0) {
         frame_begin(&f, out);
         frame_end(&f, out);
     }
     table_release(&volumes);
-    table_release(&folders);
+    table_release(&dirs);
     free(findings);
     return out->failed ? DFS_ENOMEM : rc;
 }

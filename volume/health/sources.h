@@ -15,7 +15,7 @@ struct health_sources {
     struct heartbeat *heartbeat;
     struct gate *gate;
     struct data_path *data;
-    struct checkup *checkup;
+    struct health_check *health_check;
     struct timeline *timeline;
 };
 

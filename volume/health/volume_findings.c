@@ -166,19 +166,19 @@ static void examine_leftovers(const struct health_sources *s, struct findings *o
         findings_add(out, &f);
 }
 
-static void note_dirs(const struct health_sources *s, struct dir_health *folders)
+static void note_dirs(const struct health_sources *s, struct dir_health *dirs)
 {
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info folder;
+        struct location_info location;
 
-        store_location_info(s->store, i, &folder);
-        folders[i].gone = folder.offline;
-        folders[i].disk = folder.disk;
-        folders[i].volumes = folders[i].sole_volumes = 0;
+        store_location_info(s->store, i, &location);
+        dirs[i].gone = location.offline;
+        dirs[i].disk = location.disk;
+        dirs[i].volumes = dirs[i].sole_volumes = 0;
     }
 }
 
-int volumes_check(const struct health_sources *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out)
+int volumes_check(const struct health_sources *s, struct dir_health *dirs, struct volume_totals *totals, struct findings *out)
 {
     const struct volume_info *first[TROUBLES + 1] = {NULL};
     uint32_t with[TROUBLES + 1] = {0}, count;
@@ -187,20 +187,20 @@ int volumes_check(const struct health_sources *s, struct dir_health *folders, st
 
     if (rc != 0)
         return rc;
-    note_dirs(s, folders);
+    note_dirs(s, dirs);
     *totals = (struct volume_totals){.volumes = count};
     for (const struct volume_info *v = all; v < all + count; v++) {
-        struct dir_health *folder = &folders[v->location_index];
-        bool bad_disk = folder->disk.state != DISK_HEALTHY;
-        enum trouble t = folder->gone ? TROUBLES : trouble_of(s, v);
+        struct dir_health *dir = &dirs[v->location_index];
+        bool bad_disk = dir->disk.state != DISK_HEALTHY;
+        enum trouble t = dir->gone ? TROUBLES : trouble_of(s, v);
 
         if (bad_disk && t == OUTSIDE) /* the finding about the disk says so */
             t = TROUBLES;
         totals->files += v->live_count;
         totals->sole_files += is_sole(v) ? v->live_count : 0;
-        totals->unreadable += folder->gone || t == LOST || t == BROKEN;
-        folder->volumes++;
-        folder->sole_volumes += (folder->gone || bad_disk) && is_last_replica(s, v);
+        totals->unreadable += dir->gone || t == LOST || t == BROKEN;
+        dir->volumes++;
+        dir->sole_volumes += (dir->gone || bad_disk) && is_last_replica(s, v);
         if (with[t]++ == 0 || v->id < first[t]->id)
             first[t] = v;
     }

@@ -10,7 +10,7 @@ struct volume_totals {
 };
 
 /* Volumes whose folder is gone are only counted, in `folders`.  DFS_ENOMEM. */
-int volumes_check(const struct health_sources *s, struct dir_health *folders, struct volume_totals *totals, struct findings *out);
+int volumes_check(const struct health_sources *s, struct dir_health *dirs, struct volume_totals *totals, struct findings *out);
 
 struct volume_info;
 struct volume_verdict {

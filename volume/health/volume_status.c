@@ -229,7 +229,7 @@ static int render_counter(const struct health_sources *s, struct page *p)
     jsonw_object(&w);
     jsonw_put_object(&w, "Counters");
     jsonw_put_u64(&w, "Requests", reads + writes + deletes);
-    jsonw_put_u64(&w, "Connections", s->data->main_door->http != NULL ? http_server_connections(s->data->main_door->http) : 0);
+    jsonw_put_u64(&w, "Connections", s->data->main_port->http != NULL ? http_server_connections(s->data->main_port->http) : 0);
     jsonw_put_u64(&w, "AssignRequests", 0);
     jsonw_put_u64(&w, "ReadRequests", reads);
     jsonw_put_u64(&w, "WriteRequests", writes);
@@ -294,7 +294,7 @@ static int render_findings(const struct health_sources *s, struct page *p)
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
-    health_check_status(s->checkup, &w);
+    health_check_status(s->health_check, &w);
     phases_status(s->data, &w);
     jsonw_object_end(&w);
     return take_json(p, &w);
@@ -308,7 +308,7 @@ void vs_metrics(const struct health_sources *s, struct text_buffer *out)
     auto_vacuum_metrics(s->auto_vacuum, out);
     scrub_metrics(s->scrub, out);
     repairer_metrics(s->repairer, out);
-    health_check_metrics(s->checkup, out);
+    health_check_metrics(s->health_check, out);
     phases_metrics(s->data, out);
     tls_metrics(out);
     process_metrics(out);
@@ -443,7 +443,7 @@ void vs_page_ready(struct http_req *r, const struct health_sources *s)
 {
     bool ready = is_alive(s) && !store_loading(s->store) && heartbeat_connected(s->heartbeat);
     char text[FINDINGS_BRIEF_MAX];
-    health_check_brief(s->checkup, text);
+    health_check_brief(s->health_check, text);
     http_reply_text(r, ready ? 200 : 503, "%s", text);
 }
 

@@ -37,7 +37,7 @@ struct master {
         bool legacy_proofs;   /* it needs them, or knows a volume server that does */
         bool names_other;     /* as the leader */
         bool leads;           /* so it says, with this mandate: */
-        struct fencing_token mandate;
+        struct fencing_token fencing_token;
     } stream;
     struct {
         char address[ADDR_TEXT_MAX]; /* "" = left out */
@@ -54,7 +54,7 @@ struct heartbeat {
     bool to_all;         /* else there is one stream, and these say where it goes next: */
     uint32_t next_turn, untried, backoff_ms;
     struct master *leader;
-    struct heartbeat_leadership allegiance; /* as the masters were told */
+    struct heartbeat_leadership leadership; /* as the masters were told */
     struct heartbeat_duplicate duplicate;
     bool sets_known; /* the master that greeted last keeps sets */
     bool legacy_proofs; /* what the masters said when there last were any */
@@ -154,7 +154,7 @@ static void forget_named(struct heartbeat *h)
 }
 
 /* The same master under another address, if that one has the stream: a master ends a server's first stream when a second comes. */
-static struct master *twin_of(const struct master *m)
+static struct master *alias_of(const struct master *m)
 {
     const struct addr *at = &m->link.resolved;
     for (uint32_t i = 0; i < m->h->count; i++) {
@@ -187,7 +187,7 @@ static bool may_name_partial_replicas(const struct heartbeat *h)
     return h->sets_known;
 }
 
-static void beat(struct heartbeat *h, bool pulse)
+static void send_heartbeats(struct heartbeat *h, bool pulse)
 {
     struct heartbeat_report *now = NULL;
     for (uint32_t i = 0; i < h->count; i++) {
@@ -196,7 +196,7 @@ static void beat(struct heartbeat *h, bool pulse)
             continue;
         if (now == NULL && heartbeat_report_new(&h->deps, may_name_partial_replicas(h), &now) != 0)
             return; /* next pulse */
-        now->allegiance = &h->allegiance;
+        now->leadership = &h->leadership;
         now->duplicate = &h->duplicate;
         if (m->stream.needs_full || !send_less(m, now, pulse))
             heartbeat_send_full(m->link.call, now);
@@ -209,12 +209,12 @@ static void beat(struct heartbeat *h, bool pulse)
 static void heartbeat_in_full(struct master *m)
 {
     m->stream.needs_full = true;
-    beat(m->h, false);
+    send_heartbeats(m->h, false);
 }
 
 static void on_store_change(void *arg)
 {
-    beat(arg, false);
+    send_heartbeats(arg, false);
 }
 
 /* ---- whom we follow ---- */
@@ -248,7 +248,7 @@ static void set_duplicate(struct heartbeat *h, const char *url, const char *uuid
 
 static bool may_lead(const struct master *m)
 {
-    return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->deps.fence, &m->stream.mandate)));
+    return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->deps.fence, &m->stream.fencing_token)));
 }
 
 /* The one that we follow stays while its mandate holds. */
@@ -266,12 +266,12 @@ static void choose_leader(struct heartbeat *h)
     volume_lookup_master_is_new(h->deps.asker);
     auto_vacuum_follow(h->deps.auto_vacuum, NULL);
     if (h->to_all && h->count > 1)
-        log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.mandate.term);
+        log_info("the leader is %s, in term %" PRIu64, h->leader->name, h->leader->stream.fencing_token.term);
 }
 
-static void tell_allegiance(struct heartbeat *h)
+static void send_leadership(struct heartbeat *h)
 {
-    struct heartbeat_leadership *a = &h->allegiance;
+    struct heartbeat_leadership *a = &h->leadership;
     struct fencing_token known = fence_known(h->deps.fence);
     const char *leader = h->to_all && h->leader != NULL ? h->leader->name : "";
     if (known.term == a->known.term && strcmp(known.cluster_id, a->known.cluster_id) == 0 && strcmp(leader, a->leader) == 0)
@@ -294,7 +294,7 @@ static void show(struct heartbeat *h)
         m->shown.connected = m->stream.taken;
         m->shown.leader = m == h->leader;
         m->shown.address[0] = '\0';
-        if (m->stream.taken || (is_listed(m) && twin_of(m) == NULL))
+        if (m->stream.taken || (is_listed(m) && alias_of(m) == NULL))
             addr_format(&m->link.addr, m->shown.address);
     }
     pthread_mutex_unlock(&h->lock);
@@ -332,7 +332,7 @@ static void take_stock(struct heartbeat *h)
 {
     check_legacy_proofs(h);
     choose_leader(h);
-    tell_allegiance(h);
+    send_leadership(h);
     keep_news(h);
     show(h);
     tell_sets(h);
@@ -351,7 +351,7 @@ static void on_pulse(void *arg)
     struct heartbeat *h = arg;
     check_addresses(h);
     take_stock(h); /* a call may have brought a new term */
-    beat(h, true);
+    send_heartbeats(h, true);
     if (h->leader != NULL && h->leader->link.state == LINK_UP)
         auto_vacuum_report(h->deps.auto_vacuum, h->leader->link.call);
     loop_timer_set(&h->pulse_timer, 1000ull * h->deps.node->o.pulse_s);
@@ -465,7 +465,8 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
     m->h->to_all = true;
     snprintf(m->name, sizeof m->name, "%s", g->self);
     st->other_name = addr_parse(bytes_str(g->self), &self) == 0 && !same_addr(&self, &m->link.addr);
-    st->leads = fencing_token_parse(bytes_str(g->mandate), &st->mandate) == 0 && fence_hear(m->h->deps.fence, &st->mandate);
+    st->leads =
+        fencing_token_parse(bytes_str(g->mandate), &st->fencing_token) == 0 && fence_hear(m->h->deps.fence, &st->fencing_token);
     st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
 }
 
@@ -476,7 +477,7 @@ static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse
     store_set_preallocates(h->deps.store, r->preallocate);
     cluster_key_set(h->deps.cluster_key, r->cluster_key);
     if (other_limit) /* the slots that were told were reckoned by another one */
-        beat(h, true);
+        send_heartbeats(h, true);
 }
 
 /* The master has taken this server, and says what it is itself. */
@@ -488,12 +489,12 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
     take_role(m, r);
     check_legacy_proofs(h); /* before any other call to it */
     if (may_name_partial_replicas(h) != named_partial && h->last != NULL && h->last->partial > 0)
-        beat(h, true);
+        send_heartbeats(h, true);
     choose_leader(h);
     if (may_lead(m))
         fence_join(h->deps.fence, r->cluster_id, r->known_volume_id);
     choose_leader(h); /* of two clusters, the first that says so is ours */
-    tell_allegiance(h); /* also to masters that are about to leave the list */
+    send_leadership(h); /* also to masters that are about to leave the list */
     if (m == h->leader || !atomic_load(&h->connected))
         take_settings(h, r);
     if (r->group != NULL)
@@ -528,7 +529,7 @@ static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse
 
 static bool may_dial(struct master_link *l)
 {
-    return twin_of(CONTAINER_OF(l, struct master, link)) == NULL;
+    return alias_of(CONTAINER_OF(l, struct master, link)) == NULL;
 }
 
 static void on_up(struct master_link *l)
@@ -536,11 +537,11 @@ static void on_up(struct master_link *l)
     heartbeat_in_full(CONTAINER_OF(l, struct master, link));
 }
 
-static void on_down(struct master_link *l, bool refused)
+static void on_down(struct master_link *l, bool rejected)
 {
     struct master *m = CONTAINER_OF(l, struct master, link);
     struct heartbeat *h = m->h;
-    uint32_t max_ms = refused || twin_of(m) != NULL ? HEARTBEAT_BACKOFF_MAX_MS : HEARTBEAT_BACKOFF_GROUP_MS;
+    uint32_t max_ms = rejected || alias_of(m) != NULL ? HEARTBEAT_BACKOFF_MAX_MS : HEARTBEAT_BACKOFF_GROUP_MS;
     if (m->stream.taken)
         metric_add(h->deps.disconnections, 1);
     hang_up(m);
@@ -565,7 +566,7 @@ bool heartbeat_has_leader(const struct heartbeat *h)
     return h->leader != NULL;
 }
 
-void heartbeat_tell_health_check(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
+void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
 {
     MasterPb__Heartbeat hb = MASTER_PB__HEARTBEAT__INIT;
     hb.checkup = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
@@ -651,7 +652,7 @@ static int ping_target(const struct heartbeat *h, const char *address, struct gr
         if (!is_listed(m) || !same_addr(&a, &m->link.addr))
             continue;
         if (!m->stream.taken)
-            m = h->to_all ? twin_of(m) : h->leader;
+            m = h->to_all ? alias_of(m) : h->leader;
         if (m != NULL && m->link.state == LINK_UP) {
             *out = m->link.channel;
             return 0;

@@ -62,7 +62,7 @@ bool heartbeat_connected(const struct heartbeat *h);
 bool heartbeat_has_leader(const struct heartbeat *h);
 /* Sends the server's findings to the masters of dfs that have none yet; `again`: to all of those.  peer_list: the list of
  * peers whose probes they cover.  Control loop. */
-void heartbeat_tell_health_check(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);
+void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);
 /* Puts "Masters", "ClusterId" and "Term" into an open object.  Any thread. */
 void heartbeat_status(struct heartbeat *h, struct jsonw *w);
 /* The channel to the best master that has not been tried, the leader first; NULL when none is left.  *tried begins as 0.  Good

@@ -26,7 +26,7 @@ struct heartbeat_duplicate {
 
 struct heartbeat_report {
     const struct heartbeat_deps *deps;
-    const struct heartbeat_leadership *allegiance; /* set by the caller */
+    const struct heartbeat_leadership *leadership; /* set by the caller */
     const struct heartbeat_duplicate *duplicate;   /* the same */
     struct volume_info *v; /* by id */
     uint64_t *digests;     /* of each as it is told */

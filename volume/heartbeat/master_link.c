@@ -20,11 +20,11 @@ void master_link_hang_up(struct master_link *l)
     loop_timer_cancel(&l->timer);
 }
 
-static void go_down(struct master_link *l, bool refused)
+static void go_down(struct master_link *l, bool rejected)
 {
     l->call = NULL;
     master_link_hang_up(l);
-    l->ops->on_down(l, refused);
+    l->ops->on_down(l, rejected);
 }
 
 /* ---- the stream ---- */
@@ -39,7 +39,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
         return;
     loop_timer_cancel(&l->timer);
     if (m->volume_size_limit != 0)
-        l->refusal[0] = '\0';
+        l->rejection[0] = '\0';
     l->ops->on_response(l, m);
     protobuf_c_message_free_unpacked(&m->base, NULL);
 }
@@ -47,29 +47,29 @@ static void on_message(struct grpc_call *call, struct bytes message)
 /* The master is asked again all the time, in case the cause is gone: the same refusal is logged once. */
 static void logged_rejection(struct master_link *l, struct bytes why)
 {
-    size_t n = why.n < sizeof l->refusal - 1 ? why.n : sizeof l->refusal - 1;
-    if (strlen(l->refusal) == n && memcmp(l->refusal, why.p, n) == 0)
+    size_t n = why.n < sizeof l->rejection - 1 ? why.n : sizeof l->rejection - 1;
+    if (strlen(l->rejection) == n && memcmp(l->rejection, why.p, n) == 0)
         return;
-    memcpy(l->refusal, why.p, n);
-    l->refusal[n] = '\0';
-    log_error("master %s:%u does not take this server: %s", l->addr.host, l->addr.port, l->refusal);
+    memcpy(l->rejection, why.p, n);
+    l->rejection[n] = '\0';
+    log_error("master %s:%u does not take this server: %s", l->addr.host, l->addr.port, l->rejection);
 }
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
     struct master_link *l = grpc_call_user(call);
-    bool refused = status == GRPC_FAILED_PRECONDITION && message.n > 0;
+    bool rejected = status == GRPC_FAILED_PRECONDITION && message.n > 0;
     uint64_t more;
     if (l->call != call)
         return;
     if (status == GRPC_UNAUTHENTICATED) /* an older master has seen no proof: the next attempt has both forms */
         proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
-    if (refused)
+    if (rejected)
         logged_rejection(l, message);
     else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
         log_warning("no stream to master %s:%u: %s %.*s", l->addr.host, l->addr.port, grpc_status_name(status), (int)message.n,
                     message.p);
-    go_down(l, refused);
+    go_down(l, rejected);
 }
 
 /* Only now is a beat worth building: a master that is down is dialled often. */

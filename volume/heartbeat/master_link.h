@@ -23,7 +23,7 @@ struct master_link_ops {
     void (*on_up)(struct master_link *l);
     void (*on_response)(struct master_link *l, const MasterPb__HeartbeatResponse *m);
     /* The stream has ended, or there was none; why has been logged.  refused: the master does not take this server. */
-    void (*on_down)(struct master_link *l, bool refused);
+    void (*on_down)(struct master_link *l, bool rejected);
 };
 
 enum master_link_state { LINK_IDLE, LINK_WAITING, LINK_RESOLVING, LINK_DIALLING, LINK_UP };
@@ -46,7 +46,7 @@ struct master_link {
     struct addr looked_up; /* the worker's, with resolve_rc */
     int resolve_rc;
     struct log_gate down_gate;
-    char refusal[MASTER_LINK_REJECTION_MAX];
+    char rejection[MASTER_LINK_REJECTION_MAX];
 };
 
 /* Zeroed memory becomes an idle link.  Names are looked up in the pool. */

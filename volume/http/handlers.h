@@ -36,7 +36,7 @@ struct answer_share;
 struct text_length;
 
 /* One listening port. */
-struct vs_door {
+struct vs_port {
     struct data_path *data;
     enum gate_port kind;
     struct http_server *http;
@@ -74,7 +74,7 @@ struct data_path {
     struct sets *sets;
     struct stamps *stamps;
     struct cluster_key *cluster_key;
-    const struct vs_door *main_door;
+    const struct vs_port *main_port;
 
     struct vs_loop *loops; /* o.loops of them, then as many low-priority ones for clients over their connection quota */
     uint32_t loop_count;
@@ -85,20 +85,20 @@ struct data_path {
 
     struct fid_turns *turns;
     struct in_flight uploads, downloads;
-    struct in_flight pictures;     /* images that are being fetched and scaled; each counts as one */
+    struct in_flight image_slots;  /* images that are being fetched and scaled; each counts as one */
     struct in_flight image_memory; /* granted to the processes that scale them */
     _Atomic uint64_t answer_bytes; /* shares taken: answer_share.h */
     struct server_metrics metrics;
     struct slow_requests slow;
 };
 
-static inline struct vs_door *vs_door_of(const struct http_req *r)
+static inline struct vs_port *vs_port_of(const struct http_req *r)
 {
     return r->server_arg;
 }
 static inline struct data_path *vs_of(const struct http_req *r)
 {
-    return vs_door_of(r)->data;
+    return vs_port_of(r)->data;
 }
 static inline struct vs_loop *vs_loop_of(const struct http_req *r)
 {

@@ -66,11 +66,11 @@ void phases_received(struct http_req *r, uint64_t now_ns)
 
 static const char *dir_name(struct data_path *s, uint32_t slot)
 {
-    struct location_info folder = {.dir_as_given = ""};
+    struct location_info location = {.dir_as_given = ""};
 
     if (slot > 0)
-        store_location_info(s->store, slot - 1, &folder);
-    return folder.dir_as_given;
+        store_location_info(s->store, slot - 1, &location);
+    return location.dir_as_given;
 }
 
 /* A file is named without its cookie, which would let the log's readers fetch it. */
@@ -103,7 +103,7 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
     text_release(&t);
 }
 
-void phases_tell_slow(struct http_req *r, uint64_t took_ns)
+void phases_report_slow(struct http_req *r, uint64_t took_ns)
 {
     struct phases p = r->notes != NULL ? *(struct phases *)r->notes : (struct phases){.slot = 0};
     struct slow_requests *slow = &vs_of(r)->slow;
@@ -136,16 +136,16 @@ void phases_status(struct data_path *s, struct jsonw *w)
 {
     jsonw_put_array(w, "Folders");
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info folder;
+        struct location_info location;
 
-        store_location_info(s->store, i, &folder);
-        if (folder.flush_seconds == NULL)
+        store_location_info(s->store, i, &location);
+        if (location.flush_seconds == NULL)
             continue;
         jsonw_object(w);
-        jsonw_put_str(w, "Dir", folder.dir_as_given);
-        put_times(w, "Flushes", folder.flush_seconds);
-        put_times(w, "Reads", folder.read_seconds);
-        put_times(w, "Queue", folder.queue_seconds);
+        jsonw_put_str(w, "Dir", location.dir_as_given);
+        put_times(w, "Flushes", location.flush_seconds);
+        put_times(w, "Reads", location.read_seconds);
+        put_times(w, "Queue", location.queue_seconds);
         jsonw_put_object(w, "SlowRequests");
         for (enum phase k = 0; k < PHASES; k++)
             jsonw_put_u64(w, names[k], atomic_load(&s->slow.count[i + 1][k]));

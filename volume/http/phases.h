@@ -33,7 +33,7 @@ void phases_add_disk(struct http_req *r, struct disk_waits *waits);
 /* Its body is ready to be stored. */
 void phases_received(struct http_req *r, uint64_t now_ns);
 /* Counts a request that has ended, and logs it; ten a second at most for each longest phase. */
-void phases_tell_slow(struct http_req *r, uint64_t took_ns);
+void phases_report_slow(struct http_req *r, uint64_t took_ns);
 
 /* Adds "Folders" to an object, and samples to /metrics.  Any thread. */
 void phases_status(struct data_path *s, struct jsonw *w);

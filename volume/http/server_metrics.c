@@ -118,7 +118,7 @@ static void put_limits(struct data_path *s, struct text_buffer *out)
     metric_put_gauge(out, PREFIX "answer_bytes", "Memory that holds responses for slow clients.", atomic_load(&s->answer_bytes));
     metric_put_gauge(out, PREFIX "start_time_seconds", "Unix time at which the server started.", s->node->start_s);
     metric_put_gauge(out, PREFIX "connections", "Open HTTP connections.",
-                     s->main_door->http != NULL ? http_server_connections(s->main_door->http) : 0);
+                     s->main_port->http != NULL ? http_server_connections(s->main_port->http) : 0);
 }
 
 void server_metrics_write(struct data_path *s, struct text_buffer *out)

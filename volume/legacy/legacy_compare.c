@@ -19,7 +19,7 @@
 
 struct member {
     const struct peer *peer; /* NULL: this server */
-    struct legacy_replica copy;
+    struct legacy_replica replica;
     size_t next;                   /* of its rows */
     const struct legacy_row *row;  /* of the key at hand; NULL: it has none */
     struct legacy_meta meta;
@@ -45,7 +45,8 @@ static const char *url_of(const struct comparison *k, const struct member *m)
 
 static int failed_at(struct comparison *k, const struct member *m, int rc)
 {
-    snprintf(k->out->why, sizeof k->out->why, "%.100s: %s", url_of(k, m), m->copy.why[0] != '\0' ? m->copy.why : dfs_err_text(rc));
+    snprintf(k->out->why, sizeof k->out->why, "%.100s: %s", url_of(k, m),
+             m->replica.why[0] != '\0' ? m->replica.why : dfs_err_text(rc));
     return rc;
 }
 
@@ -61,13 +62,13 @@ static int call_failed(struct comparison *k, struct member *m, int rc)
     struct legacy_status now;
     if (rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT || rc == DFS_ECANCELLED)
         return failed_at(k, m, rc);
-    if (legacy_replica_status(&m->copy, &now) != 0 || now.revision != m->copy.status.revision)
+    if (legacy_replica_status(&m->replica, &now) != 0 || now.revision != m->replica.status.revision)
         return failed_at(k, m, DFS_ESTALE);
     k->may_pass = true;
-    if (rc == DFS_ESTALE && m->copy.why[0] == '\0') /* a client has changed it */
+    if (rc == DFS_ESTALE && m->replica.why[0] == '\0') /* a client has changed it */
         k->out->young++;
     else
-        leave(k, m, m->copy.why[0] != '\0' ? m->copy.why : dfs_err_text(rc));
+        leave(k, m, m->replica.why[0] != '\0' ? m->replica.why : dfs_err_text(rc));
     return 0;
 }
 
@@ -89,7 +90,7 @@ static bool rows_agree(const struct member *a, const struct member *b)
 {
     if (!is_live(a) || !is_live(b))
         return is_live(a) == is_live(b);
-    bool written_once = a->row->count == 1 && a->copy.status.revision == 0 && b->copy.status.revision == 0;
+    bool written_once = a->row->count == 1 && a->replica.status.revision == 0 && b->replica.status.revision == 0;
     return a->row->count == b->row->count && (written_once || a->row->size == b->row->size);
 }
 
@@ -109,8 +110,9 @@ static bool all_agree(const struct comparison *k, bool (*agree)(const struct mem
 static bool remembers_deletes_since(const struct member *m, uint64_t time_ns)
 {
     if (m->peer != NULL && m->peer->foreign)
-        return m->copy.status.revision == 0;
-    return m->copy.status.forgot_ns == 0 ? m->copy.status.revision == 0 : m->copy.status.forgot_ns + CLOCKS_APART_NS_MAX < time_ns;
+        return m->replica.status.revision == 0;
+    return m->replica.status.forgot_ns == 0 ? m->replica.status.revision == 0
+                                            : m->replica.status.forgot_ns + CLOCKS_APART_NS_MAX < time_ns;
 }
 
 /* Why the latest version may not take the place of what m has, or NULL. */
@@ -149,18 +151,18 @@ static int check_unchanged(const struct comparison *k, struct member *m)
 {
     struct legacy_status status;
     struct legacy_meta now;
-    int rc = legacy_replica_status(&m->copy, &status);
-    if (rc != 0 || status.revision != m->copy.status.revision)
+    int rc = legacy_replica_status(&m->replica, &status);
+    if (rc != 0 || status.revision != m->replica.status.revision)
         return rc != 0 ? rc : DFS_ESTALE;
-    rc = legacy_replica_live(&m->copy, k->key, &now);
+    rc = legacy_replica_live(&m->replica, k->key, &now);
     if (rc == DFS_ENOTFOUND) {
-        m->copy.why[0] = '\0';
+        m->replica.why[0] = '\0';
         return is_live(m) ? DFS_ESTALE : 0;
     }
     return rc != 0 || (is_live(m) && same_content(&now, &m->meta)) ? rc : DFS_ESTALE;
 }
 
-struct mending {
+struct repairing {
     struct comparison *k;
     struct member *source, *target;
     struct member *asked; /* last */
@@ -169,7 +171,7 @@ struct mending {
 /* An empty record deletes. */
 static int put_version(void *arg, struct bytes record)
 {
-    struct mending *d = arg;
+    struct repairing *d = arg;
     int rc = budget_spend(d->k->deps->budget, d->k->info.location_index, BUDGET_REPAIR, record.n);
     if (rc == 0)
         rc = check_unchanged(d->k, d->source);
@@ -179,29 +181,30 @@ static int put_version(void *arg, struct bytes record)
     rc = check_unchanged(d->k, d->target);
     if (rc != 0)
         return rc;
-    struct legacy_replica *to = &d->target->copy;
+    struct legacy_replica *to = &d->target->replica;
     return record.n > 0 ? legacy_replica_write(to, record) : legacy_replica_delete(to, d->k->key, d->target->meta.cookie);
 }
 
 static void add_recheck(struct comparison *k, uint64_t key, const struct peer *source)
 {
     struct legacy_memory *a = &k->after;
-    if (a->doubt_count == 0 || a->doubts[a->doubt_count - 1].key != key)
-        a->doubts[a->doubt_count++] = (struct legacy_recheck){key, source};
+    if (a->recheck_count == 0 || a->rechecks[a->recheck_count - 1].key != key)
+        a->rechecks[a->recheck_count++] = (struct legacy_recheck){key, source};
 }
 
 static int spread(struct comparison *k, struct member *source)
 {
     for (struct member *m = k->members; m < k->end; m++) {
-        struct mending d = {k, source, m, source};
+        struct repairing d = {k, source, m, source};
         if (versions_agree(source, m))
             continue;
-        int rc = is_live(source) ? legacy_replica_read(&source->copy, source->row, put_version, &d) : put_version(&d, BYTES_NONE);
+        int rc =
+            is_live(source) ? legacy_replica_read(&source->replica, source->row, put_version, &d) : put_version(&d, BYTES_NONE);
         if (rc == 0 || rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE)
             add_recheck(k, k->key, source->peer);
         if (rc != 0)
             return call_failed(k, d.asked, rc);
-        k->out->mended++;
+        k->out->repaired++;
     }
     return 0;
 }
@@ -211,8 +214,8 @@ static int spread(struct comparison *k, struct member *source)
 /* The member that the last comparison mended this needle from, or NULL. */
 static struct member *take_recheck(struct comparison *k)
 {
-    while (k->next_recheck < k->before->doubt_count && k->before->doubts[k->next_recheck].key <= k->key) {
-        const struct legacy_recheck *d = &k->before->doubts[k->next_recheck++];
+    while (k->next_recheck < k->before->recheck_count && k->before->rechecks[k->next_recheck].key <= k->key) {
+        const struct legacy_recheck *d = &k->before->rechecks[k->next_recheck++];
         for (struct member *m = k->members; m < k->end && d->key == k->key; m++)
             if (m->peer == d->source && m->row != NULL && m->row->size != 0)
                 return m;
@@ -225,8 +228,8 @@ static int settle_needle(struct comparison *k, struct member *trusted)
     struct member *latest = NULL;
     for (struct member *m = k->members; m < k->end; m++) {
         m->meta = (struct legacy_meta){0};
-        m->copy.why[0] = '\0';
-        int rc = m->row != NULL && m->row->pos != 0 ? legacy_replica_meta(&m->copy, m->row, &m->meta) : 0;
+        m->replica.why[0] = '\0';
+        int rc = m->row != NULL && m->row->pos != 0 ? legacy_replica_meta(&m->replica, m->row, &m->meta) : 0;
         if (rc != 0)
             return call_failed(k, m, rc);
         if (m->row != NULL && (latest == NULL || m->meta.time_ns > latest->meta.time_ns))
@@ -247,7 +250,7 @@ static int compare_needle(struct comparison *k)
     uint32_t open = k->out->young + k->out->left;
     if (k->key == 0 || (trusted == NULL && all_agree(k, rows_agree)))
         return 0;
-    if (trusted == NULL && k->after.doubt_count + k->before->doubt_count - k->next_recheck >= LEGACY_RECHECKS_MAX) {
+    if (trusted == NULL && k->after.recheck_count + k->before->recheck_count - k->next_recheck >= LEGACY_RECHECKS_MAX) {
         k->out->again = true;
         return 0;
     }
@@ -267,28 +270,28 @@ static bool next_key(struct comparison *k)
     bool found = false;
     k->key = UINT64_MAX;
     for (struct member *m = k->members; m < k->end; m++)
-        if (m->next < m->copy.row_count) {
-            k->key = min_u64(k->key, m->copy.rows[m->next].key);
+        if (m->next < m->replica.row_count) {
+            k->key = min_u64(k->key, m->replica.rows[m->next].key);
             found = true;
         }
     for (struct member *m = k->members; m < k->end; m++)
-        m->row = m->next < m->copy.row_count && m->copy.rows[m->next].key == k->key ? &m->copy.rows[m->next++] : NULL;
+        m->row = m->next < m->replica.row_count && m->replica.rows[m->next].key == k->key ? &m->replica.rows[m->next++] : NULL;
     return found;
 }
 
 static int compare_rows(struct comparison *k)
 {
     int rc = 0;
-    k->after.doubts = calloc(LEGACY_RECHECKS_MAX, sizeof *k->after.doubts);
-    if (k->after.doubts == NULL)
+    k->after.rechecks = calloc(LEGACY_RECHECKS_MAX, sizeof *k->after.rechecks);
+    if (k->after.rechecks == NULL)
         return DFS_ENOMEM;
     while (rc == 0 && next_key(k))
         rc = compare_needle(k);
-    for (uint32_t i = k->next_recheck; rc != 0 && i < k->before->doubt_count; i++)
-        add_recheck(k, k->before->doubts[i].key, k->before->doubts[i].source);
+    for (uint32_t i = k->next_recheck; rc != 0 && i < k->before->recheck_count; i++)
+        add_recheck(k, k->before->rechecks[i].key, k->before->rechecks[i].source);
     k->out->compared = true;
-    k->out->again |= k->after.doubt_count > 0;
-    if (k->after.doubt_count == 0)
+    k->out->again |= k->after.recheck_count > 0;
+    if (k->after.recheck_count == 0)
         legacy_memory_release(&k->after);
     if (rc != 0 || k->may_pass || k->out->again || k->out->young > 0)
         k->after.lengths = 0;
@@ -299,23 +302,24 @@ static int compare_rows(struct comparison *k)
 
 static int add_length(struct comparison *k, struct member *m)
 {
-    int rc = legacy_replica_status(&m->copy, &m->copy.status);
-    k->after.lengths = rand_mix64(k->after.lengths ^ m->copy.status.idx_bytes) + m->copy.status.dat_bytes + m->copy.status.revision;
+    int rc = legacy_replica_status(&m->replica, &m->replica.status);
+    k->after.lengths =
+        rand_mix64(k->after.lengths ^ m->replica.status.idx_bytes) + m->replica.status.dat_bytes + m->replica.status.revision;
     return rc;
 }
 
 static int load(struct comparison *k, struct member *m)
 {
     uint64_t asked_ns = clock_wall_ns(), now_ns = 0;
-    int rc = legacy_replica_clock(&m->copy, &now_ns);
+    int rc = legacy_replica_clock(&m->replica, &now_ns);
     if (rc == 0 && (now_ns + CLOCKS_APART_NS_MAX < asked_ns || now_ns > clock_wall_ns() + CLOCKS_APART_NS_MAX)) {
-        snprintf(m->copy.why, sizeof m->copy.why, "its clock is more than a second off ours");
+        snprintf(m->replica.why, sizeof m->replica.why, "its clock is more than a second off ours");
         return DFS_ESTALE;
     }
     if (rc == 0)
-        rc = legacy_replica_load(&m->copy);
-    k->out->rows += m->copy.status.idx_bytes / IDX_ROW_BYTES_4;
-    return rc == 0 && m->copy.status.version != k->info.version ? DFS_EVERSION : rc;
+        rc = legacy_replica_load(&m->replica);
+    k->out->rows += m->replica.status.idx_bytes / IDX_ROW_BYTES_4;
+    return rc == 0 && m->replica.status.version != k->info.version ? DFS_EVERSION : rc;
 }
 
 static int each_member(struct comparison *k, int (*fn)(struct comparison *k, struct member *m))
@@ -340,7 +344,7 @@ static void list_members(struct comparison *k, const struct set_view *set)
     for (uint32_t i = 0; i <= set->count; i++) {
         const struct peer *peer = i < set->count ? set->peers[i] : NULL;
         const struct addr *at = peer != NULL ? &peer->at.addr : &k->self;
-        *k->end++ = (struct member){.peer = peer, .copy = {.caller = k->deps->caller, .at = at, .volume_id = k->info.id}};
+        *k->end++ = (struct member){.peer = peer, .replica = {.caller = k->deps->caller, .at = at, .volume_id = k->info.id}};
     }
 }
 
@@ -360,13 +364,13 @@ int legacy_compare(const struct legacy_deps *deps, uint32_t volume_id, const str
     if (rc == 0)
         rc = compare_rows(&k);
     for (struct member *m = k.members; m < k.end; m++)
-        legacy_replica_release(&m->copy);
+        legacy_replica_release(&m->replica);
     return rc;
 }
 
 void legacy_memory_release(struct legacy_memory *memory)
 {
-    free(memory->doubts);
-    memory->doubts = NULL;
-    memory->doubt_count = 0;
+    free(memory->rechecks);
+    memory->rechecks = NULL;
+    memory->recheck_count = 0;
 }

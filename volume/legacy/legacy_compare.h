@@ -14,12 +14,12 @@
 struct legacy_memory {
     uint64_t rests_until_ms; /* the caller's: until then the members are only asked whether they are there */
     uint64_t lengths;        /* a hash of those of all indexes, when there was nothing more to do */
-    uint32_t doubt_count;
+    uint32_t recheck_count;
     /* Needles that were mended, by key.  A client's write may have come just before, and the source has that too. */
     struct legacy_recheck {
         uint64_t key;
         const struct peer *source; /* NULL: this server */
-    } * doubts;
+    } * rechecks;
 };
 
 struct legacy_outcome {
@@ -27,7 +27,7 @@ struct legacy_outcome {
     bool again;     /* mends have to be looked at after LEGACY_QUIET_MS */
     uint64_t rows;  /* of all indexes */
     uint32_t young; /* needles that differ, and may be under way */
-    uint32_t mended, left;
+    uint32_t repaired, left;
     char why[400]; /* of a failure, or about the first needle that is left */
 };
 

@@ -27,14 +27,14 @@ static void *ask(struct legacy_replica *f, const char *path, const ProtobufCMess
                                .response_type = type,
                                .silence_ms = SILENCE_MS,
                                .message_max = RECORD_MESSAGE_MAX};
-    ProtobufCMessage *answer = NULL;
-    *rc = failed(f, grpc_caller_call(f->caller, &a, &answer), a.why);
-    return answer;
+    ProtobufCMessage *response = NULL;
+    *rc = failed(f, grpc_caller_call(f->caller, &a, &response), a.why);
+    return response;
 }
 
-static int done(void *answer, int rc)
+static int done(void *response, int rc)
 {
-    protobuf_c_message_free_unpacked(answer, NULL);
+    protobuf_c_message_free_unpacked(response, NULL);
     return rc;
 }
 
@@ -96,7 +96,7 @@ static int by_key(const void *a, const void *b)
 }
 
 /* Until the rows are folded, `count` is the place in the file. */
-static int by_key_and_place(const void *a, const void *b)
+static int by_key_and_pos(const void *a, const void *b)
 {
     const struct legacy_row *x = a, *y = b;
     return x->key != y->key ? by_key(a, b) : (x->count > y->count) - (x->count < y->count);
@@ -104,7 +104,7 @@ static int by_key_and_place(const void *a, const void *b)
 
 static void fold_rows(struct legacy_replica *f, size_t n)
 {
-    qsort(f->rows, n, sizeof *f->rows, by_key_and_place);
+    qsort(f->rows, n, sizeof *f->rows, by_key_and_pos);
     for (size_t i = 0, first = 0; i < n; i++)
         if (i + 1 == n || f->rows[i + 1].key != f->rows[i].key) {
             f->rows[i].count = (uint32_t)(i + 1 - first);
@@ -212,9 +212,9 @@ int legacy_replica_read(struct legacy_replica *f, const struct legacy_row *row, 
     if (m == NULL)
         return rc;
     struct bytes record = bytes_in(m->needle_blob);
-    bool sound = needle_decode(version, record, &n, &data) == 0 && needle_verify(&n, data) == 0 && n.key == row->key &&
-                 n.body_bytes == (uint32_t)row->size && record.n == needle_record_bytes(version, n.body_bytes);
-    return done(m, sound ? use(arg, record) : failed(f, DFS_ECORRUPT, "the record is corrupt"));
+    bool intact = needle_decode(version, record, &n, &data) == 0 && needle_verify(&n, data) == 0 && n.key == row->key &&
+                  n.body_bytes == (uint32_t)row->size && record.n == needle_record_bytes(version, n.body_bytes);
+    return done(m, intact ? use(arg, record) : failed(f, DFS_ECORRUPT, "the record is corrupt"));
 }
 
 int legacy_replica_write(struct legacy_replica *f, struct bytes record)

@@ -67,7 +67,7 @@ static void watch_only(struct legacy_watch *w, uint32_t *ids, uint32_t count)
         struct watched *old = w->count > 0 ? bsearch(&ids[i], w->volumes, w->count, sizeof *old, order_by_u32) : NULL;
         list[i] = old != NULL ? *old : (struct watched){.id = ids[i]};
         if (old != NULL)
-            old->memory.doubts = NULL;
+            old->memory.rechecks = NULL;
     }
     qsort(list, count, sizeof *list, order_by_u32);
     forget_all(w);
@@ -90,8 +90,8 @@ static void refresh(struct legacy_watch *w)
 
 static void report(struct legacy_watch *w, struct watched *v, const struct legacy_outcome *o)
 {
-    if (o->mended > 0)
-        log_info("volume %u: %u needles are mended in a set with SeaweedFS", v->id, o->mended);
+    if (o->repaired > 0)
+        log_info("volume %u: %u needles are mended in a set with SeaweedFS", v->id, o->repaired);
     if (o->left > 0 && o->left != v->left)
         log_warning("volume %u: %u needles differ between its copies, and are left so; %s", v->id, o->left, o->why);
     if (o->left > 0)

@@ -33,7 +33,7 @@ struct note {
     uint64_t awaited_until_ms;
     uint16_t awaited_revision; /* the volume's, until that commit */
     struct vacuum_backoff *backoff;
-    bool untold;
+    bool unreported;
     double garbage; /* these three of the last run */
     uint64_t before_bytes, after_bytes;
     LIST_ENTRY(note) entry;
@@ -86,8 +86,8 @@ static void prune_notes_locked(struct auto_vacuum *w)
     for (struct note *n = LIST_FIRST(&w->notes), *next; n != NULL; n = next) {
         next = LIST_NEXT(n, entry);
         if (n->backoff != NULL && garbage_of(w, n->volume_id) <= w->threshold / 2)
-            n->untold = vacuum_backoff_clear(&n->backoff);
-        if (n->running || n->callers > 0 || n->untold || n->backoff != NULL || clock_mono_ms() < n->awaited_until_ms)
+            n->unreported = vacuum_backoff_clear(&n->backoff);
+        if (n->running || n->callers > 0 || n->unreported || n->backoff != NULL || clock_mono_ms() < n->awaited_until_ms)
             continue;
         LIST_REMOVE(n, entry);
         free(n);
@@ -211,7 +211,7 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
     pthread_cond_broadcast(&w->run_ended);
     if (rc == DFS_ECANCELLED || rc == DFS_ENOVOLUME || rc == DFS_EBUSY) /* busy: a sister reads it */
         return;
-    n->untold = true;
+    n->unreported = true;
     n->garbage = garbage;
     n->before_bytes = r->volume.dat_bytes;
     n->after_bytes = rc == 0 ? out->dat_bytes : 0;
@@ -350,11 +350,11 @@ void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream)
         /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was pruned has left the list */
         bool again = n->backoff != NULL && beat.n_vacuums < TOLD_MAX / 2; /* the other half is for news */
 
-        if (!w->following || beat.n_vacuums == TOLD_MAX || !(n->untold || again))
+        if (!w->following || beat.n_vacuums == TOLD_MAX || !(n->unreported || again))
             continue;
         list[beat.n_vacuums] = &results[beat.n_vacuums];
         fill_result(list[beat.n_vacuums++], n);
-        n->untold = false;
+        n->unreported = false;
     }
     if (beat.n_vacuums > 0)
         grpc_call_send(stream, &beat.base);

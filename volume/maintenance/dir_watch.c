@@ -16,10 +16,10 @@ int dir_watch_open(struct store *store)
     int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 
     for (uint32_t i = 0; fd >= 0 && i < store_location_count(store); i++) {
-        struct location_info folder;
+        struct location_info location;
 
-        store_location_info(store, i, &folder);
-        (void)inotify_add_watch(fd, folder.dir, IN_CLOSE_WRITE | IN_MOVE | IN_DELETE | IN_EXCL_UNLINK);
+        store_location_info(store, i, &location);
+        (void)inotify_add_watch(fd, location.dir, IN_CLOSE_WRITE | IN_MOVE | IN_DELETE | IN_EXCL_UNLINK);
     }
     return fd;
 }

@@ -33,10 +33,10 @@
 #define RETRY_FIRST_MS 2000ull
 #define RETRY_DOUBLINGS 7u
 #define RETRY_PAUSE_FACTOR 20u
-#define TURN_POLL_MS 50u
+#define PASS_POLL_MS       50u
 
-struct folder {
-    struct scrub_state ledger; /* under the lock, as the next two */
+struct scrub_dir {
+    struct scrub_state state_table; /* under the lock, as the next two */
     bool has_file, unsaved;
     /* its disk's thread alone */
     uint64_t reviewed_ms, saved_ms, suspicions;
@@ -50,9 +50,9 @@ struct scrub {
     _Atomic uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
     _Atomic int watch_fd;
     pthread_mutex_t lock;
-    uint64_t passes, faulty_passes, read_bytes, mended, last_s;
+    uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
     uint32_t dir_count;
-    struct folder folders[];
+    struct scrub_dir dirs[];
 };
 
 static uint64_t wall_ms(void)
@@ -70,47 +70,47 @@ static void due_within(uint64_t *due_ms, uint64_t ms)
 
 static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_info *v)
 {
-    return scrub_state_entry(&s->folders[v->location_index].ledger, v->id);
+    return scrub_state_entry(&s->dirs[v->location_index].state_table, v->id);
 }
 
 /* ---- the ledgers' files ---- */
 
-static bool state_path(const struct scrub *s, uint32_t folder, char path[PATH_MAX])
+static bool state_path(const struct scrub *s, uint32_t dir_index, char path[PATH_MAX])
 {
     struct location_info info;
 
-    store_location_info(s->deps.store, folder, &info);
+    store_location_info(s->deps.store, dir_index, &info);
     return !info.offline && snprintf(path, PATH_MAX, "%s/" SCRUB_STATE_NAME, info.dir) < PATH_MAX;
 }
 
-static void load(struct scrub *s, uint32_t folder)
+static void load(struct scrub *s, uint32_t dir_index)
 {
     char path[PATH_MAX], *file = NULL;
     size_t n = 0;
-    int rc = state_path(s, folder, path) ? disk_read_file(path, SCRUB_STATE_BYTES_MAX, &file, &n) : DFS_ENOTFOUND;
+    int rc = state_path(s, dir_index, path) ? disk_read_file(path, SCRUB_STATE_BYTES_MAX, &file, &n) : DFS_ENOTFOUND;
 
     if (rc == 0)
-        rc = scrub_state_decode(bytes_of(file, n), &s->folders[folder].ledger);
+        rc = scrub_state_decode(bytes_of(file, n), &s->dirs[dir_index].state_table);
     if (rc != 0 && rc != DFS_ENOTFOUND)
         log_warning("cannot use '%s': %s; all volumes there count as never scrubbed", path, dfs_err_text(rc));
-    s->folders[folder].has_file = rc == 0;
+    s->dirs[dir_index].has_file = rc == 0;
     free(file);
 }
 
 /* A failure costs only passes after the next start. */
-static void save(struct scrub *s, uint32_t folder)
+static void save(struct scrub *s, uint32_t dir_index)
 {
-    struct folder *f = &s->folders[folder];
+    struct scrub_dir *f = &s->dirs[dir_index];
     char path[PATH_MAX];
     uint8_t *file = NULL;
     size_t n = 0;
 
     pthread_mutex_lock(&s->lock);
     if (f->has_file && f->unsaved)
-        file = scrub_state_encode(&f->ledger, &n);
+        file = scrub_state_encode(&f->state_table, &n);
     f->unsaved = false;
     pthread_mutex_unlock(&s->lock);
-    if (file != NULL && state_path(s, folder, path)) {
+    if (file != NULL && state_path(s, dir_index, path)) {
         (void)disk_replace_file(path, file, n);
         f->saved_ms = clock_mono_ms();
     }
@@ -130,7 +130,7 @@ static bool order_pass(struct scrub *s, uint32_t volume_id, uint64_t within_ms)
     e = entry_locked(s, &v);
     if (e != NULL)
         due_within(&e->all_due_ms, within_ms);
-    s->folders[v.location_index].unsaved = true;
+    s->dirs[v.location_index].unsaved = true;
     pthread_mutex_unlock(&s->lock);
     return e != NULL;
 }
@@ -148,14 +148,14 @@ static void on_touched(void *arg, uint32_t volume_id, bool written)
         (void)order_pass(s, volume_id, TOUCHED_DELAY_MS);
 }
 
-static void take_suspects(struct scrub *s, uint32_t folder)
+static void take_suspects(struct scrub *s, uint32_t dir_index)
 {
-    struct folder *f = &s->folders[folder];
-    uint64_t suspicions = store_bad_read_count(s->deps.store, folder);
+    struct scrub_dir *f = &s->dirs[dir_index];
+    uint64_t suspicions = store_bad_read_count(s->deps.store, dir_index);
 
     pthread_mutex_lock(&s->lock);
-    for (uint32_t i = 0; suspicions != f->suspicions && i < f->ledger.count; i++) {
-        struct scrub_entry *e = &f->ledger.entries[i];
+    for (uint32_t i = 0; suspicions != f->suspicions && i < f->state_table.count; i++) {
+        struct scrub_entry *e = &f->state_table.entries[i];
 
         if (store_take_suspects(s->deps.store, e->volume_id, &e->part))
             due_within(&e->part_due_ms, 0);
@@ -200,7 +200,7 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
             due_within(&e->all_due_ms, TOUCHED_DELAY_MS);
         if (e->dat_bytes == 0)
             first = e->report;
-        s->folders[v->location_index].unsaved |= e->changed_ns != changed_ns;
+        s->dirs[v->location_index].unsaved |= e->changed_ns != changed_ns;
         e->changed_ns = changed_ns;
         e->dat_bytes = v->dat_bytes;
         e->revision = v->compact_revision;
@@ -210,21 +210,22 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
         sets_report_scrub(s->deps.sets, v->id, &first);
 }
 
-static void forget_gone(struct scrub *s, uint32_t folder)
+static void forget_gone(struct scrub *s, uint32_t dir_index)
 {
-    struct scrub_state *l = &s->folders[folder].ledger;
+    struct scrub_state *l = &s->dirs[dir_index].state_table;
     struct volume_info v;
     uint32_t kept = 0;
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++)
-        if (l->entries[i].running || (store_volume_info(s->deps.store, l->entries[i].volume_id, &v) && v.location_index == folder))
+        if (l->entries[i].running ||
+            (store_volume_info(s->deps.store, l->entries[i].volume_id, &v) && v.location_index == dir_index))
             l->entries[kept++] = l->entries[i];
     l->count = kept;
     pthread_mutex_unlock(&s->lock);
 }
 
-static void review(struct scrub *s, uint32_t folder, bool own)
+static void review(struct scrub *s, uint32_t dir_index, bool own)
 {
     struct volume_info *all;
     uint32_t count;
@@ -232,40 +233,40 @@ static void review(struct scrub *s, uint32_t folder, bool own)
     if (store_snapshot(s->deps.store, &all, &count) != 0)
         return;
     for (uint32_t i = 0; i < count; i++)
-        if (all[i].location_index == folder)
+        if (all[i].location_index == dir_index)
             review_volume(s, &all[i], own);
     free(all);
 }
 
-static void tend(struct scrub *s, uint32_t folder)
+static void tend(struct scrub *s, uint32_t dir_index)
 {
-    struct folder *f = &s->folders[folder];
+    struct scrub_dir *f = &s->dirs[dir_index];
     uint64_t now_ms = clock_mono_ms();
     struct location_info info;
 
-    store_location_info(s->deps.store, folder, &info);
+    store_location_info(s->deps.store, dir_index, &info);
     if (f->reviewed_ms == 0 || info.volumes != f->volumes || now_ms - f->reviewed_ms >= REVIEW_MS) {
         f->reviewed_ms = now_ms;
         f->volumes = info.volumes;
         f->suspicions = 0;
-        forget_gone(s, folder);
-        review(s, folder, false);
+        forget_gone(s, dir_index);
+        review(s, dir_index, false);
     }
-    take_suspects(s, folder);
+    take_suspects(s, dir_index);
     if (now_ms - f->saved_ms >= SAVE_MS)
-        save(s, folder);
+        save(s, dir_index);
 }
 
 /* ---- a pass ---- */
 
-struct turn {
+struct pass_state {
     struct scrub_job job;
     struct scrub_part part; /* that was due */
     uint64_t began_ms, began_wall_ms;
 };
 
 /* What comes up from here on is a reason for another pass.  DFS_EBUSY: one is under way. */
-static int begin_turn(struct scrub *s, struct turn *t)
+static int begin_pass(struct scrub *s, struct pass_state *t)
 {
     struct scrub_entry *e;
     int rc;
@@ -288,7 +289,7 @@ static int begin_turn(struct scrub *s, struct turn *t)
     return rc;
 }
 
-static void plan_retry(struct scrub_entry *e, const struct turn *t, int rc)
+static void plan_retry(struct scrub_entry *e, const struct pass_state *t, int rc)
 {
     const struct scrub_pass *pass = &t->job.pass;
     bool was_all = pass->part == NULL, all = rc != 0 ? was_all : pass->needs_all;
@@ -301,7 +302,7 @@ static void plan_retry(struct scrub_entry *e, const struct turn *t, int rc)
     due_within(all ? &e->all_due_ms : &e->part_due_ms, pause_ms);
 }
 
-static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const struct turn *t)
+static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const struct pass_state *t)
 {
     e->report.corrupt = t->job.order->corrupt;
     memcpy(e->report.corrupt_keys, t->job.keys, sizeof t->job.keys);
@@ -311,28 +312,28 @@ static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const st
         e->all_due_ms = 0; /* a review has taken it for new meanwhile */
     e->scrubbed_ms = t->began_wall_ms;
     e->report.scrubbed_s = e->scrubbed_ms / 1000;
-    s->folders[t->job.volume.location_index].has_file = true;
+    s->dirs[t->job.volume.location_index].has_file = true;
     s->last_s = clock_wall_s();
     s->passes++;
     s->faulty_passes += e->report.corrupt > 0;
 }
 
-static void end_turn(struct scrub *s, const struct turn *t, int rc)
+static void end_pass(struct scrub *s, const struct pass_state *t, int rc)
 {
     const struct scrub_job *j = &t->job;
     struct scrub_report report;
     struct scrub_entry *e;
 
-    if (j->order->mended > 0)
+    if (j->order->repaired > 0)
         review_volume(s, &j->volume, true);
     pthread_mutex_lock(&s->lock);
     e = entry_locked(s, &j->volume);
     CHECK(e != NULL && e->running);
     e->running = false;
-    e->report.mended += j->order->mended;
-    s->mended += j->order->mended;
+    e->report.repaired += j->order->repaired;
+    s->repaired += j->order->repaired;
     s->read_bytes += j->read_bytes;
-    s->folders[j->volume.location_index].unsaved = true;
+    s->dirs[j->volume.location_index].unsaved = true;
     if (rc == 0)
         note_outcome_locked(s, e, t);
     if (rc != 0 || j->order->corrupt > 0 || j->pass.needs_all)
@@ -344,29 +345,29 @@ static void end_turn(struct scrub *s, const struct turn *t, int rc)
     sets_report_scrub(s->deps.sets, j->volume.id, &report);
 }
 
-static int take_turn(struct scrub *s, struct scrub_order *order, bool all)
+static int run_pass(struct scrub *s, struct scrub_order *order, bool all)
 {
-    struct turn t = {.job = {.deps = &s->deps, .order = order, .pass.part = all ? NULL : &t.part}};
+    struct pass_state t = {.job = {.deps = &s->deps, .order = order, .pass.part = all ? NULL : &t.part}};
     int rc;
 
-    order->corrupt = order->mended = 0;
+    order->corrupt = order->repaired = 0;
     if (!store_volume_info(s->deps.store, order->volume_id, &t.job.volume))
         return DFS_ENOVOLUME;
     if (order->index_only)
         return scrub_volume(&t.job);
     review_volume(s, &t.job.volume, false);
-    while ((rc = begin_turn(s, &t)) == DFS_EBUSY && (order->cancelled == NULL || !order->cancelled(order->arg)))
-        clock_sleep_ms(TURN_POLL_MS);
+    while ((rc = begin_pass(s, &t)) == DFS_EBUSY && (order->cancelled == NULL || !order->cancelled(order->arg)))
+        clock_sleep_ms(PASS_POLL_MS);
     if (rc != 0)
         return rc == DFS_EBUSY ? DFS_ECANCELLED : rc;
     rc = scrub_volume(&t.job);
-    end_turn(s, &t, rc);
+    end_pass(s, &t, rc);
     return rc;
 }
 
 int scrub_now(struct scrub *s, struct scrub_order *order)
 {
-    return take_turn(s, order, !order->index_only);
+    return run_pass(s, order, !order->index_only);
 }
 
 /* ---- whose turn it is ---- */
@@ -402,10 +403,10 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
 {
     struct pick p = {.now_ms = clock_mono_ms()};
 
-    for (uint32_t folder = disk; folder < s->dir_count; folder++) {
-        const struct scrub_state *l = &s->folders[folder].ledger;
+    for (uint32_t dir_index = disk; dir_index < s->dir_count; dir_index++) {
+        const struct scrub_state *l = &s->dirs[dir_index].state_table;
 
-        for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, folder) == disk; i++)
+        for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, dir_index) == disk; i++)
             if (!l->entries[i].running && is_in_use(s, &l->entries[i]))
                 consider(&p, &l->entries[i]);
     }
@@ -425,13 +426,13 @@ static uint32_t step(void *arg, uint32_t disk)
     if (store_loading(s->deps.store) || atomic_load(&s->deps.node->stopping))
         return LOOK_MS;
     dir_watch_take(s->watch_fd, on_touched, s);
-    for (uint32_t folder = disk; folder < s->dir_count; folder++)
-        if (store_disk_of(s->deps.store, folder) == disk)
-            tend(s, folder);
+    for (uint32_t dir_index = disk; dir_index < s->dir_count; dir_index++)
+        if (store_disk_of(s->deps.store, dir_index) == disk)
+            tend(s, dir_index);
     pthread_mutex_lock(&s->lock);
     order.volume_id = pick_locked(s, disk, &all);
     pthread_mutex_unlock(&s->lock);
-    rc = order.volume_id != 0 ? take_turn(s, &order, all) : DFS_ENOVOLUME;
+    rc = order.volume_id != 0 ? run_pass(s, &order, all) : DFS_ENOVOLUME;
     return rc == 0 ? PASS_GAP_MS : LOOK_MS;
 }
 
@@ -444,10 +445,10 @@ static void put_entry(struct jsonw *w, const struct scrub_entry *e)
     jsonw_put_u64(w, "ScrubbedAtSecond", e->report.scrubbed_s);
     jsonw_put_bool(w, "Due", e->all_due_ms != 0 || e->part_due_ms != 0);
     jsonw_put_bool(w, "Running", e->running);
-    jsonw_put_u64(w, "Mended", e->report.mended);
+    jsonw_put_u64(w, "Mended", e->report.repaired);
     jsonw_put_u64(w, "Corrupt", e->report.corrupt);
     jsonw_put_array(w, "CorruptKeys");
-    for (uint32_t i = 0; i < SCRUB_KEYS_TOLD && e->report.corrupt_keys[i] != 0; i++) {
+    for (uint32_t i = 0; i < SCRUB_KEYS_REPORTED && e->report.corrupt_keys[i] != 0; i++) {
         char key[2 * sizeof(uint64_t) + 1];
 
         (void)snprintf(key, sizeof key, "%" PRIx64, e->report.corrupt_keys[i]);
@@ -465,9 +466,9 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     jsonw_put_u64(w, "Passes", s->passes);
     jsonw_put_u64(w, "ReadBytes", s->read_bytes);
     jsonw_put_array(w, "Copies");
-    for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
-        for (uint32_t i = 0; i < f->ledger.count; i++)
-            put_entry(w, &f->ledger.entries[i]);
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + s->dir_count; f++)
+        for (uint32_t i = 0; i < f->state_table.count; i++)
+            put_entry(w, &f->state_table.entries[i]);
     jsonw_array_end(w);
     jsonw_object_end(w);
     pthread_mutex_unlock(&s->lock);
@@ -478,9 +479,9 @@ struct scrub_faults scrub_faults(struct scrub *s)
     struct scrub_faults all = {0};
 
     pthread_mutex_lock(&s->lock);
-    for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
-        for (uint32_t i = 0; i < f->ledger.count; i++) {
-            const struct scrub_entry *e = &f->ledger.entries[i];
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + s->dir_count; f++)
+        for (uint32_t i = 0; i < f->state_table.count; i++) {
+            const struct scrub_entry *e = &f->state_table.entries[i];
 
             all.count += e->report.corrupt;
             if (e->report.corrupt > 0 && all.key == 0) {
@@ -495,7 +496,7 @@ struct scrub_faults scrub_faults(struct scrub *s)
 bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
 {
     pthread_mutex_lock(&s->lock);
-    const struct scrub_entry *e = scrub_state_find(&s->folders[v->location_index].ledger, v->id);
+    const struct scrub_entry *e = scrub_state_find(&s->dirs[v->location_index].state_table, v->id);
     bool has = e != NULL && e->report.corrupt > 0;
     pthread_mutex_unlock(&s->lock);
     return has;
@@ -503,23 +504,23 @@ bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
 
 void scrub_metrics(struct scrub *s, struct text_buffer *out)
 {
-    uint64_t corrupt = 0, behind = 0, now_ms = wall_ms();
+    uint64_t corrupt = 0, lagging = 0, now_ms = wall_ms();
     struct metric_family family;
 
     pthread_mutex_lock(&s->lock);
-    for (const struct folder *f = s->folders; f < s->folders + s->dir_count; f++)
-        for (uint32_t i = 0; i < f->ledger.count; i++) {
-            corrupt += f->ledger.entries[i].report.corrupt;
-            behind += s->period_ms != 0 && f->ledger.entries[i].scrubbed_ms + s->period_ms < now_ms;
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + s->dir_count; f++)
+        for (uint32_t i = 0; i < f->state_table.count; i++) {
+            corrupt += f->state_table.entries[i].report.corrupt;
+            lagging += s->period_ms != 0 && f->state_table.entries[i].scrubbed_ms + s->period_ms < now_ms;
         }
     family = metric_family(out, METRIC_GAUGE, "SeaweedFS_volumeServer_scrub_last_time_seconds", "Unix time of the last scrub.");
     metric_put(family, LABELS("mode", "FULL"), s->last_s);
     family = metric_family(out, METRIC_COUNTER, "SeaweedFS_volumeServer_scrub_volume_failures", "Scrubs that left errors.");
     metric_put(family, LABELS("mode", "FULL"), s->faulty_passes);
     metric_put_counter(out, "dfs_volume_scrub_read_bytes_total", "Bytes scrubbed or fetched from peer replicas.", s->read_bytes);
-    metric_put_counter(out, "dfs_volume_scrub_mended_total", "Corrupt records that were repaired.", s->mended);
+    metric_put_counter(out, "dfs_volume_scrub_mended_total", "Corrupt records that were repaired.", s->repaired);
     metric_put_gauge(out, "dfs_volume_scrub_corrupt", "Corrupt records that could not be repaired yet.", corrupt);
-    metric_put_gauge(out, "dfs_volume_scrub_unread_volumes", "Volumes that were not scrubbed within -scrubDays.", behind);
+    metric_put_gauge(out, "dfs_volume_scrub_unread_volumes", "Volumes that were not scrubbed within -scrubDays.", lagging);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -536,7 +537,7 @@ void scrub_set_days(struct scrub *s, double days)
 int scrub_new(const struct scrub_deps *deps, struct scrub **out)
 {
     uint32_t count = store_location_count(deps->store);
-    struct scrub *s = calloc(1, sizeof *s + count * sizeof *s->folders);
+    struct scrub *s = calloc(1, sizeof *s + count * sizeof *s->dirs);
 
     if (s == NULL)
         return DFS_ENOMEM;
@@ -570,10 +571,10 @@ void scrub_free(struct scrub *s)
     if (s == NULL)
         return;
     for (uint32_t i = 0; i < s->dir_count; i++) {
-        if (s->folders[i].has_file)
+        if (s->dirs[i].has_file)
             review(s, i, true); /* closing has changed the files */
         save(s, i);
-        free(s->folders[i].ledger.entries);
+        free(s->dirs[i].state_table.entries);
     }
     dir_watch_close(s->watch_fd);
     pthread_mutex_destroy(&s->lock);

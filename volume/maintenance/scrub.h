@@ -61,7 +61,7 @@ struct scrub_order {
     /* out */
     uint64_t rows;    /* of the index, dead ones and tombstones included */
     uint32_t corrupt; /* faults that are left */
-    uint32_t mended;
+    uint32_t repaired;
 };
 /* Scrubs one volume on the calling thread, within the disk's budget.  Blocks.  DFS_ENOVOLUME, DFS_ELOADING, DFS_ECANCELLED,
  * DFS_EUNAVAILABLE, DFS_ENOMEM; DFS_EIO: the volume is broken, or has no index; DFS_ESTALE: it was vacuumed meanwhile. */

@@ -15,9 +15,9 @@ struct visit {
     struct scrub_job *job;
     struct set_view set;
     struct legacy_peer {
-        struct legacy_replica copy; /* its rows are fetched when the first record is needed */
+        struct legacy_replica replica; /* its rows are fetched when the first record is needed */
         int rc;
-    } loose[SET_MEMBERS_MAX];
+    } legacy[SET_MEMBERS_MAX];
 };
 
 static int pace(void *arg, uint64_t bytes)
@@ -32,18 +32,18 @@ static int pace(void *arg, uint64_t bytes)
 
 static int fetch_legacy(struct visit *v, uint32_t peer, uint64_t key, scrub_use_fn *use, void *use_arg)
 {
-    struct legacy_peer *s = &v->loose[peer];
+    struct legacy_peer *s = &v->legacy[peer];
     const struct legacy_row *row;
     int rc;
 
-    if (s->copy.caller == NULL) {
-        s->copy = (struct legacy_replica){v->job->deps->caller, &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
-        s->rc = legacy_replica_load(&s->copy);
+    if (s->replica.caller == NULL) {
+        s->replica = (struct legacy_replica){v->job->deps->caller, &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
+        s->rc = legacy_replica_load(&s->replica);
     }
     if (s->rc != 0)
         return DFS_EUNAVAILABLE;
-    row = legacy_replica_find(&s->copy, key);
-    rc = row != NULL && row->size >= 0 ? legacy_replica_read(&s->copy, row, use, use_arg) : DFS_ENOTFOUND;
+    row = legacy_replica_find(&s->replica, key);
+    rc = row != NULL && row->size >= 0 ? legacy_replica_read(&s->replica, row, use, use_arg) : DFS_ENOTFOUND;
     return rc == DFS_ECORRUPT ? DFS_ENOTFOUND : rc;
 }
 
@@ -65,18 +65,18 @@ static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
     return outcome;
 }
 
-static void found(void *arg, uint64_t key, bool mended, const char *what)
+static void found(void *arg, uint64_t key, bool repaired, const char *what)
 {
     struct scrub_job *j = ((struct visit *)arg)->job;
 
-    if (mended) {
-        if (j->order->mended++ < LOGGED_MAX)
+    if (repaired) {
+        if (j->order->repaired++ < LOGGED_MAX)
             log_warning("scrub of volume %" PRIu32 ": %s", j->volume.id, what);
         return;
     }
     if (j->order->corrupt++ < LOGGED_MAX && !j->quiet)
         log_error("scrub of volume %" PRIu32 ": %s", j->volume.id, what);
-    if (key != 0 && j->key_count < SCRUB_KEYS_TOLD)
+    if (key != 0 && j->key_count < SCRUB_KEYS_REPORTED)
         j->keys[j->key_count++] = key;
     if (j->order->found != NULL)
         j->order->found(j->order->arg, what);
@@ -118,15 +118,15 @@ int scrub_volume(struct scrub_job *j)
     rc = store_scrub(j->deps->store, pass);
     pass->arg = NULL;
     for (uint32_t i = 0; i < v.set.full; i++)
-        legacy_replica_release(&v.loose[i].copy);
+        legacy_replica_release(&v.legacy[i].replica);
     j->order->rows = pass->rows;
     if (rc == 0 && pass->needs_sum)
         rc = recompute_sum(&v);
     if (pass->meta_changed)
         log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It may be a dead one; no other "
                     "copy tells which, so it stays", j->volume.id);
-    if (j->order->mended > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
-        log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->mended,
+    if (j->order->repaired > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
+        log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->repaired,
                     j->order->corrupt);
     if (pass->irreparable && v.set.role == SET_FULL && v.set.full > 0)
         sets_report(j->deps->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,

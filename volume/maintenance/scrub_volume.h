@@ -16,7 +16,7 @@ struct scrub_job {
 
     /* out */
     uint64_t read_bytes;
-    uint64_t keys[SCRUB_KEYS_TOLD]; /* of the first records that stay corrupt */
+    uint64_t keys[SCRUB_KEYS_REPORTED]; /* of the first records that stay corrupt */
     uint32_t key_count;
 };
 

@@ -84,7 +84,7 @@ static void end_turn(struct image_read *g)
 {
     end_grant(g);
     if (g->counted)
-        in_flight_give(&g->op->l->data->pictures, 1);
+        in_flight_give(&g->op->l->data->image_slots, 1);
     g->counted = false;
 }
 
@@ -428,7 +428,7 @@ static int keep(struct image_read *g)
 
 void image_response(struct read_op *op, struct bytes name, uint64_t length, bool gzip_encoding)
 {
-    struct in_flight *f = &op->l->data->pictures;
+    struct in_flight *f = &op->l->data->image_slots;
     struct image_read *g = calloc(1, sizeof *g);
     if (g == NULL) {
         reject_unread(op, DFS_EBUSY);

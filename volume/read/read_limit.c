@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "volume/read/handlers_read.h"
 
-struct read_turn {
+struct read_waiter {
     struct vs_request q; /* first: the request's user */
     struct in_flight_waiter place;
     struct http_req *r;
@@ -18,15 +18,15 @@ struct read_turn {
 
 static void on_close(struct http_req *r)
 {
-    struct read_turn *t = r->user;
+    struct read_waiter *t = r->user;
     if (t->in)
         in_flight_give(&vs_of(r)->downloads, t->bytes);
 }
 
-static struct read_turn *turn_of(struct http_req *r)
+static struct read_waiter *waiter_of(struct http_req *r)
 {
     struct vs_request *q = r->user;
-    return q != NULL && q->on_close == on_close ? CONTAINER_OF(q, struct read_turn, q) : NULL;
+    return q != NULL && q->on_close == on_close ? CONTAINER_OF(q, struct read_waiter, q) : NULL;
 }
 
 static void refuse(struct http_req *r)
@@ -45,7 +45,7 @@ static void read_again(struct http_req *r)
 
 static void on_turn(struct in_flight_waiter *p, int rc)
 {
-    struct read_turn *t = CONTAINER_OF(p, struct read_turn, place);
+    struct read_waiter *t = CONTAINER_OF(p, struct read_waiter, place);
     t->in = rc == 0;
     if (t->r->dead)
         return;
@@ -57,7 +57,7 @@ static void on_turn(struct in_flight_waiter *p, int rc)
 
 void read_limit_wait(struct http_req *r)
 {
-    struct read_turn *t = turn_of(r);
+    struct read_waiter *t = waiter_of(r);
     if (in_flight_wait(&vs_of(r)->downloads, &t->place, r, t->bytes) != 0)
         refuse(r);
 }
@@ -65,7 +65,7 @@ void read_limit_wait(struct http_req *r)
 bool read_limit_acquire(struct read_op *op, uint64_t bytes)
 {
     struct http_req *r = op->r;
-    struct read_turn *t = turn_of(r);
+    struct read_waiter *t = waiter_of(r);
     /* The chunks of a manifest count where they are read, perhaps here: they must not wait for their own sum. */
     if (op->head || op->mf != NULL || (t != NULL && t->in))
         return true;
@@ -80,7 +80,7 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes)
         refuse(r);
         return false;
     }
-    *t = (struct read_turn){.q = {NULL, NULL, on_close}, .place.turn = on_turn, .r = r, .bytes = bytes};
+    *t = (struct read_waiter){.q = {NULL, NULL, on_close}, .place.turn = on_turn, .r = r, .bytes = bytes};
     r->user = t;
     if (op->l->data->node->o.read_mode != VOLUME_READ_LOCAL && proxy_to_replica(op, PROXY_BUSY))
         return false;

@@ -3,14 +3,14 @@
 
 #include "needle/err.h"
 
-DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t cut_ns)
+DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns)
 {
     DfsPb__CompareQuestion q = DFS_PB__COMPARE_QUESTION__INIT;
 
     q.volume_id = volume_id;
     q.generation = generation;
     q.step = step;
-    q.cut_ns = cut_ns;
+    q.cut_ns = watermark_ns;
     return q;
 }
 

@@ -57,9 +57,9 @@ static int ask_peer(struct pair *p, DfsPb__CompareQuestion *q)
     return 0;
 }
 
-int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t cut_ns)
+int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t watermark_ns)
 {
-    DfsPb__CompareQuestion q = compare_step_request(p->id, p->view.generation, step, cut_ns);
+    DfsPb__CompareQuestion q = compare_step_request(p->id, p->view.generation, step, watermark_ns);
 
     q.inherited_ns = p->inherited_ns;
     int rc = ask_peer(p, &q);
@@ -71,13 +71,13 @@ int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t cut_ns
 }
 
 /* Nobody closes a cut while a write from before it is on its way from or to this server. */
-static int close_both(struct pair *p, uint64_t cut_ns)
+static int close_both(struct pair *p, uint64_t watermark_ns)
 {
     int rc = 0;
 
     for (unsigned i = 0; i < WRITING_TRIES && rc == 0; i++) {
-        if (stamps_oldest(p->repairer->deps.stamps, p->id) > cut_ns) {
-            rc = digest_compare_step(p, STEP(CLOSE), cut_ns);
+        if (stamps_oldest(p->repairer->deps.stamps, p->id) > watermark_ns) {
+            rc = digest_compare_step(p, STEP(CLOSE), watermark_ns);
             if (rc != 0 || !either(p, OUTCOME(WRITING)))
                 return rc;
         }
@@ -99,26 +99,27 @@ static uint64_t await_next_step(uint64_t now_ns)
 int digest_compare_at_watermark(struct pair *p, bool *equal)
 {
     struct stamps *stamps = p->repairer->deps.stamps;
-    uint64_t cut_ns = max_u64(max_u64(p->cut_ns, 1), max_u64(compare_latest_ns(&p->mine), compare_latest_ns(&p->theirs)));
+    uint64_t watermark_ns =
+        max_u64(max_u64(p->watermark_ns, 1), max_u64(compare_latest_ns(&p->mine), compare_latest_ns(&p->theirs)));
     int rc = digest_compare_done(p);
 
     *equal = rc == 0 && p->view.role == SET_FULL && p->mine.digest == p->theirs.digest;
     if (rc != 0 || *equal)
         return rc;
-    if (!stamp_is_credible(cut_ns))
+    if (!stamp_is_credible(watermark_ns))
         return pair_fail(p, DFS_ECORRUPT, "this copy has a time that is more than a year ahead of the clock");
-    stamps_seen(stamps, cut_ns);
+    stamps_seen(stamps, watermark_ns);
     for (unsigned i = 0; rc == 0 && (i == 0 || either(p, OUTCOME(OTHER_CUT))) && i < OTHER_WATERMARK_TRIES; i++) {
-        uint64_t now_ns = max_u64(stamps_next(stamps), cut_ns);
+        uint64_t now_ns = max_u64(stamps_next(stamps), watermark_ns);
 
-        if (i > 0 || now_ns - cut_ns < RIPE_NS)
-            cut_ns = await_next_step(now_ns);
-        rc = close_both(p, cut_ns);
+        if (i > 0 || now_ns - watermark_ns < RIPE_NS)
+            watermark_ns = await_next_step(now_ns);
+        rc = close_both(p, watermark_ns);
     }
     if (rc == 0)
         rc = digest_compare_done(p);
     if (rc == 0) {
-        p->cut_ns = cut_ns;
+        p->watermark_ns = watermark_ns;
         *equal = p->mine.digest == p->theirs.digest;
     }
     return rc;

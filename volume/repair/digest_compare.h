@@ -6,7 +6,7 @@
 
 /* Both take the step, which sets p->mine and p->theirs.  0: both are members and open, and the source of a filling copy may answer
  * alone.  The outcomes may be others than DONE. */
-int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t cut_ns);
+int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t watermark_ns);
 /* 0 if both outcomes of the last step are DONE. */
 int digest_compare_done(struct pair *p);
 /* After a STEP_LOOK: whether both have the same.  Unless two full members show that at once, both close a cut behind all that they

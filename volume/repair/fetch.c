@@ -26,7 +26,7 @@ static int ask_next(struct fetch *f, struct pair_call *call)
     DfsPb__CopyRequest *r = &f->request;
     uint64_t bytes = 0, step = STEP_BYTES_MIN + f->pair->step_more_bytes;
 
-    r->bytes_max = repair_step_bytes(f->pair->repairer, f->pair->folder);
+    r->bytes_max = repair_step_bytes(f->pair->repairer, f->pair->dir_index);
     r->offset = f->large_bytes;
     r->n_keys = 0;
     for (uint32_t i = f->next; i < f->count && bytes < min_u64(step, r->bytes_max); i++) {
@@ -53,10 +53,10 @@ static int add_piece(struct fetch *f, struct bytes piece)
 }
 
 /* *count rows are complete with this answer. */
-static int read_response(struct fetch *f, const DfsPb__CopyAnswer *answer, uint32_t *count, struct bytes *records)
+static int read_response(struct fetch *f, const DfsPb__CopyAnswer *response, uint32_t *count, struct bytes *records)
 {
-    *records = bytes_of(answer->records.data, answer->records.len);
-    if (wire_rows_of_keys(&f->request, answer, f->rows, count) != 0)
+    *records = bytes_of(response->records.data, response->records.len);
+    if (wire_rows_of_keys(&f->request, response, f->rows, count) != 0)
         return pair_garbage(f->pair);
 
     enum wire_records are = wire_records_are(f->pair->version, f->rows, *count, f->large_bytes, records->n);
@@ -79,7 +79,7 @@ static int read_response(struct fetch *f, const DfsPb__CopyAnswer *answer, uint3
 /* Clients wait behind a step, on both servers, so it is small.  It grows where flushes or round trips would cost the rate. */
 static void adapt_step(struct pair *p)
 {
-    if (budget_goes_unused(p->repairer->deps.budget, p->folder))
+    if (budget_goes_unused(p->repairer->deps.budget, p->dir_index))
         p->step_more_bytes = min_u64(p->step_more_bytes + (STEP_BYTES_MIN + p->step_more_bytes) / 4, WIRE_RECORD_BYTES_MAX);
     else
         p->step_more_bytes -= p->step_more_bytes / 16;
@@ -87,20 +87,20 @@ static void adapt_step(struct pair *p)
 
 static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *next)
 {
-    const DfsPb__CopyAnswer *answer;
+    const DfsPb__CopyAnswer *response;
     struct bytes records;
     uint32_t count = 0;
-    int rc = pair_call_wait(f->pair, call, &answer);
+    int rc = pair_call_wait(f->pair, call, &response);
 
     if (rc == 0)
-        rc = read_response(f, answer, &count, &records);
+        rc = read_response(f, response, &count, &records);
     if (rc == 0)
         rc = ask_next(f, next);
     if (rc == 0 && count > 0)
         rc = f->got(f->arg, f->rows, count, records);
     adapt_step(f->pair);
     if (rc == 0)
-        rc = pair_pace(f->pair, answer->records.len);
+        rc = pair_pace(f->pair, response->records.len);
     pair_call_end(call);
     return rc;
 }

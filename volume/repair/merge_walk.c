@@ -14,12 +14,12 @@
 #define TAKE_BYTES_PER_MS_MIN 100u
 /* Fewer are what writes leave that were sent twice, and are copied. */
 #define TWINS_MAX 64u
-#define TWIN_BYTES_MAX (256u << 20)
+#define VARIANT_BYTES_MAX     (256u << 20)
 /* How far a file is looked for that both copies have. */
 #define PROBE_ROWS 32u
 #define PROBE_PAGES 8u
 
-struct sweep {
+struct merge_walk {
     struct pair *pair;
     struct verdict_rules *rules;
     struct entry_walk walk;
@@ -38,7 +38,7 @@ static int after_reading(struct pair *p, struct entry_page *page, int rc)
 
 /* ---- a page with the rows of both ---- */
 
-static enum verdict verdict_if(const struct sweep *s, uint32_t i, bool succeeds)
+static enum verdict verdict_if(const struct merge_walk *s, uint32_t i, bool succeeds)
 {
     struct verdict_rules rules = *s->rules;
 
@@ -46,7 +46,7 @@ static enum verdict verdict_if(const struct sweep *s, uint32_t i, bool succeeds)
     return verdict_of(&rules, &s->mine[i], &s->theirs[i]);
 }
 
-static enum verdict verdict_at(const struct sweep *s, uint32_t i)
+static enum verdict verdict_at(const struct merge_walk *s, uint32_t i)
 {
     struct version_list past = version_list_of_key(&s->past, s->mine[i].key);
     bool succeeds = false;
@@ -57,14 +57,14 @@ static enum verdict verdict_at(const struct sweep *s, uint32_t i)
 }
 
 /* It reads the whole index, but only where a crash has cost this copy its last agreed cuts and the source was opened since. */
-static int recall_past(struct sweep *s)
+static int recall_past(struct merge_walk *s)
 {
     struct version_list keys = {0};
     struct trash_query q = {.volume_id = s->pair->id, .any_age = true, .keys = &keys};
     int rc = 0;
 
     s->past.count = 0;
-    for (uint32_t i = 0; i < s->count && s->rules->filling && rc == 0; i++)
+    for (uint32_t i = 0; i < s->count && s->rules->backfilling && rc == 0; i++)
         if (verdict_if(s, i, false) != verdict_if(s, i, true))
             rc = version_list_add(&keys, &(struct file_version){.key = s->mine[i].key, .kind = VERSION_LIVE});
     version_list_sort(&keys);
@@ -76,7 +76,7 @@ static int recall_past(struct sweep *s)
 }
 
 /* To make all twins equal would write the volume a second time.  The sister follows at the next meeting. */
-static int count_twins(struct sweep *s)
+static int count_twins(struct merge_walk *s)
 {
     struct pair *p = s->pair;
 
@@ -85,16 +85,16 @@ static int count_twins(struct sweep *s)
             p->variants++;
             p->variant_bytes += s->mine[i].size;
         }
-    if (p->variants < TWINS_MAX && p->variant_bytes < TWIN_BYTES_MAX)
+    if (p->variants < TWINS_MAX && p->variant_bytes < VARIANT_BYTES_MAX)
         return 0;
     log_info("volume %u: %s has the same files with other append times, as SeaweedFS leaves them; they stay so", p->id,
              pair_url(p));
-    int rc = store_replica_inherit(p->store, p->id, s->rules->cut_ns + 1);
+    int rc = store_replica_inherit(p->store, p->id, s->rules->watermark_ns + 1);
     return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are computed anew");
 }
 
 /* A tombstone is yielded to at once: a look-up by key would not show it, and the record here would pass for a lost one. */
-static int pull_winners(struct sweep *s, enum merge_side side)
+static int pull_winners(struct merge_walk *s, enum merge_side side)
 {
     struct pair *p = s->pair;
     uint32_t count = 0, yielded = 0;
@@ -123,11 +123,11 @@ static int pull_winners(struct sweep *s, enum merge_side side)
 /* ---- the sister's rows ---- */
 
 /* A walk that does not go forward would never end. */
-static int take_page(struct sweep *s, const DfsPb__CopyAnswer *answer)
+static int take_page(struct merge_walk *s, const DfsPb__CopyAnswer *response)
 {
     struct entry_walk now;
 
-    if (wire_walk_unpack(answer->walk, &now) != 0 || wire_rows_unpack(answer->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
+    if (wire_walk_unpack(response->walk, &now) != 0 || wire_rows_unpack(response->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
         now.files == 0 || (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
         return pair_garbage(s->pair);
     s->walk.files = now.files;
@@ -137,32 +137,32 @@ static int take_page(struct sweep *s, const DfsPb__CopyAnswer *answer)
     return 0;
 }
 
-static int list_theirs(struct sweep *s)
+static int list_theirs(struct merge_walk *s)
 {
     DfsPb__RowWalk walk = wire_walk_pack(&s->walk);
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *answer;
+    const DfsPb__CopyAnswer *response;
     struct pair_call call;
 
     request.walk = &walk;
-    int rc = pair_call(s->pair, PEER_SERVICE "List", &request, &call, &answer);
+    int rc = pair_call(s->pair, PEER_SERVICE "List", &request, &call, &response);
     if (rc == 0)
-        rc = take_page(s, answer);
+        rc = take_page(s, response);
     pair_call_end(&call);
     return rc;
 }
 
 /* All that this copy has from before the agreed cut is older than a tombstone from behind it, and the writer knows the rest. */
-static bool only_missed_deletes(const struct sweep *s)
+static bool only_missed_deletes(const struct merge_walk *s)
 {
     for (uint32_t i = 0; i < s->count; i++)
         if (s->theirs[i].kind != ENTRY_TOMBSTONE || s->theirs[i].time_ns <= s->pair->mine.agreed_ns)
             return false;
-    return s->rules->filling;
+    return s->rules->backfilling;
 }
 
 /* A tombstone in a backup may be older than an acknowledged file here, and only the record's time tells. */
-static bool may_have_outdated_deletes(const struct sweep *s)
+static bool may_have_outdated_deletes(const struct merge_walk *s)
 {
     uint64_t before_ns = min_u64(s->pair->theirs.opened_ns, s->pair->mine.newest_ns);
 
@@ -172,7 +172,7 @@ static bool may_have_outdated_deletes(const struct sweep *s)
     return false;
 }
 
-static int their_page(struct sweep *s)
+static int their_page(struct merge_walk *s)
 {
     struct pair *p = s->pair;
     int rc = list_theirs(s);
@@ -195,10 +195,10 @@ static int their_page(struct sweep *s)
 
 /* ---- this copy's rows ---- */
 
-static int find_theirs(struct sweep *s)
+static int find_theirs(struct merge_walk *s)
 {
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *answer;
+    const DfsPb__CopyAnswer *response;
     struct pair_call call;
     uint32_t count;
 
@@ -206,54 +206,55 @@ static int find_theirs(struct sweep *s)
         s->keys[i] = s->mine[i].key;
     request.keys = s->keys;
     request.n_keys = s->count;
-    int rc = pair_call(s->pair, PEER_SERVICE "Find", &request, &call, &answer);
-    if (rc == 0 && (wire_rows_of_keys(&request, answer, s->theirs, &count) != 0 || count != s->count))
+    int rc = pair_call(s->pair, PEER_SERVICE "Find", &request, &call, &response);
+    if (rc == 0 && (wire_rows_of_keys(&request, response, s->theirs, &count) != 0 || count != s->count))
         rc = pair_garbage(s->pair);
     pair_call_end(&call);
     return rc;
 }
 
 /* Of the first `count` chosen rows. */
-static void note_taken(struct sweep *s, uint32_t count, const DfsPb__CopyAnswer *answer)
+static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__CopyAnswer *response)
 {
     struct pair *p = s->pair;
     uint64_t unagreed = 0;
 
-    p->given += answer->taken;
-    if (!s->rules->filling || s->rules->source_lost || answer->taken <= answer->expired)
+    p->given += response->taken;
+    if (!s->rules->backfilling || s->rules->source_lost || response->taken <= response->expired)
         return;
     for (uint32_t i = 0; i < count; i++)
         unagreed += s->chosen[i].time_ns > s->rules->mine.agreed_ns;
-    s->rules->source_lost = p->repair_volume->notes.source_lost = answer->taken > answer->expired + unagreed;
+    s->rules->source_lost = p->repair_volume->notes.source_lost = response->taken > response->expired + unagreed;
     if (s->rules->source_lost)
         log_warning("volume %u: %s has lost versions that all copies once had, as a restored backup would; they go back to it",
                     p->id, pair_url(p));
     else
-        log_info("volume %u: %s gets %u versions from before its start, which it may have lost", p->id, pair_url(p), answer->taken);
+        log_info("volume %u: %s gets %u versions from before its start, which it may have lost", p->id, pair_url(p),
+                 response->taken);
 }
 
 /* A sister with a full disk must not keep this member from getting what that one has. */
-static int await_taken(struct sweep *s, uint32_t count, struct pair_call *call)
+static int await_taken(struct merge_walk *s, uint32_t count, struct pair_call *call)
 {
-    const DfsPb__CopyAnswer *answer;
-    int rc = pair_call_wait(s->pair, call, &answer);
+    const DfsPb__CopyAnswer *response;
+    int rc = pair_call_wait(s->pair, call, &response);
 
     if (rc == 0)
-        note_taken(s, count, answer);
-    if (rc == 0 || s->rules->filling || s->rules->timeless)
+        note_taken(s, count, response);
+    if (rc == 0 || s->rules->backfilling || s->rules->timeless)
         return rc;
-    s->pair->refused = true;
+    s->pair->rejected = true;
     return pair_holds(s->pair);
 }
 
-static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
+static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
 {
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
     struct pair_call call = {0};
     uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
 
     s->pair->paced_bytes += bytes; /* they are booked when the sister fetches them */
-    request.cut_ns = s->pair->cut_ns;
+    request.cut_ns = s->pair->watermark_ns;
     int rc = pair_pace(s->pair, 0);
     if (rc == 0)
         rc = wire_rows_pack(s->chosen, count, &request.rows);
@@ -266,13 +267,13 @@ static int give_rows(struct sweep *s, uint32_t count, uint64_t bytes)
     return rc;
 }
 
-static int give(struct sweep *s)
+static int give(struct merge_walk *s)
 {
     uint32_t count = 0;
     uint64_t bytes = 0;
     int rc = 0;
 
-    for (uint32_t i = 0; i < s->count && rc == 0 && !s->pair->refused; i++) {
+    for (uint32_t i = 0; i < s->count && rc == 0 && !s->pair->rejected; i++) {
         if (verdict_at(s, i) == VERDICT_GIVE) {
             s->chosen[count++] = s->mine[i];
             bytes += s->mine[i].size;
@@ -285,7 +286,7 @@ static int give(struct sweep *s)
     return rc;
 }
 
-static int list_mine(struct sweep *s, uint32_t most)
+static int list_mine(struct merge_walk *s, uint32_t most)
 {
     struct pair *p = s->pair;
     struct entry_page page = {.volume_id = p->id, .count = most, .rows = s->mine};
@@ -296,7 +297,7 @@ static int list_mine(struct sweep *s, uint32_t most)
 }
 
 /* Giving comes first: it may show that the source cannot be yielded to. */
-static int my_page(struct sweep *s)
+static int my_page(struct merge_walk *s)
 {
     int rc = list_mine(s, WIRE_ROWS_MAX);
 
@@ -312,9 +313,9 @@ static int my_page(struct sweep *s)
     return rc == 0 ? pull_winners(s, MERGE_LOCAL) : rc;
 }
 
-int sweep(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct entry_walk walk)
+int merge_walk(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct entry_walk walk)
 {
-    struct sweep *s = malloc(sizeof *s); /* not zeroed: most walks touch little of it */
+    struct merge_walk *s = malloc(sizeof *s); /* not zeroed: most walks touch little of it */
     int rc;
 
     if (s == NULL)
@@ -339,7 +340,7 @@ static bool is_known_good(const struct replica_entry *row)
     return row->kind == ENTRY_LIVE && repair_time_likely(row->time_ns);
 }
 
-static bool page_shares_a_file(const struct sweep *s, uint32_t *clashes)
+static bool page_shares_a_file(const struct merge_walk *s, uint32_t *clashes)
 {
     for (uint32_t i = 0; i < s->count; i++) {
         const struct replica_entry *mine = &s->mine[i], *theirs = &s->theirs[i];
@@ -355,7 +356,7 @@ static bool page_shares_a_file(const struct sweep *s, uint32_t *clashes)
 
 int merge_walk_probe(struct pair *p, bool *unrelated)
 {
-    struct sweep *s = malloc(sizeof *s);
+    struct merge_walk *s = malloc(sizeof *s);
     uint32_t clashes = 0, pages = 0;
     bool shared;
     int rc;

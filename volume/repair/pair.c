@@ -29,7 +29,7 @@ int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p)
         return pair_fail(p, DFS_EAGAIN, "the volume is not open");
     p->opening = facts.opening;
     p->inherited_ns = facts.inherited_ns;
-    p->folder = info.location_index;
+    p->dir_index = info.location_index;
     p->version = info.version;
     p->repair_volume = repair_volume_get(m, volume_id);
     return p->repair_volume != NULL ? 0 : DFS_ENOMEM;
@@ -39,8 +39,8 @@ void pair_with(struct pair *p, uint32_t peer)
 {
     CHECK(peer < p->view.count);
     p->peer = peer;
-    p->answered = p->walking = p->salvages = false;
-    p->cut_ns = 0;
+    p->responded = p->walking = p->salvages = false;
+    p->watermark_ns = 0;
 }
 
 const char *pair_url(const struct pair *p)
@@ -85,10 +85,10 @@ int pair_pace(struct pair *p, uint64_t bytes)
         p->may_give_way = false;
         thread_lower_priority();
     }
-    if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->lane != p->long_queue &&
+    if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->work_queue != p->long_queue &&
         !repair_change_queue(p->repairer, p->repair_volume, p->long_queue))
         return pair_fail(p, DFS_EAGAIN, "other volumes come first");
-    return repair_pace(p->repairer, p->folder, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
+    return repair_pace(p->repairer, p->dir_index, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
 }
 
 /* ---- calls ---- */
@@ -110,15 +110,15 @@ static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_c
 }
 
 /* A sister that stands still goes OUT, which ends the wait long before the deadline. */
-static int await_response(struct pair *p, struct pair_call *call, const ProtobufCMessage **answer)
+static int await_response(struct pair *p, struct pair_call *call, const ProtobufCMessage **response)
 {
     for (;;) {
         uint64_t began_ms = clock_mono_ms();
-        int rc = grpc_stream_next(call->stream, answer);
+        int rc = grpc_stream_next(call->stream, response);
         uint64_t now_ms = clock_mono_ms();
 
-        if (rc == 0 && *answer != NULL) {
-            metric_add(&p->repairer->received_bytes, protobuf_c_message_get_packed_size(*answer));
+        if (rc == 0 && *response != NULL) {
+            metric_add(&p->repairer->received_bytes, protobuf_c_message_get_packed_size(*response));
             return 0;
         }
         bool still_open = rc == DFS_ETIMEOUT && now_ms - began_ms >= GLANCE_MS / 2 && now_ms < call->until_ms;
@@ -139,23 +139,23 @@ int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *reques
     return send_request(p, ask, call);
 }
 
-int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **answer)
+int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **response)
 {
     const ProtobufCMessage *message;
     int rc = await_response(p, call, &message);
 
     if (rc != 0)
         return rc;
-    *answer = (const DfsPb__CopyAnswer *)message;
-    return (*answer)->crc == wire_response_crc(*answer) ? 0 : pair_garbage(p);
+    *response = (const DfsPb__CopyAnswer *)message;
+    return (*response)->crc == wire_response_crc(*response) ? 0 : pair_garbage(p);
 }
 
 int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
-              const DfsPb__CopyAnswer **answer)
+              const DfsPb__CopyAnswer **response)
 {
     int rc = pair_call_begin(p, path, request, PAIR_CALL_MS, call);
 
-    return rc == 0 ? pair_call_wait(p, call, answer) : rc;
+    return rc == 0 ? pair_call_wait(p, call, response) : rc;
 }
 
 void pair_call_end(struct pair_call *call)
@@ -166,12 +166,12 @@ void pair_call_end(struct pair_call *call)
 
 /* ---- Compare ---- */
 
-static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *answer, uint32_t count, DfsPb__CopyStanding *out)
+static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *response, uint32_t count, DfsPb__CopyStanding *out)
 {
-    if (answer->n_copies != count)
+    if (response->n_copies != count)
         return pair_garbage(p);
     for (uint32_t i = 0; i < count; i++) {
-        out[i] = *answer->copies[i];
+        out[i] = *response->copies[i];
         if (stamp_is_credible(compare_latest_ns(&out[i])))
             stamps_seen(p->repairer->deps.stamps, compare_latest_ns(&out[i]));
         else
@@ -182,16 +182,16 @@ static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *answer, uin
 
 static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, uint32_t ms, DfsPb__CopyStanding *out)
 {
-    DfsPb__CompareQuestion *list[WIRE_QUESTIONS_MAX];
+    DfsPb__CompareQuestion *list[WIRE_COMPARISONS_MAX];
     DfsPb__CompareRequest request = DFS_PB__COMPARE_REQUEST__INIT;
     struct grpc_sync_call ask = {.path = PEER_SERVICE "Compare",
                                  .request = &request.base,
                                  .response_type = &dfs_pb__compare_answer__descriptor,
                                  .deadline_ms = ms};
     struct pair_call call;
-    const ProtobufCMessage *answer = NULL;
+    const ProtobufCMessage *response = NULL;
 
-    CHECK(count <= WIRE_QUESTIONS_MAX);
+    CHECK(count <= WIRE_COMPARISONS_MAX);
     for (uint32_t i = 0; i < count; i++)
         list[i] = &questions[i];
     request.member = pb_text(p->repairer->deps.node->self_url);
@@ -199,9 +199,9 @@ static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uin
     request.n_questions = count;
     int rc = send_request(p, ask, &call);
     if (rc == 0)
-        rc = await_response(p, &call, &answer);
-    if (answer != NULL)
-        rc = take_statuses(p, (const DfsPb__CompareAnswer *)answer, count, out);
+        rc = await_response(p, &call, &response);
+    if (response != NULL)
+        rc = take_statuses(p, (const DfsPb__CompareAnswer *)response, count, out);
     pair_call_end(&call);
     return rc;
 }
@@ -243,12 +243,12 @@ int pair_compare(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t cou
     uint64_t began_ms = clock_mono_ms();
     struct suspect *probe;
 
-    if (p->answered)
+    if (p->responded)
         return compare_within(p, questions, count, COMPARE_MS, out);
     if (!may_call(p->repairer, peer, &probe))
         return pair_fail(p, DFS_EAGAIN, "%s does not answer", pair_url(p));
     int rc = compare_within(p, questions, count, probe != NULL ? COMPARE_MS : FIRST_RESPONSE_MS, out);
     note_speed(p->repairer, peer, probe, clock_mono_ms() - began_ms >= FIRST_RESPONSE_MS - GLANCE_MS);
-    p->answered = rc == 0;
+    p->responded = rc == 0;
     return rc;
 }

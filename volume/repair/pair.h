@@ -17,17 +17,17 @@ struct pair {
     struct repair_volume *repair_volume;
     struct set_view view;
     uint64_t opening, inherited_ns;
-    uint32_t id, folder;
+    uint32_t id, dir_index;
     uint8_t version;
-    enum lane long_queue; /* where it goes when it turns out long; QUEUE_QUICK: nowhere */
+    enum work_queue long_queue; /* where it goes when it turns out long; QUEUE_QUICK: nowhere */
     bool may_give_way;   /* its thread, when it turns out long; cleared then */
 
     uint32_t peer; /* in the view */
-    bool answered;
+    bool responded;
     DfsPb__CopyStanding mine, theirs; /* after the last step */
-    uint64_t cut_ns;                  /* the last one that both have closed */
+    uint64_t watermark_ns;                  /* the last one that both have closed */
     bool walking;                     /* the sister has more pages to list */
-    bool refused;                     /* it has not taken what it was given */
+    bool rejected;                     /* it has not taken what it was given */
     bool salvages;                    /* it is asked for what is left of records that it cannot read */
 
     uint64_t paced_bytes;
@@ -63,10 +63,10 @@ struct pair_call {
 /* Names member, volume and generation in the request and sends it.  pair_call_end() follows, also after an error. */
 int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *request, uint32_t deadline_ms, struct pair_call *call);
 /* The answer is valid until the call's end. */
-int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **answer);
+int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **response);
 /* Both in one. */
 int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
-              const DfsPb__CopyAnswer **answer);
+              const DfsPb__CopyAnswer **response);
 /* A call that is zeroed or has ended is allowed. */
 void pair_call_end(struct pair_call *call);
 

@@ -13,37 +13,37 @@ static struct repairer *repairer_of(const struct rpc *c)
     return c->arg;
 }
 
-static int send_counted(struct rpc *c, const ProtobufCMessage *answer)
+static int send_counted(struct rpc *c, const ProtobufCMessage *response)
 {
     metric_add(&repairer_of(c)->received_bytes, protobuf_c_message_get_packed_size(c->request));
-    metric_add(&repairer_of(c)->sent_bytes, protobuf_c_message_get_packed_size(answer));
-    return rpc_send(c, answer);
+    metric_add(&repairer_of(c)->sent_bytes, protobuf_c_message_get_packed_size(response));
+    return rpc_send(c, response);
 }
 
 static int run_compare(struct rpc *c)
 {
     const DfsPb__CompareRequest *request = c->request;
-    DfsPb__CompareAnswer answer = DFS_PB__COMPARE_ANSWER__INIT;
-    DfsPb__CopyStanding copies[WIRE_QUESTIONS_MAX], *list[WIRE_QUESTIONS_MAX];
+    DfsPb__CompareAnswer response = DFS_PB__COMPARE_ANSWER__INIT;
+    DfsPb__CopyStanding copies[WIRE_COMPARISONS_MAX], *list[WIRE_COMPARISONS_MAX];
 
-    if (request->n_questions > WIRE_QUESTIONS_MAX)
-        return rpc_fail(c, DFS_EINVAL, "more than %u volumes in one call", WIRE_QUESTIONS_MAX);
+    if (request->n_questions > WIRE_COMPARISONS_MAX)
+        return rpc_fail(c, DFS_EINVAL, "more than %u volumes in one call", WIRE_COMPARISONS_MAX);
     for (size_t i = 0; i < request->n_questions; i++) {
         if (rpc_gone(c))
             return DFS_ECANCELLED;
         compare_step_run(repairer_of(c), request->member, request->questions[i], &copies[i]);
         list[i] = &copies[i];
     }
-    answer.copies = list;
-    answer.n_copies = request->n_questions;
-    return send_counted(c, &answer.base);
+    response.copies = list;
+    response.n_copies = request->n_questions;
+    return send_counted(c, &response.base);
 }
 
 /* ---- calls about one volume ---- */
 
 struct visit {
     const DfsPb__CopyRequest *request;
-    DfsPb__CopyAnswer answer;
+    DfsPb__CopyAnswer response;
     struct pair pair;     /* with the caller */
     struct entry_page page; /* the keys of the request, then the rows of the answer */
 
@@ -55,8 +55,8 @@ struct visit {
 
 static int tell_buckets(struct visit *v)
 {
-    v->answer.buckets = v->buckets;
-    v->answer.n_buckets = DIGEST_BUCKETS;
+    v->response.buckets = v->buckets;
+    v->response.n_buckets = DIGEST_BUCKETS;
     return store_replica_buckets(v->pair.store, v->pair.id, v->buckets);
 }
 
@@ -68,7 +68,7 @@ static int list_rows(struct visit *v)
     if (rc == 0)
         rc = store_entries_list(v->pair.store, &v->walk, &v->page);
     v->packed_walk = wire_walk_pack(&v->walk);
-    v->answer.walk = &v->packed_walk;
+    v->response.walk = &v->packed_walk;
     return rc;
 }
 
@@ -83,13 +83,13 @@ static int read_records(struct visit *v)
                                .now_s = min_u64(v->request->now_s, clock_wall_s()),
                                .more = v->request->more,
                                .salvages = v->request->salvages,
-                               .room = min_u64(v->request->bytes_max, repair_step_bytes(v->pair.repairer, v->pair.folder))};
+                               .room = min_u64(v->request->bytes_max, repair_step_bytes(v->pair.repairer, v->pair.dir_index))};
 
     if (read.room == 0)
         return DFS_EINVAL;
     read.buf = malloc(read.room);
     int rc = read.buf == NULL ? DFS_ENOMEM : store_entries_read(v->pair.store, &read, &v->page);
-    v->answer.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};
+    v->response.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};
     return rc;
 }
 
@@ -100,19 +100,19 @@ static int take_versions(struct visit *v)
     struct replica_facts facts;
     uint32_t count;
 
-    p->cut_ns = v->request->cut_ns;
-    if (p->view.role != SET_FULL || store_replica_facts(p->store, p->id, &facts) != 0 || p->cut_ns == 0 ||
-        p->cut_ns > facts.closed_ns)
+    p->watermark_ns = v->request->cut_ns;
+    if (p->view.role != SET_FULL || store_replica_facts(p->store, p->id, &facts) != 0 || p->watermark_ns == 0 ||
+        p->watermark_ns > facts.closed_ns)
         return pair_fail(p, DFS_ESTALE, "this copy was not compared at that cut");
     if (wire_rows_unpack(v->request->rows, WIRE_ROWS_MAX, rows, &count) != 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < count; i++)
-        if (rows[i].kind == ENTRY_ABSENT || rows[i].time_ns > p->cut_ns)
+        if (rows[i].kind == ENTRY_ABSENT || rows[i].time_ns > p->watermark_ns)
             return DFS_EPROTO;
     int rc = pull_versions(p, rows, count);
     v->page.count = 0;
-    v->answer.taken = (uint32_t)p->stored;
-    v->answer.expired = (uint32_t)p->expired;
+    v->response.taken = (uint32_t)p->stored;
+    v->response.expired = (uint32_t)p->expired;
     return rc;
 }
 
@@ -142,7 +142,7 @@ static int admit(struct repairer *m, struct visit *v)
 
 static int serve(struct rpc *c, int (*work)(struct visit *v))
 {
-    struct visit v = {.request = c->request, .answer = DFS_PB__COPY_ANSWER__INIT};
+    struct visit v = {.request = c->request, .response = DFS_PB__COPY_ANSWER__INIT};
     int rc = admit(repairer_of(c), &v);
 
     if (rc == 0)
@@ -150,14 +150,14 @@ static int serve(struct rpc *c, int (*work)(struct visit *v))
     if (rc == 0)
         rc = pair_pace(&v.pair, repair_count_read(repairer_of(c), &v.page));
     if (rc == 0)
-        rc = wire_rows_pack(v.page.rows, v.page.count, &v.answer.rows);
+        rc = wire_rows_pack(v.page.rows, v.page.count, &v.response.rows);
     if (rc == 0) {
-        v.answer.crc = wire_response_crc(&v.answer);
-        rc = send_counted(c, &v.answer.base);
+        v.response.crc = wire_response_crc(&v.response);
+        rc = send_counted(c, &v.response.base);
     }
     free(v.page.rows);
-    free(v.answer.rows.data);
-    free(v.answer.records.data);
+    free(v.response.rows.data);
+    free(v.response.records.data);
     return rc == 0 ? 0 : rpc_fail(c, rc, "%s", v.pair.why);
 }
 

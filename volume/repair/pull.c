@@ -187,13 +187,13 @@ static int pull_on_terms(struct pull *u, struct replica_entry *rows, uint32_t co
 
 static int pull(struct pair *p, struct replica_entry *rows, uint32_t count, uint64_t yields_ns)
 {
-    bool filling = p->view.role == SET_BACKFILLING, timeless = p->version != NEEDLE_V3;
-    struct pull u = {.pair = p, .now_s = filling || timeless ? 0 : clock_wall_s()};
+    bool backfilling = p->view.role == SET_BACKFILLING, timeless = p->version != NEEDLE_V3;
+    struct pull u = {.pair = p, .now_s = backfilling || timeless ? 0 : clock_wall_s()};
     struct replica_facts facts;
 
     if (count == 0)
         return 0;
-    CHECK(p->cut_ns != 0);
+    CHECK(p->watermark_ns != 0);
     atomic_fetch_add(&p->repair_volume->repairing_threads, 1);
     u.versions = calloc(count, sizeof *u.versions);
     int rc = u.versions == NULL ? DFS_ENOMEM : store_replica_facts(p->store, p->id, &facts);
@@ -208,7 +208,7 @@ static int pull(struct pair *p, struct replica_entry *rows, uint32_t count, uint
 
 int pull_versions(struct pair *p, struct replica_entry *rows, uint32_t count)
 {
-    return pull(p, rows, count, p->view.role == SET_BACKFILLING || p->version != NEEDLE_V3 ? p->cut_ns : 0);
+    return pull(p, rows, count, p->view.role == SET_BACKFILLING || p->version != NEEDLE_V3 ? p->watermark_ns : 0);
 }
 
 int pull_over_torn(struct pair *p, struct replica_entry row)

@@ -15,7 +15,7 @@
 /* Passes that find nothing before the digests are doubted: a client may have written over the difference. */
 #define IDLE_PASSES 3u
 
-static uint64_t mended(const struct pair *p)
+static uint64_t repaired(const struct pair *p)
 {
     return p->stored + p->given;
 }
@@ -35,7 +35,7 @@ static void follow_statuses(const struct pair *p, struct verdict_rules *rules)
 /* An unchecked copy gives nothing if a vacuum may have come before it has read the sister's tombstones. */
 static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_side side, const struct entry_walk *walk)
 {
-    if (side == MERGE_LOCAL && !rules->filling && !p->view.checked) {
+    if (side == MERGE_LOCAL && !rules->backfilling && !p->view.checked) {
         int rc = digest_compare_step(p, STEP(LOOK), 0);
 
         if (rc != 0)
@@ -43,7 +43,7 @@ static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_si
         if (compare_misses_tombstones(&p->mine, &p->theirs))
             return pair_fail(p, DFS_EAGAIN, "%s has vacuumed its copy meanwhile", pair_url(p));
     }
-    return sweep(p, rules, side, *walk);
+    return merge_walk(p, rules, side, *walk);
 }
 
 /* A filling copy without an agreed cut takes the keys that it lacks, and looks at no record for that.  What it has too much is left
@@ -55,12 +55,12 @@ static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t 
 
     memset(walk.buckets, 0xff, sizeof walk.buckets);
     if (since_ns == 0)
-        return rules->filling ? sweep(p, rules, MERGE_PEER, walk) : 0;
+        return rules->backfilling ? merge_walk(p, rules, MERGE_PEER, walk) : 0;
     if (rules->timeless)
         return 0;
     if (p->theirs.newest_ns > since_ns)
-        rc = sweep(p, rules, MERGE_PEER, walk);
-    if (rc == 0 && !rules->filling && p->mine.newest_ns > since_ns)
+        rc = merge_walk(p, rules, MERGE_PEER, walk);
+    if (rc == 0 && !rules->backfilling && p->mine.newest_ns > since_ns)
         rc = merge_side(p, rules, MERGE_LOCAL, &walk);
     return rc;
 }
@@ -69,17 +69,17 @@ static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t 
 static int drop_equal_buckets(struct pair *p, struct entry_walk *walk)
 {
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *answer;
+    const DfsPb__CopyAnswer *response;
     struct pair_call call;
     uint64_t mine[DIGEST_BUCKETS];
-    int rc = pair_call(p, PEER_SERVICE "Buckets", &request, &call, &answer);
+    int rc = pair_call(p, PEER_SERVICE "Buckets", &request, &call, &response);
 
     if (rc == 0)
         rc = store_replica_buckets(p->store, p->id, mine);
-    if (rc == 0 && answer->n_buckets != DIGEST_BUCKETS)
+    if (rc == 0 && response->n_buckets != DIGEST_BUCKETS)
         rc = pair_garbage(p);
     for (uint32_t i = 0; i < DIGEST_BUCKETS && rc == 0; i++)
-        if (mine[i] == answer->buckets[i])
+        if (mine[i] == response->buckets[i])
             walk->buckets[i / 8] &= (uint8_t) ~(1u << (i % 8));
     pair_call_end(&call);
     return rc;
@@ -96,7 +96,7 @@ static int merge_buckets(struct pair *p, struct verdict_rules *rules, enum merge
 /* A look-up by key shows no tombstone, so the side whose tombstones the writer would not defend is walked first. */
 static int reconcile_buckets(struct pair *p, struct verdict_rules *rules)
 {
-    bool mine_first = rules->filling || (rules->timeless && !rules->peer_first);
+    bool mine_first = rules->backfilling || (rules->timeless && !rules->peer_first);
     struct entry_walk walk = {0};
 
     memset(walk.buckets, 0xff, sizeof walk.buckets);
@@ -134,34 +134,34 @@ int reconcile_replicas(struct pair *p, bool equal)
 {
     struct verdict_rules rules = {.timeless = p->version != NEEDLE_V3,
                                   .peer_first = p->peer < p->view.rank,
-                                  .filling = p->view.role == SET_BACKFILLING,
+                                  .backfilling = p->view.role == SET_BACKFILLING,
                                   .source_lost = p->repair_volume->notes.source_lost,
                                   .by_hash = p->repair_volume->notes.scrubbed};
-    uint64_t since_ns = rules.filling ? p->mine.agreed_ns : min_u64(p->mine.agreed_ns, p->theirs.agreed_ns);
+    uint64_t since_ns = rules.backfilling ? p->mine.agreed_ns : min_u64(p->mine.agreed_ns, p->theirs.agreed_ns);
     unsigned idle = 0;
 
-    p->salvages = rules.filling && rules.by_hash;
+    p->salvages = rules.backfilling && rules.by_hash;
     for (unsigned pass = 0; pass < PASSES_MAX; pass++) {
-        uint64_t before = mended(p);
+        uint64_t before = repaired(p);
 
-        rules.cut_ns = p->cut_ns;
+        rules.watermark_ns = p->watermark_ns;
         follow_statuses(p, &rules);
-        p->refused = false;
+        p->rejected = false;
         p->undecided_key = 0;
         int rc = reconcile_tail(p, &rules, since_ns);
-        if (rc != 0 || (equal && mended(p) == before))
+        if (rc != 0 || (equal && repaired(p) == before))
             return rc;
-        if (mended(p) == before || pass >= TAIL_PASSES)
+        if (repaired(p) == before || pass >= TAIL_PASSES)
             rc = reconcile_buckets(p, &rules);
-        since_ns = p->cut_ns;
+        since_ns = p->watermark_ns;
         if (rc == 0)
             rc = digest_compare_step(p, STEP(LOOK), 0);
         if (rc == 0)
             rc = digest_compare_at_watermark(p, &equal);
         if (rc != 0 || equal)
             return rc;
-        idle = mended(p) == before ? idle + 1 : 0;
-        if (idle > 0 && p->refused)
+        idle = repaired(p) == before ? idle + 1 : 0;
+        if (idle > 0 && p->rejected)
             return DFS_EDENIED;
         if (idle > 0 && p->undecided_key != 0)
             return pair_fail(p, DFS_ECORRUPT, "either this copy or that on %s lacks key %" PRIx64 ", and may have deleted it "

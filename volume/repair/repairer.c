@@ -33,7 +33,7 @@ static enum task task_for(struct repair_volume *t, const struct set_view *view, 
     if (!facts->summed || atomic_load(&t->sum_unverified))
         return unchecked && !t->notes.check_needs_sum ? TASK_CHECK : TASK_SUM;
     if (view->role == SET_BACKFILLING)
-        return t->notes.filled ? TASK_NONE : TASK_BACKFILL;
+        return t->notes.backfilled ? TASK_NONE : TASK_BACKFILL;
     if (unchecked)
         return TASK_CHECK;
     if (t->notes.differs)
@@ -45,16 +45,16 @@ static void plan_locked(struct repair_volume *t, const struct set_view *view, co
 {
     if (t->notes.generation != view->generation || t->notes.opening != facts->opening) {
         t->notes = (struct repair_notes){.generation = view->generation, .opening = facts->opening};
-        t->lane = QUEUE_QUICK;
+        t->work_queue = QUEUE_QUICK;
     }
     if (t->notes.retry_ms > s->now_ms) {
         s->again_ms = min_u64(s->again_ms, t->notes.retry_ms);
         return;
     }
     t->task = task_for(t, view, facts, s);
-    t->company = 0;
+    t->peer_group = 0;
     for (uint32_t i = 0; i < view->full; i++)
-        t->company = rand_mix64(t->company ^ (uintptr_t)view->peers[i]);
+        t->peer_group = rand_mix64(t->peer_group ^ (uintptr_t)view->peers[i]);
     s->found |= t->task != TASK_NONE;
 }
 

@@ -46,9 +46,9 @@ struct entrant {
 struct round {
     struct pair *pair;
     uint32_t count;
-    struct entrant entrants[WIRE_QUESTIONS_MAX];
-    DfsPb__CompareQuestion questions[WIRE_QUESTIONS_MAX];
-    DfsPb__CopyStanding standings[WIRE_QUESTIONS_MAX];
+    struct entrant entrants[WIRE_COMPARISONS_MAX];
+    DfsPb__CompareQuestion questions[WIRE_COMPARISONS_MAX];
+    DfsPb__CopyStanding statuses[WIRE_COMPARISONS_MAX];
 };
 
 static void hear(struct entrant *e, const DfsPb__CopyStanding *s)
@@ -71,8 +71,9 @@ static void enter(struct round *r, struct repair_volume *t)
     sets_view(s->sets, t->id, &view);
     if (view.role != SET_FULL || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
         return;
-    uint64_t cut_ns = min_u64(stamps_next(s->stamps) - WATERMARK_LAG_NS, stamps_oldest(s->stamps, t->id) - 1);
-    r->questions[r->count] = compare_step_request(t->id, view.generation, STEP(CLOSE), cut_ns - cut_ns % WATERMARK_STEP_NS);
+    uint64_t watermark_ns = min_u64(stamps_next(s->stamps) - WATERMARK_LAG_NS, stamps_oldest(s->stamps, t->id) - 1);
+    r->questions[r->count] =
+        compare_step_request(t->id, view.generation, STEP(CLOSE), watermark_ns - watermark_ns % WATERMARK_STEP_NS);
     compare_step_run(r->pair->repairer, NULL, &r->questions[r->count], &mine);
     stamps_seen(s->stamps, mine.newest_ns);
 
@@ -86,10 +87,10 @@ static void compare_with(struct round *r, uint32_t peer)
 {
     pair_with(r->pair, peer);
     bool stopped = (r->pair->view.stopped >> peer & 1) != 0;
-    int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->standings);
+    int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->statuses);
     for (uint32_t i = 0; i < r->count; i++) {
         if (rc == 0)
-            hear(&r->entrants[i], &r->standings[i]);
+            hear(&r->entrants[i], &r->statuses[i]);
         else
             r->entrants[i].unknown = true;
     }
@@ -124,11 +125,11 @@ static int agree(struct round *r)
 
     for (uint32_t i = 0; i < r->pair->view.full && rc == 0; i++) {
         pair_with(r->pair, i);
-        r->pair->answered = true;
-        rc = pair_compare(r->pair, r->questions, r->count, r->standings);
+        r->pair->responded = true;
+        rc = pair_compare(r->pair, r->questions, r->count, r->statuses);
     }
     for (uint32_t i = 0; i < r->count && rc == 0; i++)
-        compare_step_run(r->pair->repairer, NULL, &r->questions[i], &r->standings[i]);
+        compare_step_run(r->pair->repairer, NULL, &r->questions[i], &r->statuses[i]);
     return rc;
 }
 

@@ -72,31 +72,31 @@ void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t ge
     sets_await(m->deps.sets, &t->wait);
 }
 
-bool repair_queue_free_locked(const struct repairer *m, enum lane lane)
+bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue)
 {
     static const uint32_t width[QUEUES] = {
         [QUEUE_QUICK] = REPAIR_WORKERS, [QUEUE_CATCH_UP] = 2, [QUEUE_FULL_BACKFILL] = 2, [QUEUE_SUM] = 1};
 
-    return m->in_queue[lane] < width[lane];
+    return m->in_queue[work_queue] < width[work_queue];
 }
 
-bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum lane lane)
+bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue)
 {
     pthread_mutex_lock(&m->lock);
     CHECK(t->running);
-    m->in_queue[t->lane]--;
-    bool admitted = repair_queue_free_locked(m, lane);
-    t->lane = lane;
-    m->in_queue[lane]++;
+    m->in_queue[t->work_queue]--;
+    bool admitted = repair_queue_free_locked(m, work_queue);
+    t->work_queue = work_queue;
+    m->in_queue[work_queue]++;
     pthread_mutex_unlock(&m->lock);
     return admitted;
 }
 
-int repair_pace(struct repairer *m, uint32_t folder, uint64_t bytes)
+int repair_pace(struct repairer *m, uint32_t dir_index, uint64_t bytes)
 {
-    if (atomic_fetch_add(&m->unbooked_bytes[folder], bytes) + bytes < BOOK_BYTES_MIN)
+    if (atomic_fetch_add(&m->unbooked_bytes[dir_index], bytes) + bytes < BOOK_BYTES_MIN)
         return 0;
-    return budget_spend(m->deps.budget, folder, BUDGET_REPAIR, atomic_exchange(&m->unbooked_bytes[folder], 0));
+    return budget_spend(m->deps.budget, dir_index, BUDGET_REPAIR, atomic_exchange(&m->unbooked_bytes[dir_index], 0));
 }
 
 /* The index is not booked: it is small beside the records, read in order, and mostly in memory. */
@@ -109,9 +109,9 @@ uint64_t repair_count_read(struct repairer *m, struct entry_page *page)
     return bytes;
 }
 
-uint32_t repair_step_bytes(struct repairer *m, uint32_t folder)
+uint32_t repair_step_bytes(struct repairer *m, uint32_t dir_index)
 {
-    return (uint32_t)min_u64(BOOK_BYTES_MIN + budget_rate(m->deps.budget, folder) / STEPS_PER_S, WIRE_RECORD_BYTES_MAX);
+    return (uint32_t)min_u64(BOOK_BYTES_MIN + budget_rate(m->deps.budget, dir_index) / STEPS_PER_S, WIRE_RECORD_BYTES_MAX);
 }
 
 bool repair_time_likely(uint64_t time_ns)

@@ -21,7 +21,7 @@
 enum task { TASK_NONE, TASK_SUM, TASK_CHECK, TASK_BACKFILL, TASK_RECONCILE, TASK_ROUND };
 
 /* Each task begins in the quick lane and changes when it has moved some MB.  The others never take all workers together. */
-enum lane { QUEUE_QUICK, QUEUE_CATCH_UP, QUEUE_FULL_BACKFILL, QUEUE_SUM, QUEUES };
+enum work_queue { QUEUE_QUICK, QUEUE_CATCH_UP, QUEUE_FULL_BACKFILL, QUEUE_SUM, QUEUES };
 
 /* What is known of a copy in one generation and one opening. */
 struct repair_notes {
@@ -29,7 +29,7 @@ struct repair_notes {
     uint64_t opening;
     uint32_t waits, failures; /* tasks in a row that ended so */
     uint64_t retry_ms;
-    bool filled, differs, check_needs_sum;
+    bool backfilled, differs, check_needs_sum;
     bool source_lost; /* versions have gone back to the source of the fill */
     bool scrubbed;    /* both sides were asked to, because their digests differed and their rows did not */
 
@@ -49,8 +49,8 @@ struct repair_volume {
     /* Under the lock; while it is running, `notes` belongs to its worker. */
     bool running;
     enum task task;
-    enum lane lane;
-    uint64_t company; /* equal for volumes with the same full sisters */
+    enum work_queue work_queue;
+    uint64_t peer_group; /* equal for volumes with the same full sisters */
     struct repair_notes notes;
 };
 
@@ -84,16 +84,16 @@ struct repair_volume *repair_volume_get(struct repairer *m, uint32_t volume_id);
 void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t generation);
 
 /* Whether one more task may run in that lane. */
-bool repair_queue_free_locked(const struct repairer *m, enum lane lane);
+bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue);
 /* Moves a running task.  False: the lane is full; the task has to end, and begins again there. */
-bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum lane lane);
+bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue);
 
 /* Books bytes with the budget of that folder's disk, and may sleep.  DFS_EUNAVAILABLE: the server stops. */
-int repair_pace(struct repairer *m, uint32_t folder, uint64_t bytes);
+int repair_pace(struct repairer *m, uint32_t dir_index, uint64_t bytes);
 /* Counts what was read for the page since the last call; returns how much of it is to be booked. */
 uint64_t repair_count_read(struct repairer *m, struct entry_page *page);
 /* How many bytes of records may move in one step on that folder's disk. */
-uint32_t repair_step_bytes(struct repairer *m, uint32_t folder);
+uint32_t repair_step_bytes(struct repairer *m, uint32_t dir_index);
 /* Whether stamp_is_credible(), and it is not from before 2017, when no program wrote times. */
 bool repair_time_likely(uint64_t time_ns);
 

@@ -89,16 +89,16 @@ static bool server_stops(void *arg)
 int task_sum(struct pair *p)
 {
     struct scrub_order order = {.volume_id = p->id, .cancelled = server_stops, .arg = p->repairer};
-    bool doubted = atomic_load(&p->repair_volume->sum_unverified), differed = false;
+    bool unverified = atomic_load(&p->repair_volume->sum_unverified), differed = false;
     int rc = 0;
 
     p->long_queue = QUEUE_SUM;
-    if (doubted)
+    if (unverified)
         rc =
             repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM) ? scrub_now(p->repairer->deps.scrub, &order) : DFS_EAGAIN;
     if (rc == 0)
         rc = store_replica_compute_digest(p->store, p->id, pace_sum, p, &differed);
-    if (doubted && !dfs_err_retryable(rc))
+    if (unverified && !dfs_err_retryable(rc))
         atomic_store(&p->repair_volume->sum_unverified, false);
     if (differed)
         log_warning("volume %u: its files have another digest than the one that was kept", p->id);
@@ -293,7 +293,7 @@ int task_backfill(struct pair *p)
         return rc;
     log_at(p->stored > 0 ? LOG_INFO : LOG_DEBUG, "volume %u is filled from %s: %" PRIu64 " versions in %" PRIu64 " ms", p->id,
            pair_url(p), p->stored, clock_mono_ms() - began_ms);
-    p->repair_volume->notes.filled = true;
+    p->repair_volume->notes.backfilled = true;
     metric_add(&p->repairer->backfills, 1);
     report(p, COPY_STATE(FILLED), NULL);
     return 0;

@@ -15,21 +15,21 @@
 
 struct heir {
     struct pair *pair;
-    struct version_list lacking;
+    struct version_list missing;
     char *out;
     size_t out_bytes;
     uint8_t rows[TRASH_SPAN_VERSIONS * VERSION_ENTRY_BYTES];
 };
 
 /* A source that stands still goes OUT, which ends the wait. */
-static int next_response(struct pair *p, struct grpc_stream *stream, const ProtobufCMessage **answer)
+static int next_response(struct pair *p, struct grpc_stream *stream, const ProtobufCMessage **response)
 {
     int rc = DFS_ETIMEOUT;
 
     for (uint32_t waited_ms = 0; rc == DFS_ETIMEOUT && waited_ms < SILENCE_MS; waited_ms += GLANCE_MS) {
         rc = pair_holds(p);
         if (rc == 0)
-            rc = grpc_stream_next(stream, answer);
+            rc = grpc_stream_next(stream, response);
     }
     return rc;
 }
@@ -42,13 +42,13 @@ static int ask(struct heir *h, const char *path, DfsPb__AtticRequest *q, int (*t
                                   .request = &q->base,
                                   .response_type = &dfs_pb__attic_answer__descriptor,
                                   .silence_ms = GLANCE_MS};
-    const ProtobufCMessage *answer = NULL;
+    const ProtobufCMessage *response = NULL;
     struct grpc_stream *stream = NULL;
 
     q->volume_id = p->id;
     int rc = grpc_stream_open(p->repairer->deps.caller, &call, &stream);
-    while (rc == 0 && (rc = next_response(p, stream, &answer)) == 0 && answer != NULL)
-        rc = take(h, bytes_in(((const DfsPb__AtticAnswer *)answer)->data));
+    while (rc == 0 && (rc = next_response(p, stream, &response)) == 0 && response != NULL)
+        rc = take(h, bytes_in(((const DfsPb__AtticAnswer *)response)->data));
     grpc_stream_close(stream);
     bool passes = rc == DFS_EUNAVAILABLE || rc == DFS_ESTALE || rc == DFS_ECANCELLED;
     return passes ? pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call.why) : rc;
@@ -61,7 +61,7 @@ static int add_unless_live(void *list, const struct file_version *p)
 
 static int take_rows(struct heir *h, struct bytes data)
 {
-    return file_version_each(data, add_unless_live, &h->lacking);
+    return file_version_each(data, add_unless_live, &h->missing);
 }
 
 static int take_records(struct heir *h, struct bytes data)
@@ -105,13 +105,13 @@ static int inherit(struct pair *p, bool *fetched)
     h->pair = p;
     q.time_ns = p->mine.agreed_ns;
     int rc = ask(h, ATTIC_SERVICE "ListForSister", &q, take_rows);
-    version_list_sort(&h->lacking);
+    version_list_sort(&h->missing);
     if (rc == 0)
-        rc = trash_keep_missing(p->store, p->id, &h->lacking);
+        rc = trash_keep_missing(p->store, p->id, &h->missing);
     if (rc == 0)
-        rc = trash_put(p->store, p->id, &h->lacking, fetch, h);
-    *fetched = h->lacking.count > 0;
-    free(h->lacking.v);
+        rc = trash_put(p->store, p->id, &h->missing, fetch, h);
+    *fetched = h->missing.count > 0;
+    free(h->missing.v);
     free(h);
     return rc;
 }

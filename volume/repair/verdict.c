@@ -21,7 +21,7 @@ static bool same_record(const struct verdict_rules *rules, const struct replica_
 
 bool verdict_are_variants(const struct verdict_rules *rules, const struct replica_entry *a, const struct replica_entry *b)
 {
-    return !rules->timeless && a->time_ns <= rules->cut_ns && b->time_ns <= rules->cut_ns && same_upload(a, b) &&
+    return !rules->timeless && a->time_ns <= rules->watermark_ns && b->time_ns <= rules->watermark_ns && same_upload(a, b) &&
            !same_record(rules, a, b);
 }
 
@@ -62,17 +62,17 @@ static bool is_torn_here(const struct verdict_rules *rules, uint64_t time_ns)
 static bool may_be_vacuumed_away(const struct verdict_rules *rules, const struct replica_entry *mine,
                                  const struct replica_entry *theirs)
 {
-    const struct replica_history *lacking = mine->kind == ENTRY_ABSENT     ? &rules->mine
+    const struct replica_history *missing = mine->kind == ENTRY_ABSENT     ? &rules->mine
                                             : theirs->kind == ENTRY_ABSENT ? &rules->theirs
                                                                            : NULL;
 
-    return lacking != NULL && lacking->vacuumed && rules->mine.agreed_ns == 0 && rules->theirs.agreed_ns == 0 &&
-           mine->time_ns <= lacking->forgot_ns && theirs->time_ns <= lacking->forgot_ns;
+    return missing != NULL && missing->vacuumed && rules->mine.agreed_ns == 0 && rules->theirs.agreed_ns == 0 &&
+           mine->time_ns <= missing->forgot_ns && theirs->time_ns <= missing->forgot_ns;
 }
 
 static enum verdict between_cookies(const struct verdict_rules *rules, uint64_t time_ns)
 {
-    return rules->filling ? VERDICT_PULL : is_torn_here(rules, time_ns) ? VERDICT_TORN : VERDICT_LEAVE;
+    return rules->backfilling ? VERDICT_PULL : is_torn_here(rules, time_ns) ? VERDICT_TORN : VERDICT_LEAVE;
 }
 
 static enum verdict against_source(const struct verdict_rules *rules, const struct replica_entry *mine,
@@ -85,18 +85,18 @@ static enum verdict against_source(const struct verdict_rules *rules, const stru
 
 enum verdict verdict_of(const struct verdict_rules *rules, const struct replica_entry *mine, const struct replica_entry *theirs)
 {
-    if (mine->time_ns > rules->cut_ns || theirs->time_ns > rules->cut_ns)
+    if (mine->time_ns > rules->watermark_ns || theirs->time_ns > rules->watermark_ns)
         return VERDICT_LEAVE;
     /* Digests do not show a tombstone, but a third member may still have what it deletes. */
     if (!lives(mine) && !lives(theirs))
-        return rules->filling && theirs->time_ns != 0 ? VERDICT_PULL : VERDICT_LEAVE;
+        return rules->backfilling && theirs->time_ns != 0 ? VERDICT_PULL : VERDICT_LEAVE;
     if (theirs->kind == ENTRY_UNREAD)
         return mine->kind == ENTRY_ABSENT ? VERDICT_PULL : VERDICT_LEAVE;
     if (mine->kind == ENTRY_UNREAD)
-        return rules->filling && theirs->kind != ENTRY_ABSENT ? VERDICT_PULL : VERDICT_LEAVE;
+        return rules->backfilling && theirs->kind != ENTRY_ABSENT ? VERDICT_PULL : VERDICT_LEAVE;
     if (same_record(rules, mine, theirs))
         return rules->by_hash && mine->hash != theirs->hash ? between_cookies(rules, mine->time_ns) : VERDICT_LEAVE;
-    if (rules->filling)
+    if (rules->backfilling)
         return against_source(rules, mine, theirs);
     if (may_be_vacuumed_away(rules, mine, theirs))
         return VERDICT_UNDECIDED;

@@ -12,13 +12,13 @@ struct replica_history {
 };
 
 struct verdict_rules {
-    uint64_t cut_ns;       /* later versions may still be on their way to the other side */
+    uint64_t watermark_ns;       /* later versions may still be on their way to the other side */
     uint64_t inherited_ns; /* of both */
     struct replica_history mine, theirs;
     bool timeless;     /* the records have no times */
     bool peer_first;   /* the sister is named before this member */
     bool by_hash;      /* both have been scrubbed, so what differs in the hash alone is judged too */
-    bool filling;      /* this copy is filled from the sister */
+    bool backfilling;      /* this copy is filled from the sister */
     bool source_lost;  /* which has turned out to lack versions that were agreed on */
     bool succeeds;     /* of one key: this copy has had the sister's version, and replaced it */
 };

@@ -67,15 +67,15 @@ int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out)
     return 0;
 }
 
-uint32_t wire_response_crc(const DfsPb__CopyAnswer *answer)
+uint32_t wire_response_crc(const DfsPb__CopyAnswer *response)
 {
-    return crc32c(crc32c(0, answer->rows.data, answer->rows.len), answer->records.data, answer->records.len);
+    return crc32c(crc32c(0, response->rows.data, response->rows.len), response->records.data, response->records.len);
 }
 
-int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct replica_entry *rows,
+int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *response, struct replica_entry *rows,
                       uint32_t *count)
 {
-    if (wire_rows_unpack(answer->rows, (uint32_t)request->n_keys, rows, count) != 0 || *count == 0)
+    if (wire_rows_unpack(response->rows, (uint32_t)request->n_keys, rows, count) != 0 || *count == 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < *count; i++)
         if (rows[i].key != request->keys[i] || rows[i].kind == ENTRY_TOMBSTONE)

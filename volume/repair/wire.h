@@ -11,7 +11,7 @@
 #define WIRE_ROW_BYTES 33u
 /* In one message. */
 #define WIRE_ROWS_MAX 8192u
-#define WIRE_QUESTIONS_MAX 256u
+#define WIRE_COMPARISONS_MAX 256u
 #define WIRE_RECORD_BYTES_MAX (4u << 20)
 #define WIRE_REQUEST_BYTES_MAX (WIRE_ROWS_MAX * WIRE_ROW_BYTES + 4096u)
 #define WIRE_RESPONSE_BYTES_MAX (WIRE_REQUEST_BYTES_MAX + WIRE_RECORD_BYTES_MAX)
@@ -27,9 +27,9 @@ DfsPb__RowWalk wire_walk_pack(struct entry_walk *walk);
 int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out);
 
 /* What belongs into its field `crc`. */
-uint32_t wire_response_crc(const DfsPb__CopyAnswer *answer);
+uint32_t wire_response_crc(const DfsPb__CopyAnswer *response);
 /* The rows of an answer to Find or Fetch: one at least, and of the first keys of the request.  DFS_EPROTO. */
-int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *answer, struct replica_entry *rows,
+int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *response, struct replica_entry *rows,
                       uint32_t *count);
 
 enum wire_records {

@@ -24,7 +24,7 @@ struct job {
     bool own_thread;
     int rc;
     uint32_t count; /* more than one only in a round */
-    struct repair_volume *volumes[WIRE_QUESTIONS_MAX];
+    struct repair_volume *volumes[WIRE_COMPARISONS_MAX];
 };
 
 /* Volumes take turns. */
@@ -33,17 +33,17 @@ static bool pick_locked(struct repairer *m, struct job *job)
     uint32_t from = m->cursor;
 
     job->count = 0;
-    for (uint32_t i = 0; i < m->count && job->count < WIRE_QUESTIONS_MAX; i++) {
+    for (uint32_t i = 0; i < m->count && job->count < WIRE_COMPARISONS_MAX; i++) {
         struct repair_volume *t = m->volumes[(from + i) % m->count];
 
         if (t->running || t->task == TASK_NONE)
             continue;
-        if (job->count == 0 ? !repair_queue_free_locked(m, t->lane)
-                            : t->task != TASK_ROUND || t->company != job->volumes[0]->company)
+        if (job->count == 0 ? !repair_queue_free_locked(m, t->work_queue)
+                            : t->task != TASK_ROUND || t->peer_group != job->volumes[0]->peer_group)
             continue;
         if (job->count == 0) {
             job->task = t->task;
-            m->in_queue[t->lane]++;
+            m->in_queue[t->work_queue]++;
             m->cursor = (from + i + 1) % m->count;
         }
         t->running = true;
@@ -130,9 +130,9 @@ static int run_job(struct job *job)
 
 static void finish_locked(struct repairer *m, const struct job *job, int rc)
 {
-    m->in_queue[job->volumes[0]->lane]--;
+    m->in_queue[job->volumes[0]->work_queue]--;
     if (rc == 0)
-        job->volumes[0]->lane = QUEUE_QUICK;
+        job->volumes[0]->work_queue = QUEUE_QUICK;
     for (uint32_t i = 0; i < job->count; i++) {
         job->volumes[i]->running = false;
         job->volumes[i]->task = TASK_NONE;

@@ -39,7 +39,7 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
     return set.generation == generation && (set.role == SET_FULL || set.role == SET_BACKFILLING) ? 0 : DFS_EVERSION;
 }
 
-static void refuse(struct http_req *r, uint32_t volume_id, int rc)
+static void reject(struct http_req *r, uint32_t volume_id, int rc)
 {
     if (rc == DFS_EAGAIN)
         vs_reply_refused(r, 503, "member", "this server has not heard of the change in the replica set of volume %u", volume_id);
@@ -57,7 +57,7 @@ static void on_heard(struct set_wait *wait, int rc)
         if (rc == 0)
             e->go_on(r);
         else
-            refuse(r, wait->volume_id, rc);
+            reject(r, wait->volume_id, rc);
     }
     http_req_drop(r);
 }
@@ -89,7 +89,7 @@ int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params 
     if (e == NULL) {
         rc = rc == DFS_EAGAIN ? DFS_ENOMEM : rc;
         if (rc != 0)
-            refuse(r, volume_id, rc);
+            reject(r, volume_id, rc);
         return rc;
     }
     e->wait = (struct set_wait){

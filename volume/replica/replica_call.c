@@ -92,7 +92,7 @@ static void end_rejected(struct replica_call *s, int status)
     }
     if (s->rc != DFS_ESTALE && s->rc != DFS_EVERSION) {
         s->rc = DFS_EIO;
-        s->refused = true;
+        s->rejected = true;
         if (s->error_len == 0)
             snprintf(s->error, sizeof s->error, "answered %d", status);
     }
@@ -109,7 +109,7 @@ static void end_differs(struct replica_call *s)
 /* What a server of SeaweedFS has after all. */
 static void on_content(struct replica_query *q, int rc)
 {
-    struct replica_call *s = CONTAINER_OF(q, struct replica_call, question);
+    struct replica_call *s = CONTAINER_OF(q, struct replica_call, query);
     if (rc == DFS_ECORRUPT)
         end_differs(s);
     else
@@ -118,10 +118,10 @@ static void on_content(struct replica_query *q, int rc)
 
 static void on_volume(struct replica_query *q, int rc)
 {
-    struct replica_call *s = CONTAINER_OF(q, struct replica_call, question);
+    struct replica_call *s = CONTAINER_OF(q, struct replica_call, query);
     if (rc == DFS_ENOVOLUME) {
         snprintf(s->error, sizeof s->error, "does not have the volume");
-        s->refused = true;
+        s->rejected = true;
     }
     end(s, rc);
 }
@@ -144,9 +144,9 @@ static void judge_write(struct replica_call *s, int status)
         end_differs(s);
         return;
     }
-    s->question.done = on_content;
-    int rc = replica_ask_content(&s->question, s->l->client, &s->addr, path_of(s), b->data_bytes, b->crc, b->compressed,
-                                 s->deadline_ms);
+    s->query.done = on_content;
+    int rc =
+        replica_ask_content(&s->query, s->l->client, &s->addr, path_of(s), b->data_bytes, b->crc, b->compressed, s->deadline_ms);
     if (rc != 0)
         end(s, rc);
 }
@@ -160,8 +160,8 @@ static void judge_missing(struct replica_call *s, int status)
         end_rejected(s, status);
         return;
     }
-    s->question.done = on_volume;
-    int rc = replica_ask_volume(&s->question, s->l->client, &s->addr, fid.volume_id, s->deadline_ms);
+    s->query.done = on_volume;
+    int rc = replica_ask_volume(&s->query, s->l->client, &s->addr, fid.volume_id, s->deadline_ms);
     if (rc != 0)
         end(s, rc);
 }
@@ -250,7 +250,7 @@ static const struct http_call_ops call_ops = {on_head, on_body, on_done};
 static int call_now(struct replica_call *s, bool fresh)
 {
     s->rc = 0;
-    s->refused = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
+    s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};
@@ -312,7 +312,8 @@ void replica_call_release(struct replica_call *s)
 
 bool replica_call_did_nothing(const struct replica_call *s)
 {
-    return !s->touched && !s->in_doubt && (s->rc == DFS_EUNAVAILABLE || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION || s->refused);
+    return !s->touched && !s->in_doubt &&
+           (s->rc == DFS_EUNAVAILABLE || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION || s->rejected);
 }
 
 bool replica_call_may_be_seaweedfs(const struct replica_call *s)

@@ -22,7 +22,7 @@ struct replica_call {
     bool relays;                 /* the other server is to write it everywhere */
     struct http_call *call;
     struct watched_call watched;
-    bool retried, refused; /* refused: it answered that it did nothing */
+    bool retried, rejected; /* refused: it answered that it did nothing */
     bool in_doubt; /* no answer came to an earlier try, which may have been carried out */
     int rc;
     uint64_t last_ns;
@@ -41,7 +41,7 @@ struct replica_call {
     bool had_other;          /* before the first of these */
     uint32_t crc;
     struct number_scan size;
-    struct replica_query question;
+    struct replica_query query;
 
     /* a body that is sent from its staging file */
     struct stage_send feed;

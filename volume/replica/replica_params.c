@@ -60,7 +60,7 @@ char *replica_put_recipient(char *end, const char *url)
     return put_number(end, "&to=", replica_recipient(url));
 }
 
-static bool parse_undo(const struct http_params *p, struct needle_undo *out)
+static bool parse_rollback(const struct http_params *p, struct needle_undo *out)
 {
     struct bytes rest = http_params_get(p, "undo_ns"), one;
 
@@ -98,7 +98,7 @@ const char *replica_params_parse(const struct http_params *p, bool replicate, st
     out->relayed = http_params_bool(p, "relayed", false);
     out->with_chunks = out->relayed && http_params_bool(p, "chunks", false);
     out->any_cookie = http_params_bool(p, "any_cookie", false);
-    return parse_undo(p, &out->undo) ? NULL : "undo_ns is no list of times";
+    return parse_rollback(p, &out->undo) ? NULL : "undo_ns is no list of times";
 }
 
 void replica_params_apply(const struct replica_params *t, struct needle_write *w)

@@ -284,12 +284,12 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
         return LAGS;
     metric_add(&m->replication_failed[w->is_delete][failure_kind(t->rc)], 1);
     if (!w->is_delete)
-        server_metrics_upload_error(m, t->refused ? t->end_status : 0);
+        server_metrics_upload_error(m, t->rejected ? t->end_status : 0);
     if (w->error[0] == '\0')
         snprintf(w->error, sizeof w->error, "failed to %s replicas for volume %u: [%.128s]: %.200s",
                  w->is_delete ? "delete on" : "write to", w->fid.volume_id, t->url,
                  t->error[0] != '\0' ? t->error : dfs_err_text(t->rc));
-    return t->rc != DFS_ECANCELLED && (!t->refused || t->absent) ? AWAY : REFUSED;
+    return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REFUSED;
 }
 
 /* The full member's answer is the client's. */

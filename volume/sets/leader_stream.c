@@ -22,14 +22,14 @@
 #define COMPLAIN_EVERY_MS 10000u
 
 /* ---- beats ---- */
-struct beat {
+struct set_heartbeat {
     DfsPb__SetBeat m;
     DfsPb__CopyReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
     struct set_list sets;
 };
 
-static void add_report(struct beat *b, struct copy *c)
+static void add_report(struct set_heartbeat *b, struct local_replica *c)
 {
     DfsPb__CopyReport *r = &b->reports[b->m.n_copies];
     b->pointers[b->m.n_copies++] = r;
@@ -46,27 +46,27 @@ static void add_report(struct beat *b, struct copy *c)
     r->total_bytes = c->total_bytes;
     r->agreed_ns = c->agreed_ns;
     r->corrupt = c->scrub.corrupt;
-    r->mended = c->scrub.mended;
+    r->mended = c->scrub.repaired;
     r->scrubbed_s = c->scrub.scrubbed_s;
     r->corrupt_keys = c->scrub.corrupt_keys;
-    r->n_corrupt_keys = min_u64(c->scrub.corrupt, SCRUB_KEYS_TOLD);
-    if (c->tell_set && c->set != NULL)
+    r->n_corrupt_keys = min_u64(c->scrub.corrupt, SCRUB_KEYS_REPORTED);
+    if (c->report_set && c->set != NULL)
         set_list_add(&b->sets, c->id, c->set);
-    c->untold = c->tell_set = false;
+    c->unreported = c->report_set = false;
     c->last_heartbeat = b->m.number;
     if (c->first_heartbeat == 0)
         c->first_heartbeat = b->m.number;
 }
 
 /* Returns whether reports are left.  A copy whose set is on its way to the disk is told with that set. */
-static bool fill_heartbeat_locked(struct leader_stream *a, struct beat *b)
+static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat *b)
 {
-    struct copy *c = NULL;
+    struct local_replica *c = NULL;
     dfs_pb__set_beat__init(&b->m);
     b->sets = (struct set_list){.failed = false};
-    b->m.number = a->beat + 1;
+    b->m.number = a->heartbeat + 1;
     while ((c = replica_table_next(a->table, c)) != NULL && b->m.n_copies < REPORTS_MAX)
-        if (c->untold && (c->coming == NULL || a->listed_heartbeat == 0))
+        if (c->unreported && (c->coming == NULL || a->listed_heartbeat == 0))
             add_report(b, c);
     while (a->silent_count > 0)
         b->silent[b->m.n_silent++] = a->silent[--a->silent_count];
@@ -77,22 +77,22 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct beat *b)
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
     b->m.reports_needs_out = true;
-    b->m.places = b->sets.places;
-    b->m.n_places = b->sets.place_count;
+    b->m.places = b->sets.member_locations;
+    b->m.n_places = b->sets.location_count;
     b->m.sets = b->sets.sets;
     b->m.n_sets = b->sets.set_count;
     return c != NULL;
 }
 
-static int send_heartbeat(struct leader_stream *a, const struct beat *b)
+static int send_heartbeat(struct leader_stream *a, const struct set_heartbeat *b)
 {
-    a->beat = b->m.number;
-    a->sent_ms[a->beat % LEADER_STREAM_HEARTBEATS_KEPT] = clock_mono_ms();
+    a->heartbeat = b->m.number;
+    a->sent_ms[a->heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] = clock_mono_ms();
     a->greeted = true;
     if (a->listed_heartbeat == 0 && !b->m.more)
-        a->listed_heartbeat = a->beat;
+        a->listed_heartbeat = a->heartbeat;
     if (a->leaving && a->leaving_heartbeat == 0)
-        a->leaving_heartbeat = a->beat;
+        a->leaving_heartbeat = a->heartbeat;
     return b->sets.failed ? DFS_ENOMEM : grpc_call_send(a->call, &b->m.base);
 }
 
@@ -122,11 +122,11 @@ static uint64_t background_rate(const struct sets_deps *s)
     return rate;
 }
 
-static void beat(struct leader_stream *a, bool even_empty)
+static void send_reports(struct leader_stream *a, bool even_empty)
 {
     if (a->call == NULL || grpc_call_pending_bytes(a->call) > UNSENT_MAX)
         return;
-    struct beat *b = malloc(sizeof *b);
+    struct set_heartbeat *b = malloc(sizeof *b);
     uint64_t rate = background_rate(&a->deps);
     int rc = b != NULL ? 0 : DFS_ENOMEM;
     for (bool more = true; more && rc == 0;) {
@@ -145,7 +145,7 @@ static void beat(struct leader_stream *a, bool even_empty)
 
 static void on_soon(void *arg)
 {
-    beat(arg, false);
+    send_reports(arg, false);
 }
 
 void leader_stream_wake(struct leader_stream *a)
@@ -184,17 +184,17 @@ void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void 
     a->left = left;
     a->left_arg = arg;
     loop_timer_set(&a->leave_timer, LEAVE_MS);
-    beat(a, true);
+    send_reports(a, true);
 }
 
 /* ---- news ---- */
-static void obey_locked(struct copies *t, const DfsPb__CopyOrder *order)
+static void obey_locked(struct replica_table *t, const DfsPb__CopyOrder *order)
 {
-    struct copy *c = replica_table_find(t, order->volume_id);
+    struct local_replica *c = replica_table_find(t, order->volume_id);
     if (c == NULL)
         return;
     if (order->kind == DFS_PB__ORDER_KIND__ORDER_TELL)
-        c->tell_set = c->untold = true;
+        c->report_set = c->unreported = true;
     else if (order->generation < local_replica_generation(c))
         return;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_RESIGN)
@@ -209,9 +209,9 @@ static void obey_locked(struct copies *t, const DfsPb__CopyOrder *order)
 
 static void take_response_locked(struct leader_stream *a, const DfsPb__SetNews *m)
 {
-    if (a->listed_heartbeat == 0 || m->answered < a->listed_heartbeat || m->answered > a->beat)
+    if (a->listed_heartbeat == 0 || m->answered < a->listed_heartbeat || m->answered > a->heartbeat)
         return;
-    bool leased = !a->leaving && a->beat - m->answered < LEADER_STREAM_HEARTBEATS_KEPT;
+    bool leased = !a->leaving && a->heartbeat - m->answered < LEADER_STREAM_HEARTBEATS_KEPT;
     replica_table_confirm(a->table, m->answered, m->in_force,
                           leased ? a->sent_ms[m->answered % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
     if (a->leaving_heartbeat != 0 && m->answered >= a->leaving_heartbeat)
@@ -220,7 +220,7 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetNews *
 
 static bool passes_fence(struct leader_stream *a)
 {
-    if (a->has_fencing_token && fence_hear(a->deps.fence, &a->mandate))
+    if (a->has_fencing_token && fence_hear(a->deps.fence, &a->fencing_token))
         return true;
     give_up(a, "its mandate does not hold");
     return false;
@@ -236,7 +236,7 @@ static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetNew
     pthread_mutex_unlock(&a->table->lock);
 }
 
-static void on_taken(void *arg, const struct news *n)
+static void on_taken(void *arg, const struct set_update *n)
 {
     struct leader_stream *a = arg;
     a->updates_pending--;
@@ -259,7 +259,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
         return;
     }
     if (m->mandate[0] != '\0')
-        a->has_fencing_token = fencing_token_parse(bytes_str(m->mandate), &a->mandate) == 0;
+        a->has_fencing_token = fencing_token_parse(bytes_str(m->mandate), &a->fencing_token) == 0;
     if (!passes_fence(a)) {
         dfs_pb__set_news__free_unpacked(m, NULL);
     } else if (a->updates_pending == 0 && m->n_sets + m->n_places == 0) {
@@ -285,19 +285,19 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
         loop_timer_set(&a->leave_timer, 0);
 }
 
-static void mark_untold(struct leader_stream *a, bool all)
+static void mark_unreported(struct leader_stream *a, bool all)
 {
-    struct copies *t = a->table;
+    struct replica_table *t = a->table;
     struct replica_facts facts;
     pthread_mutex_lock(&t->lock);
-    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
         bool agreed = c->set != NULL && store_replica_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
         if (agreed)
             c->agreed_ns = facts.agreed_ns;
         bool wait_ended = c->needs_out_until_ms != 0 && clock_mono_ms() >= c->needs_out_until_ms;
         if (wait_ended)
             c->needs_out_until_ms = 0;
-        c->untold |= all || agreed || wait_ended;
+        c->unreported |= all || agreed || wait_ended;
     }
     pthread_mutex_unlock(&t->lock);
 }
@@ -309,13 +309,13 @@ static void on_timer(void *arg)
     if (a->channel == NULL)
         return;
     loop_timer_set(&a->timer, LEADER_STREAM_HEARTBEAT_MS);
-    mark_untold(a, a->call == NULL);
+    mark_unreported(a, a->call == NULL);
     if (a->call == NULL) {
         a->greeted = a->has_fencing_token = false;
         a->listed_heartbeat = 0;
         (void)grpc_call_start(a->channel, "/dfs_pb.Sets/Attend", &ops, a, 0, &a->call); /* else at the next beat */
     }
-    beat(a, true);
+    send_reports(a, true);
 }
 
 void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel)

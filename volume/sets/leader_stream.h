@@ -15,18 +15,18 @@
 /* All private; begins zeroed. */
 struct leader_stream {
     struct sets_deps deps;
-    struct copies *table;
+    struct replica_table *table;
     struct set_updates *set_updates;
     struct grpc_channel *channel; /* the heartbeat's */
     struct grpc_call *call;
     uint64_t stream; /* rises with each call */
     bool has_fencing_token;
-    struct fencing_token mandate;
+    struct fencing_token fencing_token;
     uint32_t updates_pending; /* news that are not in force yet */
     struct loop_timer timer, soon, leave_timer;
     struct log_gate gate;
 
-    uint64_t beat, listed_heartbeat; /* the last one; the one that ended this stream's first list, or 0 */
+    uint64_t heartbeat, listed_heartbeat; /* the last one; the one that ended this stream's first list, or 0 */
     bool greeted;
     uint64_t sent_ms[LEADER_STREAM_HEARTBEATS_KEPT];
     char silent[LEADER_STREAM_SILENT_MAX][ADDR_TEXT_MAX]; /* under the table's lock */

@@ -18,7 +18,7 @@ static bool is_told_as(const struct peer *s, const DfsPb__Place *m)
 }
 
 /* A server that names no folders is one place, known by its url. */
-static bool is_place(struct place *p, const DfsPb__Place *m)
+static bool is_location(struct member_location *p, const DfsPb__Place *m)
 {
     return strcmp(p->uuid, m->uuid) == 0 && (p->uuid[0] != '\0' || strcmp(atomic_load(&p->contact)->peer.at.url, m->url) == 0);
 }
@@ -36,7 +36,7 @@ static struct peer resolve(const DfsPb__Place *m)
     return s;
 }
 
-static struct contact *contact_for(struct places *all, const DfsPb__Place *m)
+static struct contact *contact_for(struct member_locations *all, const DfsPb__Place *m)
 {
     struct peer s = resolve(m);
     struct contact *c;
@@ -53,11 +53,11 @@ static struct contact *contact_for(struct places *all, const DfsPb__Place *m)
     return c;
 }
 
-void member_location_exempt(const struct place *p)
+void member_location_exempt(const struct member_location *p)
 {
     struct addr_sockets all;
 
-    if (p->folder != NOT_OURS || addr_sockets(&atomic_load(&p->contact)->peer.at.addr, false, &all) != 0)
+    if (p->dir_index != NOT_OURS || addr_sockets(&atomic_load(&p->contact)->peer.at.addr, false, &all) != 0)
         return;
     for (uint32_t i = 0; i < all.count; i++) {
         struct sockaddr_storage peer_ip = {0};
@@ -67,7 +67,7 @@ void member_location_exempt(const struct place *p)
     }
 }
 
-static int move_location(struct places *all, struct place *p, const DfsPb__Place *m)
+static int move_location(struct member_locations *all, struct member_location *p, const DfsPb__Place *m)
 {
     struct contact *c = contact_for(all, m);
     if (c == NULL)
@@ -76,14 +76,14 @@ static int move_location(struct places *all, struct place *p, const DfsPb__Place
     return 0;
 }
 
-static int add_location(struct places *all, const DfsPb__Place *m, struct place **out)
+static int add_location(struct member_locations *all, const DfsPb__Place *m, struct member_location **out)
 {
     struct contact *c = contact_for(all, m);
-    struct place *p = c != NULL && all->count < MEMBER_LOCATIONS_MAX ? calloc(1, sizeof *p) : NULL;
+    struct member_location *p = c != NULL && all->count < MEMBER_LOCATIONS_MAX ? calloc(1, sizeof *p) : NULL;
     if (p == NULL)
         return DFS_ENOMEM;
     snprintf(p->uuid, sizeof p->uuid, "%s", m->uuid);
-    p->folder = NOT_OURS;
+    p->dir_index = NOT_OURS;
     p->contact = c;
     p->next = all->first;
     all->first = p;
@@ -92,24 +92,24 @@ static int add_location(struct places *all, const DfsPb__Place *m, struct place 
     return 0;
 }
 
-int member_locations_learn(struct places *all, const DfsPb__Place *m, bool current, struct place **out)
+int member_locations_learn(struct member_locations *all, const DfsPb__Place *m, bool current, struct member_location **out)
 {
-    struct place *p = all->first;
+    struct member_location *p = all->first;
     if (strlen(m->uuid) >= LOCATION_UUID_MAX || strlen(m->url) >= ADDR_TEXT_MAX || strlen(m->public_url) >= ADDR_TEXT_MAX ||
         m->grpc_port > UINT16_MAX)
         return DFS_EPROTO;
-    while (p != NULL && !is_place(p, m))
+    while (p != NULL && !is_location(p, m))
         p = p->next;
     if (p == NULL)
         return add_location(all, m, out);
     const struct peer *had = &atomic_load(&p->contact)->peer;
     *out = p;
-    if (p->folder != NOT_OURS || m->url[0] == '\0' || is_told_as(had, m) || (!current && had->at.url[0] != '\0'))
+    if (p->dir_index != NOT_OURS || m->url[0] == '\0' || is_told_as(had, m) || (!current && had->at.url[0] != '\0'))
         return 0;
     return move_location(all, p, m);
 }
 
-static DfsPb__Place location_message(struct place *p)
+static DfsPb__Place location_message(struct member_location *p)
 {
     struct peer *s = &atomic_load(&p->contact)->peer;
     DfsPb__Place m = DFS_PB__PLACE__INIT;
@@ -121,20 +121,20 @@ static DfsPb__Place location_message(struct place *p)
     return m;
 }
 
-void member_locations_resolve(struct places *all)
+void member_locations_resolve(struct member_locations *all)
 {
-    for (struct place *p = all->first; p != NULL; p = p->next) {
+    for (struct member_location *p = all->first; p != NULL; p = p->next) {
         const struct addr *a = &atomic_load(&p->contact)->peer.at.addr;
         DfsPb__Place m = location_message(p);
-        if (p->folder == NOT_OURS && (a->name[0] != '\0' || a->host[0] == '\0'))
+        if (p->dir_index == NOT_OURS && (a->name[0] != '\0' || a->host[0] == '\0'))
             (void)move_location(all, p, &m); /* else it keeps the address that it has */
         member_location_exempt(p);
     }
 }
 
-void member_locations_release(struct places *all)
+void member_locations_release(struct member_locations *all)
 {
-    for (struct place *p = all->first, *next; p != NULL; p = next) {
+    for (struct member_location *p = all->first, *next; p != NULL; p = next) {
         next = p->next;
         free(p);
     }
@@ -145,7 +145,7 @@ void member_locations_release(struct places *all)
 }
 
 /* ---- members ---- */
-static bool add_member(struct members *m, struct place *p)
+static bool add_member(struct members *m, struct member_location *p)
 {
     for (uint32_t i = 0; i < m->count; i++)
         if (m->v[i] == p)
@@ -154,7 +154,7 @@ static bool add_member(struct members *m, struct place *p)
     return true;
 }
 
-int members_from_message(const DfsPb__ReplicaSet *m, struct place *const *known, size_t count, struct members **out)
+int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *const *known, size_t count, struct members **out)
 {
     size_t n = m->n_full + m->n_filling;
     if (m->volume_id == 0 || m->generation == 0 || m->generation == UINT32_MAX || n > SET_MEMBERS_MAX)
@@ -162,7 +162,7 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct place *const *known,
     struct members *set = malloc(sizeof *set + n * sizeof set->v[0]);
     if (set == NULL)
         return DFS_ENOMEM;
-    *set = (struct members){.generation = m->generation, .loose = m->loose, .awaits = m->awaits, .full = (uint32_t)m->n_full};
+    *set = (struct members){.generation = m->generation, .legacy = m->loose, .awaits = m->awaits, .full = (uint32_t)m->n_full};
     for (size_t i = 0; i < n; i++) {
         uint32_t index = i < m->n_full ? m->full[i] : m->filling[i - m->n_full];
         if (index >= count || !add_member(set, known[index])) {
@@ -176,14 +176,14 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct place *const *known,
 
 bool members_equal(const struct members *a, const struct members *b)
 {
-    return a->generation == b->generation && a->loose == b->loose && a->full == b->full && a->count == b->count &&
+    return a->generation == b->generation && a->legacy == b->legacy && a->full == b->full && a->count == b->count &&
            memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
 }
 
 uint32_t members_ours(const struct members *m)
 {
     for (uint32_t i = 0; m != NULL && i < m->count; i++)
-        if (m->v[i]->folder != NOT_OURS)
+        if (m->v[i]->dir_index != NOT_OURS)
             return i;
     return NOT_OURS;
 }
@@ -197,19 +197,19 @@ static void *with_room(struct set_list *l, void *array, size_t count)
     return grown != NULL ? grown : array;
 }
 
-static uint32_t index_of(struct set_list *l, struct place *p)
+static uint32_t index_of(struct set_list *l, struct member_location *p)
 {
-    for (size_t i = 0; i < l->place_count; i++)
-        if (l->places[i]->uuid == p->uuid)
+    for (size_t i = 0; i < l->location_count; i++)
+        if (l->member_locations[i]->uuid == p->uuid)
             return (uint32_t)i;
-    l->places = with_room(l, l->places, l->place_count);
+    l->member_locations = with_room(l, l->member_locations, l->location_count);
     DfsPb__Place *m = l->failed ? NULL : malloc(sizeof *m);
     l->failed = m == NULL;
     if (m == NULL)
         return 0;
     *m = location_message(p);
-    l->places[l->place_count] = m;
-    return (uint32_t)l->place_count++;
+    l->member_locations[l->location_count] = m;
+    return (uint32_t)l->location_count++;
 }
 
 void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m)
@@ -222,7 +222,7 @@ void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *
     dfs_pb__replica_set__init(set);
     set->volume_id = volume_id;
     set->generation = m->generation;
-    set->loose = m->loose;
+    set->loose = m->legacy;
     set->awaits = m->awaits;
     set->full = (uint32_t *)(set + 1);
     set->n_full = m->full;
@@ -236,8 +236,8 @@ void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *
 DfsPb__SetNews set_list_news(const struct set_list *l)
 {
     DfsPb__SetNews m = DFS_PB__SET_NEWS__INIT;
-    m.places = l->places;
-    m.n_places = l->place_count;
+    m.places = l->member_locations;
+    m.n_places = l->location_count;
     m.sets = l->sets;
     m.n_sets = l->set_count;
     return m;
@@ -245,10 +245,10 @@ DfsPb__SetNews set_list_news(const struct set_list *l)
 
 void set_list_release(struct set_list *l)
 {
-    for (size_t i = 0; i < l->place_count; i++)
-        free(l->places[i]);
+    for (size_t i = 0; i < l->location_count; i++)
+        free(l->member_locations[i]);
     for (size_t i = 0; i < l->set_count; i++)
         free(l->sets[i]);
-    free(l->places);
+    free(l->member_locations);
     free(l->sets);
 }

@@ -23,17 +23,17 @@ struct contact {
     struct grpc_channel *channel;
 };
 
-struct place {
-    struct place *next;
+struct member_location {
+    struct member_location *next;
     char uuid[LOCATION_UUID_MAX];
-    uint32_t folder; /* of this server, or NOT_OURS */
+    uint32_t dir_index; /* of this server, or NOT_OURS */
     _Atomic(struct contact *) contact;
     atomic_bool stopped; /* the leader has said so */
 };
 
 /* Begins zeroed. */
-struct places {
-    _Atomic(struct place *) first;
+struct member_locations {
+    _Atomic(struct member_location *) first;
     _Atomic(struct contact *) contacts;
     uint32_t count;
     bool moved; /* a place has another contact; the intake clears it */
@@ -42,23 +42,23 @@ struct places {
 /* One state of a set. */
 struct members {
     uint32_t generation;
-    bool loose, awaits;
+    bool legacy, awaits;
     uint32_t full, count; /* the first ones are full, the others fill */
-    struct place *v[];
+    struct member_location *v[];
 };
 
 /* Finds or adds a place.  An address that is known is replaced only by one that is `current`.  May ask a name server.  DFS_EPROTO,
  * DFS_ENOMEM. */
-int member_locations_learn(struct places *all, const DfsPb__Place *m, bool current, struct place **out);
+int member_locations_learn(struct member_locations *all, const DfsPb__Place *m, bool current, struct member_location **out);
 /* Replica writes come on many connections and have a deadline, which a thread that gives way misses on a busy machine.  So the
  * server of a place that is not ours is spared (net/ip_quota.h). */
-void member_location_exempt(const struct place *p);
+void member_location_exempt(const struct member_location *p);
 /* Looks all names up again. */
-void member_locations_resolve(struct places *all);
-void member_locations_release(struct places *all);
+void member_locations_resolve(struct member_locations *all);
+void member_locations_release(struct member_locations *all);
 
 /* The set of a message whose places are `known`; *out is malloc'd.  DFS_EPROTO, DFS_ENOMEM. */
-int members_from_message(const DfsPb__ReplicaSet *m, struct place *const *known, size_t count, struct members **out);
+int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *const *known, size_t count, struct members **out);
 /* But for `awaits`, which may change within a generation. */
 bool members_equal(const struct members *a, const struct members *b);
 /* The index of the member that is a folder of this server, or NOT_OURS; also for NULL. */
@@ -66,9 +66,9 @@ uint32_t members_ours(const struct members *m);
 
 /* Places and sets for a message.  Begins zeroed. */
 struct set_list {
-    DfsPb__Place **places;
+    DfsPb__Place **member_locations;
     DfsPb__ReplicaSet **sets;
-    size_t place_count, set_count;
+    size_t location_count, set_count;
     bool failed; /* for lack of memory */
 };
 /* m is copied. */

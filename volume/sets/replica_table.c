@@ -34,72 +34,72 @@ static bool is_backfilling(const struct members *m)
 
 static bool is_managed_member(const struct members *m)
 {
-    return is_backfilling(m) || (is_full(m) && !m->loose);
+    return is_backfilling(m) || (is_full(m) && !m->legacy);
 }
 
-uint32_t local_replica_generation(const struct copy *c)
+uint32_t local_replica_generation(const struct local_replica *c)
 {
     return c->set != NULL ? c->set->generation : 0;
 }
 
-uint32_t local_replica_dir(const struct copy *c, const struct members *m)
+uint32_t local_replica_dir(const struct local_replica *c, const struct members *m)
 {
     uint32_t i = members_ours(m);
-    return i != NOT_OURS && (is_managed_member(m) || !c->present) ? m->v[i]->folder : c->folder;
+    return i != NOT_OURS && (is_managed_member(m) || !c->present) ? m->v[i]->dir_index : c->dir_index;
 }
 
-static bool is_at_home(const struct copy *c, const struct members *m)
+static bool is_at_home(const struct local_replica *c, const struct members *m)
 {
-    return c->present && c->folder == local_replica_dir(c, m);
+    return c->present && c->dir_index == local_replica_dir(c, m);
 }
 
-bool local_replica_is_partial(const struct copy *c, const struct members *m)
+bool local_replica_is_partial(const struct local_replica *c, const struct members *m)
 {
     return is_backfilling(m) || (c->partial && !is_full(m));
 }
 
-bool local_replica_needs_creating(const struct copy *c, const struct members *m)
+bool local_replica_needs_creating(const struct local_replica *c, const struct members *m)
 {
     return is_backfilling(m) && (!is_at_home(c, m) || c->broken || c->set_task != SET_TASK_NONE);
 }
 
 /* The last full member serves what it can. */
-static bool is_of_no_use(const struct copy *c)
+static bool is_of_no_use(const struct local_replica *c)
 {
     bool last = c->set == NULL || (is_full(c->set) && c->set->full == 1);
     return (c->broken && !c->open) || ((c->broken || c->unsaved) && !last);
 }
 
-static DfsPb__CopyState state_of(const struct copy *c)
+static DfsPb__CopyState state_of(const struct local_replica *c)
 {
     if (c->set_task == SET_TASK_CREATE)
         return STATE(FILLING);
-    if (c->said == STATE(STUCK))
-        return c->said;
+    if (c->reported_state == STATE(STUCK))
+        return c->reported_state;
     if (!is_at_home(c, c->set))
         return c->deleted ? STATE(DELETED) : STATE(ABSENT);
-    if (is_of_no_use(c) || c->said == STATE(BROKEN))
+    if (is_of_no_use(c) || c->reported_state == STATE(BROKEN))
         return STATE(BROKEN);
     if (c->stepped_down)
         return STATE(RESIGNED);
     if (c->brought || (c->arriving && members_ours(c->set) == NOT_OURS))
         return STATE(BROUGHT);
     if (is_backfilling(c->set))
-        return c->said == STATE(FILLED) ? c->said : STATE(FILLING);
+        return c->reported_state == STATE(FILLED) ? c->reported_state : STATE(FILLING);
     if (!c->open || (is_managed_member(c->set) && c->set->full > 1 && !c->checked))
         return STATE(UNCHECKED);
-    return c->said;
+    return c->reported_state;
 }
 
-static enum set_role role_without_set(const struct copies *t, const struct copy *c)
+static enum set_role role_without_set(const struct replica_table *t, const struct local_replica *c)
 {
-    bool may_have_had_one = (t->incomplete >> c->folder & 1) != 0 || c->agreed_ns != 0 ||
+    bool may_have_had_one = (t->incomplete >> c->dir_index & 1) != 0 || c->agreed_ns != 0 ||
                             (c->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
     bool waits = (c->replicated && t->in_force) || (may_have_had_one && !c->confirmed_by_leader);
     return c->present && waits ? SET_UNKNOWN : SET_LEGACY;
 }
 
-static enum set_role role_of(const struct copies *t, const struct copy *c)
+static enum set_role role_of(const struct replica_table *t, const struct local_replica *c)
 {
     if (t->duplicate)
         return SET_UNKNOWN;
@@ -111,10 +111,10 @@ static enum set_role role_of(const struct copies *t, const struct copy *c)
         return role_without_set(t, c);
     if (c->stepped_down || members_ours(c->set) == NOT_OURS)
         return SET_OUTSIDE;
-    return is_backfilling(c->set) ? SET_BACKFILLING : c->set->loose ? SET_LEGACY : SET_FULL;
+    return is_backfilling(c->set) ? SET_BACKFILLING : c->set->legacy ? SET_LEGACY : SET_FULL;
 }
 
-static int set_guard(struct copies *t, const struct copy *c, enum set_role role)
+static int set_guard(struct replica_table *t, const struct local_replica *c, enum set_role role)
 {
     struct replica_guard g = {.generation = 0};
     if (c->set == NULL)
@@ -126,13 +126,13 @@ static int set_guard(struct copies *t, const struct copy *c, enum set_role role)
 }
 
 /* Returns whether the view is another.  One that stays is not written: readers keep its cache line. */
-static bool show(const struct copies *t, struct copy *c, enum set_role role, bool anew)
+static bool show(const struct replica_table *t, struct local_replica *c, enum set_role role, bool again)
 {
     const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
     uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
     bool checked = role == SET_FULL && (c->checked || (m != NULL && m->full == 1));
     bool decided = c->set != NULL || c->open || c->broken;
-    if (!anew && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
+    if (!again && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
         c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided)
         return false;
     c->shown.serial++;
@@ -151,7 +151,7 @@ static bool show(const struct copies *t, struct copy *c, enum set_role role, boo
     return true;
 }
 
-static void settle(struct copies *t, struct copy *c, bool anew)
+static void settle(struct replica_table *t, struct local_replica *c, bool again)
 {
     if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
         c->stepped_down = true;
@@ -164,39 +164,39 @@ static void settle(struct copies *t, struct copy *c, bool anew)
         role = SET_UNKNOWN; /* until the next survey */
     if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason it passes for unmounted, and is waited for */
         snprintf(c->why, sizeof c->why, "its files %s", c->present ? "lie in another folder" : "were not there at the start");
-    bool news = show(t, c, role, anew) || state != c->state;
-    c->untold |= anew || state != c->state;
+    bool changed = show(t, c, role, again) || state != c->state;
+    c->unreported |= again || state != c->state;
     c->state = state;
-    if (news)
+    if (changed)
         t->changed(t);
 }
 
-void local_replica_refresh(struct copies *t, struct copy *c)
+void local_replica_refresh(struct replica_table *t, struct local_replica *c)
 {
     settle(t, c, false);
 }
 
-void replica_table_refresh_all(struct copies *t)
+void replica_table_refresh_all(struct replica_table *t)
 {
-    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;)
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
         local_replica_refresh(t, c);
 }
 
 /* ---- what changes an entry ---- */
-static void needs_vouching(struct copy *c)
+static void needs_vouching(struct local_replica *c)
 {
     c->confirmed_by_leader = false;
     c->first_heartbeat = 0;
-    c->untold = true;
+    c->unreported = true;
 }
 
-void replica_table_confirm(struct copies *t, uint64_t beat, bool in_force, uint64_t lease_until_ms)
+void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_force, uint64_t lease_until_ms)
 {
     bool was_leased = clock_mono_ms() < t->lease_until_ms;
     t->in_force = in_force;
-    t->answered = beat;
-    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        bool due = !c->confirmed_by_leader && c->first_heartbeat != 0 && c->first_heartbeat <= beat;
+    t->responded = heartbeat;
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
+        bool due = !c->confirmed_by_leader && c->first_heartbeat != 0 && c->first_heartbeat <= heartbeat;
         c->confirmed_by_leader |= due;
         if (due || (c->set == NULL && c->replicated))
             local_replica_refresh(t, c);
@@ -208,12 +208,12 @@ void replica_table_confirm(struct copies *t, uint64_t beat, bool in_force, uint6
         t->changed(t);
 }
 
-static void begin_generation(struct copy *c, const struct members *m)
+static void begin_generation(struct local_replica *c, const struct members *m)
 {
     if (c->stepped_down) /* the OUT that it has asked for may still be on its way */
         needs_vouching(c);
     /* A set from the disk, which no leader has vouched for, may be a backup's: then the wrong sisters were compared with. */
-    if (!is_full(m) || m->loose || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
+    if (!is_full(m) || m->legacy || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
         c->checked = false;
     c->set_task =
         (c->kind != NULL || c->set_task == SET_TASK_CREATE) && local_replica_needs_creating(c, m) ? SET_TASK_CREATE : SET_TASK_NONE;
@@ -221,7 +221,7 @@ static void begin_generation(struct copy *c, const struct members *m)
     c->brought &= members_ours(m) == NOT_OURS;
     c->deleted &= !is_backfilling(m);
     c->stepped_down = false;
-    c->said = STATE(SOUND);
+    c->reported_state = STATE(SOUND);
     c->done_bytes = c->total_bytes = 0;
     if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
         c->needs_out_until_ms = 0;
@@ -233,7 +233,7 @@ static void begin_generation(struct copy *c, const struct members *m)
         c->why[0] = '\0';
 }
 
-void local_replica_install(struct copies *t, struct copy *c)
+void local_replica_install(struct replica_table *t, struct local_replica *c)
 {
     CHECK(c->coming->generation >= local_replica_generation(c));
     if (c->set == NULL || !members_equal(c->set, c->coming))
@@ -244,29 +244,29 @@ void local_replica_install(struct copies *t, struct copy *c)
     settle(t, c, true);
 }
 
-void local_replica_set_state(struct copies *t, struct copy *c, DfsPb__CopyState state, const char *why)
+void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__CopyState state, const char *why)
 {
     if (c->stepped_down)
         return;
     c->stepped_down = members_ours(c->set) != NOT_OURS && (state == STATE(RESIGNED) || state == STATE(BROKEN));
     c->checked |= state == STATE(FILLED);
-    c->condemned |= state == STATE(BROKEN);
-    c->broken |= c->condemned;
-    c->said = state;
-    c->untold = true;
+    c->reported_broken |= state == STATE(BROKEN);
+    c->broken |= c->reported_broken;
+    c->reported_state = state;
+    c->unreported = true;
     snprintf(c->why, sizeof c->why, "%s", why);
     if (c->stepped_down)
         log_info("volume %" PRIu32 " resigns from generation %" PRIu32 " of its set: %s", c->id, local_replica_generation(c), why);
     local_replica_refresh(t, c);
 }
 
-static void went(struct copy *c)
+static void went(struct local_replica *c)
 {
-    c->present = c->open = c->broken = c->condemned = c->checked = c->brought = c->disk_failed = c->stalled = false;
+    c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
     c->since_ms = clock_mono_ms();
 }
 
-void local_replica_deleted(struct copies *t, struct copy *c)
+void local_replica_deleted(struct replica_table *t, struct local_replica *c)
 {
     went(c);
     c->deleted = true;
@@ -277,7 +277,7 @@ void local_replica_deleted(struct copies *t, struct copy *c)
     local_replica_refresh(t, c);
 }
 
-static void drop_set(struct copies *t, struct copy *c)
+static void drop_set(struct replica_table *t, struct local_replica *c)
 {
     if (c->set != NULL)
         t->dirty |= 1ull << local_replica_dir(c, c->set);
@@ -285,13 +285,13 @@ static void drop_set(struct copies *t, struct copy *c)
     free(c->set);
     c->set = NULL;
     c->partial = c->unsaved = c->stepped_down = false;
-    c->said = STATE(SOUND);
+    c->reported_state = STATE(SOUND);
 }
 
-static void came(struct copies *t, struct copy *c, uint32_t folder)
+static void came(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
 {
     c->present = true;
-    c->folder = folder;
+    c->dir_index = dir_index;
     c->since_ms = clock_mono_ms();
     c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
     if (c->deleted) /* this is another copy */
@@ -304,32 +304,32 @@ static void came(struct copies *t, struct copy *c, uint32_t folder)
     needs_vouching(c);
 }
 
-static void opened(struct copy *c, const struct volume_info *v, const struct replica_facts *facts)
+static void opened(struct local_replica *c, const struct volume_info *v, const struct replica_facts *facts)
 {
     c->checked &= !c->open && v->file_count == 0;
     c->open = true;
     c->opening = facts->opening;
-    c->untold |= c->agreed_ns != facts->agreed_ns;
+    c->unreported |= c->agreed_ns != facts->agreed_ns;
     c->agreed_ns = facts->agreed_ns;
     c->since_ms = clock_mono_ms();
-    if (c->said == STATE(FILLED))
-        c->said = STATE(FILLING);
+    if (c->reported_state == STATE(FILLED))
+        c->reported_state = STATE(FILLING);
 }
 
 /* `faults`: the bits of enum volume_no_write that make it unusable, and VOLUME_DISK_STALLED. */
-static void note_disk(const struct copies *t, struct copy *c, unsigned faults)
+static void note_disk(const struct replica_table *t, struct local_replica *c, unsigned faults)
 {
     const unsigned of_disk = VOLUME_DISK_STALLED | VOLUME_DISK_FAILED;
     bool failed = (faults & VOLUME_DISK_FAILED) != 0;
-    bool intact = (faults & ~of_disk) == 0 && !c->condemned && c->said != STATE(RESIGNED);
+    bool intact = (faults & ~of_disk) == 0 && !c->reported_broken && c->reported_state != STATE(RESIGNED);
     bool stalled =
-        intact && (faults != 0 ? store_disk_error(t->store, c->folder) == 0 : c->stalled && (c->stepped_down || c->unsaved));
-    c->untold |= c->disk_failed != failed || c->stalled != stalled;
+        intact && (faults != 0 ? store_disk_error(t->store, c->dir_index) == 0 : c->stalled && (c->stepped_down || c->unsaved));
+    c->unreported |= c->disk_failed != failed || c->stalled != stalled;
     c->disk_failed = failed;
     c->stalled = stalled;
 }
 
-static void look(struct copies *t, struct copy *c)
+static void look(struct replica_table *t, struct local_replica *c)
 {
     struct volume_info v;
     struct replica_facts facts;
@@ -337,7 +337,7 @@ static void look(struct copies *t, struct copy *c)
         if (c->present)
             went(c);
     } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* else it is not known yet what becomes of it */
-        if (!c->present || c->folder != v.location_index)
+        if (!c->present || c->dir_index != v.location_index)
             came(t, c, v.location_index);
         if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
             (!c->open || facts.opening != c->opening))
@@ -349,26 +349,26 @@ static void look(struct copies *t, struct copy *c)
         c->broken = (no_write & OF_NO_USE) != 0;
         if (c->broken)
             snprintf(c->why, sizeof c->why, "%s", v.reason);
-        c->broken |= c->condemned;
+        c->broken |= c->reported_broken;
     }
     local_replica_refresh(t, c);
 }
 
 /* ---- the table ---- */
-static struct copy *in_chain(struct copies *t, uint32_t of_id, uint32_t id)
+static struct local_replica *in_chain(struct replica_table *t, uint32_t of_id, uint32_t id)
 {
-    struct copy *c = t->chains[of_id % REPLICA_TABLE_CHAINS];
+    struct local_replica *c = t->chains[of_id % REPLICA_TABLE_CHAINS];
     while (c != NULL && c->id != id)
         c = c->chain;
     return c;
 }
 
-struct copy *replica_table_find(struct copies *t, uint32_t volume_id)
+struct local_replica *replica_table_find(struct replica_table *t, uint32_t volume_id)
 {
     return volume_id != 0 ? in_chain(t, volume_id, volume_id) : NULL;
 }
 
-struct copy *replica_table_next(struct copies *t, struct copy *c)
+struct local_replica *replica_table_next(struct replica_table *t, struct local_replica *c)
 {
     c = c != NULL ? c->next : t->first;
     while (c != NULL && c->id == 0)
@@ -376,9 +376,9 @@ struct copy *replica_table_next(struct copies *t, struct copy *c)
     return c;
 }
 
-static struct copy *add(struct copies *t, uint32_t volume_id)
+static struct local_replica *add(struct replica_table *t, uint32_t volume_id)
 {
-    struct copy *c = in_chain(t, volume_id, 0);
+    struct local_replica *c = in_chain(t, volume_id, 0);
     if (c == NULL) {
         c = t->count < REPLICA_TABLE_MAX ? calloc(1, sizeof *c) : NULL;
         if (c == NULL)
@@ -393,9 +393,9 @@ static struct copy *add(struct copies *t, uint32_t volume_id)
     return c;
 }
 
-struct copy *replica_table_get(struct copies *t, uint32_t volume_id)
+struct local_replica *replica_table_get(struct replica_table *t, uint32_t volume_id)
 {
-    struct copy *c = replica_table_find(t, volume_id);
+    struct local_replica *c = replica_table_find(t, volume_id);
     if (c == NULL && volume_id != 0)
         c = add(t, volume_id);
     if (c != NULL)
@@ -403,15 +403,15 @@ struct copy *replica_table_get(struct copies *t, uint32_t volume_id)
     return c;
 }
 
-static void clear(struct copy *c)
+static void clear(struct local_replica *c)
 {
     free(c->set);
     free(c->coming);
     free(c->kind);
-    memset((char *)c + offsetof(struct copy, set), 0, sizeof *c - offsetof(struct copy, set));
+    memset((char *)c + offsetof(struct local_replica, set), 0, sizeof *c - offsetof(struct local_replica, set));
 }
 
-void local_replica_forget(struct copies *t, struct copy *c)
+void local_replica_forget(struct replica_table *t, struct local_replica *c)
 {
     CHECK(!c->present);
     drop_set(t, c);
@@ -420,13 +420,13 @@ void local_replica_forget(struct copies *t, struct copy *c)
     c->id = 0;
 }
 
-void replica_table_scan(struct copies *t)
+void replica_table_scan(struct replica_table *t)
 {
     struct volume_info *v = NULL;
     uint32_t count = 0;
     (void)store_snapshot(t->store, &v, &count); /* a volume that is missed gets its entry with the first request */
     pthread_mutex_lock(&t->lock);
-    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;)
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
         look(t, c);
     for (uint32_t i = 0; i < count; i++)
         if (replica_table_find(t, v[i].id) == NULL)
@@ -437,7 +437,7 @@ void replica_table_scan(struct copies *t)
 }
 
 /* ---- views ---- */
-static void read_shown(struct copy *c, struct set_view *out)
+static void read_shown(struct local_replica *c, struct set_view *out)
 {
     out->role = (enum set_role)c->shown.role;
     out->generation = c->shown.generation;
@@ -448,15 +448,15 @@ static void read_shown(struct copy *c, struct set_view *out)
     out->count = c->shown.count;
     out->stopped = 0;
     for (uint32_t i = 0; i < out->count; i++) {
-        struct place *p = c->shown.others[i];
+        struct member_location *p = c->shown.others[i];
         out->peers[i] = &atomic_load(&p->contact)->peer;
         out->stopped |= (uint32_t)p->stopped << i;
     }
 }
 
-static bool view_at_once(struct copies *t, uint32_t volume_id, struct set_view *out)
+static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
-    struct copy *c = replica_table_find(t, volume_id);
+    struct local_replica *c = replica_table_find(t, volume_id);
     if (c == NULL)
         return false;
     uint32_t serial = c->shown.serial;
@@ -465,19 +465,19 @@ static bool view_at_once(struct copies *t, uint32_t volume_id, struct set_view *
 }
 
 /* For an entry that is being changed, and for a volume that has come since the last survey. */
-static void view_with_lock(struct copies *t, uint32_t volume_id, struct set_view *out)
+static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
     struct volume_info v;
     bool here = store_volume_info(t->store, volume_id, &v);
     *out = (struct set_view){.role = here && volume_id != 0 ? SET_UNKNOWN : SET_LEGACY};
     pthread_mutex_lock(&t->lock);
-    struct copy *c = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
+    struct local_replica *c = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
     if (c != NULL)
         read_shown(c, out);
     pthread_mutex_unlock(&t->lock);
 }
 
-void replica_table_view(struct copies *t, uint32_t volume_id, struct set_view *out)
+void replica_table_view(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
     uint64_t until_ms = t->lease_until_ms; /* first: a newer lease must not count for an older role */
     if (!view_at_once(t, volume_id, out))
@@ -489,7 +489,7 @@ void replica_table_view(struct copies *t, uint32_t volume_id, struct set_view *o
 }
 
 /* ---- life ---- */
-void replica_table_init(struct copies *t, struct store *store, void (*changed)(struct copies *t))
+void replica_table_init(struct replica_table *t, struct store *store, void (*changed)(struct replica_table *t))
 {
     t->store = store;
     t->changed = changed;
@@ -501,13 +501,13 @@ void replica_table_init(struct copies *t, struct store *store, void (*changed)(s
     }
 }
 
-void replica_table_release(struct copies *t)
+void replica_table_release(struct replica_table *t)
 {
-    for (struct copy *c = t->first, *next; c != NULL; c = next) {
+    for (struct local_replica *c = t->first, *next; c != NULL; c = next) {
         next = c->next;
         clear(c);
         free(c);
     }
-    member_locations_release(&t->places);
+    member_locations_release(&t->member_locations);
     pthread_mutex_destroy(&t->lock);
 }

@@ -18,16 +18,16 @@
  * the time after it. */
 struct poll {
     struct poll *next;
-    struct questions *q;
+    struct set_queries *q;
     uint32_t volume_id, generation;
     uint32_t open; /* calls */
-    bool newer, doubt;
+    bool newer, mark_unverified;
     struct set_wait *served, *later;
 };
 
-struct question {
+struct set_query {
     struct poll *poll;
-    const struct place *place;
+    const struct member_location *member_location;
     struct contact *contact;
 };
 
@@ -44,7 +44,7 @@ static void end_wait(struct set_wait *w, int rc)
     loop_post(w->loop, &w->msg);
 }
 
-static void tick_in(struct questions *q, uint32_t ms)
+static void tick_in(struct set_queries *q, uint32_t ms)
 {
     if (!q->stopped && !loop_timer_pending(&q->timer))
         loop_timer_set(&q->timer, ms);
@@ -58,12 +58,12 @@ static int get_sets(struct grpc_channel *channel, uint32_t *ids, size_t count, g
     return grpc_unary(channel, GET_SETS_PATH, &m.base, &dfs_pb__set_news__descriptor, RESPONSE_MS, done, arg);
 }
 
-static bool has_newer(struct copies *t, const DfsPb__SetNews *m)
+static bool has_newer(struct replica_table *t, const DfsPb__SetNews *m)
 {
     bool newer = false;
     pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < m->n_sets; i++) {
-        const struct copy *c = replica_table_find(t, m->sets[i]->volume_id);
+        const struct local_replica *c = replica_table_find(t, m->sets[i]->volume_id);
         newer |= c == NULL || m->sets[i]->generation > local_replica_generation(c);
     }
     pthread_mutex_unlock(&t->lock);
@@ -71,7 +71,7 @@ static bool has_newer(struct copies *t, const DfsPb__SetNews *m)
 }
 
 /* What fails here is asked for again by those who wait. */
-static void pass_on(struct questions *q, const DfsPb__SetNews *m, enum update_source source)
+static void pass_on(struct set_queries *q, const DfsPb__SetNews *m, enum update_source source)
 {
     uint8_t *packed = !q->stopped && has_newer(q->set_updates->table, m) ? malloc(dfs_pb__set_news__get_packed_size(m)) : NULL;
     if (packed == NULL)
@@ -86,10 +86,10 @@ static void pass_on(struct questions *q, const DfsPb__SetNews *m, enum update_so
 static void poll_step(struct poll *p);
 
 /* Another server may have taken over the address. */
-static bool is_from(const DfsPb__SetNews *m, const struct place *place)
+static bool is_from(const DfsPb__SetNews *m, const struct member_location *member_location)
 {
     for (size_t i = 0; i < m->n_folders; i++)
-        if (strcmp(m->folders[i], place->uuid) == 0)
+        if (strcmp(m->folders[i], member_location->uuid) == 0)
             return true;
     return false;
 }
@@ -97,16 +97,16 @@ static bool is_from(const DfsPb__SetNews *m, const struct place *place)
 /* A sister without the set may have forgotten a newer one. */
 static void on_peer_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
-    struct question *x = arg;
+    struct set_query *x = arg;
     struct poll *p = x->poll;
     const DfsPb__SetNews *m = (const DfsPb__SetNews *)response;
     (void)message;
     x->contact->silent = status != GRPC_OK;
-    if (status == GRPC_OK && is_from(m, x->place) && m->n_sets == 1 && m->sets[0]->volume_id == p->volume_id) {
+    if (status == GRPC_OK && is_from(m, x->member_location) && m->n_sets == 1 && m->sets[0]->volume_id == p->volume_id) {
         p->newer |= m->sets[0]->generation > p->generation;
         pass_on(p->q, m, UPDATE_FROM_PEER);
     } else {
-        p->doubt = true;
+        p->mark_unverified = true;
         tick_in(p->q, ASK_EVERY_MS);
     }
     free(x);
@@ -114,7 +114,7 @@ static void on_peer_response(void *arg, enum grpc_status status, struct bytes me
     poll_step(p);
 }
 
-static bool has_channel(struct questions *q, struct contact *c)
+static bool has_channel(struct set_queries *q, struct contact *c)
 {
     if (c->channel != NULL)
         return true;
@@ -124,39 +124,39 @@ static bool has_channel(struct questions *q, struct contact *c)
     return true;
 }
 
-static void ask_peer(struct poll *p, struct place *place)
+static void ask_peer(struct poll *p, struct member_location *member_location)
 {
-    struct contact *c = place->contact;
-    struct question *x = !p->q->stopped && !c->silent && !c->peer.foreign && has_channel(p->q, c) ? malloc(sizeof *x) : NULL;
+    struct contact *c = member_location->contact;
+    struct set_query *x = !p->q->stopped && !c->silent && !c->peer.foreign && has_channel(p->q, c) ? malloc(sizeof *x) : NULL;
     c->wanted_ms = clock_mono_ms();
     if (x != NULL)
-        *x = (struct question){p, place, c};
+        *x = (struct set_query){p, member_location, c};
     if (x != NULL && get_sets(c->channel, &p->volume_id, 1, on_peer_response, x) == 0) {
         p->open++;
         return;
     }
     free(x);
-    p->doubt = true;
+    p->mark_unverified = true;
 }
 
 static void poll_begin(struct poll *p)
 {
-    struct copies *t = p->q->set_updates->table;
+    struct replica_table *t = p->q->set_updates->table;
     p->served = p->later;
     p->later = NULL;
     pthread_mutex_lock(&t->lock);
-    const struct copy *c = replica_table_find(t, p->volume_id);
+    const struct local_replica *c = replica_table_find(t, p->volume_id);
     const struct members *m = c != NULL ? c->set : NULL;
     p->generation = m != NULL ? m->generation : 0;
     p->newer = false;
-    p->doubt = m == NULL;
+    p->mark_unverified = m == NULL;
     for (uint32_t i = 0; m != NULL && i < m->count; i++)
-        if (m->v[i]->folder == NOT_OURS)
+        if (m->v[i]->dir_index == NOT_OURS)
             ask_peer(p, m->v[i]);
     pthread_mutex_unlock(&t->lock);
 }
 
-static struct poll **find_poll(struct questions *q, uint32_t volume_id)
+static struct poll **find_poll(struct set_queries *q, uint32_t volume_id)
 {
     struct poll **at = &q->polls;
     while (*at != NULL && (*at)->volume_id != volume_id)
@@ -169,7 +169,7 @@ static void poll_step(struct poll *p)
     while (p->open == 0) {
         for (struct set_wait *w = p->served, *next; w != NULL; w = next) {
             next = w->next;
-            end_wait(w, p->newer || p->generation != w->generation ? DFS_ESTALE : p->doubt ? DFS_EUNAVAILABLE : 0);
+            end_wait(w, p->newer || p->generation != w->generation ? DFS_ESTALE : p->mark_unverified ? DFS_EUNAVAILABLE : 0);
         }
         if (p->later == NULL) {
             *find_poll(p->q, p->volume_id) = p->next;
@@ -181,7 +181,7 @@ static void poll_step(struct poll *p)
 }
 
 /* w may be NULL. */
-static void poll_peers(struct questions *q, uint32_t volume_id, struct set_wait *w)
+static void poll_peers(struct set_queries *q, uint32_t volume_id, struct set_wait *w)
 {
     struct poll **at = find_poll(q, volume_id), *p = *at != NULL ? *at : calloc(1, sizeof *p);
     if (w != NULL && p == NULL) {
@@ -199,7 +199,7 @@ static void poll_peers(struct questions *q, uint32_t volume_id, struct set_wait 
     poll_step(p);
 }
 
-void set_queries_confirm(struct questions *q, struct set_wait *w)
+void set_queries_confirm(struct set_queries *q, struct set_wait *w)
 {
     poll_peers(q, w->volume_id, w);
 }
@@ -215,10 +215,10 @@ static void on_probed(void *arg, enum grpc_status status, struct bytes message, 
 }
 
 /* Nobody waits for a silent sister: it is asked on the side until it answers.  Returns whether there is one. */
-static bool probe_silent(struct questions *q)
+static bool probe_silent(struct set_queries *q)
 {
     bool any = false;
-    for (struct contact *c = q->set_updates->table->places.contacts; c != NULL; c = c->next) {
+    for (struct contact *c = q->set_updates->table->member_locations.contacts; c != NULL; c = c->next) {
         if (c->silent && clock_mono_ms() > c->wanted_ms + PROBE_FOR_MS)
             c->silent = false;
         if (c->silent && !c->probing)
@@ -229,7 +229,7 @@ static bool probe_silent(struct questions *q)
 }
 
 /* ---- waiting for a set ---- */
-static bool is_due(struct questions *q, const struct set_wait *w, int *rc)
+static bool is_due(struct set_queries *q, const struct set_wait *w, int *rc)
 {
     struct set_view v;
     replica_table_view(q->set_updates->table, w->volume_id, &v);
@@ -239,7 +239,7 @@ static bool is_due(struct questions *q, const struct set_wait *w, int *rc)
     return met || q->stopped || clock_mono_ms() >= w->until_ms;
 }
 
-void set_queries_wake(struct questions *q)
+void set_queries_wake(struct set_queries *q)
 {
     int rc;
     for (struct set_wait **at = &q->awaiting, *w; (w = *at) != NULL;) {
@@ -252,7 +252,7 @@ void set_queries_wake(struct questions *q)
     }
 }
 
-void set_queries_await(struct questions *q, struct set_wait *w)
+void set_queries_await(struct set_queries *q, struct set_wait *w)
 {
     int rc;
     if (is_due(q, w, &rc)) {
@@ -273,7 +273,7 @@ static void on_master_response(void *arg, enum grpc_status status, struct bytes 
         pass_on(arg, (const DfsPb__SetNews *)response, UPDATE_FROM_MASTER);
 }
 
-static size_t awaited_ids(const struct questions *q, uint32_t ids[GET_SETS_MAX])
+static size_t awaited_ids(const struct set_queries *q, uint32_t ids[GET_SETS_MAX])
 {
     size_t count = 0;
     for (const struct set_wait *w = q->awaiting; w != NULL && count < GET_SETS_MAX; w = w->next) {
@@ -288,7 +288,7 @@ static size_t awaited_ids(const struct questions *q, uint32_t ids[GET_SETS_MAX])
 
 static void on_tick(void *arg)
 {
-    struct questions *q = arg;
+    struct set_queries *q = arg;
     uint32_t ids[GET_SETS_MAX];
     uint64_t tried = 0;
     set_queries_wake(q);
@@ -304,13 +304,13 @@ static void on_tick(void *arg)
 /* The leader sends nothing about a copy that was given away, but writes are relayed by its set until that is forgotten. */
 static void on_refresh(void *arg)
 {
-    struct questions *q = arg;
-    struct copies *t = q->set_updates->table;
+    struct set_queries *q = arg;
+    struct replica_table *t = q->set_updates->table;
     uint32_t ids[GET_SETS_MAX];
     size_t count = 0;
     uint64_t tried = 0;
     pthread_mutex_lock(&t->lock);
-    for (struct copy *c = NULL; count < GET_SETS_MAX && (c = replica_table_next(t, c)) != NULL;)
+    for (struct local_replica *c = NULL; count < GET_SETS_MAX && (c = replica_table_next(t, c)) != NULL;)
         if (c->deleted && c->set != NULL)
             ids[count++] = c->id;
     pthread_mutex_unlock(&t->lock);
@@ -321,8 +321,8 @@ static void on_refresh(void *arg)
 }
 
 /* ---- life ---- */
-void set_queries_init(struct questions *q, struct set_updates *set_updates, struct loop *control, volume_lookup_channel_fn *master,
-                      void *arg)
+void set_queries_init(struct set_queries *q, struct set_updates *set_updates, struct loop *control,
+                      volume_lookup_channel_fn *master, void *arg)
 {
     q->set_updates = set_updates;
     q->loop = control;
@@ -332,18 +332,18 @@ void set_queries_init(struct questions *q, struct set_updates *set_updates, stru
     loop_timer_init(&q->refresh, control, on_refresh, q);
 }
 
-void set_queries_start(struct questions *q)
+void set_queries_start(struct set_queries *q)
 {
     loop_timer_set(&q->refresh, REFRESH_EVERY_MS);
 }
 
-void set_queries_stop(struct questions *q)
+void set_queries_stop(struct set_queries *q)
 {
     q->stopped = true;
     loop_timer_release(&q->timer);
     loop_timer_release(&q->refresh);
     set_queries_wake(q);
-    for (struct contact *c = q->set_updates->table->places.contacts; c != NULL; c = c->next) {
+    for (struct contact *c = q->set_updates->table->member_locations.contacts; c != NULL; c = c->next) {
         grpc_channel_free(c->channel);
         c->channel = NULL;
     }

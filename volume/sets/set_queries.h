@@ -8,7 +8,7 @@
 #define GET_SETS_MAX 1024u /* volumes in one call */
 
 /* Begins zeroed; all private. */
-struct questions {
+struct set_queries {
     struct set_updates *set_updates;
     struct loop *loop;
     volume_lookup_channel_fn *master;
@@ -20,16 +20,16 @@ struct questions {
 };
 
 /* Before the loop runs; `master` gives the masters to ask. */
-void set_queries_init(struct questions *q, struct set_updates *set_updates, struct loop *control, volume_lookup_channel_fn *master,
+void set_queries_init(struct set_queries *q, struct set_updates *set_updates, struct loop *control, volume_lookup_channel_fn *master,
                       void *arg);
-void set_queries_start(struct questions *q);
+void set_queries_start(struct set_queries *q);
 /* Ends all waits.  After the loop has ended. */
-void set_queries_stop(struct questions *q);
+void set_queries_stop(struct set_queries *q);
 
 /* As sets_await() and sets_confirm(). */
-void set_queries_await(struct questions *q, struct set_wait *w);
-void set_queries_confirm(struct questions *q, struct set_wait *w);
+void set_queries_await(struct set_queries *q, struct set_wait *w);
+void set_queries_confirm(struct set_queries *q, struct set_wait *w);
 /* A view has changed. */
-void set_queries_wake(struct questions *q);
+void set_queries_wake(struct set_queries *q);
 
 #endif

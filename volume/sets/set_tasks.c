@@ -21,8 +21,8 @@
 static bool has_a_use(struct set_tasks *h)
 {
     pthread_mutex_lock(&h->table->lock);
-    const struct copy *c = replica_table_get(h->table, h->volume_id);
-    bool usable = c != NULL && c->present && !c->broken && c->folder == h->folder;
+    const struct local_replica *c = replica_table_get(h->table, h->volume_id);
+    bool usable = c != NULL && c->present && !c->broken && c->dir_index == h->dir_index;
     pthread_mutex_unlock(&h->table->lock);
     return usable;
 }
@@ -33,21 +33,21 @@ static int make(struct set_tasks *h, char why[REPLICA_WHY_MAX])
     const struct replica_spec *k = h->kind;
     if (has_a_use(h))
         return 0;
-    int rc = k != NULL ? store_dir_writable(store, h->folder) : DFS_EPROTO;
+    int rc = k != NULL ? store_dir_writable(store, h->dir_index) : DFS_EPROTO;
     if (rc == 0)
         rc = store_quarantine(store, h->volume_id);
     if (rc == 0 || rc == DFS_ENOVOLUME)
         rc = store_quarantine_leftovers(store, h->volume_id);
     if (rc == 0)
-        rc = store_allocate_in(store, h->folder, h->volume_id, bytes_str(k->collection), k->placement, k->ttl, k->version, why);
+        rc = store_allocate_in(store, h->dir_index, h->volume_id, bytes_str(k->collection), k->placement, k->ttl, k->version, why);
     return rc;
 }
 
 static void finish(struct set_tasks *h, int rc, const char *why)
 {
-    struct copies *t = h->table;
+    struct replica_table *t = h->table;
     pthread_mutex_lock(&t->lock);
-    struct copy *c = replica_table_get(t, h->volume_id);
+    struct local_replica *c = replica_table_get(t, h->volume_id);
     if (c != NULL && c->set_task == h->set_task && local_replica_generation(c) == h->generation) {
         c->set_task = SET_TASK_NONE;
         if (h->set_task == SET_TASK_CREATE && rc != 0)
@@ -60,16 +60,16 @@ static void finish(struct set_tasks *h, int rc, const char *why)
 }
 
 /* What was set aside may be the best that is left, until the copy in its place is whole. */
-static bool is_still_needed(struct copies *t, uint32_t volume_id)
+static bool is_still_needed(struct replica_table *t, uint32_t volume_id)
 {
     pthread_mutex_lock(&t->lock);
-    const struct copy *c = replica_table_find(t, volume_id);
+    const struct local_replica *c = replica_table_find(t, volume_id);
     bool needed = c != NULL && !c->deleted && members_ours(c->set) != NOT_OURS && (c->partial || c->stepped_down);
     pthread_mutex_unlock(&t->lock);
     return needed;
 }
 
-static void sweep(struct set_tasks *h)
+static void purge(struct set_tasks *h)
 {
     struct store *store = h->table->store;
     struct quarantined *v;
@@ -93,7 +93,7 @@ static void run_task(struct work *w)
     int rc = 0;
     switch (h->set_task) {
     case SET_TASK_NONE:
-        sweep(h);
+        purge(h);
         return;
     case SET_TASK_CREATE:
         rc = make(h, why);
@@ -124,24 +124,24 @@ static void done_task(struct work *w)
 }
 
 /* The leader gives an order once, so a removal is kept until the disk can carry it out. */
-static bool waits_for_disk(const struct set_tasks *h, const struct copy *c)
+static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *c)
 {
     struct volume_info v;
     return c->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, c->id, &v) &&
            (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0;
 }
 
-static bool has_to_wait(const struct copy *c)
+static bool has_to_wait(const struct local_replica *c)
 {
     bool loading = c->present && !c->open && !c->broken;
     return loading || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
 }
 
 /* Writes wait for a volume that is to be made, so that comes first. */
-static struct copy *most_urgent_locked(struct set_tasks *h)
+static struct local_replica *most_urgent_locked(struct set_tasks *h)
 {
-    struct copy *best = NULL;
-    for (struct copy *c = NULL; (c = replica_table_next(h->table, c)) != NULL;) {
+    struct local_replica *best = NULL;
+    for (struct local_replica *c = NULL; (c = replica_table_next(h->table, c)) != NULL;) {
         if (c->set_task == SET_TASK_NONE)
             continue;
         if (has_to_wait(c) || waits_for_disk(h, c))
@@ -157,12 +157,12 @@ void set_tasks_wake(struct set_tasks *h)
     if (h->busy || h->pool == NULL)
         return;
     pthread_mutex_lock(&h->table->lock);
-    struct copy *c = most_urgent_locked(h);
+    struct local_replica *c = most_urgent_locked(h);
     h->set_task = c != NULL ? c->set_task : SET_TASK_NONE;
     if (c != NULL) {
         h->volume_id = c->id;
         h->generation = local_replica_generation(c);
-        h->folder = local_replica_dir(c, c->set);
+        h->dir_index = local_replica_dir(c, c->set);
     }
     if (c != NULL && c->set_task == SET_TASK_CREATE) {
         h->kind = c->kind;
@@ -189,7 +189,7 @@ static void on_purge(void *arg)
     loop_timer_set(&h->timer, 1000 * min_u64(PURGE_EVERY_S, 1 + h->quarantine_s / PURGES_PER_RETENTION));
 }
 
-int set_tasks_init(struct set_tasks *h, struct copies *table, struct loop *control, uint64_t quarantine_s)
+int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s)
 {
     h->table = table;
     h->quarantine_s = quarantine_s;

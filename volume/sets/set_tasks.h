@@ -8,7 +8,7 @@
 
 /* All private; begins zeroed. */
 struct set_tasks {
-    struct copies *table;
+    struct replica_table *table;
     uint64_t quarantine_s;
     struct work_pool *pool;
     struct work work;
@@ -17,12 +17,12 @@ struct set_tasks {
 
     /* the one under way; SET_TASK_NONE is the sweep */
     enum set_task set_task;
-    uint32_t volume_id, generation, folder;
+    uint32_t volume_id, generation, dir_index;
     struct replica_spec *kind;
 };
 
 /* DFS_ENOMEM, DFS_ENOTHREAD. */
-int set_tasks_init(struct set_tasks *h, struct copies *table, struct loop *control, uint64_t quarantine_s);
+int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s);
 void set_tasks_start(struct set_tasks *h);
 /* Begins the next chore that an entry of the table has. */
 void set_tasks_wake(struct set_tasks *h);

@@ -12,7 +12,7 @@
 #include "volume/engine/store_quarantine.h"
 
 #define WAITING_BYTES_MAX (64u << 20)
-#define TEND_EVERY_MS 5000u
+#define MAINTAIN_EVERY_MS 5000u
 /* A set outlives its volume for as long as others may have a look-up that names this server. */
 #define FORGET_AFTER_MS VOLUME_LOOKUP_TTL_MS
 
@@ -31,7 +31,7 @@ static struct replica_spec *kind_of(const DfsPb__VolumeKind *m)
     return kind;
 }
 
-static const struct members *newest(const struct copy *c)
+static const struct members *newest(const struct local_replica *c)
 {
     return c->coming != NULL ? c->coming : c->set;
 }
@@ -45,9 +45,9 @@ static bool is_newer(const struct members *m, const struct members *had, enum up
 }
 
 /* Takes m. */
-static int stage_locked(struct copies *t, const DfsPb__ReplicaSet *told, struct members *m, enum update_source source)
+static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, enum update_source source)
 {
-    struct copy *c = replica_table_get(t, told->volume_id);
+    struct local_replica *c = replica_table_get(t, told->volume_id);
     bool may_lack_kind = source == UPDATE_FROM_PEER || source == UPDATE_FROM_MASTER;
     /* The end of a set is not that of a copy that was put here since: with it, the leader would have that set aside. */
     if (c == NULL || !is_newer(m, newest(c), source) ||
@@ -68,23 +68,23 @@ static int stage_locked(struct copies *t, const DfsPb__ReplicaSet *told, struct 
     return 0;
 }
 
-static int stage(struct copies *t, const DfsPb__SetNews *news, enum update_source source)
+static int stage(struct replica_table *t, const DfsPb__SetNews *set_update, enum update_source source)
 {
-    struct place **known = calloc(news->n_places + 1, sizeof *known);
+    struct member_location **known = calloc(set_update->n_places + 1, sizeof *known);
     int rc = known != NULL ? 0 : DFS_ENOMEM;
-    for (size_t i = 0; rc == 0 && i < news->n_places; i++) {
-        rc = member_locations_learn(&t->places, news->places[i], source == UPDATE_FROM_LEADER, &known[i]);
+    for (size_t i = 0; rc == 0 && i < set_update->n_places; i++) {
+        rc = member_locations_learn(&t->member_locations, set_update->places[i], source == UPDATE_FROM_LEADER, &known[i]);
         if (rc == 0)
             member_location_exempt(known[i]);
         if (rc == 0 && source == UPDATE_FROM_LEADER)
-            known[i]->stopped = news->places[i]->stopped != 0;
+            known[i]->stopped = set_update->places[i]->stopped != 0;
     }
-    for (size_t i = 0; rc == 0 && i < news->n_sets; i++) {
+    for (size_t i = 0; rc == 0 && i < set_update->n_sets; i++) {
         struct members *m;
-        rc = members_from_message(news->sets[i], known, news->n_places, &m);
+        rc = members_from_message(set_update->sets[i], known, set_update->n_places, &m);
         pthread_mutex_lock(&t->lock);
         if (rc == 0)
-            rc = stage_locked(t, news->sets[i], m, source);
+            rc = stage_locked(t, set_update->sets[i], m, source);
         pthread_mutex_unlock(&t->lock);
     }
     free(known);
@@ -94,7 +94,7 @@ static int stage(struct copies *t, const DfsPb__SetNews *news, enum update_sourc
 /* ---- to the disk ---- */
 struct sets_write {
     struct set_updates *in;
-    uint32_t folder;
+    uint32_t dir_index;
     uint8_t *packed;
     size_t bytes;
     int rc;
@@ -104,12 +104,12 @@ static void run_write(void *arg)
 {
     struct sets_write *w = arg;
     struct store *store = w->in->table->store;
-    struct set_file *file = &w->in->files[w->folder];
+    struct set_file *file = &w->in->files[w->dir_index];
     struct bytes body = bytes_of(w->packed, w->bytes);
-    w->rc = store_dir_writable(store, w->folder);
+    w->rc = store_dir_writable(store, w->dir_index);
     if (w->rc == 0)
         w->rc = set_file_write(file, body);
-    if (w->rc == DFS_ENOSPC && store_dir_release_reserve(store, w->folder))
+    if (w->rc == DFS_ENOSPC && store_dir_release_reserve(store, w->dir_index))
         w->rc = set_file_write(file, body);
 }
 
@@ -117,69 +117,69 @@ static void end_write(void *arg)
 {
     struct sets_write *w = arg;
     free(w->packed);
-    w->in->writing[w->folder] = false;
+    w->in->writing[w->dir_index] = false;
 }
 
-static int write_kept(struct set_updates *in, uint32_t folder, const DfsPb__KeptSets *kept)
+static int write_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__KeptSets *kept)
 {
     static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct sets_write)};
-    if (in->writing[folder]) /* an earlier write still waits for the disk */
+    if (in->writing[dir_index]) /* an earlier write still waits for the disk */
         return DFS_ETIMEOUT;
-    struct sets_write w = {in, folder, .packed = malloc(dfs_pb__kept_sets__get_packed_size(kept))};
+    struct sets_write w = {in, dir_index, .packed = malloc(dfs_pb__kept_sets__get_packed_size(kept))};
     if (w.packed == NULL)
         return DFS_ENOMEM;
     w.bytes = dfs_pb__kept_sets__pack(kept, w.packed);
-    in->writing[folder] = true;
-    if (!store_run_on_disk(in->table->store, folder, &job, &w))
+    in->writing[dir_index] = true;
+    if (!store_run_on_disk(in->table->store, dir_index, &job, &w))
         return DFS_ETIMEOUT;
     end_write(&w);
     return w.rc;
 }
 
-static int save_dir(struct set_updates *in, uint32_t folder)
+static int save_dir(struct set_updates *in, uint32_t dir_index)
 {
-    struct copies *t = in->table;
+    struct replica_table *t = in->table;
     DfsPb__KeptSets kept = DFS_PB__KEPT_SETS__INIT;
     struct set_list list = {.failed = false};
     pthread_mutex_lock(&t->lock);
-    kept.incomplete = (t->incomplete >> folder & 1) != 0;
+    kept.incomplete = (t->incomplete >> dir_index & 1) != 0;
     kept.partial = calloc(t->count + 1, sizeof *kept.partial);
-    for (struct copy *c = NULL; kept.partial != NULL && (c = replica_table_next(t, c)) != NULL;) {
+    for (struct local_replica *c = NULL; kept.partial != NULL && (c = replica_table_next(t, c)) != NULL;) {
         const struct members *m = newest(c);
-        if (m == NULL || local_replica_dir(c, m) != folder || (c->deleted && !local_replica_is_partial(c, m)))
+        if (m == NULL || local_replica_dir(c, m) != dir_index || (c->deleted && !local_replica_is_partial(c, m)))
             continue;
         set_list_add(&list, c->id, m);
         if (local_replica_is_partial(c, m))
             kept.partial[kept.n_partial++] = c->id;
     }
     pthread_mutex_unlock(&t->lock);
-    DfsPb__SetNews news = set_list_news(&list);
-    kept.folder = in->uuids[folder];
-    kept.news = &news;
-    int rc = kept.partial == NULL || list.failed ? DFS_ENOMEM : write_kept(in, folder, &kept);
+    DfsPb__SetNews set_update = set_list_news(&list);
+    kept.folder = in->uuids[dir_index];
+    kept.news = &set_update;
+    int rc = kept.partial == NULL || list.failed ? DFS_ENOMEM : write_kept(in, dir_index, &kept);
     free(kept.partial);
     set_list_release(&list);
     return rc;
 }
 
-static uint64_t take_dirty(struct copies *t)
+static uint64_t take_dirty(struct replica_table *t)
 {
     pthread_mutex_lock(&t->lock);
     uint64_t dirty = t->dirty;
-    for (struct copy *c = NULL; t->places.moved && (c = replica_table_next(t, c)) != NULL;)
+    for (struct local_replica *c = NULL; t->member_locations.moved && (c = replica_table_next(t, c)) != NULL;)
         if (c->set != NULL)
             dirty |= 1ull << local_replica_dir(c, c->set);
-    t->places.moved = false;
+    t->member_locations.moved = false;
     t->dirty = 0;
     pthread_mutex_unlock(&t->lock);
     return dirty;
 }
 
-static void save(struct set_updates *in, uint64_t folders)
+static void save(struct set_updates *in, uint64_t dirs)
 {
     for (uint32_t i = 0; i < store_location_count(in->table->store); i++) {
         uint64_t bit = 1ull << i;
-        if ((folders & bit) == 0)
+        if ((dirs & bit) == 0)
             continue;
         int rc = save_dir(in, i);
         if (rc != 0 && (in->failed & bit) == 0)
@@ -193,9 +193,9 @@ static void save(struct set_updates *in, uint64_t folders)
 /* Also what could not be written: one bad disk must not cost the other folders their lease. */
 static void install(struct set_updates *in)
 {
-    struct copies *t = in->table;
+    struct replica_table *t = in->table;
     pthread_mutex_lock(&t->lock);
-    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
         if (c->coming == NULL && !c->unsaved)
             continue;
         c->unsaved = (in->failed >> local_replica_dir(c, newest(c)) & 1) != 0;
@@ -207,53 +207,53 @@ static void install(struct set_updates *in)
     pthread_mutex_unlock(&t->lock);
 }
 
-static bool is_over(struct copies *t, const struct copy *c)
+static bool is_over(struct replica_table *t, const struct local_replica *c)
 {
-    bool told = t->masters != MASTERS_KEEP_SETS ? c->set == NULL : !c->untold && c->last_heartbeat <= t->answered;
+    bool told = t->masters != MASTERS_KEEP_SETS ? c->set == NULL : !c->unreported && c->last_heartbeat <= t->responded;
     if (c->present || c->set_task != SET_TASK_NONE || !told || clock_mono_ms() < c->since_ms + FORGET_AFTER_MS)
         return false;
     return c->deleted || (members_ours(c->set) == NOT_OURS && !store_has_unserved(t->store, c->id));
 }
 
-static void forget_what_is_over(struct copies *t)
+static void forget_what_is_over(struct replica_table *t)
 {
     pthread_mutex_lock(&t->lock);
-    for (struct copy *c = NULL; (c = replica_table_next(t, c)) != NULL;)
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
         if (is_over(t, c))
             local_replica_forget(t, c);
     pthread_mutex_unlock(&t->lock);
 }
 
 /* ---- turns ---- */
-static void run_turn(struct work *w)
+static void run_batch(struct work *w)
 {
     struct set_updates *in = CONTAINER_OF(w, struct set_updates, work);
-    if (in->tends) {
+    if (in->maintains) {
         forget_what_is_over(in->table);
-        member_locations_resolve(&in->table->places);
+        member_locations_resolve(&in->table->member_locations);
     }
-    for (struct news *n = in->taking; n != NULL; n = n->next)
+    for (struct set_update *n = in->taking; n != NULL; n = n->next)
         n->rc = stage(in->table, n->m, n->source);
-    save(in, take_dirty(in->table) | (in->tends ? in->failed : 0));
+    save(in, take_dirty(in->table) | (in->maintains ? in->failed : 0));
     install(in);
 }
 
-static void free_news(struct news *n)
+static void free_update(struct set_update *n)
 {
-    for (struct news *next; n != NULL; n = next) {
+    for (struct set_update *next; n != NULL; n = next) {
         next = n->next;
         dfs_pb__set_news__free_unpacked(n->m, NULL);
         free(n);
     }
 }
 
-static void done_turn(struct work *w)
+static void done_batch(struct work *w)
 {
     struct set_updates *in = CONTAINER_OF(w, struct set_updates, work);
-    for (const struct news *n = in->taking; n != NULL; n = n->next)
+    for (const struct set_update *n = in->taking; n != NULL; n = n->next)
         if (n->source == UPDATE_FROM_LEADER)
             in->taken(in->arg, n);
-    free_news(in->taking);
+    free_update(in->taking);
     in->taking = NULL;
     in->busy = false;
     set_updates_wake(in);
@@ -262,15 +262,15 @@ static void done_turn(struct work *w)
 void set_updates_wake(struct set_updates *in)
 {
     pthread_mutex_lock(&in->table->lock);
-    bool due = in->waiting != NULL || in->tend_due || in->table->dirty != 0;
+    bool due = in->waiting != NULL || in->maintenance_due || in->table->dirty != 0;
     pthread_mutex_unlock(&in->table->lock);
     if (!due || in->busy || in->pool == NULL)
         return;
     in->taking = in->waiting;
     in->waiting = NULL;
     in->waiting_bytes = 0;
-    in->tends = in->tend_due;
-    in->tend_due = false;
+    in->maintains = in->maintenance_due;
+    in->maintenance_due = false;
     in->busy = true;
     work_submit(in->pool, &in->work);
 }
@@ -278,12 +278,12 @@ void set_updates_wake(struct set_updates *in)
 int set_updates_submit(struct set_updates *in, DfsPb__SetNews *m, enum update_source source, uint64_t stream)
 {
     bool room = in->waiting_bytes < WAITING_BYTES_MAX;
-    struct news *n = room ? malloc(sizeof *n) : NULL;
+    struct set_update *n = room ? malloc(sizeof *n) : NULL;
     if (n == NULL) {
         dfs_pb__set_news__free_unpacked(m, NULL);
         return room ? DFS_ENOMEM : DFS_EBUSY;
     }
-    *n = (struct news){.m = m, .source = source, .stream = stream};
+    *n = (struct set_update){.m = m, .source = source, .stream = stream};
     *(in->waiting != NULL ? &in->last->next : &in->waiting) = n;
     in->last = n;
     in->waiting_bytes += sizeof *n + sizeof *m + dfs_pb__set_news__get_packed_size(m);
@@ -291,79 +291,79 @@ int set_updates_submit(struct set_updates *in, DfsPb__SetNews *m, enum update_so
     return 0;
 }
 
-static void on_tend(void *arg)
+static void on_maintenance(void *arg)
 {
     struct set_updates *in = arg;
-    in->tend_due = true;
+    in->maintenance_due = true;
     set_updates_wake(in);
-    loop_timer_set(&in->timer, TEND_EVERY_MS);
+    loop_timer_set(&in->timer, MAINTAIN_EVERY_MS);
 }
 
 /* ---- life ---- */
-static int take_kept(struct set_updates *in, uint32_t folder, const DfsPb__KeptSets *kept)
+static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__KeptSets *kept)
 {
-    struct copies *t = in->table;
+    struct replica_table *t = in->table;
     if (kept == NULL || kept->news == NULL)
         return DFS_ECORRUPT;
-    if (strcmp(kept->folder, in->uuids[folder]) != 0)
+    if (strcmp(kept->folder, in->uuids[dir_index]) != 0)
         return DFS_ESTALE;
     int rc = stage(t, kept->news, UPDATE_FROM_DISK);
     for (size_t i = 0; i < kept->n_partial; i++) {
-        struct copy *c = replica_table_find(t, kept->partial[i]);
+        struct local_replica *c = replica_table_find(t, kept->partial[i]);
         if (c != NULL && c->coming != NULL)
             c->partial = true;
     }
-    t->incomplete |= (uint64_t)(kept->incomplete != 0) << folder;
-    t->dirty |= (uint64_t)in->files[folder].uneven << folder;
+    t->incomplete |= (uint64_t)(kept->incomplete != 0) << dir_index;
+    t->dirty |= (uint64_t)in->files[dir_index].uneven << dir_index;
     return rc;
 }
 
-static void load_dir(struct set_updates *in, uint32_t folder)
+static void load_dir(struct set_updates *in, uint32_t dir_index)
 {
     char *body;
     size_t bytes;
-    int rc = set_file_read(&in->files[folder], &body, &bytes);
+    int rc = set_file_read(&in->files[dir_index], &body, &bytes);
     if (rc == 0) {
         ProtobufCMessage *kept = grpc_unpack(&dfs_pb__kept_sets__descriptor, bytes_of(body, bytes));
-        rc = take_kept(in, folder, (const DfsPb__KeptSets *)kept);
+        rc = take_kept(in, dir_index, (const DfsPb__KeptSets *)kept);
         protobuf_c_message_free_unpacked(kept, NULL);
         free(body);
     }
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return;
-    in->table->incomplete |= 1ull << folder;
+    in->table->incomplete |= 1ull << dir_index;
     log_warning("cannot use '%s/" SET_FILE_NAME "': %s; the volumes there wait for the leader to tell their sets",
-                in->files[folder].dir, rc == DFS_ESTALE ? "it is another folder's" : dfs_err_text(rc));
+                in->files[dir_index].dir, rc == DFS_ESTALE ? "it is another folder's" : dfs_err_text(rc));
 }
 
-static int add_dir(struct set_updates *in, uint32_t folder, DfsPb__Place self)
+static int add_dir(struct set_updates *in, uint32_t dir_index, DfsPb__Place self)
 {
     struct location_info info;
-    struct place *p;
-    store_location_info(in->table->store, folder, &info);
+    struct member_location *p;
+    store_location_info(in->table->store, dir_index, &info);
     self.uuid = (char *)(uintptr_t)info.uuid; /* only read */
-    int rc = member_locations_learn(&in->table->places, &self, true, &p);
+    int rc = member_locations_learn(&in->table->member_locations, &self, true, &p);
     if (rc != 0)
         return rc;
-    if (p->folder == NOT_OURS)
-        p->folder = folder;
-    in->uuids[folder] = p->uuid;
-    in->files[folder].dir = info.dir;
+    if (p->dir_index == NOT_OURS)
+        p->dir_index = dir_index;
+    in->uuids[dir_index] = p->uuid;
+    in->files[dir_index].dir = info.dir;
     return 0;
 }
 
-int set_updates_init(struct set_updates *in, struct copies *table, struct loop *control, DfsPb__Place self)
+int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Place self)
 {
-    uint32_t folders = store_location_count(table->store);
+    uint32_t dirs = store_location_count(table->store);
     in->table = table;
-    in->work = (struct work){.loop = control, .run = run_turn, .done = done_turn};
-    loop_timer_init(&in->timer, control, on_tend, in);
-    for (uint32_t i = 0; i < folders; i++) {
+    in->work = (struct work){.loop = control, .run = run_batch, .done = done_batch};
+    loop_timer_init(&in->timer, control, on_maintenance, in);
+    for (uint32_t i = 0; i < dirs; i++) {
         int rc = add_dir(in, i, self);
         if (rc != 0)
             return rc;
     }
-    for (uint32_t i = 0; i < folders; i++)
+    for (uint32_t i = 0; i < dirs; i++)
         load_dir(in, i);
     install(in);
     save(in, take_dirty(table));
@@ -372,7 +372,7 @@ int set_updates_init(struct set_updates *in, struct copies *table, struct loop *
 
 void set_updates_start(struct set_updates *in)
 {
-    loop_timer_set(&in->timer, TEND_EVERY_MS);
+    loop_timer_set(&in->timer, MAINTAIN_EVERY_MS);
 }
 
 void set_updates_stop(struct set_updates *in)
@@ -384,6 +384,6 @@ void set_updates_stop(struct set_updates *in)
 
 void set_updates_release(struct set_updates *in)
 {
-    free_news(in->waiting);
+    free_update(in->waiting);
     loop_timer_release(&in->timer);
 }

@@ -8,8 +8,8 @@
 
 enum update_source { UPDATE_FROM_DISK, UPDATE_FROM_PEER, UPDATE_FROM_MASTER, UPDATE_FROM_LEADER };
 
-struct news {
-    struct news *next;
+struct set_update {
+    struct set_update *next;
     DfsPb__SetNews *m;
     enum update_source source;
     uint64_t stream; /* the leader's */
@@ -17,8 +17,8 @@ struct news {
 };
 
 struct set_updates {
-    struct copies *table;
-    void (*taken)(void *arg, const struct news *n); /* the leader's news, in their order */
+    struct replica_table *table;
+    void (*taken)(void *arg, const struct set_update *n); /* the leader's news, in their order */
     void *arg;
     char *uuids[STORE_LOCATIONS_MAX]; /* of the folders */
 
@@ -26,16 +26,16 @@ struct set_updates {
     struct work_pool *pool;
     struct work work;
     struct loop_timer timer;
-    struct news *waiting, *last, *taking;
+    struct set_update *waiting, *last, *taking;
     size_t waiting_bytes;
-    bool busy, tends, tend_due;
+    bool busy, maintains, maintenance_due;
     uint64_t failed; /* a bit for each folder whose file could not be written */
     struct set_file files[STORE_LOCATIONS_MAX];
     atomic_bool writing[STORE_LOCATIONS_MAX];
 };
 
 /* Reads the folders' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD. */
-int set_updates_init(struct set_updates *in, struct copies *table, struct loop *control, DfsPb__Place self);
+int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Place self);
 void set_updates_start(struct set_updates *in);
 /* Finishes what it has begun, and begins nothing more.  After the loop has ended. */
 void set_updates_stop(struct set_updates *in);

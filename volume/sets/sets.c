@@ -23,11 +23,11 @@
 #define NEEDS_OUT_CHANGE_MS 5000u
 
 struct sets {
-    struct copies table;
+    struct replica_table table;
     struct set_updates set_updates;
     struct set_tasks set_tasks;
     struct leader_stream leader_stream;
-    struct questions questions;
+    struct set_queries set_queries;
 
     struct loop *control;
     struct loop_msg wake;
@@ -44,7 +44,7 @@ static void on_wake(struct loop_msg *msg)
     if (s->stopped)
         return;
     s->woken = false;
-    set_queries_wake(&s->questions);
+    set_queries_wake(&s->set_queries);
     leader_stream_wake(&s->leader_stream);
     set_updates_wake(&s->set_updates);
     set_tasks_wake(&s->set_tasks);
@@ -52,7 +52,7 @@ static void on_wake(struct loop_msg *msg)
         s->listener(s->listener_arg);
 }
 
-static void on_table_change(struct copies *t)
+static void on_table_change(struct replica_table *t)
 {
     struct sets *s = CONTAINER_OF(t, struct sets, table);
     if (!atomic_exchange(&s->woken, true))
@@ -76,7 +76,7 @@ void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg)
 
 /* ---- views ---- */
 /* Locks the table, also when there is no such entry. */
-static struct copy *lock_replica(struct sets *s, uint32_t volume_id)
+static struct local_replica *lock_replica(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
     return replica_table_find(&s->table, volume_id);
@@ -97,7 +97,7 @@ int sets_list(struct sets *s, uint32_t **out, uint32_t *count)
     uint32_t n = 0;
     pthread_mutex_lock(&s->table.lock);
     uint32_t *ids = calloc(s->table.count + 1, sizeof *ids);
-    for (struct copy *c = NULL; ids != NULL && (c = replica_table_next(&s->table, c)) != NULL;)
+    for (struct local_replica *c = NULL; ids != NULL && (c = replica_table_next(&s->table, c)) != NULL;)
         if (!c->deleted && (c->set != NULL || c->shown.role == SET_UNKNOWN))
             ids[n++] = c->id;
     unlock(s);
@@ -120,7 +120,7 @@ bool sets_may_move(struct sets *s)
 
 bool sets_is_partial(struct sets *s, uint32_t volume_id)
 {
-    const struct copy *c = lock_replica(s, volume_id);
+    const struct local_replica *c = lock_replica(s, volume_id);
     bool partial = c != NULL && c->partial;
     unlock(s);
     return partial;
@@ -128,7 +128,7 @@ bool sets_is_partial(struct sets *s, uint32_t volume_id)
 
 bool sets_hides(struct sets *s, uint32_t volume_id)
 {
-    const struct copy *c = lock_replica(s, volume_id);
+    const struct local_replica *c = lock_replica(s, volume_id);
     bool hidden = c != NULL && c->partial && s->table.masters != MASTERS_KEEP_SETS;
     unlock(s);
     return hidden;
@@ -136,7 +136,7 @@ bool sets_hides(struct sets *s, uint32_t volume_id)
 
 bool sets_is_silent(struct sets *s, const char *url)
 {
-    for (struct contact *c = s->table.places.contacts; c != NULL; c = c->next)
+    for (struct contact *c = s->table.member_locations.contacts; c != NULL; c = c->next)
         if (c->silent && strcmp(c->peer.at.url, url) == 0)
             return true;
     return false;
@@ -146,13 +146,13 @@ bool sets_is_silent(struct sets *s, const char *url)
 static void on_await(struct loop_msg *msg)
 {
     struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
-    set_queries_await(&w->sets->questions, w);
+    set_queries_await(&w->sets->set_queries, w);
 }
 
 static void on_confirm(struct loop_msg *msg)
 {
     struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
-    set_queries_confirm(&w->sets->questions, w);
+    set_queries_confirm(&w->sets->set_queries, w);
 }
 
 /* After the stop the control loop's mailbox is emptied later than those of the waiters. */
@@ -175,7 +175,7 @@ void sets_await(struct sets *s, struct set_wait *w)
 
 void sets_await_settled(struct sets *s, struct set_wait *w)
 {
-    const struct copy *c = lock_replica(s, w->volume_id);
+    const struct local_replica *c = lock_replica(s, w->volume_id);
     w->for_check = true;
     w->until_ms = c != NULL ? c->since_ms + SETS_SETTLE_MS : 0;
     unlock(s);
@@ -190,7 +190,7 @@ void sets_confirm(struct sets *s, struct set_wait *w)
 /* ---- reports ---- */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why)
 {
-    struct copy *c = lock_replica(s, volume_id);
+    struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL && local_replica_generation(c) == generation)
         local_replica_set_state(&s->table, c, state, why != NULL ? why : "");
     unlock(s);
@@ -198,11 +198,11 @@ void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb_
 
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes)
 {
-    struct copy *c = lock_replica(s, volume_id);
+    struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL) {
         c->done_bytes = done_bytes;
         c->total_bytes = total_bytes;
-        c->untold = true;
+        c->unreported = true;
     }
     unlock(s);
 }
@@ -210,7 +210,7 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
 void sets_report_arriving(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = replica_table_get(&s->table, volume_id);
+    struct local_replica *c = replica_table_get(&s->table, volume_id);
     if (c != NULL) {
         c->arriving = true;
         c->since_ms = clock_mono_ms();
@@ -221,7 +221,7 @@ void sets_report_arriving(struct sets *s, uint32_t volume_id)
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = replica_table_get(&s->table, volume_id);
+    struct local_replica *c = replica_table_get(&s->table, volume_id);
     if (c != NULL) {
         c->arriving = false;
         c->brought |= mounted && (members_ours(c->set) == NOT_OURS || c->stepped_down);
@@ -234,7 +234,7 @@ void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
 void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = replica_table_get(&s->table, volume_id);
+    struct local_replica *c = replica_table_get(&s->table, volume_id);
     if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation) {
         c->checked = true;
         local_replica_refresh(&s->table, c);
@@ -245,24 +245,24 @@ void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct copy *c = replica_table_get(&s->table, volume_id);
+    struct local_replica *c = replica_table_get(&s->table, volume_id);
     if (c != NULL) {
         c->scrub = *r;
-        c->untold = true;
+        c->unreported = true;
     }
     unlock(s);
 }
 
-static void need_out_locked(struct sets *s, struct copy *c, uint32_t for_ms)
+static void need_out_locked(struct sets *s, struct local_replica *c, uint32_t for_ms)
 {
-    c->untold |= c->needs_out_until_ms == 0;
+    c->unreported |= c->needs_out_until_ms == 0;
     c->needs_out_until_ms = max_u64(c->needs_out_until_ms, clock_mono_ms() + for_ms);
     on_table_change(&s->table);
 }
 
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
 {
-    struct copy *c = lock_replica(s, volume_id);
+    struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL && local_replica_generation(c) == generation)
         need_out_locked(s, c, NEEDS_OUT_DELETE_MS);
     unlock(s);
@@ -270,7 +270,7 @@ void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generati
 
 void sets_report_local_change(struct sets *s, uint32_t volume_id)
 {
-    struct copy *c = lock_replica(s, volume_id);
+    struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL && c->set != NULL)
         need_out_locked(s, c, NEEDS_OUT_CHANGE_MS);
     unlock(s);
@@ -284,7 +284,7 @@ void sets_report_silent(struct sets *s, const char *url)
 static void on_deleted(void *arg, uint32_t volume_id)
 {
     struct sets *s = arg;
-    struct copy *c = lock_replica(s, volume_id);
+    struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL)
         local_replica_deleted(&s->table, c);
     unlock(s);
@@ -299,7 +299,7 @@ static int get_sets(struct rpc *call)
     if (q->n_volume_ids > GET_SETS_MAX)
         return rpc_fail(call, DFS_ETOOBIG, "at most %u volumes in one call", GET_SETS_MAX);
     for (size_t i = 0; i < q->n_volume_ids; i++) {
-        const struct copy *c = lock_replica(s, q->volume_ids[i]);
+        const struct local_replica *c = lock_replica(s, q->volume_ids[i]);
         if (c != NULL && c->set != NULL)
             set_list_add(&list, c->id, c->set);
         unlock(s);
@@ -364,7 +364,7 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     replica_table_init(&s->table, deps->store, on_table_change);
     int rc = set_updates_init(&s->set_updates, &s->table, s->control, self);
     leader_stream_init(&s->leader_stream, deps, &s->set_updates);
-    set_queries_init(&s->questions, &s->set_updates, s->control, deps->master, deps->master_arg);
+    set_queries_init(&s->set_queries, &s->set_updates, s->control, deps->master, deps->master_arg);
     replica_table_scan(&s->table);
     store_on_delete(deps->store, on_deleted, s);
     return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(deps->node->o.aside_hours * HOUR_S));
@@ -377,7 +377,7 @@ void sets_start(struct sets *s)
     on_store_change(s);
     set_updates_start(&s->set_updates);
     set_tasks_start(&s->set_tasks);
-    set_queries_start(&s->questions);
+    set_queries_start(&s->set_queries);
 }
 
 void sets_stop(struct sets *s)
@@ -389,7 +389,7 @@ void sets_stop(struct sets *s)
     leader_stream_stop(&s->leader_stream);
     set_tasks_stop(&s->set_tasks);
     set_updates_stop(&s->set_updates);
-    set_queries_stop(&s->questions);
+    set_queries_stop(&s->set_queries);
 }
 
 void sets_free(struct sets *s)

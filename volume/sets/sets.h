@@ -81,11 +81,11 @@ void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted);
 /* The copy, as of that opening (replica_facts), has all that the other full members of that generation have. */
 void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
 /* Of any volume, in a set or not. */
-#define SCRUB_KEYS_TOLD 8u
+#define SCRUB_KEYS_REPORTED 8u
 struct scrub_report {
-    uint32_t corrupt, mended;
+    uint32_t corrupt, repaired;
     uint64_t scrubbed_s;
-    uint64_t corrupt_keys[SCRUB_KEYS_TOLD];
+    uint64_t corrupt_keys[SCRUB_KEYS_REPORTED];
 };
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
 /* A delete cannot reach a member of that generation.  For a few seconds the leader then takes stopped members OUT. */

@@ -31,11 +31,11 @@ static void put_set(struct sets *s, struct store *store, uint32_t volume_id, str
 
 static void put_quarantined(struct store *store, const struct quarantined *a, struct jsonw *w)
 {
-    struct location_info folder;
-    store_location_info(store, a->dir_index, &folder);
+    struct location_info location;
+    store_location_info(store, a->dir_index, &location);
     jsonw_object(w);
     jsonw_put_u64(w, "Id", a->volume_id);
-    jsonw_put_str(w, "Dir", folder.dir_as_given);
+    jsonw_put_str(w, "Dir", location.dir_as_given);
     jsonw_put_printf(w, "Files", "%s*", a->prefix);
     jsonw_put_u64(w, "Size", a->bytes);
     jsonw_put_u64(w, "SinceSecond", a->since_s);
@@ -44,7 +44,7 @@ static void put_quarantined(struct store *store, const struct quarantined *a, st
 
 void sets_status(struct sets *s, struct store *store, struct jsonw *w)
 {
-    struct quarantined *aside;
+    struct quarantined *quarantined;
     uint32_t *ids, count;
     if (sets_list(s, &ids, &count) == 0) {
         jsonw_put_array(w, "Sets");
@@ -53,11 +53,11 @@ void sets_status(struct sets *s, struct store *store, struct jsonw *w)
         jsonw_array_end(w);
         free(ids);
     }
-    if (store_list_quarantined(store, &aside, &count) == 0) {
+    if (store_list_quarantined(store, &quarantined, &count) == 0) {
         jsonw_put_array(w, "SetAside");
         for (uint32_t i = 0; i < count; i++)
-            put_quarantined(store, &aside[i], w);
+            put_quarantined(store, &quarantined[i], w);
         jsonw_array_end(w);
-        free(aside);
+        free(quarantined);
     }
 }

@@ -79,18 +79,18 @@ static int send_unserved(struct rpc *c, uint32_t volume_id, const char *file_nam
 
 static int send_all_unserved(struct rpc *c)
 {
-    struct quarantined *aside = NULL;
+    struct quarantined *quarantined = NULL;
     struct taken_id *taken = NULL;
     uint32_t quarantined_count = 0, taken_count = 0;
-    int rc = store_list_quarantined(deps_of(c)->store, &aside, &quarantined_count);
+    int rc = store_list_quarantined(deps_of(c)->store, &quarantined, &quarantined_count);
 
     if (rc == 0)
         rc = store_taken_ids(deps_of(c)->store, &taken, &taken_count);
     for (uint32_t i = 0; i < quarantined_count && rc == 0; i++)
-        rc = send_unserved(c, aside[i].volume_id, aside[i].prefix);
+        rc = send_unserved(c, quarantined[i].volume_id, quarantined[i].prefix);
     for (uint32_t i = 0; i < taken_count && rc == 0; i++)
         rc = send_unserved(c, taken[i].id, taken[i].name);
-    free(aside);
+    free(quarantined);
     free(taken);
     return rc == 0 ? trash_each_volume(deps_of(c)->store, send_kept, c) : rc;
 }

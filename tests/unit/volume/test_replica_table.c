@@ -29,19 +29,19 @@ static char *dir;
 static struct {
     struct engine engine;
     struct loop *loop;
-    struct copies table;
+    struct replica_table table;
     struct set_updates set_updates;
     struct set_tasks set_tasks;
-    uint64_t beat;
+    uint64_t heartbeat;
     int rc;
 } x;
 
-static void on_change(struct copies *t)
+static void on_change(struct replica_table *t)
 {
     (void)t;
 }
 
-static void on_taken(void *arg, const struct news *n)
+static void on_taken(void *arg, const struct set_update *n)
 {
     *(int *)arg = n->rc;
 }
@@ -104,31 +104,31 @@ static struct set_view view(void)
     return v;
 }
 
-static struct copy *entry(void)
+static struct local_replica *entry(void)
 {
     return replica_table_find(&x.table, ID);
 }
 
 /* Members are letters; 'a' is this folder. */
-static void send_set(uint32_t generation, const char *full, const char *filling)
+static void send_set(uint32_t generation, const char *full, const char *backfilling)
 {
     char names[3][2] = {"a", "b", "c"};
-    DfsPb__Place places[3], *place_list[3];
+    DfsPb__Place member_locations[3], *place_list[3];
     DfsPb__VolumeKind kind = DFS_PB__VOLUME_KIND__INIT;
     DfsPb__ReplicaSet set = DFS_PB__REPLICA_SET__INIT, *set_list = &set;
     uint32_t members[2][4];
     uint8_t packed[512];
     for (size_t i = 0; i < 3; i++) {
-        dfs_pb__place__init(place_list[i] = &places[i]);
-        places[i].uuid = i == 0 ? x.set_updates.uuids[0] : names[i];
+        dfs_pb__place__init(place_list[i] = &member_locations[i]);
+        member_locations[i].uuid = i == 0 ? x.set_updates.uuids[0] : names[i];
     }
     set.volume_id = ID;
     set.generation = generation;
     set.kind = &kind;
     for (set.full = members[0]; *full != '\0'; full++)
         set.full[set.n_full++] = (uint32_t)(*full - 'a');
-    for (set.filling = members[1]; *filling != '\0'; filling++)
-        set.filling[set.n_filling++] = (uint32_t)(*filling - 'a');
+    for (set.filling = members[1]; *backfilling != '\0'; backfilling++)
+        set.filling[set.n_filling++] = (uint32_t)(*backfilling - 'a');
     DfsPb__SetNews m = set_list_news(&(struct set_list){place_list, &set_list, 3, 1, false});
     DfsPb__SetNews *own = dfs_pb__set_news__unpack(NULL, dfs_pb__set_news__pack(&m, packed), packed);
     assert_int_equal(set_updates_submit(&x.set_updates, own, UPDATE_FROM_LEADER, 0), 0);
@@ -144,18 +144,18 @@ static int finish(void)
     return x.rc;
 }
 
-static int tell(uint32_t generation, const char *full, const char *filling)
+static int tell(uint32_t generation, const char *full, const char *backfilling)
 {
-    send_set(generation, full, filling);
+    send_set(generation, full, backfilling);
     return finish();
 }
 
-static void answer(bool reported)
+static void response(bool reported)
 {
-    x.beat++;
+    x.heartbeat++;
     if (reported && entry()->first_heartbeat == 0)
-        entry()->first_heartbeat = x.beat;
-    replica_table_confirm(&x.table, x.beat, true, UINT64_MAX);
+        entry()->first_heartbeat = x.heartbeat;
+    replica_table_confirm(&x.table, x.heartbeat, true, UINT64_MAX);
 }
 
 static int put(uint32_t generation)
@@ -209,16 +209,16 @@ static void test_a_lease_is_for_what_was_reported(void **state)
     (void)state;
     tell(1, "ab", "");
     EXPECT(SET_FULL, COPY_SOUND);
-    answer(false);
+    response(false);
     assert_false(view().leased);
-    answer(true);
+    response(true);
     assert_true(view().leased);
     assert_int_equal(store_unmount(x.engine.store, ID), 0);
     replica_table_scan(&x.table);
     EXPECT(SET_OUTSIDE, COPY_ABSENT);
     assert_int_equal(store_mount(x.engine.store, ID), 0);
     replica_table_scan(&x.table);
-    answer(true);
+    response(true);
     EXPECT(SET_OUTSIDE, COPY_RESIGNED);
     tell(2, "ab", "c");
     EXPECT(SET_FULL, COPY_UNCHECKED);
@@ -231,7 +231,7 @@ static void test_the_set_of_a_backup_proves_nothing(void **state)
     tell(1, "a", "");
     restart();
     tell(3, "ab", "");
-    answer(true);
+    response(true);
     assert_false(view().checked);
     tell(4, "a", "c");
     tell(5, "ac", "");
@@ -278,7 +278,7 @@ static void test_files_of_no_use_leave_doubt(void **state)
     vrig_write_file(dir, SET_FILE_NAME ".2", "x", 1);
     restart();
     assert_int_equal(view().role, SET_UNKNOWN);
-    answer(true);
+    response(true);
     assert_int_equal(view().role, SET_LEGACY);
 }
 

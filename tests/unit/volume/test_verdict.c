@@ -22,7 +22,7 @@ static const struct replica_entry *const newer = &rising[3];
 
 static void test_full_members_judge_alike(void **state)
 {
-    const struct verdict_rules rules = {.cut_ns = 30}, early = {.cut_ns = 9};
+    const struct verdict_rules rules = {.watermark_ns = 30}, early = {.watermark_ns = 9};
 
     (void)state;
     for (size_t a = 0; a < ARRAY_LEN(rising); a++)
@@ -36,7 +36,7 @@ static void test_full_members_judge_alike(void **state)
 
 static void test_a_filling_copy_yields_all_but_what_was_lost(void **state)
 {
-    struct verdict_rules rules = {.cut_ns = 30, .filling = true};
+    struct verdict_rules rules = {.watermark_ns = 30, .backfilling = true};
 
     (void)state;
     for (rules.mine.agreed_ns = 19; rules.mine.agreed_ns <= 20; rules.mine.agreed_ns++) {
@@ -54,7 +54,7 @@ static void test_a_filling_copy_yields_all_but_what_was_lost(void **state)
 
 static void test_a_source_vouches_only_for_the_time_since_its_opening(void **state)
 {
-    struct verdict_rules rules = {.cut_ns = 30, .filling = true, .mine.agreed_ns = 10, .theirs.opened_ns = 21};
+    struct verdict_rules rules = {.watermark_ns = 30, .backfilling = true, .mine.agreed_ns = 10, .theirs.opened_ns = 21};
 
     (void)state;
     assert_int_equal(verdict_of(&rules, newer, none), VERDICT_GIVE);
@@ -77,7 +77,7 @@ static void test_of_two_cookies_at_most_one_gives_way(void **state)
     other.hash++;
     for (size_t a = 0; a < ARRAY_LEN(pasts); a++)
         for (size_t b = 0; b < ARRAY_LEN(pasts); b++) {
-            struct verdict_rules rules = {.cut_ns = 30, .mine = pasts[a], .theirs = pasts[b]};
+            struct verdict_rules rules = {.watermark_ns = 30, .mine = pasts[a], .theirs = pasts[b]};
 
             assert_int_equal(verdict_of(&rules, newer, &other), VERDICT_LEAVE);
             rules.by_hash = true;
@@ -88,7 +88,7 @@ static void test_of_two_cookies_at_most_one_gives_way(void **state)
 static void test_without_times_the_first_member_wins(void **state)
 {
     const struct replica_entry one = {.kind = ENTRY_LIVE, .checksum = 1}, two = {.kind = ENTRY_LIVE, .checksum = 2};
-    struct verdict_rules rules = {.cut_ns = 30, .timeless = true};
+    struct verdict_rules rules = {.watermark_ns = 30, .timeless = true};
 
     (void)state;
     assert_int_equal(verdict_of(&rules, &one, &two), VERDICT_GIVE);
