@@ -1,4 +1,4 @@
-/* The entry point of GET and HEAD. */
+/* The entry point of GET and HEAD requests for a file, which volume/routes.c calls. */
 #ifndef DFS_VOLUME_READ_HANDLERS_READ_H
 #define DFS_VOLUME_READ_HANDLERS_READ_H
 

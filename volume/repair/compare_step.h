@@ -9,7 +9,8 @@
 #define OUTCOME(name) DFS_PB__COMPARE_OUTCOME__OUTCOME_##name
 
 /* A question with these fields. */
-DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns);
+DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step,
+                                            uint64_t watermark_ns);
 /* Takes the step and says how the copy stands afterwards.  member: the sister that asks, or NULL.  Blocks. */
 void compare_step_run(struct repairer *m, const char *member, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out);
 /* Where the sister at that "host:port" stands in the view; view->count: nowhere. */

@@ -20,8 +20,8 @@ struct set_queries {
 };
 
 /* Before the loop runs; `master` gives the masters to ask. */
-void set_queries_init(struct set_queries *q, struct set_updates *set_updates, struct loop *control, volume_lookup_channel_fn *master,
-                      void *arg);
+void set_queries_init(struct set_queries *q, struct set_updates *set_updates, struct loop *control,
+                      volume_lookup_channel_fn *master, void *arg);
 void set_queries_start(struct set_queries *q);
 /* Ends all waits.  After the loop has ended. */
 void set_queries_stop(struct set_queries *q);

@@ -4,9 +4,11 @@
 
 #include "volume/http/handlers.h"
 
+/* Stores the body of a POST or PUT. */
 void vs_write_request(struct http_req *r, struct bytes path);
+/* Deletes one file. */
 void vs_delete_request(struct http_req *r, struct bytes path);
-/* /delete, with a list of file ids. */
+/* Deletes the files that a request to /delete lists. */
 void vs_batch_delete_request(struct http_req *r);
 
 #endif
