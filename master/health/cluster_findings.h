@@ -8,8 +8,7 @@
 
 struct cluster_check {
     struct master_server *master;
-    const struct repair_stats
-        *repair_stats; /* NULL: this master does not lead, has not counted yet, or has never had two servers */
+    const struct repair_stats *stats; /* NULL: this master is not the leader, has not counted yet, or never had two servers */
     const struct file_count *files;
     uint64_t now_s;
     struct findings *out;
@@ -31,6 +30,8 @@ void writes_retry_growth(struct master_server *m, const struct write_dry_run *ch
 /* Reports the layouts that take no new files. */
 void check_writes(const struct cluster_check *e, const struct write_dry_run *check);
 
+/* Reports the state of the Raft cluster. */
+void check_masters(const struct cluster_check *e);
 /* Notes in each node_health whether its server is heard.  Returns whether that has changed for any server. */
 bool update_presence(struct master_server *m);
 /* Who is down or refused, what the others have found of themselves, their capacity, and how old their last words are. */

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/health/cluster_findings.h"
+#include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/replica_status.h"
 #include "master/master.h"
@@ -40,10 +42,12 @@ static void put_group(const struct master_server *m, struct jsonw *w)
                                         [MASTER_HALTED] = "halted"};
     const struct raft_view *v = raft_view(m->raft);
     const struct fsm *a = raft_cluster_fsm(m->raft);
+    struct reporter s = {loop_wall_s(m->loop), report_to_json, w};
 
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
-    group_words(v, loop_wall_s(m->loop), report_to_json, w);
+    raft_say_summary(v, &s);
+    health_report(m, check_masters, &s);
     jsonw_array_end(w);
     jsonw_put_str(w, "Health", group_health(v));
     jsonw_put_str(w, "Self", m->self_grpc);
@@ -134,7 +138,7 @@ void cluster_status_page(const struct master_server *m, struct text_buffer *out)
     const struct raft_view *v = raft_view(m->raft);
 
     text_printf(out, "<section id='masters'><h2>Masters</h2>");
-    group_words(v, loop_wall_s(m->loop), say_in_html, out);
+    raft_say_summary(v, &(struct reporter){loop_wall_s(m->loop), say_in_html, out});
     if (v->member_count > 1)
         write_members(v, out);
     text_printf(out, "</section>\n");

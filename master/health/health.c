@@ -141,7 +141,7 @@ static const char *settle(struct health *h, const struct repair_stats *c)
 static void examine_settling(struct health *h, const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
-    const char *pending = settle(h, e->repair_stats);
+    const char *pending = settle(h, e->stats);
 
     if (pending == NULL || e->out->verdict != SEVERITY_FINE)
         return;
@@ -151,38 +151,9 @@ static void examine_settling(struct health *h, const struct cluster_check *e)
 
 /* ---- a list ---- */
 
-static void examine_masters(const struct cluster_check *e)
+void check_masters(const struct cluster_check *e)
 {
-    const struct raft_view *v = raft_view(e->master->raft);
-    struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
-    struct reporter advice = finding_speaker(f.advice, e->now_s);
-
-    if (strcmp(group_health(v), "good") == 0)
-        return;
-    if (f.kind == FINDING_NO_LEADER) {
-        finding_say(f.what, "No master leads: no new file gets an id, and no copy is repaired.");
-        finding_say(f.doing, "Reads go on. Nobody counts the copies, so a volume that is missing may go untold.");
-    }
-    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++)
-        if (!m->up || m->cannot_write)
-            finding_say(f.what, "The master %s %s.", master_name(m->address).text, m->up ? "cannot write" : "is down");
-    if (f.what[0] == '\0')
-        finding_say(f.what, "The group of masters is not in order.");
-    group_say_remedy(v, &advice);
-    findings_add(e->out, &f);
-}
-
-/* That is what is left when one of three is removed. */
-static void examine_pair(const struct cluster_check *e)
-{
-    const struct raft_view *v = raft_view(e->master->raft);
-    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
-
-    if (v->member_count != 2 || strcmp(group_health(v), "good") != 0)
-        return;
-    finding_say(f.what, "There are two masters, and they cannot take over from each other.");
-    finding_say(f.advice, "Start a third on an empty folder, with the same -master.peers on all: then any one may fail.");
-    findings_add(e->out, &f);
+    raft_check(raft_view(e->master->raft), e->now_s, e->out);
 }
 
 /* False: some volumes may be unknown here. */
@@ -195,7 +166,7 @@ static bool examine_knowledge(const struct cluster_check *e)
         return false;
     if (!master_leads(m))
         finding_say(f.what, "The leader, %s, has not told %s how the copies stand.", master_name(m->leader).text, m->self);
-    else if (e->repair_stats == NULL && (controller_is_active(m->controller) || (lookup_starting(m) && m->topology.nodes_up > 0)))
+    else if (e->stats == NULL && (controller_is_active(m->controller) || (lookup_starting(m) && m->topology.nodes_up > 0)))
         finding_say(f.what, "%s has just begun to lead, and is still counting the copies.", m->self);
     else
         return true;
@@ -212,10 +183,10 @@ static void examine_all(struct health *h, uint64_t now_s, struct write_dry_run *
     bool known;
 
     findings_clear(e.out, h->files.began_s);
-    examine_masters(&e);
-    examine_pair(&e);
+    check_masters(&e);
     check_servers(&e);
-    check_replicas(&e);
+    if (master_leads(m)) /* SeaweedFS's volume servers report only to the leader */
+        check_replicas(&e);
     certificate_check(m->self, now_s, e.out);
     security_check(m->self, e.out);
     known = examine_knowledge(&e);
@@ -424,6 +395,16 @@ const struct findings *health_findings(const struct master_server *m)
     if (loop_now_ms(m->loop) >= m->health->reuse_until_ms)
         make_list(m->health);
     return &m->health->shown;
+}
+
+void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s)
+{
+    struct health *h = m->health;
+    struct cluster_check e = {h->master, planner_ready(m->repair) ? &m->repair->repair_stats : NULL, &h->files, s->now_s, &h->next};
+
+    findings_clear(e.out, s->now_s);
+    check(&e);
+    findings_report(e.out, s);
 }
 
 void health_metrics(const struct master_server *m, struct text_buffer *out)

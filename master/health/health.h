@@ -7,6 +7,7 @@
 
 #include "net/health/findings.h"
 
+struct cluster_check;
 struct health;
 struct http_req;
 struct master_server;
@@ -23,6 +24,8 @@ void health_metrics(const struct master_server *m, struct text_buffer *out);
 
 /* Never NULL; good for the present step of the loop. */
 const struct findings *health_findings(const struct master_server *m);
+/* Says the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
+void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
 /* A volume server has come or gone, or the leader has changed: what was known before no longer counts. */
 void health_invalidate(struct master_server *m);
 /* For a request that shows the findings: calls serve(r), at once or later, unless the client has gone.  A follower first fetches

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "net/health/advice.h"
-#include "net/text/reporter.h"
 
 /* ---- members ---- */
 
@@ -116,111 +115,110 @@ const char *group_health(const struct raft_view *v)
     return v->notice_count == 0 && v->trouble[0] == '\0' ? "good" : "degraded";
 }
 
-/* ---- sentences ---- */
+/* ---- findings ---- */
 
-static void say_member(const struct raft_view *v, const struct reporter *s, const struct raft_member *m)
+static void check_member(const struct raft_view *v, const struct raft_member *m, struct finding *f, struct findings *out)
 {
     struct master_name name = master_name(m->address);
+    char advice[FINDING_TEXT_MAX] = "";
 
-    if (!m->up && v->leader[0] != '\0')
-        reportf(s, "%s has been down %s. Start it again or, if it is running, open its Raft port %u; if it is gone for good: %s",
-                name.text, phrase_since(s, m->down_since_s).text, m->raft_port,
-                advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
-    else if (!m->up)
-        reportf(s, "%s has been down %s.", name.text, phrase_since(s, m->down_since_s).text);
-    else if (m->cannot_write)
-        reportf(s, "%s cannot write to its -mdir. Make room there or mend the disk; it goes on by itself.", name.text);
-    else if (entries_behind(v, m) != 0)
-        reportf(s, "%s is %" PRIu64 " entries behind. If that lasts, look at its disk and its network.", name.text,
-                entries_behind(v, m));
+    if (!m->up) {
+        finding_say(f->what, "The master %s has been down since %s.", name.text, phrase_time(m->down_since_s).text);
+        finding_say(advice, "Start %s or, if it is running, open its Raft port %u.", name.text, m->raft_port);
+        if (v->leader[0] != '\0')
+            finding_say(advice, "If it is permanently lost: %s",
+                        advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
+    } else if (m->cannot_write) {
+        finding_say(f->what, "The master %s cannot write to its -mdir.", name.text);
+        finding_say(advice, "Free some space on %s, or fix its disk. The master then resumes automatically.", name.text);
+    } else if (entries_behind(v, m) != 0) {
+        finding_say(f->what, "The master %s is %" PRIu64 " log entries behind.", name.text, entries_behind(v, m));
+        finding_say(advice, "If %s does not catch up, check its disk and its network.", name.text);
+    }
+    if (advice[0] != '\0' && takes_part(v))
+        finding_advise(out, f, advice);
 }
 
-static void say_no_majority(const struct raft_view *v, const struct reporter *s, struct tally t, bool cause_told)
-{
-    const struct raft_member *best = foremost(v), *down = NULL;
-
-    for (uint32_t i = 0; down == NULL && i < v->member_count; i++)
-        if (v->members[i].voter && !v->members[i].up)
-            down = &v->members[i];
-    if (!cause_told && down != NULL)
-        reportf(s,
-                "There is no majority: %d of %d voters up, %d needed. Start the others or, if they are running, open their Raft "
-                "ports (%u for %s).",
-                t.up, t.voters, t.majority, down->raft_port, master_name(down->address).text);
-    if (best != NULL)
-        reportf(s,
-                "Only if the others are lost for good: restart %s, the survivor with the longest log, with -recover (dfs server: "
-                "-master.recover).",
-                master_name(best->address).text);
-}
-
-static void say_margin(const struct raft_view *v, const struct reporter *s)
+static void say_tolerance(const struct raft_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
     int left = t.able - t.majority;
 
     if (t.up < t.majority)
-        say_no_majority(v, s, t, v->trouble[0] != '\0');
+        reportf(s, "There is no quorum: it needs %d of the %d voters, and has %d.", t.majority, t.voters, t.up);
     else if (left < 0)
-        reportf(s, "Too few masters can write: new files are refused once the ids at hand are used up.");
+        reportf(s, "Too few masters can write: new files are rejected once the reserved ids are used up.");
     else if (v->member_count == 1)
-        reportf(s, "It is the only master: while it is down, no new file gets an id. Of three (-master.peers) any one may fail.");
+        reportf(s,
+                "It is the only master: while it is down, no file ids are assigned. With three (-master.peers), any one may fail.");
     else if (t.voters == 1)
-        reportf(s, "Only one master votes: while it is down, no new file gets an id; files can still be read.");
+        reportf(s, "Only one master votes: while it is down, no file ids are assigned, but files can still be read.");
     else if (left == 0)
-        reportf(s, "If one more master fails, no new file gets an id; files can still be read.");
+        reportf(s, "If one more master fails, no file ids are assigned, but files can still be read.");
     else
-        reportf(s, "%d of %d voters are at work: any %d of them may fail, and writing goes on.", t.able, t.voters, left);
-}
-
-static void say_size(const struct raft_view *v, const struct reporter *s)
-{
+        reportf(s, "%d of %d voters are working: any %d of them may fail without stopping writes.", t.able, t.voters, left);
     if (is_forming(v))
-        reportf(s, "Masters that stand by get their votes when they have caught up.");
-    else if (v->member_count == 2)
-        reportf(s, "Two masters cannot take over from each other. With a third, any one may fail.");
+        reportf(s, "Standby masters become voters when they have caught up.");
     else if (v->member_count == 4)
-        reportf(s, "Four masters bear one loss, as three do. With a fifth, any two may fail.");
+        reportf(s, "Four masters tolerate one failure, as three do. With a fifth, any two may fail.");
 }
 
-static void say_leader(const struct raft_view *v, const struct reporter *s)
+static void advise_recovery(const struct raft_view *v, struct finding *f, struct findings *out)
+{
+    char advice[FINDING_TEXT_MAX] = "";
+
+    finding_say(advice, "Only if the other masters are permanently lost, restart %s, the survivor with the longest log, with "
+                        "-recover (dfs server: -master.recover).", master_name(foremost(v)->address).text);
+    finding_advise(out, f, advice);
+}
+
+static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct findings *out)
+{
+    struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
+    struct reporter doing = finding_reporter(f.doing, now_s);
+    struct tally t = count(v);
+    bool no_quorum = takes_part(v) && t.up < t.majority;
+
+    if (f.kind == FINDING_NO_LEADER) {
+        finding_say(f.what, "The masters have had no leader since %s: no file ids are assigned, and no replica is repaired.",
+                    phrase_time(v->since_s).text);
+        finding_say(f.doing, "Files can still be read. Replicas are not counted, so a missing volume may go unreported.");
+    }
+    if (v->role == MASTER_REMOVED)
+        finding_say(f.what, "The master that reports this was removed from the Raft cluster, and may be stopped.");
+    /* If masters are down and nothing else is wrong, v->trouble only repeats that. */
+    if (v->trouble[0] != '\0' && !(no_quorum && t.able == t.up && v->notice_count == 0))
+        finding_advise(out, &f, v->trouble);
+    for (uint32_t i = 0; i < v->member_count; i++)
+        check_member(v, &v->members[i], &f, out);
+    if (takes_part(v))
+        say_tolerance(v, &doing);
+    if (no_quorum && foremost(v) != NULL)
+        advise_recovery(v, &f, out);
+    for (uint32_t i = 0; i < v->notice_count; i++)
+        finding_advise(out, &f, v->notices[i]);
+    if (f.what[0] == '\0')
+        finding_say(f.what, "The Raft cluster of the masters is degraded.");
+    findings_add(out, &f);
+}
+
+void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out)
+{
+    struct finding pair = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
+
+    if (strcmp(group_health(v), "good") != 0)
+        check_unhealthy(v, now_s, out);
+    if (v->member_count != 2 || !takes_part(v))
+        return;
+    finding_say(pair.what, "There are two masters, and they cannot take over from each other.");
+    finding_say(pair.advice, "Start a third on an empty directory, with the same -master.peers on all. Then any one may fail.");
+    findings_add(out, &pair);
+}
+
+void raft_say_summary(const struct raft_view *v, const struct reporter *s)
 {
     if (v->leader[0] != '\0')
-        reportf(s, "%s leads, %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
-    else
-        reportf(s, "No master leads, %s: files can be read, but no new one gets an id.", phrase_since(s, v->since_s).text);
-}
-
-static void say_details(const struct raft_view *v, const struct reporter *s)
-{
-    if (v->trouble[0] != '\0')
-        reportf(s, "Trouble: %s", v->trouble);
-    if (v->role == MASTER_REMOVED)
-        reportf(s, "The master that says this was removed from the group, and may be stopped.");
-    if (takes_part(v)) {
-        for (uint32_t i = 0; i < v->member_count; i++)
-            say_member(v, s, &v->members[i]);
-        say_margin(v, s);
-        say_size(v, s);
-    }
-    for (uint32_t i = 0; i < v->notice_count; i++)
-        reportf(s, "Notice: %s", v->notices[i]);
-}
-
-void group_say_remedy(const struct raft_view *v, const struct reporter *s)
-{
-    struct tally t = count(v);
-
-    if (takes_part(v) && t.up < t.majority && t.able == t.up && v->notice_count == 0)
-        say_no_majority(v, s, t, false);
-    else
-        say_details(v, s);
-}
-
-void group_words(const struct raft_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg)
-{
-    struct reporter s = {now_s, say, arg};
-
-    say_leader(v, &s);
-    say_details(v, &s);
+        reportf(s, "%s has been the leader %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
+    if (strcmp(group_health(v), "good") == 0)
+        say_tolerance(v, s);
 }

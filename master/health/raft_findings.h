@@ -4,7 +4,7 @@
 #define DFS_MASTER_HEALTH_RAFT_FINDINGS_H
 
 #include "master/raft/raft_cluster.h"
-#include "net/text/reporter.h"
+#include "net/health/findings.h"
 
 /* A member's index is as old as its last message, so a few entries less mean nothing. */
 #define GROUP_BEHIND_ENTRIES 100u
@@ -28,9 +28,9 @@ int group_losses_left(const struct raft_view *v);
 /* "good"; "degraded": ids are handed out, but something needs an operator; "down".  Static. */
 const char *group_health(const struct raft_view *v);
 
-/* Calls say() for each thing to be said, the most important first; the text is borrowed until it returns.  now_s: wall clock. */
-void group_words(const struct raft_view *v, uint64_t now_s, void (*say)(void *arg, const char *text), void *arg);
-/* All of that but who leads; only what to do, where all that is wrong is that a majority is down. */
-void group_say_remedy(const struct raft_view *v, const struct reporter *s);
+/* Adds the findings about the masters.  now_s: wall clock. */
+void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out);
+/* Says what is not a finding: which master is the leader and, if all is well, how many may fail. */
+void raft_say_summary(const struct raft_view *v, const struct reporter *s);
 
 #endif

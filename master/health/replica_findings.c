@@ -1,91 +1,159 @@
-/* Findings on the copies of volumes, mostly in the words of the census. */
+/* Findings about the replicas of volumes, from the counts of the repair planner. */
 #include "master/health/cluster_findings.h"
 
-#include "master/master.h"
+#include "net/health/advice.h"
 
-static void say_examples(char *text, const struct stats_examples *examples)
+static void say_count(char *text, uint64_t n, const char *one, const char *many, const char *rest)
+{
+    if (n > 0)
+        finding_say(text, "%s %s.", phrase_count(n, one, many).text, rest);
+}
+
+static void advise(const struct cluster_check *e, struct finding *f, const struct stats_examples *examples)
 {
     for (uint32_t i = 0; i < examples->count; i++)
-        finding_say(text, "%s", examples->first[i]);
+        finding_advise(e->out, f, examples->first[i]);
 }
 
+/* What the planner is doing, what it is waiting for, and what it cannot do. */
 static void say_repair(const struct cluster_check *e, struct finding *f)
 {
-    struct reporter doing = finding_speaker(f->doing, e->now_s);
+    const struct repair_stats *c = e->stats;
+    const char *verb = c->with[TRAIT_UNDER_REPLICATED] > 0 ? "rebuilt" : "moved";
 
-    repair_stats_say_repair(e->repair_stats, &doing);
-    say_examples(f->advice, &e->repair_stats->blocked);
+    if (c->locked && !repair_stats_settled(c))
+        finding_say(f->doing, "No replica is created or quarantined while %s has the lock of `weed shell`.", c->locked_by);
+    if (c->with[TRAIT_WAITING] > 0 && c->mass_failure_servers > 0)
+        finding_say(f->doing, "%u servers went down together, so for an hour only volumes with one replica left are repaired.",
+                    c->mass_failure_servers);
+    if (c->with[TRAIT_WAITING] > 0)
+        finding_say(f->doing, "The repair of %s begins in %s, if it is still needed and a server has room. To begin now: %s",
+                    phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
+                    phrase_span(c->due_s - min_u64(c->due_s, e->now_s)).text,
+                    advice_command("dfs cluster repair -now -master %s", c->master).text);
+    if (c->with[TRAIT_BACKFILLING] > 0 && c->bytes_per_s > 0)
+        finding_say(f->doing, "Replicas are being %s at %s/s, with about %s left.", verb, phrase_bytes(c->bytes_per_s).text,
+                    phrase_span(c->left_bytes / c->bytes_per_s + 1).text);
+    else if (c->with[TRAIT_BACKFILLING] > 0)
+        finding_say(f->doing, "Replicas are being %s, with at most %s left.", verb, phrase_bytes(c->left_bytes).text);
+    say_count(f->what, c->with[TRAIT_BLOCKED], "volume needs", "volumes need", "an operator");
+    advise(e, f, &c->blocked);
 }
 
-static void examine_unavailable(const struct cluster_check *e)
+static void check_unavailable(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNREADABLE, SEVERITY_UNREADABLE, "");
-    uint32_t volumes = e->repair_stats->with[TRAIT_UNAVAILABLE];
 
-    if (volumes == 0)
+    if (e->stats->with[TRAIT_UNAVAILABLE] == 0)
         return;
-    finding_say(f.what, "%s cannot be read: no server that is up has a current copy.",
-                phrase_count(volumes, "volume", "volumes").text);
-    say_examples(f.advice, &e->repair_stats->unavailable);
+    say_count(f.what, e->stats->with[TRAIT_UNAVAILABLE], "volume", "volumes",
+              "cannot be read: no online server has a current replica");
+    advise(e, &f, &e->stats->unavailable);
     findings_add(e->out, &f);
 }
 
-static void examine_lacking(const struct cluster_check *e)
+/* Only a note: the volume servers' own findings carry the severity. */
+static void check_corrupt(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_FINE, "");
+
+    if (e->stats->corrupt_records == 0 || e->out->of_kind[FINDING_CORRUPT] > 0)
+        return;
+    say_count(f.what, e->stats->corrupt_records, "record is", "records are", "corrupt, and no intact replica has been found");
+    for (uint32_t i = 0; i < e->stats->corrupt.count; i++)
+        finding_say(f.what, "%s", e->stats->corrupt.first[i]);
+    findings_add(e->out, &f);
+}
+
+static void say_offline(const struct stats_servers *offline, char *text)
+{
+    uint32_t named = (uint32_t)min_u64(offline->count, STATS_SERVERS_MAX);
+
+    for (const struct stats_server *s = offline->first; s < offline->first + named; s++)
+        finding_say(text, "%s on %s %s been offline since %s.", phrase_count(s->volumes, "replica", "replicas").text, s->url,
+                    s->volumes == 1 ? "has" : "have", phrase_time(s->since_s).text);
+    say_count(text, offline->count - named, "more server is", "more servers are", "offline");
+}
+
+static void check_under_replicated(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_AT_RISK, "");
-    uint32_t volumes = e->repair_stats != NULL ? e->repair_stats->with[TRAIT_UNDER_REPLICATED] : e->files->lacking_volumes;
+    uint32_t volumes = e->stats != NULL ? e->stats->with[TRAIT_UNDER_REPLICATED] : e->files->lacking_volumes;
 
     if (volumes == 0)
         return;
     if (e->files->lacking > 0)
-        finding_say(f.what, "%s with %s %s too few copies.", phrase_count(volumes, "volume", "volumes").text,
-                    phrase_files(e->files->lacking).text, volumes == 1 ? "has" : "have");
+        finding_say(f.what, "%s with %s %s under-replicated.", phrase_count(volumes, "volume", "volumes").text,
+                    phrase_files(e->files->lacking).text, volumes == 1 ? "is" : "are");
     else
-        finding_say(f.what, "%s too few copies.", phrase_count(volumes, "volume has", "volumes have").text);
-    if (e->repair_stats != NULL)
+        say_count(f.what, volumes, "volume is", "volumes are", "under-replicated");
+    if (e->stats != NULL) {
         say_repair(e, &f);
-    else
-        finding_say(f.doing, "Copies are made once two volume servers are up, and the leader has counted them.");
+        say_offline(&e->stats->absent, f.what);
+    } else {
+        finding_say(f.doing, "Replicas are rebuilt once two volume servers are online and the leader has counted the replicas.");
+    }
     findings_add(e->out, &f);
 }
 
-static void examine_comparisons(const struct cluster_check *e)
+static void check_consistency(const struct cluster_check *e)
 {
-    struct finding f =
-        finding_of(FINDING_STALE, e->repair_stats->with[TRAIT_INCONSISTENT] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
-    struct reporter what = finding_speaker(f.what, e->now_s);
+    const uint32_t *with = e->stats->with;
+    struct finding f = finding_of(FINDING_STALE, with[TRAIT_INCONSISTENT] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
 
-    repair_stats_say_comparisons(e->repair_stats, &what);
+    say_count(f.what, with[TRAIT_INCONSISTENT], "volume has", "volumes have", "inconsistent replicas, which are being repaired");
+    say_count(f.what, with[TRAIT_UNVERIFIED], "volume has", "volumes have", "a replica that has not been verified yet");
     if (f.what[0] != '\0')
         findings_add(e->out, &f);
 }
 
-/* While copies lack, what the planner does and cannot do is told with those. */
-static void examine_placement(const struct cluster_check *e)
+/* While volumes are under-replicated, their finding reports the work of the planner. */
+static void check_placement(const struct cluster_check *e)
 {
-    const struct repair_stats *c = e->repair_stats;
-    bool lacking = c->with[TRAIT_UNDER_REPLICATED] > 0, blocked = !lacking && c->with[TRAIT_BLOCKED] > 0;
-    bool wrong = blocked || c->with[TRAIT_MISPLACED] > 0 || c->doubled.count > 0;
+    const struct repair_stats *c = e->stats;
+    bool repairing = c->with[TRAIT_UNDER_REPLICATED] > 0;
+    bool wrong = (!repairing && c->with[TRAIT_BLOCKED] > 0) || c->with[TRAIT_MISPLACED] > 0 || c->doubled.count > 0;
     struct finding f = finding_of(FINDING_PLACEMENT, wrong ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
-    struct reporter what = finding_speaker(f.what, e->now_s);
+    struct reporter what = finding_reporter(f.what, e->now_s);
 
-    repair_stats_say_placement(c, &what);
-    repair_stats_say_moves(c, &what);
-    if (blocked)
-        finding_say(f.what, "%s an operator.", phrase_count(c->with[TRAIT_BLOCKED], "volume needs", "volumes need").text);
-    if (!lacking)
+    say_count(f.what, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a misplaced replica");
+    say_count(f.what, c->with[TRAIT_OVER_REPLICATED], "volume is", "volumes are", "over-replicated");
+    say_count(f.what, c->balance_moves, "move remains", "moves remain", "in the balance");
+    for (uint32_t i = 0; i < c->drained.count && i < STATS_SERVERS_MAX; i++)
+        repair_stats_say_drain(&c->drained.first[i], &what);
+    if (c->doubled.count > 0)
+        finding_say(f.what, "A server has a duplicate replica.");
+    advise(e, &f, &c->doubled);
+    if (!repairing)
         say_repair(e, &f);
+    if (f.what[0] == '\0' && f.doing[0] != '\0')
+        finding_say(f.what, "Changes to replica sets are pending.");
     if (f.what[0] != '\0')
         findings_add(e->out, &f);
+}
+
+static void check_expected_back(const struct cluster_check *e)
+{
+    const struct stats_server *s = &e->stats->expected;
+    struct finding f = finding_of(FINDING_PLACEMENT, SEVERITY_FINE, "");
+
+    if (s->volumes == 0)
+        return;
+    finding_say(f.what, "%s tombstones and expired files until %s is back and its replicas are verified.",
+                phrase_count(s->volumes, "volume keeps", "volumes keep").text, s->url);
+    finding_say(f.advice, "If that server is permanently lost: %s",
+                advice_command("dfs volume drain %s -master %s", s->url, e->stats->master).text);
+    findings_add(e->out, &f);
 }
 
 void check_replicas(const struct cluster_check *e)
 {
-    if (master_leads(e->master)) /* servers of SeaweedFS report to no other */
-        examine_lacking(e);
-    if (e->repair_stats == NULL)
+    check_under_replicated(e);
+    if (e->stats == NULL)
         return;
-    examine_unavailable(e);
-    examine_comparisons(e);
-    examine_placement(e);
+    check_unavailable(e);
+    check_corrupt(e);
+    check_consistency(e);
+    check_placement(e);
+    check_expected_back(e);
 }

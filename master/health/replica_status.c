@@ -1,5 +1,6 @@
 #include "master/health/replica_status.h"
 
+#include "master/health/cluster_findings.h"
 #include "master/health/health.h"
 #include "master/master.h"
 #include "master/repair/planner.h"
@@ -44,7 +45,7 @@ static bool has_loss(const struct findings *all)
            (all->list->kind == FINDING_DIRECTORY_MISSING || all->list->kind == FINDING_BROKEN);
 }
 
-static void tell_story(const struct master_server *m, const struct reporter *s)
+static void say_summary(const struct master_server *m, const struct reporter *s)
 {
     if (planner_ready(m->repair))
         repair_stats_describe(&m->repair->repair_stats, has_loss(health_findings(m)), s);
@@ -66,7 +67,9 @@ static void put_census(const struct master_server *m, struct jsonw *w, const str
     jsonw_put_u64(w, "BytesLeft", c->left_bytes);
     jsonw_put_u64(w, "BytesPerSecond", c->bytes_per_s);
     jsonw_put_array(w, "Story");
-    tell_story(m, s);
+    if (planner_ready(m->repair))
+        health_report(m, check_replicas, s);
+    say_summary(m, s);
     jsonw_array_end(w);
 }
 
@@ -90,7 +93,7 @@ void replica_status_page(const struct master_server *m, struct text_buffer *out)
     if (!master_leads(m) || has_lone_server(m))
         return;
     text_printf(out, "<section id='copies'><h2>Copies</h2>");
-    tell_story(m, &s);
+    say_summary(m, &s);
     history_describe(&m->repair->history, &s);
     text_printf(out, "</section>\n");
 }

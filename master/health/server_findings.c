@@ -18,7 +18,7 @@
 static void say_remedy(const struct cluster_check *e, struct finding *f)
 {
     finding_say(f->advice, "Start it again, or mend its network.");
-    if (e->repair_stats != NULL && f->severity == SEVERITY_AT_RISK)
+    if (e->stats != NULL && f->severity == SEVERITY_AT_RISK)
         finding_say(f->advice, "If it is gone for good: %s",
                     advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
 }
@@ -29,12 +29,12 @@ static bool took_files_along(const struct cluster_check *e, const struct data_no
     const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
 
     return n->health->sole.files > 0 &&
-           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->repair_stats == NULL)));
+           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
 }
 
 static void tell_down(const struct cluster_check *e, const struct data_node *n)
 {
-    const struct repair_node *d = e->repair_stats != NULL ? n->repair_node : NULL;
+    const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
     bool missed = d != NULL ? d->last.absent > 0 : e->files->lacking > 0;
@@ -60,7 +60,7 @@ static void tell_never_met(const struct cluster_check *e)
 {
     const struct repair_nodes *all = &e->master->repair->repair_nodes;
 
-    for (uint32_t i = 0; e->repair_stats != NULL && i < all->count; i++) {
+    for (uint32_t i = 0; e->stats != NULL && i < all->count; i++) {
         const struct repair_node *d = all->all[i];
         struct finding f;
 
@@ -99,7 +99,7 @@ static void tell_none_up(const struct cluster_check *e)
 
 static void pass_on(const struct cluster_check *e, struct finding f)
 {
-    const struct repair_stats *c = e->repair_stats;
+    const struct repair_stats *c = e->stats;
 
     if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters know that better */
         return;
@@ -171,7 +171,7 @@ static void tell_folder_lost(const struct cluster_check *e, const char *url, enu
         return;
     finding_say(f.what, "%s has come back without a folder that it had before, and without the files in it.", url);
     finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
-    if (e->repair_stats == NULL)
+    if (e->stats == NULL)
         finding_say(f.advice, "If that folder was empty, or is gone for good: %s",
                     advice_command("dfs cluster repair -now -master %s", e->master->self).text);
     else
@@ -240,7 +240,7 @@ static void examine_server(const struct cluster_check *e, const struct data_node
         take_checkup(e, n);
         if (master_leads(e->master))
             examine_probes(e, n);
-        if (e->repair_stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
+        if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
             tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
         return;
     }

@@ -69,13 +69,8 @@ struct repair_stats {
 bool repair_stats_settled(const struct repair_stats *c);
 /* Whether something is wrong that will not mend by itself. */
 bool repair_stats_needs_operator(const struct repair_stats *c);
-/* The most important first.  has_loss: a server has told of one that its sets do not show. */
+/* Says what is in order; problems are findings.  has_loss: a server has reported a loss that the replica sets do not show. */
 void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s);
-/* Parts of that; each may say nothing. */
-void repair_stats_say_placement(const struct repair_stats *c, const struct reporter *s);
-void repair_stats_say_repair(const struct repair_stats *c, const struct reporter *s);
-void repair_stats_say_comparisons(const struct repair_stats *c, const struct reporter *s);
-void repair_stats_say_moves(const struct repair_stats *c, const struct reporter *s);
 /* The sentence on a server that is being drained. */
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
 /* As `say` of a speaker: keeps the sentence in a struct stats_examples, if that has room. */

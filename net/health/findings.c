@@ -35,13 +35,18 @@ struct finding finding_of(enum finding_kind kind, enum severity severity, const 
     return f;
 }
 
+static bool fits(const char *text, const char *sentence)
+{
+    return text[0] == '\0' || strlen(text) + 1 + strlen(sentence) < FINDING_TEXT_MAX;
+}
+
 /* Sentences name paths and repeat what others have said, and they end on terminals. */
 static void append(void *arg, const char *sentence)
 {
     char *text = arg;
     size_t n = strlen(text);
 
-    if (n > 0 && n + 1 + strlen(sentence) >= FINDING_TEXT_MAX)
+    if (!fits(text, sentence))
         return;
     if (n > 0) {
         text[n] = text[n - 1] == '.' ? ' ' : '\n';
@@ -63,7 +68,20 @@ void finding_say(char *text, const char *fmt, ...)
     append(text, sentence);
 }
 
-struct reporter finding_speaker(char *text, uint64_t now_s)
+void finding_advise(struct findings *all, struct finding *f, const char *sentence)
+{
+    struct finding rest = finding_of(f->kind, SEVERITY_FINE, f->server);
+
+    if (fits(f->advice, sentence)) {
+        append(f->advice, sentence);
+        return;
+    }
+    finding_say(rest.what, "There is more advice for the finding '%s'.", finding_kind_name(f->kind));
+    append(rest.advice, sentence);
+    findings_add(all, &rest);
+}
+
+struct reporter finding_reporter(char *text, uint64_t now_s)
 {
     return (struct reporter){now_s, append, text};
 }
@@ -131,6 +149,23 @@ void findings_summarize(struct findings *all, const char *standing)
     if (all->verdict != SEVERITY_FINE)
         append(gravest, all->list[0].what);
     snprintf(all->summary, sizeof all->summary, "%s%s%s", gravest, gravest[0] != '\0' && standing[0] != '\0' ? " " : "", standing);
+}
+
+static void report_lines(const char *text, const struct reporter *s)
+{
+    for (size_t n; *text != '\0'; text += n + (text[n] != '\0')) {
+        n = strcspn(text, "\n");
+        reportf(s, "%.*s", (int)n, text);
+    }
+}
+
+void findings_report(const struct findings *all, const struct reporter *s)
+{
+    for (const struct finding *f = all->list; f < all->list + all->count; f++) {
+        report_lines(f->what, s);
+        report_lines(f->doing, s);
+        report_lines(f->advice, s);
+    }
 }
 
 bool findings_differ(const struct findings *a, const struct findings *b)

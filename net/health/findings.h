@@ -90,8 +90,10 @@ void findings_copy(struct findings *to, const struct findings *from);
 struct finding finding_of(enum finding_kind kind, enum severity severity, const char *server);
 /* Adds a sentence to a text of FINDING_TEXT_MAX bytes.  The first is cut to fit, later ones are left out. */
 void finding_say(char *text, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Appends a sentence to f->advice.  One that does not fit is added to `all` as a note, so that it is not lost. */
+void finding_advise(struct findings *all, struct finding *f, const char *sentence);
 /* One that speaks into such a text. */
-struct reporter finding_speaker(char *text, uint64_t now_s);
+struct reporter finding_reporter(char *text, uint64_t now_s);
 /* Copies it to its place in the order. */
 void findings_add(struct findings *all, const struct finding *f);
 /* The first of that kind and server, or NULL. */
@@ -100,6 +102,8 @@ const struct finding *findings_find(const struct findings *all, enum finding_kin
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s);
 /* The summary becomes what is gravest, if anything is wrong, and then `standing`. */
 void findings_summarize(struct findings *all, const char *standing);
+/* Says the texts of all findings, one line per call. */
+void findings_report(const struct findings *all, const struct reporter *s);
 /* Whether something has come or gone; other figures in the texts do not count. */
 bool findings_differ(const struct findings *a, const struct findings *b);
 /* Seconds since made_s. */

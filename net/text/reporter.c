@@ -61,7 +61,7 @@ struct phrase phrase_since(const struct reporter *s, uint64_t then_s)
 
 struct phrase phrase_bytes(uint64_t bytes)
 {
-    static const char *const units[] = {"KB", "MB", "GB", "TB", "PB"};
+    static const char *const units[] = {"KiB", "MiB", "GiB", "TiB", "PiB"};
     struct phrase out;
     size_t unit = 0;
 

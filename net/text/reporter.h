@@ -21,7 +21,7 @@ void reportf(const struct reporter *s, const char *fmt, ...) __attribute__((form
 /* As `say`: adds a text to the open array of a struct jsonw. */
 void report_to_json(void *jsonw, const char *text);
 
-/* "2026-12-25 00:12:17 UTC"; "3 min"; "since 2026-12-25 00:12:17 UTC (3 min)"; "48.0 MB". */
+/* "2026-12-25 00:12:17 UTC"; "3 min"; "since 2026-12-25 00:12:17 UTC (3 min)"; "48.0 MiB". */
 struct phrase phrase_time(uint64_t wall_s);
 struct phrase phrase_span(uint64_t seconds);
 struct phrase phrase_since(const struct reporter *s, uint64_t then_s);

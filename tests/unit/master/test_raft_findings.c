@@ -41,9 +41,15 @@ static void note(void *arg, const char *text)
 
 static void expect(const struct raft_view *v, const char *health, const char *words, const char *not_words)
 {
+    static struct findings all;
     char said[SAID_MAX] = "";
+    struct reporter s = {240, note, said};
 
-    group_words(v, 240, note, said);
+    findings_clear(&all, s.now_s);
+    raft_check(v, s.now_s, &all);
+    raft_say_summary(v, &s);
+    findings_report(&all, &s);
+    assert_int_equal(all.verdict == SEVERITY_FINE, strcmp(health, "good") == 0);
     if (strstr(said, words) == NULL || strstr(said, not_words) != NULL || strcmp(group_health(v), health) != 0)
         fail_msg("want %s, '%s' and not '%s'; it is %s:\n%s", health, words, not_words, group_health(v), said);
 }
@@ -56,19 +62,19 @@ static void each_shape_of_a_group_has_its_advice(void **state)
         const char *health, *words, *not_words;
     } cases[] = {
         {"L", 0, "good", "the only master", "third"},
-        {"Ls", 0, "good", "With a third", "one more"},
+        {"Ls", 0, "good", "Start a third", "one more"},
         {"Lss", 0, "degraded", "when they have caught up", "third"},
         {"Lfs", 0, "degraded", "when they have caught up", "third"},
-        {"fLA", 1, "good", "m2:9333 leads, since 1970-01-01 00:01:00 UTC (3 min).", "behind"},
+        {"fLA", 1, "good", "m2:9333 has been the leader since 1970-01-01 00:01:00 UTC (3 min).", "behind"},
         {"Lffs", 1, "good", "With a fifth", "third"},
         {"Lffff", 2, "good", "any 2 of them", "fifth"},
         {"Lfd", 0, "degraded", "dfs cluster remove -master m1:9333 m3:9333", "-recover"},
         {"Lfd", 0, "degraded", "open its Raft port 29333", "-recover"},
-        {"fdd", -1, "down", "open their Raft ports (29333 for m2:9333)", "remove"},
+        {"fdd", -1, "down", "m2:9333 or, if it is running, open its Raft port 29333", "remove"},
         {"Lfw", 0, "degraded", "If one more master fails", "remove"},
-        {"Lfb", 1, "degraded", "m3:9333 is 500 entries behind", "remove"},
+        {"Lfb", 1, "degraded", "m3:9333 is 500 log entries behind", "remove"},
         {"Lww", -1, "down", "Too few masters can write", "-recover"},
-        {"dff", 0, "down", "No master leads", "-recover"},
+        {"dff", 0, "down", "have had no leader", "-recover"},
         {"dfdAd", -1, "down", "restart m4:9333, the survivor", "remove"},
         {"ds", -1, "down", "restart m2:9333, the survivor", "remove"},
     };

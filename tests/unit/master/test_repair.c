@@ -11,6 +11,7 @@
 #include "master/repair/condition.h"
 #include "master/repair/history.h"
 #include "master/repair/repair_nodes.h"
+#include "master/health/cluster_findings.h"
 #include "master/repair/repair_stats.h"
 #include "needle/check.h"
 
@@ -133,6 +134,33 @@ static void a_copy_needs_a_slot_and_its_bytes_in_one_folder(void **state)
     assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 8));
 }
 
+static const struct findings *report(const struct repair_stats *c)
+{
+    static const struct file_count files;
+    static struct findings all;
+    const struct reporter *s = listener();
+
+    findings_clear(&all, s->now_s);
+    check_replicas(&(struct cluster_check){NULL, c, &files, s->now_s, &all});
+    findings_report(&all, s);
+    repair_stats_describe(c, false, s);
+    return &all;
+}
+
+static void advice_that_does_not_fit_becomes_a_note(void **state)
+{
+    struct repair_stats c = {.volumes = 3, .with = {[TRAIT_UNAVAILABLE] = 3}, .unavailable.count = 3};
+    const struct findings *all;
+
+    (void)state;
+    for (int i = 0; i < 3; i++)
+        memset(c.unavailable.first[i], 'a' + i, 400);
+    all = report(&c);
+    assert_int_equal(all->of_kind[FINDING_UNREADABLE], 1);
+    for (int i = 0; i < 3; i++)
+        assert_non_null(strstr(said, c.unavailable.first[i]));
+}
+
 static void a_repair_is_told_in_sentences(void **state)
 {
     struct repair_stats c = {.volumes = 40,
@@ -142,14 +170,14 @@ static void a_repair_is_told_in_sentences(void **state)
                              .absent = {{{"10.0.0.7:8080", 12, 120, 0}}, 1}};
 
     (void)state;
-    repair_stats_describe(&c, false, listener());
-    assert_string_equal(
-        said, "12 volumes have been missing a replica since 1970-01-01 00:02:00 UTC (8 min), when 10.0.0.7:8080 went down.\n"
-              "Replicas are being rebuilt at 48.0 MB/s, about 6 min left.\nNothing is lost.\n");
+    report(&c);
+    assert_string_equal(said, "12 volumes are under-replicated. "
+                              "12 replicas on 10.0.0.7:8080 have been offline since 1970-01-01 00:02:00 UTC.\n"
+                              "Replicas are being rebuilt at 48.0 MiB/s, with about 6 min left.\nNo data is lost.\n");
     assert_false(repair_stats_settled(&c) || repair_stats_needs_operator(&c));
     c.corrupt_records = 1;
-    repair_stats_describe(&c, false, listener());
-    assert_null(strstr(said, "Nothing is lost"));
+    report(&c);
+    assert_null(strstr(said, "No data is lost"));
     assert_true(repair_stats_needs_operator(&c));
 }
 
@@ -175,6 +203,7 @@ int main(void)
         cmocka_unit_test(the_better_copy_never_goes),
         cmocka_unit_test(the_brake_is_for_a_quarter_or_a_rack),
         cmocka_unit_test(a_copy_needs_a_slot_and_its_bytes_in_one_folder),
+        cmocka_unit_test(advice_that_does_not_fit_becomes_a_note),
         cmocka_unit_test(a_repair_is_told_in_sentences),
         cmocka_unit_test(a_loss_is_remembered_through_many_restarts),
     };
