@@ -1,4 +1,4 @@
-/* dfs cluster: the status of masters and copies in the words of the one that knows best, and changes to the group. */
+/* dfs cluster: prints the best-informed master's report on masters and replicas, and changes the Raft membership. */
 #include <stdio.h>
 #include <string.h>
 
@@ -14,7 +14,7 @@
 #define CHANGE_TIMEOUT_MS 60000u
 #define TIME_BYTES (sizeof "2026-12-25 00:12:17" - 1)
 
-struct order {
+struct command {
     const struct tool_options *options;
     const struct survey *survey;
     const struct surveyed *best;
@@ -24,23 +24,23 @@ struct order {
 
 /* ---- status ---- */
 
-/* What one master adds to the words of the best. */
+/* Adds what another master reports beyond the best-informed one. */
 static void add_remarks(json_t *remarks, const struct surveyed *m, const struct surveyed *best)
 {
     const char *cluster = survey_text(m->status, "TopologyId"), *trouble = survey_text(m->group, "Trouble");
     const json_t *notices = json_object_get(m->group, "Notices");
 
     if (m->status == NULL)
-        json_array_append_new(remarks, json_sprintf("%s does not answer: %s.", m->name, m->error));
+        json_array_append_new(remarks, json_sprintf("%s does not respond: %s.", m->name, m->error));
     else if (cluster[0] != '\0' && strcmp(cluster, survey_text(best->status, "TopologyId")) != 0)
         json_array_append_new(remarks, json_sprintf("%s belongs to another cluster, %s.", m->name, cluster));
     else if (strcmp(survey_text(m->group, "Role"), "removed") == 0)
-        json_array_append_new(remarks, json_sprintf("%s was removed. Stop it, or: %s", m->name,
+        json_array_append_new(remarks, json_sprintf("%s was removed. Stop it, or add it again: %s", m->name,
                                                     advice_command("dfs cluster add -master %s %s", best->name, m->name).text));
     else if (trouble[0] != '\0' && strcmp(trouble, survey_text(best->group, "Trouble")) != 0)
-        json_array_append_new(remarks, json_sprintf("%s says: %s", m->name, trouble));
+        json_array_append_new(remarks, json_sprintf("%s reports: %s", m->name, trouble));
     for (size_t i = 0; json_is_string(json_array_get(notices, i)); i++)
-        json_array_append_new(remarks, json_sprintf("%s says: %s", m->name, json_string_value(json_array_get(notices, i))));
+        json_array_append_new(remarks, json_sprintf("%s reports: %s", m->name, json_string_value(json_array_get(notices, i))));
 }
 
 static void print_members(const struct surveyed *best)
@@ -60,11 +60,11 @@ static void print_members(const struct surveyed *best)
         printf("%-28s %-13s %-5s %lld\n", name, survey_text(m, "State"), json_is_true(json_object_get(m, "Voter")) ? "yes" : "no",
                json_integer_value(json_object_get(m, "LastIndex")));
     }
-    printf("\nCluster %s, term %lld, as %s sees it.\n", survey_text(best->status, "TopologyId"),
+    printf("\nCluster %s, term %lld, as reported by %s.\n", survey_text(best->status, "TopologyId"),
            json_integer_value(json_object_get(best->group, "Term")), best->name);
 }
 
-/* Each master knows what happened while it led.  The lines begin with their time. */
+/* Each master knows what happened while it was the leader.  Each line begins with its time. */
 static json_t *merge_histories(const struct survey *s)
 {
     json_t *all = json_array();
@@ -84,21 +84,21 @@ static json_t *merge_histories(const struct survey *s)
     return all;
 }
 
-static void print_copies(const struct survey *s, const json_t *copies)
+static void print_replicas(const struct survey *s, const json_t *replicas)
 {
     json_t *history = merge_histories(s);
 
-    survey_print_lines(json_object_get(copies, "Story"));
+    survey_print_lines(json_object_get(replicas, "Story"));
     if (json_array_size(history) > 0)
-        puts("\nWhat happened:");
+        puts("\nRecent events:");
     survey_print_lines(history);
     json_decref(history);
 }
 
-static int run_status(struct order *o)
+static int run_status(struct command *o)
 {
     const char *health = survey_text(o->best->group, "Health");
-    const json_t *copies = json_object_get(o->best->status, "Copies");
+    const json_t *replicas = json_object_get(o->best->status, "Copies");
     json_t *remarks = json_array();
     bool well;
 
@@ -106,14 +106,14 @@ static int run_status(struct order *o)
         if (strcmp(o->survey->masters[i].name, o->best->name) != 0)
             add_remarks(remarks, &o->survey->masters[i], o->best);
     well = strcmp(health, "good") == 0 && json_array_size(remarks) == 0 &&
-           !json_is_true(json_object_get(copies, "NeedsOperator"));
+           !json_is_true(json_object_get(replicas, "NeedsOperator"));
     if (o->options->json) {
         json_object_set(o->best->status, "Remarks", remarks);
         survey_print_json(json_incref(o->best->status));
     } else {
         survey_print_lines(json_object_get(o->best->group, "Summary"));
         survey_print_lines(remarks);
-        print_copies(o->survey, copies);
+        print_replicas(o->survey, replicas);
         print_members(o->best);
     }
     json_decref(remarks);
@@ -122,7 +122,7 @@ static int run_status(struct order *o)
 
 /* ---- changes ---- */
 
-static void print_done(const struct order *o, const ProtobufCMessage *response)
+static void print_done(const struct command *o, const ProtobufCMessage *response)
 {
     bool removed = response->descriptor == &master_pb__raft_remove_server_response__descriptor;
 
@@ -132,13 +132,13 @@ static void print_done(const struct order *o, const ProtobufCMessage *response)
         if (o->options->json)
             survey_print_json(json_pack("{ssss}", "PreviousLeader", r->previous_leader, "Leader", r->new_leader));
         else if (strcmp(r->previous_leader, r->new_leader) == 0)
-            printf("%s leads already.\n", r->new_leader);
+            printf("%s is already the leader.\n", r->new_leader);
         else
-            printf("%s has handed over to %s.\n", r->previous_leader, r->new_leader);
+            printf("%s has transferred leadership to %s.\n", r->previous_leader, r->new_leader);
     } else if (o->options->json) {
         survey_print_json(json_pack("{ss}", removed ? "Removed" : "Added", o->master));
     } else if (removed) {
-        printf("%s is removed. Stop it, and take it out of the lists of masters.\n", o->master);
+        printf("%s has been removed. Stop it, and remove it from the lists of masters.\n", o->master);
     } else {
         printf("%s is a member.\n", o->master);
     }
@@ -146,7 +146,7 @@ static void print_done(const struct order *o, const ProtobufCMessage *response)
 
 static void on_changed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
-    struct order *o = arg;
+    struct command *o = arg;
 
     if (status == GRPC_OK)
         print_done(o, response);
@@ -155,14 +155,14 @@ static void on_changed(void *arg, enum grpc_status status, struct bytes message,
     loop_stop(o->survey->loop);
 }
 
-/* Whichever master it is, it passes the call on to the leader. */
-static int change(struct order *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *answer)
+/* A follower forwards the call to the leader. */
+static int change(struct command *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *answer)
 {
     struct addr at = o->best->at, own;
     struct grpc_channel *ch = NULL;
     int rc;
 
-    /* Behind a mapping of ports the list is right; else the master knows its gRPC port best. */
+    /* Behind port mapping, the gRPC port from -master is right; otherwise the master's own is. */
     if (addr_parse(bytes_str(survey_text(o->best->group, "Self")), &own) == 0 && own.port == at.port)
         at.grpc_port = own.grpc_port;
     rc = grpc_channel_new(o->survey->loop, &at, NULL, NULL, &ch);
@@ -174,7 +174,7 @@ static int change(struct order *o, const char *path, const ProtobufCMessage *req
     return rc == 0 ? o->status : tool_complain("cluster", "cannot call %s: %s", o->best->name, dfs_err_text(rc));
 }
 
-static int run_remove(struct order *o)
+static int run_remove(struct command *o)
 {
     MasterPb__RaftRemoveServerRequest req = MASTER_PB__RAFT_REMOVE_SERVER_REQUEST__INIT;
 
@@ -183,7 +183,7 @@ static int run_remove(struct order *o)
     return change(o, "/master_pb.Seaweed/RaftRemoveServer", &req.base, &master_pb__raft_remove_server_response__descriptor);
 }
 
-static int run_add(struct order *o)
+static int run_add(struct command *o)
 {
     MasterPb__RaftAddServerRequest req = MASTER_PB__RAFT_ADD_SERVER_REQUEST__INIT;
 
@@ -191,7 +191,7 @@ static int run_add(struct order *o)
     return change(o, "/master_pb.Seaweed/RaftAddServer", &req.base, &master_pb__raft_add_server_response__descriptor);
 }
 
-static int run_transfer(struct order *o)
+static int run_transfer(struct command *o)
 {
     MasterPb__RaftLeadershipTransferRequest req = MASTER_PB__RAFT_LEADERSHIP_TRANSFER_REQUEST__INIT;
 
@@ -202,7 +202,7 @@ static int run_transfer(struct order *o)
 
 /* ---- the command ---- */
 
-static int survey_and_run(struct order *o, int (*run)(struct order *o))
+static int survey_and_run(struct command *o, int (*run)(struct command *o))
 {
     struct survey *s;
     int status = survey_group("cluster", o->options, &s);
@@ -221,7 +221,7 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     static const struct {
         const char *name;
         int words_min, words_max;
-        int (*run)(struct order *o);
+        int (*run)(struct command *o);
     } verbs[] = {
         {"status", 1, 1, run_status}, {"remove", 2, 2, run_remove}, {"add", 2, 2, run_add}, {"transfer", 1, 2, run_transfer}};
 
@@ -232,15 +232,16 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     if (argc > 0 && strcmp(argv[0], "clear-disk") == 0)
         return tool_clear_disk(o, argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
-        struct order order = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
+        struct command command = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
         struct addr a;
 
         if (argc < verbs[i].words_min || argc > verbs[i].words_max || strcmp(argv[0], verbs[i].name) != 0)
             continue;
-        if (argc > 1 && addr_parse(bytes_str(order.master), &a) != 0)
+        if (argc > 1 && addr_parse(bytes_str(command.master), &a) != 0)
             return tool_usage("cluster", "name the master as host:port, as `dfs cluster status` does");
-        return survey_and_run(&order, verbs[i].run);
+        return survey_and_run(&command, verbs[i].run);
     }
-    return tool_usage("cluster", "say status, repair -now, scrub SERVER ID, clear-disk SERVER ID, remove MASTER, "
-                                 "add MASTER or transfer [MASTER]");
+    return tool_usage(
+        "cluster",
+        "specify status, repair -now, scrub SERVER ID, clear-disk SERVER ID, remove MASTER, add MASTER or transfer [MASTER]");
 }

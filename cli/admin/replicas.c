@@ -1,5 +1,5 @@
-/* dfs balance, dfs volume drain, dfs volume accept, dfs cluster repair: one request to the leader each, which finds the words.
- * dfs cluster scrub and clear-disk: one request to a volume server. */
+/* dfs balance, dfs volume drain, dfs volume accept and dfs cluster repair each send one request to the leader and print its
+ * response.  dfs cluster scrub and clear-disk send one request to a volume server. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,11 +9,11 @@
 #include "net/sys/clock.h"
 
 #define TARGET_MAX (ADDR_TEXT_MAX + 100u)
-#define LOOK_EVERY_MS 500u
-#define LOOKS_A_LINE 20u
-#define FAILED_LOOKS_MAX 20u /* in a row: an election is over long before */
+#define POLL_EVERY_MS 500u
+#define POLLS_PER_LINE 20u
+#define FAILED_POLLS_MAX 20u /* in a row: an election is over long before */
 
-static json_t *read_answer(const char *tool, const char *server, const struct sync_answer *a)
+static json_t *parse_response(const char *tool, const char *server, const struct sync_answer *a)
 {
     json_t *answer = json_loadb(a->body, a->body_n, 0, NULL);
 
@@ -22,7 +22,8 @@ static json_t *read_answer(const char *tool, const char *server, const struct sy
     if (survey_text(answer, "error")[0] != '\0')
         tool_complain(tool, "%s", survey_text(answer, "error"));
     else
-        tool_complain(tool, "%s answers %d%s", server, a->status, a->status == 404 ? ": it is an older dfs" : "");
+        tool_complain(tool, "%s responds with status %d%s", server, a->status,
+                      a->status == 404 ? ": it runs an older version of dfs" : "");
     json_decref(answer);
     return NULL;
 }
@@ -33,7 +34,7 @@ static int post(struct sync_client *c, const struct addr *to, const char *target
 }
 
 /* Takes the response of a call that ended with rc. */
-static json_t *take_answer(const char *tool, const char *server, int rc, struct sync_answer *a)
+static json_t *take_response(const char *tool, const char *server, int rc, struct sync_answer *a)
 {
     json_t *answer;
 
@@ -41,7 +42,7 @@ static json_t *take_answer(const char *tool, const char *server, int rc, struct 
         tool_complain(tool, "cannot call %s: %s", server, dfs_err_text(rc));
         return NULL;
     }
-    answer = read_answer(tool, server, a);
+    answer = parse_response(tool, server, a);
     sync_answer_release(a);
     return answer;
 }
@@ -67,7 +68,7 @@ static bool find_admin_port(struct sync_client *c, const struct surveyed *m, con
     return ours;
 }
 
-/* What the HTTP port refuses goes to the admin port of any master: a follower forwards it. */
+/* A request that the HTTP port rejects goes to the admin port of any master: a follower forwards it. */
 static json_t *ask_masters(const char *tool, struct sync_client *c, const struct survey *s, const char *target)
 {
     const struct surveyed *best = survey_best(s);
@@ -77,20 +78,20 @@ static json_t *ask_masters(const char *tool, struct sync_client *c, const struct
     int rc = post(c, &best->at, target, &a);
 
     if (rc != 0 || a.status != 401 || admin_address[0] == '\0')
-        return take_answer(tool, best->name, rc, &a);
+        return take_response(tool, best->name, rc, &a);
     for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++) {
         if (!find_admin_port(c, m, survey_text(best->status, "TopologyId"), &admin))
             continue;
         sync_answer_release(&a);
-        return take_answer(tool, survey_text(m->status, "AdminAddress"), post(c, &admin, target, &a), &a);
+        return take_response(tool, survey_text(m->status, "AdminAddress"), post(c, &admin, target, &a), &a);
     }
-    take_answer(tool, best->name, rc, &a);
+    take_response(tool, best->name, rc, &a);
     tool_complain(tool, "the admin port of %s is at %s, which is unreachable from here: run this on that master's machine",
                   best->name, admin_address);
     return NULL;
 }
 
-/* The leader's answer, or a line and NULL. */
+/* Returns the leader's response, or prints an error and returns NULL. */
 static json_t *ask(const char *tool, const struct tool_options *o, const char *target)
 {
     struct sync_client *c;
@@ -108,8 +109,8 @@ static json_t *ask(const char *tool, const struct tool_options *o, const char *t
     return answer;
 }
 
-/* Takes the answer, which may be NULL; the exit status. */
-static int print_answer(const struct tool_options *o, json_t *answer)
+/* Takes the response, which may be NULL, and returns the exit status. */
+static int print_response(const struct tool_options *o, json_t *answer)
 {
     if (answer == NULL)
         return 1;
@@ -137,15 +138,15 @@ int tool_balance(const struct tool_options *o)
     const char *target = o->apply ? "/vol/balance?apply=true" : o->cancel ? "/vol/balance?cancel=true" : "/vol/balance";
 
     if (o->apply && o->cancel)
-        return tool_usage("balance", "say -apply or -cancel, not both");
-    return print_answer(o, ask("balance", o, target));
+        return tool_usage("balance", "specify -apply or -cancel, not both");
+    return print_response(o, ask("balance", o, target));
 }
 
 int tool_repair(const struct tool_options *o)
 {
     if (!o->now)
-        return tool_usage("cluster", "repair goes on by itself; `repair -now` ends the wait for servers that are away");
-    return print_answer(o, ask("cluster", o, "/vol/repair"));
+        return tool_usage("cluster", "repair is automatic; `repair -now` ends the wait for offline servers");
+    return print_response(o, ask("cluster", o, "/vol/repair"));
 }
 
 static bool is_number(const char *word)
@@ -170,11 +171,11 @@ static int ask_volume_server(const struct tool_options *o, const char *path, con
         return 1;
     snprintf(target, sizeof target, "%s%.20s", path, argv[1]);
     rc = addr_look_up(&server);
-    answer = take_answer("cluster", argv[0], rc != 0 ? rc : post(c, &server, target, &a), &a);
+    answer = take_response("cluster", argv[0], rc != 0 ? rc : post(c, &server, target, &a), &a);
     sync_client_free(c);
     if (answer != NULL && !o->json)
         printf("%s %s %s.\n", argv[0], done, argv[1]);
-    return print_answer(o, answer);
+    return print_response(o, answer);
 }
 
 int tool_scrub(const struct tool_options *o, int argc, char **argv)
@@ -192,21 +193,21 @@ static int wait_until_drained(const struct tool_options *o, const char *server)
     char target[TARGET_MAX];
 
     snprintf(target, sizeof target, "/vol/drain?server=%s", server);
-    for (uint32_t looks = 1, failed = 0; failed < FAILED_LOOKS_MAX; looks++) {
+    for (uint32_t polls = 1, failed = 0; failed < FAILED_POLLS_MAX; polls++) {
         json_t *answer = ask("volume drain", o, target);
         bool done = json_is_true(json_object_get(answer, "MayBeStopped"));
-        bool called_off = json_is_false(json_object_get(answer, "Draining"));
+        bool cancelled = json_is_false(json_object_get(answer, "Draining"));
 
         failed = answer == NULL ? failed + 1 : 0;
-        if (done || called_off || looks % LOOKS_A_LINE == 0)
-            print_answer(o, answer);
+        if (done || cancelled || polls % POLLS_PER_LINE == 0)
+            print_response(o, answer);
         else
             json_decref(answer);
-        if (done || called_off)
+        if (done || cancelled)
             return done ? 0 : 1;
-        clock_sleep_ms(LOOK_EVERY_MS);
+        clock_sleep_ms(POLL_EVERY_MS);
     }
-    return tool_complain("volume drain", "the drain goes on when the masters do: `dfs cluster status` tells how far it is");
+    return tool_complain("volume drain", "the drain resumes when the masters are back: `dfs cluster status` shows its progress");
 }
 
 int tool_drain(const struct tool_options *o, int argc, char **argv)
@@ -217,7 +218,7 @@ int tool_drain(const struct tool_options *o, int argc, char **argv)
     if (argc != 1 || !read_server(argv[0], server))
         return tool_usage("volume drain", "name one volume server as host:port");
     snprintf(target, sizeof target, "/vol/drain?server=%s&%s=true", server, o->cancel ? "cancel" : "apply");
-    status = print_answer(o, ask("volume drain", o, target));
+    status = print_response(o, ask("volume drain", o, target));
     return status != 0 || o->cancel || !o->wait ? status : wait_until_drained(o, server);
 }
 
@@ -230,7 +231,7 @@ int tool_accept(const struct tool_options *o, int argc, char **argv)
         return tool_usage("volume accept", "name a volume by its number, and its server as host:port, or `none`");
     for (int apply = 0; status == 0 && apply <= !o->dry_run; apply++) { /* the warning comes first */
         snprintf(target, sizeof target, "/vol/accept?volumeId=%.20s&server=%s&apply=%d", argv[0], server, apply);
-        status = print_answer(o, ask("volume accept", o, target));
+        status = print_response(o, ask("volume accept", o, target));
     }
     return status;
 }

@@ -1,4 +1,4 @@
-/* dfs status: the findings of the master that knows best. */
+/* dfs status: prints the findings of the best-informed master. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,12 +13,12 @@
 
 #define WATCH_EVERY_MS 2000u
 
-struct look {
+struct report {
     struct findings now, before, other;
-    char teller[ADDR_TEXT_MAX]; /* "" = no master has told */
+    char source[ADDR_TEXT_MAX]; /* the master that sent `now`; "": none did */
 };
 
-/* ---- asking ---- */
+/* ---- fetching ---- */
 
 static int fetch(const struct tool_options *o, const struct surveyed *m, struct findings *out)
 {
@@ -39,8 +39,8 @@ static int fetch(const struct tool_options *o, const struct surveyed *m, struct 
     return rc;
 }
 
-/* Each master alone knows its certificate. */
-static void add_certificate(const struct tool_options *o, const struct surveyed *m, struct look *l)
+/* Only a master itself knows when its certificate expires. */
+static void add_certificate(const struct tool_options *o, const struct surveyed *m, struct report *l)
 {
     bool was_fine = l->now.verdict == SEVERITY_FINE;
 
@@ -53,18 +53,19 @@ static void add_certificate(const struct tool_options *o, const struct surveyed 
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
 }
 
-/* best: it has answered for its group, but not for this, with rc; or NULL. */
-static void tell_silence(const struct survey *s, const struct surveyed *best, int rc, struct look *l)
+/* best: it responded to /cluster/status, but fetching its findings failed with rc; or NULL. */
+static void report_no_response(const struct survey *s, const struct surveyed *best, int rc, struct report *l)
 {
     struct finding f = finding_of(FINDING_NO_MASTER, SEVERITY_UNREADABLE, "");
     uint64_t now_s = clock_wall_s();
 
     if (best == NULL) {
-        finding_say(f.what, "No master answers (%s: %s), so nothing is known.", s->masters[0].name, s->masters[0].error);
+        finding_say(f.what, "No master responds (%s: %s), so the state of the cluster is unknown.", s->masters[0].name,
+                    s->masters[0].error);
         finding_say(f.advice, "Start the masters, or name them with -master.");
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);
-        finding_say(f.what, "%s does not tell how the store is: %s.", best->name,
+        finding_say(f.what, "%s does not report the health of the cluster: %s.", best->name,
                     rc == DFS_EINVAL ? "it is a master of SeaweedFS, or of an older dfs" : dfs_err_text(rc));
     }
     findings_clear(&l->now, now_s);
@@ -73,8 +74,8 @@ static void tell_silence(const struct survey *s, const struct surveyed *best, in
     findings_summarize(&l->now, "");
 }
 
-/* 0, or an exit status after a line. */
-static int take_look(const struct tool_options *o, struct look *l)
+/* Returns 0, or an exit status after printing an error. */
+static int fetch_report(const struct tool_options *o, struct report *l)
 {
     const struct surveyed *best;
     struct survey *s;
@@ -85,9 +86,9 @@ static int take_look(const struct tool_options *o, struct look *l)
     findings_copy(&l->before, &l->now);
     best = survey_best(s);
     rc = best != NULL ? fetch(o, best, &l->now) : DFS_EUNAVAILABLE;
-    snprintf(l->teller, sizeof l->teller, "%s", rc == 0 ? best->name : "");
+    snprintf(l->source, sizeof l->source, "%s", rc == 0 ? best->name : "");
     if (rc != 0)
-        tell_silence(s, best, rc, l);
+        report_no_response(s, best, rc, l);
     for (uint32_t i = 0; rc == 0 && i < s->count; i++)
         if (&s->masters[i] != best)
             add_certificate(o, &s->masters[i], l);
@@ -95,7 +96,7 @@ static int take_look(const struct tool_options *o, struct look *l)
     return 0;
 }
 
-/* ---- telling ---- */
+/* ---- printing ---- */
 
 static void print_part(const char *label, const char *text)
 {
@@ -118,21 +119,22 @@ static void print_finding(const struct finding *f, uint64_t now_s)
     print_part("To do: ", f->advice);
 }
 
-static void print_words(const struct look *l)
+static void print_text(const struct report *l)
 {
     uint64_t now_s = clock_wall_s(), age_s = findings_age_s(&l->now, now_s);
     char words[FINDING_TEXT_MAX];
 
     puts(l->now.summary);
     if (age_s > FINDINGS_OLD_S)
-        printf("This may be out of date: some of it was learnt %s ago.\n", phrase_span(age_s).text);
+        printf("This may be out of date: some information is %s old.\n", phrase_span(age_s).text);
     for (uint32_t i = 0; i < l->now.count; i++)
         print_finding(&l->now.list[i], now_s);
     if (l->now.left_out > 0)
-        printf("\n%s left out, none of them graver.\n", phrase_count(l->now.left_out, "more is", "more are").text);
-    if (l->teller[0] != '\0')
-        printf("\n%s\nAs %s sees it at %s, from reports up to %s old.\n", capacity_describe(&l->now.capacity, now_s, words),
-               l->teller, phrase_time(now_s).text, phrase_span(age_s + 1).text);
+        printf("\n%s left out, none of them more severe.\n",
+               phrase_count(l->now.left_out, "more finding is", "more findings are").text);
+    if (l->source[0] != '\0')
+        printf("\n%s\nReported by %s at %s, from information up to %s old.\n", capacity_describe(&l->now.capacity, now_s, words),
+               l->source, phrase_time(now_s).text, phrase_span(age_s + 1).text);
 }
 
 static void print_json(const struct findings *all, bool pretty)
@@ -149,8 +151,8 @@ static void print_json(const struct findings *all, bool pretty)
     jsonw_release(&w);
 }
 
-/* A terminal is drawn anew; a pipe gets only what is news. */
-static void print_look(const struct tool_options *o, const struct look *l)
+/* A terminal is redrawn; a pipe gets only changes. */
+static void print_report(const struct tool_options *o, const struct report *l)
 {
     bool redraws = o->watch && !o->json && isatty(STDOUT_FILENO);
 
@@ -163,18 +165,18 @@ static void print_look(const struct tool_options *o, const struct look *l)
     if (o->json)
         print_json(&l->now, !o->watch);
     else
-        print_words(l);
+        print_text(l);
 }
 
 int tool_status(const struct tool_options *o)
 {
-    struct look *l = calloc(1, sizeof *l);
+    struct report *l = calloc(1, sizeof *l);
     int status;
 
     if (l == NULL)
         return tool_complain("status", "out of memory");
-    while ((status = take_look(o, l)) == 0) {
-        print_look(o, l);
+    while ((status = fetch_report(o, l)) == 0) {
+        print_report(o, l);
         status = (int)l->now.verdict;
         if (!o->watch || fflush(stdout) != 0)
             break;

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: name this file under rule_files, and scrape /metrics of every master and volume server in a job
-# called dfs.  When one fires, `dfs status` says what happened and what to do.
+# called dfs.  When an alert fires, `dfs status` says what happened and what to do.
 groups:
   - name: dfs
     rules:
@@ -12,12 +12,12 @@ groups:
         expr: max by (job) (dfs_master_has_leader) < 1
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "No master leads: no new file gets an id."}
+        annotations: {summary: "The masters have no leader, so no file ids are assigned."}
       - alert: DfsNoWrites
         expr: max by (job) (dfs_cluster_findings{kind="no_writes"}) > 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "New files are refused."}
+        annotations: {summary: "New files are rejected."}
       - alert: DfsUnreachable
         expr: max by (job) (dfs_cluster_findings{kind="unreachable"}) > 0
         for: 1m
@@ -32,7 +32,7 @@ groups:
         expr: dfs_volume_findings{kind="folder_gone"} > 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "A data folder of {{ $labels.instance }} is gone."}
+        annotations: {summary: "A data directory of {{ $labels.instance }} is missing."}
       - alert: DfsDiskFailed
         expr: dfs_volume_disk_health > 0
         for: 1m
@@ -42,7 +42,7 @@ groups:
         expr: up{job="dfs"} < 1
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} does not answer Prometheus."}
+        annotations: {summary: "{{ $labels.instance }} does not respond to Prometheus."}
       - alert: DfsServerDown
         expr: max by (job) (dfs_cluster_findings{kind="server_down"}) > 0
         for: 2m
@@ -52,12 +52,12 @@ groups:
         expr: max by (job) (dfs_cluster_findings{kind="masters"}) > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "A master is down or in trouble."}
+        annotations: {summary: "A master is down or degraded."}
       - alert: DfsTooFewCopies
         expr: max by (job) (dfs_cluster_files{copies="too_few"}) > 0
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} files have too few copies."}
+        annotations: {summary: "{{ $value }} files are under-replicated."}
       - alert: DfsBrokenVolumes
         expr: dfs_volume_unreadable_volumes > 0
         for: 1m
@@ -67,17 +67,17 @@ groups:
         expr: dfs_volume_scrub_corrupt > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has corrupt records that it could not replace."}
+        annotations: {summary: "{{ $labels.instance }} has corrupt records that it could not repair."}
       - alert: DfsReadOnly
         expr: dfs_volume_findings{kind="read_only"} > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "Volumes of {{ $labels.instance }} take no writes, and nobody marked them so."}
+        annotations: {summary: "Volumes of {{ $labels.instance }} accept no writes, although nobody marked them read-only."}
       - alert: DfsSlowFlushes
         expr: rate(SeaweedFS_volumeServer_flush_seconds_sum[5m]) / rate(SeaweedFS_volumeServer_flush_seconds_count[5m]) > 0.2
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "A flush in {{ $labels.name }} on {{ $labels.instance }} takes {{ $value | humanizeDuration }}."}
+        annotations: {summary: "The mean flush latency of {{ $labels.name }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}."}
       - alert: DfsSlowDisk
         expr: dfs_volume_findings{kind="slow"} > 0
         for: 5m
@@ -87,7 +87,7 @@ groups:
         expr: dfs_volume_space_days_left < 14
         for: 2h
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} is full in {{ $value | humanize }} days."}
+        annotations: {summary: "{{ $labels.instance }} will be full in {{ $value | humanize }} days."}
       - alert: DfsCertificateExpires
         expr: dfs_tls_certificates_expiring > 0
         for: 5m
@@ -97,9 +97,9 @@ groups:
         expr: max by (job) (dfs_cluster_health) > 0
         for: 1h
         labels: {severity: warning}
-        annotations: {summary: "Something has been wrong for an hour."}
+        annotations: {summary: "The cluster has been at risk for an hour."}
       - alert: DfsOldKnowledge
         expr: dfs_cluster_health_age_seconds > 120
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "What {{ $labels.instance }} says of the cluster is out of date."}
+        annotations: {summary: "The health report of {{ $labels.instance }} is out of date."}

@@ -1,4 +1,4 @@
-/* The parts of a look at the cluster: each adds its findings.  Belongs to the master's loop. */
+/* The checks that build the cluster's findings; each adds its own to e->out.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_CLUSTER_FINDINGS_H
 #define DFS_MASTER_HEALTH_CLUSTER_FINDINGS_H
 
@@ -27,18 +27,18 @@ struct write_dry_run {
 void writes_dry_run(struct master_server *m, struct write_dry_run *out);
 /* Starts a growth of check->retry, so that the finding ends without a client's assign once the cause is gone. */
 void writes_retry_growth(struct master_server *m, const struct write_dry_run *check);
-/* Reports the layouts that take no new files. */
+/* Reports the layouts that accept no new files. */
 void check_writes(const struct cluster_check *e, const struct write_dry_run *check);
 
 /* Reports the state of the Raft cluster. */
 void check_masters(const struct cluster_check *e);
-/* Notes in each node_health whether its server is heard.  Returns whether that has changed for any server. */
+/* Records in each node_health whether its server is responding.  Returns whether that has changed for any server. */
 bool update_presence(struct master_server *m);
-/* Who is down or refused, what the others have found of themselves, their capacity, and how old their last words are. */
+/* Reports servers that are down or rejected, and merges the others' own findings, capacity and report age. */
 void check_servers(const struct cluster_check *e);
-/* A note if no server has a free slot, unless something is wrong already. */
+/* Adds a note if no server has a free volume slot, unless there is a problem already. */
 void check_slots(const struct cluster_check *e);
-/* Volumes with no copy, too few, or one in the wrong place. */
+/* Reports unavailable, under-replicated, inconsistent and misplaced volumes.  Does not use e->master. */
 void check_replicas(const struct cluster_check *e);
 
 #endif

@@ -1,4 +1,4 @@
-/* The view of the group as JSON, HTML and metrics. */
+/* The view of the Raft cluster as JSON, HTML and metrics. */
 #include "master/health/cluster_status.h"
 
 #include <inttypes.h>
@@ -86,7 +86,7 @@ static void put_peers(const struct master_server *m, const struct raft_view *v, 
     jsonw_array_end(w);
 }
 
-/* For the tools, whose requests the HTTP port refuses when there is an admin port. */
+/* For the tools, whose admin requests the HTTP port rejects when there is an admin port. */
 static void put_admin_address(const struct master_options *o, struct jsonw *w)
 {
     const char *host = o->ip_admin[0] != '\0' ? o->ip_admin : o->ip_bind;

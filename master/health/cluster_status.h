@@ -1,5 +1,5 @@
-/* The group of masters in /cluster/status, on the master's page and in its metrics: always as the master that is asked sees it.
- * Belongs to the master's loop. */
+/* The Raft cluster in /cluster/status, on the web page and in the metrics, always as this master sees it.  Belongs to the
+ * master's loop. */
 #ifndef DFS_MASTER_HEALTH_CLUSTER_STATUS_H
 #define DFS_MASTER_HEALTH_CLUSTER_STATUS_H
 
@@ -7,11 +7,11 @@ struct jsonw;
 struct master_server;
 struct text_buffer;
 
-/* The whole document. */
+/* Writes the whole of /cluster/status. */
 void cluster_status_json(const struct master_server *m, struct jsonw *w);
 /* Appends paragraphs and a table in HTML. */
 void cluster_status_page(const struct master_server *m, struct text_buffer *out);
-/* Appends whole metrics. */
+/* Appends the metrics of the Raft cluster. */
 void cluster_status_metrics(const struct master_server *m, struct text_buffer *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Counts the files of the cluster by their number of replicas, and describes the result. */
 #include "master/health/file_count.h"
 
 #include <stdio.h>
@@ -5,10 +6,10 @@
 #include "master/health/node_health.h"
 #include "master/topology/volume_layout.h"
 
-/* The copies of a volume that a client could read now. */
+/* The replicas of a volume that a client could read now. */
 struct present {
     uint64_t files;
-    uint32_t copies;
+    uint32_t replicas;
     bool foreign;
     struct node_health *holder; /* of one of them */
 };
@@ -20,7 +21,7 @@ static struct present present_of(const struct topo_volume *v)
     for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++) {
         if (node_health_of(r->node) == NULL || r->node->health->down_s != 0)
             continue;
-        p.copies++;
+        p.replicas++;
         p.foreign |= !r->node->keeps_sets;
         p.holder = r->node->health;
         p.files = max_u64(p.files, replica_live_files(r));
@@ -37,17 +38,17 @@ static void count_volume(struct topo_volume *v, void *arg)
     if (p.files == 0)
         return;
     c->files += p.files;
-    c->lacking += p.copies < wanted ? p.files : 0;
-    c->lacking_volumes += p.copies < wanted;
-    if (p.copies == 1) {
+    c->under_replicated += p.replicas < wanted ? p.files : 0;
+    c->under_replicated_volumes += p.replicas < wanted;
+    if (p.replicas == 1) {
         c->sole += p.files;
         p.holder->counting.files += p.files;
         p.holder->counting.by_choice += wanted == 1 ? p.files : 0;
         p.holder->counting.volume_id = v->id;
         return;
     }
-    c->least = c->least == 0 || p.copies < c->least ? p.copies : c->least;
-    c->most = p.copies > c->most ? p.copies : c->most;
+    c->least = c->least == 0 || p.replicas < c->least ? p.replicas : c->least;
+    c->most = p.replicas > c->most ? p.replicas : c->most;
     c->foreign |= p.foreign;
 }
 
@@ -69,7 +70,7 @@ bool file_count_step(struct file_count *c, struct topology *t, const struct loop
     return true;
 }
 
-/* ---- in words ---- */
+/* ---- the description ---- */
 
 static void say_weakest(const struct topology *t, char *text)
 {
@@ -90,29 +91,29 @@ static void say_weakest(const struct topology *t, char *text)
         return;
     if (most.by_choice == most.files)
         why = most.files == 1 ? ": it was written with replication 000" : ": they were written with replication 000";
-    finding_say(text, "If %s dies now, %s %s none left%s.", url, phrase_files(most.files).text,
+    finding_say(text, "If %s fails now, %s %s no replica left%s.", url, phrase_files(most.files).text,
                 most.files == 1 ? "has" : "have", why);
     if (servers > 1)
-        finding_say(text, "%s the only copy of some files.",
+        finding_say(text, "%s the only replica of some files.",
                     phrase_count(servers - 1, "more server has", "more servers have").text);
 }
 
-void file_count_say(const struct file_count *c, const struct topology *t, bool checked, char *text)
+void file_count_say(const struct file_count *c, const struct topology *t, bool verified, char *text)
 {
     uint64_t safe = c->files - c->sole;
-    char copies[64] = "one copy";
+    char replicas[64] = "one replica";
 
     if (safe > 0)
-        snprintf(copies, sizeof copies, "%u%s%s copies", c->least, c->most > c->least ? " or more" : "",
-                 checked && !c->foreign ? " checked" : "");
+        snprintf(replicas, sizeof replicas, "%u%s%s replicas", c->least, c->most > c->least ? " or more" : "",
+                 verified && !c->foreign ? " verified" : "");
     if (c->files == 0)
         finding_say(text, "No server has reported a file yet.");
     else if (c->files == 1)
-        finding_say(text, "The one file has %s.", copies);
+        finding_say(text, "The one file has %s.", replicas);
     else if (safe == 0 || c->sole == 0)
-        finding_say(text, "All %s have %s.", phrase_files(c->files).text, copies);
+        finding_say(text, "All %s have %s.", phrase_files(c->files).text, replicas);
     else
         finding_say(text, "Of %s, %s %s %s.", phrase_files(c->files).text, phrase_number(safe).text, safe == 1 ? "has" : "have",
-                    copies);
+                    replicas);
     say_weakest(t, text);
 }

@@ -1,3 +1,4 @@
+/* Rebuilds the cluster's findings on a timer, and fetches the leader's on a follower. */
 #include "master/health/health.h"
 
 #include <stdlib.h>
@@ -55,7 +56,7 @@ struct health {
     /* on a follower */
     struct findings leaders;
     uint64_t leaders_until_ms, ask_ms;
-    struct text_buffer answer;
+    struct text_buffer response;
     bool asking;
     uint64_t fetches, fetch_epoch; /* how many were started; probes.epoch at the start of the last */
     STAILQ_HEAD(, waiter) waiters;
@@ -138,7 +139,7 @@ static const char *settle(struct health *h, const struct repair_stats *c)
     return NULL;
 }
 
-static void examine_settling(struct health *h, const struct cluster_check *e)
+static void check_settling(struct health *h, const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
     const char *pending = settle(h, e->stats);
@@ -149,15 +150,15 @@ static void examine_settling(struct health *h, const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
-/* ---- a list ---- */
+/* ---- building the list ---- */
 
 void check_masters(const struct cluster_check *e)
 {
     raft_check(raft_view(e->master->raft), e->now_s, e->out);
 }
 
-/* False: some volumes may be unknown here. */
-static bool examine_knowledge(const struct cluster_check *e)
+/* Returns false if this master may not know all volumes. */
+static bool check_completeness(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, m->self);
@@ -165,21 +166,22 @@ static bool examine_knowledge(const struct cluster_check *e)
     if (m->leader[0] == '\0')
         return false;
     if (!master_leads(m))
-        finding_say(f.what, "The leader, %s, has not told %s how the copies stand.", master_name(m->leader).text, m->self);
+        finding_say(f.what, "The leader, %s, has not reported the state of the replicas to %s.", master_name(m->leader).text,
+                    m->self);
     else if (e->stats == NULL && (controller_is_active(m->controller) || (lookup_starting(m) && m->topology.nodes_up > 0)))
-        finding_say(f.what, "%s has just begun to lead, and is still counting the copies.", m->self);
+        finding_say(f.what, "%s has just become the leader, and is still counting the replicas.", m->self);
     else
         return true;
     findings_add(e->out, &f);
     return false;
 }
 
-static void examine_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
+static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
     struct master_server *m = h->master;
     const struct repair_stats *c = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
     struct cluster_check e = {m, c, &h->files, now_s, &h->next};
-    char standing[FINDING_TEXT_MAX] = "";
+    char overview[FINDING_TEXT_MAX] = "";
     bool known;
 
     findings_clear(e.out, h->files.began_s);
@@ -189,17 +191,17 @@ static void examine_all(struct health *h, uint64_t now_s, struct write_dry_run *
         check_replicas(&e);
     certificate_check(m->self, now_s, e.out);
     security_check(m->self, e.out);
-    known = examine_knowledge(&e);
+    known = check_completeness(&e);
     if (master_leads(m)) {
         writes_dry_run(m, writes);
         h->probes.pairs = writes->pairs;
         check_writes(&e, writes);
-        examine_settling(h, &e);
+        check_settling(h, &e);
         check_slots(&e);
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
-        file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0, standing);
-    findings_summarize(e.out, standing);
+        file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0, overview);
+    findings_summarize(e.out, overview);
 }
 
 /* The leader does not know this master's certificate. */
@@ -217,7 +219,7 @@ static bool follows(const struct master_server *m)
     return !master_leads(m) && m->leader[0] != '\0';
 }
 
-/* A follower looks for itself, too: when it comes to lead, it knows since when a server is down. */
+/* A follower runs the checks too, so that it knows since when a server is down if it becomes the leader. */
 static struct write_dry_run make_list(struct health *h)
 {
     struct master_server *m = h->master;
@@ -226,7 +228,7 @@ static struct write_dry_run make_list(struct health *h)
 
     if (update_presence(m))
         invalidate(h);
-    examine_all(h, now_s, &writes);
+    check_all(h, now_s, &writes);
     if (follows(m) && loop_now_ms(m->loop) < h->leaders_until_ms)
         repeat_leader(h, now_s);
     findings_date(&h->next, &h->shown, now_s);
@@ -242,8 +244,8 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     struct health *h = arg;
 
     (void)call;
-    text_append(&h->answer, in);
-    return h->answer.len > FINDINGS_JSON_MAX ? DFS_ETOOBIG : 0;
+    text_append(&h->response, in);
+    return h->response.len > FINDINGS_JSON_MAX ? DFS_ETOOBIG : 0;
 }
 
 static void ask_leader(struct health *h);
@@ -284,11 +286,11 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 
     (void)call;
     if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch &&
-        findings_parse(bytes_of(h->answer.data, h->answer.len), loop_wall_s(loop), &h->leaders) == 0) {
+        findings_parse(bytes_of(h->response.data, h->response.len), loop_wall_s(loop), &h->leaders) == 0) {
         h->leaders_until_ms = loop_now_ms(loop) + LEADER_MS;
         h->reuse_until_ms = 0;
     }
-    text_release(&h->answer);
+    text_release(&h->response);
     h->asking = false;
     if (rc != DFS_ECANCELLED)
         serve_waiters(h, h->fetch_epoch == h->probes.epoch ? h->fetches : 0);
@@ -322,7 +324,7 @@ void health_serve(struct master_server *m, struct http_req *r, void (*serve)(str
     serve_waiters(h, 0);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_timer(void *arg)
 {
@@ -386,7 +388,7 @@ void health_free(struct health *h)
         return;
     loop_timer_release(&h->timer);
     loop_timer_release(&h->wait_timer);
-    text_release(&h->answer);
+    text_release(&h->response);
     free(h);
 }
 
@@ -418,5 +420,5 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Files with any current replica, with only one, and with too few.");
     metric_put(f, LABELS("copies", "any"), c->files);
     metric_put(f, LABELS("copies", "one"), c->sole);
-    metric_put(f, LABELS("copies", "too_few"), c->lacking);
+    metric_put(f, LABELS("copies", "too_few"), c->under_replicated);
 }

@@ -1,7 +1,7 @@
-/* How the cluster is: one list of findings, built from the group, the census of the replicas, a dry run of assigns, and what the
- * volume servers have found of themselves.  It is rebuilt twice a second and whenever it is read.  After a change of the servers or
- * the leader the verdict is not "fine" until every source has reported again.  A follower shows the leader's list, and its own only
- * while it has none that is newer than the last change.  Belongs to the master's loop. */
+/* The health of the cluster: one list of findings, built from the Raft cluster, the planner's counts of replicas, a dry run of
+ * assigns, and the volume servers' own findings.  It is rebuilt twice a second and whenever it is read.  After a change of the
+ * servers or the leader, the verdict is not "fine" until every source has reported again.  A follower shows the leader's list,
+ * and its own only while it has none that is newer than the last change.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_HEALTH_H
 #define DFS_MASTER_HEALTH_HEALTH_H
 
@@ -13,7 +13,7 @@ struct http_req;
 struct master_server;
 struct text_buffer;
 
-/* After the planner.  DFS_ENOMEM. */
+/* Call after the planner exists.  DFS_ENOMEM. */
 int health_new(struct master_server *m, struct health **out);
 /* Serves the requests that wait, before the HTTP servers are freed.  NULL is allowed. */
 void health_stop(struct health *h);
@@ -22,11 +22,11 @@ void health_free(struct health *h);
 /* Adds the samples named dfs_cluster_*. */
 void health_metrics(const struct master_server *m, struct text_buffer *out);
 
-/* Never NULL; good for the present step of the loop. */
+/* Never NULL; valid for the current step of the loop. */
 const struct findings *health_findings(const struct master_server *m);
-/* Says the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
+/* Reports the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
-/* A volume server has come or gone, or the leader has changed: what was known before no longer counts. */
+/* A volume server has joined or left, or the leader has changed: earlier reports no longer count. */
 void health_invalidate(struct master_server *m);
 /* For a request that shows the findings: calls serve(r), at once or later, unless the client has gone.  A follower first fetches
  * the leader's list, and waits half a second at most for it. */

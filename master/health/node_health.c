@@ -1,3 +1,4 @@
+/* Stores the findings that volume servers send, and compares their clocks with the master's. */
 #include "master/health/node_health.h"
 
 #include <stdlib.h>
@@ -6,7 +7,7 @@
 #include "net/health/findings_format.h"
 #include "net/sys/log.h"
 
-/* More than a checkup is on its way. */
+/* Longer than a report can be in transit. */
 #define CLOCKS_APART_S 120u
 
 struct node_health *node_health_of(struct data_node *n)
@@ -21,9 +22,9 @@ bool node_health_is_current(const struct data_node *n)
     return n->up && n->health != NULL && n->health->told_up_ms == n->up_ms;
 }
 
-static void keep(struct data_node *n, const struct findings *told, uint32_t peer_list, uint64_t now_ms)
+static void keep(struct data_node *n, const struct findings *report, uint32_t peer_list, uint64_t now_ms)
 {
-    struct node_health *h = realloc(n->health, sizeof *h + told->count * sizeof *h->list);
+    struct node_health *h = realloc(n->health, sizeof *h + report->count * sizeof *h->list);
 
     if (h == NULL)
         return;
@@ -31,37 +32,37 @@ static void keep(struct data_node *n, const struct findings *told, uint32_t peer
     h->told_ms = now_ms;
     h->told_up_ms = n->up_ms;
     h->peer_list = peer_list;
-    h->capacity = told->capacity;
-    h->count = told->count;
-    memcpy(h->list, told->list, told->count * sizeof *h->list);
+    h->capacity = report->capacity;
+    h->count = report->count;
+    memcpy(h->list, report->list, report->count * sizeof *h->list);
     for (uint32_t i = 0; i < h->count; i++)
         memcpy(h->list[i].server, n->url, sizeof n->url);
 }
 
-static void compare_clocks(struct data_node *n, struct findings *told, uint64_t now_s)
+static void compare_clocks(struct data_node *n, struct findings *report, uint64_t now_s)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
-    bool ahead = told->sent_s > now_s, was_off = n->health->clock_off;
-    uint64_t apart_s = ahead ? told->sent_s - now_s : now_s - told->sent_s;
+    bool ahead = report->sent_s > now_s, was_off = n->health->clock_off;
+    uint64_t apart_s = ahead ? report->sent_s - now_s : now_s - report->sent_s;
 
-    n->health->clock_off = told->sent_s != 0 && apart_s > CLOCKS_APART_S;
+    n->health->clock_off = report->sent_s != 0 && apart_s > CLOCKS_APART_S;
     if (!n->health->clock_off)
         return;
-    finding_say(f.what, "The clock of %s is %s %s the master's: files with a ttl, and tokens, expire too %s there.", n->url,
+    finding_say(f.what, "The clock of %s is %s %s the master's: tokens and files with a TTL expire too %s there.", n->url,
                 phrase_span(apart_s).text, ahead ? "ahead of" : "behind", ahead ? "early" : "late");
-    finding_say(f.advice, "Set both clocks by NTP.");
-    findings_add(told, &f);
+    finding_say(f.advice, "Synchronize both clocks with NTP.");
+    findings_add(report, &f);
     if (!was_off)
         log_warning("%s", f.what);
 }
 
 void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop)
 {
-    struct findings *told = malloc(sizeof *told);
+    struct findings *report = malloc(sizeof *report);
 
-    if (told != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), told) == 0) {
-        compare_clocks(n, told, loop_wall_s(loop));
-        keep(n, told, peer_list, loop_now_ms(loop));
+    if (report != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), report) == 0) {
+        compare_clocks(n, report, loop_wall_s(loop));
+        keep(n, report, peer_list, loop_now_ms(loop));
     }
-    free(told);
+    free(report);
 }

@@ -1,4 +1,5 @@
-/* What is noted of each volume server: what it has found of itself, and what would go with it.  Belongs to the master's loop. */
+/* What the master keeps about the health of each volume server: its own findings, and the files that only it holds.  Belongs to
+ * the master's loop. */
 #ifndef DFS_MASTER_HEALTH_NODE_HEALTH_H
 #define DFS_MASTER_HEALTH_NODE_HEALTH_H
 
@@ -6,7 +7,7 @@
 #include "master/topology/data_node.h"
 #include "net/health/findings.h"
 
-/* Files that have no copy on another server. */
+/* Files that have no replica on another server. */
 struct sole_files {
     uint64_t files;
     uint64_t by_choice; /* of them: their replication is 000 */
@@ -14,23 +15,23 @@ struct sole_files {
 };
 
 struct node_health {
-    struct sole_files sole, counting; /* when it was last counted while up; in the count under way */
-    uint64_t down_s;                  /* wall clock; 0 while it is heard */
-    bool clock_off;                   /* at its last checkup */
+    struct sole_files sole, counting; /* the last count while it was up; the count in progress */
+    uint64_t down_s;                  /* wall clock; 0 while it responds */
+    bool clock_off;                   /* in its last report */
     struct node_probe probe;
-    uint64_t told_ms;                 /* when its last checkup came */
-    uint64_t told_up_ms;              /* all below is of the stream that began then */
-    uint32_t peer_list;               /* whose probes the checkup covers; 0: the server does not probe */
+    uint64_t told_ms;                 /* when its last report arrived */
+    uint64_t told_up_ms;              /* the fields below belong to the stream that began then */
+    uint32_t peer_list;               /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
     uint32_t count;
     struct finding list[];
 };
 
-/* Finds or makes; NULL without memory.  Good until node_health_take(). */
+/* Creates it if necessary; NULL without memory.  Valid until node_health_take(). */
 struct node_health *node_health_of(struct data_node *n);
-/* Whether a checkup has come on the server's current heartbeat stream. */
+/* Whether a health report has arrived on the server's current heartbeat stream. */
 bool node_health_is_current(const struct data_node *n);
-/* Keeps the checkup of a heartbeat, if it is one. */
+/* Stores the health report of a heartbeat; one that cannot be parsed is ignored. */
 void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
 
 #endif

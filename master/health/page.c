@@ -1,3 +1,4 @@
+/* Queues the requests for the master's web page, and feeds its charts. */
 #include "master/health/page.h"
 
 #include <stdlib.h>
@@ -24,7 +25,7 @@ struct reader {
 struct master_page {
     struct master_server *master;
     struct timeline *timeline;
-    struct metric_histogram answer_seconds;
+    struct metric_histogram response_seconds;
     struct loop_timer timer;
     STAILQ_HEAD(, reader) waiting;
     uint32_t waiting_count;
@@ -41,24 +42,24 @@ static void read_counters(void *arg, struct chart_reading *out)
 
     out[ASKED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN], counts[COUNT_LOOKUP]}};
     out[FAILED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN_REFUSED], counts[COUNT_LOOKUP_FAILED]}};
-    histogram_snapshot_add(&out[TIMES].times, &p->answer_seconds);
+    histogram_snapshot_add(&out[TIMES].times, &p->response_seconds);
 }
 
 static const struct timeline_spec history = {
     read_counters,
-    {[ASKED] = {"Requests", CHART_PER_SECOND, {"assigns", "look-ups"}},
-     [FAILED] = {"Failures", CHART_PER_SECOND, {"assigns", "look-ups"}},
-     [TIMES] = {"Time of an answer by HTTP", CHART_SECONDS, {NULL}}},
+    {[ASKED] = {"Requests", CHART_PER_SECOND, {"assigns", "lookups"}},
+     [FAILED] = {"Failures", CHART_PER_SECOND, {"assigns", "lookups"}},
+     [TIMES] = {"HTTP latency", CHART_SECONDS, {NULL}}},
 };
 
 void master_page_time(struct master_page *p, const struct http_req *r)
 {
-    metric_observe_ns(&p->answer_seconds, clock_mono_ns() - r->start_ns);
+    metric_observe_ns(&p->response_seconds, clock_mono_ns() - r->start_ns);
 }
 
 /* ---- requests ---- */
 
-static void answer(struct master_page *p, struct reader *reader)
+static void respond(struct master_page *p, struct reader *reader)
 {
     static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
     struct master_server *m = p->master;
@@ -90,14 +91,14 @@ static void dismiss_first(struct master_page *p)
     http_req_drop(first->r);
 }
 
-/* True: it is over. */
+/* Returns true when the request is finished. */
 static bool advance(struct master_page *p, struct reader *reader)
 {
     if (reader->r->dead)
         return true;
     if (!page_table_of_volumes(p->master, &reader->view, &reader->walk))
         return false;
-    answer(p, reader);
+    respond(p, reader);
     return true;
 }
 
@@ -116,7 +117,7 @@ void master_page_serve(struct master_page *p, struct http_req *r)
     struct reader *reader = p->waiting_count < WAITING_MAX ? http_req_alloc(r, sizeof *reader) : NULL;
 
     if (reader == NULL) {
-        http_reply_error(r, 503, "too many requests wait for this page; /cluster/health answers at once");
+        http_reply_error(r, 503, "too many requests are waiting for this page; /cluster/health responds immediately");
         return;
     }
     reader->r = r;
@@ -131,7 +132,7 @@ void master_page_serve(struct master_page *p, struct http_req *r)
         loop_timer_set(&p->timer, 0);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int master_page_new(struct master_server *m, struct master_page **out)
 {

@@ -1,5 +1,5 @@
-/* The master's page for people.  A million volumes take too long for one step of the loop, so they are searched a slice at a time,
- * for one request after the other.  Belongs to the master's loop. */
+/* The master's web page.  A million volumes take too long for one step of the loop, so they are searched a slice at a time, for
+ * one request after another.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_PAGE_H
 #define DFS_MASTER_HEALTH_PAGE_H
 
@@ -9,13 +9,14 @@ struct master_server;
 
 /* DFS_ENOMEM. */
 int master_page_new(struct master_server *m, struct master_page **out);
-/* Refuses the requests that wait; before the HTTP servers end.  The other comes after them.  Both take NULL. */
+/* master_page_stop() rejects the waiting requests before the HTTP servers end; master_page_free() comes after them.  Both accept
+ * NULL. */
 void master_page_stop(struct master_page *p);
 void master_page_free(struct master_page *p);
 
-/* Answers, now or later; with 503 when too many wait. */
+/* Responds now or later; with 503 if too many requests are waiting. */
 void master_page_serve(struct master_page *p, struct http_req *r);
-/* Notes for the history how long an assign or a look-up took. */
+/* Records the latency of an assign or a lookup for the charts. */
 void master_page_time(struct master_page *p, const struct http_req *r);
 
 #endif

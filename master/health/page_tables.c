@@ -1,3 +1,4 @@
+/* Turns servers and volumes into table rows, each with its state. */
 #include "master/health/page_tables.h"
 
 #include <stdio.h>
@@ -48,8 +49,8 @@ static const struct table_spec volumes_form = {
 
 /* ---- servers ---- */
 
-/* The cluster's list may have had no room for what the server says of itself.  NULL: none. */
-static const struct finding *gravest_of(const struct findings *all, const struct data_node *n)
+/* Falls back to the server's own findings, for which the cluster's list may have had no room.  NULL: there is none. */
+static const struct finding *worst_finding(const struct findings *all, const struct data_node *n)
 {
     const struct node_health *own = n->health;
 
@@ -59,19 +60,19 @@ static const struct finding *gravest_of(const struct findings *all, const struct
     return all->left_out > 0 && n->up && own != NULL && own->told_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
 }
 
-static const char *trouble_of(const struct finding *f)
+static const char *state_of_finding(const struct finding *f)
 {
     static const char *const words[FINDING_KINDS] = {
-        [FINDING_SERVER_DOWN] = "does not answer",
-        [FINDING_DIRECTORY_MISSING] = "folder gone",
-        [FINDING_BROKEN] = "broken volumes",
+        [FINDING_SERVER_DOWN] = "not responding",
+        [FINDING_DIRECTORY_MISSING] = "directory missing",
+        [FINDING_BROKEN] = "damaged volumes",
         [FINDING_CORRUPT] = "corrupt records",
-        [FINDING_STALE] = "old copies",
+        [FINDING_STALE] = "stale replicas",
         [FINDING_DISK_FULL] = "disk full",
         [FINDING_READ_ONLY] = "read-only volumes",
         [FINDING_SLOW] = "slow",
-        [FINDING_SPACE] = "fills up",
-        [FINDING_CERTIFICATE] = "certificate ends",
+        [FINDING_SPACE] = "filling up",
+        [FINDING_CERTIFICATE] = "certificate expiring",
         [FINDING_UNREACHABLE] = "network fault",
     };
 
@@ -81,17 +82,17 @@ static const char *trouble_of(const struct finding *f)
 static enum severity server_state(const struct master_server *m, const struct data_node *n, char out[STATE_MAX])
 {
     const struct findings *all = health_findings(m);
-    const struct finding *f = gravest_of(all, n);
+    const struct finding *f = worst_finding(all, n);
     const char *state = n->draining ? "being drained" : n->maintenance ? "in maintenance" : n->loading ? "starting" : "up";
 
     if (data_node_is_rejected(n, loop_now_ms(m->loop)))
-        state = "refused, /dir/status says why; not in use";
+        state = "rejected and not in use; see /dir/status";
     else if (!n->up)
         state = "down";
     else if (f != NULL && f->severity != SEVERITY_FINE)
-        state = trouble_of(f);
+        state = state_of_finding(f);
     if (n->up && n->rejected.count > 0)
-        snprintf(out, STATE_MAX, "%s; %u volumes taken, and %u refused, /dir/status says why", state, n->volume_count,
+        snprintf(out, STATE_MAX, "%s; %u volumes accepted and %u rejected; see /dir/status", state, n->volume_count,
                  n->rejected.count);
     else
         snprintf(out, STATE_MAX, "%s", state);
@@ -129,7 +130,8 @@ static void list_server(struct server_list *list, const char *url)
         memcpy(mempcpy(list->text + used, ", ", used > 0 ? 2 : 0), url, size);
 }
 
-/* Heartbeats call a copy read-only when its files are gone; only its server's checkup knows better, and that names no ids. */
+/* Heartbeats report a replica as read-only when its files are missing.  Only its server's findings know better, and they name no
+ * ids. */
 static bool may_be_lost(const struct replica *r)
 {
     const struct node_health *h = r->node->health;
@@ -141,13 +143,13 @@ static bool may_be_lost(const struct replica *r)
     return false;
 }
 
-static uint32_t copies_heard(const struct topo_volume *v)
+static uint32_t replicas_online(const struct topo_volume *v)
 {
-    uint32_t heard = 0;
+    uint32_t online = 0;
 
     for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++)
-        heard += r->node->health == NULL || r->node->health->down_s == 0;
-    return heard;
+        online += r->node->health == NULL || r->node->health->down_s == 0;
+    return online;
 }
 
 static const char *volume_state(const struct topo_volume *v, enum severity severity)
@@ -155,22 +157,22 @@ static const char *volume_state(const struct topo_volume *v, enum severity sever
     const char *why_not;
 
     if (severity != SEVERITY_FINE)
-        return severity == SEVERITY_AT_RISK ? "too few copies" : "no current copy is up";
+        return severity == SEVERITY_AT_RISK ? "under-replicated" : "no current replica online";
     why_not = volume_layout_why_not(v->layout->topology, v);
     return why_not != NULL ? why_not : "writable";
 }
 
 static void offer_reported(struct topo_volume *v, void *table)
 {
-    uint32_t copies = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement), heard = copies_heard(v);
-    bool lost = copies == 1 && may_be_lost(v->replicas);
-    enum severity severity = heard == 0 || lost ? SEVERITY_UNREADABLE : heard < wanted ? SEVERITY_AT_RISK : SEVERITY_FINE;
-    struct replica first = copies > 0 ? v->replicas[0] : (struct replica){0};
+    uint32_t replicas = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement), online = replicas_online(v);
+    bool lost = replicas == 1 && may_be_lost(v->replicas);
+    enum severity severity = online == 0 || lost ? SEVERITY_UNREADABLE : online < wanted ? SEVERITY_AT_RISK : SEVERITY_FINE;
+    struct replica first = replicas > 0 ? v->replicas[0] : (struct replica){0};
     struct server_list servers;
     char replication[4];
     struct table_row row = {
         .severity = severity,
-        .unmeasured = copies == 0,
+        .unmeasured = replicas == 0,
         .cells = {{.number = v->id}, {.text = lost ? "may be lost: see its server" : volume_state(v, severity)},
                   {.text = v->layout->collection}, {.text = replication}, {.text = servers.text},
                   {.number = replica_live_files(&first)},
@@ -178,7 +180,7 @@ static void offer_reported(struct topo_volume *v, void *table)
     };
 
     servers.text[0] = '\0';
-    for (uint32_t i = 0; i < copies; i++)
+    for (uint32_t i = 0; i < replicas; i++)
         list_server(&servers, v->replicas[i].node->url);
     replica_placement_format(v->layout->placement, replication);
     table_offer(table, &row);
@@ -194,7 +196,7 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
     struct table_row row = {
         .severity = SEVERITY_UNREADABLE,
         .unmeasured = true,
-        .cells = {{.number = id}, {.text = "no copy is up"}, {.text = "?"}, {.text = replication}, {.text = servers.text}},
+        .cells = {{.number = id}, {.text = "no replica online"}, {.text = "?"}, {.text = replication}, {.text = servers.text}},
     };
 
     if (!set_view_get(m->controller, id, &s) || s.being_made || set_view_has_expired(&s))
@@ -215,13 +217,13 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
     struct topology *t = &m->topology;
     struct set_record set;
 
-    /* Also when the topology has grown: the scan would meet some volumes twice. */
+    /* Restarts if the topology has grown, because the scan would visit some volumes twice. */
     if (w->bucket_count != t->bucket_count) {
         table_release(&w->table);
         *w = (struct volume_walk){.bucket_count = t->bucket_count};
         table_init(&w->table, &volumes_form, view);
         if (!master_leads(m))
-            w->table.caveat = "Only a master that leads lists the volumes of which no copy is up.";
+            w->table.caveat = "Only the leader lists volumes that have no replica online.";
     }
     if (topology_scan(t, &w->cursor, offer_reported, &w->table) && w->cursor < t->bucket_count)
         return false;

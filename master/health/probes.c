@@ -46,7 +46,7 @@ static void on_ping(void *arg, enum grpc_status status, struct bytes message, co
         }
         n->ping_fails = false;
         snprintf(p->token_error, sizeof p->token_error, "%s", r != NULL ? r->token_error : "");
-        p->answered = true;
+        p->responded = true;
         p->implements_ping = status == GRPC_OK;
         p->failures = 0;
         return;
@@ -198,6 +198,6 @@ bool probes_are_current(const struct probes *p, const struct data_node *n)
     const struct node_health *h = n->health;
     bool probes_peers = node_health_is_current(n) && h->peer_list != 0;
 
-    return h->probe.epoch == p->epoch && (h->probe.answered || n->ping_fails) &&
+    return h->probe.epoch == p->epoch && (h->probe.responded || n->ping_fails) &&
            (!h->probe.implements_ping || h->probe.http.done) && (!probes_peers || h->peer_list == h->probe.peer_list);
 }

@@ -18,10 +18,10 @@ struct node_probe {
     uint32_t failures;     /* consecutive failed pings */
     bool running;          /* a ping is in flight */
     bool discard;          /* it was sent before the last reset */
-    bool answered;         /* a ping has succeeded */
+    bool responded;         /* a ping has succeeded */
     bool implements_ping;  /* the last response was no UNIMPLEMENTED; only then is the HTTP port probed */
     char error[160];       /* of the last failed ping */
-    char token_error[160]; /* why the server refused the last sample token; or "" */
+    char token_error[160]; /* why the server rejected the last sample token; or "" */
     struct {
         uint64_t due_ms;
         uint32_t failures;
@@ -33,7 +33,7 @@ struct node_probe {
 
 /* Zeroed, it is ready for use. */
 struct probes {
-    uint64_t epoch;                 /* incremented when a server comes or goes, or the leader changes */
+    uint64_t epoch;                 /* incremented when a server joins or leaves, or the leader changes */
     struct replica_placement pairs; /* a digit is nonzero if a replication in use has replicas at that distance */
     uint32_t cursor;                /* into the topology's nodes */
 };

@@ -1,4 +1,4 @@
-/* From the view of the group to sentences. */
+/* Derives the health of the Raft cluster, and the findings about it, from one master's view. */
 #include "master/health/raft_findings.h"
 
 #include <inttypes.h>
@@ -33,8 +33,8 @@ bool member_leads(const struct raft_view *v, const struct raft_member *m)
     return m->voter && strcmp(m->address, v->leader) == 0;
 }
 
-/* Of those that are up, the first with the longest log; NULL when none is. */
-static const struct raft_member *foremost(const struct raft_view *v)
+/* The first online member with the longest log; NULL if none is online. */
+static const struct raft_member *most_up_to_date(const struct raft_view *v)
 {
     const struct raft_member *best = NULL;
 
@@ -46,7 +46,7 @@ static const struct raft_member *foremost(const struct raft_view *v)
 
 static uint64_t entries_behind(const struct raft_view *v, const struct raft_member *m)
 {
-    const struct raft_member *best = foremost(v);
+    const struct raft_member *best = most_up_to_date(v);
 
     return best != NULL && best->last_index > m->last_index + GROUP_BEHIND_ENTRIES ? best->last_index - m->last_index : 0;
 }
@@ -64,11 +64,11 @@ const char *member_state(const struct raft_view *v, const struct raft_member *m)
     return !m->voter ? "stands by" : v->leader[0] != '\0' ? "follows" : "votes";
 }
 
-/* ---- the group ---- */
+/* ---- the cluster ---- */
 
 struct tally {
-    int voters, up, able; /* up, able: of the voters */
-    int majority;
+    int voters, up, able; /* up: online voters; able: those that can also write */
+    int quorum;
     bool all_well;
 };
 
@@ -84,7 +84,7 @@ static struct tally count(const struct raft_view *v)
         t.able += m->voter && m->up && !m->cannot_write;
         t.all_well &= m->up && !m->cannot_write && entries_behind(v, m) == 0;
     }
-    t.majority = t.voters / 2 + 1;
+    t.quorum = t.voters / 2 + 1;
     return t;
 }
 
@@ -92,7 +92,7 @@ int group_losses_left(const struct raft_view *v)
 {
     struct tally t = count(v);
 
-    return t.able - t.majority;
+    return t.able - t.quorum;
 }
 
 static bool takes_part(const struct raft_view *v)
@@ -142,10 +142,10 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
 static void say_tolerance(const struct raft_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
-    int left = t.able - t.majority;
+    int left = t.able - t.quorum;
 
-    if (t.up < t.majority)
-        reportf(s, "There is no quorum: it needs %d of the %d voters, and has %d.", t.majority, t.voters, t.up);
+    if (t.up < t.quorum)
+        reportf(s, "There is no quorum: it needs %d of the %d voters, and has %d.", t.quorum, t.voters, t.up);
     else if (left < 0)
         reportf(s, "Too few masters can write: new files are rejected once the reserved ids are used up.");
     else if (v->member_count == 1)
@@ -168,7 +168,7 @@ static void advise_recovery(const struct raft_view *v, struct finding *f, struct
     char advice[FINDING_TEXT_MAX] = "";
 
     finding_say(advice, "Only if the other masters are permanently lost, restart %s, the survivor with the longest log, with "
-                        "-recover (dfs server: -master.recover).", master_name(foremost(v)->address).text);
+                        "-recover (dfs server: -master.recover).", master_name(most_up_to_date(v)->address).text);
     finding_advise(out, f, advice);
 }
 
@@ -177,7 +177,7 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
     struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
     struct reporter doing = finding_reporter(f.doing, now_s);
     struct tally t = count(v);
-    bool no_quorum = takes_part(v) && t.up < t.majority;
+    bool no_quorum = takes_part(v) && t.up < t.quorum;
 
     if (f.kind == FINDING_NO_LEADER) {
         finding_say(f.what, "The masters have had no leader since %s: no file ids are assigned, and no replica is repaired.",
@@ -193,7 +193,7 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
         check_member(v, &v->members[i], &f, out);
     if (takes_part(v))
         say_tolerance(v, &doing);
-    if (no_quorum && foremost(v) != NULL)
+    if (no_quorum && most_up_to_date(v) != NULL)
         advise_recovery(v, &f, out);
     for (uint32_t i = 0; i < v->notice_count; i++)
         finding_advise(out, &f, v->notices[i]);

@@ -1,4 +1,4 @@
-/* A view of the group as a person wants to hear it: who leads, who is missing, what one more loss would mean, what to type.
+/* The health of the Raft cluster: its leader, missing masters, the effect of one more failure, and the commands that help.
  * Pure; any thread. */
 #ifndef DFS_MASTER_HEALTH_RAFT_FINDINGS_H
 #define DFS_MASTER_HEALTH_RAFT_FINDINGS_H
@@ -6,31 +6,32 @@
 #include "master/raft/raft_cluster.h"
 #include "net/health/findings.h"
 
-/* A member's index is as old as its last message, so a few entries less mean nothing. */
+/* A member's index is as old as its last message, so a small lag means nothing. */
 #define GROUP_BEHIND_ENTRIES 100u
 
 /* "host:port", as operators write a master. */
 struct master_name {
     char text[ADDR_TEXT_MAX];
 };
-/* Of an address with a gRPC port or without; "" when it is none. */
+/* Accepts an address with or without a gRPC port; "" if it is invalid. */
 struct master_name master_name(const char *address);
 
 /* The member at that address, or NULL; points into the view. */
 const struct raft_member *member_named(const struct raft_view *v, const char *address);
 /* Whether it is the leader that the view names. */
 bool member_leads(const struct raft_view *v, const struct raft_member *m);
-/* "leads", "follows", "votes" (while nobody leads), "stands by", "behind", "cannot write" or "down"; static. */
+/* The value of "State" in /cluster/status: "leads", "follows", "votes" (while there is no leader), "stands by", "behind",
+ * "cannot write" or "down".  Static. */
 const char *member_state(const struct raft_view *v, const struct raft_member *m);
 
-/* How many more voters may fail before there is no majority; negative when there is none now. */
+/* How many more voters may fail before the quorum is lost; negative if it is lost already. */
 int group_losses_left(const struct raft_view *v);
-/* "good"; "degraded": ids are handed out, but something needs an operator; "down".  Static. */
+/* "good"; "degraded": ids are assigned, but something needs an operator; "down".  Static. */
 const char *group_health(const struct raft_view *v);
 
 /* Adds the findings about the masters.  now_s: wall clock. */
 void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out);
-/* Says what is not a finding: which master is the leader and, if all is well, how many may fail. */
+/* Reports what is not a finding: which master is the leader and, if all is well, how many may fail. */
 void raft_say_summary(const struct raft_view *v, const struct reporter *s);
 
 #endif

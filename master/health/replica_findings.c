@@ -22,12 +22,12 @@ static void say_repair(const struct cluster_check *e, struct finding *f)
     const char *verb = c->with[TRAIT_UNDER_REPLICATED] > 0 ? "rebuilt" : "moved";
 
     if (c->locked && !repair_stats_settled(c))
-        finding_say(f->doing, "No replica is created or quarantined while %s has the lock of `weed shell`.", c->locked_by);
+        finding_say(f->doing, "No replica is created or quarantined while %s holds the lock of `weed shell`.", c->locked_by);
     if (c->with[TRAIT_WAITING] > 0 && c->mass_failure_servers > 0)
         finding_say(f->doing, "%u servers went down together, so for an hour only volumes with one replica left are repaired.",
                     c->mass_failure_servers);
     if (c->with[TRAIT_WAITING] > 0)
-        finding_say(f->doing, "The repair of %s begins in %s, if it is still needed and a server has room. To begin now: %s",
+        finding_say(f->doing, "The repair of %s starts in %s, if still needed and a suitable server exists. To start it now: %s",
                     phrase_count(c->with[TRAIT_WAITING], "volume", "volumes").text,
                     phrase_span(c->due_s - min_u64(c->due_s, e->now_s)).text,
                     advice_command("dfs cluster repair -now -master %s", c->master).text);
@@ -78,13 +78,13 @@ static void say_offline(const struct stats_servers *offline, char *text)
 static void check_under_replicated(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_AT_RISK, "");
-    uint32_t volumes = e->stats != NULL ? e->stats->with[TRAIT_UNDER_REPLICATED] : e->files->lacking_volumes;
+    uint32_t volumes = e->stats != NULL ? e->stats->with[TRAIT_UNDER_REPLICATED] : e->files->under_replicated_volumes;
 
     if (volumes == 0)
         return;
-    if (e->files->lacking > 0)
+    if (e->files->under_replicated > 0)
         finding_say(f.what, "%s with %s %s under-replicated.", phrase_count(volumes, "volume", "volumes").text,
-                    phrase_files(e->files->lacking).text, volumes == 1 ? "is" : "are");
+                    phrase_files(e->files->under_replicated).text, volumes == 1 ? "is" : "are");
     else
         say_count(f.what, volumes, "volume is", "volumes are", "under-replicated");
     if (e->stats != NULL) {

@@ -1,3 +1,4 @@
+/* The planner's counts and history as JSON, HTML and metrics. */
 #include "master/health/replica_status.h"
 
 #include "master/health/cluster_findings.h"
@@ -26,8 +27,8 @@ static bool has_lone_server(const struct master_server *m)
 const char *replica_status_why_not_ready(const struct master_server *m)
 {
     if (controller_is_active(m->controller))
-        return "The leader is still counting the copies.";
-    return "Copies are looked after once two volume servers are up and all masters run a dfs that keeps replica sets.";
+        return "The leader is still counting the replicas.";
+    return "Replicas are managed once two volume servers are online and all masters run a version with replica sets.";
 }
 
 static bool is_settled(const struct master_server *m)
@@ -53,7 +54,7 @@ static void say_summary(const struct master_server *m, const struct reporter *s)
         s->say(s->arg, replica_status_why_not_ready(m));
 }
 
-static void put_census(const struct master_server *m, struct jsonw *w, const struct reporter *s)
+static void put_counts(const struct master_server *m, struct jsonw *w, const struct reporter *s)
 {
     const struct repair_stats *c = &m->repair->repair_stats;
 
@@ -79,7 +80,7 @@ void replica_status_json(const struct master_server *m, struct jsonw *w)
 
     jsonw_put_object(w, "Copies");
     if (master_leads(m))
-        put_census(m, w, &s);
+        put_counts(m, w, &s);
     jsonw_put_array(w, "History");
     history_describe(&m->repair->history, &s);
     jsonw_array_end(w);
@@ -92,7 +93,7 @@ void replica_status_page(const struct master_server *m, struct text_buffer *out)
 
     if (!master_leads(m) || has_lone_server(m))
         return;
-    text_printf(out, "<section id='copies'><h2>Copies</h2>");
+    text_printf(out, "<section id='copies'><h2>Replicas</h2>");
     say_summary(m, &s);
     history_describe(&m->repair->history, &s);
     text_printf(out, "</section>\n");

@@ -1,11 +1,11 @@
-/* How the copies stand, for /cluster/status, the page and /metrics.  Only the leader counts them; every master tells what happened
- * while it led.  Belongs to the master's loop. */
+/* The state of the replicas, for /cluster/status, the web page and /metrics.  Only the leader counts them; every master reports
+ * what happened while it was the leader.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_REPLICA_STATUS_H
 #define DFS_MASTER_HEALTH_REPLICA_STATUS_H
 
 #include "master/master.h"
 
-/* The member "Copies" of an open object. */
+/* Writes the member "Copies" into an open object. */
 void replica_status_json(const struct master_server *m, struct jsonw *w);
 /* Each appends its part. */
 void replica_status_page(const struct master_server *m, struct text_buffer *out);

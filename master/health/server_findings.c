@@ -1,4 +1,4 @@
-/* Findings on volume servers. */
+/* Findings about volume servers. */
 #include "master/health/cluster_findings.h"
 
 #include "master/health/node_health.h"
@@ -6,25 +6,25 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 
-/* A heartbeat that is so late is missed. */
+/* A heartbeat that is this late counts as missed. */
 #define LATE_MS 2500u
-/* Whatever the master's pulse is: dfs sends its checkup so often, and SeaweedFS its heartbeat. */
-#define USUAL_PULSE_S 5u
-/* A server that nothing depends on any more is mentioned for so long. */
+/* Whatever -pulseSeconds is here, dfs sends its findings at this interval, and SeaweedFS its heartbeat. */
+#define DEFAULT_HEARTBEAT_S 5u
+/* How long an offline server that no file depends on remains a note. */
 #define MENTIONED_S 86400u
 
-/* ---- those that are down ---- */
+/* ---- offline servers ---- */
 
 static void say_remedy(const struct cluster_check *e, struct finding *f)
 {
-    finding_say(f->advice, "Start it again, or mend its network.");
+    finding_say(f->advice, "Start it again, or fix its network.");
     if (e->stats != NULL && f->severity == SEVERITY_AT_RISK)
-        finding_say(f->advice, "If it is gone for good: %s",
+        finding_say(f->advice, "If it is permanently lost: %s",
                     advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
 }
 
-/* Not when they have turned up elsewhere, or were written off. */
-static bool took_files_along(const struct cluster_check *e, const struct data_node *n, bool missed)
+/* False if those files have appeared on another server, or were written off. */
+static bool holds_only_replicas(const struct cluster_check *e, const struct data_node *n, bool missed)
 {
     const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
 
@@ -32,20 +32,21 @@ static bool took_files_along(const struct cluster_check *e, const struct data_no
            (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
 }
 
-static void tell_down(const struct cluster_check *e, const struct data_node *n)
+static void report_down(const struct cluster_check *e, const struct data_node *n)
 {
     const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
-    bool missed = d != NULL ? d->last.absent > 0 : e->files->lacking > 0;
-    bool awaited = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
+    bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated > 0;
+    bool expected_back = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
 
     f.since_s = n->health->down_s;
-    finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not answer" : "is down");
-    if (took_files_along(e, n, missed)) {
+    finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not respond" : "is down");
+    if (holds_only_replicas(e, n, missed)) {
         f.severity = SEVERITY_UNREADABLE;
-        finding_say(f.what, "It has the only current copy of %s, which cannot be read.", phrase_files(n->health->sole.files).text);
-    } else if (!n->up && !missed && !awaited) {
+        finding_say(f.what, "It has the only current replica of %s, which cannot be read.",
+                    phrase_files(n->health->sole.files).text);
+    } else if (!n->up && !missed && !expected_back) {
         f.severity = SEVERITY_FINE;
         finding_say(f.what, "No file depends on it.");
     }
@@ -55,8 +56,8 @@ static void tell_down(const struct cluster_check *e, const struct data_node *n)
         findings_add(e->out, &f);
 }
 
-/* They went before this master came: only the log names them. */
-static void tell_never_met(const struct cluster_check *e)
+/* Servers that went down before this master started: only the Raft log names them. */
+static void report_never_seen(const struct cluster_check *e)
 {
     const struct repair_nodes *all = &e->master->repair->repair_nodes;
 
@@ -73,35 +74,35 @@ static void tell_never_met(const struct cluster_check *e)
     }
 }
 
-static void tell_refused(const struct cluster_check *e, const struct data_node *n)
+static void report_rejected(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
-    finding_say(f.what, "The volume server %s is refused.", n->url);
-    finding_say(f.advice, "It is told: %s", n->rejection);
+    finding_say(f.what, "The master rejects the volume server %s.", n->url);
+    finding_say(f.advice, "The reason that it is given: %s", n->rejection);
     findings_add(e->out, &f);
 }
 
-static void tell_none_up(const struct cluster_check *e)
+static void report_none_up(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     bool had_volumes = sequencer_max_volume_id(m->sequencer) > 0;
     bool has_usual_ports = m->options.port_grpc == m->options.port + ADDR_GRPC_PORT_STEP;
     struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
-    finding_say(f.what, "No volume server is up: nothing can be read or written.");
+    finding_say(f.what, "No volume server is online: nothing can be read or written.");
     finding_say(f.advice, "Start them, each with its own -dir and -ip: %s",
                 advice_command("dfs volume -master %s", has_usual_ports ? m->self : m->self_grpc).text);
     findings_add(e->out, &f);
 }
 
-/* ---- those that are up ---- */
+/* ---- online servers ---- */
 
-static void pass_on(const struct cluster_check *e, struct finding f)
+static void merge_finding(const struct cluster_check *e, struct finding f)
 {
     const struct repair_stats *c = e->stats;
 
-    if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters know that better */
+    if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters report that themselves */
         return;
     if (f.kind == FINDING_STALE && c != NULL &&
         c->with[TRAIT_UNDER_REPLICATED] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
@@ -109,31 +110,31 @@ static void pass_on(const struct cluster_check *e, struct finding f)
     findings_add(e->out, &f);
 }
 
-static void take_checkup(const struct cluster_check *e, const struct data_node *n)
+static void merge_report(const struct cluster_check *e, const struct data_node *n)
 {
     const struct node_health *h = n->health;
-    bool told = node_health_is_current(n);
-    struct capacity c = told ? h->capacity : (struct capacity){n->disk_total_bytes, n->disk_free_bytes, 0};
+    bool current = node_health_is_current(n);
+    struct capacity c = current ? h->capacity : (struct capacity){n->disk_total_bytes, n->disk_free_bytes, 0};
 
     e->out->capacity.total_bytes += c.total_bytes;
     e->out->capacity.free_bytes += n->draining ? 0 : c.free_bytes;
     e->out->capacity.bytes_per_day += c.bytes_per_day;
-    for (uint32_t i = 0; told && i < h->count; i++)
-        pass_on(e, h->list[i]);
+    for (uint32_t i = 0; current && i < h->count; i++)
+        merge_finding(e, h->list[i]);
 }
 
-static void tell_unreachable(const struct cluster_check *e, const struct data_node *n)
+static void report_unreachable(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
     finding_say(f.what, "The master %s cannot reach the volume server %s at its gRPC port %u: no volume can be created there.",
                 e->master->self, n->url, n->addr.grpc_port);
-    finding_say(f.doing, "It tries again every few seconds. The last error: %s.", n->health->probe.error);
+    finding_say(f.doing, "The master retries every few seconds. The last error: %s.", n->health->probe.error);
     finding_say(f.advice, "Open or publish that port, and check the server's -ip and -port.grpc.");
     findings_add(e->out, &f);
 }
 
-static void tell_http_unreachable(const struct cluster_check *e, const struct data_node *n)
+static void report_http_unreachable(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
@@ -143,7 +144,7 @@ static void tell_http_unreachable(const struct cluster_check *e, const struct da
     findings_add(e->out, &f);
 }
 
-static void tell_token_refused(const struct cluster_check *e, const struct data_node *n)
+static void report_token_rejected(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
 
@@ -153,41 +154,42 @@ static void tell_token_refused(const struct cluster_check *e, const struct data_
     findings_add(e->out, &f);
 }
 
-static void examine_probes(const struct cluster_check *e, const struct data_node *n)
+static void check_probes(const struct cluster_check *e, const struct data_node *n)
 {
     if (n->ping_fails)
-        tell_unreachable(e, n);
+        report_unreachable(e, n);
     else if (n->health->probe.http.rc != 0)
-        tell_http_unreachable(e, n);
+        report_http_unreachable(e, n);
     else if (n->health->probe.token_error[0] != '\0')
-        tell_token_refused(e, n);
+        report_token_rejected(e, n);
 }
 
-static void tell_folder_lost(const struct cluster_check *e, const char *url, enum severity severity)
+static void report_directory_lost(const struct cluster_check *e, const char *url, enum severity severity)
 {
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, severity, url);
 
     if (findings_find(e->out, f.kind, url) != NULL)
         return;
-    finding_say(f.what, "%s has come back without a folder that it had before, and without the files in it.", url);
-    finding_say(f.advice, "If a disk is not mounted, or is missing in -dir, mend that and restart the server.");
+    finding_say(f.what, "%s has restarted without a data directory that it had before, and without the files in it.", url);
+    finding_say(f.advice, "If a disk is not mounted, or is missing from -dir, fix that and restart the server.");
     if (e->stats == NULL)
-        finding_say(f.advice, "If that folder was empty, or is gone for good: %s",
+        finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",
                     advice_command("dfs cluster repair -now -master %s", e->master->self).text);
     else
-        finding_say(f.advice, "If the disk is new, this ends when the copies have been made again.");
+        finding_say(f.advice, "If the disk is new, this finding ends when the replicas have been rebuilt.");
     findings_add(e->out, &f);
 }
 
-/* Of a lone server the log has the folders, but not what was in them. */
-static void examine_places(const struct cluster_check *e)
+/* While the cluster has only one server, the Raft log records its directories, but not their contents. */
+static void check_locations(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     const struct fsm *a = raft_cluster_fsm(m->raft);
 
     for (uint32_t i = 0; i < a->location_count && sequencer_max_volume_id(m->sequencer) > 0; i++)
         if (locations_is_lost(&m->grower.plans.locations, &a->locations[i]))
-            tell_folder_lost(e, a->locations[i].server, m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
+            report_directory_lost(e, a->locations[i].server,
+                                  m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
 }
 
 void check_slots(const struct cluster_check *e)
@@ -198,18 +200,18 @@ void check_slots(const struct cluster_check *e)
     topology_sums(&e->master->topology, &sums);
     if (sums.free_slots > 0 || e->out->verdict != SEVERITY_FINE)
         return;
-    finding_say(f.what, "No server takes another volume: writes end when the present ones are full.");
-    finding_say(f.advice, "Raise -max, end a maintenance, or add a disk or a server.");
+    finding_say(f.what, "No server has a free volume slot: writes will fail when the existing volumes are full.");
+    finding_say(f.advice, "Raise -max, end maintenance mode, or add a disk or a server.");
     findings_add(e->out, &f);
 }
 
-/* ---- all ---- */
+/* ---- all servers ---- */
 
-static bool is_heard(const struct master_server *m, const struct data_node *n)
+static bool is_responding(const struct master_server *m, const struct data_node *n)
 {
     bool missed =
         planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
-    uint64_t pulse_s = m->options.pulse_s > USUAL_PULSE_S ? m->options.pulse_s : USUAL_PULSE_S;
+    uint64_t pulse_s = m->options.pulse_s > DEFAULT_HEARTBEAT_S ? m->options.pulse_s : DEFAULT_HEARTBEAT_S;
     uint64_t last_ms = n->last_heartbeat_ms > n->health->told_ms ? n->last_heartbeat_ms : n->health->told_ms;
 
     return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
@@ -222,7 +224,7 @@ bool update_presence(struct master_server *m)
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         struct node_health *h = node_health_of(n);
 
-        if (h == NULL || is_heard(m, n) == (h->down_s == 0))
+        if (h == NULL || is_responding(m, n) == (h->down_s == 0))
             continue;
         h->down_s = h->down_s == 0 ? loop_wall_s(m->loop) : 0;
         changed = true;
@@ -230,24 +232,24 @@ bool update_presence(struct master_server *m)
     return changed;
 }
 
-static void examine_server(const struct cluster_check *e, const struct data_node *n)
+static void check_server(const struct cluster_check *e, const struct data_node *n)
 {
     uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
 
     if (n->up)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
-        take_checkup(e, n);
+        merge_report(e, n);
         if (master_leads(e->master))
-            examine_probes(e, n);
+            check_probes(e, n);
         if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
-            tell_folder_lost(e, n->url, SEVERITY_AT_RISK);
+            report_directory_lost(e, n->url, SEVERITY_AT_RISK);
         return;
     }
     if (data_node_is_rejected(n, now_ms))
-        tell_refused(e, n);
+        report_rejected(e, n);
     if (n->up || (n->away && (n->claim.to_all || master_leads(e->master))))
-        tell_down(e, n);
+        report_down(e, n);
 }
 
 void check_servers(const struct cluster_check *e)
@@ -256,12 +258,12 @@ void check_servers(const struct cluster_check *e)
 
     TOPOLOGY_FOREACH_NODE(n, t)
         if (n->health != NULL)
-            examine_server(e, n);
-    tell_never_met(e);
+            check_server(e, n);
+    report_never_seen(e);
     if (!master_leads(e->master))
         return;
     if (!controller_is_active(e->master->controller))
-        examine_places(e);
+        check_locations(e);
     if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
-        tell_none_up(e);
+        report_none_up(e);
 }

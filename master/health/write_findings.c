@@ -134,10 +134,10 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
         snprintf(collection, sizeof collection, " in collection '%s'", l->collection);
     if (types->last != DISK_TYPE_HDD)
         snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(types, l->disk_type));
-    finding_say(f.what, "New files%s with replication %s%s are refused: no volume is writable, and none can be created.",
+    finding_say(f.what, "New files%s with replication %s%s are rejected: no volume is writable, and none can be created.",
                 collection, replication, disk);
     if (check->blocked > 1)
-        finding_say(f.what, "The same holds for %s of collection, replication, ttl and disk type.",
+        finding_say(f.what, "The same applies to %s of collection, replication, TTL and disk type.",
                     phrase_count(check->blocked - 1, "more combination", "more combinations").text);
     if (check->example_rc == 0) {
         finding_say(f.doing, "The master has just started. It waits up to %u s for its volume servers.", MASTER_WARM_UP_MS / 1000);
@@ -149,6 +149,6 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
         finding_say(f.advice, "Remove the cause (%s).", reason);
     }
     if (check->retry != NULL)
-        finding_say(f.doing, "The master tries again to create a volume, at least once a minute.");
+        finding_say(f.doing, "The master retries creating a volume at least once a minute.");
     findings_add(e->out, &f);
 }

@@ -1,4 +1,4 @@
-/* Commands that are suggested to an operator, in a form that a shell takes as it is printed.  Every suggested command with an
+/* Commands that are suggested to an operator, quoted so that they can be pasted into a shell.  Every suggested command with an
  * argument is built here.  A command is the last thing on its line, and follows ": ".  Any thread. */
 #ifndef DFS_NET_HEALTH_ADVICE_H
 #define DFS_NET_HEALTH_ADVICE_H
@@ -11,12 +11,12 @@ struct advice_command {
     char text[ADVICE_COMMAND_MAX];
 };
 
-/* Like printf with %s and %u only.  The value of each %s becomes one shell word, quoted if it needs that.  A result that does not
- * fit is replaced by a remark: a command that is cut short might do something else. */
+/* Like printf with %s and %u only.  The value of each %s becomes one shell word, quoted if necessary.  A result that does not
+ * fit is replaced by a remark, because a truncated command might do something else. */
 struct advice_command advice_command(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
-/* For tools: the file or directory that this process was told to take its keys and certificates from, which a server cannot know.
- * Either may be NULL.  Borrowed for the life of the process.  Before any thread starts. */
+/* For tools: the file or directory from which this process takes its keys and certificates, which a server cannot know.  Either
+ * may be NULL.  Borrowed for the life of the process.  Call before any thread starts. */
 void advice_set_security_file(const char *path);
 void advice_set_config_dir(const char *path);
 /* Prints one line of a server's text, without a newline.  A suggested command in it gets those options. */

@@ -1,3 +1,4 @@
+/* Reports a certificate that expires soon or has expired. */
 #include "net/health/certificate.h"
 
 #include "net/sys/log.h"
@@ -19,7 +20,7 @@ void certificate_check(const char *server, uint64_t now_s, struct findings *out)
                     phrase_span((uint64_t)at_s - now_s).text, phrase_time((uint64_t)at_s).text);
     else
         finding_say(f.what, "The certificate of %s (%s) has expired: new connections fail.", server, setting);
-    finding_say(f.advice, "Issue a new one (dfs cert HOST) and put it in the old one's place. The server reloads it by itself.");
+    finding_say(f.advice, "Issue a new certificate (dfs cert HOST) and replace the old file. The server reloads it automatically.");
     findings_add(out, &f);
     if (log_every(&log_rate, LOG_EVERY_MS, NULL))
         log_warning("%s", f.what);

@@ -1,3 +1,4 @@
+/* Keeps findings sorted by severity, and describes capacity. */
 #include "net/health/findings.h"
 
 #include <math.h>
@@ -8,7 +9,7 @@
 
 #include "net/text/ascii.h"
 
-#define DAYS_TOLD_MAX 3650
+#define FORECAST_DAYS_MAX 3650
 
 const char *severity_name(enum severity severity)
 {
@@ -25,7 +26,7 @@ const char *finding_kind_name(enum finding_kind kind)
     return names[kind];
 }
 
-/* ---- one ---- */
+/* ---- one finding ---- */
 
 struct finding finding_of(enum finding_kind kind, enum severity severity, const char *server)
 {
@@ -40,7 +41,7 @@ static bool fits(const char *text, const char *sentence)
     return text[0] == '\0' || strlen(text) + 1 + strlen(sentence) < FINDING_TEXT_MAX;
 }
 
-/* Sentences name paths and repeat what others have said, and they end on terminals. */
+/* Replaces control characters: sentences contain paths and text from other servers, and are printed on terminals. */
 static void append(void *arg, const char *sentence)
 {
     char *text = arg;
@@ -142,13 +143,13 @@ void findings_date(struct findings *all, const struct findings *before, uint64_t
     }
 }
 
-void findings_summarize(struct findings *all, const char *standing)
+void findings_summarize(struct findings *all, const char *overview)
 {
-    char gravest[FINDING_TEXT_MAX] = "";
+    char worst[FINDING_TEXT_MAX] = "";
 
     if (all->verdict != SEVERITY_FINE)
-        append(gravest, all->list[0].what);
-    snprintf(all->summary, sizeof all->summary, "%s%s%s", gravest, gravest[0] != '\0' && standing[0] != '\0' ? " " : "", standing);
+        append(worst, all->list[0].what);
+    snprintf(all->summary, sizeof all->summary, "%s%s%s", worst, worst[0] != '\0' && overview[0] != '\0' ? " " : "", overview);
 }
 
 static void report_lines(const char *text, const struct reporter *s)
@@ -201,18 +202,18 @@ double capacity_days_left(const struct capacity *c)
 const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])
 {
     double days = capacity_days_left(c);
-    uint64_t left_s = days < DAYS_TOLD_MAX ? (uint64_t)(days * 86400) : 0;
+    uint64_t left_s = days < FORECAST_DAYS_MAX ? (uint64_t)(days * 86400) : 0;
 
     out[0] = '\0';
     if (c->total_bytes == 0) {
-        finding_say(out, "No disk is known.");
+        finding_say(out, "No disk has been reported.");
         return out;
     }
     finding_say(out, "%s of %s are free.", phrase_bytes(c->free_bytes).text, phrase_bytes(c->total_bytes).text);
     if (left_s > 0)
-        finding_say(out, "At %s a day that lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
+        finding_say(out, "At %s a day, the space lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
                     phrase_span(left_s).text, phrase_time(now_s + left_s).text);
-    else if (c->bytes_per_day > 0 && days >= DAYS_TOLD_MAX)
-        finding_say(out, "At today's rate that lasts for more than ten years.");
+    else if (c->bytes_per_day > 0 && days >= FORECAST_DAYS_MAX)
+        finding_say(out, "At the current rate, the space lasts for more than ten years.");
     return out;
 }

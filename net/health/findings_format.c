@@ -1,3 +1,4 @@
+/* Converts findings to and from JSON, and to metrics. */
 #include "net/health/findings_format.h"
 
 #include <jansson.h>
@@ -23,7 +24,7 @@ static void put_finding(const struct finding *f, struct jsonw *w)
     jsonw_object_end(w);
 }
 
-/* Many readers of JSON, ours too, refuse greater numbers; and these are sums of what servers say. */
+/* The numbers are sums of what servers report, and many JSON parsers, ours included, reject numbers above INT64_MAX. */
 static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw *w)
 {
     char words[FINDING_TEXT_MAX];

@@ -1,5 +1,5 @@
-/* A list of findings for machines.  Its JSON also carries it from a volume server to the masters, from the leader to the others,
- * and to `dfs status`.  now_s: wall clock.  Pure; any thread. */
+/* Findings as JSON, as metrics and as the body of /readyz.  The JSON also carries them from a volume server to the masters, from
+ * the leader to the followers, and to `dfs status`.  now_s: wall clock.  Pure; any thread. */
 #ifndef DFS_NET_HEALTH_FINDINGS_FORMAT_H
 #define DFS_NET_HEALTH_FINDINGS_FORMAT_H
 
@@ -10,13 +10,13 @@
 #define FINDINGS_JSON_MAX (256u * 1024u)
 #define FINDINGS_BRIEF_MAX 1000u
 
-/* Puts its members into an open object. */
+/* Writes the list's members into an open object. */
 void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w);
-/* The reverse.  A kind that only a newer program knows becomes FINDING_OTHER.  DFS_EINVAL: *out is untouched. */
+/* Parses that object.  A kind that only a newer version knows becomes FINDING_OTHER.  DFS_EINVAL: *out is untouched. */
 int findings_parse(struct bytes json, uint64_t now_s, struct findings *out);
-/* Gauges named dfs_SCOPE_*. */
+/* Appends the gauges dfs_SCOPE_*. */
 void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct text_buffer *out);
-/* For /readyz, which anybody may ask: the verdict, then a line for each kind; no address, path or number.  Returns out. */
+/* For /readyz, which is open to everyone: the verdict, then a line for each kind; no address, path or number.  Returns out. */
 const char *findings_brief(const struct findings *all, char out[FINDINGS_BRIEF_MAX]);
 
 #endif

@@ -13,14 +13,14 @@ void security_check(const char *server, struct findings *out)
     if ((notes.count == 0 && !gate_has_optional_key()) || findings_find(out, FINDING_SECURITY, server) != NULL)
         return;
     if (gate_has_optional_key()) {
-        finding_say(f.what, "A key of %s is optional and keeps nobody out.", server);
+        finding_say(f.what, "A key of %s is optional, so requests without it are accepted.", server);
         finding_say(f.advice, "Once every node and client has the key, remove `optional` from security.toml and send SIGHUP.");
     }
     if (notes.count > 0) {
         finding_say(f.what, "The security settings of %s have %u warning%s.", server, notes.count, notes.count == 1 ? "" : "s");
         for (uint32_t i = 0; i < notes.count; i++)
             finding_say(f.what, "(%u) %s.", i + 1, notes.list[i]);
-        finding_say(f.advice, "The server's log lists them all. With -strictSecurity they prevent the start.");
+        finding_say(f.advice, "The server's log lists them all. With -strictSecurity, they prevent the server from starting.");
     }
     findings_add(out, &f);
 }

@@ -1,3 +1,4 @@
+/* Draws the charts as inline SVG. */
 #include "net/page/charts.h"
 
 #include <math.h>
@@ -47,7 +48,7 @@ static long y_of(float value, float top)
     return HEIGHT - (top > 0 ? lroundf(value / top * HEIGHT) : 0);
 }
 
-/* And a dot for each point that stands alone. */
+/* Also draws a dot for each isolated point. */
 static void write_line(const float *values, uint32_t count, float top, unsigned line, struct text_buffer *out)
 {
     text_printf(out, "<path class='line%u' d='", line);
@@ -64,7 +65,7 @@ static void write_line(const float *values, uint32_t count, float top, unsigned 
 /* The newest point may have had no reading yet. */
 static void write_legend(const struct chart *c, const float *values, uint32_t count, unsigned line, struct text_buffer *out)
 {
-    static const char *const times[CHART_LINES] = {"mean", "99 % within"};
+    static const char *const times[CHART_LINES] = {"mean", "p99"};
     float now = values[count - (isnan(values[count - 1]) ? 2 : 1)], peak = peak_of(values, count);
 
     text_printf(out, "<p class='line%u'>%s <strong>%s</strong>", line, (c->unit == CHART_SECONDS ? times : c->lines)[line],
@@ -104,8 +105,7 @@ void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, s
     text_printf(out, "Show the %s</a></header><div class='charts'>", other);
     for (unsigned i = 0; points.charts[i].title != NULL; i++)
         write_chart(&points, i, span, out);
-    text_printf(out,
-                "</div><p class='note'>A point stands for %s. This is the server's own history, and a restart begins "
-                "it anew.</p></section>\n",
-                phrase_span(points.step_s).text);
+    text_printf(
+        out, "</div><p class='note'>Each point covers %s. This history is kept in memory, so a restart clears it.</p></section>\n",
+        phrase_span(points.step_s).text);
 }

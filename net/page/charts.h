@@ -1,4 +1,4 @@
-/* A timeline as pictures, each with its figures in words.  Any thread. */
+/* Draws a timeline as charts, each with its figures as text.  Any thread. */
 #ifndef DFS_NET_PAGE_CHARTS_H
 #define DFS_NET_PAGE_CHARTS_H
 

@@ -1,3 +1,4 @@
+/* Writes the common parts of the web page. */
 #include "net/page/frame.h"
 
 #include <sodium.h>
@@ -17,10 +18,10 @@ extern const char page_css[] __attribute__((visibility("hidden"))), page_js[] __
 static const char *const verdicts[] = {
     [SEVERITY_FINE] = "All is well",
     [SEVERITY_AT_RISK] = "At risk",
-    [SEVERITY_UNREADABLE] = "Something cannot be read",
+    [SEVERITY_UNREADABLE] = "Some data cannot be read",
 };
 
-/* A second wall behind the escaping: the browser runs no other script, and asks no other server. */
+/* A second defence after the escaping: the browser runs no other script and contacts no other server. */
 static void write_policy(struct text_buffer *out)
 {
     unsigned char hash[crypto_hash_sha256_BYTES];
@@ -68,7 +69,7 @@ static size_t command_length(const char *c)
     return n - (c[n - 1] == '.');
 }
 
-/* With what is to be typed set apart. */
+/* Commands are marked up as code. */
 static void write_remedy(const char *title, const char *text, struct text_buffer *out)
 {
     if (text[0] == '\0')
@@ -90,11 +91,11 @@ static void write_remedy(const char *title, const char *text, struct text_buffer
     text_printf(out, "</dd>");
 }
 
-/* `told`: the summary just above has said what it is. */
-static void write_finding(const struct finding *f, bool told, uint64_t now_s, struct text_buffer *out)
+/* in_summary: the summary just above already contains f->what. */
+static void write_finding(const struct finding *f, bool in_summary, uint64_t now_s, struct text_buffer *out)
 {
     text_printf(out, "<article class='%s'>", html_class(f->severity));
-    if (!told)
+    if (!in_summary)
         html_text(out, "<h3>", f->what, "</h3>");
     text_printf(out, "<dl><dt class='state'>%s</dt><dd>%s</dd>", f->severity == SEVERITY_FINE ? "note" : severity_name(f->severity),
                 phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text);
@@ -114,14 +115,15 @@ static void write_health(const struct findings *all, const char *caveat, uint64_
                 caveat != NULL ? " here" : "", phrase_time(now_s).text);
     say_in_html(out, all->summary);
     if (age_s > FINDINGS_OLD_S)
-        text_printf(out, "<p><strong>This may be out of date: some of it was learnt %s ago.</strong></p>", phrase_span(age_s).text);
+        text_printf(out, "<p><strong>This may be out of date: some information is %s old.</strong></p>", phrase_span(age_s).text);
     if (caveat != NULL)
         html_text(out, "<p class='note'>", caveat, "</p>");
     text_printf(out, "</div>\n");
     for (uint32_t i = 0; i < all->count; i++)
         write_finding(&all->list[i], i == 0 && strstr(all->summary, all->list[0].what) != NULL, now_s, out);
     if (all->left_out > 0)
-        text_printf(out, "<article>%s left out.</article>", phrase_count(all->left_out, "more is", "more are").text);
+        text_printf(out, "<article>%s left out.</article>",
+                    phrase_count(all->left_out, "more finding is", "more findings are").text);
     text_printf(out, "</section>\n");
 }
 
@@ -130,14 +132,14 @@ static void write_capacity(const struct capacity *c, uint64_t now_s, struct text
     char words[FINDING_TEXT_MAX];
 
     text_printf(out, "<section id='capacity'%s data-live><header><h2>Capacity</h2>", c->free_bytes == 0 ? " class='risk'" : "");
-    html_text(out, "<p>", c->total_bytes > 0 ? capacity_describe(c, now_s, words) : "No disk is known.", "</p></header>");
+    html_text(out, "<p>", capacity_describe(c, now_s, words), "</p></header>");
     html_bar(out, percent_used(c->free_bytes, c->total_bytes));
     if (c->free_bytes > 0 && c->bytes_per_day == 0)
-        text_printf(out, "<p class='note'>It is not filling up, or it is too early to tell.</p>");
+        text_printf(out, "<p class='note'>Usage is not growing, or it is too early for a forecast.</p>");
     text_printf(out, "</section>\n");
 }
 
-/* ---- the whole ---- */
+/* ---- the document ---- */
 
 void frame_begin(const struct frame *f, struct text_buffer *out)
 {

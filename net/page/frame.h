@@ -1,5 +1,5 @@
-/* The page for people, as master and volume server share it: health, capacity, places, history, volumes.  It is one document that
- * loads nothing.  Its script (page.js) only keeps it fresh.  Any thread. */
+/* The web page that master and volume server share: health, capacity, servers or directories, charts and volumes.  It is one
+ * document that loads nothing else.  Its script (page.js) only refreshes it.  Any thread. */
 #ifndef DFS_NET_PAGE_FRAME_H
 #define DFS_NET_PAGE_FRAME_H
 
@@ -13,10 +13,10 @@ struct frame {
     uint64_t start_s, now_s;   /* wall clock */
     const struct view *view;
     const struct findings *findings;
-    const char *caveat; /* what those leave out; or NULL */
+    const char *caveat; /* what the findings do not cover; or NULL */
     struct timeline *timeline;
     struct table *places, *volumes;
-    const char *const *documents; /* paths of its JSON, and a NULL */
+    const char *const *documents; /* paths of its JSON documents, ending with NULL */
 };
 
 /* Together they append the page.  Between them the caller may add sections of its own. */

@@ -1,3 +1,4 @@
+/* Escapes text for HTML, and writes small shared fragments. */
 #include "net/page/html.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
-// Keeps the page fresh by fetching it again, and searches while one types.  The server does all the rest.
+// Refreshes the page by fetching it again, and searches while the user types.  The server does everything else.
 'use strict';
 const EVERY_MS = 3000, PATIENCE_MS = 6000, TYPING_MS = 250;
-const REST = 10; // times as long as an answer took: an open page must not keep the master of a large store busy
+const REST = 10; // times as long as a response took: an open page must not keep the master of a large cluster busy
 const live = document.getElementById('live'), lost = document.getElementById('lost');
 let timer, turn = 0, tookMs = performance.now();
 
@@ -17,26 +17,26 @@ function renew(part, fresh) {
 
 async function fetchPage() {
   const began = performance.now(), signal = AbortSignal.timeout(PATIENCE_MS + Math.round(4 * tookMs));
-  const answer = await fetch(location.origin + location.pathname + location.search, {cache: 'no-store', signal});
-  const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  const response = await fetch(location.origin + location.pathname + location.search, {cache: 'no-store', signal});
+  const page = new DOMParser().parseFromString(await response.text(), 'text/html');
   tookMs = performance.now() - began;
-  return answer.ok && page.getElementById('health') ? page : null;
+  return response.ok && page.getElementById('health') ? page : null;
 }
 
 async function refresh() {
   const mine = turn, page = await fetchPage().catch(() => null);
   if (mine !== turn)
     return;
-  const warning = page ? '' : `This server does not answer. What you see is from ${document.querySelector('time').textContent}.`;
+  const warning = page ? '' : `This server does not respond. The data shown is from ${document.querySelector('time').textContent}.`;
   if (lost.textContent !== warning)
     lost.textContent = warning;
-  document.title = page ? page.title : `No answer \u00b7 ${document.querySelector('h1').textContent}`;
+  document.title = page ? page.title : `No response \u00b7 ${document.querySelector('h1').textContent}`;
   for (const part of document.querySelectorAll('[data-live]'))
     renew(part, page?.getElementById(part.id));
   rest();
 }
 
-// An answer that is still on its way is dropped.
+// A response that is still in transit is dropped.
 function plan(action, ms) {
   turn++;
   clearTimeout(timer);

@@ -1,3 +1,4 @@
+/* Filters, sorts and writes the tables of the web page. */
 #include "net/page/table.h"
 
 #include <inttypes.h>
@@ -11,7 +12,7 @@
 #include "net/text/ascii.h"
 #include "net/text/reporter.h"
 
-/* On a phone a longer one gets a line of its own. */
+/* On a phone, a longer state gets a line of its own. */
 #define STATE_SHORT_BYTES 24u
 
 static const char *chosen(const struct table *t, unsigned what)
@@ -92,7 +93,7 @@ static int compare_kept(const void *a, const void *b, void *table)
     return compare_rows(table, *(struct table_row *const *)a, *(struct table_row *const *)b);
 }
 
-static void sort_and_cut(struct table *t)
+static void sort_and_trim(struct table *t)
 {
     qsort_r(t->rows, t->kept, sizeof(struct table_row *), compare_kept, t);
     while (t->kept > t->limit)
@@ -133,7 +134,7 @@ void table_offer(struct table *t, const struct table_row *row)
     t->failed = t->rows[t->kept] == NULL;
     if (t->failed || ++t->kept < 2 * t->limit)
         return;
-    sort_and_cut(t);
+    sort_and_trim(t);
     t->last = t->rows[t->limit - 1];
 }
 
@@ -157,7 +158,7 @@ static void write_search(const struct table *t, struct text_buffer *out)
     text_printf(out, "</form>");
 }
 
-/* Of amounts the greatest are wanted first. */
+/* Amounts are sorted in descending order first. */
 static void write_heading(const struct table *t, int index, struct text_buffer *out)
 {
     const struct column *c = &t->form->columns[index];
@@ -235,7 +236,7 @@ static void write_counts(const struct table *t, struct text_buffer *out)
     if (t->matched < t->offered)
         text_printf(out, "%s found among %s.", phrase_number(t->matched).text, phrase_number(t->offered).text);
     else
-        text_printf(out, "%s in all.", phrase_number(t->offered).text);
+        text_printf(out, "%s in total.", phrase_number(t->offered).text);
     if (t->kept == t->matched)
         return;
     text_printf(out, " These are the first %s. ", phrase_number(t->kept).text);
@@ -254,7 +255,7 @@ void table_write(struct table *t, struct text_buffer *out)
         out->failed = 1;
         return;
     }
-    sort_and_cut(t);
+    sort_and_trim(t);
     text_printf(out, "<section id='%s'><header><h2>%s</h2>", t->form->id, t->form->title);
     write_search(t, out);
     text_printf(out, "</header><div id='%s-rows' data-live>", t->form->id);

@@ -1,5 +1,5 @@
-/* A table to search and sort.  It is offered any number of rows in any order, and keeps at most twice as many as it will show.
- * Unless another order is chosen, the rows in trouble come first.  One thread at a time. */
+/* A table that can be searched and sorted.  It is offered any number of rows in any order, and keeps at most twice as many as it
+ * will show.  By default, rows with problems come first.  One thread at a time. */
 #ifndef DFS_NET_PAGE_TABLE_H
 #define DFS_NET_PAGE_TABLE_H
 
@@ -29,7 +29,7 @@ struct table_spec {
     } columns[TABLE_COLUMNS_MAX + 1];
 };
 
-/* The first cell tells it from all others. */
+/* The first cell identifies the row. */
 struct table_row {
     enum severity severity;
     bool unmeasured; /* its amounts are not known */
@@ -42,7 +42,7 @@ struct table_row {
 struct table {
     const struct table_spec *form;
     const struct view *view;
-    const char *caveat; /* what it leaves out, a static text that its maker may set; or NULL */
+    const char *caveat; /* a static text on what it omits, which the caller may set; or NULL */
     int sort; /* a column, or -1 */
     bool descending, failed;
     uint32_t limit, kept;
@@ -56,7 +56,7 @@ void table_init(struct table *t, const struct table_spec *form, const struct vie
 void table_release(struct table *t);
 /* Copies what it keeps. */
 void table_offer(struct table *t, const struct table_row *row);
-/* Appends its section.  If memory was lacking for a row, `out` fails. */
+/* Appends its section.  If a row could not be allocated, `out` fails. */
 void table_write(struct table *t, struct text_buffer *out);
 
 #endif

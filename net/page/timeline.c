@@ -1,5 +1,5 @@
-/* The wall clock only says which point a reading belongs to.  Rates are taken by the steady clock, so setting the time leaves a
- * gap, never a peak. */
+/* Records readings in two rings.  The wall clock only selects the point that a reading belongs to.  Rates use the monotonic
+ * clock, so setting the time leaves a gap, never a peak. */
 #include "net/page/timeline.h"
 
 #include <math.h>

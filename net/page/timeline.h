@@ -1,5 +1,5 @@
-/* A server's own history: its rates and latencies over the last hour and the last week.  It has a fixed size and lives in memory,
- * so it begins anew with each start. */
+/* A server's own history: its rates and latencies over the last hour and the last week.  It has a fixed size and is kept in
+ * memory, so a restart clears it. */
 #ifndef DFS_NET_PAGE_TIMELINE_H
 #define DFS_NET_PAGE_TIMELINE_H
 
@@ -16,7 +16,7 @@ enum chart_unit { CHART_PER_SECOND, CHART_BYTES_PER_SECOND, CHART_SECONDS };
 /* What a chart is made from, as counted since the start. */
 struct chart_reading {
     uint64_t count[CHART_LINES];
-    struct histogram_snapshot times; /* in their place for CHART_SECONDS, whose lines are the mean and the 99th percentile */
+    struct histogram_snapshot times; /* used instead for CHART_SECONDS, whose lines are the mean and the 99th percentile */
 };
 
 struct timeline_spec {
@@ -38,7 +38,8 @@ struct timeline_points {
 
 struct timeline;
 
-/* It reads every few seconds from now on.  Both on that loop, or while it does not run; form is borrowed.  DFS_ENOMEM. */
+/* Takes a reading every few seconds from now on.  Call both on that loop, or while it does not run; form is borrowed.
+ * DFS_ENOMEM. */
 int timeline_new(struct loop *loop, const struct timeline_spec *form, void *arg, struct timeline **out);
 void timeline_free(struct timeline *t);
 /* The span that ends at now_s, wall clock.  Any thread. */

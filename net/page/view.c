@@ -1,3 +1,4 @@
+/* Parses the page's query string, and repeats it in links and forms. */
 #include "net/page/view.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* What the reader of a page has chosen.  All of it stands in the address, so it needs no script and can be passed on.  Pure; any
- * thread. */
+/* The filters and sort order that the reader has chosen.  They are kept in the URL, so they need no script and can be shared.
+ * Pure; any thread. */
 #ifndef DFS_NET_PAGE_VIEW_H
 #define DFS_NET_PAGE_VIEW_H
 
@@ -7,15 +7,15 @@
 
 #define VIEW_VALUE_MAX 256u
 
-/* Each of the two tables has three choices in a row.  Places are servers on a master, and folders on a volume server. */
+/* Each table has three consecutive choices.  Locations are servers on a master, and directories on a volume server. */
 enum { VIEW_FIND, VIEW_SORT, VIEW_ROWS, VIEW_OF_TABLE };
 enum { VIEW_LOCATIONS, VIEW_VOLUMES = VIEW_LOCATIONS + VIEW_OF_TABLE, VIEW_SPAN = VIEW_VOLUMES + VIEW_OF_TABLE, VIEW_CHOICES };
 
 struct view {
-    char value[VIEW_CHOICES][VIEW_VALUE_MAX]; /* as given, cut to fit; one that makes no sense counts as "" */
+    char value[VIEW_CHOICES][VIEW_VALUE_MAX]; /* as given, truncated to fit; an invalid one counts as "" */
 };
 
-/* From a query string; a broken one chooses nothing. */
+/* Parses a query string; a malformed one chooses nothing. */
 void view_parse(struct view *v, struct bytes query);
 /* The name of a choice in a query.  Static. */
 const char *view_name(unsigned choice);

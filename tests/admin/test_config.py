@@ -164,7 +164,7 @@ def which_store_a_tool_asks(c):
     fid, nobody = s.put(b'kept')[1:], free_port()
     host, port = s.master.split(':')
     pathlib.Path(here, 'dfs.ini').write_text(f'[common]\nip = {host}\n[master]\nport = {port}\n')
-    c.ok('status finds the masters of its node', f'As {s.master} sees it' in run([o.dfs, 'status'], cwd=here)[1])
+    c.ok('status finds the masters of its node', f'Reported by {s.master} at' in run([o.dfs, 'status'], cwd=here)[1])
     c.ok('unless others are named', f'{host}:{nobody}' in run([o.dfs, 'status', f'-master={host}:{nobody}'], cwd=here)[1])
     pathlib.Path(here, '-ttl').write_text('a file')
     for tool, word in (('delete', fid), ('download', fid), ('upload', 'dfs.ini')):

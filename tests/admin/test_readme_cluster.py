@@ -40,7 +40,7 @@ def follow_readme(victim, host):
             os.killpg(shell.pid, signal.SIGKILL)
     c.ok(f'one that {victim} is killed: writing goes on', '"fid"' in text and '"error"' not in text, text)
     c.ok('and reading', os.path.exists(folder + '/h.txt') and open(folder + '/h.txt').read() == 'hello\n', text)
-    c.ok('the status misses it', 'does not answer' in text.rpartition('"fid"')[2], text)
+    c.ok('the status misses it', 'does not respond' in text.rpartition('"fid"')[2], text)
 
 
 for i, state in enumerate(('leads', 'follows')):

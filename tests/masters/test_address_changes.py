@@ -123,7 +123,7 @@ def a_server_announces_its_address(c, option, family='IPv4'):
 def without_options_it_stays_on_loopback(c):
     m = machine()
     with daemon(m, 'server'):
-        wait_for('the server', lambda: run([*m.wrap, o.dfs, 'cluster', 'status'])[1].startswith('127.0.0.1:9333 leads'))
+        wait_for('the server', lambda: run([*m.wrap, o.dfs, 'cluster', 'status'])[1].startswith('127.0.0.1:9333 has been the leader'))
         c.ok('no other machine reaches it', not any(accepts(host, port) for host in (m.host, m.v6) for port in (9333, 8080)))
 
 

@@ -183,9 +183,9 @@ def vacuum_moves(c):
 def commands(c):
     leader = steady.settled()
     status, text = steady.command('status')
-    c.ok('status', status == 0 and text.startswith(leader.master + ' leads, since '), text)
+    c.ok('status', status == 0 and text.startswith(leader.master + ' has been the leader since '), text)
     c.equal('status -json', json.loads(steady.command('status', '-json')[1])['Leader'], leader.full)
-    c.ok('the page', f'{leader.master} leads'.encode() in ask(steady.followers()[0].master, '/')[2])
+    c.ok('the page', f'{leader.master} has been the leader'.encode() in ask(steady.followers()[0].master, '/')[2])
     c.equal('metrics', [metric(n.master, 'SeaweedFS_master_is_leader') for n in steady.nodes], [n is leader for n in steady.nodes])
     c.ok('they say that one may fail', steady.wait('all to be heard', lambda: all(alarms(n) == [1, 3, 1] for n in steady.nodes)))
     c.ok('and count the changes of leader', metric(leader.master, 'SeaweedFS_master_leader_changes') > 1)
@@ -214,7 +214,7 @@ def leader_stops(c):
             break
     c.equal('a leader that is stopped names the next one before it ends', (ended, heirs), (0, [steady.leader().full]))
     status, text = steady.command('status')
-    c.ok('the status misses it', status == 3 and f'{leader.master} does not answer' in text, text)
+    c.ok('the status misses it', status == 3 and f'{leader.master} does not respond' in text, text)
 
 
 def white_list(c):

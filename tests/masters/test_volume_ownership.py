@@ -125,7 +125,7 @@ def a_server_of_another_cluster_is_refused(a):
     time.sleep(3)  # as many as there may be
     r = refused(a.m)
     c.ok('the status names it', len(r) == 1 and r[0]['Url'] == v.volume and theirs[0] in r[0]['Reason'], r)
-    c.ok('and the page for people', b'refused, /dir/status says why; ' in ask(a.m.master, '/')[2])
+    c.ok('and the page for people', b'rejected and not in use; see /dir/status' in ask(a.m.master, '/')[2])
     c.equal('the log once', a.m.log_text().count(f'{v.volume} is rejected'), 1)
     c.equal('and its own once', v.log_text().count('does not take this server'), 1)
     c.ok('it is no part of the cluster', v.volume not in a.m.nodes())

@@ -50,7 +50,7 @@ def commands_work(c, setup):
         s.start()
         s.wait('fine', lambda: tool('status')[0] == 0)
         s.wait('a file', lambda: tool('upload', '-replication=002', __file__)[0] == 0)
-        s.wait('its replicas', lambda: '3 checked copies' in tool('status')[1])
+        s.wait('its replicas', lambda: '3 verified replicas' in tool('status')[1])
         s.volume_nodes[0].kill()
         for verb in ('cluster repair', 'volume drain'):
             command = s.wait(verb, lambda verb=verb: re.search(f': (dfs .*{verb} .*)', tool('status')[1]))[1]

@@ -87,16 +87,16 @@ def a_server_is_down(c, which):
         health, volume = HealthCheck(c, s), fill_two_of_three(s)
         first, second = s.converge().full(volume)
         s.put_many(2, random.Random(80), '000', f'dataNode={first.volume}')
-        health.fine(f'Of 7 files, 5 have 2 checked copies. If {first.volume} dies now, 2 files have none left: they were written with '
-                   'replication 000.')
+        health.fine(f'Of 7 files, 5 have 2 verified replicas. If {first.volume} fails now, 2 files have no replica left: '
+                   'they were written with replication 000.')
         victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
-        said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current copy of 2 files', 'dfs volume accept'),
-                              (AT_RISK, 'server_down few_copies', '7 files have none left', 'starts in 5', 'dfs cluster repair -now'),
+        said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current replica of 2 files', 'dfs volume accept'),
+                              (AT_RISK, 'server_down few_copies', '7 files have no replica left', 'starts in 5', 'dfs cluster repair -now'),
                               (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
         if which == 1:  # a second look may fall into the change of the replica set, during which no repair is scheduled
             c.ok('the delay is the hour that was set', re.search(r'starts in 5\d min', said), said)
         c.equal('each command names a master', [x for x in re.findall(': dfs .*', health.status()[1]) if ' -master ' not in x], [])
-        health.fine('5 have 2 checked copies', server=victim.start().volume)
+        health.fine('5 have 2 verified replicas', server=victim.start().volume)
 
 
 def a_server_stands_still_and_is_given_up(c):
@@ -106,16 +106,16 @@ def a_server_stands_still_and_is_given_up(c):
         said = health.expect(AT_RISK, 'server_down few_copies', victim.volume)
         victim.kill()
         c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (volume drain .*)', said)[1].split()])[0], 0)
-        health.fine('All 5 files have 2 checked copies.')
+        health.fine('All 5 files have 2 verified replicas.')
 
 
 def a_copy_is_missing(c):
     with store().up() as s:
         health, _ = HealthCheck(c, s), fill(s)
         emptied = s.converge().servers()[0].wipe().start('-rack=r2')
-        health.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has come back without',
-                     '1 volume with 5 files has too few')
-        health.fine('All 5 files have 2 checked copies.', server=emptied.restart().volume)
+        health.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has restarted without',
+                     '1 volume with 5 files is under-replicated')
+        health.fine('All 5 files have 2 verified replicas.', server=emptied.restart().volume)
 
 
 def an_old_copy_returns(c):
@@ -126,10 +126,10 @@ def an_old_copy_returns(c):
         s.wait('the delete', lambda: new.delete(fid) in (202, 404))
         new.kill()
         old.start()
-        health.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'out of date',
+        health.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'stale, and not in use',
                      server=(old.volume, AT_RISK, 'behind', 200))
         new.start()
-        health.fine('All 4 files have 2 checked copies.', server=old.volume)
+        health.fine('All 4 files have 2 verified replicas.', server=old.volume)
 
 
 def the_last_copy_goes_under_its_server(c, kind):
@@ -140,22 +140,22 @@ def the_last_copy_goes_under_its_server(c, kind):
         os.rename(first.data, first.data + '.away') if whole else first.kill()
         s.wait('the set', lambda: second.delete(fid) and s.full(volume) == [second])
         os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
-        health.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current copy',
+        health.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current replica',
                      server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
-        c.ok('the part on copies does not deny it', 'Nothing is lost' not in health.get(s[0].master, '/')[1])
+        c.ok('the part on copies does not deny it', 'No data is lost' not in health.get(s[0].master, '/')[1])
 
 
 def masters_go(c):
     with store(3).up() as s:
         health, server = HealthCheck(c, s), s.servers()[0].volume
         first = s.leader().kill()
-        health.expect(AT_RISK, 'masters', f'The master {first.master} is down', 'If one more master fails')
+        health.expect(AT_RISK, 'masters', f'The master {first.master} has been down', 'If one more master fails')
         s.leader().kill()
-        health.expect(AT_RISK, 'no_leader', 'No master leads', 'To do: There is no majority', ready=503,
+        health.expect(AT_RISK, 'no_leader', 'have had no leader', 'There is no quorum', '-recover', ready=503,
                      server=(server, AT_RISK, 'no_leader', 200))
         s.wait('their rows', lambda: marked(s.awake()[0].master) == ['down'] * 2)
         s.awake()[0].kill()
-        health.expect(UNREADABLE, 'no_master', 'No master answers', server=(server, AT_RISK, 'no_master', 503))
+        health.expect(UNREADABLE, 'no_master', 'No master responds', server=(server, AT_RISK, 'no_master', 503))
         s.start()
         health.fine(server=server)
 
@@ -163,7 +163,7 @@ def masters_go(c):
 def a_master_is_given_up(c):
     with store(3, 1).up(0) as s:
         health, victim = HealthCheck(c, s), s.followers()[0].kill()
-        said = health.expect(AT_RISK, 'masters', f'The master {victim.master} is down')
+        said = health.expect(AT_RISK, 'masters', f'The master {victim.master} has been down')
         s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0] == 0)
         health.fine('There are two masters')
 
@@ -178,7 +178,7 @@ def a_record_is_corrupt(c):
         c.ok('its row', 'corrupt records' in marked(node.volume))
         c.equal('what it says to do', (write(node, fid), run([o.dfs, *re.search('dfs (cluster scrub .*)', said)[1].split()])[0]),
                 (201, 0))
-        health.fine(f'The one file has one copy. If {node.volume} dies now', server=node.volume)
+        health.fine(f'The one file has one replica. If {node.volume} fails now', server=node.volume)
 
 
 def a_folder_is_gone(c):
@@ -195,7 +195,7 @@ def a_disk_is_not_mounted(c):
         os.rename(node.kill().data, node.data + '.away')
         node.start()
         for verdict in (UNREADABLE, AT_RISK, UNREADABLE):  # the empty one and the old one in turn: each misses the other
-            said = health.expect(verdict, 'folder_gone', 'has come back without a folder')
+            said = health.expect(verdict, 'folder_gone', 'has restarted without a data directory')
             c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster repair .*)', said)[1].split()])[0], 0)
             health.fine(server=node.volume)
             for old, new in (('', '.x'), ('.away', ''), ('.x', '.away')):
@@ -208,7 +208,7 @@ def a_volume_is_broken(c):
         node.end()
         whole = dat_of(node, fid).read_bytes()
         dat_of(node, fid).write_bytes(b'\xff' * len(whole))
-        health.expect(UNREADABLE, 'broken', 'no other current copy', server=(node.start().volume, UNREADABLE, 'broken', 200))
+        health.expect(UNREADABLE, 'broken', 'no other current replica', server=(node.start().volume, UNREADABLE, 'broken', 200))
         c.equal('it is counted', metric(node.volume, 'dfs_volume_unreadable_volumes'), 1)
         dat_of(node.kill(), fid).unlink()
         health.expect(AT_RISK, 'broken', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
@@ -234,7 +234,7 @@ def a_disk_fills_up(c):
         with ahead.open('r+b') as f:
             f.write(struct.pack('q', 86400))
         pathlib.Path(disk, 'other').write_bytes(bytes(10 << 20))
-        health.expect(AT_RISK, 'space', 'MB a day that lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
+        health.expect(AT_RISK, 'space', 'MiB a day, the space lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
         c.equal('the days left', int(metric(node.master, 'dfs_cluster_space_days_left')), 4)
         pathlib.Path(disk, 'other').unlink()
         health.fine(server=node.volume)
@@ -258,7 +258,7 @@ def an_empty_folder_is_read_only(c):
         os.makedirs(server.data, exist_ok=True)
         os.chmod(server.data, 0o555)
         s.start()
-        health.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} cannot be written",
+        health.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} is not writable",
                      server=(server.volume, AT_RISK, 'read_only', 200))
         os.chmod(server.data, 0o755)
         health.fine(server=server.restart().volume)
@@ -285,7 +285,7 @@ def a_disk_is_slow(c, mode):
         switch, health, (fid, _) = with_slow_disk(slow), HealthCheck(c, s), fill(s.up())
         s.converge()
         switch.touch()
-        health.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. A flush takes", server=(slow.volume, AT_RISK, 'slow', 200),
+        health.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. The mean flush latency", server=(slow.volume, AT_RISK, 'slow', 200),
                      meanwhile=lambda: s.put(b'x'))
         c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
         s.wait('a slow read', lambda: slow.read(fid) and waited(slow, 'GET', 'read'))

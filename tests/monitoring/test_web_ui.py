@@ -60,17 +60,17 @@ def healthy_then_a_server_down(c):
         victim = s.servers()[0]
         s.put_many(5, random.Random(81))
         sole = dat.volume_of(s.put(b'x', '000', f'dataNode={victim.volume}'))
-        s.converge().wait('its verdict', lambda: 'All is well' in (page := source(s[0].master)) and '6 files, 5 have 2 checked' in page)
+        s.converge().wait('its verdict', lambda: 'All is well' in (page := source(s[0].master)) and '6 files, 5 have 2 verified' in page)
         visit(s[0].master)
-        expect(c, 'main > :first-child', 'All is well', '5 have 2 checked copies')
+        expect(c, 'main > :first-child', 'All is well', '5 have 2 verified replicas')
         expect(c, '#capacity', 'are free')
         look(c, 'healthy')
         b.tab_to(link := f'#servers a[href*="{victim.volume}"]')
         victim.kill()
-        expect(c, '#health', 'Something cannot be read', f'{victim.volume} is down', 'since 20', 'Start it again')
+        expect(c, '#health', 'Some data cannot be read', f'{victim.volume} is down', 'since 20', 'Start it again')
         expect(c, '#servers tbody tr:first-child', victim.volume, 'down')
-        expect(c, '#volumes tbody tr:first-child', f'{sole}\tno copy is up', victim.volume)
-        expect(c, '#volumes .risk', 'too few copies')
+        expect(c, '#volumes tbody tr:first-child', f'{sole}\tno replica online', victim.volume)
+        expect(c, '#volumes .risk', 'under-replicated')
         expect(c, 'code', 'dfs cluster repair -now')
         c.ok('the focus has stayed on its link', b.has_focus(link))
         look(c, 'server-down')
@@ -80,7 +80,7 @@ def healthy_then_a_server_down(c):
         expect(c, '#health', 'All is well', 'This server has 6 files')
         look(c, 'healthy-volume')
         victim.kill()
-        expect(c, '#lost', 'does not answer')
+        expect(c, '#lost', 'does not respond')
         look(c, 'no-answer')
 
 
@@ -95,7 +95,7 @@ def a_disk_is_full(c):
         for addr, name, table in ((s[0].master, 'disk-full', '#servers'), (server.volume, 'disk-full-volume', '#folders')):
             s.wait('the finding', lambda addr=addr: ' is full' in source(addr))
             visit(addr, False, **dict.fromkeys(('find', 'sort', 'rows', 'span'), MARKUP))
-            expect(c, '#health', 'At risk', f"'{server.data}' on {server.volume} is full", 'Make room')
+            expect(c, '#health', 'At risk', f"'{server.data}' on {server.volume} is full", 'Free some space')
             expect(c, table + ' .risk', 'full')
             c.equal('paths and choices are text', (b.each('i, [x]'), b.each(SEARCH, 'value')), ([], [MARKUP]))
             look(c, name)
@@ -141,7 +141,7 @@ def history(c):
     def days_later(days):
         with ahead.open('r+b') as f:
             f.write(struct.pack('q', days * 86400))
-    ahead, writes = pathlib.Path(temp_folder(), 'ahead'), 'Time of a write'
+    ahead, writes = pathlib.Path(temp_folder(), 'ahead'), 'Write and delete latency'
     ahead.write_bytes(bytes(8))
     with ReplicaCluster(o.dfs, 1, 1, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}).up(0) as s:
         server, = s.volume_nodes
@@ -149,7 +149,7 @@ def history(c):
         s.put(bytes(300_000), '000')
         c.ok('then a point at the end', s.wait('a point', lambda: points(writes, 'hour'))[0] > 110)
         rate = s.wait('a rate', lambda: re.search(r'received .*?peak (.*?)<', source(server.volume)))[1]
-        c.ok('its bytes, over some seconds', rate.endswith(' KB/s') and 2 < float(rate.split()[0]) < 300, rate)
+        c.ok('its bytes, over some seconds', rate.endswith(' KiB/s') and 2 < float(rate.split()[0]) < 300, rate)
         s.wait('the assign', lambda: re.search(r'assigns [^p]*peak .*mean [^p]*peak', source(s[0].master), re.S))
         days_later(2)
         c.equal('two days later the hour has lost it', points(writes, 'hour'), [])

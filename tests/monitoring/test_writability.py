@@ -34,7 +34,7 @@ def writes_at_once(c, s, query=''):
 def replication_cannot_be_met(c):
     with ReplicaCluster(o.dfs, 1, ['r1', 'r2', 'r3'], ['-defaultReplication=001']).up() as s:
         health = HealthCheck(c, s)
-        health.expect(AT_RISK, 'no_writes', 'with replication 001 are refused', 'are in 3 racks')
+        health.expect(AT_RISK, 'no_writes', 'with replication 001 are rejected', 'are in 3 racks')
         s.add_server('r1').start()
         health.fine()
         writes_at_once(c, s)
@@ -54,7 +54,7 @@ def a_collection_cannot_grow(c):
         health = HealthCheck(c, s)
         s.put(b'x', '000')
         fid, server = s.assign('000', 'collection=photos')
-        health.fine('No server takes another volume')
+        health.fine('No server has a free volume slot')
         c.equal('a write fills its volume', server.write(fid, os.urandom(1500000)), 201)
         health.expect(AT_RISK, 'no_writes', "in collection 'photos'", 'had no free slot')
         c.ok('assigns agree', 'fid' in s[0].assign() and 'fid' not in s[0].assign('collection=photos'))

@@ -73,8 +73,8 @@ def five_servers_and_nobody_looks(c):
             dat.flip_bit(rotten.dats()[volume], record)
         told(s, f'{rotten.volume} repaired 2 corrupt records')
         check_files(c, s, files, 3)
-        status, said = told(s, 'volumes have all their replicas')
-        for text in f'{killed.volume} went', f'{wiped.volume} lost a directory', 'missing replica', 'Nothing is lost':
+        status, said = told(s, 'volumes are fully replicated')
+        for text in f'{killed.volume} went', f'{wiped.volume} lost a directory', 'missing replica', 'No data is lost':
             c.ok(f'the status says {text}', status == 0 and text in said, said)
         c.ok('and so does the page', b'lost a directory' in ask(s.leader().master, '/')[2])
         had = len(killed.dats())
@@ -206,7 +206,7 @@ def an_old_copy_is_accepted(c):
         old.start()
         told(s, 'which has lost the directory')
         status, said = told(s, f'continue with an older replica: dfs volume accept {volume} {old.volume}')
-        c.ok('the status promises nothing', status == 3 and 'Nothing is lost' not in said, said)
+        c.ok('the status promises nothing', status == 3 and 'No data is lost' not in said, said)
         status, said = dfs(s, 'volume accept', volume, old.volume, '-dryRun')
         c.ok('a dry run warns', status == 0 and 'may be back' in said and s.full(volume) == [lost], said)
         c.equal('what is not there', [dfs(s, 'volume accept', *x)[0] for x in ((999, old.volume), (volume, lost.volume), ('x', 'none'))],

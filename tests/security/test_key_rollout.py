@@ -26,7 +26,7 @@ def is_optional(n):
 
 
 def status_notes_optional_key(g):
-    return 'is optional and keeps nobody out' in run([o.dfs, 'status', '-master=' + g.masters])[1]
+    return 'is optional, so requests without it' in run([o.dfs, 'status', '-master=' + g.masters])[1]
 
 
 def switch_on(c, restart, *options):

@@ -1,3 +1,4 @@
+/* Checks the disk, space and latency of one data directory. */
 #include "volume/health/directories.h"
 
 #include <errno.h>
@@ -22,28 +23,29 @@ struct visit {
 
 static void add(const struct visit *v, struct finding *f)
 {
-    f->folder = v->location.dir;
+    f->dir = v->location.dir;
     findings_add(v->out, f);
 }
 
-static void tell_gone(const struct visit *v)
+static void report_missing(const struct visit *v)
 {
     const struct dir_health *h = v->health;
     struct finding f =
         finding_of(FINDING_DIRECTORY_MISSING, h->sole_volumes > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The folder '%s' of %s is gone.", v->location.dir_as_given, v->server);
+    finding_say(f.what, "The data directory '%s' of %s is missing.", v->location.dir_as_given, v->server);
     if (h->sole_volumes > 0)
-        finding_say(f.what, "%s no other current copy and cannot be read.",
+        finding_say(f.what, "%s no other current replica and cannot be read.",
                     phrase_count(h->sole_volumes, "volume has", "volumes have").text);
     if (h->volumes > h->sole_volumes)
-        finding_say(f.doing, "Reads of %s go to other copies, if any.",
+        finding_say(f.doing, "Reads of %s go to other replicas, if there are any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
-    finding_say(f.advice, "Look at the disk (dmesg, findmnt) and bring the folder back. With a new disk, restart the server.");
+    finding_say(f.advice,
+                "Check the disk (dmesg, findmnt) and restore the directory. After replacing the disk, restart the server.");
     add(v, &f);
 }
 
-static void tell_disk(const struct visit *v, uint32_t index)
+static void report_disk(const struct visit *v, uint32_t index)
 {
     const struct dir_health *h = v->health;
     const struct disk_status *d = &h->disk;
@@ -61,26 +63,28 @@ static void tell_disk(const struct visit *v, uint32_t index)
         finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
     else
         finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
-                             "where another replica exists and a server fits.", d->error == 0 ? " after -repairDelay" : "");
+                             "if another replica and a suitable server exist.", d->error == 0 ? " after -repairDelay" : "");
     finding_say(f.advice, "Check the disk (dmesg, smartctl). If it is lost, replace it or remove it from -dir, "
                           "and restart the server.");
     if (d->state == DISK_FAILED && !d->hangs)
-        finding_say(f.advice, "If it has been fixed, to use it at once: %s",
+        finding_say(f.advice, "If it has been fixed, return it to service now: %s",
                     advice_command("dfs cluster clear-disk %s %u", v->server, index).text);
     add(v, &f);
 }
 
-/* An empty one has no volume that would tell: it may be the mount point of a disk that is missing. */
-static void tell_read_only(const struct visit *v)
+/* An empty directory has no volume that would report this; it may be the mount point of a missing disk. */
+static void report_read_only(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The folder '%s' of %s cannot be written, and takes no new files.", v->location.dir_as_given, v->server);
-    finding_say(f.advice, "Mount its disk writable, or give the folder to the server's user (chown -R). Then restart the server.");
+    finding_say(f.what, "The data directory '%s' of %s is not writable, and accepts no new files.", v->location.dir_as_given,
+                v->server);
+    finding_say(f.advice,
+                "Mount its disk writable, or give the directory to the server's user (chown -R). Then restart the server.");
     findings_add(v->out, &f);
 }
 
-static void tell_cannot_create(const struct visit *v, int error)
+static void report_cannot_create(const struct visit *v, int error)
 {
     struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
 
@@ -95,24 +99,24 @@ static void tell_cannot_create(const struct visit *v, int error)
     add(v, &f);
 }
 
-static void advise_more_room(const struct visit *v, struct finding *f)
+static void advise_more_space(const struct visit *v, struct finding *f)
 {
-    finding_say(f->advice, "Make room there, add a folder to -dir, or add a server and type: %s",
+    finding_say(f->advice, "Free some space there, add a directory to -dir, or add a server and run: %s",
                 advice_command("dfs balance -apply -master %s", v->masters).text);
 }
 
-static void tell_full(const struct visit *v)
+static void report_full(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it takes no new files.", v->location.dir_as_given,
+    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it accepts no new files.", v->location.dir_as_given,
                 v->server, phrase_bytes(v->location.free_bytes).text, phrase_bytes(v->location.total_bytes).text);
-    finding_say(f.doing, "Reads and deletes go on. Writes begin again when a quarter more than -minFreeSpace is free.");
-    advise_more_room(v, &f);
+    finding_say(f.doing, "Reads and deletes still work. Writes resume when the free space reaches 1.25 times -minFreeSpace.");
+    advise_more_space(v, &f);
     add(v, &f);
 }
 
-static void examine_space(const struct visit *v, struct min_free keep)
+static void check_space(const struct visit *v, struct min_free keep)
 {
     const struct location_info *l = &v->location;
     uint64_t room = l->free_bytes + l->trash_bytes;
@@ -130,18 +134,19 @@ static void examine_space(const struct visit *v, struct min_free keep)
     v->out->capacity.bytes_per_day += c.bytes_per_day;
     if (l->low_space || !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
         return;
-    finding_say(f.what, "The disk of '%s' on %s fills up: %s", l->dir_as_given, v->server, capacity_describe(&c, now_s, words));
-    advise_more_room(v, &f);
+    finding_say(f.what, "The disk of '%s' on %s is filling up: %s", l->dir_as_given, v->server,
+                capacity_describe(&c, now_s, words));
+    advise_more_space(v, &f);
     add(v, &f);
 }
 
-static void say_pace(char *text, const char *what, struct pace *p, const struct metric_histogram *h, bool busy)
+static void say_latency(char *text, const char *what, struct latency_trend *p, const struct metric_histogram *h, bool busy)
 {
     if (latency_trend_note(p, metric_observed(h), metric_observed_ns(h), busy))
-        finding_say(text, "%s takes %" PRIu64 " ms.", what, p->mean_ms);
+        finding_say(text, "%s is %" PRIu64 " ms.", what, p->mean_ms);
 }
 
-static void examine_speed(const struct visit *v)
+static void check_speed(const struct visit *v)
 {
     const struct location_info *l = &v->location;
     struct finding f = finding_of(FINDING_SLOW, SEVERITY_AT_RISK, v->server);
@@ -149,39 +154,39 @@ static void examine_speed(const struct visit *v)
     char times[FINDING_TEXT_MAX] = "";
 
     if (stalled_s >= STALLED_S)
-        finding_say(times, "No flush has ended for %s.", phrase_span(stalled_s).text);
-    say_pace(times, "A flush", &v->health->flushes, l->flush_seconds, l->stalled_ns > 0);
-    say_pace(times, "A read", &v->health->reads, l->read_seconds, false);
-    say_pace(times, "The wait in its queue", &v->health->queue, l->queue_seconds, false);
+        finding_say(times, "No flush has completed for %s.", phrase_span(stalled_s).text);
+    say_latency(times, "The mean flush latency", &v->health->flushes, l->flush_seconds, l->stalled_ns > 0);
+    say_latency(times, "The mean read latency", &v->health->reads, l->read_seconds, false);
+    say_latency(times, "The mean queueing time", &v->health->queue, l->queue_seconds, false);
     if (times[0] == '\0')
         return;
     finding_say(f.what, "The disk of '%s' on %s is slow. %s", l->dir_as_given, v->server, times);
-    finding_say(f.doing, "Clients are held to its speed.");
-    finding_say(f.advice, "See whether it is overloaded (iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
+    finding_say(f.doing, "Clients are throttled to its speed.");
+    finding_say(f.advice, "Check whether it is overloaded (iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
     add(v, &f);
     if (log_every(&v->health->slow_gate, LOG_EVERY_MS, NULL))
-        log_warning("data folder '%s' is slow. %s", l->dir_as_given, times);
+        log_warning("data directory '%s' is slow. %s", l->dir_as_given, times);
 }
 
-void dir_examine(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out)
+void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out)
 {
     struct visit v = {.health = h, .server = s->node->self_url, .masters = s->node->o.masters, .out = out};
 
     store_location_info(s->store, index, &v.location);
     if (h->disk.state != DISK_HEALTHY)
-        tell_disk(&v, index);
+        report_disk(&v, index);
     if (h->gone)
-        tell_gone(&v);
+        report_missing(&v);
     if (h->gone || h->disk.state != DISK_HEALTHY)
         return;
     if (v.location.read_only)
-        tell_read_only(&v);
+        report_read_only(&v);
     if (v.location.low_space)
-        tell_full(&v);
+        report_full(&v);
     else if (h->disk.create_error != 0)
-        tell_cannot_create(&v, h->disk.create_error);
+        report_cannot_create(&v, h->disk.create_error);
     if (store_disk_of(s->store, index) == index && v.location.total_bytes > 0)
-        examine_space(&v, s->node->o.min_free[index]);
+        check_space(&v, s->node->o.min_free[index]);
     if (v.location.flush_seconds != NULL)
-        examine_speed(&v);
+        check_speed(&v);
 }

@@ -1,4 +1,4 @@
-/* Findings on a data folder: failed, gone, full, filling up, slow.  Control loop. */
+/* Findings about a data directory: failed, missing, full, filling up or slow.  Belongs to the control loop. */
 #ifndef DFS_VOLUME_HEALTH_DIRECTORIES_H
 #define DFS_VOLUME_HEALTH_DIRECTORIES_H
 
@@ -12,14 +12,14 @@ struct health_sources;
 /* Zeroed at first. */
 struct dir_health {
     struct usage_trend fill;
-    struct pace flushes, reads, queue;
+    struct latency_trend flushes, reads, queue;
     struct log_gate slow_gate;
     bool gone;
     struct disk_status disk;
-    uint32_t volumes, sole_volumes; /* sole: counted when it is gone or its disk is not healthy; they have no other current copy */
+    uint32_t volumes, sole_volumes; /* sole: they have no other current replica; counted only after a fault */
 };
 
 /* Once a second, after volumes_check().  Also adds its disk to the capacity. */
-void dir_examine(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out);
+void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out);
 
 #endif

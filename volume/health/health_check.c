@@ -1,3 +1,4 @@
+/* Runs the server's checks every second, and keeps the last list for other threads. */
 #include "volume/health/health_check.h"
 
 #include <stdlib.h>
@@ -13,8 +14,8 @@
 #include "volume/heartbeat/heartbeat.h"
 
 #define EVERY_MS 1000u
-/* Masters hear of a new kind of finding at once, and of new figures after so many rounds. */
-#define TELL_EVERY 5u
+/* The masters get a new kind of finding immediately, and new figures after this many rounds. */
+#define REPORT_EVERY 5u
 
 struct health_check {
     const struct health_sources *sources;
@@ -31,20 +32,21 @@ struct health_check {
 
 /* ---- a round ---- */
 
-static void examine_masters(const struct health_sources *s, struct findings *out)
+static void check_masters(const struct health_sources *s, struct findings *out)
 {
     bool connected = heartbeat_connected(s->heartbeat);
     struct finding f = finding_of(connected ? FINDING_NO_LEADER : FINDING_NO_MASTER, SEVERITY_AT_RISK, s->node->self_url);
 
     if (connected && heartbeat_has_leader(s->heartbeat))
         return;
-    finding_say(f.what, "%s has no %s: it gets no new files.", s->node->self_url, connected ? "master that leads" : "master");
-    finding_say(f.advice, "Look at the masters, and at this server's log: %s",
+    finding_say(f.what, "%s %s, so it gets no new files.", s->node->self_url,
+                connected ? "knows no leader" : "cannot reach any master");
+    finding_say(f.advice, "Check this server's log, and check the masters: %s",
                 advice_command("dfs status -master %s", s->node->o.masters).text);
     findings_add(out, &f);
 }
 
-static void sum_up(const struct volume_totals *t, struct findings *out)
+static void summarize(const struct volume_totals *t, struct findings *out)
 {
     char text[FINDING_TEXT_MAX] = "";
 
@@ -52,11 +54,11 @@ static void sum_up(const struct volume_totals *t, struct findings *out)
         finding_say(text, "This server has %s in %s.", phrase_files(t->files).text,
                     phrase_count(t->volumes, "volume", "volumes").text);
     if (t->unreadable == 0 && t->sole_files > 0)
-        finding_say(text, "It has the only copy of %s, written with replication 000.", phrase_files(t->sole_files).text);
+        finding_say(text, "It has the only replica of %s, written with replication 000.", phrase_files(t->sole_files).text);
     findings_summarize(out, text);
 }
 
-static void tell_masters(struct health_check *c, bool again)
+static void report_to_masters(struct health_check *c, bool again)
 {
     struct bytes json;
     struct jsonw w;
@@ -83,22 +85,22 @@ static void on_timer(void *arg)
     loop_timer_set(&c->timer, EVERY_MS);
     findings_clear(&c->next, now_s);
     if (volumes_check(s, c->dirs, &totals, &c->next) != 0)
-        return; /* the last list grows old, and says so */
+        return; /* the last list ages, and is reported as out of date */
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
-        dir_examine(s, i, &c->dirs[i], &c->next);
-    examine_masters(s, &c->next);
+        dir_check(s, i, &c->dirs[i], &c->next);
+    check_masters(s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
     security_check(s->node->self_url, &c->next);
     findings_date(&c->next, &c->shown, now_s);
-    sum_up(&totals, &c->next);
+    summarize(&totals, &c->next);
     news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;
     c->peer_list = peer_list;
     pthread_mutex_lock(&c->lock);
     findings_copy(&c->shown, &c->next);
     c->unreadable = totals.unreadable;
     pthread_mutex_unlock(&c->lock);
-    tell_masters(c, news || ++c->rounds % TELL_EVERY == 0);
+    report_to_masters(c, news || ++c->rounds % REPORT_EVERY == 0);
 }
 
 static void on_peer_news(void *arg)
@@ -149,7 +151,7 @@ void health_check_brief(struct health_check *c, char out[FINDINGS_BRIEF_MAX])
     pthread_mutex_unlock(&c->lock);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int health_check_new(const struct health_sources *s, struct health_check **out)
 {

@@ -1,4 +1,4 @@
-/* How this volume server is: one list of findings, made anew every second, and told to the masters. */
+/* The health of this volume server: one list of findings, rebuilt every second and sent to the masters. */
 #ifndef DFS_VOLUME_HEALTH_HEALTH_CHECK_H
 #define DFS_VOLUME_HEALTH_HEALTH_CHECK_H
 
@@ -9,7 +9,7 @@ struct health_sources;
 
 /* DFS_ENOMEM. */
 int health_check_new(const struct health_sources *s, struct health_check **out);
-/* On the control loop, where it runs from then on: it waits for no disk, so it can tell of one that hangs. */
+/* Call on the control loop, where it runs from then on.  It never waits for a disk, so it can report one that hangs. */
 void health_check_start(struct health_check *c);
 /* After that loop has ended.  NULL is allowed. */
 void health_check_free(struct health_check *c);

@@ -1,3 +1,4 @@
+/* Builds the tables and charts of the volume server's web page. */
 #include "volume/health/page.h"
 
 #include <stdlib.h>
@@ -29,11 +30,11 @@ static void read_counters(void *arg, struct chart_reading *out)
     }
     out[TRAFFIC] = (struct chart_reading){.count = {metric_value(&m->bytes_out), metric_value(&m->bytes_in)}};
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info location;
+        struct location_info dir;
 
-        store_location_info(s->store, i, &location);
-        if (location.flush_seconds != NULL)
-            histogram_snapshot_add(&out[FLUSHES].times, location.flush_seconds);
+        store_location_info(s->store, i, &dir);
+        if (dir.flush_seconds != NULL)
+            histogram_snapshot_add(&out[FLUSHES].times, dir.flush_seconds);
     }
 }
 
@@ -42,26 +43,26 @@ const struct timeline_spec volume_page_history = {
     {[REQUESTS] = {"Requests", CHART_PER_SECOND, {"reads", "writes, deletes"}},
      [TRAFFIC] = {"Traffic", CHART_BYTES_PER_SECOND, {"sent", "received"}},
      [FAILURES] = {"Failures (500, 503, 507)", CHART_PER_SECOND, {"reads", "writes, deletes"}},
-     [READS] = {"Time of a read", CHART_SECONDS, {NULL}},
-     [WRITES] = {"Time of a write or delete", CHART_SECONDS, {NULL}},
-     [FLUSHES] = {"Time of a flush", CHART_SECONDS, {NULL}}},
+     [READS] = {"Read latency", CHART_SECONDS, {NULL}},
+     [WRITES] = {"Write and delete latency", CHART_SECONDS, {NULL}},
+     [FLUSHES] = {"Flush latency", CHART_SECONDS, {NULL}}},
 };
 
 /* ---- tables ---- */
 
 static const struct table_spec dirs_form = {
     "folders",
-    "Folders",
+    "Directories",
     "Path or state",
     VIEW_LOCATIONS,
-    {{"Folder", COLUMN_TEXT},
+    {{"Directory", COLUMN_TEXT},
      {"State", COLUMN_STATE},
      {"Volumes", COLUMN_COUNT},
      {"Free slots", COLUMN_COUNT},
      {"Disk", COLUMN_BYTES},
      {"Free", COLUMN_BYTES},
      {"Used", COLUMN_PERCENT},
-     {"Kept for undo", COLUMN_BYTES}},
+     {"Trash", COLUMN_BYTES}},
 };
 
 static const struct table_spec volumes_form = {
@@ -73,27 +74,30 @@ static const struct table_spec volumes_form = {
      {"State", COLUMN_STATE},
      {"Collection", COLUMN_TEXT},
      {"Replication", COLUMN_TEXT},
-     {"Folder", COLUMN_TEXT},
+     {"Directory", COLUMN_TEXT},
      {"Files", COLUMN_COUNT},
      {"Size", COLUMN_BYTES},
      {"Deleted", COLUMN_BYTES}},
 };
 
 /* NULL: none. */
-static const struct finding *gravest_of(const struct findings *all, const struct location_info *l)
+static const struct finding *worst_finding(const struct findings *all, const struct location_info *l)
 {
     for (const struct finding *f = all->list; f < all->list + all->count; f++)
-        if (f->folder == l->dir)
+        if (f->dir == l->dir)
             return f;
     return NULL;
 }
 
 static void offer_dir(const struct findings *all, const struct location_info *l, struct table *table)
 {
-    const struct finding *f = gravest_of(all, l);
-    const char *usable = f == NULL ? "in use" : f->kind == FINDING_SLOW ? "slow" : f->kind == FINDING_SPACE ? "fills up" : "in use";
+    const struct finding *f = worst_finding(all, l);
+    const char *usable = f == NULL                  ? "in use"
+                         : f->kind == FINDING_SLOW  ? "slow"
+                         : f->kind == FINDING_SPACE ? "filling up"
+                                                    : "in use";
     bool bad_disk = l->disk.state != DISK_HEALTHY;
-    const char *state = l->offline ? "gone" : l->low_space ? "full" : l->loading ? "loading" : usable;
+    const char *state = l->offline ? "missing" : l->low_space ? "full" : l->loading ? "loading" : usable;
     struct table_row row = {
         .severity = f != NULL                                ? f->severity
                     : bad_disk || l->offline || l->low_space ? SEVERITY_AT_RISK
@@ -119,14 +123,8 @@ static void offer_volume(const struct health_sources *s, const struct volume_inf
     struct table_row row = {
         .severity = verdict.severity,
         .unmeasured = (v->no_write & (VOLUME_LOADING | VOLUME_BROKEN)) != 0,
-        .cells = {{.number = v->id},
-                  {.text = verdict.state},
-                  {.text = v->collection},
-                  {.text = replication},
-                  {.text = dir},
-                  {.number = v->live_count},
-                  {.number = v->dat_bytes},
-                  {.number = v->deleted_bytes}},
+        .cells = {{.number = v->id}, {.text = verdict.state}, {.text = v->collection}, {.text = replication}, {.text = dir},
+                  {.number = v->live_count}, {.number = v->dat_bytes}, {.number = v->deleted_bytes}},
     };
 
     if (!row.unmeasured)
@@ -134,7 +132,8 @@ static void offer_volume(const struct health_sources *s, const struct volume_inf
     table_offer(table, &row);
 }
 
-static int fill_tables(const struct health_sources *s, const struct findings *findings, struct table *dirs, struct table *volumes)
+static int fill_tables(const struct health_sources *s, const struct findings *findings, struct table *dirs,
+                       struct table *volumes)
 {
     struct volume_info *all;
     uint32_t count;
@@ -143,13 +142,13 @@ static int fill_tables(const struct health_sources *s, const struct findings *fi
     if (rc != 0)
         return rc;
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
-        struct location_info location;
+        struct location_info dir;
 
-        store_location_info(s->store, i, &location);
-        offer_dir(findings, &location, dirs);
+        store_location_info(s->store, i, &dir);
+        offer_dir(findings, &dir, dirs);
         for (const struct volume_info *v = all; v < all + count; v++)
             if (v->location_index == i)
-                offer_volume(s, v, location.dir_as_given, volumes);
+                offer_volume(s, v, dir.dir_as_given, volumes);
     }
     free(all);
     return 0;
@@ -171,7 +170,7 @@ int volume_page_write(const struct health_sources *s, struct bytes query, struct
                       .places = &dirs,
                       .volumes = &volumes,
                       .documents = documents,
-                      .caveat = "This is one server. A master's page tells of the whole store."};
+                      .caveat = "This page covers one server. A master's page covers the whole cluster."};
     int rc;
 
     view_parse(&view, query);

@@ -1,4 +1,4 @@
-/* The volume server's page for people. */
+/* The volume server's web page. */
 #ifndef DFS_VOLUME_HEALTH_PAGE_H
 #define DFS_VOLUME_HEALTH_PAGE_H
 

@@ -1,9 +1,10 @@
+/* Estimates the growth of disk usage, and detects sustained high latency. */
 #include "volume/health/trend.h"
 
 #include <string.h>
 
 #define HOUR_S 3600u
-/* What a server takes for itself at its start is no growth. */
+/* The space that a server allocates at its start does not count as growth. */
 #define SETTLE_S 10u
 #define FIRST_RATE_S 60u
 #define SCORE_SLOW 3u
@@ -34,7 +35,7 @@ bool usage_trend_is_sure(const struct usage_trend *t)
     return t->count > 1;
 }
 
-bool latency_trend_note(struct pace *p, uint64_t count, uint64_t sum_ns, bool busy)
+bool latency_trend_note(struct latency_trend *p, uint64_t count, uint64_t sum_ns, bool busy)
 {
     uint64_t mean_ms;
 

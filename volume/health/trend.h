@@ -1,4 +1,4 @@
-/* What a disk's figures come to over time: how fast it fills, and whether it is slow.  Zeroed, both know nothing.  Pure. */
+/* Trends of a disk: how fast it fills, and whether it is slow.  Zeroed, both are empty.  Pure. */
 #ifndef DFS_VOLUME_HEALTH_TREND_H
 #define DFS_VOLUME_HEALTH_TREND_H
 
@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #define USAGE_HOURS     25u
-/* A mean time of flushes, of reads or in the queue from which on a disk is slow. */
+/* A disk is slow from this mean latency of flushes, reads or queueing. */
 #define LATENCY_SLOW_MS 200u
 
 struct usage_trend {
@@ -16,21 +16,21 @@ struct usage_trend {
     uint32_t count;
 };
 
-/* Notes how much is used now.  Returns the bytes a day by which that has grown over the last day, or over as much of it as is
- * known; 0 in the first minute. */
+/* Records the current usage.  Returns its growth in bytes per day over the last day, or over as much of it as is known; 0 in the
+ * first minute. */
 uint64_t usage_trend_note(struct usage_trend *t, uint64_t now_s, uint64_t used_bytes);
-/* Whether that rate is of an hour at least. */
+/* Whether that rate covers at least an hour. */
 bool usage_trend_is_sure(const struct usage_trend *t);
 
-struct pace {
-    uint64_t count, sum_ns; /* at the last look */
+struct latency_trend {
+    uint64_t count, sum_ns; /* at the last call */
     uint64_t mean_ms;       /* of the last second that was slow */
     uint32_t score, idle_s;
     bool slow;
 };
 
-/* Once a second, with a histogram's totals.  Three slow seconds make it slow, so one hiccup does not; three fast ones end that, and
- * so do a few without work.  busy: something is under way.  Returns whether it is slow. */
-bool latency_trend_note(struct pace *p, uint64_t count, uint64_t sum_ns, bool busy);
+/* Call once a second, with a histogram's totals.  Three slow seconds make the disk slow, so one spike does not; three fast
+ * seconds end that, and so do a few idle ones.  busy: an operation is in progress.  Returns whether the disk is slow. */
+bool latency_trend_note(struct latency_trend *p, uint64_t count, uint64_t sum_ns, bool busy);
 
 #endif

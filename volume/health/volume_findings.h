@@ -1,4 +1,4 @@
-/* Findings on the volumes of this server: one for each trouble, however many volumes have it.  Control loop. */
+/* Findings about the volumes of this server: one for each problem, however many volumes have it.  Belongs to the control loop. */
 #ifndef DFS_VOLUME_HEALTH_VOLUME_FINDINGS_H
 #define DFS_VOLUME_HEALTH_VOLUME_FINDINGS_H
 
@@ -9,7 +9,7 @@ struct volume_totals {
     uint32_t volumes, unreadable;
 };
 
-/* Volumes whose folder is gone are only counted, in `folders`.  DFS_ENOMEM. */
+/* Volumes whose directory is missing are only counted, in `dirs`.  DFS_ENOMEM. */
 int volumes_check(const struct health_sources *s, struct dir_health *dirs, struct volume_totals *totals, struct findings *out);
 
 struct volume_info;
@@ -17,7 +17,7 @@ struct volume_verdict {
     enum severity severity;
     const char *state; /* static, or the volume's reason */
 };
-/* The same of one volume, in a few words.  Any thread. */
+/* The state of one volume, in a few words.  Any thread. */
 struct volume_verdict volume_verdict_of(const struct health_sources *s, const struct volume_info *v);
 
 #endif

@@ -1,3 +1,4 @@
+/* Times the phases of requests, and counts and logs the slow ones. */
 #include "volume/http/phases.h"
 
 #include <inttypes.h>
@@ -14,7 +15,7 @@ static const char *const names[PHASES] = {"limit", "receive", "pacing", "queue",
 
 struct phases {
     uint64_t ns[PHASES];
-    uint32_t slot; /* folder + 1, or 0 */
+    uint32_t slot; /* directory + 1, or 0 */
 };
 
 /* ---- a request ---- */
@@ -95,7 +96,7 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
         between = ",";
     }
     if (p->slot > 0)
-        text_printf(&t, "; folder '%s'", dir_name(vs_of(r), p->slot));
+        text_printf(&t, "; directory '%s'", dir_name(vs_of(r), p->slot));
     if (more > 0)
         text_printf(&t, " (%" PRIu64 " more not shown)", more);
     if (!t.failed)

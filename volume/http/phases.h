@@ -1,4 +1,4 @@
-/* Where the time of a request went, and what the slow ones waited for.  A read from the page cache notes nothing. */
+/* The phases in which a request spends its time, and what slow requests waited for.  A read from the page cache records nothing. */
 #ifndef DFS_VOLUME_HTTP_PHASES_H
 #define DFS_VOLUME_HTTP_PHASES_H
 
@@ -9,21 +9,21 @@ struct jsonw;
 struct data_path;
 
 enum phase {
-    PHASE_LIMIT,    /* for its turn under a limit of bytes in flight */
-    PHASE_RECEIVE,  /* for its body, and the check of that */
+    PHASE_LIMIT,    /* waiting for admission under a limit of bytes in flight */
+    PHASE_RECEIVE,  /* receiving and validating its body */
     PHASE_PACING,   /* its body was not read until the disk had caught up */
     PHASE_QUEUE,    /* these four: struct disk_waits */
     PHASE_READ,
     PHASE_WRITE,
     PHASE_FLUSH,
-    PHASE_REPLICAS, /* for sisters, when its own disk was done */
-    PHASE_REST,     /* mostly for the client to take the answer */
+    PHASE_REPLICAS, /* waiting for peer replicas, after the local disk was done */
+    PHASE_REST,     /* mostly waiting for the client to read the response */
     PHASES,
 };
 
 /* Zeroed at first. */
 struct slow_requests {
-    _Atomic uint64_t count[STORE_LOCATIONS_MAX + 1][PHASES]; /* by folder + 1 (0: no disk was asked) and longest phase */
+    _Atomic uint64_t count[STORE_LOCATIONS_MAX + 1][PHASES]; /* by directory + 1 (0: no disk was asked) and longest phase */
     struct log_gate gates[PHASES];
 };
 
@@ -32,7 +32,7 @@ void phases_add(struct http_req *r, enum phase phase, uint64_t ns);
 void phases_add_disk(struct http_req *r, struct disk_waits *waits);
 /* Its body is ready to be stored. */
 void phases_received(struct http_req *r, uint64_t now_ns);
-/* Counts a request that has ended, and logs it; ten a second at most for each longest phase. */
+/* Counts a slow request that has ended, and logs it; at most ten per second for each longest phase. */
 void phases_report_slow(struct http_req *r, uint64_t took_ns);
 
 /* Adds "Folders" to an object, and samples to /metrics.  Any thread. */

@@ -52,7 +52,7 @@ void server_metrics_replicated(struct server_metrics *m, bool is_delete, uint32_
 void server_metrics_upload_error(struct server_metrics *m, int status);
 void server_metrics_event(struct server_metrics *m, enum server_event e);
 uint64_t server_metrics_requests(const struct server_metrics *m, enum http_method method);
-/* Those of them that were answered with 500, 503 or 507. */
+/* Those that ended with status 500, 503 or 507. */
 uint64_t server_metrics_failures(const struct server_metrics *m, enum http_method method);
 
 /* Appends the counters and the limits of the data path to /metrics. */

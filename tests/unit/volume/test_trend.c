@@ -25,7 +25,7 @@ static void a_hiccup_is_not_slowness(void **state)
     static const char seconds[] = "fSfSSffSSSfSfffSSS------S------f"; /* fast, slow, idle */
     static const char is_slow[] = "00000000011111000111111011111100";
     uint64_t count = 0, sum_ns = 0;
-    struct pace p = {0};
+    struct latency_trend p = {0};
 
     (void)state;
     for (size_t i = 0; seconds[i] != '\0'; i++) {
@@ -37,7 +37,8 @@ static void a_hiccup_is_not_slowness(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_rate_is_that_of_the_last_day), cmocka_unit_test(a_hiccup_is_not_slowness)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_rate_is_that_of_the_last_day),
+                                       cmocka_unit_test(a_hiccup_is_not_slowness)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
